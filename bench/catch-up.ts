@@ -1,7 +1,7 @@
 /**
- * What clients of the leader feel while a follower that is half a million entries behind is brought up by a snapshot:
- * `npx tsx bench/catch-up.ts`. Three node processes and this one, which sends commands by the clock and not when the
- * last one was answered: a leader that stands still is seen by all that would have come meanwhile.
+ * Measures client latency while a follower that lags by half a million entries catches up through a snapshot: `npx
+ * tsx bench/catch-up.ts`. Runs three node processes. Commands start at a fixed rate instead of after the previous
+ * reply, so a stalled leader delays all commands due in that time.
  */
 import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -11,25 +11,26 @@ import { fileURLToPath } from 'node:url';
 import { connect } from 'decoraft/client';
 import { KeyValueClient } from '../examples/key-value/src/generated/key-value.client.js';
 import { freePeers, NodeProcess, until } from '../examples/key-value/src/node-process.js';
+import { installsIn } from '../test/support/crash-checks.js';
 import { compact, writeBeginning, writeHistory } from './history.js';
 import { Pace } from './pace.js';
 import { median, quantile } from './quantiles.js';
 import { rounded } from './rounded.js';
 
-const BEHIND = 500_000;
-/** As many as a node keeps behind a snapshot. */
-const TAIL = 10_000;
-const PER_SECOND = 500;
+const LAG_ENTRIES = 500_000;
+/** Entries that a node keeps before a snapshot. */
+const RETAINED_ENTRIES = 10_000;
+const COMMANDS_PER_SECOND = 500;
 const PHASE_MS = 8_000;
 const WARM_UP_MS = 3_000;
 const ROUNDS = 3;
-const LIMIT_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 const PROGRAM = fileURLToPath(new URL('../test/support/probed-node.mjs', import.meta.url));
 
-const PHASES = ['one is down', 'it catches up', 'it has caught up'] as const;
+const PHASES = ['follower is down', 'follower catches up', 'follower has caught up'] as const;
 type Phase = (typeof PHASES)[number];
 
-/** One row of the table: commands by the clock, of all rounds together. */
+/** Latency of all commands in one phase, over all rounds. */
 export interface CatchUpRow {
   readonly phase: Phase;
   readonly commands: number;
@@ -40,7 +41,7 @@ export interface CatchUpRow {
 
 export interface CatchUpResult {
   readonly rows: readonly CatchUpRow[];
-  /** From the start of the process to the moment when it has applied what the leader had: the median round. */
+  /** Seconds from the follower's start until it has applied the leader's entries; median of all rounds. */
   readonly catchUpSeconds: number;
 }
 
@@ -51,19 +52,19 @@ export async function benchCatchUp(): Promise<CatchUpResult> {
     const template = join(directory, 'template');
     await writeTemplate(template, peers);
     const latencies: Record<Phase, number[]> = {
-      'one is down': [],
-      'it catches up': [],
-      'it has caught up': [],
+      'follower is down': [],
+      'follower catches up': [],
+      'follower has caught up': [],
     };
     const seconds: number[] = [];
     for (let round = 0; round < ROUNDS; round++) {
-      const place = join(directory, `round-${round}`);
-      await cp(template, place, { recursive: true });
-      seconds.push(await measure(place, peers, (phase, more) => latencies[phase].push(...more)));
-      await rm(place, { recursive: true });
+      const nodeDirectory = join(directory, `round-${round}`);
+      await cp(template, nodeDirectory, { recursive: true });
+      seconds.push(await measure(nodeDirectory, peers, (phase, more) => latencies[phase].push(...more)));
+      await rm(nodeDirectory, { recursive: true });
     }
     return {
-      rows: PHASES.map((phase) => rowOf(phase, latencies[phase])),
+      rows: PHASES.map((phase) => createRow(phase, latencies[phase])),
       catchUpSeconds: median(seconds),
     };
   } finally {
@@ -71,39 +72,40 @@ export async function benchCatchUp(): Promise<CatchUpResult> {
   }
 }
 
-/** What the disks of a cluster hold of which `c` was away nearly from the beginning. */
+/** Writes the disks of a cluster in which `c` has been down almost from the start. */
 async function writeTemplate(template: string, peers: Readonly<Record<string, string>>): Promise<void> {
   const directories = { a: join(template, 'a'), b: join(template, 'b') };
-  await writeHistory({ peers, directories, entries: BEHIND, snapshotAt: BEHIND });
-  for (const [id, place] of Object.entries(directories)) await compact(place, id, BEHIND - TAIL);
+  await writeHistory({ peers, directories, entries: LAG_ENTRIES, snapshotAt: LAG_ENTRIES });
+  for (const [id, nodeDirectory] of Object.entries(directories))
+    await compact(nodeDirectory, id, LAG_ENTRIES - RETAINED_ENTRIES);
   await writeBeginning(join(template, 'c'), 'c', peers);
 }
 
 async function measure(
   directory: string,
   peers: Readonly<Record<string, string>>,
-  note: (phase: Phase, latenciesMs: readonly number[]) => void,
+  record: (phase: Phase, latenciesMs: readonly number[]) => void,
 ): Promise<number> {
   const nodes = Object.keys(peers).map(
     (id) => new NodeProcess(id, join(directory, id), peers, { program: [PROGRAM] }),
   );
-  const behind = nodes.find(({ id }) => id === 'c');
-  if (!behind) throw new Error('there is a c');
+  const follower = nodes.find(({ id }) => id === 'c');
+  if (!follower) throw new Error('node c is missing');
   try {
-    for (const node of nodes) if (node !== behind) node.start();
+    for (const node of nodes) if (node !== follower) node.start();
     await using cluster = await connect(Object.values(peers), { connectTimeoutMs: 30_000 });
     const users = new KeyValueClient(cluster, 'users').with({ timeoutMs: 60_000 });
-    const pace = new Pace(PER_SECOND, async (number) => {
+    const pace = new Pace(COMMANDS_PER_SECOND, async (number) => {
       await users.set(`key-${number % 1_000}`, 'x'.repeat(64));
     });
     await pace.whileRunning(() => pause(WARM_UP_MS));
-    note('one is down', await pace.whileRunning(() => pause(PHASE_MS)));
+    record('follower is down', await pace.whileRunning(() => pause(PHASE_MS)));
     const startMs = performance.now();
-    behind.start();
-    note('it catches up', await pace.whileRunning(() => caughtUp(behind)));
+    follower.start();
+    record('follower catches up', await pace.whileRunning(() => waitUntilCaughtUp(follower)));
     const seconds = (performance.now() - startMs) / 1_000;
-    if (!behind.output.includes('a snapshot replaces the log')) throw new Error('it was sent no snapshot');
-    note('it has caught up', await pace.whileRunning(() => pause(PHASE_MS)));
+    if (installsIn(follower.output) === 0) throw new Error('the follower received no snapshot');
+    record('follower has caught up', await pace.whileRunning(() => pause(PHASE_MS)));
     return seconds;
   } catch (error) {
     const output = nodes.map((node) => `--- ${node.id}\n${node.output}`).join('\n');
@@ -113,15 +115,19 @@ async function measure(
   }
 }
 
-async function caughtUp({ address }: NodeProcess): Promise<void> {
-  await using door = await connect([address], { connectTimeoutMs: LIMIT_MS });
-  const probe = door.service('probe');
-  // Fewer than the commands of one second: it keeps up.
-  const least = BEHIND + PER_SECOND;
-  await until('it has caught up', async () => Number(await probe.call('applied')) > least, LIMIT_MS);
+async function waitUntilCaughtUp({ address }: NodeProcess): Promise<void> {
+  await using connection = await connect([address], { connectTimeoutMs: TIMEOUT_MS });
+  const probe = connection.service('probe');
+  // Within one second of the leader.
+  const minIndex = LAG_ENTRIES + COMMANDS_PER_SECOND;
+  await until(
+    'follower has caught up',
+    async () => Number(await probe.call('applied')) > minIndex,
+    TIMEOUT_MS,
+  );
 }
 
-function rowOf(phase: Phase, latenciesMs: readonly number[]): CatchUpRow {
+function createRow(phase: Phase, latenciesMs: readonly number[]): CatchUpRow {
   const sorted = latenciesMs.toSorted((left, right) => left - right);
   return {
     phase,

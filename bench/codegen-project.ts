@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 const COMMANDS = 10;
 const QUERIES = 7;
 const EVENTS = 3;
-const LIBRARIES = fileURLToPath(new URL('../node_modules', import.meta.url));
+const NODE_MODULES = fileURLToPath(new URL('../node_modules', import.meta.url));
 
 const CONFIGURATION = {
   compilerOptions: {
@@ -51,7 +51,7 @@ export function pageOf<Item>(items: readonly Item[], from: number, size: number)
 
 const machineName = (number: number): string => `Store${number}`;
 
-/** A project of so many machines with 20 operations each, as people write them: in a directory of its own. */
+/** A temporary project of realistic machines with 20 operations each. */
 export class CodegenProject {
   readonly directory: string;
   readonly machines: number;
@@ -65,29 +65,29 @@ export class CodegenProject {
     const directory = await mkdtemp(join(tmpdir(), 'decoraft-bench-'));
     const project = new CodegenProject(directory, machines);
     await mkdir(join(directory, 'src'));
-    await symlink(LIBRARIES, join(directory, 'node_modules'));
+    await symlink(NODE_MODULES, join(directory, 'node_modules'));
     await writeFile(join(directory, 'package.json'), '{ "type": "module" }\n');
     await writeFile(join(directory, 'tsconfig.json'), JSON.stringify(CONFIGURATION));
     await project.saveCommon();
     for (let number = 0; number < machines; number++) {
-      await writeFile(join(directory, `src/store-${number}.types.ts`), typesText(number));
+      await writeFile(join(directory, `src/store-${number}.types.ts`), createTypes(number));
       await project.save(number);
     }
     return project;
   }
 
-  /** Writes a machine as its owner would save it; `extra` is one more command. */
+  /** Writes a machine; `extra` names an additional command. */
   async save(number: number, extra?: string): Promise<void> {
-    await writeFile(join(this.directory, `src/store-${number}.machine.ts`), machineText(number, extra));
+    await writeFile(join(this.directory, `src/store-${number}.machine.ts`), createMachine(number, extra));
   }
 
-  /** Writes what all machines import; `more` stands at its end. */
+  /** Writes the module that all machines import, with `more` appended. */
   async saveCommon(more = ''): Promise<void> {
     await writeFile(join(this.directory, 'src/common.ts'), `${COMMON}${more}\n`);
   }
 
-  /** Where the client of a machine is generated. */
-  clientOf(number: number): string {
+  /** Path of the generated client of a machine. */
+  getClientPath(number: number): string {
     return join(this.directory, `src/generated/store${number}.client.ts`);
   }
 
@@ -96,7 +96,7 @@ export class CodegenProject {
   }
 }
 
-function typesText(number: number): string {
+function createTypes(number: number): string {
   return `import type { Id, Money } from './common.js';
 
 export type OrderId = Id<'order-${number}'>;
@@ -119,11 +119,11 @@ export type Selection = Partial<Pick<Order, 'id' | 'state' | 'placed'>>;
 `;
 }
 
-/** Each line of a body says something that a check has to follow: helpers, callbacks, the context, the state. */
-function machineText(number: number, extra?: string): string {
-  const commands = Array.from({ length: COMMANDS - 1 }, (_, at) => commandText(`place${at}`));
-  const last = commandText(extra ?? `place${COMMANDS - 1}`);
-  const queries = Array.from({ length: QUERIES }, (_, at) => queryText(at));
+/** Method bodies contain code that the purity check must analyze: helpers, callbacks, the context, the state. */
+function createMachine(number: number, extra?: string): string {
+  const commands = Array.from({ length: COMMANDS - 1 }, (_, at) => createCommand(`place${at}`));
+  const last = createCommand(extra ?? `place${COMMANDS - 1}`);
+  const queries = Array.from({ length: QUERIES }, (_, at) => createQuery(at));
   const events = Array.from(
     { length: EVENTS },
     (_, at) => `  @sub onChanged${at} = event<(id: OrderId) => Change<Order>>();`,
@@ -162,7 +162,7 @@ function isSelected(order: Order, { id, state }: Selection): boolean {
 `;
 }
 
-function commandText(name: string): string {
+function createCommand(name: string): string {
   return `  /** Takes an order. @returns The one that it replaces. */
   @cmd ${name}(id: OrderId, lines: readonly Line[], notes: ReadonlyMap<string, string>, note?: string): Order | undefined {
     const placed = new Date(this.context.time);
@@ -175,7 +175,7 @@ function commandText(name: string): string {
 `;
 }
 
-function queryText(at: number): string {
+function createQuery(at: number): string {
   return `  /** Orders that are selected, some at a time. */
   @qry find${at}(selection: Selection, from = 0): Page<Order> {
     const found = [...this.orders.values()].filter((order) => isSelected(order, selection));

@@ -1,8 +1,8 @@
 /**
- * The generator on 100 machines of 20 operations each: a first run beside the compiler's own check of the same files,
- * runs in a process that goes on, and the time from saving a file to the written client with `--watch`.
+ * Measures the generator on 100 machines with 20 operations each: a first run compared with type-checking the same
+ * files, repeated runs in one process, and the time from saving a file to the updated client with `--watch`.
  *
- *     npx tsx bench/codegen.ts
+ * npx tsx bench/codegen.ts
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -14,15 +14,15 @@ import { CodegenProject } from './codegen-project.js';
 import { median } from './quantiles.js';
 
 export interface CodegenBenchRow {
-  readonly what: string;
-  /** By the clock, in the middle of all rounds, and at worst. */
+  readonly scenario: string;
+  /** Median and maximum elapsed time of all rounds. */
   readonly ms: number;
   readonly worstMs: number;
-  /** Of a process of its own: what it computed, and its memory at its highest. */
+  /** CPU time and peak memory, if measured in a separate process. */
   readonly cpuMs?: number;
   readonly peakMiB?: number;
-  /** In shares of the compiler's check of the same files: by what both computed, or where that is not known by the clock. */
-  readonly ofCheck: number;
+  /** Relative to type-checking the same files: by CPU time if known, otherwise by elapsed time. */
+  readonly relativeToCheck: number;
 }
 
 export interface CodegenBenchOptions {
@@ -32,12 +32,12 @@ export interface CodegenBenchOptions {
 
 const COMPILER = fileURLToPath(new URL('../node_modules/typescript/bin/tsc', import.meta.url));
 const DECORAFT = fileURLToPath(new URL('../packages/cli/dist/main.js', import.meta.url));
-/** Says at the end of a process what it took. */
-const TELLS_USAGE = `data:text/javascript,${encodeURIComponent(
+/** Makes a process print its resource usage when it exits. */
+const USAGE_REPORTER = `data:text/javascript,${encodeURIComponent(
   `process.on('exit', () => console.error('usage ' + JSON.stringify(process.resourceUsage())));`,
 )}`;
 const KIBIBYTES = 1_024;
-const WATCH_LIMIT_MS = 30_000;
+const WATCH_TIMEOUT_MS = 30_000;
 
 export async function benchCodegen({ machines = 100, rounds = 3 }: CodegenBenchOptions = {}): Promise<
   readonly CodegenBenchRow[]
@@ -45,20 +45,27 @@ export async function benchCodegen({ machines = 100, rounds = 3 }: CodegenBenchO
   const project = await CodegenProject.create(machines);
   try {
     const [check, cold] = await measureProcesses(project, rounds);
-    const row = (what: string, { cpu, peakMiB, times }: Measured): CodegenBenchRow => {
+    const row = (scenario: string, { cpu, peakMiB, times }: Measured): CodegenBenchRow => {
       const ms = median(times);
       const usage = cpu && { cpuMs: median(cpu) };
-      const ofCheck = cpu ? median(cpu) / median(check.cpu) : ms / median(check.times);
-      return { what, ms, worstMs: Math.max(...times), ...usage, ...(peakMiB && { peakMiB }), ofCheck };
+      const relativeToCheck = cpu ? median(cpu) / median(check.cpu) : ms / median(check.times);
+      return {
+        scenario,
+        ms,
+        worstMs: Math.max(...times),
+        ...usage,
+        ...(peakMiB && { peakMiB }),
+        relativeToCheck,
+      };
     };
     const warm = await measureWarm(project, 10 * rounds);
     const watch = await measureWatch(project, 5 * rounds);
     return [
-      row('the compiler checks, in a process of its own', check),
-      row('decoraft generate, in a process of its own', cold),
-      row('again, nothing changed', { times: warm.unchanged }),
-      row('again, one machine changed', { times: warm.changed }),
-      row('again, what all import changed', { times: warm.common }),
+      row('tsc --noEmit, new process', check),
+      row('decoraft generate, new process', cold),
+      row('same process, no changes', { times: warm.unchanged }),
+      row('same process, one machine changed', { times: warm.changed }),
+      row('same process, shared import changed', { times: warm.common }),
       row('--watch, from save to client', watch),
     ];
   } finally {
@@ -72,7 +79,7 @@ interface Measured {
   readonly peakMiB?: number;
 }
 
-/** The compiler and the generator in turn, so that both have the same share of a machine that others use as well. */
+/** Alternates between compiler and generator, so that other load on the computer affects both equally. */
 async function measureProcesses(project: CodegenProject, rounds: number) {
   const programs = [
     { args: [COMPILER, '-p', 'tsconfig.json', '--noEmit'], times: [] as number[], usages: [] as Usage[] },
@@ -82,9 +89,9 @@ async function measureProcesses(project: CodegenProject, rounds: number) {
     for (const { args, times, usages } of programs) {
       const start = performance.now();
       const child = run(project, args);
-      const [usage, [code]] = await Promise.all([usageOf(child), once(child, 'exit')]);
+      const [usage, [code]] = await Promise.all([readUsage(child), once(child, 'exit')]);
       times.push(performance.now() - start);
-      if (code !== 0) throw new Error(`${args.join(' ')} ended with ${String(code)}`);
+      if (code !== 0) throw new Error(`${args.join(' ')} exited with ${String(code)}`);
       usages.push(usage);
     }
   }
@@ -97,7 +104,7 @@ async function measureProcesses(project: CodegenProject, rounds: number) {
 }
 
 function run(project: CodegenProject, args: readonly string[]): ChildProcess {
-  return spawn(process.execPath, ['--import', TELLS_USAGE, ...args], {
+  return spawn(process.execPath, ['--import', USAGE_REPORTER, ...args], {
     cwd: project.directory,
     stdio: ['ignore', 'ignore', 'pipe'],
   });
@@ -108,36 +115,36 @@ interface Usage {
   readonly peakMiB: number;
 }
 
-/** When the process has ended. */
-async function usageOf({ stderr }: ChildProcess): Promise<Usage> {
+/** Resolves when the process exits. */
+async function readUsage({ stderr }: ChildProcess): Promise<Usage> {
   let text = '';
   if (stderr) for await (const chunk of stderr) text += String(chunk);
   const found = /^usage (.+)$/m.exec(text)?.[1];
-  if (found === undefined) throw new Error(`a process ended early: ${text}`);
+  if (found === undefined) throw new Error(`the process exited early: ${text}`);
   const { maxRSS, systemCPUTime, userCPUTime } = JSON.parse(found) as NodeJS.ResourceUsage;
   return { cpuMs: (userCPUTime + systemCPUTime) / 1_000, peakMiB: maxRSS / KIBIBYTES };
 }
 
-/** In this process, on a generator that has run before. */
+/** Measures repeated runs of one generator in this process. */
 async function measureWarm(project: CodegenProject, rounds: number) {
   const generator = createGenerator({ cwd: project.directory });
-  timed(generator);
+  measureGenerate(generator);
   const unchanged: number[] = [];
   const changed: number[] = [];
   const common: number[] = [];
   for (let round = 0; round < rounds; round++) {
-    unchanged.push(timed(generator));
+    unchanged.push(measureGenerate(generator));
     await project.save(round % project.machines, `changed${round}`);
-    changed.push(timed(generator));
+    changed.push(measureGenerate(generator));
   }
   for (let round = 0; round < Math.max(1, rounds / 10); round++) {
     await project.saveCommon(`/** Round ${round}. */`);
-    common.push(timed(generator));
+    common.push(measureGenerate(generator));
   }
   return { unchanged, changed, common };
 }
 
-function timed(generator: Generator): number {
+function measureGenerate(generator: Generator): number {
   const start = performance.now();
   const result = generator.generate();
   const [problem] = result.problems;
@@ -148,19 +155,20 @@ function timed(generator: Generator): number {
 
 async function measureWatch(project: CodegenProject, rounds: number): Promise<Measured> {
   const child = run(project, [DECORAFT, 'generate', '--watch']);
-  const usage = usageOf(child);
+  const usage = readUsage(child);
   const times: number[] = [];
   try {
-    // The first one says that it is there.
+    // The first round only waits until the watcher runs.
     for (let round = 0; round <= rounds; round++) {
       const machine = (7 * round) % project.machines;
       const name = `watched${round}`;
       const start = performance.now();
       await project.save(machine, name);
       for (;;) {
-        const text = await readFile(project.clientOf(machine), 'utf8');
+        const text = await readFile(project.getClientPath(machine), 'utf8');
         if (text.includes(`${name}(`)) break;
-        if (performance.now() - start > WATCH_LIMIT_MS) throw new Error('--watch writes no client');
+        if (performance.now() - start > WATCH_TIMEOUT_MS)
+          throw new Error(`--watch did not update the client within ${WATCH_TIMEOUT_MS} ms`);
         await pause(1);
       }
       if (round > 0) times.push(performance.now() - start);

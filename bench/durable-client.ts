@@ -1,4 +1,4 @@
-/** The client process of the durable benchmark: `durable-client ADDRESSES_AS_JSON IN_FLIGHT COMMANDS`. */
+/** Client process of `durable.ts`: `durable-client ADDRESSES_AS_JSON IN_FLIGHT COMMANDS`. */
 import { connect } from 'decoraft/client';
 import { KeyValueClient } from '../examples/key-value/src/generated/key-value.client.js';
 import { measureLanes } from './lanes.js';

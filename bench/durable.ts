@@ -1,8 +1,8 @@
 import { connect } from 'decoraft/client';
 import { diskSyncsPerSecond } from './disk.js';
 import type { LanesResult } from './lanes.js';
-import { leaderOf, runClient, withNodes } from './processes.js';
-import { medianOf } from './quantiles.js';
+import { findLeader, runClient, withNodes } from './processes.js';
+import { getMedianRow } from './quantiles.js';
 
 const LEVELS = [
   { inFlight: 1, commands: 2_000 },
@@ -11,21 +11,21 @@ const LEVELS = [
 ] as const;
 const ROUNDS = 3;
 
-/** One row of the table: durable commands of 256 bytes, three node processes and one client process. */
+/** Durable commands of 256 bytes with three node processes and one client process. */
 export interface DurableRow {
   readonly inFlight: number;
   readonly perSecond: number;
-  /** Against the row with one in flight. */
+  /** Relative to one command in flight. */
   readonly speedUp: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Of the leader. */
+  /** Commands per fdatasync on the leader. */
   readonly commandsPerSync: number;
 }
 
 export interface DurableResult {
   readonly rows: readonly DurableRow[];
-  /** What the disk does by itself, from the same run. */
+  /** Speed of the disk alone, measured in the same run. */
   readonly diskSyncsPerSecond: number;
 }
 
@@ -36,10 +36,10 @@ interface Statistics {
 
 type Measured = Omit<DurableRow, 'speedUp'>;
 
-/** Runs every level in turn, `ROUNDS` times, and takes each level's median round. */
+/** Runs all levels in turn for `ROUNDS` rounds and returns each level's median round. */
 export function benchDurable(): Promise<DurableResult> {
   return withNodes({}, async (addresses, directory) => {
-    await leaderOf(addresses);
+    await findLeader(addresses);
     const syncs = await diskSyncsPerSecond(directory);
     const rounds: Measured[] = [];
     for (let round = 0; round < ROUNDS; round++) {
@@ -47,7 +47,7 @@ export function benchDurable(): Promise<DurableResult> {
     }
     const medians = LEVELS.map(({ inFlight }) => {
       const level = rounds.filter((row) => row.inFlight === inFlight);
-      return medianOf(level, ({ perSecond }) => perSecond);
+      return getMedianRow(level, ({ perSecond }) => perSecond);
     });
     const base = medians[0]?.perSecond ?? 1;
     return {
@@ -61,15 +61,15 @@ async function measure(
   addresses: readonly string[],
   { commands, inFlight }: (typeof LEVELS)[number],
 ): Promise<Measured> {
-  const before = await leaderStatistics(addresses);
+  const before = await readLeaderStatistics(addresses);
   const args = [JSON.stringify(addresses), `${inFlight}`, `${commands}`];
   const measured = (await runClient('durable-client', args)) as LanesResult;
-  const after = await leaderStatistics(addresses);
+  const after = await readLeaderStatistics(addresses);
   const entries = after.appendedEntries - before.appendedEntries;
   return { inFlight, ...measured, commandsPerSync: entries / (after.fdatasyncs - before.fdatasyncs) };
 }
 
-async function leaderStatistics(addresses: readonly string[]): Promise<Statistics> {
-  await using leader = await connect([await leaderOf(addresses)]);
+async function readLeaderStatistics(addresses: readonly string[]): Promise<Statistics> {
+  await using leader = await connect([await findLeader(addresses)]);
   return (await leader.service('bench').call('statistics')) as Statistics;
 }

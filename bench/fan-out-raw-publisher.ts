@@ -1,15 +1,15 @@
 import { WebSocket } from 'ws';
 
-/** Has a bare server send the same bytes to all, and waits until it has. */
+/** Makes the plain server send the same bytes to all clients, and waits until it has. */
 export class RawPublisher {
   readonly #socket: WebSocket;
   readonly #message: Uint8Array;
-  readonly #waiting: ((answer: string) => void)[] = [];
+  readonly #pending: ((reply: string) => void)[] = [];
 
   private constructor(socket: WebSocket, bytes: number) {
     this.#socket = socket;
     this.#message = new Uint8Array(bytes);
-    socket.on('message', (answer: Buffer) => this.#waiting.shift()?.(answer.toString()));
+    socket.on('message', (reply: Buffer) => this.#pending.shift()?.(reply.toString()));
   }
 
   static async connect(url: string, bytes: number): Promise<RawPublisher> {
@@ -22,17 +22,17 @@ export class RawPublisher {
   }
 
   async publish(): Promise<void> {
-    await this.#ask(this.#message);
+    await this.#request(this.#message);
   }
 
-  /** Of the server's process. */
+  /** CPU time of the server process. */
   async cpuMicroseconds(): Promise<number> {
-    return Number(await this.#ask('cpu'));
+    return Number(await this.#request('cpu'));
   }
 
-  #ask(message: Uint8Array | string): Promise<string> {
+  #request(message: Uint8Array | string): Promise<string> {
     this.#socket.send(message);
-    return new Promise((resolve) => void this.#waiting.push(resolve));
+    return new Promise((resolve) => void this.#pending.push(resolve));
   }
 
   close(): void {

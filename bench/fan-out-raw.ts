@@ -1,4 +1,4 @@
-/** The measure for the fan-out: a bare `ws` server that sends what one connection sends to all others. */
+/** Baseline for `fan-out.ts`: a plain `ws` server that forwards messages from one connection to all others. */
 import { WebSocket, WebSocketServer } from 'ws';
 
 const server = new WebSocketServer({ port: 0, host: '127.0.0.1', perMessageDeflate: false });

@@ -1,7 +1,7 @@
 /**
- * One event a command to 1,000 subscribers of one key, each with a connection and a session of its own, all of them in
- * one process; beside what bare `ws` does with as many connections and the same bytes, in the same run. Then commands
- * one by one, with and without one more subscriber whose process stands still.
+ * Measures one event per command to 1,000 subscribers of one key. Each subscriber has its own connection and
+ * session; all run in one process. Compares with plain `ws` with as many connections and bytes. Then measures
+ * sequential commands with and without an additional subscriber whose process is stopped.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -11,33 +11,33 @@ import { connect } from 'decoraft/client';
 import { KeyValueClient } from '../examples/key-value/src/generated/key-value.client.js';
 import { until } from '../examples/key-value/src/node-process.js';
 import { RawPublisher } from './fan-out-raw-publisher.js';
-import { leaderOf, program, RUNS_TYPESCRIPT, withNodes } from './processes.js';
+import { findLeader, getProgramPath, TYPESCRIPT_FLAGS, withNodes } from './processes.js';
 import { quantile } from './quantiles.js';
 import { rounded } from './rounded.js';
 
 const SUBSCRIBERS = Number(process.env['FAN_OUT_SUBSCRIBERS'] ?? 1_000);
 const COMMANDS = Number(process.env['FAN_OUT_COMMANDS'] ?? 200);
 const ROUNDS = Number(process.env['FAN_OUT_ROUNDS'] ?? 3);
-/** Commands under way at once, while deliveries are counted: with several, events for one connection leave together. */
+/** Commands in flight during the measurement. With several, events to one connection are batched. */
 const LEVELS = [1, 8] as const;
 const VALUE = 'x'.repeat(64);
 const FRAME_BYTES = 9;
-/** What waits for the subscriber that stands still: more than all buffers on the way to it hold. */
-const FLOOD = { commands: 2_000, value: 'y'.repeat(4_096) } as const;
+/** Events for the stopped subscriber: more than fit into all buffers on the way. */
+const BACKLOG = { commands: 2_000, value: 'y'.repeat(4_096) } as const;
 
 export interface FanOutRow {
-  readonly what: string;
+  readonly scenario: string;
   readonly subscribers: number;
   readonly inFlight: number;
   readonly deliveriesPerSecond: number;
-  /** Against bare `ws` in the same round. */
+  /** Relative to plain `ws` in the same round. */
   readonly ratio: number;
-  /** Processor time of the process that sends: what does not depend on who else uses the machine. */
+  /** CPU time of the sending process, which other load on the computer hardly affects. */
   readonly cpuMicrosecondsPerDelivery: number;
 }
 
 export interface CommandRow {
-  readonly what: string;
+  readonly scenario: string;
   readonly p50Ms: number;
   readonly p99Ms: number;
 }
@@ -49,7 +49,7 @@ export interface FanOutResult {
 
 export function benchFanOut(): Promise<FanOutResult> {
   const signal = process.env['FAN_OUT_PROFILE'] ? 'SIGTERM' : 'SIGKILL';
-  return withNodes({ flags: (id) => profiled(`node-${id}`), signal }, (addresses) =>
+  return withNodes({ flags: (id) => getProfileFlags(`node-${id}`), signal }, (addresses) =>
     measure(addresses, signal),
   );
 }
@@ -60,61 +60,61 @@ async function measure(addresses: readonly string[], signal: NodeJS.Signals): Pr
     await using cluster = await connect(addresses, { connectTimeoutMs: 30_000 });
     const users = new KeyValueClient(cluster, 'users').with({ timeoutMs: 60_000 });
     await users.set('ready', '1');
-    const leader = await leaderOf(addresses);
+    const leader = await findLeader(addresses);
     await using onLeader = await connect([leader]);
     const raw = await start(children, 'fan-out-raw', []);
     const { port } = await raw.next<{ port: number }>();
-    const rawPublisher = await RawPublisher.connect(`ws://127.0.0.1:${port}`, messageBytes());
-    const own = await start(children, 'fan-out-subscribers', ['decoraft', leader, `${SUBSCRIBERS}`]);
-    const bare = await start(children, 'fan-out-subscribers', ['ws', `127.0.0.1:${port}`, `${SUBSCRIBERS}`]);
-    await Promise.all([own.next(), bare.next()]);
+    const rawPublisher = await RawPublisher.connect(`ws://127.0.0.1:${port}`, getMessageBytes());
+    const decoraft = await start(children, 'fan-out-subscribers', ['decoraft', leader, `${SUBSCRIBERS}`]);
+    const plain = await start(children, 'fan-out-subscribers', ['ws', `127.0.0.1:${port}`, `${SUBSCRIBERS}`]);
+    await Promise.all([decoraft.next(), plain.next()]);
 
     const rounds: Round[] = [];
     for (let round = 0; round <= ROUNDS; round++) {
       for (const inFlight of LEVELS) {
         const measured = {
           inFlight,
-          bare: await deliveries(bare, inFlight, {
+          plain: await measureDeliveries(plain, inFlight, {
             publish: () => rawPublisher.publish(),
             cpuMicroseconds: () => rawPublisher.cpuMicroseconds(),
           }),
-          own: await deliveries(own, inFlight, {
+          decoraft: await measureDeliveries(decoraft, inFlight, {
             publish: async () => void (await users.set('hot', VALUE)),
             cpuMicroseconds: async () => (await onLeader.service('bench').call('cpuMicroseconds')) as number,
           }),
         };
-        // The first one is a warm-up.
+        // The first round is a warm-up.
         if (round > 0) rounds.push(measured);
       }
     }
-    const commands = [await commandTimes('no subscriber stopped', users)];
+    const commands = [await measureCommands('no stopped subscriber', users)];
     const stopped = await start(children, 'fan-out-subscribers', ['decoraft', leader, '1', 'flood']);
     await stopped.next();
     stopped.child.kill('SIGSTOP');
-    for (let sent = 0; sent < FLOOD.commands; sent += 50) {
-      await Promise.all(Array.from({ length: 50 }, () => users.set('flood', FLOOD.value)));
+    for (let sent = 0; sent < BACKLOG.commands; sent += 50) {
+      await Promise.all(Array.from({ length: 50 }, () => users.set('flood', BACKLOG.value)));
     }
-    commands.push(await commandTimes('one stopped dead', users));
+    commands.push(await measureCommands('one stopped subscriber', users));
     stopped.child.kill('SIGKILL');
-    commands.push(await commandTimes('none again', users));
-    commands.push(await commandTimes('none, once more', users));
+    commands.push(await measureCommands('stopped subscriber killed', users));
+    commands.push(await measureCommands('stopped subscriber killed, repeated', users));
     rawPublisher.close();
-    return { deliveries: rowsOf(rounds), commands };
+    return { deliveries: createRows(rounds), commands };
   } finally {
     for (const child of children) child.kill(signal);
   }
 }
 
-/** What a process is started with so that it leaves a CPU profile, where one is asked for. */
-function profiled(name: string): readonly string[] {
+/** Returns Node flags that write a CPU profile, if `FAN_OUT_PROFILE` is set. */
+function getProfileFlags(name: string): readonly string[] {
   const directory = process.env['FAN_OUT_PROFILE'];
   if (!directory) return [];
   const onSignal = 'data:text/javascript,process.on("SIGTERM",()=>process.exit())';
   return ['--cpu-prof', `--cpu-prof-dir=${directory}/${name}`, '--import', onSignal];
 }
 
-/** As many bytes as one message to one subscriber has. */
-function messageBytes(): number {
+/** Size of one event message to one subscriber. */
+function getMessageBytes(): number {
   const body = encodeEventBody({ index: 1, ordinal: 1 }, encodeValue(VALUE));
   const record = { kind: 'event', subscription: 1 as SubscriptionId, body } as const;
   return encodeEventRecords([record]).length + FRAME_BYTES;
@@ -130,22 +130,22 @@ interface Deliveries {
   readonly cpuMicroseconds: number;
 }
 
-/** Deliveries from the first command to the last arrival. */
-async function deliveries(to: Child, inFlight: number, sender: Sender): Promise<Deliveries> {
+/** Measures deliveries from the first command to the last event received. */
+async function measureDeliveries(to: Child, inFlight: number, sender: Sender): Promise<Deliveries> {
   const count = COMMANDS * SUBSCRIBERS;
   to.child.send({ expect: count });
   const cpuBefore = await sender.cpuMicroseconds();
   const startMs = performance.now();
-  let begun = 0;
+  let started = 0;
   const lane = async (): Promise<void> => {
-    while (begun++ < COMMANDS) await sender.publish();
+    while (started++ < COMMANDS) await sender.publish();
   };
   await Promise.all([...Array.from({ length: inFlight }, lane), to.next()]);
   const perSecond = (count * 1_000) / (performance.now() - startMs);
   return { perSecond, cpuMicroseconds: ((await sender.cpuMicroseconds()) - cpuBefore) / count };
 }
 
-async function commandTimes(what: string, users: KeyValueClient): Promise<CommandRow> {
+async function measureCommands(scenario: string, users: KeyValueClient): Promise<CommandRow> {
   const latenciesMs: number[] = [];
   for (let number = 0; number < COMMANDS; number++) {
     const startMs = performance.now();
@@ -153,26 +153,26 @@ async function commandTimes(what: string, users: KeyValueClient): Promise<Comman
     latenciesMs.push(performance.now() - startMs);
   }
   const sorted = latenciesMs.toSorted((left, right) => left - right);
-  return { what, p50Ms: quantile(sorted, 0.5), p99Ms: quantile(sorted, 0.99) };
+  return { scenario, p50Ms: quantile(sorted, 0.5), p99Ms: quantile(sorted, 0.99) };
 }
 
 interface Round {
   readonly inFlight: number;
-  readonly own: Deliveries;
-  readonly bare: Deliveries;
+  readonly decoraft: Deliveries;
+  readonly plain: Deliveries;
 }
 
-function rowsOf(rounds: readonly Round[]): readonly FanOutRow[] {
-  return rounds.flatMap(({ bare, inFlight, own }) =>
+function createRows(rounds: readonly Round[]): readonly FanOutRow[] {
+  return rounds.flatMap(({ plain, inFlight, decoraft }) =>
     [
-      { what: 'bare ws', measured: bare },
-      { what: 'decoraft', measured: own },
-    ].map(({ measured, what }) => ({
-      what,
+      { scenario: 'plain ws', measured: plain },
+      { scenario: 'decoraft', measured: decoraft },
+    ].map(({ measured, scenario }) => ({
+      scenario,
       subscribers: SUBSCRIBERS,
       inFlight,
       deliveriesPerSecond: measured.perSecond,
-      ratio: measured.perSecond / bare.perSecond,
+      ratio: measured.perSecond / plain.perSecond,
       cpuMicrosecondsPerDelivery: measured.cpuMicroseconds,
     })),
   );
@@ -180,26 +180,27 @@ function rowsOf(rounds: readonly Round[]): readonly FanOutRow[] {
 
 interface Child {
   readonly child: ChildProcess;
-  /** What it says next. */
+  /** Resolves with the next message of the process. */
   next<Message>(): Promise<Message>;
 }
 
 async function start(children: ChildProcess[], name: string, args: readonly string[]): Promise<Child> {
-  const child = fork(program(name), args, {
-    execArgv: [...RUNS_TYPESCRIPT, ...profiled(`${name}-${args[0] ?? ''}`)],
+  const child = fork(getProgramPath(name), args, {
+    execArgv: [...TYPESCRIPT_FLAGS, ...getProfileFlags(`${name}-${args[0] ?? ''}`)],
   });
   children.push(child);
-  const said: unknown[] = [];
-  child.on('message', (message) => void said.push(message));
+  const messages: unknown[] = [];
+  child.on('message', (message) => void messages.push(message));
   return {
     child,
     next: async <Message>() =>
-      (await until(`${name} says something`, () => said.length > 0, 300_000), said.shift()) as Message,
+      (await until(`a message from ${name}`, () => messages.length > 0, 300_000),
+      messages.shift()) as Message,
   };
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const { commands, deliveries: rows } = await benchFanOut();
-  console.table(rows.map(rounded));
+  const { commands, deliveries } = await benchFanOut();
+  console.table(deliveries.map(rounded));
   console.table(commands.map(rounded));
 }

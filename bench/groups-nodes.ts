@@ -1,13 +1,13 @@
 /**
- * Three nodes in one process, with so many groups each that have nothing to do: what they cost. Prints one row as JSON.
- * The rest of the process, and what the groups of a node share, is measured with one group before.
+ * Measures the cost of idle groups on three nodes in one process: `groups-nodes COUNT [quiescent]`. Prints one row
+ * as JSON. Subtracts the cost of the process and of everything that groups share, measured with one group first.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { silentLogger, systemClock, systemRandom } from '@decoraft/base';
-import { decodeMessage, SERVER_BEATS } from '@decoraft/host';
+import { noopLogger, systemClock, systemRandom } from '@decoraft/base';
+import { decodeMessage, PEER_SERVICE_NAME } from '@decoraft/host';
 import { GROUP_METHOD } from '@decoraft/protocol';
 import { type Dialer, type Frame, methodId, readFrames, serviceId, webSocketDialer } from '@decoraft/rpc';
 import { assembleNode, type DecoraftNode, durableStorage } from 'decoraft/server';
@@ -15,36 +15,36 @@ import { Counter } from '../examples/counter/src/counter.machine.js';
 import '../examples/counter/src/generated/operations.js';
 import { freePeers, until } from '../examples/key-value/src/node-process.js';
 
-/** One number of groups, at rest or not. */
+/** Cost of one number of groups, with or without quiescence. */
 export interface GroupsRow {
   readonly groups: number;
-  readonly resting: boolean;
-  /** Between two servers, both ways: messages with heartbeats or answers to them, or with what rests. */
-  readonly beatsPerSecond: number;
-  /** Terms that began meanwhile, as all servers count them: where three nodes are too much for the machine. */
+  readonly quiescent: boolean;
+  /** Messages between two nodes, in both directions, that contain heartbeats, their responses, or quiescence. */
+  readonly heartbeatsPerSecond: number;
+  /** Increase of all terms, counted on every node. Above 0 if the computer is too slow for three nodes. */
   readonly elections: number;
-  /** Of one core, for each node. */
+  /** CPU load of each node, in percent of one core. */
   readonly cpuPercent: number;
-  /** Of memory that one group more takes on one node; 0 for the first. */
+  /** Memory that each additional group takes on one node; 0 for one group. */
   readonly kibibytesPerGroup: number;
 }
 
 process.env['NODE_ENV'] ??= 'production';
-const [count = '1', resting = ''] = process.argv.slice(2);
-const settings = { quiesceIdleGroups: resting === 'resting' };
+const [count = '1', quiescent = ''] = process.argv.slice(2);
+const settings = { quiesceIdleGroups: quiescent === 'quiescent' };
 const MEASURED_MS = 10_000;
-/** Files are made in full size. */
+/** Small, because segment files are preallocated. */
 const SEGMENT_BYTES = 65_536;
 const NODES = 3;
-const PAIRS = 3;
-const BEATS = serviceId(SERVER_BEATS);
-const STEP = methodId(GROUP_METHOD.step);
-let beats = 0;
+const NODE_PAIRS = 3;
+const PEER_SERVICE_ID = serviceId(PEER_SERVICE_NAME);
+const STEP_METHOD_ID = methodId(GROUP_METHOD.step);
+let heartbeats = 0;
 
 const directory = await mkdtemp(join(tmpdir(), 'decoraft-groups-'));
 const peers = await freePeers();
 const nodes = await Promise.all(Object.keys(peers).map((id) => start(id)));
-const all = () => nodes.flatMap((node) => [...node.groups.values()]);
+const getAllGroups = () => nodes.flatMap((node) => [...node.groups.values()]);
 try {
   await settle(1);
   const before = await memoryBytes();
@@ -53,21 +53,21 @@ try {
     await Promise.all(nodes.map((node) => node.startGroup(name, { machines: { counter: new Counter() } })));
   }
   await settle(Number(count));
-  const grewBytes = (await memoryBytes()) - before;
-  beats = 0;
-  const terms = sumOfTerms();
+  const growthBytes = (await memoryBytes()) - before;
+  heartbeats = 0;
+  const terms = sumTerms();
   const cpu = process.cpuUsage();
-  const beganMs = performance.now();
+  const startMs = performance.now();
   await pause(MEASURED_MS);
   const { system, user } = process.cpuUsage(cpu);
-  const seconds = (performance.now() - beganMs) / 1_000;
+  const seconds = (performance.now() - startMs) / 1_000;
   const row: GroupsRow = {
     groups: Number(count),
-    resting: settings.quiesceIdleGroups,
-    beatsPerSecond: beats / seconds / PAIRS,
-    elections: sumOfTerms() - terms,
+    quiescent: settings.quiesceIdleGroups,
+    heartbeatsPerSecond: heartbeats / seconds / NODE_PAIRS,
+    elections: sumTerms() - terms,
     cpuPercent: (user + system) / 1e4 / seconds / NODES,
-    kibibytesPerGroup: names.length === 0 ? 0 : grewBytes / 1024 / names.length / NODES,
+    kibibytesPerGroup: names.length === 0 ? 0 : growthBytes / 1024 / names.length / NODES,
   };
   console.log(JSON.stringify(row));
 } finally {
@@ -82,23 +82,23 @@ function start(id: string): Promise<DecoraftNode> {
     {
       clock: systemClock,
       random: systemRandom,
-      logger: silentLogger,
+      logger: noopLogger,
       storage: (group) => durableStorage(join(directory, id, group), { segmentBytes: SEGMENT_BYTES }),
       soon: (callback) => void setImmediate(callback),
-      dialer: counting(webSocketDialer()),
+      dialer: countHeartbeats(webSocketDialer()),
     },
   );
 }
 
-/** All groups have a leader, and have come to rest where they may; what a start leaves behind is over. */
+/** Waits until all groups have a leader, are quiescent if enabled, and the work of the start is done. */
 async function settle(groups: number): Promise<void> {
   await until(
-    'all are led',
-    () => all().length === groups * NODES && all().every(({ leader }) => leader),
+    'all groups have a leader',
+    () => getAllGroups().length === groups * NODES && getAllGroups().every(({ leader }) => leader),
     120_000,
   );
   if (settings.quiesceIdleGroups)
-    await until('all rest', () => all().every(({ isQuiet }) => isQuiet), 120_000);
+    await until('all groups are quiescent', () => getAllGroups().every(({ isQuiet }) => isQuiet), 120_000);
   await pause(3_000);
 }
 
@@ -110,15 +110,15 @@ async function memoryBytes(): Promise<number> {
   return process.memoryUsage().rss;
 }
 
-function counting(dialer: Dialer): Dialer {
+function countHeartbeats(dialer: Dialer): Dialer {
   return {
     dial: async (address, events, options) => {
       const connection = await dialer.dial(address, events, options);
-      let isGreeted = false;
+      let hasSentGreeting = false;
       const send = connection.send.bind(connection);
       connection.send = (message) => {
-        if (isGreeted) countBeats(message);
-        isGreeted = true;
+        if (hasSentGreeting) countHeartbeatFrames(message);
+        hasSentGreeting = true;
         send(message);
       };
       return connection;
@@ -126,19 +126,19 @@ function counting(dialer: Dialer): Dialer {
   };
 }
 
-function countBeats(message: Uint8Array): void {
+function countHeartbeatFrames(message: Uint8Array): void {
   readFrames(message, (frame) => {
-    if (isBeat(frame)) beats++;
+    if (isHeartbeat(frame)) heartbeats++;
     return true;
   });
 }
 
-function isBeat(frame: Frame): boolean {
+function isHeartbeat(frame: Frame): boolean {
   if (frame.kind !== 'send') return false;
-  if (frame.service === BEATS) return true;
-  return frame.method === STEP && decodeMessage(frame.payload).message.kind.startsWith('heartbeat');
+  if (frame.service === PEER_SERVICE_ID) return true;
+  return frame.method === STEP_METHOD_ID && decodeMessage(frame.payload).message.kind.startsWith('heartbeat');
 }
 
-function sumOfTerms(): number {
-  return all().reduce((sum, { term }) => sum + term, 0);
+function sumTerms(): number {
+  return getAllGroups().reduce((sum, { term }) => sum + term, 0);
 }

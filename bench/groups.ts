@@ -1,4 +1,4 @@
-/** What groups cost that have nothing to do: 1, 50 and 200 of them on three nodes, which beat or rest. */
+/** Measures the cost of 1, 50 and 200 idle groups on three nodes, with heartbeats and with quiescence. */
 import { fileURLToPath } from 'node:url';
 import type { GroupsRow } from './groups-nodes.js';
 import { runClient } from './processes.js';
@@ -8,9 +8,9 @@ const COUNTS = [1, 50, 200];
 
 export async function benchGroups(): Promise<readonly GroupsRow[]> {
   const rows: GroupsRow[] = [];
-  for (const resting of ['', 'resting']) {
+  for (const mode of ['', 'quiescent']) {
     for (const count of COUNTS) {
-      rows.push((await runClient('groups-nodes', [String(count), resting])) as GroupsRow);
+      rows.push((await runClient('groups-nodes', [String(count), mode])) as GroupsRow);
     }
   }
   return rows;

@@ -1,6 +1,6 @@
 import { quantile } from './quantiles.js';
 
-/** What a client process has measured, as it prints it. */
+/** Result of a client process, printed as JSON. */
 export interface LanesResult {
   readonly perSecond: number;
   readonly p50Ms: number;
@@ -8,21 +8,21 @@ export interface LanesResult {
 }
 
 export interface LanesOptions {
-  /** Calls that are under way at any time. */
+  /** Calls in flight at any time. */
   readonly inFlight: number;
   readonly count: number;
 }
 
-/** How many calls `measureLanes` makes for each that it counts. */
-export const WITH_WARM_UP = 1.25;
+/** Total calls of `measureLanes` relative to the calls measured. */
+export const WARM_UP_FACTOR = 1.25;
 const KEYS = 1_000;
 
-/** Keeps `inFlight` calls under way until `count` are answered, after a quarter as many to warm up. */
+/** Keeps `inFlight` calls in flight until `count` have finished, after a warm-up with a quarter as many. */
 export async function measureLanes(
   { count, inFlight }: LanesOptions,
   call: (key: string) => Promise<unknown>,
 ): Promise<LanesResult> {
-  await run({ inFlight, count: Math.ceil(count * (WITH_WARM_UP - 1)) }, call);
+  await run({ inFlight, count: Math.ceil(count * (WARM_UP_FACTOR - 1)) }, call);
   const startMs = performance.now();
   const latenciesMs = await run({ inFlight, count }, call);
   const perSecond = (latenciesMs.length / (performance.now() - startMs)) * 1_000;
@@ -30,14 +30,14 @@ export async function measureLanes(
   return { perSecond, p50Ms: quantile(sorted, 0.5), p99Ms: quantile(sorted, 0.99) };
 }
 
-/** @returns Every call's time. */
+/** @returns The latency of every call. */
 async function run(
   { count, inFlight }: LanesOptions,
   call: (key: string) => Promise<unknown>,
 ): Promise<readonly number[]> {
   const latenciesMs: number[] = [];
   let started = 0;
-  const lane = async (): Promise<void> => {
+  const runLane = async (): Promise<void> => {
     while (started < count) {
       const key = `key-${started++ % KEYS}`;
       const sentMs = performance.now();
@@ -45,6 +45,6 @@ async function run(
       latenciesMs.push(performance.now() - sentMs);
     }
   };
-  await Promise.all(Array.from({ length: inFlight }, lane));
+  await Promise.all(Array.from({ length: inFlight }, runLane));
   return latenciesMs;
 }

@@ -2,63 +2,72 @@ import { type FileHandle, mkdtemp, open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Index, NodeId, Term } from '@decoraft/raft';
-import { type DurableStorage, durableStorage, statisticsOf } from '@decoraft/storage';
-import { medianOf } from './quantiles.js';
+import { type DurableStorage, durableStorage, getStatistics } from '@decoraft/storage';
+import { getMedianRow } from './quantiles.js';
 
 type Log = Awaited<ReturnType<DurableStorage['open']>>;
 
 const TERM = 1 as Term;
-const NOBODY = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
+const EMPTY_CONFIGURATION = {
+  voters: [],
+  votersOutgoing: [],
+  learners: [],
+  learnersNext: [],
+  autoLeave: false,
+};
 const ENTRY_BYTES = 256;
 const LEVELS = [
-  { waiting: 1, appends: 500 },
-  { waiting: 64, appends: 16_000 },
-  { waiting: 512, appends: 100_000 },
+  { pending: 1, appends: 500 },
+  { pending: 64, appends: 16_000 },
+  { pending: 512, appends: 100_000 },
 ] as const satisfies readonly Level[];
-/** Short and many, in turn with the bare loop: what else the machine does meets both alike. */
+/** Many short rounds, alternating with the plain loop, so that other load on the computer affects both equally. */
 const ROUNDS = 15;
-/** The log is compacted whenever it grew by so much, as a node does: from then on its segments are used again. */
-const COMPACT_EVERY_BYTES = 48 << 20;
-const FILL_BYTES = 4 * COMPACT_EVERY_BYTES;
-/** The size of the file that the bare loop writes over and over, and of its largest batch. */
-const BARE_FILE_BYTES = 64 << 20;
-const BARE_BATCH_BYTES = 1 << 20;
+/** Compacts the log after this growth, like a node does. Its segments are reused from then on. */
+const COMPACTION_INTERVAL_BYTES = 48 << 20;
+const FILL_BYTES = 4 * COMPACTION_INTERVAL_BYTES;
+/** Size of the file that the plain loop overwrites repeatedly, and of its largest batch. */
+const PLAIN_FILE_BYTES = 64 << 20;
+const PLAIN_BATCH_BYTES = 1 << 20;
 
-/** One row of the table: durable appends of 256 bytes each, the log alone and a bare loop in the same run. */
+/** Durable appends of 256 bytes: the log, and a plain loop in the same run. */
 export interface LogRow {
-  readonly waiting: number;
+  readonly pending: number;
   readonly perSecond: number;
-  /** Write and asynchronous fdatasync of all that waits, over a file that is all there; no frame, no checksum. */
-  readonly barePerSecond: number;
-  /** The median of those of all rounds. */
+  /**
+   * Plain loop: writes all pending appends and calls fdatasync, in a preallocated file, without framing or
+   * checksums.
+   */
+  readonly plainPerSecond: number;
+  /** Median ratio of all rounds. */
   readonly ratio: number;
   readonly appendsPerSync: number;
-  /** Processor time of an append, all threads together: what the machine's load and the disk's pace do not change. */
+  /** CPU time per append in all threads. Load and disk speed hardly affect it. */
   readonly cpuMicros: number;
-  readonly bareCpuMicros: number;
+  readonly plainCpuMicros: number;
 }
 
-/** What is measured: so many appends one after the other, as often at once as there are writers. */
+/** A log under test. */
 interface Appendable {
   append(): Promise<void>;
 }
 
-/** Measures log and bare loop in turn, `ROUNDS` times, and takes the round of the median ratio. */
+/** Alternates between log and plain loop for `ROUNDS` rounds and returns the round with the median ratio. */
 export async function benchLog(): Promise<readonly LogRow[]> {
   const directory = await mkdtemp(join(tmpdir(), 'decoraft-log-'));
   try {
     const storage = durableStorage(join(directory, 'log'));
     const log = new LogUnderTest(await storage.open({ nodeId: 'bench' as NodeId }));
-    const bare = await BareLog.create(join(directory, 'bare'));
-    await pace(log, { appends: FILL_BYTES / ENTRY_BYTES, waiting: 512 });
+    const plain = await PlainLog.create(join(directory, 'plain'));
+    await runWriters(log, { appends: FILL_BYTES / ENTRY_BYTES, pending: 512 });
     const rows: LogRow[] = [];
     for (const level of LEVELS) {
       const rounds: LogRow[] = [];
-      for (let round = 0; round < ROUNDS; round++) rounds.push(await measure(log, bare, level));
-      rows.push(medianOf(rounds, ({ ratio }) => ratio));
+      for (let round = 0; round < ROUNDS; round++) rounds.push(await measure(log, plain, level));
+      rows.push(getMedianRow(rounds, ({ ratio }) => ratio));
     }
     await log.close();
-    await bare.close();
+    await plain.close();
     return rows;
   } finally {
     await rm(directory, { recursive: true, force: true });
@@ -66,24 +75,24 @@ export async function benchLog(): Promise<readonly LogRow[]> {
 }
 
 interface Level {
-  readonly waiting: number;
+  readonly pending: number;
   readonly appends: number;
 }
 
-async function measure(log: LogUnderTest, bare: BareLog, level: Level): Promise<LogRow> {
-  const { appends, waiting } = level;
+async function measure(log: LogUnderTest, plain: PlainLog, level: Level): Promise<LogRow> {
+  const { appends, pending } = level;
   const before = log.fdatasyncs;
-  const { cpuMicros, perSecond } = await pace(log, level);
+  const { cpuMicros, perSecond } = await runWriters(log, level);
   const appendsPerSync = appends / (log.fdatasyncs - before);
-  const { cpuMicros: bareCpuMicros, perSecond: barePerSecond } = await pace(bare, level);
-  const ratio = perSecond / barePerSecond;
-  return { waiting, perSecond, barePerSecond, ratio, appendsPerSync, cpuMicros, bareCpuMicros };
+  const { cpuMicros: plainCpuMicros, perSecond: plainPerSecond } = await runWriters(plain, level);
+  const ratio = perSecond / plainPerSecond;
+  return { pending, perSecond, plainPerSecond, ratio, appendsPerSync, cpuMicros, plainCpuMicros };
 }
 
-/** So many writers append, each the next one when the last is durable. */
-async function pace(
+/** Runs `pending` writers. Each appends the next entry when its last one is durable. */
+async function runWriters(
   log: Appendable,
-  { appends, waiting }: Level,
+  { appends, pending }: Level,
 ): Promise<{ readonly perSecond: number; readonly cpuMicros: number }> {
   let left = appends;
   const write = async (): Promise<void> => {
@@ -91,7 +100,7 @@ async function pace(
   };
   const startMs = performance.now();
   const cpuBefore = process.cpuUsage();
-  await Promise.all(Array.from({ length: waiting }, write));
+  await Promise.all(Array.from({ length: pending }, write));
   const { system, user } = process.cpuUsage(cpuBefore);
   const perSecond = (appends / (performance.now() - startMs)) * 1_000;
   return { perSecond, cpuMicros: (system + user) / appends };
@@ -100,7 +109,7 @@ async function pace(
 class LogUnderTest implements Appendable {
   readonly #log: Log;
   readonly #data = new Uint8Array(ENTRY_BYTES).fill(0x78);
-  #compactAt = COMPACT_EVERY_BYTES / ENTRY_BYTES;
+  #compactAt = COMPACTION_INTERVAL_BYTES / ENTRY_BYTES;
   #compacting: Promise<void> | undefined;
 
   constructor(log: Log) {
@@ -108,7 +117,7 @@ class LogUnderTest implements Appendable {
   }
 
   get fdatasyncs(): number {
-    return statisticsOf(this.#log)?.fdatasyncs ?? 0;
+    return getStatistics(this.#log)?.fdatasyncs ?? 0;
   }
 
   append(): Promise<void> {
@@ -116,7 +125,7 @@ class LogUnderTest implements Appendable {
     const entry = { index, term: TERM, kind: 'normal', data: this.#data } as const;
     const appended = this.#log.append({ entries: [entry] });
     if (index >= this.#compactAt) {
-      this.#compactAt = index + COMPACT_EVERY_BYTES / ENTRY_BYTES;
+      this.#compactAt = index + COMPACTION_INTERVAL_BYTES / ENTRY_BYTES;
       this.#compacting = this.#compact(index);
     }
     return appended;
@@ -132,17 +141,20 @@ class LogUnderTest implements Appendable {
     const chunks = (async function* () {
       yield data;
     })();
-    await this.#log.saveSnapshot({ index, term: TERM, configuration: NOBODY }, chunks);
+    await this.#log.saveSnapshot({ index, term: TERM, configuration: EMPTY_CONFIGURATION }, chunks);
     await this.#log.compact(index);
   }
 }
 
-/** What no log can do without: all that waits in one write and one fdatasync, in a file that is all there. */
-class BareLog implements Appendable {
+/**
+ * The minimum that any durable log must do: one write and one fdatasync for all pending appends, in a preallocated
+ * file.
+ */
+class PlainLog implements Appendable {
   readonly #file: FileHandle;
   readonly #data = new Uint8Array(ENTRY_BYTES).fill(0x78);
-  readonly #batch = new Uint8Array(BARE_BATCH_BYTES);
-  #waiting: (() => void)[] = [];
+  readonly #batch = new Uint8Array(PLAIN_BATCH_BYTES);
+  #pending: (() => void)[] = [];
   #flushing = false;
   #position = 0;
 
@@ -150,18 +162,18 @@ class BareLog implements Appendable {
     this.#file = file;
   }
 
-  static async create(path: string): Promise<BareLog> {
+  static async create(path: string): Promise<PlainLog> {
     const file = await open(path, 'w+');
     const zeros = new Uint8Array(1 << 20);
-    for (let at = 0; at < BARE_FILE_BYTES; at += zeros.length) await file.write(zeros, 0, zeros.length, at);
+    for (let at = 0; at < PLAIN_FILE_BYTES; at += zeros.length) await file.write(zeros, 0, zeros.length, at);
     await file.sync();
-    return new BareLog(file);
+    return new PlainLog(file);
   }
 
   append(): Promise<void> {
     return new Promise((resolve) => {
-      this.#batch.set(this.#data, this.#waiting.length * ENTRY_BYTES);
-      this.#waiting.push(resolve);
+      this.#batch.set(this.#data, this.#pending.length * ENTRY_BYTES);
+      this.#pending.push(resolve);
       if (!this.#flushing) void this.#flush();
     });
   }
@@ -173,16 +185,16 @@ class BareLog implements Appendable {
   async #flush(): Promise<void> {
     this.#flushing = true;
     await Promise.resolve();
-    while (this.#waiting.length > 0) {
-      const waiting = this.#waiting;
-      this.#waiting = [];
-      const length = waiting.length * ENTRY_BYTES;
-      if (this.#position + length > BARE_FILE_BYTES) this.#position = 0;
+    while (this.#pending.length > 0) {
+      const pending = this.#pending;
+      this.#pending = [];
+      const length = pending.length * ENTRY_BYTES;
+      if (this.#position + length > PLAIN_FILE_BYTES) this.#position = 0;
       await this.#file.write(this.#batch, 0, length, this.#position);
       await this.#file.datasync();
       this.#position += length;
-      for (const resolve of waiting) resolve();
-      // Whoever appends again in this turn shares the next flush.
+      for (const resolve of pending) resolve();
+      // Appends made in this turn share the next flush.
       await Promise.resolve();
     }
     this.#flushing = false;

@@ -1,6 +1,6 @@
 /**
- * Measures calls, streams, the log alone, durable commands, queries, services, rings, arguments and the generator, prints their tables,
- * and writes JSON to `bench/results/`; with `--long`, also what takes more than a minute each: a restart, a follower that catches up, and a fan-out of events.
+ * Runs the benchmarks, prints their tables, and writes the results as JSON to `bench/results/`. `--long` includes
+ * benchmarks that take more than a minute each.
  */
 import { mkdir, writeFile } from 'node:fs/promises';
 import { loadavg } from 'node:os';
@@ -25,30 +25,33 @@ import { benchSharding } from './sharding.js';
 const RESULTS = fileURLToPath(new URL('results/', import.meta.url));
 const HELP = `npm run bench [-- --long]
 
-Measures remote calls, streams, the log alone, durable commands, queries, services, rings, arguments and the generator, and writes
-JSON to bench/results/.
+Measures remote calls, streams, the log, durable commands, queries, services, hash rings, argument encoding and the
+code generator. Writes JSON to bench/results/.
 
-  --long  also a restart with 1,000,000 entries, and a follower that is 500,000 entries behind and catches up
-          (npx tsx bench/restart.ts, npx tsx bench/catch-up.ts); each takes a minute or two, and 500 MB of disk;
-          and events to 1,000 subscribers of one key (npx tsx bench/fan-out.ts), and what groups cost that have
-          nothing to do (npx tsx bench/groups.ts)
-  --help  this`;
+  --long  Also run benchmarks that take a minute or two each. You can run them separately with npx tsx:
+            bench/restart.ts    start of a node with 1,000,000 log entries; needs 500 MB of disk
+            bench/catch-up.ts   a follower that lags by 500,000 entries; needs 500 MB of disk
+            bench/fan-out.ts    events to 1,000 subscribers of one key
+            bench/groups.ts     the cost of idle groups
+  --help  Show this help.
 
-const { long: isLong } = optionsOrExit();
+npx tsx bench/transactions.ts measures the cost of rolling back commands.`;
+
+const { long: isLong } = parseOptionsOrExit();
 const [loadBefore] = loadavg();
 
-console.log('RPC calls per second, beside bare ws and msgpackr with the same batching, in one run:');
+console.log('RPC calls per second, compared with plain ws and msgpackr with the same batching:');
 const rpc = await benchRpc({ inFlight: [1, 64, 512] });
 console.table(rpc.map(rounded));
 
 console.log(
-  '100,000 items of 1 KiB to a slow reader and to a slow handler, and unary calls beside them, in ms:',
+  '100,000 items of 1 KiB to a slow reader and to a slow handler, with concurrent unary calls, in ms:',
 );
 const streams = await benchStreams();
 console.table(streams.map(rounded));
 
 console.log(
-  'Durable appends per second: 256 bytes, the log alone beside a bare loop of write and fdatasync:',
+  'Durable appends of 256 bytes per second: the log alone, compared with a plain loop of write and fdatasync:',
 );
 const log = await benchLog();
 console.table(log.map(rounded));
@@ -56,31 +59,33 @@ console.table(log.map(rounded));
 console.log('Durable commands per second: 256-byte values, three node processes, one client process:');
 const durable = await benchDurable();
 console.table(durable.rows.map(rounded));
-console.log(`the disk alone: ${Math.round(durable.diskSyncsPerSecond)} fdatasyncs per second`);
+console.log(`disk alone: ${Math.round(durable.diskSyncsPerSecond)} fdatasyncs per second`);
 
-console.log('Queries per second by level, three node processes, one client process:');
+console.log('Queries per second by consistency level, three node processes, one client process:');
 const reads = await benchReads();
 console.table(reads.map(rounded));
 
 console.log(
-  'Calls of one service while another streams 100,000 items to a slow reader on the same connection:',
+  'Calls to one service while another streams 100,000 items to a slow reader over the same connection:',
 );
 const onePort = await benchOnePort();
 console.table(onePort.map(rounded));
 
 console.log(
-  'Keys that move when one of ten members leaves or comes, in shares of the ideal, and lookups per second:',
+  'Keys that move when a member leaves or joins a ring of ten, relative to the ideal, and lookups per second:',
 );
 const sharding = benchSharding();
 console.table(sharding.moving.map(rounded));
-console.log('How far shares are from their weights, at worst, in percent:');
+console.log('Largest deviation of shares from their weights, in percent:');
 console.table(sharding.weights.map(rounded));
 
-console.log('Arguments by position beside the same as MessagePack, written, and read and checked, in µs:');
+console.log('Positional encoding of arguments compared with MessagePack, in µs:');
 const positional = benchPositional();
 console.table(positional.map(rounded));
 
-console.log('The generator on 100 machines of 20 operations, beside the compiler on the same files, in ms:');
+console.log(
+  'Code generation for 100 machines with 20 operations each, compared with type-checking the same files, in ms:',
+);
 const codegen = await benchCodegen();
 console.table(codegen.map(rounded));
 
@@ -104,42 +109,40 @@ const results = {
   ...long,
 };
 await writeFile(path, `${JSON.stringify(results, null, 2)}\n`);
-console.log(`the load of the machine was ${load.map((value) => value?.toFixed(1)).join(' before, and is ')}`);
-console.log(`written to ${path}`);
+console.log(`load average: ${load.map((value) => value?.toFixed(1)).join(' before, ')} after`);
+console.log(`results written to ${path}`);
 
 async function benchLong() {
   console.log(
-    'A start with 1,000,000 entries and a snapshot at 900,000, beside a bare read of the same files:',
+    'Start of a node with 1,000,000 entries and a snapshot at 900,000, compared with reading the same files:',
   );
   const restart = await benchRestart();
   console.table(restart.map(rounded));
 
-  console.log('500 commands a second by the clock, while a follower gets 500,000 entries as a snapshot:');
+  console.log('500 commands per second while a follower receives a snapshot of 500,000 entries:');
   const catchUp = await benchCatchUp();
   console.table(catchUp.rows.map(rounded));
-  console.log(`it has caught up ${catchUp.catchUpSeconds.toFixed(1)} s after its process was started`);
+  console.log(`the follower caught up ${catchUp.catchUpSeconds.toFixed(1)} s after its start`);
 
-  console.log(
-    'One event a command to 1,000 subscribers, each with its connection, beside bare ws in the same round:',
-  );
+  console.log('One event per command to 1,000 subscribers with a connection each, compared with plain ws:');
   const fanOut = await benchFanOut();
   console.table(fanOut.deliveries.map(rounded));
-  console.log('Commands one by one with these subscribers, and with one more whose process stands still:');
+  console.log(
+    'Latency of sequential commands with these subscribers, and with another one whose process is stopped:',
+  );
   console.table(fanOut.commands.map(rounded));
 
-  console.log('Once, twice and ten times what three nodes serve: commands of 1 KiB to 64 KiB, by the clock:');
+  console.log('Commands of 1 KiB to 64 KiB at 1, 2 and 10 times the capacity of three nodes:');
   const overload = await benchOverload();
   console.table(overload.map(rounded));
 
-  console.log(
-    '1, 50 and 200 groups with nothing to do on three nodes: messages between two of them, and what each node pays:',
-  );
+  console.log('1, 50 and 200 idle groups on three nodes: messages between two nodes, and cost per node:');
   const groups = await benchGroups();
   console.table(groups.map(rounded));
   return { restart, catchUp, fanOut, overload, groups };
 }
 
-function optionsOrExit() {
+function parseOptionsOrExit() {
   try {
     const { values } = parseArgs({ options: { long: { type: 'boolean' }, help: { type: 'boolean' } } });
     if (!values.help) return values;

@@ -1,6 +1,6 @@
 const SAMPLE_MS = 5;
 
-/** How much more memory this process has held at once than when it was last asked. */
+/** Measures the peak growth of this process's resident memory. */
 export class MemoryPeak {
   #startBytes = process.memoryUsage.rss();
   #peakBytes = this.#startBytes;
@@ -11,11 +11,11 @@ export class MemoryPeak {
     }, SAMPLE_MS).unref();
   }
 
-  /** In bytes; begins anew from what is held now. */
+  /** Returns the growth in bytes since the last call, and restarts the measurement. */
   take(): number {
-    const grownBytes = this.#peakBytes - this.#startBytes;
+    const growthBytes = this.#peakBytes - this.#startBytes;
     this.#startBytes = process.memoryUsage.rss();
     this.#peakBytes = this.#startBytes;
-    return grownBytes;
+    return growthBytes;
   }
 }

@@ -1,4 +1,4 @@
-/** The client process of `one-port.ts`: `one-port-client ADDRESS`. */
+/** Client process of `one-port.ts`: `one-port-client ADDRESS`. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from 'decoraft/client';
 import { Member } from 'decoraft/membership';
@@ -7,20 +7,20 @@ import { GreeterClient } from '../test/services/generated/greeter.client.js';
 import { quantile } from './quantiles.js';
 
 const ITEMS = 100_000;
-/** So the reader takes some seconds: many times as long as the server needs for all of them. */
+/** The slow reader takes several seconds, many times as long as the server needs to send all items. */
 const READER = { items: 200, pauseMs: 10 } as const;
 const IDLE_CALLS = 3_000;
 const MEBIBYTE = 1024 * 1024;
 
 export interface OnePortRow {
-  readonly meanwhile: string;
+  readonly load: string;
   readonly calls: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Items that the slow reader was given a second; 0 where there is no stream. */
+  /** Items per second received by the slow reader; 0 without a stream. */
   readonly itemsPerSecond: number;
-  /** How much larger the node was at its largest than before, in MiB. */
-  readonly grewMebibytes: number;
+  /** Peak growth of the node's memory, in MiB. */
+  readonly growthMebibytes: number;
 }
 
 const [address = ''] = process.argv.slice(2);
@@ -33,45 +33,47 @@ const member = await Member.join(cluster, { address: 'bench:1', groups: ['client
 
 const rssBytes = async (): Promise<number> => (await node.service('probe').call('rssBytes')) as number;
 
-await rowOf('warm-up', { stream: true });
+await measure('warm-up', { stream: true });
 console.log(
   JSON.stringify([
-    await rowOf('nothing', {}),
-    await rowOf('a stream to a slow reader', { stream: true }),
-    await rowOf('a stream, and commands in both groups', { stream: true, commands: true }),
+    await measure('none', {}),
+    await measure('a stream to a slow reader', { stream: true }),
+    await measure('a stream, and commands in both groups', { stream: true, commands: true }),
   ]),
 );
 await member.leave();
 
-async function rowOf(
-  meanwhile: string,
+async function measure(
+  load: string,
   { commands = false, stream = false }: { readonly commands?: boolean; readonly stream?: boolean },
 ): Promise<OnePortRow> {
   const before = await rssBytes();
   let largest = before;
-  const over = new AbortController();
-  const others = commands ? [visits, stock].map((counter) => repeat(over.signal, () => counter.add(1))) : [];
-  const beganMs = performance.now();
-  const reading = stream ? readSlowly().finally(() => over.abort()) : undefined;
+  const finished = new AbortController();
+  const others = commands
+    ? [visits, stock].map((counter) => repeat(finished.signal, () => counter.add(1)))
+    : [];
+  const startMs = performance.now();
+  const reading = stream ? readSlowly().finally(() => finished.abort()) : undefined;
   const latenciesMs: number[] = [];
-  while (stream ? !over.signal.aborted : latenciesMs.length < IDLE_CALLS) {
+  while (stream ? !finished.signal.aborted : latenciesMs.length < IDLE_CALLS) {
     const sentMs = performance.now();
     await host.greet('Ada');
     latenciesMs.push(performance.now() - sentMs);
     if (latenciesMs.length % 100 === 0) largest = Math.max(largest, await rssBytes());
   }
   await reading;
-  const seconds = (performance.now() - beganMs) / 1_000;
-  over.abort();
+  const seconds = (performance.now() - startMs) / 1_000;
+  finished.abort();
   await Promise.all(others);
   const sorted = latenciesMs.toSorted((left, right) => left - right);
   return {
-    meanwhile,
+    load,
     calls: sorted.length,
     p50Ms: quantile(sorted, 0.5),
     p99Ms: quantile(sorted, 0.99),
     itemsPerSecond: stream ? ITEMS / seconds : 0,
-    grewMebibytes: (largest - before) / MEBIBYTE,
+    growthMebibytes: (largest - before) / MEBIBYTE,
   };
 }
 
@@ -83,8 +85,8 @@ async function readSlowly(): Promise<void> {
   let count = 0;
   for await (const item of greeter.with({ timeoutMs: 120_000 }).count(ITEMS)) {
     count += 1;
-    if (item !== count) throw new Error(`item ${count} was ${item}`);
+    if (item !== count) throw new Error(`expected item ${count}, got ${item}`);
     if (count % READER.items === 0) await pause(READER.pauseMs);
   }
-  if (count !== ITEMS) throw new Error(`${count} items of ${ITEMS} arrived`);
+  if (count !== ITEMS) throw new Error(`received ${count} of ${ITEMS} items`);
 }

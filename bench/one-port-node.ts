@@ -1,5 +1,5 @@
-/** A node with all that one port can serve: two groups of two machines each, a membership, and three services. */
-import { startNode, valueService } from 'decoraft/server';
+/** A node with everything that one port can serve: two groups with two machines each, membership, and three services. */
+import { startNode, createFunctionService } from 'decoraft/server';
 import { Counter } from '../examples/counter/src/counter.machine.js';
 import '../examples/counter/src/generated/operations.js';
 import { KeyValue } from '../examples/key-value/src/key-value.machine.js';
@@ -20,6 +20,6 @@ await startNode({
   services: {
     greeter: new Greeter(),
     host: new Greeter('welcome'),
-    probe: valueService({ rssBytes: () => process.memoryUsage.rss() }),
+    probe: createFunctionService({ rssBytes: () => process.memoryUsage.rss() }),
   },
 });

@@ -1,6 +1,6 @@
 /**
- * One port that serves two groups, a membership and three services: unary calls over the connection on which another
- * service streams 100,000 items to a slow reader, beside the same calls with nothing else on it.
+ * Measures one port that serves two groups, membership and three services: latency of unary calls while another
+ * service streams 100,000 items to a slow reader over the same connection, and without load.
  */
 import { fileURLToPath } from 'node:url';
 import type { OnePortRow } from './one-port-client.js';

@@ -1,6 +1,6 @@
 /**
- * What three node processes serve at once, twice and ten times the load that they can serve; the commands have 1 KiB to
- * 64 KiB, and begin by the clock in three client processes.
+ * Measures throughput of three node processes at 1, 2 and 10 times their capacity. Commands have 1 KiB to 64 KiB and
+ * start at a fixed rate in three client processes.
  */
 import { OverloadCluster } from '../test/overload/overload-cluster.js';
 
@@ -9,25 +9,25 @@ const SECONDS = 15;
 const CLIENTS = ['a', 'b', 'c'] as const;
 const MEBIBYTE = 1024 * 1024;
 
-/** One row of the table. */
+/** Results at one load. */
 export interface OverloadRow {
-  /** Against what 64 commands in flight, begun one after the other, were served in the same run. */
+  /** Relative to the throughput with 64 commands in flight in the same run. */
   readonly offeredTimes: number;
   readonly offeredPerSecond: number;
-  /** Acknowledged while the load lasted. */
+  /** Commands acknowledged during the load. */
   readonly servedPerSecond: number;
-  /** Of those that were acknowledged, of the slowest client. */
+  /** Latency of acknowledged commands, of the slowest client. */
   readonly p99Ms: number;
-  /** Of one client beside them with one command at a time. */
+  /** Throughput of an additional client with one command at a time. */
   readonly politePerSecond: number;
-  /** Ended as `Overloaded`, of all. */
+  /** Commands of all clients that failed with `Overloaded`. */
   readonly overloaded: number;
-  /** The most resident memory that any node had so far, in MiB. */
+  /** Highest resident memory of any node so far, in MiB. */
   readonly peakMebibytes: number;
 }
 
 export async function benchOverload(): Promise<readonly OverloadRow[]> {
-  const cluster = await OverloadCluster.start({ leastBytes: 1_024, mostBytes: 65_536 });
+  const cluster = await OverloadCluster.start({ minBytes: 1_024, maxBytes: 65_536 });
   try {
     const [base] = await cluster.run([{ name: 'base', seconds: 5, inFlight: 64, timeoutMs: 60_000 }]);
     const capacity = base?.perSecond ?? 0;

@@ -1,38 +1,38 @@
 const TICK_MS = 2;
 
-/** Begins something at a steady rate, whether what was begun before has ended or not. */
+/** Starts an action at a steady rate, whether or not earlier ones have finished. */
 export class Pace {
   readonly #intervalMs: number;
-  readonly #act: (number: number) => Promise<void>;
-  #begun = 0;
+  readonly #action: (number: number) => Promise<void>;
+  #started = 0;
 
-  constructor(perSecond: number, act: (number: number) => Promise<void>) {
+  constructor(perSecond: number, action: (number: number) => Promise<void>) {
     this.#intervalMs = 1_000 / perSecond;
-    this.#act = act;
+    this.#action = action;
   }
 
   /**
-   * Goes on until `work` has ended, and waits for what is under way.
+   * Runs until `work` has finished, then awaits the actions in flight.
    *
-   * @returns How long each took, in milliseconds, from when it was due: what could not begin in time is late as well.
+   * @returns Milliseconds from when each action was due until it finished. Includes delays of the start.
    */
   async whileRunning(work: () => Promise<void>): Promise<readonly number[]> {
     const latenciesMs: number[] = [];
-    const underWay: Promise<void>[] = [];
+    const inFlight: Promise<void>[] = [];
     let dueMs = performance.now();
-    const one = async (due: number): Promise<void> => {
-      await this.#act(this.#begun++);
-      latenciesMs.push(performance.now() - due);
+    const runAction = async (dueAtMs: number): Promise<void> => {
+      await this.#action(this.#started++);
+      latenciesMs.push(performance.now() - dueAtMs);
     };
     const timer = setInterval(() => {
-      for (; dueMs <= performance.now(); dueMs += this.#intervalMs) underWay.push(one(dueMs));
+      for (; dueMs <= performance.now(); dueMs += this.#intervalMs) inFlight.push(runAction(dueMs));
     }, TICK_MS);
     try {
       await work();
     } finally {
       clearInterval(timer);
     }
-    await Promise.all(underWay);
+    await Promise.all(inFlight);
     return latenciesMs;
   }
 }

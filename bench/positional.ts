@@ -1,14 +1,14 @@
 /**
- * Arguments by position beside the same as MessagePack: bytes, and how long writing them takes the client, and reading and
- * checking them the server. Both sides are what the generator emitted for machines of this repository.
+ * Compares positional encoding of arguments with MessagePack: size, time to encode on the client, and time to decode
+ * and validate on the server. Both use code generated for machines of this repository.
  *
- *     npx tsx bench/positional.ts
+ * npx tsx bench/positional.ts
  */
 import { fileURLToPath } from 'node:url';
 import type { ArgumentsEncoder, OperationTable } from '@decoraft/protocol';
 import { readArguments } from '@decoraft/protocol';
 import { decodeValue, encodeValue } from '@decoraft/rpc';
-import { operationsOf, type StateMachine } from '@decoraft/state-machine';
+import { getOperations, type StateMachine } from '@decoraft/state-machine';
 import type { Cluster } from 'decoraft/client';
 import { KeyValueClient } from '../examples/key-value/src/generated/key-value.client.js';
 import '../examples/key-value/src/generated/operations.js';
@@ -16,19 +16,19 @@ import { KeyValue } from '../examples/key-value/src/key-value.machine.js';
 import { MemberRegistryClient } from '../packages/membership/src/registry/generated/member-registry.client.js';
 import '../packages/membership/src/registry/generated/operations.js';
 import { MemberRegistry } from '../packages/membership/src/registry/member-registry.machine.js';
-import { medianOf } from './quantiles.js';
+import { getMedianRow } from './quantiles.js';
 import { rounded } from './rounded.js';
 
 export interface PositionalBenchRow {
-  readonly what: string;
+  readonly scenario: string;
   readonly bytes: number;
   readonly msgpackBytes: number;
-  /** Of one call: by position, and as MessagePack. */
+  /** Time per call, positional and as MessagePack. */
   readonly encodeUs: number;
   readonly msgpackEncodeUs: number;
   readonly decodeUs: number;
   readonly msgpackDecodeUs: number;
-  /** How many times as long, or as large, MessagePack is. */
+  /** MessagePack's time or size divided by that of positional encoding. */
   readonly encodeGain: number;
   readonly decodeGain: number;
   readonly bytesGain: number;
@@ -36,14 +36,14 @@ export interface PositionalBenchRow {
 
 export interface PositionalBenchOptions {
   readonly rounds?: number;
-  /** How long each of the four is measured in a round. */
+  /** Duration of each of the four measurements in a round. */
   readonly roundMs?: number;
 }
 
 const RECORDS = 1_000;
 
-/** What a generated client gives to its cluster. */
-interface Sent {
+/** A command as a generated client passes it to its cluster. */
+interface EncodedCall {
   readonly name: string;
   readonly args: readonly unknown[];
   readonly encode?: ArgumentsEncoder;
@@ -55,7 +55,7 @@ export function benchPositional({
 }: PositionalBenchOptions = {}): readonly PositionalBenchRow[] {
   const keyValue = new KeyValue();
   const registry = new MemberRegistry();
-  const set = sentBy((cluster) => new KeyValueClient(cluster, 'users').set('user:17', 'Ada Lovelace'));
+  const set = captureCall((cluster) => new KeyValueClient(cluster, 'users').set('user:17', 'Ada Lovelace'));
   const request = {
     id: 'worker-17',
     address: '10.0.3.17:2100',
@@ -63,60 +63,60 @@ export function benchPositional({
     groups: ['search', 'thumbnails'],
     timeoutMs: 15_000,
   };
-  const join = sentBy((cluster) => new MemberRegistryClient(cluster, 'members').join(request));
+  const join = captureCall((cluster) => new MemberRegistryClient(cluster, 'members').join(request));
   const silent = Array.from({ length: RECORDS }, (_, at) => ({
     onlineVersion: 100_000 + at,
     lastSeenMs: 1_795_000_000_000 + at * 37,
     id: `worker-${at}`,
     incarnation: 1 + (at % 5),
   }));
-  const mark = sentBy((cluster) => new MemberRegistryClient(cluster, 'members').markOffline(17, silent));
-  const how = { rounds, roundMs };
+  const mark = captureCall((cluster) => new MemberRegistryClient(cluster, 'members').markOffline(17, silent));
+  const options = { rounds, roundMs };
   return [
-    measure('set(key, value)', keyValue, set, how),
-    measure('join(request): an object of five properties', registry, join, how),
-    measure(`markOffline(term, silent): ${RECORDS.toLocaleString('en-US')} records`, registry, mark, how),
+    measure('set(key, value)', keyValue, set, options),
+    measure('join(request): an object of five properties', registry, join, options),
+    measure(`markOffline(term, silent): ${RECORDS.toLocaleString('en-US')} records`, registry, mark, options),
   ];
 }
 
-/** Calls a generated client, to see what it does with its arguments. */
-function sentBy(call: (cluster: Cluster) => unknown): Sent {
-  let sent: Sent | undefined;
-  const command = (given: Sent): Promise<void> => {
-    sent = given;
+/** Calls a generated client and captures the command that it sends. */
+function captureCall(call: (cluster: Cluster) => unknown): EncodedCall {
+  let captured: EncodedCall | undefined;
+  const command = (encoded: EncodedCall): Promise<void> => {
+    captured = encoded;
     return Promise.resolve();
   };
-  // A client asks no more of its cluster for a command.
+  // Generated clients use only this method of the cluster for commands.
   call({ command } as unknown as Cluster);
-  if (!sent) throw new Error('the client called nothing');
-  return sent;
+  if (!captured) throw new Error('the client sent no command');
+  return captured;
 }
 
 function measure(
-  what: string,
+  scenario: string,
   machine: StateMachine,
-  { args, encode, name }: Sent,
+  { args, encode, name }: EncodedCall,
   { roundMs, rounds }: Required<PositionalBenchOptions>,
 ): PositionalBenchRow {
-  const read = readerOf(machine, operationsOf(machine), name);
+  const read = createReader(getOperations(machine), name);
   const bytes = encode?.(args);
-  if (!bytes) throw new Error(`${name} does not travel by position`);
+  if (!bytes) throw new Error(`${name} has no positional encoding`);
   const msgpack = encodeValue(args).slice();
-  const contenders = [
+  const codecs = [
     () => encode?.(args),
     () => encodeValue(args),
     () => read(bytes),
     () => read(msgpack),
   ] as const;
-  // The first round is for the engine to learn what it compiles.
+  // Skip the first round, in which the engine optimizes the code.
   const measured = Array.from({ length: rounds + 1 }, () =>
-    contenders.map((run) => microsecondsOf(run, roundMs)),
+    codecs.map((run) => measureMicroseconds(run, roundMs)),
   ).slice(1);
-  const ofContender = (at: number): number => medianOf(measured, (round) => round[at] ?? 0)[at] ?? 0;
-  const [encodeUs, msgpackEncodeUs] = [ofContender(0), ofContender(1)];
-  const [decodeUs, msgpackDecodeUs] = [ofContender(2), ofContender(3)];
+  const getMedian = (at: number): number => getMedianRow(measured, (round) => round[at] ?? 0)[at] ?? 0;
+  const [encodeUs, msgpackEncodeUs] = [getMedian(0), getMedian(1)];
+  const [decodeUs, msgpackDecodeUs] = [getMedian(2), getMedian(3)];
   return {
-    what,
+    scenario,
     bytes: bytes.length,
     msgpackBytes: msgpack.length,
     encodeUs,
@@ -129,16 +129,16 @@ function measure(
   };
 }
 
-/** As a server reads and checks the arguments of a call, whichever way they came. */
-function readerOf(machine: StateMachine, table: OperationTable, name: string) {
+/** Decodes and validates arguments like a server, in either encoding. */
+function createReader(table: OperationTable, name: string) {
   const operation = table.operations.find((each) => each.name === name);
   if (!operation) throw new Error(`no operation ${name}`);
-  const called = { owner: machine.constructor, operation, types: table.types, where: `bench.${name}` };
+  const called = { operation, types: table.types, where: `bench.${name}` };
   return (bytes: Uint8Array): readonly unknown[] => readArguments(called, bytes, decodeValue);
 }
 
-/** How long one takes, of as many as there is time for. */
-function microsecondsOf(run: () => unknown, roundMs: number): number {
+/** Average duration of `run`, repeated for `roundMs`. */
+function measureMicroseconds(run: () => unknown, roundMs: number): number {
   let count = 0;
   let batch = 1;
   const start = performance.now();
@@ -147,7 +147,7 @@ function microsecondsOf(run: () => unknown, roundMs: number): number {
     count += batch;
     const passed = performance.now() - start;
     if (passed >= roundMs) return (passed * 1_000) / count;
-    // The clock is to be asked too seldom to matter.
+    // Read the clock rarely enough that it does not affect the result.
     if (passed < roundMs / 10) batch *= 2;
   }
 }

@@ -8,39 +8,39 @@ import { promisify } from 'node:util';
 import { connect } from 'decoraft/client';
 import { freePeers, NodeProcess, until } from '../examples/key-value/src/node-process.js';
 
-/** What node is started with so that it runs TypeScript. */
-export const RUNS_TYPESCRIPT = [
+/** Node flags that enable TypeScript. */
+export const TYPESCRIPT_FLAGS = [
   '--import',
   pathToFileURL(createRequire(import.meta.url).resolve('tsx')).href,
 ] as const;
 
-/** A program of this folder, by its name without the end. */
-export function program(name: string): string {
+/** Path of a program in this directory, by its name without extension. */
+export function getProgramPath(name: string): string {
   return fileURLToPath(new URL(`${name}.ts`, import.meta.url));
 }
 
-/** Runs a client process to its end. @returns The JSON that it prints. */
+/** Runs a client process and returns the JSON that it prints. */
 export async function runClient(name: string, args: readonly string[]): Promise<unknown> {
   const { stdout } = await promisify(execFile)(process.execPath, [
-    ...RUNS_TYPESCRIPT,
-    program(name),
+    ...TYPESCRIPT_FLAGS,
+    getProgramPath(name),
     ...args,
   ]);
   return JSON.parse(stdout);
 }
 
 export interface NodesOptions {
-  /** The program of this folder that each node runs. */
+  /** Program in this directory that each node runs. */
   readonly node?: string;
-  /** What the nodes are started with beside their ids, directories and peers. */
+  /** Further start options of the nodes. */
   readonly more?: Readonly<Record<string, unknown>>;
-  /** What Node is started with for each, beside what runs TypeScript. */
+  /** Further Node flags for each node. */
   readonly flags?: (id: string) => readonly string[];
-  /** What ends them. */
+  /** Signal that stops the nodes. */
   readonly signal?: NodeJS.Signals;
 }
 
-/** Three node processes on empty disks, as long as `work` lasts. */
+/** Runs `work` with three node processes on empty disks. */
 export async function withNodes<Result>(
   { flags = () => [], more = {}, node = 'durable-node', signal = 'SIGKILL' }: NodesOptions,
   work: (addresses: readonly string[], directory: string) => Promise<Result>,
@@ -48,8 +48,8 @@ export async function withNodes<Result>(
   const directory = await mkdtemp(join(tmpdir(), 'decoraft-bench-'));
   const peers = await freePeers();
   const processes = Object.keys(peers).map((id) => {
-    const parts = [...flags(id), ...RUNS_TYPESCRIPT, program(node)];
-    return new NodeProcess(id, join(directory, id), peers, { program: parts, more });
+    const command = [...flags(id), ...TYPESCRIPT_FLAGS, getProgramPath(node)];
+    return new NodeProcess(id, join(directory, id), peers, { program: command, more });
   });
   try {
     for (const started of processes) started.start();
@@ -60,8 +60,8 @@ export async function withNodes<Result>(
   }
 }
 
-/** The address of the one that leads, as soon as one does. */
-export async function leaderOf(addresses: readonly string[]): Promise<string> {
+/** Awaits a leader and returns its address. */
+export async function findLeader(addresses: readonly string[]): Promise<string> {
   await using cluster = await connect(addresses, { connectTimeoutMs: 30_000 });
   return await until('a leader is known', async () => {
     const { leader, members } = await cluster.info();

@@ -4,12 +4,12 @@ export function quantile(sorted: readonly number[], share: number): number {
 }
 
 export function median(values: readonly number[]): number {
-  return medianOf(values, (value) => value);
+  return getMedianRow(values, (value) => value);
 }
 
-/** The one in the middle, by what `valueOf` gives; of an even number, the higher of the two. */
-export function medianOf<Row>(rows: readonly Row[], valueOf: (row: Row) => number): Row {
-  const middle = rows.toSorted((left, right) => valueOf(left) - valueOf(right))[rows.length >> 1];
-  if (middle === undefined) throw new Error('nothing was measured');
+/** Returns the row with the median value; for an even number of rows, the upper median. */
+export function getMedianRow<Row>(rows: readonly Row[], getValue: (row: Row) => number): Row {
+  const middle = rows.toSorted((left, right) => getValue(left) - getValue(right))[rows.length >> 1];
+  if (middle === undefined) throw new Error('no rows to take the median of');
   return middle;
 }

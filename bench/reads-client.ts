@@ -1,4 +1,4 @@
-/** The client process of the read benchmark: `reads-client ADDRESSES_AS_JSON LEVEL IN_FLIGHT READS`. */
+/** Client process of `reads.ts`: `reads-client ADDRESSES_AS_JSON LEVEL IN_FLIGHT READS`. */
 import { connect, type Consistency } from 'decoraft/client';
 import { KeyValueClient } from '../examples/key-value/src/generated/key-value.client.js';
 import { measureLanes } from './lanes.js';

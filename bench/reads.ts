@@ -1,39 +1,39 @@
 import { fileURLToPath } from 'node:url';
 import { connect, type Consistency } from 'decoraft/client';
-import { type LanesResult, WITH_WARM_UP } from './lanes.js';
-import { leaderOf, runClient, withNodes } from './processes.js';
-import { medianOf } from './quantiles.js';
+import { type LanesResult, WARM_UP_FACTOR } from './lanes.js';
+import { findLeader, runClient, withNodes } from './processes.js';
+import { getMedianRow } from './quantiles.js';
 import { rounded } from './rounded.js';
 
 const IN_FLIGHT = [64, 512] as const;
 
-/** What is read, and of whom. */
+/** Consistency levels, and whether the client connects to all nodes or only to the leader. */
 const KINDS = [
-  { level: 'local', asked: 'all' },
-  { level: 'session', asked: 'all' },
-  { level: 'lease', asked: 'leader' },
-  { level: 'linearizable', asked: 'all' },
-  { level: 'linearizable', asked: 'leader' },
-] as const satisfies readonly { readonly level: Consistency; readonly asked: 'all' | 'leader' }[];
+  { level: 'local', target: 'all' },
+  { level: 'session', target: 'all' },
+  { level: 'lease', target: 'leader' },
+  { level: 'linearizable', target: 'all' },
+  { level: 'linearizable', target: 'leader' },
+] as const satisfies readonly { readonly level: Consistency; readonly target: 'all' | 'leader' }[];
 type Kind = (typeof KINDS)[number];
 
-/** One row of the table: reads of one client process, from three node processes or their leader alone. */
+/** Reads of one client process from three node processes, or from their leader alone. */
 export interface ReadsRow {
   readonly level: Consistency;
-  readonly asked: 'all' | 'leader';
+  readonly target: 'all' | 'leader';
   readonly inFlight: number;
   readonly perSecond: number;
-  /** Against `local` reads of the same round. */
-  readonly ofLocal: number;
+  /** Relative to `local` reads in the same round. */
+  readonly relativeToLocal: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** Rounds of heartbeats that began for a read. */
+  /** Heartbeat rounds per read. */
   readonly roundsPerRead: number;
 }
 
-type Measured = Omit<ReadsRow, 'ofLocal'>;
+type Measured = Omit<ReadsRow, 'relativeToLocal'>;
 
-/** Runs every kind in turn, some rounds, and takes each kind's median round. */
+/** Runs all kinds in turn for several rounds and returns each kind's median round. */
 export function benchReads({ reads = 20_000, rounds: count = 3 } = {}): Promise<readonly ReadsRow[]> {
   return withNodes({ more: { settings: { leaseReads: true } } }, async (addresses) => {
     const rounds: ReadsRow[] = [];
@@ -41,10 +41,10 @@ export function benchReads({ reads = 20_000, rounds: count = 3 } = {}): Promise<
       for (const inFlight of IN_FLIGHT) rounds.push(...(await measureAll(addresses, { inFlight, reads })));
     }
     return IN_FLIGHT.flatMap((inFlight) =>
-      KINDS.map(({ asked, level }) =>
-        medianOf(
-          rounds.filter((row) => row.inFlight === inFlight && row.level === level && row.asked === asked),
-          ({ ofLocal }) => ofLocal,
+      KINDS.map(({ target, level }) =>
+        getMedianRow(
+          rounds.filter((row) => row.inFlight === inFlight && row.level === level && row.target === target),
+          ({ relativeToLocal }) => relativeToLocal,
         ),
       ),
     );
@@ -60,7 +60,7 @@ async function measureAll(addresses: readonly string[], load: Load): Promise<rea
   const measured: Measured[] = [];
   for (const kind of KINDS) measured.push(await measure(addresses, kind, load));
   const local = measured[0]?.perSecond ?? 1;
-  return measured.map((row) => ({ ...row, ofLocal: row.perSecond / local }));
+  return measured.map((row) => ({ ...row, relativeToLocal: row.perSecond / local }));
 }
 
 async function measure(
@@ -68,19 +68,19 @@ async function measure(
   kind: Kind,
   { inFlight, reads }: Load,
 ): Promise<Measured> {
-  const { asked, level } = kind;
-  const leader = await leaderOf(addresses);
-  const asks = asked === 'leader' ? [leader] : addresses;
-  const before = await roundsOf(addresses);
-  const args = [JSON.stringify(asks), level, `${inFlight}`, `${reads}`];
+  const { target, level } = kind;
+  const leader = await findLeader(addresses);
+  const targets = target === 'leader' ? [leader] : addresses;
+  const before = await countReadRounds(addresses);
+  const args = [JSON.stringify(targets), level, `${inFlight}`, `${reads}`];
   const result = (await runClient('reads-client', args)) as LanesResult;
-  const rounds = (await roundsOf(addresses)) - before;
-  const roundsPerRead = rounds / (reads * WITH_WARM_UP);
-  return { level, asked, inFlight, ...result, roundsPerRead };
+  const rounds = (await countReadRounds(addresses)) - before;
+  const roundsPerRead = rounds / (reads * WARM_UP_FACTOR);
+  return { level, target, inFlight, ...result, roundsPerRead };
 }
 
-/** Rounds of heartbeats that began for reads on any node. */
-async function roundsOf(addresses: readonly string[]): Promise<number> {
+/** Counts heartbeat rounds started for reads on all nodes. */
+async function countReadRounds(addresses: readonly string[]): Promise<number> {
   let rounds = 0;
   for (const address of addresses) {
     await using node = await connect([address]);

@@ -1,7 +1,7 @@
 /**
- * One start, in a process of its own: `restart-node.mjs node DIRECTORY ENTRIES` starts a node on what is in the directory
- * and waits until it has applied so many entries; `restart-node.mjs bare DIRECTORY` reads the same files and does nothing
- * with them. Prints one line of JSON. Plain JavaScript, so that no compiler stands in the memory that is measured.
+ * A single start in a separate process. `restart-node.mjs node DIRECTORY ENTRIES PEERS_AS_JSON` starts a node on the
+ * directory and waits until it has applied all entries; `restart-node.mjs bare DIRECTORY` only reads the same files.
+ * Prints one line of JSON. Plain JavaScript, so that the measured memory does not include a compiler.
  */
 import { open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -19,11 +19,11 @@ const beforeMiB = process.memoryUsage().rss / MEBIBYTE;
 const startMs = performance.now();
 const seconds = () => (performance.now() - startMs) / 1_000;
 const cpuBefore = process.cpuUsage();
-const facts = kind === 'bare' ? await readBare() : await startNode();
+const result = kind === 'bare' ? await readBare() : await startNode();
 const { system, user } = process.cpuUsage(cpuBefore);
 const cpuSeconds = (system + user) / 1e6;
 const peakMiB = process.resourceUsage().maxRSS / KIBIBYTES_PER_MEBIBYTE;
-console.log(JSON.stringify({ ...facts, cpuSeconds, beforeMiB, peakMiB }));
+console.log(JSON.stringify({ ...result, cpuSeconds, beforeMiB, peakMiB }));
 process.exit(0);
 
 async function readBare() {
@@ -45,7 +45,7 @@ async function readBare() {
 async function startNode() {
   const peers = JSON.parse(peersAsJson);
   const server = new RpcServer({ address: peers.a });
-  // No snapshot and no check within what is measured: the next start shall find the same.
+  // Disable snapshots and state checks, so that the next start finds the same files.
   const settings = { snapshotEntries: Number(entries), stateCheckEntries: 0 };
   const raft = new RaftService({ id: 'a', server, storage: durableStorage(directory), settings });
   raft.on('failed', (error) => {

@@ -1,6 +1,6 @@
 /**
- * How long a node with a million entries takes to start, and what memory, beside a bare read of the same files:
- * `npx tsx bench/restart.ts`. Files are in the cache of the system, for both.
+ * Measures start time and memory of a node with a million entries, compared with reading the same files: `npx tsx
+ * bench/restart.ts`. The files are in the page cache in both cases.
  */
 import { execFile } from 'node:child_process';
 import { cp, mkdtemp, rm } from 'node:fs/promises';
@@ -15,31 +15,31 @@ import { rounded } from './rounded.js';
 
 const ENTRIES = 1_000_000;
 const SNAPSHOT_AT = 900_000;
-/** As many as a node keeps behind a snapshot. */
-const TAIL = 10_000;
+/** Entries that a node keeps before a snapshot. */
+const RETAINED_ENTRIES = 10_000;
 const ROUNDS = 3;
 const PROGRAM = fileURLToPath(new URL('restart-node.mjs', import.meta.url));
 
-/** One row of the table; each figure is the median of its rounds. */
+/** Each figure is the median of all rounds. */
 export interface RestartRow {
-  /** Whether all of the log is there, or what a node keeps behind its snapshot. */
+  /** `whole`: the complete log; `compacted`: only the entries that a node keeps around its snapshot. */
   readonly log: 'whole' | 'compacted';
-  /** All files, with their unwritten ends, and with the segments that compaction left to be used again. */
+  /** All files, including preallocated space and segments kept for reuse. */
   readonly megabytes: number;
-  /** Until the snapshot is in the machine, and the log open. */
+  /** Until the snapshot is restored and the log is open. */
   readonly openSeconds: number;
-  /** Until the entries behind it are applied as well. */
+  /** Until the entries after the snapshot are applied, too. */
   readonly seconds: number;
   readonly bareSeconds: number;
-  /** What of `seconds` was work, of all threads: the rest was waiting for the disk, or for other processes. */
+  /** CPU time of all threads. The rest of `seconds` was spent waiting for the disk or other processes. */
   readonly cpuSeconds: number;
-  /** Resident, of a process that has loaded everything and opened nothing. */
+  /** Resident memory after loading all modules and before opening the log. */
   readonly beforeMiB: number;
   readonly peakMiB: number;
   readonly barePeakMiB: number;
 }
 
-interface Start {
+interface StartResult {
   readonly megabytes: number;
   readonly openSeconds: number;
   readonly seconds: number;
@@ -55,7 +55,7 @@ export async function benchRestart(): Promise<readonly RestartRow[]> {
     const [whole, compacted] = [join(directory, 'whole'), join(directory, 'compacted')];
     await writeHistory({ peers, directories: { a: whole }, entries: ENTRIES, snapshotAt: SNAPSHOT_AT });
     await cp(whole, compacted, { recursive: true });
-    await compact(compacted, 'a', SNAPSHOT_AT - TAIL);
+    await compact(compacted, 'a', SNAPSHOT_AT - RETAINED_ENTRIES);
     return [await measure('whole', whole, peers), await measure('compacted', compacted, peers)];
   } finally {
     await rm(directory, { recursive: true, force: true });
@@ -67,30 +67,30 @@ async function measure(
   directory: string,
   peers: Readonly<Record<string, string>>,
 ): Promise<RestartRow> {
-  const bare: Start[] = [];
-  const node: Start[] = [];
+  const bare: StartResult[] = [];
+  const node: StartResult[] = [];
   for (let round = 0; round < ROUNDS; round++) {
     bare.push(await run('bare', directory));
     node.push(await run('node', directory, `${ENTRIES}`, JSON.stringify(peers)));
   }
-  const medianIn = (starts: readonly Start[], name: keyof Start): number =>
+  const getMedian = (starts: readonly StartResult[], name: keyof StartResult): number =>
     median(starts.map((start) => start[name]));
   return {
     log,
-    megabytes: medianIn(bare, 'megabytes'),
-    openSeconds: medianIn(node, 'openSeconds'),
-    seconds: medianIn(node, 'seconds'),
-    bareSeconds: medianIn(bare, 'seconds'),
-    cpuSeconds: medianIn(node, 'cpuSeconds'),
-    beforeMiB: medianIn(node, 'beforeMiB'),
-    peakMiB: medianIn(node, 'peakMiB'),
-    barePeakMiB: medianIn(bare, 'peakMiB'),
+    megabytes: getMedian(bare, 'megabytes'),
+    openSeconds: getMedian(node, 'openSeconds'),
+    seconds: getMedian(node, 'seconds'),
+    bareSeconds: getMedian(bare, 'seconds'),
+    cpuSeconds: getMedian(node, 'cpuSeconds'),
+    beforeMiB: getMedian(node, 'beforeMiB'),
+    peakMiB: getMedian(node, 'peakMiB'),
+    barePeakMiB: getMedian(bare, 'peakMiB'),
   };
 }
 
-async function run(...args: readonly string[]): Promise<Start> {
+async function run(...args: readonly string[]): Promise<StartResult> {
   const { stdout } = await promisify(execFile)(process.execPath, [PROGRAM, ...args]);
-  return JSON.parse(stdout) as Start;
+  return JSON.parse(stdout) as StartResult;
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) console.table((await benchRestart()).map(rounded));

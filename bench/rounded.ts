@@ -1,4 +1,4 @@
-/** Three digits are all that a shared machine can tell. */
+/** Rounds numbers to three significant digits: measurements on a shared computer are not more precise. */
 export function rounded(row: object): object {
   return Object.fromEntries(
     Object.entries(row).map(([name, value]) => [

@@ -1,6 +1,6 @@
 /**
- * The measure for the RPC layer: what a careful hand gets out of `ws` and `msgpackr` alone. One message for each
- * turn of the event loop, holding all that was ready as one packed array; no errors, deadlines, limits or checks.
+ * Baseline for the RPC layer: the fastest reasonable protocol on `ws` and `msgpackr` alone. Sends one message per
+ * event-loop turn with all pending items as one packed array. Has no errors, deadlines, limits or validation.
  */
 import { Packr } from 'msgpackr';
 import { WebSocket, type WebSocketServer } from 'ws';
@@ -11,8 +11,8 @@ type Handlers = Readonly<Record<string, (...args: never[]) => unknown>>;
 
 const packr = new Packr({ useRecords: false, mapsAsObjects: true });
 
-/** Gathers what is pushed in one turn and sends it as one message. */
-function batching(socket: WebSocket): (item: Request | Reply) => void {
+/** Collects the items of one turn and sends them as one message. */
+function createBatcher(socket: WebSocket): (item: Request | Reply) => void {
   let batch: (Request | Reply)[] = [];
   const flush = () => {
     const message = packr.pack(batch);
@@ -26,7 +26,7 @@ function batching(socket: WebSocket): (item: Request | Reply) => void {
 
 export function serveRaw(server: WebSocketServer, handlers: Handlers): void {
   server.on('connection', (socket) => {
-    const reply = batching(socket);
+    const reply = createBatcher(socket);
     socket.on('message', (message: Buffer) => {
       const requests: readonly Request[] = packr.unpack(message);
       for (const [id, method, args] of requests) {
@@ -45,7 +45,7 @@ export class RawClient {
 
   constructor(socket: WebSocket) {
     this.#socket = socket;
-    this.#request = batching(socket);
+    this.#request = createBatcher(socket);
     socket.on('message', (message: Buffer) => {
       const replies: readonly Reply[] = packr.unpack(message);
       for (const [id, result] of replies) {

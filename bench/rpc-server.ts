@@ -1,5 +1,5 @@
-/** The server process of `rpc.ts`: the same method behind the RPC layer and behind the raw baseline. */
-import { valueService } from '@decoraft/rpc';
+/** Server process of `rpc.ts`: the same method on the RPC layer and on the raw baseline. */
+import { createFunctionService } from '@decoraft/rpc';
 import { RpcServer } from '@decoraft/rpc/server';
 import { WebSocketServer } from 'ws';
 import { serveRaw } from './rpc-raw.js';
@@ -14,7 +14,7 @@ const handlers = {
 };
 
 const server = new RpcServer({ address: '127.0.0.1:0' });
-server.register('entries', valueService(handlers));
+server.register('entries', createFunctionService(handlers));
 await server.listen();
 
 const raw = new WebSocketServer({ host: '127.0.0.1', port: 0, perMessageDeflate: false });

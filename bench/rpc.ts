@@ -1,22 +1,22 @@
 /**
- * Unary calls per second through the RPC layer, beside a raw client and server that batch in the same way: client
- * and server in two processes, the two measured in turn in short rounds, medians of the rounds.
+ * Measures unary calls per second through the RPC layer, compared with a raw client and server with the same
+ * batching. Client and server are separate processes. Short rounds alternate between the two; results are medians.
  *
- *     npx tsx bench/rpc.ts
+ * npx tsx bench/rpc.ts
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { callValue, openChannel } from '@decoraft/rpc';
+import { callFunction, openChannel } from '@decoraft/rpc';
 import { median, quantile } from './quantiles.js';
 import { RawClient } from './rpc-raw.js';
 
 export interface RpcBenchRow {
-  /** Calls that wait for their reply at any time. */
+  /** Calls in flight at any time. */
   readonly inFlight: number;
   readonly rawPerSecond: number;
   readonly rpcPerSecond: number;
-  /** Of the two in the same round; the median of all rounds. */
+  /** RPC relative to raw in the same round; the median of all rounds. */
   readonly ratio: number;
   /** Milliseconds from call to reply through the RPC layer. */
   readonly p50: number;
@@ -43,7 +43,7 @@ export async function benchRpc(options: RpcBenchOptions = {}): Promise<readonly 
   const channel = await openChannel(addresses.rpc);
   const client = await RawClient.connect(addresses.raw);
   const throughRpc: Call = (key, value) =>
-    callValue(channel, 'entries', 'set', [key, value], { timeoutMs: 10_000 });
+    callFunction(channel, 'entries', 'set', [key, value], { timeoutMs: 10_000 });
   const throughRaw: Call = (key, value) => client.call('set', [key, value]);
   try {
     const rows: RpcBenchRow[] = [];
@@ -84,7 +84,7 @@ async function compare(
   };
 }
 
-/** Keeps `inFlight` calls going for `roundMs` and gives how many came back in a second. */
+/** Keeps `inFlight` calls in flight for `roundMs` and returns the calls completed per second. */
 async function measure(
   call: Call,
   inFlight: number,

@@ -1,8 +1,8 @@
 /**
- * What moves when a member of a ring leaves or comes, how far shares are from their weights, and what a lookup costs;
- * beside a ring of points (a thousand for each member) and jump hash over the sorted list, in the same run.
+ * Measures how many keys move when a member leaves or joins a ring, how far shares deviate from weights, and the
+ * cost of lookups. Compares with a ring of points (a thousand per member) and jump hash over the sorted list.
  *
- *     npx tsx bench/sharding.ts
+ * npx tsx bench/sharding.ts
  */
 import { fileURLToPath } from 'node:url';
 import { stableHash } from '@decoraft/base';
@@ -10,14 +10,14 @@ import { HashRing, SLOT_COUNT } from '@decoraft/sharding';
 import { rounded } from './rounded.js';
 
 export interface MovingRow {
-  readonly way: string;
-  /** Of ten members one after the other: keys that move when it leaves, in shares of the ideal. The worst. */
+  readonly algorithm: string;
+  /** Keys that move when one of ten members leaves, relative to the ideal; the worst member. */
   readonly movedAtMost: number;
-  /** Of those keys, the part that was not the leaving member's own. The worst. */
+  /** Share of these keys that did not belong to the leaving member; the worst member. */
   readonly movedOfOthers: number;
-  /** The same when an eleventh comes. */
+  /** Keys that move when an eleventh member joins, relative to the ideal. */
   readonly movedToNew: number;
-  /** How far a share is from what it should be, the worst of ten, in percent. */
+  /** Largest deviation of a member's share, in percent. */
   readonly shareError: number;
   readonly lookupsPerSecond: number;
 }
@@ -25,9 +25,9 @@ export interface MovingRow {
 export interface WeightRow {
   readonly weights: string;
   readonly members: number;
-  /** The worst of the members, in percent of its share. */
+  /** Largest deviation of a member's share from its weight, in percent. */
   readonly shareError: number;
-  /** To draw all slots, which nobody has to wait for but who compares two rings. */
+  /** Time to assign all slots. Only needed to compare two rings. */
   readonly milliseconds: number;
 }
 
@@ -38,40 +38,43 @@ const TEN = Array.from({ length: 10 }, (_, at) => `node-${at}`);
 const POINTS = 1_000;
 const LOOKUPS = 2_000_000;
 
-const drawn = (members: readonly string[]): Owner => {
+const createHashRing = (members: readonly string[]): Owner => {
   const ring = new HashRing(members);
   return (key) => ring.ownerOf(key) ?? '';
 };
 
-/** The textbook's ring: the owner is the next point clockwise. */
-const points = (members: readonly string[]): Owner => {
+/** Textbook consistent hashing: the next point clockwise owns the key. */
+const createPointRing = (members: readonly string[]): Owner => {
   const all = members
-    .flatMap((id) => Array.from({ length: POINTS }, (_, at) => ({ id, place: stableHash(`${id} ${at}`) })))
-    .toSorted((left, right) => left.place - right.place);
+    .flatMap((id) => Array.from({ length: POINTS }, (_, at) => ({ id, position: stableHash(`${id} ${at}`) })))
+    .toSorted((left, right) => left.position - right.position);
   return (key) => {
-    const place = stableHash(key);
+    const position = stableHash(key);
     let [low, high] = [0, all.length];
     while (low < high) {
       const middle = (low + high) >> 1;
-      if ((all[middle]?.place ?? 0) < place) low = middle + 1;
+      if ((all[middle]?.position ?? 0) < position) low = middle + 1;
       else high = middle;
     }
     return all[low % all.length]?.id ?? '';
   };
 };
 
-/** Lamping and Veach, over places in the sorted list: who leaves from its middle renumbers all behind it. */
-const jump = (members: readonly string[]): Owner => {
+/**
+ * Jump consistent hash (Lamping and Veach) over positions in the sorted list. If a member leaves from the middle,
+ * all later positions change.
+ */
+const createJumpHash = (members: readonly string[]): Owner => {
   const sorted = members.toSorted();
   return (key) => {
     let state = (BigInt(stableHash(key)) << 32n) | BigInt(stableHash(`${key} low`));
-    let [place, next] = [-1, 0];
+    let [position, next] = [-1, 0];
     while (next < sorted.length) {
-      place = next;
+      position = next;
       state = BigInt.asUintN(64, state * 2_862_933_555_777_941_757n + 1n);
-      next = Math.floor((place + 1) * (2 ** 31 / (Number(state >> 33n) + 1)));
+      next = Math.floor((position + 1) * (2 ** 31 / (Number(state >> 33n) + 1)));
     }
-    return sorted[place] ?? '';
+    return sorted[position] ?? '';
   };
 };
 
@@ -80,28 +83,28 @@ export function benchSharding(): {
   readonly weights: readonly WeightRow[];
 } {
   const moving = [
-    measureMoving('weighted draws, ours', drawn),
-    measureMoving(`${POINTS} points a member`, points),
-    measureMoving('jump hash', jump),
+    measureMoving('decoraft', createHashRing),
+    measureMoving(`${POINTS} points a member`, createPointRing),
+    measureMoving('jump hash', createJumpHash),
   ];
   return { moving, weights: WEIGHTS.map(([name, members]) => measureWeights(name, members)) };
 }
 
-function measureMoving(way: string, make: (members: readonly string[]) => Owner): MovingRow {
-  const owner = make(TEN);
+function measureMoving(algorithm: string, createOwner: (members: readonly string[]) => Owner): MovingRow {
+  const owner = createOwner(TEN);
   const before = KEYS.map(owner);
   const leaving = TEN.map((id) => {
-    const after = KEYS.map(make(TEN.filter((other) => other !== id)));
-    const moved = before.filter((was, at) => was !== after[at]);
-    return { all: moved.length, others: moved.filter((was) => was !== id).length };
+    const after = KEYS.map(createOwner(TEN.filter((other) => other !== id)));
+    const moved = before.filter((previous, at) => previous !== after[at]);
+    return { all: moved.length, others: moved.filter((previous) => previous !== id).length };
   });
-  const eleven = KEYS.map(make([...TEN, 'node-new']));
-  const counts = TEN.map((id) => before.filter((was) => was === id).length);
+  const eleven = KEYS.map(createOwner([...TEN, 'node-new']));
+  const counts = TEN.map((id) => before.filter((previous) => previous === id).length);
   return {
-    way,
+    algorithm,
     movedAtMost: Math.max(...leaving.map(({ all }) => all)) / (KEYS.length / 10),
     movedOfOthers: Math.max(...leaving.map(({ all, others }) => others / all)),
-    movedToNew: before.filter((was, at) => was !== eleven[at]).length / (KEYS.length / 11),
+    movedToNew: before.filter((previous, at) => previous !== eleven[at]).length / (KEYS.length / 11),
     shareError: 100 * Math.max(...counts.map((count) => Math.abs(count / (KEYS.length / 10) - 1))),
     lookupsPerSecond: measureLookups(owner),
   };

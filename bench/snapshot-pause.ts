@@ -1,13 +1,18 @@
 /**
- * How long a snapshot of a large state stops everything else, longest turn first: `npx tsx bench/snapshot-pause.ts`,
- * with the number of entries as an argument (a million without one).
+ * Measures how long a snapshot of a large state blocks the event loop; the longest turn counts. `npx tsx
+ * bench/snapshot-pause.ts [ENTRIES]` (default: 1,000,000).
  *
- * `at once` is the whole image in one turn. Elsewhere an image is read chunk by chunk, with a turn of the event loop in
- * between: `idle` while no command comes, `busy` with one command a turn, which is what a group that serves has, and
- * `held` with one command a turn that waits until the state was written, so that it is late and nothing else is.
- * `restored` is the way back.
+ * `at once` creates the whole image in one turn. The other modes create one chunk per turn: `idle` without commands,
+ * `busy` with one command per turn, like a group under load, and `held` with one command per turn that first waits
+ * until the state was written, so that only commands are delayed. `restored` measures restoring the image.
  */
-import { encodeProposal, machineId, operationId, type SessionId, stampProposal } from '@decoraft/protocol';
+import {
+  encodeProposal,
+  machineId,
+  operationId,
+  type SessionId,
+  encodeTimestampedProposal,
+} from '@decoraft/protocol';
 import { cmd, defineOperations, Replica, StateMachine, type ValueCodec } from '@decoraft/state-machine';
 import { setImmediate as turn } from 'node:timers/promises';
 
@@ -50,7 +55,7 @@ class Items extends Store {
   }
 }
 
-/** The same, streamed over a copy of the entries; items are replaced, never changed. */
+/** Like `Items`, but streams a copy of the entries. Items are replaced, never mutated. */
 class StreamedItems extends Items {
   override *snapshot(): Generator<readonly unknown[]> {
     const keys = [...this.items.keys()];
@@ -96,7 +101,7 @@ class Bench {
 
   #apply(proposal: Uint8Array): void {
     const index = this.replica.appliedIndex + 1;
-    const applied = this.replica.apply({ index, term: 1, data: stampProposal(index, proposal) });
+    const applied = this.replica.apply({ index, term: 1, data: encodeTimestampedProposal(index, proposal) });
     if (applied.outcome.kind === 'error') throw new Error(applied.outcome.message);
   }
 
@@ -108,7 +113,7 @@ class Bench {
     this.#apply(encodeProposal({ kind: 'command', origin, machine, operation, args }));
   }
 
-  /** Runs what stands in one turn of the event loop. */
+  /** Runs work that occupies one turn of the event loop. */
   #turn<Result>(run: () => Result): Result {
     const start = performance.now();
     const result = run();
@@ -130,7 +135,7 @@ class Bench {
     this.#longestMs = 0;
     const start = performance.now();
     const view = this.#turn(() => this.replica.view());
-    // By hand, so that the work of each turn is measured and not the wait between them.
+    // Iterate manually to measure the work of each turn, not the time between turns.
     const chunks = view.chunksNow();
     let [count, bytes] = [0, 0];
     for (;;) {
@@ -148,13 +153,13 @@ class Bench {
   }
 }
 
-/** From chunks of an image, and back. */
-async function restoring(create: () => Store, image: Uint8Array): Promise<Row> {
+/** Measures restoring an image from chunks. */
+async function measureRestore(create: () => Store, image: Uint8Array): Promise<Row> {
   const replica = new Replica(codec);
   replica.register('store', create());
-  const begin = performance.now();
-  let [start, longestTurnMs, turns] = [begin, 0, 0];
-  const giveWay = async (): Promise<void> => {
+  const beginMs = performance.now();
+  let [start, longestTurnMs, turns] = [beginMs, 0, 0];
+  const yieldTurn = async (): Promise<void> => {
     longestTurnMs = Math.max(longestTurnMs, performance.now() - start);
     turns += 1;
     await turn();
@@ -163,12 +168,17 @@ async function restoring(create: () => Store, image: Uint8Array): Promise<Row> {
   const chunks = async function* (): AsyncGenerator<Uint8Array> {
     for (let at = 0; at < image.length; at += 262_144) {
       yield image.subarray(at, at + 262_144);
-      await giveWay();
+      await yieldTurn();
     }
   };
-  await replica.restoreFrom(chunks(), giveWay);
-  await giveWay();
-  return { longestTurnMs, totalMs: performance.now() - begin, chunks: turns, megabytes: image.length / 1e6 };
+  await replica.restoreFrom(chunks(), yieldTurn);
+  await yieldTurn();
+  return {
+    longestTurnMs,
+    totalMs: performance.now() - beginMs,
+    chunks: turns,
+    megabytes: image.length / 1e6,
+  };
 }
 
 interface Row {
@@ -181,13 +191,13 @@ interface Row {
 const table: Record<string, Row> = {};
 for (const machine of [Texts, Items, StreamedItems]) {
   const bench = new Bench(new machine());
-  // Once for the compiler.
+  // Warm-up.
   bench.atOnce();
   table[`${machine.name}, at once`] = bench.atOnce();
   for (const commands of ['idle', 'busy', 'held'] as const) {
     table[`${machine.name}, ${commands}`] = await bench.inChunks(commands);
   }
-  table[`${machine.name}, restored`] = await restoring(() => new machine(), bench.replica.snapshot());
+  table[`${machine.name}, restored`] = await measureRestore(() => new machine(), bench.replica.snapshot());
 }
 console.log(`${ENTRIES} entries, Node ${process.version}`);
 console.table(

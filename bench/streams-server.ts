@@ -1,4 +1,4 @@
-/** The server process of `streams.ts`: gives many items, takes many items slowly, and tells what memory it took. */
+/** Server process of `streams.ts`: sends many items, receives many items slowly, and reports its memory. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { encodeValue } from '@decoraft/rpc';
 import { RpcServer } from '@decoraft/rpc/server';
@@ -17,14 +17,14 @@ server.register('streams', {
       kind: 'stream',
       name: 'list',
       async *handle(payload) {
-        for (let left = countOf(payload); left > 0; left--) yield item;
+        for (let left = readCount(payload); left > 0; left--) yield item;
       },
     },
     {
       kind: 'client-stream',
       name: 'gather',
       async handle(payload, payloads) {
-        const pauseEvery = countOf(payload);
+        const pauseEvery = readCount(payload);
         let count = 0;
         for await (const each of payloads) {
           count += each.length / ITEM_BYTES;
@@ -39,6 +39,6 @@ await server.listen();
 process.send?.(server.address);
 process.on('disconnect', () => process.exit());
 
-function countOf(payload: Uint8Array): number {
+function readCount(payload: Uint8Array): number {
   return new DataView(payload.buffer, payload.byteOffset).getUint32(0);
 }

@@ -1,15 +1,14 @@
 /**
- * `npm run blackbox -- --minutes 10 [--seed N]`: runs `test/blackbox.test.ts` for longer, and with more clients, than
- * `npm test` does: real processes with a faulty proxy between every two of them, killed and paused every few seconds.
- * Says in the end what was done and what was seen; exits with 1 when anything that is promised did not hold, and keeps
- * disks and histories then.
+ * `npm run blackbox -- --minutes 10 [--seed N]`: runs `test/blackbox.test.ts` longer and with more clients than `npm
+ * test`. It starts real processes, connects each pair through a faulty proxy, and kills or pauses processes every
+ * few seconds. Prints a summary; after a violation, exits with 1 and keeps disks and histories.
  */
 import { spawnSync } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
-const MOST_MINUTES = 24 * 60;
+const MAX_MINUTES = 24 * 60;
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const { minutes, seed } = parseOrExit();
 const env = {
@@ -26,12 +25,12 @@ function parseOrExit() {
     const { values } = parseArgs({
       options: { minutes: { type: 'string', default: '10' }, seed: { type: 'string' } },
     });
-    const wanted = Number(values.minutes);
-    if (!(wanted > 0 && wanted <= MOST_MINUTES)) {
-      throw new Error(`--minutes is a number up to ${MOST_MINUTES}, not '${values.minutes}'`);
+    const minuteCount = Number(values.minutes);
+    if (!(minuteCount > 0 && minuteCount <= MAX_MINUTES)) {
+      throw new Error(`--minutes must be a number above 0 and up to ${MAX_MINUTES}, got '${values.minutes}'`);
     }
     if (values.seed !== undefined && !/^\d{1,10}$/.test(values.seed)) {
-      throw new Error(`--seed is a whole number, not '${values.seed}'`);
+      throw new Error(`--seed must be an integer of at most 10 digits, got '${values.seed}'`);
     }
     return values;
   } catch (error) {

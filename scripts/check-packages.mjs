@@ -1,38 +1,36 @@
 /**
- * Packs every published package as npm would and asks publint and attw whether a user's Node, bundler and compiler
- * will find what its package.json promises.
+ * Packs every published package like npm, and checks with publint and attw that Node, bundlers and compilers can
+ * resolve everything that its package.json declares.
  */
-import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { checkPackage, createPackageFromTarballData } from '@arethetypeswrong/core';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { basename, join } from 'node:path';
+import { publint } from 'publint';
+import { formatMessage } from 'publint/utils';
+import { packAll } from '../test/support/packages.js';
 
-const root = join(dirname(fileURLToPath(import.meta.url)), '..');
+/** All packages are ES modules. */
+const UNSUPPORTED_RESOLUTIONS = new Set(['node10', 'node16-cjs']);
+
 const scratch = mkdtempSync(join(tmpdir(), 'decoraft-pack-'));
-const directories = ['codegen', ...readdirSync(join(root, 'packages')).map((name) => `packages/${name}`)];
-
-let sound = true;
-for (const directory of directories) {
-  const { bin, exports, name } = JSON.parse(readFileSync(join(root, directory, 'package.json'), 'utf8'));
-  const tarball = pack(directory);
-  expectSuccess(`publint on ${name}`, `npx publint run ${tarball} --strict`);
-  // A package that is only a command has no types for anybody to resolve.
-  if (!(bin && !exports?.['.'])) expectSuccess(`attw on ${name}`, `npx attw ${tarball} --profile esm-only`);
+for (const path of await packAll(scratch)) {
+  const tarball = new Uint8Array(readFileSync(path));
+  for (const problem of [...(await findManifestProblems(tarball)), ...(await findTypeProblems(tarball))]) {
+    console.log(`${basename(path)}: ${problem}`);
+    process.exitCode = 1;
+  }
 }
 rmSync(scratch, { recursive: true, force: true });
-process.exitCode = sound ? 0 : 1;
 
-function pack(directory) {
-  const command = `npm pack --silent --pack-destination ${scratch}`;
-  const { stdout } = spawnSync(command, { cwd: join(root, directory), shell: true, encoding: 'utf8' });
-  return join(scratch, stdout.trim().split('\n').at(-1));
+async function findManifestProblems({ buffer }) {
+  const { messages, pkg } = await publint({ pack: { tarball: buffer }, level: 'warning' });
+  return messages.map((message) => formatMessage(message, pkg));
 }
 
-/** Quiet when all is well; everything that the tool said when not. */
-function expectSuccess(what, command) {
-  const { status, stdout, stderr } = spawnSync(command, { cwd: root, shell: true, encoding: 'utf8' });
-  if (status === 0) return;
-  sound = false;
-  console.log(`${what} failed:\n${stdout}${stderr}`);
+async function findTypeProblems(tarball) {
+  const { problems = [] } = await checkPackage(createPackageFromTarballData(tarball));
+  return problems
+    .filter(({ resolutionKind }) => !UNSUPPORTED_RESOLUTIONS.has(resolutionKind))
+    .map((problem) => JSON.stringify(problem));
 }

@@ -1,6 +1,6 @@
 /**
- * What `npm pack` and `npm publish` call in a package whose `files` name `docs`: the pages for users stand at the root of the
- * repository, and a package carries a copy. Runs in the package's directory; with `--remove` it takes the copy away.
+ * Copies `docs/` from the root of the repository into the package in the current directory, or removes the copy with
+ * `--remove`. `npm pack` and `npm publish` run it in packages whose `files` include `docs`.
  */
 import { cpSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';

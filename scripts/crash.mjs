@@ -1,6 +1,7 @@
 /**
- * `npm run crash -- --rounds 500 [--seed N]`: runs `test/crash.test.ts` for longer than `npm test` does: real processes
- * and disks, killed at random moments under load. Says every ten rounds what was done; the first violation ends it.
+ * `npm run crash -- --rounds 500 [--seed N]`: runs `test/crash.test.ts` longer than `npm test`. It kills real
+ * processes at random moments under load and checks their disks. Prints progress every ten rounds and stops at the
+ * first violation.
  */
 import { spawnSync } from 'node:child_process';
 import { dirname, join } from 'node:path';
@@ -21,7 +22,9 @@ function parseOrExit() {
     });
     for (const [name, text] of Object.entries(values)) {
       if (!/^\d{1,10}$/.test(text) || (name === 'rounds' && Number(text) === 0)) {
-        throw new Error(`--${name} is a whole number, not '${text}'`);
+        throw new Error(
+          `--${name} must be an integer from ${name === 'rounds' ? 1 : 0} to 9999999999, got '${text}'`,
+        );
       }
     }
     return values;

@@ -1,6 +1,7 @@
 /**
- * What `npm run demo`, `npm test`, `npm run bench`, `npm run soak`, `npm run crash` and `npm run blackbox` call: installs
- * what is missing, builds, and goes on. Plain JavaScript without a dependency, because on a fresh machine nothing else is there.
+ * Entry point of `npm run demo`, `npm test`, `npm run check`, `npm run bench`, `npm run soak`, `npm run crash` and `npm run
+ * blackbox`: installs dependencies if needed, builds, then runs the command. Has no dependencies because it also
+ * runs before the first install.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
@@ -8,32 +9,36 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
-const verbs = {
+const scripts = {
   demo: ['node examples/key-value/dist/demo.js'],
   test: ['node scripts/test.mjs'],
+  check: ['node scripts/test.mjs --fast'],
   bench: ['npx tsx bench/main.ts'],
   soak: ['node scripts/soak.mjs'],
   crash: ['node scripts/crash.mjs'],
   blackbox: ['node scripts/blackbox.mjs'],
 };
 
-const [verb = '', ...rest] = process.argv.slice(2);
-const commands = Object.hasOwn(verbs, verb) ? verbs[verb] : undefined;
+const [name = '', ...rest] = process.argv.slice(2);
+const commands = Object.hasOwn(scripts, name) ? scripts[name] : undefined;
 if (!commands) {
-  console.error(`scripts/run.mjs: ${verb || 'nothing'} is none of ${Object.keys(verbs).join(', ')}`);
+  console.error(`scripts/run.mjs: unknown script '${name}'; use ${Object.keys(scripts).join(', ')}`);
   process.exit(2);
 }
 
-// Not `npm ci`: it refuses a lock file that lacks the binaries of platforms which nobody here has.
-if (!isInstalled()) run('npm install --no-save --no-audit --no-fund --loglevel=error');
+if (!isInstalled()) run('npm ci --no-audit --no-fund --loglevel=error');
 run('npm run --silent build');
 for (const command of commands) run([command, ...rest].join(' '));
 
-/** npm writes its hidden lock file last: it is there, and not older than ours, when the install was whole. */
+/**
+ * npm writes its hidden lock file last, so the install is complete if that file is at least as new as
+ * package-lock.json.
+ */
 function isInstalled() {
-  const installed = join(root, 'node_modules', '.package-lock.json');
+  const hiddenLock = join(root, 'node_modules', '.package-lock.json');
   return (
-    existsSync(installed) && statSync(installed).mtimeMs >= statSync(join(root, 'package-lock.json')).mtimeMs
+    existsSync(hiddenLock) &&
+    statSync(hiddenLock).mtimeMs >= statSync(join(root, 'package-lock.json')).mtimeMs
   );
 }
 

@@ -1,9 +1,9 @@
 /**
- * `npm run soak -- --minutes 30 [--seed N] [--nodes 3,5] [--workers 1]`: tries Decoraft in the simulated world, seed
- * after seed, until the time is over, and says every minute what was done. A worker is a process of its own: one that
- * dies, or that does not come to an end, is a violation like any other.
+ * `npm run soak -- --minutes 30 [--seed N] [--nodes 3,5] [--workers 1]`: runs Decoraft's self-test in the simulator,
+ * seed after seed, and prints the totals every minute. Each worker is a separate process; a worker that crashes or
+ * hangs counts as a violation.
  */
-import { PROOF, summarize, Totals } from '@decoraft/cli';
+import { SELF_TEST, SimulationTotals, summarize } from '@decoraft/cli';
 import { simulate, SimulationFailed } from '@decoraft/testing';
 import { fork } from 'node:child_process';
 import { randomInt } from 'node:crypto';
@@ -11,24 +11,26 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
 const MINUTE_MS = 60_000;
-/** One run takes about a second; one that takes so long will never end. */
-const RUN_LIMIT_MS = 5 * MINUTE_MS;
-const SEEDS = 2 ** 40;
+/** A run takes about a second; one that exceeds this limit has hung. */
+const RUN_TIMEOUT_MS = 5 * MINUTE_MS;
+/** Runs with the option `stress` take longer. */
+const STRESS_EVERY = 5;
+const MAX_RANDOM_SEED = 2 ** 40;
 
-if (process.env['DECORAFT_SOAK_WORKER']) work();
+if (process.env['DECORAFT_SOAK_WORKER']) startWorker();
 else await soak(parseOrExit());
 
-/** Runs what it is sent, one after another, until nobody is there to send more. */
-function work() {
-  // Ctrl+C reaches all processes of a terminal; the first one decides.
+/** Runs each seed received from the parent process. Exits when the parent disconnects. */
+function startWorker() {
+  // Ctrl+C signals every process of the terminal; the parent stops the workers.
   process.on('SIGINT', () => undefined);
   process.on('disconnect', () => process.exit(0));
-  process.on('message', (order) => void runSeed(order));
+  process.on('message', (request) => void runSeed(request));
 }
 
-async function runSeed({ nodes, seed }) {
+async function runSeed(options) {
   try {
-    process.send({ report: await simulate({ ...PROOF, seed, nodes }) });
+    process.send({ report: await simulate({ ...SELF_TEST, ...options }) });
   } catch (error) {
     if (!(error instanceof SimulationFailed)) throw error;
     process.send({ report: error.report, message: error.message });
@@ -36,7 +38,7 @@ async function runSeed({ nodes, seed }) {
 }
 
 async function soak({ minutes, nodes, seed, workers }) {
-  const totals = new Totals();
+  const totals = new SimulationTotals();
   const startedMs = performance.now();
   const endMs = startedMs + minutes * MINUTE_MS;
   const state = {
@@ -51,15 +53,15 @@ async function soak({ minutes, nodes, seed, workers }) {
   const show = () => {
     console.log('');
     for (const line of summarize(totals, performance.now() - startedMs)) console.log(line);
-    if (state.crashes > 0) console.log(`workers that died   ${state.crashes}`);
+    if (state.crashes > 0) console.log(`crashed workers     ${state.crashes}`);
   };
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => interrupt(state));
   console.log(
-    `soak: ${minutes} minutes from seed ${seed} on, ${nodes.join(' or ')} nodes, ${workers} workers`,
+    `soak: ${minutes} minutes, first seed ${seed}, ${nodes.join(' or ')} nodes, ${workers} workers`,
   );
-  const everyMinute = setInterval(show, MINUTE_MS);
-  await Promise.all(Array.from({ length: workers }, () => untilTheEnd(state)));
-  clearInterval(everyMinute);
+  const interval = setInterval(show, MINUTE_MS);
+  await Promise.all(Array.from({ length: workers }, () => keepWorkerRunning(state)));
+  clearInterval(interval);
   show();
   process.exitCode = totals.violations + state.crashes > 0 ? 1 : 0;
 }
@@ -69,16 +71,16 @@ function interrupt(state) {
   for (const child of state.children) child.kill('SIGKILL');
 }
 
-function mayGoOn({ endMs, isInterrupted }) {
+function shouldContinue({ endMs, isInterrupted }) {
   return !isInterrupted && performance.now() < endMs;
 }
 
-/** One worker after another: a new one when the last one died. */
-async function untilTheEnd(state) {
-  while (mayGoOn(state)) {
+/** Runs seeds in a worker, and replaces it after a crash. */
+async function keepWorkerRunning(state) {
+  while (shouldContinue(state)) {
     const seed = state.nextSeed;
     try {
-      await useWorker(state);
+      await runSeeds(state);
     } catch (error) {
       if (state.isInterrupted) return;
       state.crashes += 1;
@@ -87,19 +89,22 @@ async function untilTheEnd(state) {
   }
 }
 
-async function useWorker(state) {
+async function runSeeds(state) {
   const child = fork(fileURLToPath(import.meta.url), [], {
     env: { ...process.env, DECORAFT_SOAK_WORKER: '1' },
   });
   state.children.add(child);
   try {
-    while (mayGoOn(state)) {
+    while (shouldContinue(state)) {
       const seed = state.nextSeed++;
       const nodes = state.nodes[seed % state.nodes.length];
-      const { message, report } = await runOf(child, { seed, nodes });
+      const stress = seed % STRESS_EVERY === 0;
+      const { message, report } = await runInWorker(child, { seed, nodes, stress });
       state.totals.add(report, message !== undefined);
       if (message === undefined) continue;
-      console.log(`VIOLATION, seed ${seed}, ${nodes} nodes, trace hash ${report.traceHash}`);
+      console.log(
+        `VIOLATION, seed ${seed}, ${nodes} nodes${stress ? ', --stress' : ''}, trace hash ${report.traceHash}`,
+      );
       console.log(message);
     }
   } finally {
@@ -108,20 +113,23 @@ async function useWorker(state) {
   }
 }
 
-/** What became of one run; rejects when the worker dies first, or the limit comes. */
-function runOf(child, run) {
+/** Resolves with the result of a run. Rejects if the worker exits first or the run times out. */
+function runInWorker(child, run) {
   return new Promise((resolve, reject) => {
     const settle = (end, value) => {
-      clearTimeout(limit);
+      clearTimeout(timeout);
       child.removeAllListeners();
       end(value);
     };
     const name = `seed ${run.seed} with ${run.nodes} nodes`;
-    const limit = setTimeout(() => settle(reject, new Error(`${name} did not end`)), RUN_LIMIT_MS);
+    const timeout = setTimeout(
+      () => settle(reject, new Error(`${name} did not finish within ${RUN_TIMEOUT_MS / MINUTE_MS} minutes`)),
+      RUN_TIMEOUT_MS,
+    );
     child.once('message', (result) => settle(resolve, result));
     child.once('error', (error) => settle(reject, error));
     child.once('exit', (code, signal) =>
-      settle(reject, new Error(`${name} ended its worker: ${signal ?? code}`)),
+      settle(reject, new Error(`${name} crashed its worker: ${signal ?? code}`)),
     );
     child.send(run);
   });
@@ -140,27 +148,27 @@ function parse() {
   const { minutes, nodes, seed, workers } = parseArgs({
     options: {
       minutes: { type: 'string', default: '30' },
-      seed: { type: 'string', default: String(randomInt(SEEDS)) },
+      seed: { type: 'string', default: String(randomInt(MAX_RANDOM_SEED)) },
       nodes: { type: 'string', default: '3,5' },
       workers: { type: 'string', default: '1' },
     },
   }).values;
   return {
-    minutes: number('--minutes', minutes, 0.01, 100_000),
-    seed: whole('--seed', seed, 0, Number.MAX_SAFE_INTEGER),
-    nodes: nodes.split(',').map((count) => whole('--nodes', count, 1, 9)),
-    workers: whole('--workers', workers, 1, 256),
+    minutes: parseNumber('--minutes', minutes, 0.01, 100_000),
+    seed: parseInteger('--seed', seed, 0, Number.MAX_SAFE_INTEGER),
+    nodes: nodes.split(',').map((count) => parseInteger('--nodes', count, 1, 9)),
+    workers: parseInteger('--workers', workers, 1, 256),
   };
 }
 
-function whole(option, text, least, most) {
-  const value = number(option, text, least, most);
+function parseInteger(option, text, min, max) {
+  const value = parseNumber(option, text, min, max);
   if (Number.isSafeInteger(value)) return value;
-  throw new Error(`${option} is a whole number, not '${text}'`);
+  throw new Error(`${option} must be an integer, got '${text}'`);
 }
 
-function number(option, text, least, most) {
+function parseNumber(option, text, min, max) {
   const value = Number(text);
-  if (text.trim() !== '' && value >= least && value <= most) return value;
-  throw new Error(`${option} is a number from ${least} to ${most}, not '${text}'`);
+  if (text.trim() !== '' && value >= min && value <= max) return value;
+  throw new Error(`${option} must be a number from ${min} to ${max}, got '${text}'`);
 }

@@ -1,61 +1,81 @@
 /**
- * All that must hold before a change lands: lint, formatting, types (also under the compilers that users have),
- * generated code, packages, and every test. Ends with one line of the run's real counts: each check is one, each
- * test is one.
+ * `npm test`: lint, formatting, types (also with the older compilers of our users), generated code, packages and every
+ * test. `npm run check` is the same without the slow parts, for use after every edit. The last line has the run's real
+ * counts: each check and each test is one.
  */
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
+const isFast = process.argv.includes('--fast');
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const scratch = mkdtempSync(join(tmpdir(), 'decoraft-test-'));
 const report = join(scratch, 'report.json');
 
-const checks = {
+const FAST_CHECKS = {
   lint: 'npx oxlint --type-aware --deny-warnings',
-  format: 'npx prettier --check --log-level warn .',
-  'types of tests and scripts': 'node node_modules/typescript/bin/tsc -p test/tsconfig.json',
-  'types under TypeScript 5.9': 'node node_modules/typescript-5.9/bin/tsc -p test/tsconfig.json',
-  'types under TypeScript 7': 'node node_modules/typescript-7/bin/tsc -p test/tsconfig.json',
+  format: 'npx oxfmt --check',
+  'types of tests and scripts': 'node node_modules/typescript-7/bin/tsc -p test/tsconfig.json',
   'generated code is fresh': 'npm run --silent generate -- --check',
-  'nothing is unused': 'npx knip',
-  'packages are sound': 'node scripts/check-packages.mjs',
 };
+const SLOW_CHECKS = {
+  'types under TypeScript 5.9': 'node node_modules/typescript-5.9/bin/tsc -p test/tsconfig.users.json',
+  'types under TypeScript 6': 'node node_modules/typescript/bin/tsc -p test/tsconfig.users.json',
+  'nothing is unused': 'npx knip',
+  'packages are sound': 'node --import tsx scripts/check-packages.mjs',
+};
+/** Tests of the lower layers: they need neither processes nor disks. */
+const FAST_TESTS = ['base', 'protocol', 'raft', 'rpc', 'state-machine', 'client', 'host', 'service'].map(
+  (name) => `packages/${name}/test/`,
+);
+/** Several times the usual duration on two busy cores, so that a hanging test ends. */
+const MAX_TESTS_MS = 60 * 60_000;
 
-const failed = Object.entries(checks)
-  .filter(([name, command]) => !passes(name, command))
-  .map(([name]) => name);
+const checks = Object.entries({ ...FAST_CHECKS, ...(isFast ? {} : SLOW_CHECKS) });
+const failed = [];
+const runNext = async () => {
+  for (let next = checks.shift(); next; next = checks.shift())
+    if (!(await passes(next))) failed.push(next[0]);
+};
+const checkCount = checks.length;
+await Promise.all([runNext(), runNext()]);
 
-/** Several times what it takes on two busy cores: a run that stands still must not stand for ever. */
-const LONGEST_MS = 40 * 60_000;
 const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs');
 const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${report}`];
-const run = spawnSync(process.execPath, [vitest, 'run', ...reporters], {
+const run = spawnSync(process.execPath, [vitest, 'run', ...reporters, ...(isFast ? FAST_TESTS : [])], {
   cwd: root,
   stdio: 'inherit',
-  timeout: LONGEST_MS,
+  timeout: MAX_TESTS_MS,
   killSignal: 'SIGKILL',
 });
-if (run.error) console.log(`FAILED: the tests did not end by themselves: ${run.error.message}`);
+if (run.error)
+  console.log(`FAILED: the tests were stopped after ${MAX_TESTS_MS / 60_000} minutes: ${run.error.message}`);
 const tests = readReport();
 rmSync(scratch, { recursive: true, force: true });
 
-// A test that needs what this machine does not have has not passed: nobody should think that it had.
 for (const name of tests.notRun) console.log(`NOT RUN: ${name}`);
 for (const name of failed) console.log(`FAILED check: ${name}`);
-const passedCount = Object.keys(checks).length - failed.length + tests.passed;
 const failedCount = failed.length + tests.failed;
-console.log(`${passedCount} passed, ${failedCount} failed`);
+console.log(`${checkCount - failed.length + tests.passed} passed, ${failedCount} failed`);
 process.exitCode = failedCount === 0 ? 0 : 1;
 
-function passes(name, command) {
-  console.log(`— ${name}: ${command}`);
-  return spawnSync(command, { cwd: root, shell: true, stdio: 'inherit' }).status === 0;
+/** Prints the output of a check at once, because two of them run at the same time. */
+function passes([name, command]) {
+  return new Promise((resolve) => {
+    const child = spawn(command, { cwd: root, shell: true, stdio: ['ignore', 'pipe', 'pipe'] });
+    const output = [];
+    child.stdout.on('data', (data) => output.push(data));
+    child.stderr.on('data', (data) => output.push(data));
+    child.on('close', (code) => {
+      console.log(`— ${name}: ${command}\n${code === 0 ? '' : Buffer.concat(output).toString()}`.trimEnd());
+      resolve(code === 0);
+    });
+  });
 }
 
-/** A run that left no report, or a file that could not be loaded, has failed. */
+/** A run without a report, or with a file that could not be loaded, has failed. */
 function readReport() {
   try {
     const { numFailedTests, numFailedTestSuites, numPassedTests, success, testResults } = JSON.parse(

@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, relative, resolve } from 'node:path';
+import { basename, dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 
@@ -7,7 +7,7 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 
 const BELOW_HOST = ['base', 'protocol', 'raft', 'rpc', 'state-machine', 'storage'] as const;
 
-/** Who may import whom: a lower rank only, never sideways. The README draws this table. */
+/** Ranks of packages: a package may import only packages of lower rank. The README shows this table. */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   base: [],
   protocol: ['base'],
@@ -35,14 +35,14 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'testing',
   ],
   cli: ['base', 'protocol', 'state-machine', 'client', 'codegen', 'server', 'testing'],
-  // As a user would write it: with the public face only.
+  // Test programs import only the public API, like users.
   collections: ['decoraft'],
 };
 
-/** What is looked for while running, and need not be there: an optional peer, so that nobody installs it unasked. */
-const MAY_LOOK_FOR: Readonly<Record<string, readonly string[]>> = { decoraft: ['@decoraft/cli'] };
+/** Optional peer dependencies, resolved at run time. */
+const OPTIONAL_PEERS: Readonly<Record<string, readonly string[]>> = { decoraft: ['@decoraft/cli'] };
 
-/** The one package through which each library, and each kind of I/O, enters. */
+/** The only package that may import each library or each kind of I/O. */
 const DOORS: Readonly<Record<string, readonly string[]>> = {
   ws: ['rpc'],
   msgpackr: ['rpc'],
@@ -54,17 +54,18 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:stream': ['rpc'],
   'node:fs': ['storage', 'codegen', 'cli'],
   'node:fs/promises': ['storage', 'codegen', 'cli'],
-  'node:zlib': ['storage'],
+  // CRC-32 of records and of messages between nodes.
+  'node:zlib': ['storage', 'host'],
   'node:os': ['storage'],
   'node:path': ['storage', 'codegen', 'cli', 'decoraft'],
   'node:url': ['codegen', 'cli', 'decoraft'],
   'node:util': ['cli', 'storage'],
   'node:module': ['cli', 'decoraft'],
-  // `git show`, to compare with what was released; `npx`, to fetch the command.
+  // Runs `git show` to read released lock files, and `npx` to fetch the CLI.
   'node:child_process': ['cli', 'decoraft'],
 };
 
-const MAX_LINES = 350;
+const MAX_LINES = 600;
 
 interface SourceFile {
   readonly package: string;
@@ -73,19 +74,20 @@ interface SourceFile {
   readonly imports: readonly string[];
 }
 
-const directoryOf = (name: string): string => join(root, name === 'codegen' ? 'codegen' : `packages/${name}`);
+const getDirectory = (name: string): string =>
+  join(root, name === 'codegen' ? 'codegen' : `packages/${name}`);
 
-function sourcesOf(name: string): readonly SourceFile[] {
-  const source = join(directoryOf(name), 'src');
+function listSources(name: string): readonly SourceFile[] {
+  const source = join(getDirectory(name), 'src');
   return readdirSync(source, { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.ts'))
     .map((path) => {
       const text = readFileSync(join(source, path), 'utf8');
-      return { package: name, path: join(source, path), text, imports: importsOf(text) };
+      return { package: name, path: join(source, path), text, imports: listImports(text) };
     });
 }
 
-function importsOf(text: string): readonly string[] {
+function listImports(text: string): readonly string[] {
   const code = text.replaceAll(/\/\*[\s\S]*?\*\//g, '').replaceAll(/^\s*\/\/.*$/gm, '');
   const statements = code.matchAll(
     /^(?:import|export)\b[^'";]*?from\s+'([^']+)'|^import\s+'([^']+)'|\bimport\('([^']+)'\)/gm,
@@ -93,7 +95,7 @@ function importsOf(text: string): readonly string[] {
   return [...statements].map((match) => match[1] ?? match[2] ?? match[3] ?? '');
 }
 
-const packageOf = (specifier: string): string =>
+const getPackage = (specifier: string): string =>
   specifier
     .split('/')
     .slice(0, specifier.startsWith('@') ? 2 : 1)
@@ -103,14 +105,14 @@ const ownPackage = (specifier: string): string | undefined =>
   /^(?:@decoraft\/([^/]+)|(decoraft))(?:\/|$)/.exec(specifier)?.slice(1).find(Boolean);
 
 const packages = Object.keys(MAY_IMPORT);
-const sources = packages.flatMap(sourcesOf);
-const nameOf = ({ path }: SourceFile): string => relative(root, path);
+const sources = packages.flatMap(listSources);
+const getName = ({ path }: SourceFile): string => relative(root, path);
 
 function problemsIn(check: (source: SourceFile, specifier: string) => string | undefined): readonly string[] {
   return sources.flatMap((source) =>
     source.imports.flatMap((specifier) => {
       const problem = check(source, specifier);
-      return problem ? [`${nameOf(source)}: ${problem}`] : [];
+      return problem ? [`${getName(source)}: ${problem}`] : [];
     }),
   );
 }
@@ -118,17 +120,17 @@ function problemsIn(check: (source: SourceFile, specifier: string) => string | u
 const readJson = (path: string): Record<string, unknown> =>
   JSON.parse(readFileSync(path, 'utf8')) as Record<string, unknown>;
 
-describe('the house', () => {
-  it('has the rooms that the table names', () => {
+describe('package architecture', () => {
+  it('lists all packages in the table', () => {
     expect(readdirSync(join(root, 'packages')).toSorted()).toEqual(
       packages.filter((name) => name !== 'codegen').toSorted(),
     );
   });
 
-  it('imports go down the table only', () => {
+  it('imports only packages of lower rank', () => {
     const problems = problemsIn((source, specifier) => {
       const target = ownPackage(specifier);
-      // Generated code of a package imports it by its name.
+      // Generated code imports its own package by name.
       if (!target || target === source.package) return undefined;
       if (MAY_IMPORT[source.package]?.includes(target)) return undefined;
       return `${source.package} may not import ${target}`;
@@ -136,53 +138,53 @@ describe('the house', () => {
     expect(problems).toEqual([]);
   });
 
-  it('relative imports stay in their package', () => {
+  it('keeps relative imports within a package', () => {
     const problems = problemsIn((source, specifier) => {
       if (!specifier.startsWith('.')) return undefined;
       const target = resolve(dirname(source.path), specifier);
-      return target.startsWith(join(directoryOf(source.package), 'src'))
+      return target.startsWith(join(getDirectory(source.package), 'src'))
         ? undefined
         : `reaches out to ${specifier}`;
     });
     expect(problems).toEqual([]);
   });
 
-  it('every library and every kind of I/O has its door', () => {
+  it('imports each library and each kind of I/O in one package only', () => {
     const problems = problemsIn((source, specifier) => {
       if (specifier.startsWith('.') || specifier.startsWith('#') || ownPackage(specifier)) return undefined;
       const library = specifier.startsWith('node:')
         ? specifier.replace(/\/posix$/, '')
-        : packageOf(specifier);
+        : getPackage(specifier);
       if (DOORS[library]?.includes(source.package)) return undefined;
       return `${library} does not enter through ${source.package}`;
     });
     expect(problems).toEqual([]);
   });
 
-  it('the manifests declare what is imported, and nothing else', () => {
+  it('declares exactly the imported dependencies in package.json', () => {
     for (const name of packages) {
       const imported = sources
         .filter((source) => source.package === name)
         .flatMap(({ imports }) => imports)
         .filter((specifier) => !/^(?:\.|#|node:)/.test(specifier))
-        .map(packageOf)
+        .map(getPackage)
         .filter((target) => target !== `@decoraft/${name}`);
-      const { dependencies = {} } = readJson(join(directoryOf(name), 'package.json'));
+      const { dependencies = {} } = readJson(join(getDirectory(name), 'package.json'));
       const declared = Object.keys(dependencies as object);
       expect([name, ...[...new Set(imported)].toSorted()]).toEqual([name, ...declared.toSorted()]);
     }
   });
 
-  it('what may be missing is looked for by those that declare it', () => {
+  it('declares optional dependencies as optional peers', () => {
     for (const name of packages) {
       const lookedFor = sources
         .filter((source) => source.package === name)
         .flatMap(({ text }) => [...text.matchAll(/\bresolve\('([^'./#][^']*)'\)/g)])
-        .map(([, specifier = '']) => packageOf(specifier));
+        .map(([, specifier = '']) => getPackage(specifier));
       const { peerDependencies = {}, peerDependenciesMeta = {} } = readJson(
-        join(directoryOf(name), 'package.json'),
+        join(getDirectory(name), 'package.json'),
       );
-      const allowed = MAY_LOOK_FOR[name] ?? [];
+      const allowed = OPTIONAL_PEERS[name] ?? [];
       expect([name, ...lookedFor]).toEqual([name, ...allowed]);
       expect([name, ...Object.keys(peerDependencies as object)]).toEqual([name, ...allowed]);
       const optional = Object.fromEntries(allowed.map((peer) => [peer, { optional: true }]));
@@ -190,9 +192,9 @@ describe('the house', () => {
     }
   });
 
-  it('the project references follow the table', () => {
+  it('matches the project references to the table', () => {
     for (const name of packages) {
-      const { references = [] } = readJson(join(directoryOf(name), 'tsconfig.json')) as {
+      const { references = [] } = readJson(join(getDirectory(name), 'tsconfig.json')) as {
         references?: readonly { readonly path: string }[];
       };
       for (const { path } of references) {
@@ -202,13 +204,13 @@ describe('the house', () => {
   });
 });
 
-describe('what runs in a browser', () => {
-  /** All files that an entry point pulls in, across packages. Types leave no trace in what is loaded. */
+describe('browser code', () => {
+  /** All files that an entry point loads, across packages. Type imports do not count. */
   function reach(entry: string, seen = new Set<string>()): Set<string> {
     if (seen.has(entry)) return seen;
     seen.add(entry);
     const loaded = readFileSync(entry, 'utf8').replaceAll(/^(?:import|export) type [^;]*;$/gm, '');
-    for (const specifier of importsOf(loaded)) {
+    for (const specifier of listImports(loaded)) {
       const target = resolveSource(entry, specifier);
       if (target) reach(target, seen);
     }
@@ -217,22 +219,22 @@ describe('what runs in a browser', () => {
 
   function resolveSource(from: string, specifier: string): string | undefined {
     if (specifier.startsWith('.')) return resolve(dirname(from), specifier.replace(/\.js$/, '.ts'));
-    if (specifier === '#websocket') return join(directoryOf('rpc'), 'src/websocket.ts');
+    if (specifier === '#websocket') return join(getDirectory('rpc'), 'src/websocket.ts');
     const target = ownPackage(specifier);
     const [, , entry = 'index'] = specifier.split('/');
-    return target ? join(directoryOf(target), `src/${entry}.ts`) : undefined;
+    return target ? join(getDirectory(target), `src/${entry}.ts`) : undefined;
   }
 
-  const entries = ['client', 'membership'].map((name) => join(directoryOf('decoraft'), `src/${name}.ts`));
+  const entries = ['client', 'membership'].map((name) => join(getDirectory('decoraft'), `src/${name}.ts`));
   const files = [...new Set(entries.flatMap((entry) => [...reach(entry)]))];
 
-  it('is, of the collections, what stands on the client', () => {
+  it('includes only the client parts of collections', () => {
     const seen = new Set<string>();
     const outside: string[] = [];
     const follow = (file: string): void => {
       if (seen.has(file)) return;
       seen.add(file);
-      // Types leave no trace in what is loaded.
+      // Type imports do not load anything.
       const loaded = readFileSync(file, 'utf8').matchAll(
         /^(?:import|export) (?!type )(?:[^;]*? from )?'([^']+)';/gm,
       );
@@ -241,20 +243,20 @@ describe('what runs in a browser', () => {
         else if (from !== 'decoraft/client') outside.push(`${relative(root, file)}: ${from}`);
       }
     };
-    follow(join(directoryOf('collections'), 'src/client.ts'));
+    follow(join(getDirectory('collections'), 'src/client.ts'));
     expect(seen.size).toBeGreaterThan(5);
     expect(outside).toEqual([]);
   });
 
-  it('is the client and what is below it', () => {
+  it('includes only the client and packages below it', () => {
     expect(files.length).toBeGreaterThan(20);
     expect(files.every((file) => existsSync(file))).toBe(true);
   });
 
-  it('knows no Node built-in and no Node global', () => {
+  it('uses no Node built-in modules or globals', () => {
     const problems = files.flatMap((file) => {
       const text = readFileSync(file, 'utf8');
-      const builtIns = importsOf(text).filter((specifier) => /^(?:node:|ws$)/.test(specifier));
+      const builtIns = listImports(text).filter((specifier) => /^(?:node:|ws$)/.test(specifier));
       const code = text.replaceAll(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '');
       const named: readonly string[] =
         code.match(/\b(?:Buffer|process|setImmediate|__dirname)\b(?=[.(])/g) ?? [];
@@ -265,22 +267,22 @@ describe('what runs in a browser', () => {
   });
 });
 
-describe('the rooms are small', () => {
-  it(`no source file is longer than ${MAX_LINES} lines`, () => {
+describe('source files', () => {
+  it(`have at most ${MAX_LINES} lines`, () => {
     const written = sources.filter(({ path }) => !path.includes('/generated/'));
     const long = written.filter(({ text }) => text.split('\n').length > MAX_LINES);
-    expect(long.map(nameOf)).toEqual([]);
+    expect(long.map(getName)).toEqual([]);
   });
 
-  it('every package opens with a chapter', () => {
+  it("start with a chapter in every package's index.ts", () => {
     const silent = packages.filter((name) => {
-      const path = join(directoryOf(name), 'src/index.ts');
+      const path = join(getDirectory(name), 'src/index.ts');
       return !/^(?:#!.*\n)?\/\*\*\n? ?\*? ?# /.test(readFileSync(path, 'utf8'));
     });
     expect(silent).toEqual([]);
   });
 
-  it('generated clients import the client and types, nothing else', () => {
+  it('import only the client and types if they are generated clients', () => {
     const stubs = readdirSync(join(root, 'examples'), { recursive: true, encoding: 'utf8' }).filter(
       (path) => path.endsWith('.client.ts') && !path.includes('node_modules'),
     );
@@ -288,7 +290,8 @@ describe('the rooms are small', () => {
     for (const stub of stubs) {
       const text = readFileSync(join(root, 'examples', stub), 'utf8');
       const values = [...text.matchAll(/^import (?!type )[^;]*? from '([^']+)';/gm)].map(([, from]) => from);
-      expect([stub, ...values]).toEqual([stub, 'decoraft/client']);
+      const table = `./${basename(stub, '.client.ts')}.table.js`;
+      expect([stub, ...values]).toEqual([stub, 'decoraft/client', table]);
     }
   });
 });

@@ -17,12 +17,12 @@ async function decoraft(...args: readonly string[]): Promise<string> {
   return stdout;
 }
 
-/** Writers that each write one key after the other, and know what was acknowledged. */
+/** Writers that each write one key after another, and record acknowledged writes. */
 class Load {
   readonly acknowledged = new Map<string, string>();
   readonly #users: KeyValueClient;
   readonly #done: Promise<unknown>;
-  #isOver = false;
+  #isEnded = false;
 
   constructor(users: KeyValueClient) {
     this.#users = users;
@@ -30,29 +30,36 @@ class Load {
   }
 
   async stop(): Promise<void> {
-    this.#isOver = true;
+    this.#isEnded = true;
     await this.#done;
   }
 
   async #write(writer: number): Promise<void> {
-    for (let at = 0; !this.#isOver; at++) {
-      const key = keyOf(writer, at);
+    for (let at = 0; !this.#isEnded; at++) {
+      const key = getKey(writer, at);
       await this.#users.set(key, `value of ${key}`);
       this.acknowledged.set(key, `value of ${key}`);
     }
   }
 }
 
-const keyOf = (writer: number, at: number): string => `${writer}/${at}`;
+const getKey = (writer: number, at: number): string => `${writer}/${at}`;
 
-it('a backup under load has everything that was acknowledged before, and becomes a cluster of its own', async () => {
+async function getAll(store: KeyValueClient, keys: Iterable<string>): Promise<readonly unknown[]> {
+  const [pending, values]: [string[], unknown[]] = [[...keys], []];
+  while (pending.length > 0)
+    values.push(...(await Promise.all(pending.splice(0, 100).map((key) => store.get(key)))));
+  return values;
+}
+
+it('a backup under load contains all writes acknowledged before it, and restores as a separate cluster', async () => {
   const cluster = await ProcessCluster.start();
   onTestFinished(() => cluster.close());
   const users = await cluster.users();
   const load = new Load(users);
   await until('some writes', () => load.acknowledged.size >= WRITES_BEFORE);
 
-  // From a follower: any member serves.
+  // Take the backup from a follower: any member can serve it.
   const leader = await cluster.leader();
   const follower = cluster.nodes.find(({ id }) => id !== leader.id);
   const file = join(cluster.directory, 'backup');
@@ -84,21 +91,20 @@ it('a backup under load has everything that was acknowledged before, and becomes
     return members.length === 3 && members.every(({ role }) => role === 'leader' || role === 'follower');
   });
 
-  for (const [key, value] of before) expect(await copies.get(key)).toBe(value);
-  // It is a state that was: none of a writer's keys is there without those that it had written before.
+  expect(await getAll(copies, before.keys())).toEqual([...before.values()]);
+  // The backup is consistent: for each writer, a key implies all its earlier keys.
   for (let writer = 0; writer < WRITERS; writer++) {
-    const count = [...load.acknowledged.keys()].filter((key) => key.startsWith(`${writer}/`)).length;
-    const isThere: boolean[] = [];
-    for (let at = 0; at < count; at++) isThere.push((await copies.get(keyOf(writer, at))) !== undefined);
+    const keys = [...load.acknowledged.keys()].filter((key) => key.startsWith(`${writer}/`));
+    const isThere = (await getAll(copies, keys)).map((value) => value !== undefined);
     expect(isThere).toEqual(isThere.toSorted((left, right) => Number(right) - Number(left)));
     expect(isThere).toContain(false);
   }
   await copies.set('only here', 'yes');
   expect(await copies.get('only here')).toBe('yes');
 
-  // The old cluster has all of its own, and nothing of the other.
+  // The old cluster keeps its own data and has none of the new cluster's.
   const old = users.with({ consistency: 'linearizable' });
-  for (const [key, value] of load.acknowledged) expect(await old.get(key)).toBe(value);
+  expect(await getAll(old, load.acknowledged.keys())).toEqual([...load.acknowledged.values()]);
   expect(await old.get('only here')).toBeUndefined();
   const { members } = await (await cluster.connect()).info();
   expect(members.map(({ id }) => id)).toEqual(['a', 'b', 'c']);

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { until } from '../examples/key-value/src/node-process.js';
 import { FaultyNetwork } from './blackbox/network/faulty-network.js';
 
-/** Says again what it hears. */
+/** Echoes every message. */
 let echo: Server;
 let network: FaultyNetwork;
 const sockets: Socket[] = [];
@@ -26,106 +26,106 @@ afterEach(async () => {
   echo.close();
 });
 
-/** A connection of one party to `a`, and all that came back. */
+/** A connection of one party to `a`, with everything received. */
 class Caller {
   readonly socket: Socket;
-  heard = '';
-  isOver = false;
+  received = '';
+  isEnded = false;
 
   constructor(from: string) {
-    const [way = ''] = Object.values(network.waysOf(from));
-    this.socket = connect(Number(way.split(':')[1]), '127.0.0.1');
-    this.socket.on('data', (chunk) => void (this.heard += chunk.toString()));
+    const [route = ''] = Object.values(network.getRoutes(from));
+    this.socket = connect(Number(route.split(':')[1]), '127.0.0.1');
+    this.socket.on('data', (chunk) => void (this.received += chunk.toString()));
     this.socket.on('error', () => undefined);
-    this.socket.on('close', () => void (this.isOver = true));
+    this.socket.on('close', () => void (this.isEnded = true));
     sockets.push(this.socket);
   }
 
-  async hears(words: string): Promise<void> {
-    await until(`${words} is heard`, () => this.heard === words);
+  async waitForText(text: string): Promise<void> {
+    await until(`${text} is received`, () => this.received === text);
   }
 
   async ends(): Promise<void> {
-    await until('the connection is over', () => this.isOver);
+    await until('the connection is closed', () => this.isEnded);
   }
 }
 
-it('a party reaches a node by a way of its own, and no party itself', () => {
-  const ways = ['client', 'other', 'b'].flatMap((from) => Object.values(network.waysOf(from))[0] ?? []);
-  expect(new Set(ways).size).toBe(3);
-  expect(Object.keys(network.waysOf('a'))).toEqual(['127.0.0.1:9']);
+it('the faulty network gives every party its own route to each node', () => {
+  const routes = ['client', 'other', 'b'].flatMap((from) => Object.values(network.getRoutes(from))[0] ?? []);
+  expect(new Set(routes).size).toBe(3);
+  expect(Object.keys(network.getRoutes('a'))).toEqual(['127.0.0.1:9']);
 });
 
 it.each([
   ['to the node', 'client', 'a'],
   ['from the node', 'a', 'client'],
 ])(
-  'what goes %s stands still alone, and arrives in order when it may; others notice nothing',
+  'delays traffic that goes %s, then delivers it in order, without affecting others',
   async (_, from, to) => {
     const [stalled, free] = [new Caller('client'), new Caller('other')];
     stalled.socket.write('1');
-    await stalled.hears('1');
+    await stalled.waitForText('1');
     network.wire(from, to).set({ kind: 'stall' });
     stalled.socket.write('2');
     stalled.socket.write('3');
     free.socket.write('free');
-    await free.hears('free');
-    expect(stalled.heard).toBe('1');
+    await free.waitForText('free');
+    expect(stalled.received).toBe('1');
     network.wire(from, to).set({ kind: 'pass' });
-    await stalled.hears('123');
+    await stalled.waitForText('123');
   },
 );
 
-it('the end of a connection does not come through a wire that stands still', async () => {
+it('delays the end of a connection while the link is stalled', async () => {
   const caller = new Caller('client');
   caller.socket.write('1');
-  await caller.hears('1');
+  await caller.waitForText('1');
   network.wire('a', 'client').set({ kind: 'stall' });
   for (const socket of sockets.filter((each) => each !== caller.socket)) socket.resetAndDestroy();
   const free = new Caller('other');
   free.socket.write('free');
-  await free.hears('free');
-  expect(caller.isOver).toBe(false);
+  await free.waitForText('free');
+  expect(caller.isEnded).toBe(false);
   network.wire('a', 'client').set({ kind: 'pass' });
   await caller.ends();
 });
 
-it('what is late by chance comes in order', async () => {
-  network.wire('client', 'a').set({ kind: 'delay', mostMs: 30 });
+it('keeps the order of randomly delayed messages', async () => {
+  network.wire('client', 'a').set({ kind: 'delay', maxMs: 30 });
   const caller = new Caller('client');
-  const words = Array.from({ length: 20 }, (_, number) => `${number} `);
-  for (const word of words) caller.socket.write(word);
-  await caller.hears(words.join(''));
+  const text = Array.from({ length: 20 }, (_, number) => `${number} `);
+  for (const word of text) caller.socket.write(word);
+  await caller.waitForText(text.join(''));
 });
 
-it('a connection breaks behind so many bytes, in the middle of what was sent', async () => {
+it('breaks a connection after a given number of bytes, in the middle of a message', async () => {
   network.wire('client', 'a').set({ kind: 'drop', afterBytes: 5 });
   const caller = new Caller('client');
   caller.socket.write('123');
-  await caller.hears('123');
+  await caller.waitForText('123');
   caller.socket.write('4567');
   await caller.ends();
-  expect(caller.heard.length).toBeLessThanOrEqual(5);
+  expect(caller.received.length).toBeLessThanOrEqual(5);
 });
 
-it('two who are refused, or whose connections are ended, can be let in again', async () => {
+it('reconnects parties after a partition or disconnect', async () => {
   const caller = new Caller('client');
   caller.socket.write('1');
-  await caller.hears('1');
+  await caller.waitForText('1');
   network.refuse('client', 'a', true);
   await caller.ends();
   await new Caller('client').ends();
   network.refuse('client', 'a', false);
   const again = new Caller('client');
   again.socket.write('2');
-  await again.hears('2');
+  await again.waitForText('2');
   network.reset('a', 'client');
   await again.ends();
 });
 
-it('who connects to nobody is told so', async () => {
-  const [, way = ''] = Object.values(network.waysOf('client'));
-  const socket = connect(Number(way.split(':')[1]), '127.0.0.1').resume();
+it('rejects a party without connections', async () => {
+  const [, route = ''] = Object.values(network.getRoutes('client'));
+  const socket = connect(Number(route.split(':')[1]), '127.0.0.1').resume();
   socket.on('error', () => undefined);
   await once(socket, 'close');
 });

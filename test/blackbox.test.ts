@@ -3,13 +3,13 @@ import { expect, it } from 'vitest';
 import { runBlackBox } from './blackbox/black-box.js';
 
 const MINUTES = Number(process.env['DECORAFT_BLACKBOX_MINUTES'] ?? 0.4);
-/** Of what happens; when it does, and what processes make of it, is never the same twice. */
+/** The seed determines only the plan of faults. Timing and the reaction of processes vary. */
 const SEED = Number(process.env['DECORAFT_BLACKBOX_SEED'] ?? randomInt(2 ** 31));
 const IS_LONG = process.env['DECORAFT_BLACKBOX_MINUTES'] !== undefined;
 const MINUTE_MS = 60_000;
 
 it(
-  `nothing is lost, nothing comes twice, and nobody sees the past: ${MINUTES} minutes of killed and paused processes and a network that breaks`,
+  `loses nothing, repeats nothing and returns no stale reads during ${MINUTES} minutes of killed and paused processes and network faults`,
   async () => {
     const report = await runBlackBox({
       seed: SEED,
@@ -22,7 +22,7 @@ it(
     if (process.env['DECORAFT_BLACKBOX_LOG'] !== undefined) console.log(report.output);
     if (report.violations.length > 0) {
       throw new Error(
-        [`seed ${SEED}:`, ...report.violations, 'What happened:', ...report.happenings, report.output].join(
+        [`seed ${SEED}:`, ...report.violations, 'What happened:', ...report.faultLog, report.output].join(
           '\n',
         ),
       );

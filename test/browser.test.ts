@@ -7,21 +7,21 @@ import { type Bundle, bundle } from './support/bundle.js';
 import { chromiumFor, Page } from './support/chromium.js';
 import { PageServer } from './support/page-server.js';
 import { ProcessCluster } from './support/process-cluster.js';
-import { readmeFiles } from './support/readme.js';
+import { documentedFiles } from './support/documentation.js';
 import { closeAll, later } from './support/later.js';
 
 /**
- * What a page pays for the client, minified and compressed: to be raised knowingly only. It was 40,000 before clients of
- * another version were told where calls no longer fit, which is most of the rest, and before arguments went by position:
- * a page has only those writers that its generated clients call, beside MessagePack, which results still need.
+ * Maximum size of the client in a page, minified and compressed. It includes MessagePack, contract comparison with
+ * nodes of other versions, argument validation, events in chunks, and the list of pending waits. Raise the limit
+ * only for a good reason.
  */
-const GZIP_BUDGET_BYTES = 45_000;
-/** Where the nodes of the README are; here they take ports that are free. */
+const GZIP_BUDGET_BYTES = 51_800;
+/** Addresses in the README. The test replaces them by free ports. */
 const README_NODES = /127\.0\.0\.1:210(\d)/g;
 const silent = { log: () => undefined };
 
 let program: Bundle;
-/** What the page runs. */
+/** Program of the page. */
 let code: string;
 let server: PageServer;
 
@@ -38,7 +38,7 @@ afterEach(closeAll);
 
 afterAll(() => server.close());
 
-/** A page on our own program, once it runs. */
+/** Opens a page with the test program and waits until it runs. */
 async function openTestPage(context: TestContext): Promise<Page> {
   const page = later(await Page.open(chromiumFor(context), server.origin));
   await until('the program runs', async () => (await page.evaluate('typeof globalThis.page')) === 'object');
@@ -48,10 +48,10 @@ async function openTestPage(context: TestContext): Promise<Page> {
 const numbers = (last: number): readonly string[] =>
   Array.from({ length: last }, (_, place) => String(place + 1));
 
-describe('the bundle of a page', () => {
-  it('holds the client and nothing of a node', () => {
-    // Of the services that every node has, only what callers need.
-    const ofCallers = /^packages\/service\/.*(?:client|names)\.js$/;
+describe('the browser bundle', () => {
+  it('contains the client and no server code', () => {
+    // The bundle contains only the client side of the built-in services.
+    const ofCallers = /^packages\/service\/.*(?:client|records|table)\.js$/;
     const packages = program.modules
       .filter((path) => !ofCallers.test(path))
       .map((path) => /^packages\/([^/]+)/.exec(path)?.[1] ?? '');
@@ -60,14 +60,14 @@ describe('the bundle of a page', () => {
     expect(foreign.filter((path) => !/\/(?:msgpackr|eventemitter3)\//.test(path))).toEqual([]);
   });
 
-  it(`is smaller than ${GZIP_BUDGET_BYTES} bytes when it is compressed`, () => {
+  it(`is smaller than ${GZIP_BUDGET_BYTES} bytes when compressed`, () => {
     console.log(`a page's bundle: ${program.bytes} bytes minified, ${program.gzipBytes} compressed`);
     expect(program.gzipBytes).toBeLessThan(GZIP_BUDGET_BYTES);
   });
 });
 
 describe('a page in Chromium', () => {
-  it('writes, reads and is pushed every event once and in order, while the leader is killed', async (context) => {
+  it('writes, reads and receives every event once and in order while the leader is killed', async (context) => {
     const page = await openTestPage(context);
     const cluster = later(await ProcessCluster.start({ more: { origins: [server.origin] } }));
     await page.evaluate(`page.connect(${JSON.stringify(cluster.addresses)})`);
@@ -87,7 +87,7 @@ describe('a page in Chromium', () => {
     await page.evaluate('page.close()');
   });
 
-  it('of an origin that is not on the list is refused, and the node says which and why', async (context) => {
+  it('is rejected if its origin is not allowed, and the node logs the origin and the reason', async (context) => {
     const page = await openTestPage(context);
     const cluster = later(await ProcessCluster.start({ more: { origins: ['https://app.example.org'] } }));
     const leader = await cluster.leader();
@@ -95,11 +95,11 @@ describe('a page in Chromium', () => {
     expect(leader.output).toContain(server.origin);
   });
 
-  it('is what the README says', async (context) => {
+  it('runs the example of the README', async (context) => {
     const chromium = chromiumFor(context);
     const peers = await freePeers();
     const addresses = ['', ...Object.values(peers)];
-    const readme = readmeFiles().get('page.ts') ?? '';
+    const readme = documentedFiles().get('page.ts') ?? '';
     const text = readme.replaceAll(README_NODES, (_, number: string) => addresses[Number(number)] ?? '');
     ({ code } = await bundle('examples/counter/src/page.ts', text));
     for (const id of Object.keys(peers)) {
@@ -109,7 +109,7 @@ describe('a page in Chromium', () => {
     }
     const page = later(await Page.open(chromium, server.origin));
     await until('the page counts its visits', async () => {
-      // Before the program listens, a click is nobody's.
+      // Clicks have no effect before the program has added its listener.
       await page.evaluate('document.body?.click()');
       return /^\d+ visits$/.test(String(await page.evaluate('document.body?.textContent')));
     });

@@ -1,4 +1,4 @@
-/** The machine of `examples/chat`, on one node: what the pages of `test/chat.test.ts` rely on. */
+/** Tests the machine of `examples/chat` on one node. The pages in `test/chat.test.ts` rely on it. */
 import { type Cluster, connect } from 'decoraft/client';
 import { type DecoraftNode, startNode } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -26,7 +26,7 @@ afterEach(async () => {
   await node.close();
 });
 
-/** One who is not in any room yet. */
+/** A client that has not joined a room. */
 async function person(): Promise<{ readonly chat: ChatRoomClient; readonly cluster: Cluster }> {
   const cluster = await connect([node.address]);
   clusters.push(cluster);
@@ -34,7 +34,7 @@ async function person(): Promise<{ readonly chat: ChatRoomClient; readonly clust
 }
 
 describe('a chat room', () => {
-  it('gives its history by pages, the oldest of a page first', async () => {
+  it('returns its history in pages, each from oldest to newest', async () => {
     const { chat } = await person();
     await chat.join('lobby', 'Ada');
     for (let number = 1; number <= 7; number++) expect(await chat.say('lobby', `${number}`)).toBe(number);
@@ -49,31 +49,31 @@ describe('a chat room', () => {
     expect(await chat.rooms()).toEqual(['lobby']);
   });
 
-  it('says who is there: who leaves, and whose session ends, is gone', async () => {
+  it('lists present members, without those that left or whose session ended', async () => {
     const [ada, bob, eve] = [await person(), await person(), await person()];
-    const told: (readonly string[])[] = [];
-    await ada.chat.onPresence('lobby', (names) => told.push(names));
+    const notifications: (readonly string[])[] = [];
+    await ada.chat.onPresence('lobby', (names) => notifications.push(names));
     await ada.chat.join('lobby', 'Ada');
     await bob.chat.join('lobby', 'Bob');
     expect(await eve.chat.join('lobby', 'Eve')).toEqual(['Ada', 'Bob', 'Eve']);
     expect(await bob.chat.leave('lobby')).toBe(true);
     expect(await bob.chat.leave('lobby')).toBe(false);
     await eve.cluster.close();
-    await until('she has heard', () => told.length === 5);
-    expect(told).toEqual([['Ada'], ['Ada', 'Bob'], ['Ada', 'Bob', 'Eve'], ['Ada', 'Eve'], ['Ada']]);
+    await until('the events arrive', () => notifications.length === 5);
+    expect(notifications).toEqual([['Ada'], ['Ada', 'Bob'], ['Ada', 'Bob', 'Eve'], ['Ada', 'Eve'], ['Ada']]);
     expect(await ada.chat.present('lobby')).toEqual(['Ada']);
   });
 
-  it('takes words only from who has joined, and neither none nor too many', async () => {
+  it('accepts messages only from members, and rejects empty and too long ones', async () => {
     const { chat } = await person();
     await expect(chat.say('lobby', 'hello')).rejects.toThrow('CommandRejected: join lobby');
     await chat.join('lobby', 'Ada');
     for (const text of ['', '  ', 'x'.repeat(2_001)]) {
       await expect(chat.say('lobby', text)).rejects.toThrow(
-        'CommandRejected: a text has 1 to 2000 characters',
+        `text must have 1 to 2000 characters, got ${text.length}`,
       );
     }
-    await expect(chat.join('lobby', '')).rejects.toThrow('CommandRejected: a name has 1 to 40 characters');
+    await expect(chat.join('lobby', '')).rejects.toThrow('name must have 1 to 40 characters, got 0');
     expect(await chat.history('lobby', 10)).toEqual([]);
   });
 });

@@ -1,4 +1,7 @@
-/** The chat of `examples/chat`: two pages in Chromium, three server processes, two of which are killed on the way. */
+/**
+ * Tests `examples/chat` with two pages in Chromium and three server processes, two of which are killed during the
+ * test.
+ */
 import { fileURLToPath } from 'node:url';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -11,7 +14,7 @@ import { ProcessCluster } from './support/process-cluster.js';
 import { closeAll, later } from './support/later.js';
 
 const example = (path: string): string => fileURLToPath(new URL(`../examples/chat/${path}`, import.meta.url));
-/** Long enough for whatever else this machine does at the time. */
+/** Long enough for a busy computer. */
 const LIMIT_MS = 90_000;
 
 let directory: string;
@@ -30,7 +33,7 @@ afterAll(() => rm(directory, { recursive: true, force: true }));
 
 afterEach(closeAll);
 
-/** What a person sees and does, through the elements of the page. */
+/** Drives the page like a user, through its elements. */
 class Person {
   readonly name: string;
   readonly #page: Page;
@@ -51,7 +54,7 @@ class Person {
     return this.#submit('say', 'text', text);
   }
 
-  /** `name: text`, as they stand there. */
+  /** Messages as displayed: `name: text`. */
   messages(): Promise<readonly string[]> {
     return this.#texts('#messages li', '`${it.firstChild.textContent}: ${it.lastChild.textContent}`');
   }
@@ -99,7 +102,7 @@ class Person {
 const texts = (first: number, last: number): readonly string[] =>
   Array.from({ length: last - first + 1 }, (_, at) => `message ${first + at}`);
 
-it('brings every message to every page once and in order, while the leader and another server are killed', async (context) => {
+it('the chat example delivers every message to every page once and in order while two servers are killed', async (context) => {
   const chromium = chromiumFor(context);
   const pagePorts = Object.fromEntries(
     Object.entries(await freePeers()).map(([id, address]) => [id, Number(address.split(':')[1])]),
@@ -146,7 +149,7 @@ it('brings every message to every page once and in order, while the leader and a
   }
   for (const person of people) expect(await person.unsent()).toEqual([]);
 
-  // Not a word to the cluster: its session ends when nothing was heard of it for long enough.
+  // Sends nothing to the cluster, so the session expires.
   await bob.close();
   await ada.sees('that Bob is gone', async () => (await ada.present()).join() === 'Ada');
 }, 400_000);

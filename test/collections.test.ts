@@ -57,10 +57,10 @@ beforeEach(async () => {
 
 afterEach(() => Promise.all([ann.close(), bob.close()]));
 
-const namesOf = (changes: readonly ChangeOf<User>[]): readonly string[] =>
+const getNames = (changes: readonly ChangeOf<User>[]): readonly string[] =>
   changes.map((change) => (change.kind === 'set' ? `set ${change.key}` : `${change.reason} ${change.key}`));
 
-it('a map keeps any data in order, and swaps it by value and by version', async () => {
+it('a map stores any data in order, and supports compare-and-set by value and by version', async () => {
   const users = new ReplicatedMapClient<User>(ann, 'users').with({ timeoutMs: 60_000 });
   const ada = { name: 'Ada', since: new Date(1815) };
   expect(await users.set('crew/ada', ada)).toBeUndefined();
@@ -82,7 +82,7 @@ it('a map keeps any data in order, and swaps it by value and by version', async 
   expect(await users.clear()).toBe(6);
 });
 
-it('who watches a prefix hears of what is set, expires, and goes with its owner, and of nothing else', async () => {
+it('a watch on a prefix receives sets, expiries and removals with the owner, and nothing else', async () => {
   const users = new ReplicatedMapClient<User>(ann, 'users').with({ timeoutMs: 60_000 });
   const others = new ReplicatedMapClient<User>(bob, 'users').with({ timeoutMs: 60_000 });
   const [called, looped]: [ChangeOf<User>[], ChangeOf<User>[]] = [[], []];
@@ -94,12 +94,12 @@ it('who watches a prefix hears of what is set, expires, and goes with its owner,
   })();
   await others.set('there/1', { name: 'unheard' });
   await others.set('here/1', { name: 'short' }, { ttlMs: 100 });
-  await until('what lives for a moment is gone', async () => called.length === 2);
+  await until('the short-lived entry expires', async () => called.length === 2);
   await others.set('here/2', { name: 'mine' }, { ephemeral: true });
   expect((await others.getEntry('here/2'))?.isEphemeral).toBe(true);
   await bob.close();
-  await until('what belongs to a session is gone with it', () => called.length === 4 && looped.length === 4);
-  expect(namesOf(called)).toEqual(['set here/1', 'expired here/1', 'set here/2', 'session-ended here/2']);
+  await until('ephemeral data ends with its session', () => called.length === 4 && looped.length === 4);
+  expect(getNames(called)).toEqual(['set here/1', 'expired here/1', 'set here/2', 'session-ended here/2']);
   expect(looped).toEqual(called);
   await stop();
   await changes.close();
@@ -110,7 +110,7 @@ it('who watches a prefix hears of what is set, expires, and goes with its owner,
   await users.clear();
 });
 
-it('a set, a value and a counter are what their names say', async () => {
+it('sets, values and counters work through their clients', async () => {
   const tags = new ReplicatedSetClient<readonly string[]>(ann, 'tags');
   const added: unknown[] = [];
   const stop = await tags.onAdded((tag) => added.push(tag));
@@ -119,7 +119,7 @@ it('a set, a value and a counter are what their names say', async () => {
     false,
     true,
   ]);
-  await until('the set tells', () => added.length === 1);
+  await until('the set sends its event', () => added.length === 1);
   expect([await tags.delete(['a', 'b']), await tags.size()]).toEqual([true, 0]);
   await stop();
 

@@ -13,18 +13,18 @@ beforeEach(async () => {
 
 afterEach(() => cluster.close());
 
-/** Issues so many at once, each of which adds 1: so its answer is its place in the order in which they were applied. */
+/** Issues commands concurrently. Each adds 1, so its result is its position in the order of application. */
 const issue = (count: number): Promise<number>[] => Array.from({ length: count }, () => counter.add(1));
 const places = (count: number, from = 1): readonly number[] =>
   Array.from({ length: count }, (_, at) => from + at);
 const turn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
 
-describe('commands that are issued without waiting are applied in the order in which they were issued', () => {
-  it('from the first one on, which waits for the session and for the leader, and however many there are', async () => {
+describe('concurrent commands of one client are applied in the order in which they were issued', () => {
+  it('including the first, which waits for a session and a leader, and in any number', async () => {
     expect(await cluster.during(Promise.all(issue(5_000)))).toEqual(places(5_000));
   });
 
-  it('when connections break under them', async () => {
+  it('while connections break', async () => {
     await cluster.during(counter.add(1));
     const answers: Promise<number>[] = [];
     for (let round = 0; round < 20; round++) {
@@ -37,7 +37,7 @@ describe('commands that are issued without waiting are applied in the order in w
     expect(await cluster.during(Promise.all(answers))).toEqual(places(1_200, 2));
   });
 
-  it('when the leader goes down under them, again and again', async () => {
+  it('while the leader is stopped repeatedly', async () => {
     await cluster.during(counter.add(1));
     const answers: Promise<number>[] = [];
     for (let round = 0; round < 6; round++) {
@@ -52,7 +52,7 @@ describe('commands that are issued without waiting are applied in the order in w
     expect(await cluster.during(Promise.all(answers))).toEqual(places(1_200, 2));
   });
 
-  it('when all nodes go down under them, and come back from their logs or snapshots', async () => {
+  it('while all nodes are stopped and restart from logs or snapshots', async () => {
     await cluster.during(counter.add(1));
     const answers: Promise<number>[] = [];
     for (let round = 0; round < 4; round++) {
@@ -61,15 +61,15 @@ describe('commands that are issued without waiting are applied in the order in w
       if (round % 2 === 1) for (const id of ['a', 'b', 'c']) void cluster.node(id).takeSnapshot();
       for (const id of ['a', 'b', 'c']) await cluster.stopNode(id);
       answers.push(...issue(20));
-      // Whoever begins alone waits for others: all of them come before any of them is waited for.
+      // Start all of them before awaiting any: a node that bootstraps alone waits for the others.
       await Promise.all(['a', 'b', 'c'].map((id) => cluster.startNode(id)));
     }
     expect(await cluster.during(Promise.all(answers))).toEqual(places(480, 2));
   });
 });
 
-describe('a command that was given up', () => {
-  it('leaves no gap: those behind it are applied in order, and it is applied before them or never', async () => {
+describe('a cancelled command', () => {
+  it('leaves no gap: later commands are applied in order, and the cancelled one before them or never', async () => {
     await cluster.during(counter.add(1));
     for (let round = 0; round < 30; round++) {
       const controller = new AbortController();
@@ -95,7 +95,7 @@ describe('a command that was given up', () => {
     }
   });
 
-  it('because its time was up says whether it may have happened, and those behind it wait no longer for it', async () => {
+  it('reports whether it may have been applied, and no longer delays later commands', async () => {
     await cluster.during(counter.add(1));
     for (const id of ['a', 'b', 'c']) await cluster.stopNode(id);
     const late = counter
@@ -109,7 +109,7 @@ describe('a command that was given up', () => {
   });
 });
 
-it('answers come as commands commit, also to those behind which others are issued all the time', async () => {
+it('results arrive as commands commit, even if new commands are issued all the time', async () => {
   await cluster.during(counter.add(1));
   let answered = 0;
   const answers: Promise<unknown>[] = [];

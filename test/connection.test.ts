@@ -18,7 +18,7 @@ beforeEach(async () => {
 
 afterEach(() => cluster.close());
 
-const codeOf = (work: Promise<unknown>): Promise<string> =>
+const getErrorCode = (work: Promise<unknown>): Promise<string> =>
   work.then(
     () => 'answered',
     (error: unknown) => DecoraftError.from(error).code,
@@ -34,7 +34,7 @@ const turns = async (count: number): Promise<void> => {
   for (let turn = 0; turn < count; turn++) await new Promise((resolve) => setImmediate(resolve));
 };
 
-/** A client whose network can be cut, and the cut. */
+/** A client with a network that the test can disconnect. */
 async function connectThroughSwitch(): Promise<{ client: Cluster; cut(isCut: boolean): void }> {
   let isCut = false;
   const { network } = cluster;
@@ -56,12 +56,12 @@ const stopAllBut = async (one: string): Promise<void> => {
   for (const id of ['a', 'b', 'c']) if (id !== one) await cluster.stopNode(id);
 };
 
-describe('the status of a connection', () => {
-  it('says when no node can be asked, and finds back by itself, without a call', async () => {
+describe('the connection status', () => {
+  it('reports that no node is reachable, and recovers without a call', async () => {
     const { client, cut } = await connectThroughSwitch();
-    const told: string[] = [];
+    const notifications: string[] = [];
     client.on('statusChanged', ({ previous, reason, status }) =>
-      told.push(`${previous} → ${status}${reason ? `: ${reason.code}` : ''}`),
+      notifications.push(`${previous} → ${status}${reason ? `: ${reason.code}` : ''}`),
     );
     expect(client.status).toBe('connected');
     cut(true);
@@ -71,21 +71,21 @@ describe('the status of a connection', () => {
     await cluster.until('it is back', () => client.status === 'connected');
     await cluster.during(client.close());
     expect(client.status).toBe('closed');
-    expect(told).toEqual([
+    expect(notifications).toEqual([
       'connected → reconnecting: Unavailable',
       'reconnecting → connected',
       'connected → closed',
     ]);
   });
 
-  it('stays as it is while one node can be asked', async () => {
+  it('does not change while one node is reachable', async () => {
     const client = await cluster.connect();
     await cluster.stopNode(await cluster.leader());
     await cluster.pass(5_000);
     expect(client.status).toBe('connected');
   });
 
-  it('is a loop from the status now to the end', async () => {
+  it('is available as a loop from the current status until the client is closed', async () => {
     const { client, cut } = await connectThroughSwitch();
     const seen: ConnectionStatus[] = [];
     const reading = (async () => {
@@ -101,7 +101,7 @@ describe('the status of a connection', () => {
     for await (const status of client.statusChanges()) expect(status).toBe('closed');
   });
 
-  it('loop ends by its signal, with its reason, and leaves nothing on it', async () => {
+  it("ends a loop on abort with the signal's reason, and removes the listener from the signal", async () => {
     const client = await cluster.connect();
     const controller = new AbortController();
     const reading = (async () => {
@@ -115,27 +115,27 @@ describe('the status of a connection', () => {
   });
 });
 
-describe('the leader', () => {
-  it('is told by its address when another one answers', async () => {
+describe('leader information', () => {
+  it('includes the address of a new leader as soon as it replies', async () => {
     const client = await cluster.connect();
-    const told: (string | undefined)[][] = [];
-    client.on('leaderChanged', ({ address, previous }) => told.push([previous, address]));
+    const notifications: (string | undefined)[][] = [];
+    client.on('leaderChanged', ({ address, previous }) => notifications.push([previous, address]));
     const counter = new CounterClient(client, 'counter');
     await cluster.during(counter.add(1));
     const first = cluster.address(await cluster.leader());
     await cluster.stopNode(await cluster.leader());
     await cluster.during(counter.add(1));
     const second = cluster.address(await cluster.leader());
-    expect(told[0]).toEqual([undefined, first]);
-    expect(told.at(-1)?.[1]).toBe(second);
+    expect(notifications[0]).toEqual([undefined, first]);
+    expect(notifications.at(-1)?.[1]).toBe(second);
   });
 
-  it('stands in info() with members, term and indexes, as one node sees them', async () => {
+  it('is returned by info() with members, term and indexes, as one node sees them', async () => {
     const client = await cluster.connect();
     const counter = new CounterClient(client, 'counter');
     for (let count = 0; count < 3; count++) await cluster.during(counter.add(1));
     const leader = await cluster.leader();
-    // Registrations of disks, and a check of the state, may still be on their way.
+    // Disk registrations and a state check may still be in progress.
     await cluster.pass(3_000);
     const info = await cluster.during(client.info(cluster.address(leader)));
     const { appliedIndex, lastIndex, term } = cluster.node(leader);
@@ -151,26 +151,26 @@ describe('the leader', () => {
     expect(await cluster.during(client.info(cluster.address(other)))).toMatchObject({ node: other, leader });
   });
 
-  it('is asked for no longer than the caller said', async () => {
+  it("respects the caller's timeout", async () => {
     const client = await cluster.connect();
     const before = cluster.clock.monotonicMs();
-    await cluster.during(codeOf(client.info('host-z:1', { timeoutMs: 500 })));
+    await cluster.during(getErrorCode(client.info('host-z:1', { timeoutMs: 500 })));
     expect(cluster.clock.monotonicMs() - before).toBeLessThan(1_000);
   });
 });
 
 describe('drain', () => {
-  it('lets what is under way end, takes nothing new, and closes', async () => {
+  it('completes calls in flight, rejects new ones, and closes', async () => {
     const client = await cluster.connect();
     const counter = new CounterClient(client, 'counter');
     const adding = Array.from({ length: 50 }, () => counter.add(1));
     const draining = client.drain();
     expect(client.status).toBe('draining');
-    expect(await codeOf(counter.add(1))).toBe('Cancelled');
-    expect(await codeOf(counter.current())).toBe('Cancelled');
-    expect(await codeOf(client.info())).toBe('Cancelled');
-    expect(await codeOf(counter.onChanged().ready)).toBe('Cancelled');
-    expect(await codeOf(client.service('none').call('any'))).toBe('Cancelled');
+    expect(await getErrorCode(counter.add(1))).toBe('Cancelled');
+    expect(await getErrorCode(counter.current())).toBe('Cancelled');
+    expect(await getErrorCode(client.info())).toBe('Cancelled');
+    expect(await getErrorCode(counter.onChanged().ready)).toBe('Cancelled');
+    expect(await getErrorCode(client.service('none').call('any'))).toBe('Cancelled');
     await cluster.during(draining);
     expect(await Promise.all(adding)).toEqual(adding.map((_, place) => place + 1));
     expect(client.status).toBe('closed');
@@ -178,24 +178,24 @@ describe('drain', () => {
     await client.close();
   });
 
-  it('waits no longer than what is under way may take', async () => {
+  it('waits no longer than the timeout of the calls in flight', async () => {
     const client = await cluster.connect();
     const counter = new CounterClient(client, 'counter');
     await cluster.during(counter.add(1));
     await stopAllBut(await cluster.leader());
-    const adding = codeOf(counter.with({ timeoutMs: 2_000 }).add(1));
+    const adding = getErrorCode(counter.with({ timeoutMs: 2_000 }).add(1));
     const before = cluster.clock.monotonicMs();
     await cluster.during(client.drain());
     expect(['Indeterminate', 'Unavailable']).toContain(await adding);
     expect(cluster.clock.monotonicMs() - before).toBeLessThan(10_000);
   });
 
-  it('is cut short by close', async () => {
+  it('is cut short by close()', async () => {
     const client = await cluster.connect();
     const counter = new CounterClient(client, 'counter');
     await cluster.during(counter.add(1));
     await stopAllBut(await cluster.leader());
-    const adding = codeOf(counter.add(1));
+    const adding = getErrorCode(counter.add(1));
     const draining = client.drain();
     const closing = client.close();
     expect(await adding).toBe('Cancelled');
@@ -205,7 +205,7 @@ describe('drain', () => {
 });
 
 describe('close', () => {
-  it('rejects all that is under way at once, with one code, wherever it waits', async () => {
+  it('rejects all calls in flight immediately with one code, wherever they wait', async () => {
     const client = await cluster.connect();
     const counter = new CounterClient(client, 'counter');
     await cluster.during(counter.add(1));
@@ -216,16 +216,16 @@ describe('close', () => {
       counter.onChanged().ready,
       counter.onChanged(() => undefined),
       ...Array.from({ length: 5_000 }, () => counter.add(1)),
-    ].map(codeOf);
+    ].map(getErrorCode);
     await turns(3);
     const closing = client.close();
     expect(new Set(await Promise.all(work))).toEqual(new Set(['Cancelled']));
     await cluster.during(closing);
-    expect(await codeOf(counter.add(1))).toBe('Cancelled');
+    expect(await getErrorCode(counter.add(1))).toBe('Cancelled');
     expect(client.close()).toBe(closing);
   });
 
-  it('ends the loops over subscriptions, and happens at the end of a block', async () => {
+  it('ends loops over subscriptions, and runs at the end of an `await using` block', async () => {
     let reading: Promise<void> | undefined;
     let outside: Cluster | undefined;
     await cluster.during(
@@ -244,8 +244,8 @@ describe('close', () => {
   });
 });
 
-describe('a block', () => {
-  it('unsubscribes at its end, by callback and by loop', async () => {
+describe('an `await using` block', () => {
+  it('unsubscribes callbacks and loops at its end', async () => {
     const client = await cluster.connect();
     const counter = new CounterClient(client, 'counter');
     const seen: number[] = [];
@@ -268,7 +268,7 @@ describe('a block', () => {
   });
 });
 
-describe('a signal', () => {
+describe('an abort signal', () => {
   const reason = new Error('no longer wanted');
   let controller: AbortController;
 
@@ -280,7 +280,7 @@ describe('a signal', () => {
     expect(getEventListeners(controller.signal, 'abort')).toHaveLength(0);
   });
 
-  /** The work rejects with the signal's reason before time moves, and nothing is left on the signal. */
+  /** Checks that `work` rejects with the signal's reason before time advances, and leaves no listener on the signal. */
   async function gaveUpAtOnce(work: Promise<unknown>): Promise<void> {
     const outcome = thrownBy(work);
     await turns(5);
@@ -288,11 +288,11 @@ describe('a signal', () => {
     controller.abort(reason);
     expect(await outcome).toBe(reason);
     expect(cluster.clock.monotonicMs()).toBe(before);
-    // What it was passed on to has had its turn.
+    // Let everything that received the signal run.
     await turns(2);
   }
 
-  it('that is aborted already lets nothing begin', async () => {
+  it('prevents the start if it is already aborted', async () => {
     const client = await cluster.connect();
     controller.abort(reason);
     const { signal } = controller;
@@ -309,7 +309,7 @@ describe('a signal', () => {
     expect(await Promise.all(begun.map(thrownBy))).toEqual(begun.map(() => reason));
   });
 
-  it('ends a hundred calls at once, of which Node does not warn', async () => {
+  it('cancels a hundred calls at once without a listener warning from Node', async () => {
     const warnings: Error[] = [];
     const note = (warning: Error): unknown => warnings.push(warning);
     process.on('warning', note);
@@ -327,28 +327,30 @@ describe('a signal', () => {
     expect(warnings).toEqual([]);
   });
 
-  it('ends connecting', async () => {
+  it('cancels connecting', async () => {
     const transport = { dial: () => new Promise<never>(() => undefined) };
     const { clock } = cluster;
     await gaveUpAtOnce(connect(['host-a:1'], { signal: controller.signal, transport, clock }));
   });
 
-  it('ends waiting for a session', async () => {
+  it('cancels waiting for a session', async () => {
     const counter = new CounterClient(await cluster.connect(), 'counter').with({ signal: controller.signal });
     await stopAllBut(await cluster.leader());
     await gaveUpAtOnce(counter.add(1));
   });
 
-  it('ends waiting for room', async () => {
+  it('cancels waiting for room in the window', async () => {
     const counter = new CounterClient(await cluster.connect(), 'counter');
     await cluster.during(counter.add(1));
     await stopAllBut(await cluster.leader());
-    const others = Array.from({ length: 3_000 }, () => codeOf(counter.with({ timeoutMs: 1_000 }).add(1)));
+    const others = Array.from({ length: 3_000 }, () =>
+      getErrorCode(counter.with({ timeoutMs: 1_000 }).add(1)),
+    );
     await gaveUpAtOnce(counter.with({ signal: controller.signal }).add(1));
     await cluster.during(Promise.all(others));
   });
 
-  it('ends waiting for a leader, of commands and of queries', async () => {
+  it('cancels commands and queries that wait for a leader', async () => {
     const counter = new CounterClient(await cluster.connect(), 'counter');
     await cluster.during(counter.add(1));
     for (const id of ['a', 'b', 'c']) await cluster.stopNode(id);
@@ -360,7 +362,7 @@ describe('a signal', () => {
     expect(await Promise.all(others)).toEqual([reason, reason, reason]);
   });
 
-  it('ends a call on the wire, of a command and of a query', async () => {
+  it('cancels commands and queries in flight', async () => {
     const counter = new CounterClient(await cluster.connect(), 'counter');
     await cluster.during(counter.add(1));
     await stopAllBut(await cluster.leader());
@@ -370,24 +372,24 @@ describe('a signal', () => {
     expect(await query).toBe(reason);
   });
 
-  it('ends the registration of a subscription', async () => {
+  it('cancels the registration of a subscription', async () => {
     const counter = new CounterClient(await cluster.connect(), 'counter');
     await cluster.during(counter.add(1));
     await stopAllBut(await cluster.leader());
     const given = counter.with({ signal: controller.signal });
-    const [ready, heard] = [thrownBy(given.onChanged().ready), thrownBy(given.onChanged(() => undefined))];
+    const [ready, received] = [thrownBy(given.onChanged().ready), thrownBy(given.onChanged(() => undefined))];
     const reading = (async () => {
       for await (const value of given.onChanged()) expect(value).toBe('nothing');
     })();
     await gaveUpAtOnce(reading);
-    expect([await ready, await heard]).toEqual([reason, reason]);
+    expect([await ready, await received]).toEqual([reason, reason]);
   });
 
-  it('ends a stream that is read, and a callback, and tells the group', async () => {
+  it('ends subscriptions by loop and by callback, and unsubscribes them in the group', async () => {
     const counter = new CounterClient(await cluster.connect(), 'counter');
     const given = counter.with({ signal: controller.signal });
-    const heard: number[] = [];
-    const stop = await cluster.during(given.onChanged((value) => heard.push(value)));
+    const received: number[] = [];
+    const stop = await cluster.during(given.onChanged((value) => received.push(value)));
     const changes = given.onChanged();
     await cluster.during(changes.ready);
     await cluster.during(counter.add(1));
@@ -395,15 +397,15 @@ describe('a signal', () => {
     const reading = (async () => {
       for await (const value of changes) seen.push(value);
     })();
-    await cluster.until('both have heard', () => heard.length === 1 && seen.length === 1);
+    await cluster.until('both receive the events', () => received.length === 1 && seen.length === 1);
     await gaveUpAtOnce(reading);
     expect(await stop.ended).toBeUndefined();
     await cluster.during(counter.add(1));
     await cluster.pass(2_000);
-    expect([heard, seen]).toEqual([[1], [1]]);
+    expect([received, seen]).toEqual([[1], [1]]);
   });
 
-  it('is let go of by whatever has ended before', async () => {
+  it('is released by everything that ends before it aborts', async () => {
     const counter = new CounterClient(await cluster.connect(), 'counter').with({ signal: controller.signal });
     const stop = await cluster.during(counter.onChanged(() => undefined));
     await cluster.during(Promise.all([counter.add(1), counter.current()]));
@@ -413,7 +415,7 @@ describe('a signal', () => {
   });
 });
 
-describe('an option that cannot be', () => {
+describe('an invalid option', () => {
   it.each<[string, unknown]>([
     ['connectTimeoutMs', { connectTimeoutMs: 0 }],
     ['connectTimeoutMs', { connectTimeoutMs: Number.NaN }],
@@ -434,16 +436,16 @@ describe('an option that cannot be', () => {
     ['clock', { clock: {} }],
     ['random', { random: 0.5 }],
     ['transport', { transport: 'ws' }],
-    ['connect has no option timeoutMs; there are connectTimeoutMs, group', { timeoutMs: 5 }],
-    ['the options of connect are no object: null', null],
-  ])('%s of connect is refused, and named', async (name, options) => {
+    ['connect: unknown option timeoutMs; valid options are connectTimeoutMs, group', { timeoutMs: 5 }],
+    ['connect: options must be an object, got null', null],
+  ])('of connect is rejected by name: %s', async (name, options) => {
     const error = await thrownBy(connect(['host-a:1'], options as ConnectOptions));
     expect(error).toMatchObject({ code: 'InvalidArgument' });
     expect(String(error)).toContain(name);
   });
 
   it.each<[string, unknown]>([
-    ['a call has no option timeout; there are consistency, token, timeoutMs', { timeout: 5 }],
+    ['call: unknown option timeout; valid options are consistency, token, timeoutMs', { timeout: 5 }],
     ['timeoutMs', { timeoutMs: 0 }],
     ['timeoutMs', { timeoutMs: -1 }],
     ['timeoutMs', { timeoutMs: Infinity }],
@@ -456,7 +458,7 @@ describe('an option that cannot be', () => {
     ['metadata', { metadata: { a: '\ud800' } }],
     ['metadata', { metadata: Object.fromEntries(Array.from({ length: 65 }, (_, at) => [`k${at}`, ''])) }],
     ['metadata', { metadata: { a: 'x'.repeat(10_000) } }],
-  ])('%s of a call is refused, and named', async (name, options) => {
+  ])('of a call is rejected by name: %s', async (name, options) => {
     const client = await cluster.connect();
     const given = new CounterClient(client, 'counter').with(options as object);
     for (const call of [() => given.add(1), () => given.current(), () => given.onChanged().ready]) {
@@ -467,7 +469,7 @@ describe('an option that cannot be', () => {
   });
 });
 
-it('a machine that there is not is named as it was called', async () => {
+it('an unknown machine is reported by the name that the caller used', async () => {
   const stranger = new CounterClient(await cluster.connect(), 'stranger');
   for (const call of [() => stranger.add(1), () => stranger.current(), () => stranger.onChanged().ready]) {
     const error = await cluster.during(thrownBy(call()));

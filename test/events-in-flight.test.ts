@@ -4,15 +4,15 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { until } from '../examples/key-value/src/node-process.js';
 import { ProcessCluster } from './support/process-cluster.js';
 
-/** Commands, each with one event for every subscriber: the whole is a hundred times as many events. */
+/** Each command publishes one event to every subscriber, which multiplies the events by a hundred. */
 const COMMANDS = Number(process.env['EVENTS_IN_FLIGHT_COMMANDS'] ?? 1_000);
 const SUBSCRIBERS = Number(process.env['EVENTS_IN_FLIGHT_SUBSCRIBERS'] ?? 100);
 const LIMIT_MS = 60_000 + COMMANDS * SUBSCRIBERS;
 const PROGRAM = fileURLToPath(new URL('support/subscribers.mjs', import.meta.url));
 
 interface Report {
-  readonly least: number;
-  readonly most: number;
+  readonly min: number;
+  readonly max: number;
   readonly wrong: readonly unknown[];
   readonly ended: number;
 }
@@ -39,7 +39,7 @@ async function report(): Promise<Report> {
 }
 
 it(
-  `${COMMANDS * SUBSCRIBERS} events in flight to ${SUBSCRIBERS} subscribers when the leader is killed: none is lost, none comes twice, and all in order`,
+  `delivers ${COMMANDS * SUBSCRIBERS} events in flight to ${SUBSCRIBERS} subscribers once and in order when the leader is killed`,
   async () => {
     const users = await cluster.users(120_000);
     await users.set('ready', '1');
@@ -47,7 +47,7 @@ it(
     subscribers.on('message', (message) => void said.push(message));
     expect(await next()).toEqual({ ready: SUBSCRIBERS });
 
-    // While nobody reads, all that is published is on its way: with the replicas, the leader, and the kernel.
+    // While no client reads, all published events are in flight: on the replicas, the leader and in the kernel.
     subscribers.kill('SIGSTOP');
     for (let begun = 0; begun < COMMANDS; begun += 200) {
       const count = Math.min(200, COMMANDS - begun);
@@ -57,24 +57,24 @@ it(
     await first.kill();
     subscribers.kill('SIGCONT');
 
-    // The next one is killed as well, with a part of them delivered.
-    await until('some have arrived', async () => (await report()).most > COMMANDS / 4, LIMIT_MS);
+    // Kill the next leader, too, after it has delivered some of the events.
+    await until('some have arrived', async () => (await report()).max > COMMANDS / 4, LIMIT_MS);
     first.start();
     await (await cluster.leader()).kill();
     const arrived = await until(
       'all have arrived',
       async () => {
         const now = await report();
-        return now.least >= COMMANDS || now.wrong.length > 0 || now.ended > 0 ? now : undefined;
+        return now.min >= COMMANDS || now.wrong.length > 0 || now.ended > 0 ? now : undefined;
       },
       LIMIT_MS,
     );
-    expect(arrived).toEqual({ least: COMMANDS, most: COMMANDS, wrong: [], ended: 0 });
+    expect(arrived).toEqual({ min: COMMANDS, max: COMMANDS, wrong: [], ended: 0 });
 
-    // And nothing that comes late comes twice.
+    // No event arrives a second time later.
     await users.set('hot', `${COMMANDS}`);
-    await until('one more has arrived', async () => (await report()).least > COMMANDS, LIMIT_MS);
-    expect(await report()).toEqual({ least: COMMANDS + 1, most: COMMANDS + 1, wrong: [], ended: 0 });
+    await until('one more has arrived', async () => (await report()).min > COMMANDS, LIMIT_MS);
+    expect(await report()).toEqual({ min: COMMANDS + 1, max: COMMANDS + 1, wrong: [], ended: 0 });
   },
   2 * LIMIT_MS,
 );

@@ -16,7 +16,7 @@ async function addMany(counter: CounterClient, times: number): Promise<void> {
   }
 }
 
-/** Takes `count` values of a loop, or all there are. */
+/** Collects `count` values of a loop, or all values. */
 async function take(values: Subscription<number>, count: number): Promise<readonly number[]> {
   const taken: number[] = [];
   for await (const value of values) {
@@ -27,31 +27,31 @@ async function take(values: Subscription<number>, count: number): Promise<readon
 }
 
 describe('a subscription that is not consumed', () => {
-  it('holds up no other on the same connection, and gets all of it in its own time', async () => {
+  it('does not delay others on the same connection, and receives all events when it is', async () => {
     cluster = await VirtualCluster.start();
     const client = await cluster.connect();
     const counter = new CounterClient(client, 'counter');
     const slow = counter.onChanged();
     await cluster.during(slow.ready);
-    const heard: number[] = [];
-    await cluster.during(counter.onChanged((value) => heard.push(value)));
+    const received: number[] = [];
+    await cluster.during(counter.onChanged((value) => received.push(value)));
     await addMany(counter, 10_000);
-    await cluster.until('the other has heard all', () => heard.length === 10_000);
+    await cluster.until('the other subscriber receives all events', () => received.length === 10_000);
     expect(slow.status.kind).toBe('live');
     expect(await cluster.during(take(slow, 10_000))).toEqual(upTo(10_000));
-    expect(heard).toEqual(upTo(10_000));
+    expect(received).toEqual(upTo(10_000));
   });
 
-  it('ends with the reason on all replicas alike, when the group agreed to keep less; the others go on', async () => {
+  it("ends on all replicas with the same reason if the group's limit is exceeded; other subscriptions continue", async () => {
     cluster = await VirtualCluster.start({}, { limits: () => ({ pendingEvents: 1_000 }) });
     const counter = new CounterClient(await cluster.connect(), 'counter');
     const slow = counter.onChanged();
     await cluster.during(slow.ready);
-    const heard: number[] = [];
-    const stop = await cluster.during(counter.onChanged((value) => heard.push(value)));
-    // Many times what is kept: who keeps up is not ended for the time between its acknowledgements.
+    const received: number[] = [];
+    const stop = await cluster.during(counter.onChanged((value) => received.push(value)));
+    // Publishes many times the limit: a subscriber that keeps up stays subscribed between its acknowledgements.
     await addMany(counter, 6_000);
-    await cluster.until('the other has heard all', () => heard.length === 6_000);
+    await cluster.until('the other subscriber receives all events', () => received.length === 6_000);
     await cluster.until('the slow one has ended', () => slow.status.kind === 'ended');
     const status = slow.status as SubscriptionStatus & { kind: 'ended' };
     expect(status.reason?.code).toBe('SubscriptionOverflow');
@@ -66,10 +66,10 @@ describe('a subscription that is not consumed', () => {
       ),
     );
     expect(error?.code).toBe('SubscriptionOverflow');
-    // What had come before the end is told, in order and without a gap.
+    // Events before the end are delivered in order and without a gap.
     expect(consumed).toEqual(upTo(consumed.length));
     expect(stop.status.kind).toBe('live');
-    expect(heard).toEqual(upTo(6_000));
+    expect(received).toEqual(upTo(6_000));
     const ids = ['a', 'b', 'c'];
     const applied = (): ReadonlySet<number> => new Set(ids.map((id) => cluster.node(id).appliedIndex));
     await cluster.until('all have applied all', () => applied().size === 1);
@@ -78,14 +78,14 @@ describe('a subscription that is not consumed', () => {
 });
 
 describe('acknowledgements', () => {
-  it('of many sessions come into the log together, and seldom', async () => {
+  it('of many sessions share a log entry, and are written rarely', async () => {
     cluster = await VirtualCluster.start();
     const users = await Promise.all(
       upTo(20).map(async () => new CounterClient(await cluster.connect(), 'counter')),
     );
-    const heard = new Map<CounterClient, number>();
+    const received = new Map<CounterClient, number>();
     for (const user of users) {
-      await cluster.during(user.onChanged((value) => heard.set(user, value)));
+      await cluster.during(user.onChanged((value) => received.set(user, value)));
     }
     const [writer] = users;
     if (!writer) throw new Error('nobody');
@@ -95,13 +95,13 @@ describe('acknowledgements', () => {
       await cluster.during(writer.add(1));
       await cluster.pass(1_000);
     }
-    expect([...heard.values()]).toEqual(users.map(() => 5));
-    // Five commands, and at most an entry every quarter of a second: not one for every session and beat, of which
-    // there were a hundred.
+    expect([...received.values()]).toEqual(users.map(() => 5));
+    // Five commands, and at most one entry per 250 ms, instead of one for every session and heartbeat, which would
+    // be a hundred.
     expect(cluster.node('a').lastIndex - before - 5).toBeLessThanOrEqual(25);
   });
 
-  it('let the replicas forget what was consumed, and a quiet cluster adds nothing to its log', async () => {
+  it('let replicas delete consumed events, and an idle cluster writes nothing to its log', async () => {
     cluster = await VirtualCluster.start();
     const counter = new CounterClient(await cluster.connect(), 'counter');
     await cluster.during(counter.onChanged(() => undefined));
@@ -112,7 +112,7 @@ describe('acknowledgements', () => {
     expect(cluster.node('a').lastIndex).toBe(before);
   });
 
-  it('pass through a node that does not lead, for a client that reaches no other of its addresses', async () => {
+  it('are forwarded by a follower for a client that reaches only this node', async () => {
     cluster = await VirtualCluster.start({}, { limits: () => ({ pendingEvents: 600 }) });
     const leader = await cluster.leader();
     const door = ['a', 'b', 'c'].find((id) => id !== leader) ?? '';
@@ -122,76 +122,76 @@ describe('acknowledgements', () => {
         ? network.dial(to, events, options)
         : Promise.reject(new Error('no way there'));
     const counter = new CounterClient(await cluster.connect({ transport: { dial } }), 'counter');
-    const heard: number[] = [];
-    const stop = await cluster.during(counter.onChanged((value) => heard.push(value)));
+    const received: number[] = [];
+    const stop = await cluster.during(counter.onChanged((value) => received.push(value)));
     for (let round = 1; round <= 10; round++) {
       await addMany(counter, 300);
-      await cluster.until('it has heard', () => heard.length === round * 300);
-      // What was consumed goes a long way to the leader, and only half of what may be pending is left meanwhile.
+      await cluster.until('the events arrive', () => received.length === round * 300);
+      // Acknowledgements travel to the leader through a slow route, while only half of the limit remains.
       await cluster.pass(500);
     }
     expect(stop.status.kind).toBe('live');
-    expect(heard).toEqual(upTo(3_000));
+    expect(received).toEqual(upTo(3_000));
   });
 
-  it('that were lost with a leader are said again to the next one', async () => {
+  it('are repeated to the next leader if they were lost', async () => {
     cluster = await VirtualCluster.start({}, { limits: () => ({ pendingEvents: 600 }) });
     const counter = new CounterClient(await cluster.connect(), 'counter');
-    const heard: number[] = [];
-    const stop = await cluster.during(counter.onChanged((value) => heard.push(value)));
+    const received: number[] = [];
+    const stop = await cluster.during(counter.onChanged((value) => received.push(value)));
     for (let round = 1; round <= 10; round++) {
       await addMany(counter, 500);
-      await cluster.until('all is heard', () => heard.length === round * 500);
+      await cluster.until('all events arrive', () => received.length === round * 500);
       const leader = await cluster.leader();
       await cluster.stopNode(leader);
       await cluster.leader();
       await cluster.startNode(leader);
       await cluster.until('it is served again', () => stop.status.kind === 'live');
-      // No event comes with which a later position would be acknowledged: what was lost is said again by itself, with a beat.
+      // There are no further events to acknowledge, so a heartbeat must repeat the lost acknowledgement.
       await cluster.pass(3_000);
     }
-    expect(heard).toEqual(upTo(5_000));
+    expect(received).toEqual(upTo(5_000));
   });
 });
 
 describe('the status of a subscription', () => {
-  it('is resuming while nobody leads, live again behind it, and ended with the session', async () => {
+  it('is `resuming` without a leader, then `live`, and `ended` with the session', async () => {
     cluster = await VirtualCluster.start();
     const client = await cluster.connect();
     const counter = new CounterClient(client, 'counter');
-    const told: SubscriptionStatus['kind'][] = [];
+    const notifications: SubscriptionStatus['kind'][] = [];
     const stop = await cluster.during(counter.onChanged(() => undefined));
     await cluster.until('it is live', () => stop.status.kind === 'live');
-    stop.onStatusChanged(({ kind }) => told.push(kind));
+    stop.onStatusChanged(({ kind }) => notifications.push(kind));
     const leader = await cluster.leader();
     await cluster.stopNode(leader);
-    await cluster.until('it is resuming', () => told.length >= 1);
+    await cluster.until('it is resuming', () => notifications.length >= 1);
     await cluster.leader();
-    await cluster.until('it is live again', () => told.length >= 2);
+    await cluster.until('it is live again', () => notifications.length >= 2);
     await cluster.startNode(leader);
     await cluster.during(client.close());
-    // Whether the leader changes once more when the first one comes back is its own affair.
-    expect([...told.slice(0, 2), told.at(-1)]).toEqual(['resuming', 'live', 'ended']);
+    // The leader may change again when the first one restarts.
+    expect([...notifications.slice(0, 2), notifications.at(-1)]).toEqual(['resuming', 'live', 'ended']);
     expect(stop.status).toEqual({ kind: 'ended', reason: undefined });
   });
 
-  it('leaves a leader that hangs, when another one answers', async () => {
+  it('recovers from a leader that hangs if another node responds', async () => {
     cluster = await VirtualCluster.start();
     const counter = new CounterClient(await cluster.connect(), 'counter');
-    const heard: number[] = [];
-    await cluster.during(counter.onChanged((value) => heard.push(value)));
+    const received: number[] = [];
+    await cluster.during(counter.onChanged((value) => received.push(value)));
     await cluster.during(counter.add(1));
     const leader = await cluster.leader();
     const other = ['a', 'b', 'c'].find((id) => id !== leader) ?? 'a';
     await cluster.during(cluster.node(leader).transferLeadership(other));
     await cluster.during(counter.add(1));
-    await cluster.until('the event arrived', () => heard.length === 2);
-    expect(heard).toEqual([1, 2]);
+    await cluster.until('the event arrived', () => received.length === 2);
+    expect(received).toEqual([1, 2]);
   });
 });
 
-describe('a session that ends', () => {
-  it('takes all of its subscriptions with it on every node, and nobody else’s', async () => {
+describe('the end of a session', () => {
+  it('ends its own subscriptions on every node, and no others', async () => {
     cluster = await VirtualCluster.start();
     const leaving = await cluster.connect();
     const staying = new CounterClient(await cluster.connect(), 'counter');
@@ -202,10 +202,10 @@ describe('a session that ends', () => {
     await cluster.during(gone.onChanged((value) => left.push(value)));
     await cluster.during(staying.onChanged((value) => stayed.push(value)));
     await cluster.during(staying.add(1));
-    await cluster.until('all have heard', () => left.length === 2 && stayed.length === 1);
+    await cluster.until('all subscribers receive the events', () => left.length === 2 && stayed.length === 1);
     await cluster.during(leaving.close());
     await cluster.during(staying.add(1));
-    await cluster.until('the other has heard', () => stayed.length === 2);
+    await cluster.until('the other subscriber receives the event', () => stayed.length === 2);
     expect(left).toEqual([1, 1]);
   });
 });

@@ -3,7 +3,7 @@ import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { stableHash } from '@decoraft/base';
-import { defineOperations, type MachineAgreed, type MigrationFailed } from '@decoraft/state-machine';
+import { defineOperations, type MachineUpgraded, type MigrationFailed } from '@decoraft/state-machine';
 import { cmd, StateMachine } from 'decoraft';
 import { type Cluster, connect, MachineClient } from 'decoraft/client';
 import { type DecoraftNode, startNode } from 'decoraft/server';
@@ -28,7 +28,7 @@ class Counter extends StateMachine {
 }
 defineOperations(Counter, TABLE);
 
-/** Its migration has a mistake, until it is repaired. */
+/** A machine whose migration fails until it is repaired. */
 class Second extends StateMachine {
   static override readonly version: number = 2;
   sum = 0;
@@ -48,7 +48,7 @@ class Second extends StateMachine {
 }
 defineOperations(Second, TABLE);
 
-/** The repaired one has a number of its own: the second is what it was, also where it is replayed. */
+/** The repaired machine has a new version: version 2 must stay as it was, because it may be replayed. */
 class Third extends Second {
   static override readonly version: number = 3;
 
@@ -64,7 +64,7 @@ class CounterClient extends MachineClient {
   }
 
   add(): Promise<number> {
-    return this.command(stableHash('add'), 'add', []);
+    return this.command('add', []);
   }
 }
 
@@ -76,9 +76,9 @@ afterEach(async () => {
   await rm(directory, { recursive: true, force: true });
 });
 
-it('a migration that fails leaves the node at its version and is told; a later build goes over from there', async () => {
+it('a failed migration leaves the node at its version with an error, and a later build completes it', async () => {
   const { a = '' } = await freePeers();
-  const changes: (MachineAgreed | MigrationFailed)[] = [];
+  const changes: (MachineUpgraded | MigrationFailed)[] = [];
   const errors: string[] = [];
   const start = async (counter: StateMachine): Promise<void> => {
     await node?.close();

@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster } from './support/virtual-cluster.js';
 
-/** Small, so that the log soon needs a file more. */
+/** Small, so that the log soon needs another file. */
 const SEGMENT_BYTES = 4_096;
 
 let cluster: VirtualCluster;
@@ -13,7 +13,7 @@ let disks: Map<string, SimulatedDisk>;
 beforeEach(async () => {
   disks = new Map();
   cluster = await VirtualCluster.start(undefined, {
-    storageOf: (id, clock) => {
+    getStorage: (id, clock) => {
       const disk = new SimulatedDisk(disks.size + 1);
       disks.set(id, disk);
       return durableStorage('/data', { disk: disk.forProcess(), segmentBytes: SEGMENT_BYTES, clock });
@@ -36,15 +36,15 @@ async function counter(timeoutMs: number): Promise<CounterClient> {
   return new CounterClient(await cluster.connect(), 'counter').with({ timeoutMs });
 }
 
-/** Enough to need several files more. */
+/** Enough to need several more files. */
 async function addMuch(count: CounterClient, from: number): Promise<void> {
   for (let added = 1; added <= 200; added++) {
     expect(await cluster.during(count.add(1))).toBe(from + added);
   }
 }
 
-describe('a leader whose disk is full', () => {
-  it('makes room for another, and follows when there is room again: every command is answered', async () => {
+describe('a leader with a full disk', () => {
+  it('hands over leadership and follows again when there is space: every command succeeds', async () => {
     const count = await counter(60_000);
     const full = await cluster.leader();
     fill(full, true);
@@ -61,8 +61,8 @@ describe('a leader whose disk is full', () => {
   });
 });
 
-describe('when the disks of a majority are full', () => {
-  it('no command is acknowledged, and all go on when there is room again', async () => {
+describe('full disks on a majority', () => {
+  it('acknowledge no command, and recover when there is space again', async () => {
     const count = await counter(60_000);
     await cluster.leader();
     const [first = '', second = ''] = disks.keys();
@@ -80,7 +80,7 @@ describe('when the disks of a majority are full', () => {
     for (const code of codes) expect(['Indeterminate', 'Unavailable']).toContain(code);
     fill(first, false);
     fill(second, false);
-    // What nobody had an answer for may have happened, and nothing else has.
+    // Only commands with an unknown outcome may have been applied in addition.
     const now = await cluster.during(count.add(0));
     expect(now).toBeGreaterThanOrEqual(acknowledged);
     expect(now).toBeLessThanOrEqual(acknowledged + codes.length);

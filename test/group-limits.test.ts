@@ -9,7 +9,7 @@ let cluster: VirtualCluster;
 
 afterEach(() => cluster.close());
 
-const codeOf = (work: Promise<unknown>): Promise<string> =>
+const getErrorCode = (work: Promise<unknown>): Promise<string> =>
   work.then(
     () => 'answered',
     (error: unknown) => (error as DecoraftError).code,
@@ -19,7 +19,7 @@ async function counter(): Promise<CounterClient> {
   return new CounterClient(await cluster.connect(), 'counter');
 }
 
-/** Agrees on limits through a follower, and lets all nodes hear of it. */
+/** Changes limits through a follower, and waits until all nodes have them. */
 async function configure(limits: Partial<GroupLimits>): Promise<void> {
   const leader = await cluster.leader();
   const follower = IDS.find((id) => id !== leader) ?? 'a';
@@ -34,8 +34,8 @@ async function everywhere(limits: Partial<GroupLimits>): Promise<void> {
   );
 }
 
-describe('the limits of a group', () => {
-  it('are those that its first leader was started with, whoever leads it later', async () => {
+describe('group limits', () => {
+  it("are those of the first leader's options, whichever node leads later", async () => {
     cluster = await VirtualCluster.start({}, { limits: (id) => ({ sessions: 100 + id.charCodeAt(0) }) });
     const first = await cluster.leader();
     const agreed = { sessions: 100 + first.charCodeAt(0) };
@@ -47,14 +47,14 @@ describe('the limits of a group', () => {
     await everywhere(agreed);
   });
 
-  it('are the defaults where nobody said anything', async () => {
+  it('are the defaults if no options were given', async () => {
     cluster = await VirtualCluster.start();
     await cluster.leader();
     await cluster.pass(2_000);
     await everywhere({});
   });
 
-  it('can be changed on any node, one by one, and stay through restarts and snapshots', async () => {
+  it('can be changed separately on any node, and survive restarts and snapshots', async () => {
     cluster = await VirtualCluster.start({}, { limits: () => ({ sessions: 5_000 }) });
     await cluster.leader();
     await configure({ sessions: 5_000, timers: 77 });
@@ -68,16 +68,16 @@ describe('the limits of a group', () => {
     await cluster.until('all are equal', () => new Set(hashes()).size === 1);
   });
 
-  it('that cannot be are refused by name, before anything is proposed', async () => {
+  it('are rejected by name if invalid, before anything is proposed', async () => {
     cluster = await VirtualCluster.start();
     const node = cluster.node(await cluster.leader());
     const before = node.lastIndex;
     for (const nothing of [undefined, null, 5, []]) {
-      await expect(node.configure(nothing as never)).rejects.toThrow('limits of a group are no object');
+      await expect(node.configure(nothing as never)).rejects.toThrow('limits of a group must be an object');
     }
     await expect(node.configure({ sessions: 0 })).rejects.toThrow('InvalidArgument: limit sessions must be');
     await expect(node.configure({ session: 5 } as Partial<GroupLimits>)).rejects.toThrow(
-      'session is no limit',
+      'unknown group limit session',
     );
     expect(node.lastIndex).toBe(before);
     await cluster.stopNode('a');
@@ -86,31 +86,31 @@ describe('the limits of a group', () => {
   });
 });
 
-describe('a group that is full', () => {
-  it('refuses one session more at once, and takes it when another was closed', async () => {
+describe('a group at its limit', () => {
+  it('rejects another session immediately, and accepts it after one was closed', async () => {
     cluster = await VirtualCluster.start();
     await configure({ sessions: 1 });
     const client = await cluster.connect();
     const first = new CounterClient(client, 'counter');
     const second = await counter();
     await cluster.during(first.add(1));
-    expect(await cluster.during(codeOf(second.add(1)))).toBe('Overloaded');
+    expect(await cluster.during(getErrorCode(second.add(1)))).toBe('Overloaded');
     expect(await cluster.during(second.current())).toBe(1);
     await cluster.during(client.close());
     expect(await cluster.during(second.add(1))).toBe(2);
   });
 
-  it('refuses one subscription more at once, and takes it when another has ended', async () => {
+  it('rejects another subscription immediately, and accepts it after one has ended', async () => {
     cluster = await VirtualCluster.start();
     await configure({ subscriptions: 1 });
     const listener = await counter();
     const stop = await cluster.during(listener.onChanged(() => undefined));
-    expect(await cluster.during(codeOf(listener.onChanged(() => undefined)))).toBe('Overloaded');
+    expect(await cluster.during(getErrorCode(listener.onChanged(() => undefined)))).toBe('Overloaded');
     await cluster.during(stop());
-    expect(await cluster.during(codeOf(listener.onChanged(() => undefined)))).toBe('answered');
+    expect(await cluster.during(getErrorCode(listener.onChanged(() => undefined)))).toBe('answered');
   });
 
-  it('lets a client that asks for more at once than it may leave unanswered wait, and keeps the order', async () => {
+  it('delays a client with too many commands in flight, and keeps their order', async () => {
     cluster = await VirtualCluster.start();
     await configure({ cachedReplies: 10 });
     const busy = (await counter()).with({ timeoutMs: 60_000 });

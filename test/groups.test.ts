@@ -56,7 +56,7 @@ async function toCluster(): Promise<Cluster> {
 }
 
 describe('several Raft groups on one port', () => {
-  it('have machines, sessions and logs of their own, and a client that reaches both over one connection', async () => {
+  it('have separate machines, sessions and logs, and share one connection of a client', async () => {
     await startAll();
     const main = await toCluster();
     const other = main.group('orders');
@@ -81,7 +81,7 @@ describe('several Raft groups on one port', () => {
     expect(() => main.group('users')).toThrow(/closed/);
   });
 
-  it('keep a directory each, which operators look into and back up as that of any node', async () => {
+  it('have separate directories, which can be inspected and backed up like those of a node', async () => {
     const nodes = await startAll();
     const alone = later(await connect(Object.values(peers), { group: 'orders' }));
     await new CounterClient(alone, 'stock').add(5);
@@ -100,14 +100,14 @@ describe('several Raft groups on one port', () => {
     expect(await new CounterClient(alone, 'stock').current()).toBe(5);
   });
 
-  it('that no node has are told of by the node that was asked', async () => {
+  it('are reported by the node if it does not have them', async () => {
     await startAll();
     const nobody = new CounterClient((await toCluster()).group('nobody'), 'stock', { timeoutMs: 300 });
     await expect(nobody.current()).rejects.toThrow('does not host the group');
   });
 
-  it('have files as large as the node, or the group, says, which may change between two starts', async () => {
-    const sizesOf = async (path: string): Promise<readonly number[]> => {
+  it('use the segment size of the node or the group, which may change between starts', async () => {
+    const getSizes = async (path: string): Promise<readonly number[]> => {
       const names = await readdir(path);
       const segments = names
         .filter((name) => name.endsWith('.segment'))
@@ -122,9 +122,9 @@ describe('several Raft groups on one port', () => {
     const node = await begin(65_536);
     const client = await toCluster();
     for (const name of ['orders', 'returns']) await new CounterClient(client.group(name), 'stock').add(1);
-    expect(new Set(await sizesOf(own))).toEqual(new Set([65_536]));
-    expect(new Set(await sizesOf(join(own, 'groups', 'orders')))).toEqual(new Set([65_536]));
-    expect(new Set(await sizesOf(join(own, 'groups', 'returns')))).toEqual(new Set([8_192]));
+    expect(new Set(await getSizes(own))).toEqual(new Set([65_536]));
+    expect(new Set(await getSizes(join(own, 'groups', 'orders')))).toEqual(new Set([65_536]));
+    expect(new Set(await getSizes(join(own, 'groups', 'returns')))).toEqual(new Set([8_192]));
     await node.close();
     await begin(16_384);
     for (const name of ['orders', 'returns']) {
@@ -132,12 +132,12 @@ describe('several Raft groups on one port', () => {
     }
   });
 
-  it('that are stopped while they start or join end at once, and let go of their directory and their name', async () => {
+  it('release their directory and name at once if stopped while starting or joining', async () => {
     const { a, b } = await startAll();
     const brief = { machines: { stock: new Counter() }, peers: { a: peers['a'] ?? '' } };
     const starting = a.startGroup('brief', brief).then(() => 'started', String);
     await a.stopGroup('brief');
-    expect(await starting).toContain('Cancelled: node a of group brief was closed while it started');
+    expect(await starting).toContain('Cancelled: node a of group brief was closed while it was starting');
     await a.startGroup('brief', { ...brief, machines: { stock: new Counter() } });
 
     for (const _ of ['once', 'and again']) {
@@ -154,7 +154,7 @@ describe('several Raft groups on one port', () => {
     expect([...a.groups.keys()]).not.toContain('nowhere');
   });
 
-  it('come, are joined and go at run time, and the others do not notice', async () => {
+  it('can start, join and stop at run time without affecting others', async () => {
     const { a, b, c } = await startAll();
     const main = await toCluster();
     const users = { machines: { users: new KeyValue() } };
@@ -187,7 +187,7 @@ describe('several Raft groups on one port', () => {
     expect(await new CounterClient(main.group('orders'), 'stock').add(1)).toBe(1);
   });
 
-  it('fail alone: one that cannot go on ends neither its node nor another group', async () => {
+  it('fail separately: a failed group stops neither its node nor other groups', async () => {
     const failed: unknown[] = [];
     const { a } = await startAll();
     const main = await toCluster();
@@ -211,7 +211,7 @@ describe('several Raft groups on one port', () => {
   });
 });
 
-describe('a group that cannot be is refused, and named', () => {
+describe('an invalid group is rejected by name', () => {
   it.each(['', '..', 'a/b', 'Orders', 'x'.repeat(65), '-x', 'a b', '__proto__'])('%j', async (name) => {
     const node = await start('a', { peers: { a: peers['a'] ?? '' }, groups: {} });
     const refusal = {
@@ -224,10 +224,12 @@ describe('a group that cannot be is refused, and named', () => {
     await expect(connect([node.address], { group: name })).rejects.toMatchObject(refusal);
   });
 
-  it('the name of another, or of the own one, and options that there are not', async () => {
+  it('with a name that is taken or reserved, or with unknown options', async () => {
     const node = await start('a', { peers: { a: peers['a'] ?? '' } });
-    await expect(node.startGroup('orders', orders())).rejects.toThrow(/orders was started/);
-    await expect(node.startGroup('main', orders())).rejects.toThrow(/main is the node's own/);
+    await expect(node.startGroup('orders', orders())).rejects.toThrow(
+      /group orders is already running on this node/,
+    );
+    await expect(node.startGroup('main', orders())).rejects.toThrow(/main is the node's main group/);
     await expect(node.startGroup('x', { ...orders(), machine: 1 } as never)).rejects.toThrow(
       /no option machine;/,
     );
@@ -240,7 +242,7 @@ describe('a group that cannot be is refused, and named', () => {
     await expect(node.startGroup('x', {} as never)).rejects.toThrow(/machines of group x/);
     for (const seeds of [undefined, '127.0.0.1:1', [5], null]) {
       await expect(node.joinGroup('x', seeds as never, orders())).rejects.toThrow(
-        `InvalidArgument: join needs a list of addresses of members, not ${JSON.stringify(seeds)}`,
+        `InvalidArgument: join needs an array of member addresses, got ${JSON.stringify(seeds)}`,
       );
     }
     await expect(node.startGroup('x', { ...orders(), peers: { b: '127.0.0.1:1' } })).rejects.toThrow(
@@ -253,9 +255,9 @@ describe('a group that cannot be is refused, and named', () => {
     expect([...node.groups.keys()]).toEqual(['main', 'orders']);
   });
 
-  it('one whose service has the ID of another', async () => {
+  it('with a name whose service ID is taken', async () => {
     const node = await start('a', { peers: { a: peers['a'] ?? '' }, groups: {} });
-    // Found by trying some three million names.
+    // Found by searching about three million names.
     const [one, other] = ['group-10unw', 'group-1xwba'] as const;
     await node.startGroup(one, { ...orders(), peers: { a: node.address } });
     await expect(node.startGroup(other, orders())).rejects.toThrow(/share the ID/);

@@ -6,7 +6,7 @@ import {
   type OperationId,
   type SessionId,
 } from '@decoraft/protocol';
-import { index } from '@decoraft/raft';
+import { toIndex } from '@decoraft/raft';
 import { encodeValue, methodId, openChannel, serviceId } from '@decoraft/rpc';
 import { type Cluster, connect, type DecoraftError } from 'decoraft/client';
 import { type DecoraftNode, startNode } from 'decoraft/server';
@@ -34,15 +34,15 @@ afterAll(async () => {
   await node.close();
 });
 
-/** What somebody asked for stands in the log so many times; what the leader sees to by itself is not counted. */
+/** Counts log entries that clients caused, without those that the leader writes on its own. */
 function loggedCount(): number {
   const { log } = node.raft;
   if (!log) throw new Error('the node has a log');
-  const entries = log.entries(log.firstIndex(), index(log.lastIndex() + 1), Infinity);
+  const entries = log.entries(log.firstIndex(), toIndex(log.lastIndex() + 1), Infinity);
   return entries.filter(({ data, kind }) => kind === 'normal' && data.length > 0).length;
 }
 
-/** Nothing was logged, and another client's call works as before. */
+/** Checks that nothing was logged and other clients still succeed. */
 async function expectUnharmed(attack: () => Promise<void>): Promise<void> {
   const before = loggedCount();
   expect(before).toBeGreaterThan(0);
@@ -57,7 +57,7 @@ const set = (machine: string, operation: number, args: unknown): Promise<unknown
     { timeoutMs: 3_000 },
   );
 
-const codeOf = (call: Promise<unknown>): Promise<string> =>
+const getErrorCode = (call: Promise<unknown>): Promise<string> =>
   call.then(
     () => 'answered',
     (error: unknown) => (error as DecoraftError).code,
@@ -66,7 +66,7 @@ const codeOf = (call: Promise<unknown>): Promise<string> =>
 const SET = stableHash('set');
 const GET = stableHash('get');
 
-describe('a wrong call is a typed error before anything is logged', () => {
+describe('an invalid call is rejected with a typed error before anything is logged', () => {
   it.each<[string, string, () => Promise<unknown>]>([
     ['an unknown machine', 'NotFound', () => set('nobody', SET, ['k', 'v'])],
     ['an unknown method', 'Unimplemented', () => set('users', 12, ['k', 'v'])],
@@ -75,7 +75,7 @@ describe('a wrong call is a typed error before anything is logged', () => {
     ['an argument too many', 'InvalidArgument', () => set('users', SET, ['k', 'v', 'w'])],
     ['a mistyped argument', 'InvalidArgument', () => set('users', SET, ['k', 5])],
     ['null as an argument', 'InvalidArgument', () => set('users', SET, ['k', null])],
-    ['arguments that are no array', 'InvalidArgument', () => set('users', SET, { 0: 'k', 1: 'v' })],
+    ['arguments that are not an array', 'InvalidArgument', () => set('users', SET, { 0: 'k', 1: 'v' })],
     [
       'an object with __proto__',
       'InvalidArgument',
@@ -87,15 +87,15 @@ describe('a wrong call is a typed error before anything is logged', () => {
       () => set('users', SET, ['k', { constructor: 1, toJSON: 1 }]),
     ],
   ])('%s', async (_, code, call) => {
-    await expectUnharmed(async () => expect(await codeOf(call())).toBe(code));
+    await expectUnharmed(async () => expect(await getErrorCode(call())).toBe(code));
   });
 
-  it('and nothing was polluted', () => {
+  it('without prototype pollution', () => {
     expect(({} as Record<string, unknown>)['x']).toBeUndefined();
   });
 });
 
-describe('bytes that no client of ours sends', () => {
+describe('invalid bytes', () => {
   const service = serviceId(groupServiceName('main'));
   const propose = methodId('propose');
   const origin = { session: 3 as SessionId, sequence: 1, acknowledged: 0 };
@@ -123,7 +123,7 @@ describe('bytes that no client of ours sends', () => {
   ])('%s gets a typed error', async (_, payload) => {
     await expectUnharmed(async () => {
       const channel = await openChannel(node.address);
-      const code = await codeOf(channel.call(service, propose, payload, { timeoutMs: 3_000 }));
+      const code = await getErrorCode(channel.call(service, propose, payload, { timeoutMs: 3_000 }));
       expect(['InvalidArgument', 'PermissionDenied']).toContain(code);
       channel.close();
     });
@@ -132,7 +132,7 @@ describe('bytes that no client of ours sends', () => {
   it.each<[string, Uint8Array]>([
     ['garbage', Uint8Array.of(1, 2, 3)],
     ['a vote request from nowhere', new Uint8Array(100).fill(0xff)],
-  ])('a Raft message that is %s changes nothing', async (_, payload) => {
+  ])('a Raft message that is %s has no effect', async (_, payload) => {
     await expectUnharmed(async () => {
       const channel = await openChannel(node.address);
       channel.send(service, methodId('step'), payload);
@@ -147,7 +147,7 @@ describe('bytes that no client of ours sends', () => {
     ['a text frame', 'hello'],
     ['garbage instead of a hello', new Uint8Array(64).fill(0xee)],
     ['a frame over the limit', new Uint8Array(17 * 1024 * 1024)],
-  ])('%s closes its connection, with a reason', async (_, message) => {
+  ])('%s closes the connection with a reason', async (_, message) => {
     await expectUnharmed(async () => {
       const socket = new WebSocket(`ws://${node.address}`);
       socket.on('error', () => undefined);
@@ -159,42 +159,42 @@ describe('bytes that no client of ours sends', () => {
   });
 });
 
-describe('calls that are given up', () => {
-  it('by their signal reject with its reason', async () => {
+describe('cancelled calls', () => {
+  it('reject with the reason of their signal', async () => {
     const reason = new Error('changed my mind');
     const aborted = users.with({ signal: AbortSignal.abort(reason) });
     await expect(aborted.set('k', 'v')).rejects.toBe(reason);
     await expect(aborted.get('k')).rejects.toBe(reason);
   });
 
-  it('by closing the cluster end at once', async () => {
+  it('reject immediately when the cluster client is closed', async () => {
     const other = await connect([node.address]);
     await other.close();
-    expect(await codeOf(new KeyValueClient(other, 'users').set('k', 'v'))).toBe('Cancelled');
+    expect(await getErrorCode(new KeyValueClient(other, 'users').set('k', 'v'))).toBe('Cancelled');
   });
 });
 
-describe('a listener that is none', () => {
-  it.each<unknown>([null, 5, 'log', {}])('is refused: %s', async (listener) => {
-    expect(await codeOf(users.onInserted(listener as never))).toBe('InvalidArgument');
+describe('an invalid listener', () => {
+  it.each<unknown>([null, 5, 'log', {}])('is rejected: %s', async (listener) => {
+    expect(await getErrorCode(users.onInserted(listener as never))).toBe('InvalidArgument');
   });
 });
 
-describe('a client that connects wrongly hears why', () => {
+describe('an invalid connection option is reported', () => {
   it.each<[string, readonly string[], string]>([
     ['no address', [], 'InvalidArgument'],
-    ['an address that is no list', '127.0.0.1:1' as never, 'InvalidArgument'],
+    ['an address that is not a list', '127.0.0.1:1' as never, 'InvalidArgument'],
     ['nobody there', ['127.0.0.1:1'], 'Unavailable'],
   ])('%s', async (_, addresses, code) => {
-    expect(await codeOf(connect(addresses, { connectTimeoutMs: 300 }))).toBe(code);
+    expect(await getErrorCode(connect(addresses, { connectTimeoutMs: 300 }))).toBe(code);
   });
 });
 
-describe('a node that is started wrongly says why', () => {
+describe('an invalid node option is reported', () => {
   const machines = { users: new KeyValue() };
   it.each<[string, Parameters<typeof startNode>[0], string]>([
     [
-      'an id that is no peer',
+      'an id that is not a peer',
       { id: 'x', dataDir: ':memory:', peers: { a: '127.0.0.1:0' }, machines },
       'node x is not among the peers a',
     ],
@@ -221,7 +221,7 @@ describe('a node that is started wrongly says why', () => {
     ['insecure', { insecure: 'yes' }],
     ['logger', { logger: {} }],
     ['dataDirectory', { dataDirectory: 'spelt wrongly' }],
-  ])('an option %s that cannot be: %o', async (name, wrong) => {
+  ])('an option %s with the value %o', async (name, wrong) => {
     const options = { id: 'a', dataDir: ':memory:', peers: { a: '127.0.0.1:0' }, machines, ...wrong };
     await expect(startNode(options)).rejects.toMatchObject({
       code: 'InvalidArgument',

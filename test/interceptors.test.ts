@@ -8,7 +8,7 @@ import {
   type ServerInterceptor,
   type ServerRequest,
   startNode,
-  valueService,
+  createFunctionService,
   withContext,
 } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -30,13 +30,13 @@ async function open({ address }: DecoraftNode, options: ConnectOptions = {}): Pr
   return later(await connect([address], options));
 }
 
-const codeOf = (work: Promise<unknown>): Promise<string> =>
+const getErrorCode = (work: Promise<unknown>): Promise<string> =>
   work.then(
     () => 'answered',
     (error: unknown) => DecoraftError.from(error).code,
   );
 
-/** What arrived at the services of a node. */
+/** Calls received by the services of a node. */
 function recorder(): { readonly requests: ServerRequest[]; readonly interceptor: ServerInterceptor } {
   const requests: ServerRequest[] = [];
   return {
@@ -48,20 +48,22 @@ function recorder(): { readonly requests: ServerRequest[]; readonly interceptor:
   };
 }
 
-describe('an interceptor of a client', () => {
-  it('stands around every call, the first outermost, once however often it is tried', async () => {
-    const told: string[] = [];
+describe('a client interceptor', () => {
+  it('wraps every call once, however often it is retried, with the first interceptor outermost', async () => {
+    const notifications: string[] = [];
     const teller =
       (name: string): Interceptor =>
       (next) =>
       async (request) => {
-        told.push(`${name} ${request.kind} ${request.target}.${request.method}(${request.args.join()})`);
+        notifications.push(
+          `${name} ${request.kind} ${request.target}.${request.method}(${request.args.join()})`,
+        );
         const result = await next(request);
-        told.push(`${name} = ${String(result)}`);
+        notifications.push(`${name} = ${String(result)}`);
         return result;
       };
     const node = await start({
-      services: { greeter: valueService({ greet: (name: string) => `hi ${name}` }) },
+      services: { greeter: createFunctionService({ greet: (name: string) => `hi ${name}` }) },
     });
     const cluster = await open(node, { interceptors: [teller('outer'), teller('inner')] });
     const visits = new CounterClient(cluster, 'visits');
@@ -71,7 +73,7 @@ describe('an interceptor of a client', () => {
       await visits.onChanged(() => undefined)
     )();
     await cluster.service('greeter').call('greet', ['Ada']);
-    expect(told.filter((words) => words.startsWith('outer'))).toEqual([
+    expect(notifications.filter((words) => words.startsWith('outer'))).toEqual([
       'outer command visits.add(2)',
       'outer = 2',
       'outer query visits.current()',
@@ -81,7 +83,7 @@ describe('an interceptor of a client', () => {
       'outer service greeter.greet(Ada)',
       'outer = hi Ada',
     ]);
-    expect(told.slice(0, 4)).toEqual([
+    expect(notifications.slice(0, 4)).toEqual([
       'outer command visits.add(2)',
       'inner command visits.add(2)',
       'inner = 2',
@@ -89,7 +91,7 @@ describe('an interceptor of a client', () => {
     ]);
   });
 
-  it('may change arguments, options, results and errors, refuse, and try again', async () => {
+  it('can change arguments, options, results and errors, reject, and retry', async () => {
     const { interceptor, requests } = recorder();
     const node = await start({ interceptors: [interceptor] });
     const doubling: Interceptor = (next) => async (request) => {
@@ -103,40 +105,43 @@ describe('an interceptor of a client', () => {
     const visits = new CounterClient(await open(node, { interceptors: [doubling] }), 'visits');
     expect(await visits.add(3)).toBe(12);
     expect(await visits.current()).toBe(-1);
-    expect(await codeOf(visits.add(13))).toBe('PermissionDenied');
+    expect(await getErrorCode(visits.add(13))).toBe('PermissionDenied');
     const marked = requests.filter(({ context }) => context.metadata['changed'] === 'yes');
     expect(marked).toHaveLength(2);
   });
 
-  it('of a node that refuses everything is heard by its own code, in a first command as well', async () => {
+  it('on a node can reject every call with its own error code, including the first command', async () => {
     const refusing: ServerInterceptor = () => () =>
-      Promise.reject(new DecoraftError('PermissionDenied', 'nobody comes in'));
+      Promise.reject(new DecoraftError('PermissionDenied', 'access denied'));
     const visits = new CounterClient(await open(await start({ interceptors: [refusing] })), 'visits');
-    expect(await codeOf(visits.current())).toBe('PermissionDenied');
-    expect(await codeOf(visits.onChanged().ready)).toBe('PermissionDenied');
-    await expect(visits.add(1)).rejects.toThrow('no session could be opened: nobody comes in');
-    expect(await codeOf(visits.add(1))).toBe('PermissionDenied');
+    expect(await getErrorCode(visits.current())).toBe('PermissionDenied');
+    expect(await getErrorCode(visits.onChanged().ready)).toBe('PermissionDenied');
+    await expect(visits.add(1)).rejects.toThrow('could not open a session: access denied');
+    expect(await getErrorCode(visits.add(1))).toBe('PermissionDenied');
   });
 
-  it('that refuses a subscription ends it, by loop and by callback', async () => {
+  it('that rejects a subscription ends it, for loops and callbacks', async () => {
     const refusing: Interceptor = () => () => Promise.reject(new DecoraftError('PermissionDenied', 'no'));
     const visits = new CounterClient(await open(await start(), { interceptors: [refusing] }), 'visits');
-    expect(await codeOf(visits.onChanged().ready)).toBe('PermissionDenied');
-    expect(await codeOf(visits.onChanged(() => undefined))).toBe('PermissionDenied');
+    expect(await getErrorCode(visits.onChanged().ready)).toBe('PermissionDenied');
+    expect(await getErrorCode(visits.onChanged(() => undefined))).toBe('PermissionDenied');
   });
 
-  it('is heard of in what it makes of the options', async () => {
+  it('can set invalid options, which are reported', async () => {
     const breaking: Interceptor = (next) => (request) => next({ ...request, options: { timeoutMs: -1 } });
     const visits = new CounterClient(await open(await start(), { interceptors: [breaking] }), 'visits');
-    expect(await codeOf(visits.add(1))).toBe('InvalidArgument');
+    expect(await getErrorCode(visits.add(1))).toBe('InvalidArgument');
   });
 });
 
 describe('metadata', () => {
-  it('of a call reaches interceptors and handlers, over that of the connection, and nothing else does', async () => {
+  it('of a call reaches interceptors and handlers, and overrides that of the connection', async () => {
     const { interceptor, requests } = recorder();
     const look = withContext(({ metadata }) => ({ ...metadata }));
-    const node = await start({ interceptors: [interceptor], services: { mirror: valueService({ look }) } });
+    const node = await start({
+      interceptors: [interceptor],
+      services: { mirror: createFunctionService({ look }) },
+    });
     const cluster = await open(node, { metadata: { tenant: 'mine', token: 'one' } });
     const visits = new CounterClient(cluster, 'visits').with({ metadata: { token: 'two', 'trace-id': 'ü' } });
     await visits.add(1);
@@ -151,7 +156,7 @@ describe('metadata', () => {
     expect(mirrored).toEqual({ tenant: 'mine', token: 'one', a: 'b' });
   });
 
-  it('of a connection travels with what the client asks by itself, and a function is asked each time', async () => {
+  it("of a connection is sent with the client's own requests, and functions are evaluated for each", async () => {
     const { interceptor, requests } = recorder();
     const node = await start({ interceptors: [interceptor] });
     let count = 0;
@@ -169,7 +174,7 @@ describe('metadata', () => {
     await stop();
   });
 
-  it('passes on to the leader what a client says to another node', async () => {
+  it('is forwarded to the leader by other nodes', async () => {
     const peers = await freePeers();
     const seen = new Map(Object.keys(peers).map((id) => [id, recorder()]));
     for (const [id, { interceptor }] of seen) {
@@ -179,7 +184,7 @@ describe('metadata', () => {
     const leader = await until('a leader', async () => (await cluster.info()).leader);
     const [other = ''] = Object.keys(peers).filter((id) => id !== leader);
     const behind = peers[other] ?? '';
-    // Behind one address, as a page or a load balancer is.
+    // Connects through a single address, like a page or a load balancer.
     const { dial } = webSocketDialer();
     const transport: NonNullable<ConnectOptions['transport']> = {
       dial: (address, ...rest) =>
@@ -196,37 +201,37 @@ describe('metadata', () => {
     expect(new Set(marked(leader))).toEqual(new Set(['forward']));
   });
 
-  it('that a node refuses by is an error with a code', async () => {
+  it('can make a node reject calls with an error code', async () => {
     const signedIn: ServerInterceptor = (next) => (request) => {
       if (request.context.metadata['token'] === 'right') return next(request);
       throw new DecoraftError('Unauthenticated', 'the token is not valid');
     };
     const node = await start({ interceptors: [signedIn] });
     const [wrong, right] = [await open(node), await open(node, { metadata: { token: 'right' } })];
-    expect(await codeOf(wrong.info())).toBe('Unauthenticated');
-    expect(await codeOf(new CounterClient(wrong, 'visits').current())).toBe('Unauthenticated');
+    expect(await getErrorCode(wrong.info())).toBe('Unauthenticated');
+    expect(await getErrorCode(new CounterClient(wrong, 'visits').current())).toBe('Unauthenticated');
     expect(await new CounterClient(right, 'visits').add(1)).toBe(1);
   });
 });
 
 describe('a deadline', () => {
-  it('reaches the handler, and ends it on both sides', async () => {
+  it('reaches the handler and ends the call on both sides', async () => {
     const begun = createDeferred<CallContext>();
     const wait = withContext((call) => {
       begun.resolve(call);
       return new Promise((resolve) => call.signal.addEventListener('abort', resolve));
     });
-    const cluster = await open(await start({ services: { slow: valueService({ wait }) } }));
-    const answer = codeOf(cluster.service('slow').call('wait', [], { timeoutMs: 1_500 }));
+    const cluster = await open(await start({ services: { slow: createFunctionService({ wait }) } }));
+    const answer = getErrorCode(cluster.service('slow').call('wait', [], { timeoutMs: 1_500 }));
     const context = await begun.promise;
     expect(context.remainingMs).toBeGreaterThan(0);
     expect(context.remainingMs).toBeLessThanOrEqual(1_500);
     expect(await answer).toBe('DeadlineExceeded');
-    await until('it is told', () => context.signal.aborted);
+    await until('the signal aborts', () => context.signal.aborted);
     expect(context.isAwaited).toBe(false);
   });
 
-  it('of a command and of a query travels with every try', async () => {
+  it('of commands and queries is sent with every attempt', async () => {
     const { interceptor, requests } = recorder();
     const node = await start({ interceptors: [interceptor] });
     const left: (number | undefined)[] = [];
@@ -242,13 +247,13 @@ describe('a deadline', () => {
   });
 });
 
-it('a node that cannot be is no address to ask for information', async () => {
+it('info() rejects an invalid node address', async () => {
   const cluster = await open(await start());
-  expect(await codeOf(cluster.info('nonsense'))).toBe('InvalidArgument');
+  expect(await getErrorCode(cluster.info('nonsense'))).toBe('InvalidArgument');
 });
 
-describe('a drain', () => {
-  it('tells the leader what was consumed before the session ends', async () => {
+describe('drain()', () => {
+  it('acknowledges consumed events before the session ends', async () => {
     const { interceptor, requests } = recorder();
     const node = await start({ interceptors: [interceptor] });
     const cluster = await open(node);
@@ -256,7 +261,7 @@ describe('a drain', () => {
     const seen: number[] = [];
     await visits.onChanged((value) => seen.push(value));
     await visits.add(1);
-    await until('it has come', () => seen.length === 1);
+    await until('the event arrives', () => seen.length === 1);
     requests.length = 0;
     await cluster.drain();
     const methods = requests.map(({ method }) => method);

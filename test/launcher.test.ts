@@ -10,7 +10,7 @@ const execute = promisify(execFile);
 const source = fileURLToPath(new URL('../packages/decoraft', import.meta.url));
 const { version } = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8')) as { version: string };
 
-/** With a project in which `decoraft` is installed, and a folder for programs. */
+/** Creates a project in which `decoraft` is installed, and a directory for programs. */
 let scratch: string;
 let project: string;
 
@@ -24,7 +24,7 @@ beforeEach(() => {
 
 afterEach(() => rmSync(scratch, { recursive: true, force: true }));
 
-/** Runs the launcher of the project in a folder: what it printed, and how it ended. */
+/** Runs the project's launcher in a directory. Returns its output and exit code. */
 async function launch(folder: string, ...args: readonly string[]) {
   const bin = join(project, 'node_modules', 'decoraft', 'dist', 'bin.js');
   const env = { ...process.env, PATH: [scratch, process.env['PATH']].join(delimiter) };
@@ -41,7 +41,7 @@ function installCli(folder: string, answer: string): void {
   writeFileSync(join(cli, 'dist', 'main.js'), program);
 }
 
-it('without @decoraft/cli, npx fetches it in the same version, is given the arguments, and its exit code counts', async () => {
+it('without @decoraft/cli, the launcher runs the same version with npx, and passes on arguments and exit code', async () => {
   const npx = join(scratch, 'npx');
   writeFileSync(npx, `#!/bin/sh\nfor each in "$@"; do echo "[$each]"; done\nexit 7\n`);
   chmodSync(npx, 0o755);
@@ -52,16 +52,16 @@ it('without @decoraft/cli, npx fetches it in the same version, is given the argu
   expect(code).toBe(7);
 });
 
-it('the @decoraft/cli beside it runs where the working directory has none', async () => {
-  installCli(project, 'beside');
+it('uses the @decoraft/cli next to it if the working directory has none', async () => {
+  installCli(project, 'sibling');
   expect(await launch(scratch, 'generate', '--check')).toEqual({
-    stdout: 'beside generate --check\n',
+    stdout: 'sibling generate --check\n',
     code: 3,
   });
 });
 
-it("the working directory's @decoraft/cli comes first", async () => {
-  installCli(project, 'beside');
+it('prefers the @decoraft/cli of the working directory', async () => {
+  installCli(project, 'sibling');
   const other = join(scratch, 'other');
   installCli(other, 'of the folder');
   expect(await launch(other, 'check')).toEqual({ stdout: 'of the folder check\n', code: 3 });

@@ -5,13 +5,13 @@ import { expect, it } from 'vitest';
 
 const demo = fileURLToPath(new URL('../examples/live-members/dist/demo.js', import.meta.url));
 
-it('processes are killed and come back, groups get new leaders, and the death of a node takes no member offline', async () => {
+it('killing and restarting nodes causes leader changes, but takes no member offline', async () => {
   const { stdout } = await promisify(execFile)(process.execPath, [demo], { timeout: 110_000 });
   const lines = stdout.split('\n');
   const versions = lines.flatMap((line) => /^(\d+):/.exec(line)?.[1] ?? []).map(Number);
   expect(versions).toEqual(versions.map((_, at) => at + 1));
-  // In this order; on a machine that is too busy for beats, with others between them.
-  const story = [
+  // Other changes may occur in between, because heartbeats can be late on a busy machine.
+  const expectedLines = [
     'member-joined cleo',
     'group-leader-changed storage to cleo',
     'member-joined bob',
@@ -28,7 +28,7 @@ it('processes are killed and come back, groups get new leaders, and the death of
     'member-left ada',
     'bob, cleo are there',
   ];
-  const places = story.map((what) => lines.findLastIndex((line) => line.endsWith(what)));
-  expect(places).not.toContain(-1);
-  expect(places).toEqual(places.toSorted((left, right) => left - right));
+  const positions = expectedLines.map((end) => lines.findLastIndex((line) => line.endsWith(end)));
+  expect(positions).not.toContain(-1);
+  expect(positions).toEqual(positions.toSorted((left, right) => left - right));
 });

@@ -52,10 +52,10 @@ beforeEach(async () => {
 
 afterEach(() => Promise.all([ann.close(), bob.close()]));
 
-const codeOf = (thrown: unknown): string => DecoraftError.from(thrown).code;
+const getErrorCode = (thrown: unknown): string => DecoraftError.from(thrown).code;
 
 describe('a lock', () => {
-  it('of a process that is killed is released when its session ends, and the next in the line has a greater token', async () => {
+  it('of a killed process is released when its session ends, and the next owner gets a greater token', async () => {
     const holder = spawn(process.execPath, [HOLDER, JSON.stringify(addresses), 'printer'], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
@@ -65,6 +65,7 @@ describe('a lock', () => {
     const lock = new Lock(ann, 'locks', 'printer');
     expect(await lock.tryAcquire()).toBeUndefined();
     const waiting = lock.acquire();
+    await until('the wait is listed', () => ann.waiting.some(({ what }) => what === 'lock printer'));
     holder.kill('SIGKILL');
     const held = await waiting;
     expect(held.token).toBeGreaterThan(token);
@@ -72,10 +73,10 @@ describe('a lock', () => {
     expect(await held.release()).toBe(true);
   });
 
-  it('is given up in time and by a signal, and what was given up is taken back', async () => {
+  it('is no longer requested after a timeout or abort, and a late grant is released', async () => {
     const [hers, his] = [new Lock(ann, 'locks', 'a'), new Lock(bob, 'locks', 'a')];
     const held = await hers.acquire();
-    expect(codeOf(await his.acquire({ waitMs: 50 }).catch((error: unknown) => error))).toBe(
+    expect(getErrorCode(await his.acquire({ waitMs: 50 }).catch((error: unknown) => error))).toBe(
       'DeadlineExceeded',
     );
     const end = new AbortController();
@@ -83,31 +84,31 @@ describe('a lock', () => {
     end.abort(new Error('no longer'));
     await expect(waiting).rejects.toThrow('no longer');
     await held.release();
-    // Nobody is in the way: neither who gave up, nor who came later.
+    // Neither the cancelled request nor a later one blocks the lock.
     await using again = await hers.acquire({ waitMs: 30_000 });
     expect(again.token).toBeGreaterThan(held.token);
-    await expect(hers.acquire({ waitMs: -1 })).rejects.toThrow('waitMs is -1');
+    await expect(hers.acquire({ waitMs: -1 })).rejects.toThrow('got -1');
   });
 
-  it('is lost when its client is closed: who had it hears so, and who waits has it', async () => {
+  it('is lost when its client is closed: the owner is notified and the next request succeeds', async () => {
     const held = await new Lock(ann, 'locks', 'a').acquire();
     const lock = new Lock(bob, 'locks', 'a');
     const waiting = lock.acquire();
     await until('Bob waits', async () => (await lock.waiting()) === 1);
     await ann.close();
     expect(held.signal.aborted).toBe(true);
-    expect(codeOf(held.signal.reason)).toBe('Cancelled');
+    expect(getErrorCode(held.signal.reason)).toBe('Cancelled');
     expect(await held.release()).toBe(false);
     await using next = await waiting;
     expect(next.token).toBeGreaterThan(held.token);
   });
 
-  it('says by its name that the nodes have no such machine', async () => {
+  it('reports by name that the nodes do not have the machine', async () => {
     await expect(new Lock(ann, 'nothing', 'a').acquire()).rejects.toMatchObject({ code: 'NotFound' });
   });
 });
 
-it('a semaphore has as many permits as the first to come says, until somebody says another number', async () => {
+it('a semaphore has the number of permits that the first client sets, until it is changed', async () => {
   const hers = new Semaphore(ann, 'semaphores', 'a', { permits: 2 });
   const his = new Semaphore(bob, 'semaphores', 'a', { permits: 7 });
   const two = await hers.acquire({ permits: 2 });
@@ -120,7 +121,7 @@ it('a semaphore has as many permits as the first to come says, until somebody sa
   await two.release();
 });
 
-it('who wins an election is known to all by its value, and who waited follows', async () => {
+it("all clients see the value of an election's winner, and the next candidate follows", async () => {
   const [hers, his] = [new LeaderElection(ann, 'elections', 'a'), new LeaderElection(bob, 'elections', 'a')];
   const changes = his.onLeaderChanged();
   await changes.ready;
@@ -141,7 +142,7 @@ it('who wins an election is known to all by its value, and who waited follows', 
   expect(seen).toEqual([[first.term, 'ann:1'], [first.term, 'ann:2'], [second.term, 'bob:1'], 'vacant']);
 });
 
-it('a barrier opens and closes for all together, and breaks when the client of one of them goes', async () => {
+it('a barrier opens and closes for all, and breaks when the client of a participant leaves', async () => {
   const [hers, his] = [ann, bob].map((one) => new Barrier(one, 'barriers', 'a', { parties: 2 }));
   if (!hers || !his) throw new Error('two of them');
   const [one, other] = await Promise.all([hers.wait(), his.wait()]);
@@ -157,7 +158,7 @@ it('a barrier opens and closes for all together, and breaks when the client of o
   expect(third.signal.reason).toBeInstanceOf(BrokenBarrier);
 });
 
-it('a queue hands an item to who waits, and to the next one when its receiver has gone', async () => {
+it('a queue delivers an item to a waiting receiver, and to the next one if the receiver leaves', async () => {
   const [hers, his] = [new Queue<string>(ann, 'queues', 'a'), new Queue<string>(bob, 'queues', 'a')];
   const waiting = his.receive({ waitMs: 60_000, visibilityMs: 600_000 });
   await hers.enqueue('first');

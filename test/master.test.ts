@@ -20,7 +20,7 @@ import { KeyValue } from '../examples/key-value/src/key-value.machine.js';
 import { freePeers, until } from '../examples/key-value/src/node-process.js';
 
 const IDS = ['a', 'b', 'c'] as const;
-/** For a busy machine: calls that have to wait for an election, or for a member to catch up. */
+/** Long timeout for a busy computer: calls may wait for an election, or for a member to catch up. */
 const PATIENT = { timeoutMs: 60_000 };
 let directory: string;
 let peers: Readonly<Record<string, string>>;
@@ -65,16 +65,17 @@ async function open(...ids: readonly string[]): Promise<Cluster> {
   return later(await connect(addresses.map((id) => peers[id] ?? '')));
 }
 
-const masterOf = (cluster: Cluster): MasterClient => new MasterClient(cluster, MASTER_NAME, PATIENT);
-const configurationOf = (cluster: Cluster): ConfigurationClient =>
+const createMasterClient = (cluster: Cluster): MasterClient =>
+  new MasterClient(cluster, MASTER_NAME, PATIENT);
+const getConfiguration = (cluster: Cluster): ConfigurationClient =>
   new ConfigurationClient(cluster, CONFIGURATION_NAME, PATIENT);
 
-describe('the master of a group', () => {
-  it('names its machines, with what can be called, in each group its own, at every level and on every node', async () => {
+describe('the master machine of a group', () => {
+  it('lists the machines and operations of its group, at every consistency level and on every node', async () => {
     await startAll();
     const cluster = await open();
     for (const consistency of ['linearizable', 'session', 'lease', 'local'] as const) {
-      const machines = await masterOf(cluster).with({ consistency }).machines();
+      const machines = await createMasterClient(cluster).with({ consistency }).machines();
       expect(machines.map(({ className, name }) => `${name}: ${className}`)).toEqual([
         'users: KeyValue',
         'visits: Counter',
@@ -82,23 +83,23 @@ describe('the master of a group', () => {
     }
     for (const id of IDS) {
       const one = await open(id);
-      const machines = await masterOf(one).with({ consistency: 'local' }).machines();
+      const machines = await createMasterClient(one).with({ consistency: 'local' }).machines();
       expect(machines[1]?.operations.map(({ kind, name }) => `@${kind} ${name}`)).toEqual([
         '@sub onChanged',
         '@cmd add',
         '@qry current',
       ]);
     }
-    const orders = await masterOf(cluster.group('orders')).machines();
+    const orders = await createMasterClient(cluster.group('orders')).machines();
     expect(orders.map(({ name }) => name)).toEqual(['stock']);
   });
 });
 
-describe('the configuration of a group', () => {
-  it('names its members, as they come and go', async () => {
+describe('the configuration machine of a group', () => {
+  it('lists members as they join and leave', async () => {
     await startAll();
     const cluster = await open();
-    const configuration = configurationOf(cluster).with({ ...PATIENT, consistency: 'linearizable' });
+    const configuration = getConfiguration(cluster).with({ ...PATIENT, consistency: 'linearizable' });
     const member = (id: string) => ({ id, address: peers[id], role: 'voter' });
     expect(await configuration.members()).toEqual(IDS.map(member));
     const joined = await start('d', ['d'], { join: [peers['a'] ?? ''], groups: {} });
@@ -107,16 +108,16 @@ describe('the configuration of a group', () => {
       return members.some(({ id, role }) => id === 'd' && role === 'voter');
     });
     expect(await configuration.members()).toEqual([...IDS, 'd'].map(member));
-    const others = configurationOf(cluster.group('orders')).with({ consistency: 'linearizable' });
+    const others = getConfiguration(cluster.group('orders')).with({ consistency: 'linearizable' });
     expect(await others.members()).toEqual(IDS.map(member));
     await joined.raft.leave();
     expect(await configuration.members()).toEqual(IDS.map(member));
   });
 
-  it('counts sessions and subscriptions, as they come and go, in each group its own', async () => {
+  it('counts the sessions and subscriptions of its group', async () => {
     const nodes = await startAll();
     const watcher = await open();
-    const configuration = configurationOf(watcher).with({ ...PATIENT, consistency: 'linearizable' });
+    const configuration = getConfiguration(watcher).with({ ...PATIENT, consistency: 'linearizable' });
     expect(await configuration.sessions()).toEqual({ count: 0, sessions: [], hasMore: false });
 
     const client = await open();
@@ -143,12 +144,12 @@ describe('the configuration of a group', () => {
       events: both,
     });
     expect(await configuration.subscriptions({ session: 1 })).toEqual({ count: 0, events: [] });
-    await until('every node tells the same', async () => {
+    await until('all nodes report the same', async () => {
       const all = await Promise.all(
         nodes.map(async ({ raft }) => {
           const one = await connect([peers[raft.id] ?? '']);
           try {
-            return await configurationOf(one).with({ consistency: 'local' }).subscriptions();
+            return await getConfiguration(one).with({ consistency: 'local' }).subscriptions();
           } finally {
             await one.close();
           }
@@ -156,7 +157,7 @@ describe('the configuration of a group', () => {
       );
       return all.every((counts) => counts.count === 3);
     });
-    const elsewhere = configurationOf(watcher.group('orders')).with({ consistency: 'linearizable' });
+    const elsewhere = getConfiguration(watcher.group('orders')).with({ consistency: 'linearizable' });
     expect(await elsewhere.sessions()).toMatchObject({ count: 0 });
 
     await off();
@@ -166,17 +167,17 @@ describe('the configuration of a group', () => {
     expect(await configuration.subscriptions()).toEqual({ count: 0, events: [] });
   });
 
-  it('shows the limits that the group has agreed on', async () => {
+  it('shows the limits of the group', async () => {
     const [node] = await startAll();
-    const configuration = configurationOf(await open()).with({ ...PATIENT, consistency: 'linearizable' });
+    const configuration = getConfiguration(await open()).with({ ...PATIENT, consistency: 'linearizable' });
     expect(await configuration.limits()).toMatchObject({ sessions: 10_000 });
     await node?.raft.configure({ sessions: 77 });
     expect(await configuration.limits()).toMatchObject({ sessions: 77, subscriptions: 100_000 });
   });
 
-  it('refuses a page that can be none, and stays as it is', async () => {
+  it('rejects invalid pages without changing its state', async () => {
     await startAll();
-    const configuration = configurationOf(await open());
+    const configuration = getConfiguration(await open());
     await expect(configuration.sessions({ limit: 0 })).rejects.toMatchObject({
       code: 'CommandRejected',
       data: { code: 'InvalidArgument' },
@@ -189,7 +190,7 @@ describe('the configuration of a group', () => {
 });
 
 describe('master and configuration', () => {
-  it('have no commands and no events: who calls one is refused, by name', async () => {
+  it('have no commands or events, and reject calls by name', async () => {
     const [node] = await startAll();
     const cluster = await open();
     for (const name of [MASTER_NAME, CONFIGURATION_NAME]) {
@@ -204,23 +205,26 @@ describe('master and configuration', () => {
     expect([...(node?.raft.machines.keys() ?? [])]).toEqual(['visits', 'users']);
   });
 
-  it.each([MASTER_NAME, CONFIGURATION_NAME])('keep their names: no machine of a user is %s', async (name) => {
-    const alone = { machines: { [name]: new Counter() }, groups: {} };
-    const refusal = {
-      code: 'InvalidArgument',
-      message: expect.stringContaining(`machine ${name} is taken`) as unknown,
-    };
-    await expect(start('a', ['a'], alone)).rejects.toMatchObject(refusal);
-    const node = await start('b', ['b'], { groups: {} });
-    await expect(node.startGroup('orders', alone)).rejects.toThrow(/no option groups/);
-    await expect(node.startGroup('orders', { machines: alone.machines })).rejects.toMatchObject(refusal);
-  });
+  it.each([MASTER_NAME, CONFIGURATION_NAME])(
+    'reserve their names: users cannot register a machine named %s',
+    async (name) => {
+      const alone = { machines: { [name]: new Counter() }, groups: {} };
+      const refusal = {
+        code: 'InvalidArgument',
+        message: expect.stringContaining(`machine ${name} has the same ID as a built-in machine`) as unknown,
+      };
+      await expect(start('a', ['a'], alone)).rejects.toMatchObject(refusal);
+      const node = await start('b', ['b'], { groups: {} });
+      await expect(node.startGroup('orders', alone)).rejects.toThrow(/no option groups/);
+      await expect(node.startGroup('orders', { machines: alone.machines })).rejects.toMatchObject(refusal);
+    },
+  );
 
-  it('are in no state that is kept or compared: all nodes are equal, also after a restart from a snapshot', async () => {
+  it('are not part of the stored or compared state, also after a restart from a snapshot', async () => {
     const nodes = await startAll();
     const cluster = await open();
     await new CounterClient(cluster, 'visits', PATIENT).add(3);
-    const configuration = configurationOf(cluster).with({ ...PATIENT, consistency: 'linearizable' });
+    const configuration = getConfiguration(cluster).with({ ...PATIENT, consistency: 'linearizable' });
     const before = await configuration.members();
     await takeBackup({ from: Object.values(peers), to: join(directory, 'backup') });
     for (const { raft } of nodes) await raft.takeSnapshot();

@@ -7,7 +7,7 @@ import {
   MemberRegistryClient,
   type MembershipChange,
   Observer,
-  REGISTRY,
+  MEMBER_REGISTRY_NAME,
 } from 'decoraft/membership';
 import { type DecoraftNode, startNode } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -39,11 +39,11 @@ async function join(nodes: readonly DecoraftNode[], options: Partial<MemberOptio
   return later(await Member.join(await client(nodes), { address: 'here:1', ...options }));
 }
 
-const words = (changes: readonly MembershipChange[]): readonly string[] =>
+const describeChanges = (changes: readonly MembershipChange[]): readonly string[] =>
   changes.map(({ kind, version }) => `${version} ${kind}`);
 
 describe('members of a cluster', () => {
-  it('join, are seen with what they say of themselves, and leave', async () => {
+  it('join, are visible with their metadata, and leave', async () => {
     const nodes = await startCluster('a', 'b', 'c');
     const { changes, observer } = await observe(nodes);
     const member = await join(nodes, { groups: ['storage'], metadata: { zone: 'x' } });
@@ -54,7 +54,7 @@ describe('members of a cluster', () => {
     await member.leave();
     expect(member.lease.isValid).toBe(false);
     await until('the member has left', () => observer.members.length === 0);
-    expect(words(changes)).toEqual([
+    expect(describeChanges(changes)).toEqual([
       '1 member-joined',
       '2 group-created',
       '3 group-member-joined',
@@ -65,17 +65,17 @@ describe('members of a cluster', () => {
     ]);
   });
 
-  it('keep their lease as long as they beat, also through one address that does not lead', async () => {
+  it('keep their lease by heartbeats, also through a single follower', async () => {
     const nodes = await startCluster('a', 'b', 'c');
     await until('one leads', () => nodes.some(({ raft }) => raft.isLeader));
     const followers = nodes.filter(({ raft }) => !raft.isLeader).slice(0, 1);
     const member = await join(followers, { timeoutMs: 1_000 });
-    const { monotonicMs } = member.lease.moment();
-    await until('three timeouts have passed', () => member.lease.moment().monotonicMs - monotonicMs > 3_000);
+    const { monotonicMs } = member.lease.now();
+    await until('three timeouts have passed', () => member.lease.now().monotonicMs - monotonicMs > 3_000);
     await until('the lease is valid', () => member.lease.isValid);
   });
 
-  it('are replaced by whoever joins under their id', async () => {
+  it('are replaced by members that join with the same id', async () => {
     const nodes = await startCluster('a');
     const first = await join(nodes, { id: 'm', timeoutMs: 1_000 });
     const ends: string[] = [];
@@ -92,22 +92,22 @@ describe('members of a cluster', () => {
     expect(observer.member('m')).toMatchObject({ incarnation: second.incarnation, isOnline: true });
   });
 
-  it('that were removed by somebody else learn it', async () => {
+  it('are notified if another member removes them', async () => {
     const nodes = await startCluster('a');
     const member = await join(nodes, { id: 'm', timeoutMs: 1_000 });
-    await new MemberRegistryClient(await client(nodes), REGISTRY).leave('m');
+    await new MemberRegistryClient(await client(nodes), MEMBER_REGISTRY_NAME).leave('m');
     await until('it knows', () => member.end === 'removed');
   });
 
-  it('are bound in what runs for them, and in their listeners', async () => {
+  it('have a context in their callbacks and listeners', async () => {
     const nodes = await startCluster('a');
     const [one, other] = [await join(nodes, { id: 'one' }), await join(nodes, { id: 'other' })];
     const cluster = await client(nodes);
-    const look = async (): Promise<string | undefined> => {
+    const poll = async (): Promise<string | undefined> => {
       await cluster.info();
       return CURRENT_MEMBER.get();
     };
-    expect(await Promise.all([one.run(look), other.run(look)])).toEqual(['one', 'other']);
+    expect(await Promise.all([one.run(poll), other.run(poll)])).toEqual(['one', 'other']);
     const ended: unknown[] = [];
     one.on('ended', ({ reason }) => ended.push([CURRENT_MEMBER.get(), reason]));
     await other.run(() => one.close());
@@ -115,7 +115,7 @@ describe('members of a cluster', () => {
     expect(CURRENT_MEMBER.get()).toBeUndefined();
   });
 
-  it('are refused where the nodes keep no membership, by name', async () => {
+  it('are rejected by name if the nodes have no membership', async () => {
     const peers = await freePeers(['a']);
     const node = later(await startNode({ id: 'a', dataDir: ':memory:', peers, machines: {} }));
     await expect(join([node])).rejects.toMatchObject({ code: 'NotFound' });
@@ -123,8 +123,8 @@ describe('members of a cluster', () => {
   });
 });
 
-describe('those who look on', () => {
-  it('hear every change exactly once and in the order of the versions, whatever many members do at once', async () => {
+describe('observers of the membership', () => {
+  it('receive every change exactly once and in version order under concurrent changes', async () => {
     const nodes = await startCluster('a', 'b', 'c');
     const [first, second] = [await observe(nodes), await observe(nodes)];
     const looped: number[] = [];
@@ -158,11 +158,11 @@ describe('those who look on', () => {
     expect(looped).toEqual(versions);
   });
 
-  it('are told of each kind of change by a listener of its own, those of groups by group', async () => {
+  it('receive each kind of change in a separate listener, and group changes by group', async () => {
     const nodes = await startCluster('a');
     const { changes, observer } = await observe(nodes);
-    const told: MembershipChange[] = [];
-    const listener = (change: MembershipChange): void => void told.push(change);
+    const notifications: MembershipChange[] = [];
+    const listener = (change: MembershipChange): void => void notifications.push(change);
     const stops = [
       observer.onAnyMemberJoined(listener),
       observer.onAnyMemberLeft(listener),
@@ -180,19 +180,19 @@ describe('those who look on', () => {
     ];
     const member = await join(nodes, { id: 'm', groups: ['g', 'h'] });
     await join(nodes, { id: 'm', groups: ['g'] });
-    const registry = new MemberRegistryClient(await client(nodes), REGISTRY);
+    const registry = new MemberRegistryClient(await client(nodes), MEMBER_REGISTRY_NAME);
     await registry.deleteGroup('g');
     const { version } = await registry.leave('m');
     await observer.reached(version);
-    expect(new Set(told.map(({ kind }) => kind)).size).toBe(11);
-    expect(told).toEqual(changes);
+    expect(new Set(notifications.map(({ kind }) => kind)).size).toBe(11);
+    expect(notifications).toEqual(changes);
     for (const stop of stops) stop();
     await observer.reached((await registry.createGroup('i')).version);
-    expect(told.length).toBe(changes.length - 1);
+    expect(notifications.length).toBe(changes.length - 1);
     await member.close();
   });
 
-  it('wait for a version no longer than they like', async () => {
+  it('await a version for at most their timeout', async () => {
     const { observer } = await observe(await startCluster('a'));
     const signal = AbortSignal.abort(new Error('enough'));
     await expect(observer.reached(99, { signal })).rejects.toThrow('enough');
@@ -202,7 +202,7 @@ describe('those who look on', () => {
   });
 });
 
-describe('a process that is a member', () => {
+describe('a member process', () => {
   let started: ChildProcess[] = [];
 
   afterEach(async () => {
@@ -216,7 +216,7 @@ describe('a process that is a member', () => {
     return child;
   }
 
-  it('is offline when it was killed, another one leads its groups, and it is online when it runs again', async () => {
+  it('is offline after it is killed, another one leads its groups, and it is online after a restart', async () => {
     const nodes = await startCluster('a', 'b', 'c');
     const { observer } = await observe(nodes);
     const leaders: (string | undefined)[] = [];
@@ -235,7 +235,7 @@ describe('a process that is a member', () => {
     expect(leaders.slice(0, 2)).toEqual(['ada', 'bob']);
   });
 
-  it('that stood still is offline, and comes online again in the same life', async () => {
+  it('is offline while paused, then online again with the same incarnation', async () => {
     const nodes = await startCluster('a', 'b', 'c');
     const { observer } = await observe(nodes);
     const child = startMember(nodes, 'ada');

@@ -1,4 +1,5 @@
-import { forceNewCluster, planForcedCluster } from 'decoraft/server';
+import { type Cluster, connect } from 'decoraft/client';
+import { DEFAULT_SETTINGS, forceNewCluster, planForcedCluster } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster } from './support/virtual-cluster.js';
@@ -15,14 +16,28 @@ async function counter(): Promise<CounterClient> {
   return new CounterClient(client, 'counter').with({ timeoutMs: 60_000 });
 }
 
+const REMOVED =
+  'node c was removed from the cluster and serves no clients; stop it, or join again with an empty directory and a new id';
+const NOT_MEMBER = { code: 'NotMember', message: expect.stringContaining(REMOVED) as string };
+
+/** A new client with the address of a single node. */
+async function createClient(id: string): Promise<CounterClient> {
+  return new CounterClient(await connectTo(id), 'counter');
+}
+
+function connectTo(id: string): Promise<Cluster> {
+  const { clock, network } = cluster;
+  return cluster.during(connect([cluster.address(id)], { clock, transport: network }));
+}
+
 const voters = (...ids: readonly string[]): readonly string[] => ids.map((id) => `${id} voter`);
 
 async function untilRoles(at: string, roles: readonly string[]): Promise<void> {
   await cluster.until(`${at} sees ${roles.join(', ')}`, () => rolesAt(at).join() === roles.join());
 }
 
-describe('a node that joins', () => {
-  it('learns first, and votes when it has caught up', async () => {
+describe('a joining node', () => {
+  it('is a learner first, and votes after it has caught up', async () => {
     cluster = await VirtualCluster.start();
     const count = await counter();
     for (let call = 0; call < 20; call++) await cluster.during(count.add(1));
@@ -40,7 +55,7 @@ describe('a node that joins', () => {
     expect(joining.stateHash).toBe(cluster.node('a').stateHash);
   });
 
-  it('may stay a learner', async () => {
+  it('can stay a learner', async () => {
     cluster = await VirtualCluster.start();
     await cluster.joinNode('d', { learner: true });
     await untilRoles('d', [...voters('a', 'b', 'c'), 'd learner']);
@@ -48,7 +63,7 @@ describe('a node that joins', () => {
     expect(rolesAt('a')).toEqual([...voters('a', 'b', 'c'), 'd learner']);
   });
 
-  it('takes the place of another in one step', async () => {
+  it('can replace another node in one step', async () => {
     cluster = await VirtualCluster.start();
     await cluster.leader();
     await cluster.stopNode('c');
@@ -56,7 +71,7 @@ describe('a node that joins', () => {
     await untilRoles('a', voters('a', 'b', 'd'));
   });
 
-  it('and joins again is who it was', async () => {
+  it('keeps its identity when it joins again', async () => {
     cluster = await VirtualCluster.start();
     await cluster.joinNode('d');
     await untilRoles('d', voters('a', 'b', 'c', 'd'));
@@ -65,7 +80,7 @@ describe('a node that joins', () => {
     await untilRoles('d', voters('a', 'b', 'c', 'd'));
   });
 
-  it('gets the state as a snapshot when the entries are gone', async () => {
+  it('receives a snapshot if the log entries were deleted', async () => {
     cluster = await VirtualCluster.start({ snapshotTailEntries: 2 });
     const count = await counter();
     for (let call = 0; call < 50; call++) await cluster.during(count.add(1));
@@ -82,10 +97,10 @@ describe('a node that joins', () => {
   });
 });
 
-describe('a node that begins with an empty disk', () => {
+describe('a node with an empty disk', () => {
   const isIn = (id: string): boolean => cluster.node(id).status !== undefined;
 
-  it('waits alone, begins with a majority, and whoever comes later is registered first', async () => {
+  it('waits for a majority to bootstrap, and is registered first if it comes later', async () => {
     cluster = new VirtualCluster();
     await cluster.startNode('a');
     await cluster.pass(5_000);
@@ -98,14 +113,14 @@ describe('a node that begins with an empty disk', () => {
     expect(await cluster.during((await counter()).add(1))).toBe(1);
   });
 
-  it('does not take part when it lost a disk that only those know who are away', async () => {
+  it('does not participate if it lost a disk that only absent nodes know', async () => {
     cluster = new VirtualCluster();
     await Promise.all(['a', 'b', 'c'].map((id) => cluster.startNode(id)));
     await cluster.until('all take part', () => ['a', 'b', 'c'].every(isIn));
     await cluster.stopNode('c');
     const count = await counter();
     for (let call = 0; call < 5; call++) await cluster.during(count.add(1));
-    // Time to register the disks. Lost before that, b would be taken in again by a leader, as the new server that it is.
+    // Wait for the disks to be registered. If lost earlier, the leader would rightly accept b as a new node.
     await cluster.pass(2_000);
     await cluster.stopNode('a');
     await cluster.stopNode('b');
@@ -121,24 +136,24 @@ describe('a node that begins with an empty disk', () => {
 
     await cluster.startNode('a');
     await cluster.until('b is refused', () => end);
-    expect(String(end)).toContain('ClusterMismatch: b is known with another disk');
+    expect(String(end)).toContain('ClusterMismatch: b is registered with another disk');
     await cluster.stopNode('b');
     expect(await cluster.during(count.add(1))).toBe(6);
   });
 });
 
-describe('a node that was away while the members changed', () => {
+describe('a node that was down while the members changed', () => {
   it.each([
     ['entries', 10_000],
     ['a snapshot', 0],
-  ])('catches up with %s from a leader that it never heard of', async (_, snapshotTailEntries) => {
+  ])('catches up with %s from a leader that it does not know', async (_, snapshotTailEntries) => {
     cluster = await VirtualCluster.start({ snapshotTailEntries });
     await cluster.leader();
     await cluster.stopNode('c');
     const joining = await cluster.joinNode('d');
     await untilRoles('d', voters('a', 'b', 'c', 'd'));
     while ((await cluster.leader()) !== 'd') {
-      // The first time it has no connection to b yet, and may miss its vote.
+      // The first attempt has no connection to b yet and may miss its vote.
       await cluster.during(cluster.node(await cluster.leader()).transferLeadership('d'));
     }
     await cluster.during(joining.takeSnapshot());
@@ -148,8 +163,8 @@ describe('a node that was away while the members changed', () => {
   });
 });
 
-describe('a node that goes', () => {
-  it('leaves for good, and its id with it', async () => {
+describe('a leaving node', () => {
+  it('leaves permanently, together with its id', async () => {
     cluster = await VirtualCluster.start();
     await cluster.joinNode('d');
     await untilRoles('d', voters('a', 'b', 'c', 'd'));
@@ -157,10 +172,82 @@ describe('a node that goes', () => {
     await untilRoles('a', voters('a', 'b', 'c'));
     await cluster.stopNode('d');
     cluster.loseDisk('d');
-    await expect(cluster.joinNode('d')).rejects.toThrow('ids are never used again');
+    await expect(cluster.joinNode('d')).rejects.toThrow('its id cannot be reused');
   });
 
-  it('hands leadership over before it leaves', async () => {
+  it('rejects all calls at once and reports it once if another node removed it', async () => {
+    const lines: string[] = [];
+    const log = (level: string, message: string, fields = {}): void => {
+      if (level === 'error') lines.push(`${(fields as { node?: string }).node}: ${message}`);
+    };
+    cluster = await VirtualCluster.start({}, { logger: { log } });
+    await cluster.leader();
+    let isNotified = false;
+    cluster.node('c').once('removed', () => (isNotified = true));
+    await cluster.during(cluster.node('a').remove('c'));
+    const removedMs = cluster.clock.monotonicMs();
+    await cluster.until('c was notified', () => isNotified);
+    const stale = await createClient('c');
+    for (const consistency of ['local', 'session', 'lease', 'linearizable'] as const) {
+      await expect(cluster.during(stale.with({ consistency }).current())).rejects.toMatchObject(NOT_MEMBER);
+    }
+    await expect(cluster.during(stale.add(1))).rejects.toMatchObject(NOT_MEMBER);
+    await expect(cluster.during(stale.onChanged().ready)).rejects.toMatchObject(NOT_MEMBER);
+    expect(cluster.clock.monotonicMs() - removedMs).toBeLessThan(500);
+    await cluster.pass(5_000);
+    expect(lines.filter((line) => line.startsWith('c:'))).toEqual([`c: ${REMOVED}`]);
+  });
+
+  it('redirects its subscribers to the members', async () => {
+    cluster = await VirtualCluster.start();
+    const count = await counter();
+    const client = await connectTo('c');
+    // A client refreshes its member list every few seconds.
+    await cluster.during(client.info());
+    const changes: number[] = [];
+    await cluster.during(new CounterClient(client, 'counter').onChanged((value) => void changes.push(value)));
+    await cluster.during(count.add(1));
+    await cluster.until('the first event arrives', () => changes.length === 1);
+    await cluster.during(cluster.node('a').remove('c'));
+    await cluster.during(count.add(1));
+    await cluster.until('the next event arrives', () => changes.length === 2);
+  });
+
+  it('does not delay clients that have it in their list', async () => {
+    cluster = await VirtualCluster.start();
+    const count = await counter();
+    await cluster.during(count.add(1));
+    await cluster.leader();
+    await cluster.during(cluster.node('a').remove('c'));
+    await cluster.leader();
+    for (let call = 0; call < 24; call++) {
+      const startMs = cluster.clock.monotonicMs();
+      if (call % 3 === 0) await cluster.during(count.add(1));
+      else
+        await cluster.during(
+          count.with({ consistency: call % 3 === 1 ? 'session' : 'linearizable' }).current(),
+        );
+      expect(cluster.clock.monotonicMs() - startMs).toBeLessThan(500);
+    }
+  });
+
+  it('detects after a restart that it was removed while it was down', async () => {
+    cluster = await VirtualCluster.start();
+    const count = await counter();
+    await cluster.during(count.add(1));
+    await cluster.closeNode('c');
+    await cluster.during(cluster.node('a').remove('c'));
+    await cluster.startNode('c');
+    const reasons: unknown[] = [];
+    cluster.node('c').on('removed', (reason) => reasons.push(reason));
+    await cluster.until('c knows that it was removed', () => reasons.length > 0);
+    const stale = await createClient('c');
+    await expect(cluster.during(stale.current())).rejects.toMatchObject(NOT_MEMBER);
+    expect(reasons).toEqual([expect.objectContaining(NOT_MEMBER)]);
+    expect(cluster.node('c').isServing).toBe(false);
+  });
+
+  it('hands over leadership before it leaves', async () => {
     cluster = await VirtualCluster.start();
     const leader = await cluster.leader();
     const rest = ['a', 'b', 'c'].filter((id) => id !== leader);
@@ -170,7 +257,30 @@ describe('a node that goes', () => {
     expect(rest).toContain(await cluster.leader());
   });
 
-  it('hands leadership over when it closes: nobody waits for an election', async () => {
+  it('does not delay writes by an election timeout if it is the leader and another node removes it', async () => {
+    cluster = await VirtualCluster.start();
+    const count = await counter();
+    await cluster.until('all take part', () => ['a', 'b', 'c'].every((id) => cluster.node(id).isServing));
+    await cluster.during(cluster.node('b').transferLeadership('a'));
+    await cluster.until('a leads', () => cluster.node('a').isLeader);
+    const removal = { isDone: false };
+    const removed = cluster
+      .node('b')
+      .remove('a')
+      .finally(() => (removal.isDone = true));
+    let longestMs = 0;
+    while (!removal.isDone) {
+      const beganMs = cluster.clock.monotonicMs();
+      await cluster.during(count.add(1));
+      longestMs = Math.max(longestMs, cluster.clock.monotonicMs() - beganMs);
+    }
+    await removed;
+    await untilRoles('b', voters('b', 'c'));
+    // The shortest election timeout, in simulated time.
+    expect(longestMs).toBeLessThan(DEFAULT_SETTINGS.tickMs * DEFAULT_SETTINGS.electionTicks);
+  });
+
+  it('hands over leadership when it closes, without an election timeout', async () => {
     cluster = await VirtualCluster.start();
     const leader = await cluster.leader();
     const { term } = cluster.node(leader);
@@ -180,7 +290,7 @@ describe('a node that goes', () => {
     expect(cluster.node(next).term).toBe(term + 1);
   });
 
-  it('is one of the members: another name is told, and nothing happens', async () => {
+  it('must be a member: unknown ids are rejected without any effect', async () => {
     cluster = await VirtualCluster.start();
     await cluster.leader();
     const raft = cluster.node('a');
@@ -193,12 +303,40 @@ describe('a node that goes', () => {
     await cluster.leader();
     await cluster.during(cluster.node('a').remove('c'));
     await cluster.during(cluster.node('a').remove('b'));
-    await expect(cluster.during(cluster.node('a').remove('a'))).rejects.toThrow('a is the last voter');
+    await expect(cluster.during(cluster.node('a').remove('a'))).rejects.toThrow('it is the last voter');
   });
 });
 
-describe('leadership', () => {
-  it('goes to whom it is given, asked for on any node', async () => {
+describe('members that restart after another has left', () => {
+  it('elect a leader if only one of two remains', async () => {
+    cluster = await VirtualCluster.start();
+    await cluster.leader();
+    await cluster.during(cluster.node('c').leave());
+    await cluster.pass(5_000);
+    await cluster.during(cluster.node('b').leave());
+    await cluster.stopNode('a');
+    await cluster.startNode('a');
+    expect(await cluster.leader()).toBe('a');
+    await untilRoles('a', voters('a'));
+  });
+
+  it('elect a leader with two of three members', async () => {
+    cluster = await VirtualCluster.start();
+    await cluster.joinNode('d');
+    await untilRoles('a', voters('a', 'b', 'c', 'd'));
+    await cluster.during(cluster.node('c').transferLeadership('c'));
+    await cluster.pass(5_000);
+    await cluster.during(cluster.node('d').leave());
+    // Stop the leader last, so that it cannot hand over leadership, which would add an entry.
+    for (const id of ['a', 'b', 'c']) await cluster.stopNode(id);
+    for (const id of ['a', 'b']) await cluster.startNode(id);
+    expect(['a', 'b']).toContain(await cluster.leader());
+    await untilRoles('a', voters('a', 'b', 'c'));
+  });
+});
+
+describe('a leadership transfer', () => {
+  it('succeeds from any node', async () => {
     cluster = await VirtualCluster.start();
     const leader = await cluster.leader();
     const [first = '', second = ''] = ['a', 'b', 'c'].filter((id) => id !== leader);
@@ -208,7 +346,7 @@ describe('leadership', () => {
     await cluster.until('the second leads', () => cluster.node(second).isLeader);
   });
 
-  it('is not given to a stranger', async () => {
+  it('is rejected for a node that is not a member', async () => {
     cluster = await VirtualCluster.start();
     const leader = await cluster.leader();
     await expect(cluster.during(cluster.node(leader).transferLeadership('x'))).rejects.toThrow('x');
@@ -216,7 +354,7 @@ describe('leadership', () => {
 });
 
 describe('a node that lost its disk', () => {
-  it('does not come back under its old id', async () => {
+  it('cannot return with its old id', async () => {
     cluster = await VirtualCluster.start();
     await cluster.leader();
     await cluster.until(
@@ -231,8 +369,8 @@ describe('a node that lost its disk', () => {
   });
 });
 
-describe('a cluster that lost its majority for good', () => {
-  it('goes on from one survivor, with all that it had, in two steps', async () => {
+describe('a cluster that permanently lost its majority', () => {
+  it('continues from one survivor with all its data, in two steps', async () => {
     cluster = await VirtualCluster.start();
     const count = await counter();
     for (let call = 0; call < 10; call++) await cluster.during(count.add(1));
@@ -243,7 +381,7 @@ describe('a cluster that lost its majority for good', () => {
     expect(plan.lost).toEqual(['b', 'c']);
     const address = cluster.address('a');
     await expect(forceNewCluster(survivor, { address, token: 'read nothing' })).rejects.toThrow(
-      'make a plan',
+      'create and review a new plan',
     );
     await forceNewCluster(survivor, { address, token: plan.token });
     await cluster.startNode('a');
@@ -253,7 +391,7 @@ describe('a cluster that lost its majority for good', () => {
     await untilRoles('d', voters('a', 'd'));
   });
 
-  it('does not listen to those that were left behind', async () => {
+  it('ignores the members that were left behind', async () => {
     cluster = await VirtualCluster.start();
     await cluster.leader();
     for (const id of ['a', 'b', 'c']) await cluster.stopNode(id);
@@ -268,8 +406,8 @@ describe('a cluster that lost its majority for good', () => {
   });
 });
 
-describe('a client whose addresses all belong to the past', () => {
-  it('has heard of the members that came, and goes on with them', async () => {
+describe('a client whose addresses are all outdated', () => {
+  it('continues with the current members, which it learned from the cluster', async () => {
     cluster = await VirtualCluster.start();
     const count = await counter();
     expect(await cluster.during(count.current())).toBe(0);
@@ -281,7 +419,7 @@ describe('a client whose addresses all belong to the past', () => {
       await cluster.joinNode(coming, { replaces: leaving });
       await cluster.stopNode(leaving);
       await cluster.until(`${coming} has a vote`, () => rolesAt(coming).includes(`${coming} voter`));
-      // It asks for nothing meanwhile, and has no session to keep alive: it hears by itself.
+      // The client makes no calls and has no session, so it must refresh the members on its own.
       await cluster.pass(10_000);
     }
     expect(await cluster.during(count.add(1))).toBe(1);

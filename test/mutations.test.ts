@@ -5,52 +5,54 @@ import type { Mutation } from './mutations/mutation.js';
 import { MUTATIONS } from './mutations/mutations.js';
 import { readResults, type Result } from './mutations/results.js';
 
-const MOST_SEEDS = 2_000;
-const LEAST_POINTS = 30;
+const MAX_SEEDS = 2_000;
+const MIN_POINTS = 30;
 const RUN_HERE = 3;
 
 const results = readResults();
 
 describe('the list of mutations', () => {
-  test('every mutation breaks exactly one place of the product as it is', () => {
-    const outOfDate = MUTATIONS.filter((mutation) => countOccurrences(mutation) !== 1);
+  test('has mutations that each match exactly one place in the sources', () => {
+    const outOfDate = MUTATIONS.filter((mutation) =>
+      [mutation, mutation.also].some((edit) => edit && countOccurrences(edit) !== 1),
+    );
     expect(outOfDate.map(({ name }) => name)).toEqual([]);
   });
 
-  test('no two mutations have the same name', () => {
+  test('has unique names', () => {
     expect(new Set(MUTATIONS.map(({ name }) => name)).size).toBe(MUTATIONS.length);
   });
 
-  test('at least thirty points of the checklist are broken', () => {
-    expect(new Set(MUTATIONS.map(({ point }) => point)).size).toBeGreaterThanOrEqual(LEAST_POINTS);
+  test('covers at least thirty points of the checklist', () => {
+    expect(new Set(MUTATIONS.map(({ point }) => point)).size).toBeGreaterThanOrEqual(MIN_POINTS);
   });
 });
 
-// `npm run mutations -- --only NAME` writes a row anew.
+// `npm run mutations -- --only NAME` updates a row.
 describe('RESULTS.md', () => {
-  test('lists every mutation as it is, and no other', () => {
+  test('lists exactly the current mutations', () => {
     const listed = [...results.values()].map(({ name, point, theme }) => ({ name, point, theme }));
     expect(listed).toEqual(MUTATIONS.map(({ name, point, theme }) => ({ name, point, theme })));
   });
 
-  test('every mutation is caught within 2,000 seeds', () => {
-    const survivors = [...results.values()].filter(({ seed = Infinity }) => seed > MOST_SEEDS);
+  test('shows that every mutation is detected within 2,000 seeds', () => {
+    const survivors = [...results.values()].filter(({ seed = Infinity }) => seed > MAX_SEEDS);
     expect(survivors.map(({ name }) => name)).toEqual([]);
   });
 });
 
-describe('the quickest mutations of three themes', () => {
-  test.each(quickest())('$name: caught at its seed, at which the product passes', async ({ name }) => {
+describe('the fastest mutations of three themes', () => {
+  test.each(quickest())('$name: is detected at its seed, at which the original passes', async ({ name }) => {
     const mutation = MUTATIONS.find((other) => other.name === name);
     const { caughtBy, seed = 0 } = results.get(name) ?? {};
     expect(mutation).toBeDefined();
-    const words = `to record its seed anew: npm run mutations -- --only '${name}'`;
-    expect(await brokenAt(mutation, mutation, seed), words).toBe(caughtBy);
+    const message = `to update its seed: npm run mutations -- --only '${name}'`;
+    expect(await brokenAt(mutation, mutation, seed), message).toBe(caughtBy);
     expect(await brokenAt(undefined, mutation, seed)).toBeUndefined();
   });
 });
 
-/** Of every theme the one that takes least; of these, those that take least. */
+/** The fastest mutation of each theme, and the fastest of these. */
 function quickest(): readonly Result[] {
   const ofThemes = new Map<string, Result>();
   for (const result of results.values()) {
@@ -62,7 +64,7 @@ function quickest(): readonly Result[] {
     .slice(0, RUN_HERE);
 }
 
-/** By what one seed of the mutation's world is seen to be broken, where `broken` is, or where nothing is. */
+/** Returns the failed check of one seed in the mutation's world, with or without the mutation. */
 async function brokenAt(
   broken: Mutation | undefined,
   mutation: Mutation | undefined,

@@ -12,11 +12,11 @@ const LIMIT_MS = 120_000;
 
 let scratch: string;
 let tarballs: readonly string[];
-/** Empty, until `decoraft init`. */
+/** Empty until `decoraft init` runs. */
 let folder: string;
 let cluster: ChildProcess | undefined;
 
-/** Runs a command in the newcomer's folder; what it printed. */
+/** Runs a command in the new project and returns its output. */
 async function run(command: string, ...args: readonly string[]): Promise<string> {
   const { stdout } = await execute(command, [...args], { cwd: folder, timeout: LIMIT_MS });
   return stdout;
@@ -36,41 +36,50 @@ afterAll(() => {
   rmSync(scratch, { recursive: true, force: true });
 });
 
-it('npx decoraft init fills an empty folder, and npm install makes it whole', async () => {
+it('npx decoraft init creates a project in an empty directory, and npm install completes it', async () => {
   const packages = tarballs.flatMap((tarball) => ['--package', tarball]);
-  const told = await run('npx', '--yes', ...packages, '--', 'decoraft', 'init');
-  const commands = told.slice(told.indexOf('Next:')).match(/npm [a-z]+(?: [a-z]+)?(?= )|npm install/g);
+  const printed = await run(
+    'npx',
+    '--yes',
+    '--prefer-offline',
+    '--no-audit',
+    ...packages,
+    '--',
+    'decoraft',
+    'init',
+  );
+  const commands = printed.slice(printed.indexOf('Next:')).match(/npm [a-z]+(?: [a-z]+)?(?= )|npm install/g);
   expect(commands).toEqual(['npm install', 'npm test', 'npm start', 'npm run client']);
-  // Nothing of this is published: what npm would fetch is given to it.
+  // The packages are not published, so install the packed ones instead of those from npm.
   await run('npm', 'install', ...install, ...tarballs);
 });
 
-it('npm test tries the machine in a simulated world', async () => {
-  const told = await run('npm', 'test');
-  expect(told).toMatch(/# pass 3\n# fail 0|pass 3\nℹ fail 0/);
+it('npm test passes with simulated faults', async () => {
+  const printed = await run('npm', 'test');
+  expect(printed).toMatch(/# pass 3\n# fail 0|pass 3\nℹ fail 0/);
 });
 
-it('npm run check finds nothing to complain of', async () => {
-  expect(await run('npm', 'run', 'check')).toContain('4 files up to date.');
+it('npm run check finds no problems', async () => {
+  expect(await run('npm', 'run', 'check')).toContain('5 files up to date.');
 });
 
-it('npm start runs three nodes, npm run client calls them, and Ctrl+C ends them', async () => {
+it('npm start runs three nodes, npm run client calls them, and Ctrl+C stops them', async () => {
   await chooseFreePorts();
-  // A process group of its own, as a terminal gives each command: Ctrl+C reaches all that are in it.
+  // Use a separate process group, like a terminal: Ctrl+C signals all its processes.
   const started = spawn('npm', ['start'], { cwd: folder, detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
   cluster = started;
-  let told = '';
-  started.stdout.on('data', (chunk: Buffer) => void (told += chunk.toString()));
-  started.stderr.on('data', (chunk: Buffer) => void (told += chunk.toString()));
+  let printed = '';
+  started.stdout.on('data', (chunk: Buffer) => void (printed += chunk.toString()));
+  started.stderr.on('data', (chunk: Buffer) => void (printed += chunk.toString()));
   const exited = new Promise<void>((resolve) => started.once('exit', () => resolve()));
-  await until('a leader is elected', () => / is leader/.test(told), LIMIT_MS);
-  expect(await run('npm', 'run', '--silent', 'client')).toMatch(/^before: null$/m);
+  await until('a leader is elected', () => / is now leader/.test(printed), LIMIT_MS);
+  expect(await run('npm', 'run', '--silent', 'client')).toMatch(/^previous: null$/m);
   const again = await run('npm', 'run', '--silent', 'client');
-  expect(again).toMatch(/^before: hello at .+$/m);
-  expect(again).toMatch(/^pushed: hello at .+$/m);
-  expect(again).toMatch(/^now: hello at .+$/m);
+  expect(again).toMatch(/^previous: hello at .+$/m);
+  expect(again).toMatch(/^event: hello at .+$/m);
+  expect(again).toMatch(/^current: hello at .+$/m);
 
-  const processes = [...told.matchAll(/process (\d+)/g)].map(([, id]) => Number(id));
+  const processes = [...printed.matchAll(/process (\d+)/g)].map(([, id]) => Number(id));
   expect(processes).toHaveLength(3);
   process.kill(-started.pid!, 'SIGINT');
   await exited;
@@ -78,7 +87,7 @@ it('npm start runs three nodes, npm run client calls them, and Ctrl+C ends them'
   await until('all nodes are gone', () => processes.every((id) => !isRunning(id)), LIMIT_MS);
 });
 
-/** A newcomer has no other cluster on his machine; we may. */
+/** New users have no other cluster on their computer. This test may, so it needs free ports. */
 async function chooseFreePorts(): Promise<void> {
   const path = join(folder, 'src/peers.ts');
   let text = readFileSync(path, 'utf8');

@@ -7,6 +7,7 @@ import {
   RpcServer,
   startNode,
   type Storage,
+  createFunctionService,
 } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Counter } from '../examples/counter/src/counter.machine.js';
@@ -24,7 +25,7 @@ async function start(machines: Parameters<typeof startNode>[0]['machines']): Pro
   return later(await startNode({ id: 'a', dataDir: ':memory:', peers: await freePeers(['a']), machines }));
 }
 
-describe('one node', () => {
+describe('a node', () => {
   it('hosts several machines, and one class under several names', async () => {
     const node = await start({ visits: new Counter(), likes: new Counter(), users: new KeyValue() });
     const cluster = later(await connect([node.address]));
@@ -35,43 +36,63 @@ describe('one node', () => {
     expect(await new CounterClient(cluster, 'likes').current()).toBe(3);
   });
 
-  it('tells those who selected a key, and nobody else', async () => {
+  it('sends events only to subscribers of their key', async () => {
     const node = await start({ users: new KeyValue() });
     const users = new KeyValueClient(later(await connect([node.address])), 'users');
-    const [heard, all]: [string[], string[]] = [[], []];
-    await users.onKeyInserted('a', (value) => heard.push(value));
+    const [received, all]: [string[], string[]] = [[], []];
+    await users.onKeyInserted('a', (value) => received.push(value));
     await users.onInserted(({ key }) => all.push(key));
     for (const key of ['a', 'b', 'a', 'c']) await users.set(key, `${key}!`);
     await until('all events', () => all.length === 4);
-    expect(heard).toEqual(['a!', 'a!']);
+    expect(received).toEqual(['a!', 'a!']);
   });
 
-  it('announces its role, its leader and its term, typed', async () => {
+  it('emits typed events for changes of its role, leader and term', async () => {
     const [address = ''] = Object.values(await freePeers(['a']));
     const server = later(new RpcServer({ address }));
     const raft = later(new RaftService({ server, storage: memoryStorage(), id: 'a' }));
-    const heard: string[] = [];
-    raft.on('roleChanged', ({ previous, role }) => heard.push(`${previous} → ${role}`));
-    raft.on('leaderChanged', ({ leader }) => heard.push(`leader ${leader}`));
-    raft.on('termChanged', ({ term }) => heard.push(`term ${term}`));
+    const received: string[] = [];
+    raft.on('roleChanged', ({ previous, role }) => received.push(`${previous} → ${role}`));
+    raft.on('leaderChanged', ({ leader }) => received.push(`leader ${leader}`));
+    raft.on('termChanged', ({ term }) => received.push(`term ${term}`));
     await server.listen();
     await raft.bootstrap({ a: address });
     await until('it leads', () => raft.isLeader);
-    expect(heard).toContain('term 2');
-    expect(heard).toContain('leader a');
-    expect(heard.some((words) => words.endsWith('→ leader'))).toBe(true);
+    expect(received).toContain('term 2');
+    expect(received).toContain('leader a');
+    expect(received.some((message) => message.endsWith('→ leader'))).toBe(true);
   });
 
-  it('is not bootstrapped without members: says what it was given', async () => {
+  it('delays calls to its services until startNode has returned, because their handlers may use the node', async () => {
+    const peers = await freePeers(['a', 'b']);
+    const { a = '', b = '' } = peers;
+    const machines = { visits: new Counter() };
+    let joined: DecoraftNode | undefined;
+    const services = { status: createFunctionService({ id: () => joined!.raft.id }) };
+    // It cannot join before node a runs, but its port is open.
+    const joining = startNode({ id: 'b', dataDir: ':memory:', peers, join: [a], machines, services });
+    const status = later(await connect([b])).service('status');
+    await expect(status.call('id', [], { timeoutMs: 200 })).rejects.toMatchObject({
+      code: 'DeadlineExceeded',
+    });
+    const call = status.call('id');
+    later(
+      await startNode({ id: 'a', dataDir: ':memory:', peers: { a }, machines: { visits: new Counter() } }),
+    );
+    joined = later(await joining);
+    expect(await call).toBe('b');
+  });
+
+  it('rejects bootstrapping without members, and reports what it got', async () => {
     const server = later(new RpcServer({ address: '127.0.0.1:0' }));
     const raft = later(new RaftService({ server, storage: memoryStorage(), id: 'a' }));
     for (const none of [undefined, null, 5]) {
-      const words = `InvalidArgument: bootstrap needs the addresses of the members by id, not ${String(none)}`;
-      await expect(raft.bootstrap(none as never)).rejects.toThrow(words);
+      const message = `InvalidArgument: bootstrap needs an object of addresses by id, got ${String(none)}`;
+      await expect(raft.bootstrap(none as never)).rejects.toThrow(message);
     }
   });
 
-  it('goes on when a listener throws: the error surfaces as an uncaught one', async () => {
+  it('keeps running if a listener throws: the error becomes an uncaught exception', async () => {
     const uncaught: unknown[] = [];
     const others = process.listeners('uncaughtException');
     process.removeAllListeners('uncaughtException');
@@ -97,8 +118,8 @@ describe('one node', () => {
   });
 });
 
-describe('a node whose disk fails', () => {
-  /** A log that works until it is told not to. */
+describe('a node with a failing disk', () => {
+  /** A log that fails on request. */
   class FailingStorage implements Storage {
     isBroken = false;
 
@@ -116,7 +137,7 @@ describe('a node whose disk fails', () => {
     }
   }
 
-  it('stops, says so once, and acknowledges nothing', async () => {
+  it('stops, reports the failure once, and acknowledges nothing', async () => {
     const [address = ''] = Object.values(await freePeers(['a']));
     const storage = new FailingStorage();
     const server = later(new RpcServer({ address }));

@@ -8,7 +8,7 @@ let door: string;
 let client: Cluster;
 let counter: CounterClient;
 
-/** The client reaches one node, which does not lead: so it is with a page behind a proxy. */
+/** The client connects only to a follower, like a page behind a proxy. */
 beforeEach(async () => {
   cluster = await VirtualCluster.start();
   const leader = await cluster.leader();
@@ -27,7 +27,7 @@ afterEach(async () => {
   await cluster.close();
 });
 
-describe('a client that reaches only one node, which does not lead', () => {
+describe('a client that reaches only a follower', () => {
   it('has its commands applied in order', async () => {
     const answers = Array.from({ length: 500 }, () => counter.add(1));
     expect(await cluster.during(Promise.all(answers))).toEqual(
@@ -35,10 +35,10 @@ describe('a client that reaches only one node, which does not lead', () => {
     );
   });
 
-  it('keeps its session while it is idle, and hears its events, also from the next leader', async () => {
-    const told: number[] = [];
+  it('keeps its session while idle, and receives its events also from the next leader', async () => {
+    const notifications: number[] = [];
     const seen: number[] = [];
-    client.on('sessionExpired', ({ session }) => told.push(session));
+    client.on('sessionExpired', ({ session }) => notifications.push(session));
     await cluster.during(counter.onChanged((value) => seen.push(value)));
     await cluster.pass(30_000);
     expect(await cluster.during(counter.add(1))).toBe(1);
@@ -51,6 +51,6 @@ describe('a client that reaches only one node, which does not lead', () => {
     await cluster.pass(30_000);
     expect(await cluster.during(counter.add(1))).toBe(3);
     await cluster.until('the last event', () => seen.length === 3);
-    expect([told, seen]).toEqual([[], [1, 2, 3]]);
+    expect([notifications, seen]).toEqual([[], [1, 2, 3]]);
   });
 });

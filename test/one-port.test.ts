@@ -1,7 +1,7 @@
-/** All that a node can serve, at once and on one port; what it costs is measured by `bench/one-port.ts`. */
+/** Tests everything that a node can serve at once on one port. `bench/one-port.ts` measures the cost. */
 import { type Cluster, connect } from 'decoraft/client';
 import { Member, Observer } from 'decoraft/membership';
-import { type DecoraftNode, startNode, valueService } from 'decoraft/server';
+import { type DecoraftNode, startNode, createFunctionService } from 'decoraft/server';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Counter } from '../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../examples/counter/src/generated/counter.client.js';
@@ -15,14 +15,14 @@ import './services/generated/operations.js';
 import { Greeter } from './services/greeter.service.js';
 
 const ITEMS = 100_000;
-/** What credit, buffers and sockets between a handler and a reader may hold, in small items; far below all of them. */
-const MOST_AHEAD = 20_000;
+/** Upper bound of small items buffered between a handler and its reader by credit, buffers and sockets. */
+const MAX_AHEAD = 20_000;
 
 const greeter = new Greeter();
-/** The last number that the handler of the stream was asked for. */
-let asked = 0;
+/** The last number requested from the stream's handler. */
+let requested = 0;
 greeter.count = async function* (to) {
-  for (asked = 1; asked <= to; asked++) yield asked;
+  for (requested = 1; requested <= to; requested++) yield requested;
 };
 
 let nodes: readonly DecoraftNode[];
@@ -41,7 +41,7 @@ beforeAll(async () => {
       services: {
         greeter: id === 'a' ? greeter : new Greeter(),
         host: new Greeter('welcome'),
-        adder: valueService({ add: (left: number, right: number) => left + right }),
+        adder: createFunctionService({ add: (left: number, right: number) => left + right }),
       },
     });
   nodes = await Promise.all(Object.keys(peers).map(start));
@@ -53,7 +53,7 @@ afterAll(async () => {
   await Promise.all(nodes.map((node) => node.close()));
 });
 
-/** One of everything, to be called again and again. */
+/** One call of each kind, repeated during the test. */
 async function callAll(round: number): Promise<void> {
   const orders = cluster.group('orders');
   const at = cluster.node(nodes[0]?.address ?? '');
@@ -71,19 +71,19 @@ async function callAll(round: number): Promise<void> {
 }
 
 describe('one port', () => {
-  it('serves two groups of two machines, a membership and three services, while one of them streams', async () => {
+  it('serves two groups with two machines each, membership and three services while one of them streams', async () => {
     const observer = await Observer.open(cluster);
     const member = await Member.join(cluster, { address: 'here:1', groups: ['readers'] });
     const streaming = new GreeterClient(cluster.node(nodes[0]?.address ?? ''), 'greeter');
     let [read, furthestAhead, rounds] = [0, 0, 0];
     for await (const number of streaming.with({ timeoutMs: 100_000 }).count(ITEMS)) {
       expect(number).toBe(++read);
-      furthestAhead = Math.max(furthestAhead, asked - read);
-      // Slow: the reader waits for everything else before it takes the next one.
+      furthestAhead = Math.max(furthestAhead, requested - read);
+      // Slow reader: awaits all other calls before it takes the next item.
       if (read % 1_000 === 1) await callAll(++rounds);
     }
     expect([read, rounds]).toEqual([ITEMS, ITEMS / 1_000]);
-    expect(furthestAhead).toBeLessThan(MOST_AHEAD);
+    expect(furthestAhead).toBeLessThan(MAX_AHEAD);
     await observer.reached(member.version);
     expect(observer.groupLeader('readers')?.id).toBe(member.id);
     await member.leave();

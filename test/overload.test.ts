@@ -1,8 +1,8 @@
 /**
- * Ten times the load that a cluster can serve, from processes that begin commands by the clock, on nodes with little
- * memory. Their disks are slow and their limits are small, so that little is too much for them: this test shares its
- * machine with others. `OVERLOAD_SECONDS` makes it longer than 5 s. How much real nodes serve meanwhile is a measurement:
- * `bench/overload.ts`.
+ * Applies ten times the load that a cluster can serve, from processes that start commands at a fixed rate, to nodes
+ * with little memory. Slow disks and small limits keep the required load low, because this test shares the computer
+ * with others. `OVERLOAD_SECONDS` makes it longer than 5 s. `bench/overload.ts` measures the throughput of real
+ * nodes under such load.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { encodeProposal } from '@decoraft/protocol';
@@ -16,18 +16,18 @@ import {
   type Served,
 } from './overload/overload-cluster.js';
 import { RawConnection } from './overload/slow-reader.js';
-import { callOf } from './overload/tally.mjs';
+import { createCall } from './overload/tally.mjs';
 
 const SECONDS = Number(process.env['OVERLOAD_SECONDS'] ?? 5);
 const KIBIBYTE = 1024;
 const MEBIBYTE = 1024 * KIBIBYTE;
-/** Of a node at its worst: some 90 MiB at the start, 16 that wait to be read, and what a few turns leave until it is collected. */
-const MOST_BYTES = 220 * MEBIBYTE;
+/** Peak memory of a node: about 90 MiB at the start, 16 MiB of unread data, and garbage of a few turns. */
+const MAX_BYTES = 220 * MEBIBYTE;
 const OPTIONS: OverloadOptions = {
   flushMs: 40,
   lifeMs: 600_000 + SECONDS * 2_000,
-  leastBytes: 256,
-  mostBytes: 4 * KIBIBYTE,
+  minBytes: 256,
+  maxBytes: 4 * KIBIBYTE,
   settings: {
     maxPendingProposals: 64,
     maxPendingProposalBytes: 256 * KIBIBYTE,
@@ -44,7 +44,7 @@ const OPTIONS: OverloadOptions = {
   },
   window: { maxOpen: 4_096, maxOpenBytes: 8 * MEBIBYTE },
 };
-/** Long enough for whatever else this machine does at the time. */
+/** Long enough for a busy computer. */
 const PATIENT = { timeoutMs: 90_000 };
 
 let overload: OverloadCluster;
@@ -60,10 +60,10 @@ afterAll(async () => {
   await overload.close();
 });
 
-/** Everything acknowledged is there, and nothing was done twice. */
+/** Checks that all acknowledged commands were applied, and none twice. */
 async function expectExactlyOnce(served: readonly Served[]): Promise<void> {
   for (const { acknowledged, name } of served) {
-    const found = await cluster.query(callOf('missing', name, acknowledged), {
+    const found = await cluster.query(createCall('missing', name, acknowledged), {
       ...PATIENT,
       consistency: 'linearizable',
     });
@@ -72,20 +72,20 @@ async function expectExactlyOnce(served: readonly Served[]): Promise<void> {
 }
 
 function expectBounded(states: readonly NodeState[]): void {
-  for (const { peak } of states) expect(peak).toBeLessThan(MOST_BYTES);
+  for (const { peak } of states) expect(peak).toBeLessThan(MAX_BYTES);
   expect(overload.processes.output).not.toContain('FAILED');
   expect(overload.processes.nodes.every(({ isRunning }) => isRunning)).toBe(true);
 }
 
-/** The nodes have read what they read at all of what they were asked. */
+/** Waits until the nodes have read all requests that they will read. */
 async function allIsRead(): Promise<void> {
   let before = -1;
   await until('they read nothing more', async () => {
     await pause(100);
     const states = await overload.states();
-    const asked = states.reduce((sum, state) => sum + state.asked, 0);
-    const isSame = asked === before;
-    before = asked;
+    const requested = states.reduce((sum, state) => sum + state.requested, 0);
+    const isSame = requested === before;
+    before = requested;
     return isSame;
   });
 }
@@ -97,7 +97,7 @@ const shown = (states: readonly NodeState[]): string =>
 
 describe('a cluster of nodes with little memory', () => {
   it(
-    'stays up under ten times its load, answers a polite client beside it, and does all that it acknowledged once',
+    'stays up under ten times its load, serves a client with a low rate, and applies acknowledged commands once',
     async () => {
       const before = await overload.run([{ name: 'before', seconds: 2, inFlight: 64, timeoutMs: 60_000 }]);
       const capacity = Math.max(50, before[0]?.perSecond ?? 0);
@@ -131,7 +131,7 @@ describe('a cluster of nodes with little memory', () => {
     240_000 + SECONDS * 2_000,
   );
 
-  it('forgets clients that ask and never read', async () => {
+  it('drops clients that send requests and never read', async () => {
     const readers = await Promise.all(
       Array.from({ length: 12 }, (_, at) => RawConnection.open(overload.addresses[at % 3] ?? '')),
     );
@@ -141,7 +141,7 @@ describe('a cluster of nodes with little memory', () => {
         reader.ask(150, 32_768, 'local');
         reader.ask(20, 32_768, 'linearizable');
       }
-      await cluster.command(callOf('add', 'beside readers', number, ''), PATIENT);
+      await cluster.command(createCall('add', 'beside readers', number, ''), PATIENT);
     }
     await allIsRead();
     for (const reader of readers) reader.close();
@@ -150,7 +150,7 @@ describe('a cluster of nodes with little memory', () => {
     expectBounded(states);
   }, 180_000);
 
-  it('forgets clients that ask 2,000 times and go', async () => {
+  it('drops clients that send 2,000 requests and disconnect', async () => {
     const proposal = encodeProposal({ kind: 'open-session', timeoutMs: 5_000 });
     for (const [round, address] of overload.addresses.entries()) {
       for (let left = 2; left > 0; left--) {
@@ -160,7 +160,7 @@ describe('a cluster of nodes with little memory', () => {
         await pause(20);
         connection.close();
       }
-      await cluster.command(callOf('add', 'beside those', round, ''), PATIENT);
+      await cluster.command(createCall('add', 'beside those', round, ''), PATIENT);
     }
     expectBounded(await overload.states());
   }, 180_000);

@@ -1,5 +1,11 @@
 import { stableHash } from '@decoraft/base';
-import { encodePositional, type Operation, type OperationTable, type Schema } from '@decoraft/protocol';
+import {
+  contractHash,
+  createArgumentsEncoder,
+  type Operation,
+  type OperationTable,
+  type Schema,
+} from '@decoraft/protocol';
 import { encodeValue } from '@decoraft/rpc';
 import { cmd, defineOperations, StateMachine } from 'decoraft';
 import { type Cluster, connect, DecoraftError } from 'decoraft/client';
@@ -57,10 +63,10 @@ beforeAll(async () => {
 });
 afterAll(closeAll);
 
-/** What the method was given, or what the caller was told. */
-async function outcomeOf(args: readonly unknown[], isByPosition: boolean): Promise<unknown> {
+/** The arguments that the method received, or the caller's error. */
+async function getOutcome(args: readonly unknown[], isByPosition: boolean): Promise<unknown> {
   got = undefined;
-  const encode = (given: readonly unknown[]) => encodePositional(TAKE, {}, given);
+  const encode = createArgumentsEncoder(TAKE, {});
   const call = { machine: 'taker', operation: TAKE.id, name: TAKE.name, args };
   try {
     await cluster.command(isByPosition ? { ...call, encode } : call, { timeoutMs: 10_000 });
@@ -72,7 +78,7 @@ async function outcomeOf(args: readonly unknown[], isByPosition: boolean): Promi
   }
 }
 
-/** An object whose key `__proto__` is one like any other. */
+/** An object with `__proto__` as an ordinary key. */
 const withProto = (value: object, proto: unknown): unknown =>
   Object.defineProperty(value, '__proto__', {
     value: proto,
@@ -88,22 +94,24 @@ class Data {
   readonly id = 1;
 }
 
-describe('a method is given the same, and a caller told the same, whichever way arguments travel', () => {
+describe('methods receive the same arguments, and callers the same errors, with both encodings', () => {
   test.each<[string, readonly unknown[], 'fits' | 'does not fit']>([
     ['plain data', [{ id: 1, list: [1, 2] }, 'more'], 'fits'],
     ['what is left out', [{ id: 1 }], 'fits'],
     ['what is undefined', [{ id: 1, list: [undefined] }, undefined], 'fits'],
     ['arrays with holes', [{ id: 1, list: SPARSE }], 'fits'],
     ['-0', [{ id: -0, list: [-0, 0], counts: { a: -0 } }], 'fits'],
-    ['NaN and infinities', [{ id: Number.NaN, list: [Infinity, -Infinity] }], 'fits'],
+    ['infinities', [{ id: Infinity, list: [-Infinity] }], 'fits'],
     ['numbers at the ends', [{ id: 2 ** 53, list: [-(2 ** 47) - 1, 5e-324, 1.5] }], 'fits'],
     ['a free key __proto__', [{ id: 1, counts: withProto({ a: 1 }, 2) }], 'fits'],
     ['a property __proto__', [withProto({ id: 1 }, 2)], 'fits'],
     ['keys that objects have', [{ id: 1, counts: { constructor: 1, toString: 2, '7': 3 } }], 'fits'],
     ['an object without prototype', [Object.assign(Object.create(null), { id: 1 })], 'fits'],
     ['a Buffer', [{ id: 1, bytes: Buffer.from('abc') }], 'fits'],
-    ['a Date that is none', [{ id: 1, at: new Date(Number.NaN) }], 'fits'],
-    ['a Set with -0', [{ id: 1, set: new Set([-0, Number.NaN]) }], 'fits'],
+    ['NaN', [{ id: Number.NaN }], 'does not fit'],
+    ['an invalid Date', [{ id: 1, at: new Date(Number.NaN) }], 'does not fit'],
+    ['a Set with -0', [{ id: 1, set: new Set([-0]) }], 'fits'],
+    ['a Set with NaN', [{ id: 1, set: new Set([Number.NaN]) }], 'does not fit'],
     ['a large bigint', [{ id: 1, large: -(2n ** 8191n) }], 'fits'],
     ['text of every kind', [{ id: 1, name: '\u{feff}é😀\0' }], 'fits'],
     ['properties that no type names', [{ id: 1, extra: 2 }], 'fits'],
@@ -120,20 +128,40 @@ describe('a method is given the same, and a caller told the same, whichever way 
     ['no arguments', [], 'does not fit'],
     ['a function', [{ id: 1, name: () => 1 }], 'does not fit'],
   ])('%s', async (_, args, claim) => {
-    const msgpack = await outcomeOf(args, false);
-    const positional = await outcomeOf(args, true);
+    const msgpack = await getOutcome(args, false);
+    const positional = await getOutcome(args, true);
     expect(withoutEnd(positional)).toStrictEqual(withoutEnd(msgpack));
     expect(claim).toBe(Object.hasOwn(Object(msgpack), 'got') ? 'fits' : 'does not fit');
   });
 });
 
-/** What is left out at the end is as good as `undefined` there. */
+test.each([
+  ['an invalid Date', { id: 1, at: new Date('tomorrow') }, '(data.at) must be a Date, got an invalid Date'],
+  [
+    'NaN in a list',
+    { id: 1, list: [2, Number.NaN] },
+    '(data.list[1]) must be a number or undefined, got NaN',
+  ],
+])('a generated client rejects %s and sends nothing', async (_, data, problem) => {
+  const encode = createArgumentsEncoder(TAKE, {});
+  const contract = { hash: contractHash(TAKE, {}), operation: TAKE, types: {} };
+  // A node would reply that it does not have the machine.
+  const call = { machine: 'absent', operation: TAKE.id, name: TAKE.name, args: [data], contract };
+  for (const each of [call, { ...call, encode }]) {
+    await expect(cluster.command(each)).rejects.toMatchObject({
+      code: 'InvalidArgument',
+      message: expect.stringContaining(`absent.take: argument 1 ${problem}`) as unknown,
+    });
+  }
+});
+
+/** Omitted arguments at the end equal `undefined` there. */
 function withoutEnd(outcome: unknown): unknown {
   const { got: args } = Object(outcome) as { got?: readonly unknown[] };
   return args ? args.slice(0, args.findLastIndex((arg) => arg !== undefined) + 1) : outcome;
 }
 
-describe('the limits of arguments by position are those of MessagePack', () => {
+describe('positional encoding has the same limits as MessagePack', () => {
   const taking = (schema: Schema) => ({ parameters: [{ name: 'value', schema, optional: false }] });
   const canBeValue = (args: readonly unknown[]): boolean => {
     try {
@@ -169,11 +197,11 @@ describe('the limits of arguments by position are those of MessagePack', () => {
       (count) => new Map(entries(count)),
     ],
     ['keys', { kind: 'record', value: number }, 499_999, (count) => Object.fromEntries(entries(count))],
-  ])('%s', (_, schema, most, make) => {
-    for (const size of [most, most + 1]) {
+  ])('%s', (_, schema, max, make) => {
+    for (const size of [max, max + 1]) {
       const args = [make(size)];
-      const isPositional = encodePositional(taking(schema), {}, args) !== undefined;
-      expect([size, isPositional, canBeValue(args)]).toEqual([size, size === most, size === most]);
+      const isPositional = createArgumentsEncoder(taking(schema), {})?.(args) !== undefined;
+      expect([size, isPositional, canBeValue(args)]).toEqual([size, size === max, size === max]);
     }
   });
 });

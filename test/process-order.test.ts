@@ -9,9 +9,9 @@ beforeEach(async () => {
 
 afterEach(() => cluster.close());
 
-it('three processes apply what one client has under way in its order and once, while leaders and then all are killed', async () => {
+it('three processes apply the concurrent commands of one client in order and once, while leaders and then all nodes are killed', async () => {
   const users = await cluster.users(60_000);
-  /** Each `set` answers with the value before it: the chain of answers is the order in which they were applied. */
+  /** Each `set` returns the previous value, so the results form a chain in the order of application. */
   const answers: Promise<string | undefined>[] = [];
   let issued = 0;
   const issue = (count: number): void => {
@@ -19,7 +19,7 @@ it('three processes apply what one client has under way in its order and once, w
   };
   for (let round = 0; round < 3; round++) {
     issue(500);
-    // Some of them are answered, some are on their way.
+    // Some commands have completed, others are in flight.
     await answers.at(-400);
     const leader = await cluster.leader();
     issue(500);

@@ -8,7 +8,7 @@ const { electionTicks, heartbeatTicks, tickMs } = DEFAULT_SETTINGS;
 const ELECTION_MS = electionTicks * tickMs;
 const INTERVALS = 50;
 const WINDOW_MS = INTERVALS * heartbeatTicks * tickMs;
-/** A leader beats to two others, and each of them answers. */
+/** A leader sends a heartbeat to two followers, and each responds. */
 const PER_INTERVAL = 4;
 const RESTING: Partial<HostSettings> = { quiesceIdleGroups: true };
 
@@ -30,7 +30,7 @@ async function start(settings: Partial<HostSettings>, more: readonly string[]): 
 async function sentByGroups(settings: Partial<HostSettings>, count: number): Promise<Sent> {
   const started = await start(settings, names(count - 1));
   if (settings.quiesceIdleGroups) await started.whenAllRest();
-  // By then the leaders have registered the disks of all members.
+  // By then, the leaders have registered the disks of all members.
   else await started.cluster.pass(2_000);
   const sent = await started.sentWithin(WINDOW_MS);
   await started.close();
@@ -38,22 +38,22 @@ async function sentByGroups(settings: Partial<HostSettings>, count: number): Pro
   return sent;
 }
 
-describe('between two servers, the messages of groups that have nothing to do are as many', () => {
-  it.each([1, 2, 50])('with %d groups, which beat together', async (count) => {
+describe('the number of messages between two nodes does not depend on the number of idle groups', () => {
+  it.each([1, 2, 50])('with %d groups that share heartbeats', async (count) => {
     const { messages, quiet } = await sentByGroups({}, count);
     expect(quiet).toBe(0);
     expect(Math.abs(messages - INTERVALS * PER_INTERVAL)).toBeLessThanOrEqual(PER_INTERVAL);
   });
 
-  it.each([1, 2, 50])('with %d groups, which rest', async (count) => {
+  it.each([1, 2, 50])('with %d quiescent groups', async (count) => {
     const { messages, quiet } = await sentByGroups(RESTING, count);
     expect(messages).toBe(quiet);
     expect(Math.abs(messages - INTERVALS * PER_INTERVAL)).toBeLessThanOrEqual(PER_INTERVAL);
   });
 });
 
-describe('a group that rests', () => {
-  it('is woken by a command, a query and a transfer, and rests again; the others rest on', async () => {
+describe('a quiescent group', () => {
+  it('wakes for a command, a query or a transfer, and becomes quiescent again; other groups stay quiescent', async () => {
     const { cluster } = await restingGroups();
     const client = (await cluster.connect()).group('orders');
     const counter = new CounterClient(client, 'counter').with({ timeoutMs: 60_000 });
@@ -69,7 +69,7 @@ describe('a group that rests', () => {
     await groups?.whenAllRest();
   });
 
-  it('has its timers fire on time', async () => {
+  it('fires its timers on time', async () => {
     const fired: number[] = [];
     groups = new VirtualGroups(RESTING);
     groups.machine = () => lateCounter(fired);
@@ -85,7 +85,7 @@ describe('a group that rests', () => {
     await groups.whenAllRest();
   });
 
-  it('has its sessions expire on time', async () => {
+  it('expires its sessions on time', async () => {
     const { cluster } = await restingGroups();
     let isGone = false;
     const dial: typeof cluster.network.dial = (address, events, options) =>
@@ -96,7 +96,7 @@ describe('a group that rests', () => {
     await groups?.whenAllRest();
     const leader = groups?.group('a', 'orders');
     const before = leader?.lastIndex ?? 0;
-    // It beats every second: the group knows of it, and rests all the same.
+    // The client sends a heartbeat every second. The group registers it and stays quiescent.
     await cluster.pass(8_000);
     expect(leader?.isQuiet).toBe(true);
     expect(leader?.lastIndex).toBe(before);
@@ -107,7 +107,7 @@ describe('a group that rests', () => {
     expect(cluster.clock.now() - silentMs).toBeLessThan(9_000);
   });
 
-  it('has another leader when its own dies, or only its group there is stopped', async () => {
+  it("elects a new leader when the leader's node dies, or when only its group stops there", async () => {
     const { cluster } = await restingGroups();
     await cluster.during(groups?.group('a', 'orders').close() ?? Promise.resolve());
     const stoppedMs = cluster.clock.now();
@@ -121,13 +121,13 @@ describe('a group that rests', () => {
       ['main', 'users'].every((name) => ['b', 'c'].some((id) => groups?.group(id, name).isLeader)),
     );
     expect(cluster.clock.now() - cutMs).toBeLessThan(8 * ELECTION_MS);
-    // It leads nobody, and says so (promise 21).
+    // It leads no group, and reports so (promise 21).
     await cluster.until('the old leader has stepped down', () => !groups?.group('a', 'users').isLeader);
     groups?.cutOff.clear();
     await cluster.until('it follows', () => groups?.group('a', 'users').leader !== undefined);
   });
 
-  it('does not notice that the leader of another dies, when it is under load itself', async () => {
+  it("is not affected by the death of another group's leader while it is under load", async () => {
     const { cluster } = await restingGroups();
     await groups?.leadBy('b', 'users');
     const orders = groups?.group('a', 'orders');
@@ -156,7 +156,7 @@ describe('a group that rests', () => {
     groups?.cutOff.clear();
   });
 
-  it('wakes where a member does not answer any more, and rests when that is back', async () => {
+  it('wakes when a member stops responding, and becomes quiescent when it is back', async () => {
     const { cluster } = await restingGroups();
     groups?.cutOff.add('c');
     await cluster.until('its leader looks after it', () => !groups?.group('a', 'orders').isQuiet);
@@ -173,10 +173,10 @@ interface Machine {
   schedule(delayMs: number, method: string, ...args: readonly unknown[]): number;
 }
 
-/** A counter whose `add` has itself run again so many milliseconds later, and then says when. */
+/** A counter whose `add` schedules itself again after the given milliseconds, and then records the time. */
 function lateCounter(fired: number[]): Counter {
   const counter = new Counter();
-  // Not enumerable: no part of the state.
+  // Not enumerable, so not part of the state.
   Object.defineProperty(counter, 'add', {
     value: function add(this: Machine, delayMs: number): number {
       if (this.context.session !== undefined) return this.schedule(delayMs, 'add', delayMs);

@@ -9,7 +9,7 @@ const LEVELS: readonly Consistency[] = ['session', 'linearizable', 'lease', 'loc
 const IDS = ['a', 'b', 'c'] as const;
 
 let cluster: VirtualCluster;
-/** Nodes that no other node reaches, and that reach none; clients do. */
+/** Nodes isolated from all other nodes, but not from clients. */
 let apart: Set<string>;
 const clients: Cluster[] = [];
 
@@ -37,14 +37,14 @@ async function start(settings: VirtualCluster['settings'] = {}): Promise<void> {
   await cluster.leader();
 }
 
-/** From now on nobody but clients reaches the node. */
+/** Isolates the node from all other nodes, but not from clients. */
 function cutOff(id: string): void {
   apart.add(id);
   for (const other of IDS) cluster.network.sever(cluster.address(other));
 }
 
-/** A client that reaches these nodes only. */
-async function clientOf(ids: readonly string[], token?: string): Promise<Cluster> {
+/** A client that connects only to these nodes. */
+async function createClient(ids: readonly string[], token?: string): Promise<Cluster> {
   const { clock, network } = cluster;
   const addresses = ids.map((id) => cluster.address(id));
   const dial: Dialer['dial'] = (address, events, options) =>
@@ -57,9 +57,9 @@ async function clientOf(ids: readonly string[], token?: string): Promise<Cluster
   return client;
 }
 
-const counterOf = (client: Cluster): CounterClient => new CounterClient(client, 'counter');
+const createCounterClient = (client: Cluster): CounterClient => new CounterClient(client, 'counter');
 
-const codeOf = (work: Promise<unknown>): Promise<unknown> =>
+const getErrorCode = (work: Promise<unknown>): Promise<unknown> =>
   cluster.during(
     work.then(
       (value) => value,
@@ -76,32 +76,37 @@ const roundsOfAll = (): number =>
   IDS.reduce((sum, id) => sum + (cluster.node(id).status?.readRounds ?? 0), 0);
 
 describe('a query', () => {
-  it.each([false, true])('at every level is answered by every node, leases %s', async (leaseReads) => {
-    await start({ leaseReads });
-    const writer = counterOf(await clientOf(IDS));
-    await cluster.during(writer.add(5));
-    await cluster.pass(1_000);
-    for (const id of IDS) {
-      const counter = counterOf(await clientOf([id]));
-      for (const consistency of LEVELS) {
-        expect(await cluster.during(counter.with({ consistency }).current())).toBe(5);
+  it.each([false, true])(
+    'at every consistency level is served by every node, leases %s',
+    async (leaseReads) => {
+      await start({ leaseReads });
+      const writer = createCounterClient(await createClient(IDS));
+      await cluster.during(writer.add(5));
+      await cluster.pass(1_000);
+      for (const id of IDS) {
+        const counter = createCounterClient(await createClient([id]));
+        for (const consistency of LEVELS) {
+          expect(await cluster.during(counter.with({ consistency }).current())).toBe(5);
+        }
       }
-    }
-  });
+    },
+  );
 
-  it('at no known level is refused, and not answered at a weaker one', async () => {
+  it('at an unknown level is rejected instead of served at a weaker one', async () => {
     await start();
-    const counter = counterOf(await clientOf(IDS)).with({ consistency: 'strict' as Consistency });
-    expect(await codeOf(counter.current())).toBe('InvalidArgument');
+    const counter = createCounterClient(await createClient(IDS)).with({
+      consistency: 'strict' as Consistency,
+    });
+    expect(await getErrorCode(counter.current())).toBe('InvalidArgument');
   });
 });
 
 describe('linearizable reads', () => {
-  it('share rounds of heartbeats, from wherever they are asked', async () => {
+  it('share heartbeat rounds, whichever nodes receive them', async () => {
     await start();
     const counters = [];
     for (const id of IDS)
-      counters.push(counterOf(await clientOf([id])).with({ consistency: 'linearizable' }));
+      counters.push(createCounterClient(await createClient([id])).with({ consistency: 'linearizable' }));
     const before = roundsOfAll();
     for (let burst = 0; burst < 10; burst++) {
       await cluster.during(
@@ -113,9 +118,9 @@ describe('linearizable reads', () => {
     expect(roundsOfAll() - before).toBeLessThanOrEqual(60);
   });
 
-  it('never trust a lease, where others do', async () => {
+  it('never rely on leases, even if other reads do', async () => {
     await start({ leaseReads: true });
-    const counter = counterOf(await clientOf([await cluster.leader()]));
+    const counter = createCounterClient(await createClient([await cluster.leader()]));
     await cluster.pass(2_000);
     const before = roundsOfAll();
     for (let at = 0; at < 5; at++) await cluster.during(counter.with({ consistency: 'lease' }).current());
@@ -127,12 +132,12 @@ describe('linearizable reads', () => {
   });
 
   it.each(['linearizable', 'lease'] as const)(
-    'of a leader of the past show nothing old (%s)',
+    'of a former leader return nothing stale (%s)',
     async (consistency) => {
       await start({ leaseReads: true });
       const old = await cluster.leader();
-      const reader = counterOf(await clientOf([old])).with({ consistency, timeoutMs: 300 });
-      const writer = counterOf(await clientOf(await others())).with({ timeoutMs: 60_000 });
+      const reader = createCounterClient(await createClient([old])).with({ consistency, timeoutMs: 300 });
+      const writer = createCounterClient(await createClient(await others())).with({ timeoutMs: 60_000 });
       await cluster.during(writer.add(1));
       expect(await cluster.during(reader.current())).toBe(1);
       cutOff(old);
@@ -140,16 +145,16 @@ describe('linearizable reads', () => {
       const writing = writer.add(1).then((value) => (known.value = value));
       const seen: unknown[] = [];
       for (let at = 0; at < 200 && seen.at(-1) !== 'Unavailable'; at++) {
-        const least = known.value;
-        const value = await codeOf(reader.current());
-        if (typeof value === 'number') expect(value).toBeGreaterThanOrEqual(least);
+        const min = known.value;
+        const value = await getErrorCode(reader.current());
+        if (typeof value === 'number') expect(value).toBeGreaterThanOrEqual(min);
         seen.push(value);
         await cluster.pass(10);
       }
       expect(await cluster.during(writing)).toBe(2);
       expect(seen).not.toContain(2);
       expect(seen.at(-1)).toBe('Unavailable');
-      // What the node has is old: that is what `local` says.
+      // The node has stale data, which `local` reads return.
       expect(await cluster.during(reader.with({ consistency: 'local' }).current())).toBe(1);
       apart.clear();
       const patient = reader.with({ timeoutMs: 60_000 });
@@ -159,10 +164,10 @@ describe('linearizable reads', () => {
 });
 
 describe('session reads', () => {
-  it('never go back and show own writes, whichever nodes are behind', async () => {
+  it('never go back and include own writes, even if nodes lag', async () => {
     await start();
-    const client = await clientOf(IDS);
-    const counter = counterOf(client);
+    const client = await createClient(IDS);
+    const counter = createCounterClient(client);
     const [behind = ''] = await others();
     cutOff(behind);
     for (let value = 1; value <= 20; value++) {
@@ -173,16 +178,16 @@ describe('session reads', () => {
     expect(cluster.node(behind).readCounts.behind).toBeGreaterThan(0);
   });
 
-  it('are answered by all nodes', async () => {
+  it('are served by all nodes', async () => {
     await start();
-    const counter = counterOf(await clientOf(IDS));
+    const counter = createCounterClient(await createClient(IDS));
     await cluster.during(counter.add(1));
     await cluster.pass(1_000);
     for (let read = 0; read < 30; read++) await cluster.during(counter.current());
     expect(IDS.map((id) => cluster.node(id).readCounts.session)).toEqual([10, 10, 10]);
   });
 
-  it('pass over a node that hangs, once it has let one of them wait', async () => {
+  it('avoid an unresponsive node after one of them timed out there', async () => {
     await start();
     const [hanging = ''] = await others();
     const silent = cluster.address(hanging);
@@ -204,104 +209,112 @@ describe('session reads', () => {
     const addresses = IDS.map((id) => cluster.address(id));
     const client = await cluster.during(connect(addresses, { clock: cluster.clock, transport: { dial } }));
     clients.push(client);
-    const counter = counterOf(client).with({ consistency: 'local' });
+    const counter = createCounterClient(client).with({ consistency: 'local' });
     for (let read = 0; read < 6; read++) await cluster.during(counter.current());
     isHanging = true;
     for (let read = 0; read < 12; read++) expect(await cluster.during(counter.current())).toBe(0);
-    // The question, and that it is not waited for any more.
+    // The request and its cancellation.
     expect(lost).toBe(2);
     isHanging = false;
   });
 });
 
-describe('a token', () => {
-  it('has another client read what its owner has written, wherever it asks', async () => {
+describe('a session token', () => {
+  it("lets another client read its owner's writes on any node", async () => {
     await start();
-    const writer = await clientOf(IDS);
+    const writer = await createClient(IDS);
     const [behind = ''] = await others();
     cutOff(behind);
-    const counter = counterOf(writer);
+    const counter = createCounterClient(writer);
     expect(await cluster.during(counter.add(7))).toBe(7);
     const token = writer.token();
-    const reader = await clientOf([behind]);
-    // Without it, a client that has seen nothing is shown whatever is there.
-    expect(await cluster.during(counterOf(reader).current())).toBe(0);
-    const told = counterOf(reader).with({ token, timeoutMs: 2_000 });
-    expect(await codeOf(told.current())).toBe('Unavailable');
-    expect(await cluster.during(told.with({ consistency: 'local' }).current())).toBe(0);
+    const reader = await createClient([behind]);
+    // Without the token, a client that has seen nothing may get any state.
+    expect(await cluster.during(createCounterClient(reader).current())).toBe(0);
+    const withToken = createCounterClient(reader).with({ token, timeoutMs: 2_000 });
+    expect(await getErrorCode(withToken.current())).toBe('Unavailable');
+    expect(await cluster.during(withToken.with({ consistency: 'local' }).current())).toBe(0);
     apart.clear();
-    expect(await cluster.during(told.with({ timeoutMs: 60_000 }).current())).toBe(7);
-    // What an answer has shown is never gone back behind.
-    expect(await cluster.during(counterOf(reader).current())).toBe(7);
+    expect(await cluster.during(withToken.with({ timeoutMs: 60_000 }).current())).toBe(7);
+    // Later reads never return older data than this result.
+    expect(await cluster.during(createCounterClient(reader).current())).toBe(7);
   });
 
-  it('is given for one call, for all calls from now on, or where a client connects', async () => {
+  it('can be given for one call, for all later calls, or on connecting', async () => {
     await start();
-    const writer = await clientOf(IDS);
-    expect(await cluster.during(counterOf(writer).add(7))).toBe(7);
+    const writer = await createClient(IDS);
+    expect(await cluster.during(createCounterClient(writer).add(7))).toBe(7);
     const token = writer.token();
     const [follower = ''] = await others();
-    const observer = await clientOf([follower]);
+    const observer = await createClient([follower]);
     observer.observeToken(token);
-    const connected = await clientOf([follower], token);
+    const connected = await createClient([follower], token);
     for (const client of [observer, connected]) {
-      expect(await cluster.during(counterOf(client).current())).toBe(7);
+      expect(await cluster.during(createCounterClient(client).current())).toBe(7);
       expect(client.token()).toBe(token);
     }
   });
 
-  it('of a client that has seen nothing asks for nothing', async () => {
+  it('of a client that has seen nothing has no effect', async () => {
     await start();
-    const token = (await clientOf(IDS)).token();
+    const token = (await createClient(IDS)).token();
     expect(
       await cluster.during(
-        counterOf(await clientOf(IDS))
+        createCounterClient(await createClient(IDS))
           .with({ token })
           .current(),
       ),
     ).toBe(0);
   });
 
-  it('that is none is refused at once', async () => {
+  it('is rejected immediately if invalid', async () => {
     await start();
-    const client = await clientOf(IDS);
+    const client = await createClient(IDS);
     expect(() => client.observeToken('none')).toThrow(expect.objectContaining({ code: 'InvalidArgument' }));
-    expect(await codeOf(counterOf(client).with({ token: 'none' }).current())).toBe('InvalidArgument');
-    expect(await codeOf(clientOf(IDS, 'none'))).toBe('InvalidArgument');
+    expect(await getErrorCode(createCounterClient(client).with({ token: 'none' }).current())).toBe(
+      'InvalidArgument',
+    );
+    expect(await getErrorCode(createClient(IDS, 'none'))).toBe('InvalidArgument');
   });
 
-  it('of another group is refused at once', async () => {
+  it('of another group is rejected immediately', async () => {
     await start();
-    const client = await clientOf(IDS);
+    const client = await createClient(IDS);
     const token = encodeToken({ cluster: 1, service: 1, index: 1 });
     expect(() => client.observeToken(token)).toThrow(expect.objectContaining({ code: 'ClusterMismatch' }));
-    expect(await codeOf(clientOf(IDS, token))).toBe('ClusterMismatch');
+    expect(await getErrorCode(createClient(IDS, token))).toBe('ClusterMismatch');
   });
 
-  it('of another cluster is refused as soon as a node has answered, by every call', async () => {
+  it('of another cluster is rejected by every call as soon as a node has replied', async () => {
     await start();
     const { service } = await ownToken();
     const token = encodeToken({ cluster: 12345, service, index: 1 });
     for (const consistency of LEVELS) {
-      const counter = counterOf(await clientOf(IDS, token)).with({ consistency });
-      expect(await codeOf(counter.current())).toBe('ClusterMismatch');
+      const counter = createCounterClient(await createClient(IDS, token)).with({ consistency });
+      expect(await getErrorCode(counter.current())).toBe('ClusterMismatch');
     }
-    expect(await codeOf(counterOf(await clientOf(IDS, token)).add(1))).toBe('ClusterMismatch');
-    const client = await clientOf(IDS);
-    expect(await cluster.during(counterOf(client).current())).toBe(0);
+    expect(await getErrorCode(createCounterClient(await createClient(IDS, token)).add(1))).toBe(
+      'ClusterMismatch',
+    );
+    const client = await createClient(IDS);
+    expect(await cluster.during(createCounterClient(client).current())).toBe(0);
     expect(() => client.observeToken(token)).toThrow(expect.objectContaining({ code: 'ClusterMismatch' }));
   });
 
   it.each(['session', 'lease', 'linearizable'] as const)(
-    'of what the cluster has lost ends with that, and is not waited for (%s)',
+    'of data that the cluster has lost is rejected without waiting (%s)',
     async (consistency) => {
       await start();
       const { cluster: own, service } = await ownToken();
       const token = encodeToken({ cluster: own, service, index: 1_000_000 });
       for (const id of IDS) {
-        const counter = counterOf(await clientOf([id])).with({ token, consistency, timeoutMs: 60_000 });
+        const counter = createCounterClient(await createClient([id])).with({
+          token,
+          consistency,
+          timeoutMs: 60_000,
+        });
         const beganMs = cluster.clock.monotonicMs();
-        expect(await codeOf(counter.current())).toBe('ClusterMismatch');
+        expect(await getErrorCode(counter.current())).toBe('ClusterMismatch');
         expect(cluster.clock.monotonicMs() - beganMs).toBeLessThan(5_000);
         expect(await cluster.during(counter.with({ consistency: 'local' }).current())).toBe(0);
       }
@@ -309,9 +322,9 @@ describe('a token', () => {
   );
 });
 
-/** The cluster and group that a token of this cluster names. */
+/** The cluster and group in a token of this cluster. */
 async function ownToken(): Promise<{ readonly cluster: number; readonly service: number }> {
-  const client = await clientOf(IDS);
-  await cluster.during(counterOf(client).current());
+  const client = await createClient(IDS);
+  await cluster.during(createCounterClient(client).current());
   return decodeToken(client.token());
 }

@@ -19,7 +19,7 @@ afterEach(async () => {
   await cluster.close();
 });
 
-/** A process that enters the running cluster. */
+/** A process that joins the running cluster. */
 async function joining(id: string, options: Readonly<Record<string, unknown>> = {}): Promise<NodeProcess> {
   const peers = await freePeers([id]);
   const more = { join: { seeds: cluster.addresses, ...options } };
@@ -39,8 +39,8 @@ async function roles(addresses: readonly string[] = cluster.addresses): Promise<
 const untilRoles = (expected: string): Promise<boolean> =>
   until(`the members are ${expected}`, async () => (await roles().catch(() => '')) === expected);
 
-describe('a process whose disk is gone', () => {
-  it('is refused under its old name, and replaced under a new one: nothing is lost', async () => {
+describe('a process whose disk is lost', () => {
+  it('is rejected under its old id, and replaced under a new one without losing data', async () => {
     const users = await cluster.users();
     for (let number = 0; number < 200; number++) await users.set(`key-${number}`, `${number}`);
     const [lost] = cluster.nodes.filter(({ id }) => id === 'c');
@@ -49,7 +49,7 @@ describe('a process whose disk is gone', () => {
     await rm(lost.dataDir, { recursive: true });
     lost.start();
     await until('it gives up', () => !lost.isRunning);
-    expect(lost.output).toMatch(/ClusterMismatch: c is known with another disk.*new id, replacing c/);
+    expect(lost.output).toMatch(/ClusterMismatch: c is registered with another disk.*new id, replacing c/);
 
     const replacement = await joining('d', { replaces: 'c' });
     await untilRoles('a b d');
@@ -61,14 +61,14 @@ describe('a process whose disk is gone', () => {
   });
 });
 
-describe('a process that is stopped by its owner', () => {
-  it('hands leadership over first: the next command does not wait for an election', async () => {
+describe('a process stopped with SIGTERM', () => {
+  it('hands over leadership first: the next command does not wait for an election', async () => {
     const users = await cluster.users();
     await users.set('before', '1');
     const leader = await cluster.leader();
     await leader.kill('SIGTERM');
     await users.set('after', '2');
-    // Its last words: it has heard of a later term, so another has taken over while it was still there.
+    // Its last log lines show a later term, so another node took over before it exited.
     const [, led, followed] =
       /is leader in term (\d+)\n.* is follower in term (\d+)\n$/.exec(leader.output) ?? [];
     expect(Number(followed)).toBeGreaterThan(Number(led));
@@ -77,10 +77,10 @@ describe('a process that is stopped by its owner', () => {
 });
 
 describe('the last survivor of three processes', () => {
-  it('is made a cluster of its own, in two steps, and has all that was acknowledged', async () => {
+  it('becomes a separate cluster in two steps, with all acknowledged data', async () => {
     const users = await cluster.users();
     for (let number = 0; number < 100; number++) await users.set(`key-${number}`, `${number}`);
-    await until('all have all', async () => {
+    await until('all have caught up', async () => {
       const { commitIndex } = await (await cluster.connect()).info();
       const applied = await Promise.all(
         cluster.nodes.map(

@@ -31,7 +31,7 @@ const refusal = (call: Promise<unknown>): Promise<string> =>
     (thrown: unknown) => DecoraftError.from(thrown).message,
   );
 
-/** Adds one after the other, until it is stopped, and remembers what was acknowledged. */
+/** Adds repeatedly until it is stopped, and records acknowledged additions. */
 class Load {
   readonly tried: string[] = [];
   readonly acknowledged: string[] = [];
@@ -53,7 +53,7 @@ class Load {
     this.#done = Promise.all(Array.from({ length: WORKERS }, (_, worker) => work(worker)));
   }
 
-  /** Resolves when so many more were acknowledged. */
+  /** Resolves after `count` more acknowledged additions. */
   more(count: number): Promise<void> {
     const enough = this.acknowledged.length + count;
     return until('more is acknowledged', () => this.acknowledged.length >= enough || undefined, 60_000).then(
@@ -71,14 +71,14 @@ class Load {
   }
 }
 
-it('three nodes are upgraded one by one under load: one switch for all, nothing lost, nothing twice, and no way back', async () => {
+it('a rolling upgrade of three nodes under load switches versions once, loses and repeats nothing, and cannot be reverted', async () => {
   const peers = await steadyPeers(IDS, seededRandom(process.pid));
   const start = (id: string, build: Build): UpgradedNode => {
     const node = new UpgradedNode(build, { id, dataDir: join(directory, id), peers });
     nodes.set(id, node);
     return node;
   };
-  const nodeOf = (id: string): UpgradedNode => nodes.get(id)!;
+  const getNode = (id: string): UpgradedNode => nodes.get(id)!;
   const client = async (): Promise<Cluster> => {
     const cluster = await connect(Object.values(peers));
     clusters.push(cluster);
@@ -91,34 +91,34 @@ it('three nodes are upgraded one by one under load: one switch for all, nothing 
   const ledger = new SecondClient(modern, 'ledger');
   await adding.more(50);
 
-  // Nothing of the new version can be had before all have it, whoever leads.
+  // The new version is unavailable until all nodes have it, whichever node leads.
   for (const [at, id] of IDS.entries()) {
     expect((await modern.info()).versions).toEqual({ ledger: 1 });
     expect(await refusal(ledger.move('all', 'ann', 1))).toMatch(/Unimplemented|SchemaMismatch/);
     expect(await refusal(ledger.add('named', 1, 'ann'))).toMatch(/InvalidArgument|SchemaMismatch/);
-    await nodeOf(id).end(at === 1 ? 'SIGKILL' : 'SIGTERM');
+    await getNode(id).end(at === 1 ? 'SIGKILL' : 'SIGTERM');
     await start(id, 'v2').line('STARTED');
     await adding.more(50);
   }
 
   for (const id of IDS) {
-    const isOver = async (): Promise<boolean> => (await nodeOf(id).ask('version')) === 'VERSION 2';
-    await until(`${id} is at version 2`, isOver, 60_000);
+    const isEnded = async (): Promise<boolean> => (await getNode(id).ask('version')) === 'VERSION 2';
+    await until(`${id} is at version 2`, isEnded, 60_000);
   }
   await adding.more(50);
   expect((await modern.info()).versions).toEqual({ ledger: 2 });
   expect(await ledger.add('named', 5, 'ann')).toBe(5);
   expect(await ledger.move('ann', 'bob', 2)).toBe(2);
 
-  // A node with the old build cannot go on, neither from its log nor from its snapshot; with the new one it can.
+  // A node with the old build can start neither from its log nor from its snapshot. With the new build it can.
   for (const from of ['log', 'snapshot']) {
-    if (from === 'snapshot') await nodeOf('b').ask('snapshot');
-    await nodeOf('b').end('SIGTERM');
+    if (from === 'snapshot') await getNode('b').ask('snapshot');
+    await getNode('b').end('SIGTERM');
     const downgraded = start('b', 'v1');
     expect(await downgraded.ended()).toBe(1);
     expect(downgraded.errors).toContain('SchemaMismatch');
     expect(downgraded.errors).toContain(
-      'the log holds machine ledger at version 2, and this build has Ledger at version 1: start a build with version 2 of Ledger',
+      'the log contains machine ledger at version 2, but this build has Ledger at version 1; start a build with version 2 of Ledger',
     );
     await start('b', 'v2').line('STARTED');
     await adding.more(50);
@@ -126,7 +126,7 @@ it('three nodes are upgraded one by one under load: one switch for all, nothing 
 
   await adding.stop();
   const states = async (): Promise<readonly string[]> =>
-    Promise.all(IDS.map((id) => nodeOf(id).ask('state')));
+    Promise.all(IDS.map((id) => getNode(id).ask('state')));
   let last: readonly string[] = [];
   await until('all states are equal', async () => new Set((last = await states())).size === 1, 60_000);
   expect(new Set(last).size).toBe(1);

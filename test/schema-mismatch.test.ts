@@ -22,7 +22,7 @@ import { closeAll, later } from './support/later.js';
 
 afterEach(closeAll);
 
-/** Why a call was refused. */
+/** The reason for the rejection of a call. */
 async function refusal(work: Promise<unknown>): Promise<DecoraftError> {
   const result = await work.then(
     (value) => `gave ${String(value)}`,
@@ -35,13 +35,13 @@ async function refusal(work: Promise<unknown>): Promise<DecoraftError> {
   return error;
 }
 
-const wordsOf = async (work: Promise<unknown>): Promise<string> => (await refusal(work)).message;
+const catchMessage = async (work: Promise<unknown>): Promise<string> => (await refusal(work)).message;
 
-describe('a client of one version, and a node with the next', () => {
+describe('a client of version 1 and a node with version 2', () => {
   let cluster: Cluster;
   /** Generated from version 1; the node has version 2. */
   let shop: OldShopClient;
-  /** What version 2 has counted. */
+  /** Number of calls that version 2 executed. */
   let count: () => Promise<number>;
 
   beforeEach(async () => {
@@ -54,7 +54,7 @@ describe('a client of one version, and a node with the next', () => {
     count = () => new ShopClient(cluster, 'shop').count();
   });
 
-  it('calls that fit go through, and each of them once', async () => {
+  it('succeed for compatible calls, each executed once', async () => {
     expect(await shop.same('a')).toBe(1);
     expect(await shop.addedOptional('b')).toBe(2);
     expect(await shop.addedOptional('c')).toBe(3);
@@ -63,7 +63,7 @@ describe('a client of one version, and a node with the next', () => {
     expect(await count()).toBe(4);
   });
 
-  it('keeps the order of commands, whichever of them is compared first', async () => {
+  it('keep the order of commands, whichever contract is compared first', async () => {
     const all = [
       shop.same('a'),
       shop.addedOptional('b'),
@@ -74,52 +74,56 @@ describe('a client of one version, and a node with the next', () => {
     expect(await Promise.all(all)).toEqual([1, 2, 3, 4, 5]);
   });
 
-  it('a required parameter more is told, and nothing is applied', async () => {
+  it('report an additional required parameter without applying the command', async () => {
     const error = await refusal(shop.addedRequired('a'));
     expect(error.message).toBe(
       'SchemaMismatch: shop.addedRequired: the client was generated from addedRequired(item: string): number, ' +
-        'the node has addedRequired(item: string, amount: number): number: ' +
+        'but the node has addedRequired(item: string, amount: number): number: ' +
         'argument 2 (amount): absent in the client, required on the node',
     );
     expect(error.data).toEqual({
       client: 'addedRequired(item: string): number',
       node: 'addedRequired(item: string, amount: number): number',
-      differences: [{ path: 'argument 2 (amount)', words: 'absent in the client, required on the node' }],
+      differences: [{ path: 'argument 2 (amount)', message: 'absent in the client, required on the node' }],
     });
     expect(await shop.same('a')).toBe(1);
   });
 
-  it('a property of another name is told', async () => {
-    expect(await wordsOf(shop.renamedProperty({ item: 'a', ttl: 1 }))).toContain(
+  it('report a renamed property', async () => {
+    expect(await catchMessage(shop.renamedProperty({ item: 'a', ttl: 1 }))).toContain(
       'argument 1 (wish.lifetime): absent in the client, required on the node',
     );
     expect(await count()).toBe(0);
   });
 
-  it('a result that the client does not understand is told before the command is applied', async () => {
-    expect(await wordsOf(shop.widened())).toContain('result: may be "middle" on the node, not in the client');
-    expect(await wordsOf(shop.price('a'))).toContain('result: a bigint on the node, a number in the client');
+  it('report an incompatible result before the command is applied', async () => {
+    expect(await catchMessage(shop.widened())).toContain(
+      'result: may be "middle" on the node, not in the client',
+    );
+    expect(await catchMessage(shop.price('a'))).toContain(
+      'result: a bigint on the node, a number in the client',
+    );
     expect(await count()).toBe(0);
   });
 
-  it('a method that is gone is unknown, as it always was', async () => {
+  it('report a removed method as unknown', async () => {
     await expect(shop.removed()).rejects.toThrow(
       'Unimplemented: machine shop has no @cmd with the name removed',
     );
   });
 
-  it('an event whose value has changed is told at once; one with more in it is heard', async () => {
-    expect(await wordsOf(shop.onSold(() => undefined))).toContain(
+  it('report a changed event value on subscribing, and deliver events with additional properties', async () => {
+    expect(await catchMessage(shop.onSold(() => undefined))).toContain(
       'event.amount: a string on the node, a number in the client',
     );
-    const heard: unknown[] = [];
-    await shop.onNamed((value) => heard.push(value));
+    const received: unknown[] = [];
+    await shop.onNamed((value) => received.push(value));
     await shop.same('a');
-    await until('the event', () => heard.length > 0);
-    expect(heard).toEqual([{ name: 'a', by: 'v2' }]);
+    await until('the event', () => received.length > 0);
+    expect(received).toEqual([{ name: 'a', by: 'v2' }]);
   });
 
-  it('the same client calls a machine of its own version beside it', async () => {
+  it('do not prevent the same client from calling a machine of its own version', async () => {
     const old = new OldShopClient(cluster, 'old');
     expect(await shop.addedOptional('a')).toBe(1);
     expect(await old.addedOptional('a')).toBe(1);
@@ -128,21 +132,21 @@ describe('a client of one version, and a node with the next', () => {
     await refusal(shop.addedRequired('a'));
   });
 
-  it('and the other way round: a newer client and an older node', async () => {
+  it('also work the other way round: a newer client and an older node', async () => {
     const newer = new ShopClient(cluster, 'old');
     expect(await newer.same('a')).toBe(1);
-    expect(await wordsOf(newer.addedOptional('a', 'b'))).toContain(
-      'argument 2 (note): given in the client, not taken on the node',
+    expect(await catchMessage(newer.addedOptional('a', 'b'))).toContain(
+      'argument 2 (note): present in the client, not accepted on the node',
     );
     expect(await newer.widened()).toBe('low');
-    expect(await wordsOf(newer.narrowed())).toContain(
+    expect(await catchMessage(newer.narrowed())).toContain(
       'result: may be undefined on the node, not in the client',
     );
   });
 });
 
-describe('a node that goes over to the next version while a client is connected', () => {
-  it('is called by what it has then', async () => {
+describe('a node that upgrades while a client is connected', () => {
+  it('is called with the contract that it has by then', async () => {
     const dataDir = later({ path: await mkdtemp(join(tmpdir(), 'decoraft-mismatch-')), close: remove }).path;
     const peers = await freePeers(['a']);
     const start = (till: OldTill | Till): Promise<DecoraftNode> =>
@@ -152,19 +156,17 @@ describe('a node that goes over to the next version while a client is connected'
     const old = new OldTillClient(cluster, 'till').with({ timeoutMs: 30_000 });
     const newer = new TillClient(cluster, 'till').with({ timeoutMs: 30_000 });
     expect(await old.add(1)).toBe(1);
-    expect(await wordsOf(newer.add(1))).toContain(
-      'argument 2 (note): given in the client, not taken on the node',
+    expect(await catchMessage(newer.add(1, 'twice'))).toContain(
+      'argument 2 (note): present in the client, not accepted on the node',
     );
     expect(await old.total()).toBe(1);
     await before.close();
     later(await start(new Till()));
-    // By another contract than before, on the same client: compared again.
+    // The contract differs from the previous one, so the client compares again.
     expect(await old.add(1)).toBe(2);
-    // Refused, and so not applied, until the group has agreed on the table of the new code.
-    const twice = await until('the group agrees', () => newer.add(1, 'twice').catch(() => false as const));
-    expect(twice).toBe(4);
+    expect(await newer.add(1, 'twice')).toBe(4);
     expect(await newer.total()).toBe(4n);
-    expect(await wordsOf(old.total())).toContain('result: a bigint on the node, a number in the client');
+    expect(await catchMessage(old.total())).toContain('result: a bigint on the node, a number in the client');
   });
 });
 
@@ -191,7 +193,7 @@ describe('a service of the next version', () => {
     yield* [1, 2, 3];
   }
 
-  it('is called where calls fit', async () => {
+  it('accepts compatible calls', async () => {
     const client = await desk();
     expect(await client.greet('Ada')).toBe('hello dear Ada');
     expect(await client.greet('Eve')).toBe('hello dear Eve');
@@ -200,22 +202,22 @@ describe('a service of the next version', () => {
     expect(await client.same.sum(numbers())).toBe(6);
   });
 
-  it('and refuses where they do not', async () => {
+  it('rejects incompatible calls', async () => {
     const client = await desk();
-    expect(await wordsOf(client.size('Ada'))).toBe(
+    expect(await catchMessage(client.size('Ada'))).toBe(
       'SchemaMismatch: desk.size: the client was generated from size(text: string): number, ' +
-        'the node has size(text: string): bigint: result: a bigint on the node, a number in the client',
+        'but the node has size(text: string): bigint: result: a bigint on the node, a number in the client',
     );
-    expect(await wordsOf(collect(client.letters('Ada')))).toContain(
+    expect(await catchMessage(collect(client.letters('Ada')))).toContain(
       'result: an object on the node, a string in the client',
     );
   });
 
-  it('that takes a stream is called once it was compared: what was sent cannot be sent again', async () => {
+  it('compares contracts before a client stream starts, because sent items cannot be sent again', async () => {
     const client = await desk();
-    expect(await wordsOf(client.sum(numbers()))).toContain(
-      'the node has sum(values: AsyncIterable<number | bigint>): number: these fit, which was not known when it was called; ' +
-        'it was not done, call again',
+    expect(await catchMessage(client.sum(numbers()))).toContain(
+      'but the node has sum(values: AsyncIterable<number | bigint>): number: ' +
+        'they are compatible, so the call was not run but can be repeated',
     );
     expect(await client.sum(numbers())).toBe(6);
   });

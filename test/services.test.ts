@@ -1,4 +1,4 @@
-import { pause, systemClock } from '@decoraft/base';
+import { sleep, systemClock } from '@decoraft/base';
 import { type CallOptions, type Cluster, connect, type Interceptor } from 'decoraft/client';
 import { RpcServer } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -55,11 +55,11 @@ async function* from<Item>(items: Iterable<Item>, onEnd?: () => void): AsyncGene
 }
 
 async function until(isTrue: () => boolean): Promise<void> {
-  for (let tries = 0; !isTrue() && tries < 2_000; tries++) await pause(systemClock, 5);
+  for (let tries = 0; !isTrue() && tries < 2_000; tries++) await sleep(systemClock, 5);
   expect(isTrue()).toBe(true);
 }
 
-async function messageOf(work: Promise<unknown>): Promise<string> {
+async function catchMessage(work: Promise<unknown>): Promise<string> {
   try {
     return `gave ${String(await work)}`;
   } catch (error) {
@@ -67,12 +67,12 @@ async function messageOf(work: Promise<unknown>): Promise<string> {
   }
 }
 
-/** The same client for arguments that the compiler would refuse. */
+/** The same client without type checks, for invalid arguments. */
 const untyped = (client: GreeterClient) =>
   client as unknown as Record<string, (...args: readonly unknown[]) => Promise<unknown>>;
 
 describe('a service', () => {
-  it('is called with types, by a client that was generated', async () => {
+  it('is called with types by a generated client', async () => {
     const { greeter } = await greeting();
     expect(await greeter.greet('Ada')).toBe('hello Ada');
     const ada = { name: 'Ada', born: new Date(0), tags: new Set(['x']) };
@@ -82,40 +82,40 @@ describe('a service', () => {
     });
   });
 
-  it('gives a stream for each loop anew', async () => {
+  it('returns a new stream for each loop', async () => {
     const { greeter } = await greeting();
     const numbers = greeter.count(3);
     expect(await collect(numbers)).toEqual([1, 2, 3]);
     expect(await collect(numbers)).toEqual([1, 2, 3]);
   });
 
-  it('takes a stream', async () => {
+  it('accepts a stream', async () => {
     const { greeter } = await greeting();
     expect(await greeter.sum(from([1, 2, 3]))).toBe(6);
     expect(await greeter.sum(from([]))).toBe(0);
     expect(await greeter.take(5, from(['a', 'b']), '!', '?')).toEqual(['a!?', 'b!?']);
   });
 
-  it('takes a stream and gives one, item by item', async () => {
+  it('accepts a stream and returns one, item by item', async () => {
     const { greeter } = await greeting();
     const seen: string[] = [];
-    async function* asked(): AsyncGenerator<string> {
+    async function* requested(): AsyncGenerator<string> {
       yield 'one';
       await until(() => seen.length === 1);
       yield 'two';
     }
-    for await (const item of greeter.echo(asked(), '> ')) seen.push(item);
+    for await (const item of greeter.echo(requested(), '> ')) seen.push(item);
     expect(seen).toEqual(['> one', '> two']);
   });
 
-  it('is called by names as well, with values', async () => {
+  it('can be called by method names and values', async () => {
     const { cluster } = await greeting();
     const greeter = cluster.service('greeter');
     expect(await greeter.call('greet', ['Ada'])).toBe('hello Ada');
     expect(await collect(greeter.stream('count', [2]))).toEqual([1, 2]);
   });
 
-  it('has its instances on every node, and each can be asked', async () => {
+  it('has an instance on every node, and each can be called', async () => {
     const names = ['left', 'right'];
     const servers = await Promise.all(names.map((name) => serve({ greeter: new Greeter(name) })));
     const cluster = await open(servers);
@@ -126,7 +126,7 @@ describe('a service', () => {
     }
   });
 
-  it('may be registered under several names, as one class or as one instance', async () => {
+  it('can be registered under several names, as a class or an instance', async () => {
     const shared = new Greeter('shared');
     const cluster = await open([await serve({ one: new Greeter('one'), two: shared, three: shared })]);
     const greet = (name: string) => new GreeterClient(cluster, name).greet('you');
@@ -137,21 +137,21 @@ describe('a service', () => {
     ]);
   });
 
-  it('may have an ID of its own', async () => {
+  it('can have its own ID', async () => {
     const server = await serve({});
     server.register('greeter', new Greeter(), { id: 77 });
     const cluster = await open([server]);
     expect(await new GreeterClient(cluster, { name: 'greeter', id: 77 }).greet('Ada')).toBe('hello Ada');
-    expect(await messageOf(new GreeterClient(cluster, 'greeter').greet('Ada'))).toContain(
-      'Unimplemented: no service',
+    expect(await catchMessage(new GreeterClient(cluster, 'greeter').greet('Ada'))).toContain(
+      'Unimplemented: this server has no service with the name',
     );
   });
 
-  it('comes and goes at run time', async () => {
+  it('can be registered and removed at run time', async () => {
     const { cluster, greeter, server } = await greeting();
     server.unregister('greeter');
-    expect(await messageOf(greeter.greet('Ada'))).toBe(
-      "Unavailable: service 'greeter' is no longer registered here",
+    expect(await catchMessage(greeter.greet('Ada'))).toBe(
+      "Unavailable: service 'greeter' is no longer registered on this server",
     );
     server.register('greeter', new Greeter('again'));
     expect(await greeter.greet('Ada')).toBe('again Ada');
@@ -164,12 +164,12 @@ describe('a service', () => {
     const items = greeter.wait()[Symbol.asyncIterator]();
     expect(await items.next()).toEqual({ done: false, value: 'waiting' });
     server.unregister('greeter');
-    expect(await messageOf(items.next())).toContain('Unavailable: ');
+    expect(await catchMessage(items.next())).toContain('Unavailable: ');
     await until(() => service.seen.includes('waited'));
   });
 });
 
-describe('what does not fit is refused before the handler sees it', () => {
+describe('an invalid call is rejected before it reaches the handler', () => {
   it.each<[string, readonly unknown[], string]>([
     ['greet', [], 'Greeter.greet: argument 1 (name) must be a string, got nothing'],
     ['greet', [7], 'Greeter.greet: argument 1 (name) must be a string, got a number'],
@@ -187,24 +187,24 @@ describe('what does not fit is refused before the handler sees it', () => {
   ])('%s%j', async (method, args, message) => {
     const { cluster } = await greeting();
     const call = cluster.service('greeter').call(method, args);
-    expect(await messageOf(call)).toBe(`InvalidArgument: ${message}`);
+    expect(await catchMessage(call)).toBe(`InvalidArgument: ${message}`);
   });
 
-  it('an item of a stream by its number', async () => {
+  it('with the position of an invalid item in a stream', async () => {
     const { greeter } = await greeting();
     const call = untyped(greeter)['sum']?.(from([1, 2, '3'])) ?? Promise.resolve();
-    expect(await messageOf(call)).toBe(
+    expect(await catchMessage(call)).toBe(
       'InvalidArgument: Greeter.sum: item 3 of values must be a number, got a string',
     );
     const items = greeter.echo(from(['a', 7 as unknown as string]))[Symbol.asyncIterator]();
     expect(await items.next()).toEqual({ done: false, value: 'a' });
-    expect(await messageOf(items.next())).toContain('item 2 of values must be a string');
+    expect(await catchMessage(items.next())).toContain('item 2 of values must be a string');
   });
 
-  it('what cannot be sent, on the side of the caller', async () => {
+  it('on the client, if a value cannot be encoded', async () => {
     const { greeter } = await greeting();
     const call = (method: string, ...args: unknown[]) =>
-      messageOf(untyped(greeter)[method]?.(...args) ?? Promise.resolve());
+      catchMessage(untyped(greeter)[method]?.(...args) ?? Promise.resolve());
     expect(await call('greet', () => 'a function')).toContain('InvalidArgument: ');
     expect(await call('sum', [1, 2])).toContain('InvalidArgument: greeter.sum takes a stream');
     expect(await call('sum')).toContain('InvalidArgument: greeter.sum takes a stream');
@@ -212,42 +212,42 @@ describe('what does not fit is refused before the handler sees it', () => {
   });
 
   it.each([7, '', { name: 'greeter', id: -1 }, { name: 'greeter', id: NaN }, undefined])(
-    'what is no name of a service: %j',
+    'if the service name is invalid: %j',
     async (name) => {
       const { cluster } = await greeting();
       const client = new GreeterClient(cluster, name as string);
-      expect(await messageOf(client.greet('Ada'))).toMatch(/^InvalidArgument: .*is no service/);
-      expect(await messageOf(collect(client.count(1)))).toMatch(/^InvalidArgument: .*is no service/);
+      expect(await catchMessage(client.greet('Ada'))).toMatch(/^InvalidArgument: invalid service /);
+      expect(await catchMessage(collect(client.count(1)))).toMatch(/^InvalidArgument: invalid service /);
     },
   );
 
-  it('a method that there is not, and a service that there is not, by the names that the caller gave', async () => {
+  it("by the caller's names, if the method or service is unknown", async () => {
     const { cluster } = await greeting();
     const unknown = "Unimplemented: service 'greeter' has no method with the name dance";
-    const nobody = 'Unimplemented: no service has the name nobody here';
-    expect(await messageOf(cluster.service('greeter').call('dance'))).toBe(unknown);
-    expect(await messageOf(collect(cluster.service('greeter').stream('dance')))).toBe(unknown);
-    expect(await messageOf(cluster.service('nobody').call('dance'))).toBe(nobody);
-    expect(await messageOf(new GreeterClient(cluster, 'nobody').sum(from([1])))).toBe(nobody);
+    const missing = 'Unimplemented: this server has no service with the name missing';
+    expect(await catchMessage(cluster.service('greeter').call('dance'))).toBe(unknown);
+    expect(await catchMessage(collect(cluster.service('greeter').stream('dance')))).toBe(unknown);
+    expect(await catchMessage(cluster.service('missing').call('dance'))).toBe(missing);
+    expect(await catchMessage(new GreeterClient(cluster, 'missing').sum(from([1])))).toBe(missing);
     const stream = collect(cluster.service('greeter').stream('greet', ['Ada']));
-    expect(await messageOf(stream)).toMatch(/^(Unimplemented|InvalidArgument): /);
+    expect(await catchMessage(stream)).toMatch(/^(Unimplemented|InvalidArgument): /);
   });
 
-  it('more than a message may hold, and the connection lives on', async () => {
+  it('if a message is too large, and the connection stays open', async () => {
     const { greeter } = await greeting();
     const huge = new Uint8Array(20_000_000);
-    expect(await messageOf(greeter.size(huge))).toMatch(/^(InvalidArgument|Overloaded): /);
-    expect(await messageOf(greeter.bytes(huge.length))).toMatch(/^Internal: .*more than the caller takes/);
+    expect(await catchMessage(greeter.size(huge))).toMatch(/^(InvalidArgument|Overloaded): /);
+    expect(await catchMessage(greeter.bytes(huge.length))).toMatch(/^ResultTooLarge: .*the caller accepts/);
     expect(await greeter.size(new Uint8Array(1_000_000))).toBe(1_000_000);
   });
 });
 
-describe('what a handler throws', () => {
-  it('reaches the caller with its code and data where it has one', async () => {
+describe('an error in a handler', () => {
+  it('reaches the caller with its code and data if it has a code', async () => {
     const { greeter } = await greeting();
     await expect(greeter.fail('coded')).rejects.toMatchObject({
       code: 'NotFound',
-      message: 'NotFound: nobody of that name',
+      message: 'NotFound: unknown name',
       data: { tried: 2 },
     });
     await expect(greeter.fail('own code')).rejects.toMatchObject({
@@ -256,45 +256,45 @@ describe('what a handler throws', () => {
     });
   });
 
-  it('is kept where it is otherwise, for it may be a secret', async () => {
+  it('is hidden from the caller if it has no code, because it may be confidential', async () => {
     const { greeter } = await greeting();
-    expect(await messageOf(greeter.fail('secret'))).toBe(
-      "Internal: the handler of greeter.fail failed, its server's log says why",
+    expect(await catchMessage(greeter.fail('secret'))).toBe(
+      "Internal: the handler of greeter.fail failed; see the server's log for the reason",
     );
   });
 
-  it('is Internal where it gave what cannot be sent', async () => {
+  it('is Internal if the handler returned a value that cannot be encoded', async () => {
     const { greeter } = await greeting();
-    expect(await messageOf(greeter.fail('unsendable'))).toMatch(
-      /^Internal: Greeter.fail gave what cannot be sent/,
+    expect(await catchMessage(greeter.fail('unsendable'))).toMatch(
+      /^Internal: Greeter.fail returned a value that cannot be encoded/,
     );
   });
 
-  it('ends a stream behind the items that came before', async () => {
+  it('ends a stream after the items that came before', async () => {
     const { greeter } = await greeting();
     const seen: number[] = [];
     const loop = async () => {
       for await (const n of greeter.failLater(2)) seen.push(n);
     };
-    expect(await messageOf(loop())).toBe('NotFound: nothing behind 2');
+    expect(await catchMessage(loop())).toBe('NotFound: no items after 2');
     expect(seen).toEqual([1, 2]);
   });
 });
 
-describe('a stream that is abandoned', () => {
-  it('ends in the handler when the reader leaves', async () => {
+describe('an abandoned stream', () => {
+  it('ends in the handler when the reader leaves the loop', async () => {
     const { greeter, service } = await greeting();
     for await (const n of greeter.count(1_000_000)) if (n === 3) break;
     await until(() => service.seen.includes('count ended'));
     expect(service.seen).not.toContain('counted to 1000000');
   });
 
-  it('ends in the handler when the signal is aborted, and throws its reason', async () => {
+  it("ends in the handler when the signal aborts, and throws the signal's reason", async () => {
     const abort = new AbortController();
     const { greeter, service } = await greeting({ signal: abort.signal });
     const items = greeter.wait()[Symbol.asyncIterator]();
     await items.next();
-    const next = messageOf(items.next());
+    const next = catchMessage(items.next());
     abort.abort(new Error('enough'));
     expect(await next).toBe('enough');
     await until(() => service.seen.includes('waited'));
@@ -302,21 +302,21 @@ describe('a stream that is abandoned', () => {
 
   it('ends in the handler at its deadline, if it has one', async () => {
     const { greeter, service } = await greeting();
-    expect(await messageOf(collect(greeter.with({ timeoutMs: 50 }).wait()))).toContain('DeadlineExceeded');
+    expect(await catchMessage(collect(greeter.with({ timeoutMs: 50 }).wait()))).toContain('DeadlineExceeded');
     await until(() => service.seen.includes('waited'));
   });
 
-  it('ends when the connection is closed, which is said', async () => {
+  it('ends with an error when the connection closes', async () => {
     const { cluster, greeter, service } = await greeting();
     const items = greeter.wait()[Symbol.asyncIterator]();
     await items.next();
-    const next = messageOf(items.next());
+    const next = catchMessage(items.next());
     await cluster.close();
     expect(await next).toContain('Cancelled: the connection to the cluster was closed');
     await until(() => service.seen.includes('waited'));
   });
 
-  it('ends while its next item is waited for', async () => {
+  it('ends while it waits for the next item', async () => {
     const { greeter, service } = await greeting();
     const items = greeter.wait()[Symbol.asyncIterator]();
     await items.next();
@@ -326,7 +326,7 @@ describe('a stream that is abandoned', () => {
     await until(() => service.seen.includes('waited'));
   });
 
-  it('is never begun, and costs nothing', async () => {
+  it('never starts if it was not read', async () => {
     const { greeter, service } = await greeting();
     greeter.count(3);
     await greeter.count(3)[Symbol.asyncIterator]().return?.();
@@ -334,7 +334,7 @@ describe('a stream that is abandoned', () => {
     expect(service.seen).toEqual([]);
   });
 
-  it('of the caller ends when the handler has enough', async () => {
+  it('from the caller ends when the handler stops reading', async () => {
     const { greeter } = await greeting();
     let ended = 0;
     const endless = function* () {
@@ -355,7 +355,7 @@ describe('a stream that is abandoned', () => {
     await until(() => ended > 0);
   });
 
-  it('of the caller that throws is the caller’s own error', async () => {
+  it("from the caller that throws rejects with the caller's own error", async () => {
     const { greeter } = await greeting();
     async function* broken(): AsyncGenerator<number> {
       yield 1;
@@ -368,7 +368,7 @@ describe('a stream that is abandoned', () => {
 });
 
 describe('the context of a call', () => {
-  it('shows each handler the metadata of its own caller, behind everything that it awaits', async () => {
+  it("contains the metadata of the handler's caller, also after an await", async () => {
     const { greeter } = await greeting();
     const users = Array.from({ length: 20 }, (_, at) => `user ${at}`);
     const answers = await Promise.all(users.map((user) => greeter.with({ metadata: { user } }).whoAsks()));
@@ -377,26 +377,26 @@ describe('the context of a call', () => {
     expect(await Promise.all(streams)).toEqual(users.map((user) => [`1 ${user}`, `2 ${user}`]));
   });
 
-  it('tells the time that is left', async () => {
+  it('contains the remaining time', async () => {
     const { greeter } = await greeting();
     const left = (await greeter.with({ timeoutMs: 5_000 }).remaining()) ?? NaN;
     expect(left).toBeGreaterThan(0);
     expect(left).toBeLessThanOrEqual(5_000);
   });
 
-  it('is there within a call only', async () => {
+  it('exists only within a call', async () => {
     const { service } = await greeting();
-    expect(await messageOf(service.whoAsks())).toBe(
-      'InvalidArgument: Greeter.context exists only within a call',
+    expect(await catchMessage(service.whoAsks())).toBe(
+      'InvalidArgument: Greeter.context is only available during a call',
     );
   });
 });
 
-describe('an interceptor of a client', () => {
-  it('stands around calls of services, and around the items of their streams', async () => {
-    const told: string[] = [];
+describe('a client interceptor', () => {
+  it('wraps calls of services and the items of their streams', async () => {
+    const notifications: string[] = [];
     const louder: Interceptor = (next) => async (request) => {
-      told.push(`${request.kind} ${request.target}.${request.method}(${request.args.join()})`);
+      notifications.push(`${request.kind} ${request.target}.${request.method}(${request.args.join()})`);
       const result = await next(request);
       if (request.kind !== 'stream') return result;
       return (async function* () {
@@ -408,29 +408,35 @@ describe('an interceptor of a client', () => {
     expect(await greeter.greet('Ada')).toBe('hello Ada');
     expect(await collect(greeter.count(2))).toEqual(['1!', '2!']);
     expect(await greeter.sum(from([1, 2]))).toBe(3);
-    expect(told).toEqual(['service greeter.greet(Ada)', 'stream greeter.count(2)', 'service greeter.sum()']);
+    expect(notifications).toEqual([
+      'service greeter.greet(Ada)',
+      'stream greeter.count(2)',
+      'service greeter.sum()',
+    ]);
   });
 });
 
 describe('a server refuses to register', () => {
-  it('a service of no name, which nobody could call', async () => {
+  it('a service with an empty name', async () => {
     const server = await serve({});
     for (const name of ['', undefined, 5]) {
       const refused = () => server.register(name as string, new Greeter());
-      expect(refused).toThrow(`InvalidArgument: ${JSON.stringify(name)} is no name of a service`);
+      expect(refused).toThrow(
+        `the name of a service must be a non-empty string, got ${JSON.stringify(name)}`,
+      );
     }
   });
 
-  it('a service of a name that is taken', async () => {
+  it('a service with a name that is taken', async () => {
     const server = await serve({ greeter: new Greeter() });
-    expect(() => server.register('greeter', new Greeter())).toThrow("'greeter' is registered already");
+    expect(() => server.register('greeter', new Greeter())).toThrow("'greeter' is already registered");
   });
 
   it.each<[unknown, string]>([
-    [Greeter, "service 'odd' is a class or function: register an instance"],
-    [{}, "service 'odd' has no methods"],
-    [undefined, "service 'odd' has no methods"],
-  ])('what is no service', async (odd, words) => {
+    [Greeter, "service 'odd' is a class or function; register an instance"],
+    [{}, "service 'odd' must have an array `methods`"],
+    [undefined, "service 'odd' must have an array `methods`"],
+  ])('an invalid service', async (odd, words) => {
     const server = await serve({});
     expect(() => server.register('odd', odd as Greeter)).toThrow(`InvalidArgument: ${words}`);
   });

@@ -18,8 +18,8 @@ interface Ended {
   readonly data: unknown;
 }
 
-/** How work ended: its value, or code and data of its error. */
-const endOf = (work: Promise<unknown>): Promise<unknown> =>
+/** Outcome of `work`: its value, or code and data of its error. */
+const getOutcome = (work: Promise<unknown>): Promise<unknown> =>
   work.catch((error: unknown): Ended => {
     const { code, data } = error as DecoraftError;
     return { code, data };
@@ -27,10 +27,10 @@ const endOf = (work: Promise<unknown>): Promise<unknown> =>
 
 const EXPIRED = { code: 'SessionExpired', data: { mayHaveHappened: false } };
 
-/** A client whose connections can be cut, with all that it was told about its sessions. */
+/** A client whose connections can be broken, and all its session events. */
 async function connect(
   onSessionExpired?: OnSessionExpired,
-): Promise<{ client: Cluster; counter: CounterClient; told: number[] }> {
+): Promise<{ client: Cluster; counter: CounterClient; notifications: number[] }> {
   const dial: typeof cluster.network.dial = (address, events, options) =>
     isCut ? Promise.reject(new Error('cut off')) : cluster.network.dial(address, events, options);
   const client = await cluster.connect({
@@ -38,9 +38,9 @@ async function connect(
     transport: { dial },
     ...(onSessionExpired && { onSessionExpired }),
   });
-  const told: number[] = [];
-  client.on('sessionExpired', ({ session }) => told.push(session));
-  return { client, counter: new CounterClient(client, 'counter'), told };
+  const notifications: number[] = [];
+  client.on('sessionExpired', ({ session }) => notifications.push(session));
+  return { client, counter: new CounterClient(client, 'counter'), notifications };
 }
 
 function cut(): void {
@@ -54,17 +54,17 @@ async function silence(): Promise<void> {
   isCut = false;
 }
 
-describe('a session whose client was silent', () => {
-  it('ends, is told once, and lets every call fail until a new one is asked for', async () => {
-    const { client, counter, told } = await connect();
+describe('an expired session', () => {
+  it('ends, is reported once, and fails every call until a new one is requested', async () => {
+    const { client, counter, notifications } = await connect();
     const stop = await cluster.during(counter.onChanged(() => undefined));
     await cluster.during(counter.add(1));
     await silence();
-    const [ended, added] = await cluster.during(Promise.all([stop.ended, endOf(counter.add(1))]));
+    const [ended, added] = await cluster.during(Promise.all([stop.ended, getOutcome(counter.add(1))]));
     expect(ended?.code).toBe('SessionExpired');
     expect(added).toEqual(EXPIRED);
-    expect(await cluster.during(endOf(counter.add(1)))).toEqual(EXPIRED);
-    expect(await cluster.during(endOf(counter.onChanged(() => undefined)))).toEqual(EXPIRED);
+    expect(await cluster.during(getOutcome(counter.add(1)))).toEqual(EXPIRED);
+    expect(await cluster.during(getOutcome(counter.onChanged(() => undefined)))).toEqual(EXPIRED);
     expect(await cluster.during(counter.current())).toBe(1);
     await cluster.during(client.renewSession());
     const seen: number[] = [];
@@ -72,39 +72,39 @@ describe('a session whose client was silent', () => {
     expect(await cluster.during(counter.add(1))).toBe(2);
     await cluster.until('the event of the new session', () => seen.length > 0);
     expect(seen).toEqual([2]);
-    expect(told).toHaveLength(1);
+    expect(notifications).toHaveLength(1);
   });
 
-  it('is followed by a new one with the next call, where that was asked for, and is told as well', async () => {
-    const { counter, told } = await connect('renew');
+  it('is replaced by the next call if configured, and is still reported', async () => {
+    const { counter, notifications } = await connect('renew');
     const stop = await cluster.during(counter.onChanged(() => undefined));
     await cluster.during(counter.add(1));
     for (let round = 2; round < 5; round++) {
       await silence();
       const [first, second] = await cluster.during(
-        Promise.all([endOf(counter.add(1)), endOf(counter.add(1))]),
+        Promise.all([getOutcome(counter.add(1)), getOutcome(counter.add(1))]),
       );
-      // Whether the client has heard of the end before its next call is a matter of chance.
+      // The client may or may not learn of the end before its next call.
       expect([EXPIRED, round]).toContainEqual(first);
       expect([EXPIRED, round, round + 1]).toContainEqual(second);
       const now = (await cluster.during(counter.with({ consistency: 'linearizable' }).current())) - round + 1;
       await cluster.during(counter.add(1 - now));
     }
     expect((await stop.ended)?.code).toBe('SessionExpired');
-    expect(new Set(told).size).toBe(3);
-    expect(told).toHaveLength(3);
+    expect(new Set(notifications).size).toBe(3);
+    expect(notifications).toHaveLength(3);
   });
 
-  it('says of each command that waited whether it may have been applied, and applies none of them again', async () => {
+  it('reports for each pending command whether it may have been applied, and repeats none', async () => {
     const { counter } = await connect();
     const patient = counter.with({ timeoutMs: 60_000 });
     await cluster.during(counter.add(1));
-    // These leave before the connection breaks: some may be applied, and none is answered.
-    const sent = Array.from({ length: 5 }, () => endOf(patient.add(1)));
+    // Sent before the connection breaks: some may be applied, none is acknowledged.
+    const sent = Array.from({ length: 5 }, () => getOutcome(patient.add(1)));
     await new Promise((resolve) => setImmediate(resolve));
     cut();
     await cluster.pass(1_000);
-    const unsent = Array.from({ length: 5 }, () => endOf(patient.add(1)));
+    const unsent = Array.from({ length: 5 }, () => getOutcome(patient.add(1)));
     await cluster.pass(15_000);
     isCut = false;
     const ends = (await cluster.during(Promise.all([...sent, ...unsent]))) as Ended[];
@@ -116,20 +116,20 @@ describe('a session whose client was silent', () => {
   });
 });
 
-describe('a session that goes on', () => {
-  it('is not told to be over, and renewing it changes nothing', async () => {
-    const { client, counter, told } = await connect();
+describe('an active session', () => {
+  it('is not reported as expired, and is unchanged by renewSession()', async () => {
+    const { client, counter, notifications } = await connect();
     expect(await cluster.during(counter.add(1))).toBe(1);
     const stop = await cluster.during(counter.onChanged(() => undefined));
     await cluster.during(client.renewSession());
     await cluster.pass(30_000);
     expect(await cluster.during(counter.add(1))).toBe(2);
     expect(await Promise.race([stop.ended, Promise.resolve('goes on')])).toBe('goes on');
-    expect(told).toEqual([]);
+    expect(notifications).toEqual([]);
   });
 });
 
-it('what follows the end of a session is one of two things', async () => {
+it('the option for expired sessions accepts only two values', async () => {
   const connecting = cluster.connect({ onSessionExpired: 'retry' as OnSessionExpired });
-  await expect(connecting).rejects.toThrow("onSessionExpired is 'fail' or 'renew', not retry");
+  await expect(connecting).rejects.toThrow("onSessionExpired must be 'fail' or 'renew', got retry");
 });

@@ -24,7 +24,7 @@ async function counter(): Promise<CounterClient> {
 }
 
 describe('a session', () => {
-  it('is opened by the first command, and by nothing before it', async () => {
+  it('is opened by the first command, and not before', async () => {
     const before = await lastIndex();
     const client = await counter();
     await cluster.during(client.current());
@@ -35,7 +35,7 @@ describe('a session', () => {
     expect(await lastIndex()).toBe(before + 2);
   });
 
-  it('is kept alive without leaving a trace in the log', async () => {
+  it('is kept alive without log entries', async () => {
     const client = await counter();
     await cluster.during(client.onChanged(() => undefined));
     const before = await lastIndex();
@@ -44,7 +44,7 @@ describe('a session', () => {
     expect(await cluster.during(client.add(1))).toBe(1);
   });
 
-  it('is ended by one entry when its client is gone, and by a new leader only after a full period', async () => {
+  it('ends by one log entry when its client is gone, and under a new leader only after a full timeout', async () => {
     await cluster.during(cluster.node(await cluster.leader()).configure({ sessions: 1 }));
     let isCut = false;
     const dial: typeof cluster.network.dial = (address, events, options) =>
@@ -54,7 +54,7 @@ describe('a session', () => {
     const before = await lastIndex();
     isCut = true;
     for (const id of IDS) cluster.network.sever(cluster.address(id));
-    // Its period is nearly over when another leads.
+    // The session has nearly expired when another node takes over.
     await cluster.pass(4_000);
     const first = await cluster.leader();
     await cluster.stopNode(first);
@@ -68,13 +68,13 @@ describe('a session', () => {
     expect(await cluster.during((await counter()).add(1))).toBe(2);
   });
 
-  it('is closed with its client, and so are its subscriptions, on all replicas', async () => {
+  it('is closed with its client, together with its subscriptions, on all replicas', async () => {
     await cluster.during(cluster.node('a').configure({ sessions: 1, subscriptions: 1 }));
     for (let round = 0; round < 3; round++) {
       const client = await cluster.connect();
       await cluster.during(new CounterClient(client, 'counter').onChanged(() => undefined));
       await cluster.during(client.close());
-      // Whoever leads next has to have room again.
+      // The next leader must have free capacity again.
       const leader = await cluster.leader();
       await cluster.stopNode(leader);
       await cluster.leader();
@@ -85,7 +85,7 @@ describe('a session', () => {
   });
 });
 
-describe('what only a leader decides', () => {
+describe('a proposal reserved for leaders', () => {
   let channel: Channel;
 
   beforeEach(async () => {
@@ -99,12 +99,13 @@ describe('what only a leader decides', () => {
   it.each<Proposal>([
     { kind: 'expire-sessions', sessions: [] },
     { kind: 'configure', onlyFirst: false, limits: { sessions: 1 } },
-  ])('is refused from a client: $kind', async (proposal) => {
+    { kind: 'hold-upgrades', isHeld: false },
+  ])('is rejected from a client: $kind', async (proposal) => {
     const service = serviceId(groupServiceName('main'));
     const propose = methodId(GROUP_METHOD.propose);
     const before = await lastIndex();
-    const asked = channel.call(service, propose, encodeProposal(proposal), { timeoutMs: 3_000 });
-    await expect(cluster.during(asked)).rejects.toMatchObject({ code: 'PermissionDenied' });
+    const requested = channel.call(service, propose, encodeProposal(proposal), { timeoutMs: 3_000 });
+    await expect(cluster.during(requested)).rejects.toMatchObject({ code: 'PermissionDenied' });
     expect(await lastIndex()).toBe(before);
   });
 });

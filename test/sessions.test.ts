@@ -11,14 +11,14 @@ beforeEach(async () => {
 
 afterEach(() => cluster.close());
 
-const codeOf = (work: Promise<unknown>): Promise<string> =>
+const getErrorCode = (work: Promise<unknown>): Promise<string> =>
   work.then(
     () => 'answered',
     (error: unknown) => (error as DecoraftError).code,
   );
 
 describe('a command', () => {
-  it('runs once, however often its connection breaks before the answer', async () => {
+  it('runs once, even if its connection breaks repeatedly before the reply', async () => {
     const counter = new CounterClient(await cluster.connect(), 'counter');
     await cluster.during(counter.add(1));
     const leader = cluster.address(await cluster.leader());
@@ -31,13 +31,13 @@ describe('a command', () => {
     expect(await cluster.during(counter.with({ consistency: 'linearizable' }).current())).toBe(61);
   });
 
-  it('waits its turn when there are more than a session may have unanswered', async () => {
+  it('waits if the session has too many pending commands', async () => {
     const counter = new CounterClient(await cluster.connect(), 'counter').with({ timeoutMs: 60_000 });
     await cluster.during(Promise.all(Array.from({ length: 20_000 }, () => counter.add(1))));
     expect(await cluster.during(counter.current())).toBe(20_000);
   });
 
-  it('runs once when its leader goes down before the answer', async () => {
+  it('runs once if its leader stops before the reply', async () => {
     const counter = new CounterClient(await cluster.connect(), 'counter');
     await cluster.during(counter.add(1));
     for (let round = 0; round < 4; round++) {
@@ -53,7 +53,7 @@ describe('a command', () => {
 });
 
 describe('a session', () => {
-  it('is asked for as long as a command waits, and not only for as long as one answer may take', async () => {
+  it('is requested for as long as the command may wait, not only for the timeout of one attempt', async () => {
     for (const id of ['a', 'b']) await cluster.stopNode(id);
     const counter = new CounterClient(await cluster.connect(), 'counter').with({ timeoutMs: 60_000 });
     const adding = counter.add(1);
@@ -62,14 +62,14 @@ describe('a session', () => {
     expect(await cluster.during(adding)).toBe(1);
   });
 
-  it('lives as long as its client beats, without commands', async () => {
+  it('lives as long as its client sends heartbeats, even without commands', async () => {
     const counter = new CounterClient(await cluster.connect({ sessionTimeoutMs: 5_000 }), 'counter');
     await cluster.during(counter.add(1));
     await cluster.pass(30_000);
     expect(await cluster.during(counter.add(1))).toBe(2);
   });
 
-  it('survives a change of the leader with a full period of grace', async () => {
+  it('survives a leader change with a full timeout', async () => {
     const counter = new CounterClient(await cluster.connect({ sessionTimeoutMs: 5_000 }), 'counter');
     await cluster.during(counter.add(1));
     await cluster.stopNode(await cluster.leader());
@@ -80,7 +80,7 @@ describe('a session', () => {
 });
 
 describe('a cluster without a leader', () => {
-  it('lets no session end, however long that lasts: its time is that of a leader (C40)', async () => {
+  it('expires no sessions, because only leaders advance their time (C40)', async () => {
     const counter = new CounterClient(await cluster.connect({ sessionTimeoutMs: 5_000 }), 'counter');
     const stop = await cluster.during(counter.onChanged(() => undefined));
     await cluster.during(counter.add(1));
@@ -96,7 +96,7 @@ describe('a cluster without a leader', () => {
 });
 
 describe('a subscription', () => {
-  it('brings every event once and in order through broken connections and changes of the leader', async () => {
+  it('delivers every event once and in order across broken connections and leader changes', async () => {
     const client = await cluster.connect();
     const counter = new CounterClient(client, 'counter');
     const seen: number[] = [];
@@ -115,7 +115,7 @@ describe('a subscription', () => {
     expect(seen).toEqual(Array.from({ length: 60 }, (_, at) => at + 1));
   });
 
-  it('as a stream ends the loop when it is left, and tells nobody any more', async () => {
+  it('ends with its loop, and delivers nothing afterwards', async () => {
     const counter = new CounterClient(await cluster.connect(), 'counter');
     const changes = counter.onChanged();
     await cluster.during(changes.ready);
@@ -132,7 +132,7 @@ describe('a subscription', () => {
     expect(taken).toEqual([1, 2, 3]);
   });
 
-  it('that a slow consumer leaves unread loses nothing', async () => {
+  it('loses no events if its consumer is slow', async () => {
     const client = await cluster.connect();
     const counter = new CounterClient(client, 'counter');
     const changes = counter.onChanged();
@@ -154,7 +154,7 @@ describe('a subscription', () => {
 });
 
 describe('a read', () => {
-  it('never shows a client less than it has seen, on whichever node', async () => {
+  it('never returns older data than the client has seen, on any node', async () => {
     const counter = new CounterClient(await cluster.connect(), 'counter');
     for (let expected = 1; expected <= 30; expected++) {
       await cluster.during(counter.add(1));
@@ -162,13 +162,15 @@ describe('a read', () => {
     }
   });
 
-  it('that must be linearizable fails where there is no majority', async () => {
+  it('fails without a majority if it must be linearizable', async () => {
     const counter = new CounterClient(await cluster.connect(), 'counter');
     await cluster.during(counter.add(1));
     const leader = await cluster.leader();
     for (const id of ['a', 'b', 'c']) if (id !== leader) await cluster.stopNode(id);
     const precise = counter.with({ consistency: 'linearizable', timeoutMs: 3_000 });
-    expect(['Unavailable', 'DeadlineExceeded']).toContain(await cluster.during(codeOf(precise.current())));
+    expect(['Unavailable', 'DeadlineExceeded']).toContain(
+      await cluster.during(getErrorCode(precise.current())),
+    );
     expect(await cluster.during(counter.with({ consistency: 'local' }).current())).toBe(1);
   });
 });

@@ -2,13 +2,13 @@ import { type Cluster, connect } from 'decoraft/client';
 import { Member } from 'decoraft/membership';
 import { type DecoraftNode, ShardWeights, startNode } from 'decoraft/server';
 import {
-  followWeights,
-  moved,
+  createWeightedShardedClient,
+  getMovedRanges,
   type RangeMoved,
-  sharded,
+  createShardedClient,
   ShardRing,
   ShardWeightsClient,
-  slotOf,
+  getSlot,
 } from 'decoraft/sharding';
 import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vitest';
 import { KeyValueClient } from '../examples/key-value/src/generated/key-value.client.js';
@@ -44,14 +44,16 @@ async function client(): Promise<Cluster> {
 }
 
 describe('a key space over several Raft groups', () => {
-  it('has each key in one of them, for every client the same one, and none of them empty', async () => {
+  it('assigns each key to one group, the same for every client, and leaves no group empty', async () => {
     const [one, other] = [await client(), await client()].map((cluster) =>
-      sharded(KeyValueClient, { cluster, machine: 'users', groups: GROUPS }),
+      createShardedClient(KeyValueClient, { cluster, machine: 'users', groups: GROUPS }),
     );
     if (!one || !other) throw new Error('there are two');
     expectTypeOf(one.for('user:1')).toEqualTypeOf<KeyValueClient>();
     await Promise.all(KEYS.map((key) => one.for(key).set(key, `of ${key}`)));
-    const found = await Promise.all(KEYS.map((key) => other.for(key).get(key)));
+    const found = await Promise.all(
+      KEYS.map((key) => other.for(key).with({ consistency: 'linearizable' }).get(key)),
+    );
     expect(found).toEqual(KEYS.map((key) => `of ${key}`));
     for (const group of GROUPS) {
       const mine = KEYS.filter((key) => one.groupOf(key) === group);
@@ -62,11 +64,11 @@ describe('a key space over several Raft groups', () => {
     expect(one.all()).toHaveLength(3);
   });
 
-  it('moves to more groups by its user’s hand: only the keys that the new group owns are copied', async () => {
+  it('is extended manually: only keys of the new group are copied', async () => {
     const cluster = await client();
     const options = { cluster, machine: 'users' };
-    const before = sharded(KeyValueClient, { ...options, groups: GROUPS.slice(0, 2) });
-    const after = sharded(KeyValueClient, { ...options, groups: GROUPS });
+    const before = createShardedClient(KeyValueClient, { ...options, groups: GROUPS.slice(0, 2) });
+    const after = createShardedClient(KeyValueClient, { ...options, groups: GROUPS });
     await Promise.all(KEYS.map((key) => before.for(key).set(key, key)));
     const copied = KEYS.filter((key) => before.groupOf(key) !== after.groupOf(key));
     for (const key of copied) await after.for(key).set(key, (await before.for(key).get(key)) ?? 'lost');
@@ -75,10 +77,10 @@ describe('a key space over several Raft groups', () => {
     expect(await Promise.all(KEYS.map((key) => after.for(key).get(key)))).toEqual(KEYS);
   });
 
-  it('follows the weights of a machine in all clients alike', async () => {
+  it('follows the weights of its machine equally in all clients', async () => {
     const open = async (cluster: Cluster) =>
       later(
-        await followWeights(KeyValueClient, {
+        await createWeightedShardedClient(KeyValueClient, {
           cluster,
           machine: 'users',
           groups: GROUPS,
@@ -92,15 +94,17 @@ describe('a key space over several Raft groups', () => {
     await until('both know', () => [one, other].every((each) => each.version.weights === version));
     expect(KEYS.map((key) => one.groupOf(key))).toEqual(KEYS.map((key) => other.groupOf(key)));
     expect(KEYS.some((key) => one.groupOf(key) === 'shard-0')).toBe(false);
-    expect(new Set(moved(before, one.state.ring).map(({ from }) => from))).toEqual(new Set(['shard-0']));
+    expect(new Set(getMovedRanges(before, one.state.ring).map(({ from }) => from))).toEqual(
+      new Set(['shard-0']),
+    );
     await weights.setWeights(GROUPS.map((id) => ({ id, weight: 0 })));
-    await until('nobody weighs anything', () => one.state.ring.ownerOf('k') === undefined);
+    await until('all weights are 0', () => one.state.ring.ownerOf('k') === undefined);
     expect(() => one.for('k')).toThrow(/^Unavailable: /);
   });
 });
 
-describe('a ring over a group of the membership', () => {
-  it('is the same in every client at the same version, while members come and go and weights change', async () => {
+describe('a ring over a membership group', () => {
+  it('is identical in every client at the same version, while members join, leave and change weights', async () => {
     const [mine, yours] = await Promise.all(
       [await client(), await client()].map(async (cluster) =>
         later(await ShardRing.open(cluster, { group: 'storage', weights: 'weights' })),
@@ -108,7 +112,7 @@ describe('a ring over a group of the membership', () => {
     );
     if (!mine || !yours) throw new Error('there are two');
     expect(mine.ownerOf('k')).toEqual({ owner: undefined, version: { membership: 0, weights: 0 } });
-    /** What each has shown, by version. */
+    /** Rings of each client, by version. */
     const shown = new Map<string, Set<string>>();
     const note = (ring: ShardRing): void => {
       const owners = KEYS.map((key) => ring.ownerOf(key));
@@ -120,7 +124,7 @@ describe('a ring over a group of the membership', () => {
     const keyMoves: unknown[] = [];
     mine.watchKey('user:1', ({ from, to }) => keyMoves.push([from, to]));
     const rangeMoves: RangeMoved[] = [];
-    const slot = slotOf('user:1');
+    const slot = getSlot('user:1');
     mine.watchRange({ firstSlot: slot, lastSlot: slot }, (change) => rangeMoves.push(change));
 
     const members: Member[] = [];
@@ -148,7 +152,7 @@ describe('a ring over a group of the membership', () => {
     expect(rangeMoves.map(({ ranges }) => ranges.map(({ from, to }) => [from, to])[0])).toEqual(keyMoves);
   });
 
-  it('may leave out who is offline', async () => {
+  it('can exclude offline members', async () => {
     const open = async (members: 'joined' | 'online') =>
       later(await ShardRing.open(await client(), { group: 'storage', members }));
     const [joined, online] = [await open('joined'), await open('online')];
@@ -164,22 +168,24 @@ describe('a ring over a group of the membership', () => {
     expect(joined.ownerOf('k').owner).toBe('m');
   });
 
-  it('refuses options that cannot be, and weights that are none', async () => {
+  it('rejects invalid options and weights', async () => {
     const cluster = await client();
     const open = (options: object) => ShardRing.open(cluster, options as never);
-    await expect(open({})).rejects.toThrow(/^InvalidArgument: ring: group is no name/);
-    await expect(open({ group: 'g', members: 'all' })).rejects.toThrow(/members is 'joined' or 'online'/);
+    await expect(open({})).rejects.toThrow(/^InvalidArgument: ring: group must be a non-empty string/);
+    await expect(open({ group: 'g', members: 'all' })).rejects.toThrow(
+      /members must be 'joined' or 'online'/,
+    );
     await expect(open({ group: 'g', weights: 'no such' })).rejects.toMatchObject({ code: 'NotFound' });
     const weights = new ShardWeightsClient(cluster, 'weights');
-    await expect(weights.setWeight('m', -1)).rejects.toThrow(/weight of m is 0, or a number from 0.001/);
+    await expect(weights.setWeight('m', -1)).rejects.toThrow(/weight of m must be 0 or a number from 0.001/);
     await expect(weights.setWeight('', 1)).rejects.toThrow(/1 to 256 characters/);
     expect(await weights.view()).toEqual({ version: 0, weights: [] });
     expect(await weights.setWeight('m', 1)).toBe(1);
     expect(await weights.setWeight('m', 1)).toBe(1);
     expect(await weights.removeWeight('m')).toBe(2);
     expect(await weights.removeWeight('m')).toBe(2);
-    expect(() => sharded(KeyValueClient, { cluster, machine: 'users', groups: [] })).toThrow(
-      /names of groups/,
+    expect(() => createShardedClient(KeyValueClient, { cluster, machine: 'users', groups: [] })).toThrow(
+      /at least one group name/,
     );
   });
 });

@@ -1,3 +1,4 @@
+import type { Logger } from '@decoraft/base';
 import type { Dialer } from '@decoraft/rpc';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { CounterClient } from '../examples/counter/src/generated/counter.client.js';
@@ -13,15 +14,15 @@ let cluster: VirtualCluster;
 
 afterEach(() => cluster.close());
 
-/** A machine whose snapshot takes many pieces. */
+/** A machine whose snapshot has many chunks. */
 function heavy(): Counter {
   return Object.assign(new Counter(), { ballast: new Uint8Array(BALLAST_BYTES).fill(7) });
 }
 
-/** Links to one address, over which what is large is counted, and may be slow or be lost with the link. */
+/** Links to one address that count large messages, and can delay them or break. */
 class Link {
   bytes = 0;
-  /** Breaks after so many bytes of it. */
+  /** Breaks the link after this many bytes of large messages. */
   breaksAfter = Infinity;
   breaks = 0;
   isSlow = false;
@@ -57,17 +58,23 @@ class Link {
   }
 }
 
-/** Does something a while after something else. */
+/** Runs an action after a delay. */
 async function after(earlier: Promise<void>, act: () => void): Promise<void> {
   await earlier;
   await new Promise<void>((resolve) => void cluster.clock.after(SLOW_MS, resolve));
   act();
 }
 
-/** All but c have come so far that c needs a snapshot. */
-async function withoutC(link: Link): Promise<CounterClient> {
-  const settings = { snapshotTailEntries: 2 };
-  cluster = new VirtualCluster(settings, { machine: heavy, dialer: (_, network) => link.over(network) });
+interface WithoutC {
+  readonly settings?: { readonly maxSnapshotBytes: number };
+  readonly logger?: Logger;
+}
+
+/** Advances all nodes except c until c needs a snapshot. */
+async function withoutC(link: Link, options: WithoutC = {}): Promise<CounterClient> {
+  const settings = { snapshotTailEntries: 2, ...options.settings };
+  const dialer = (_: string, network: Dialer): Dialer => link.over(network);
+  cluster = new VirtualCluster(settings, { ...options, machine: heavy, dialer });
   for (const id of ['a', 'b', 'c']) await cluster.startNode(id);
   await cluster.leader();
   await cluster.stopNode('c');
@@ -78,7 +85,7 @@ async function withoutC(link: Link): Promise<CounterClient> {
 }
 
 describe('a follower that needs a snapshot', () => {
-  it('gets it over a link that breaks again and again, and hardly anything twice', async () => {
+  it('receives it over a link that breaks repeatedly, and hardly any chunk twice', async () => {
     const link = new Link('host-c:1');
     await withoutC(link);
     link.breaksAfter = LINK_BYTES;
@@ -90,11 +97,11 @@ describe('a follower that needs a snapshot', () => {
     );
     expect(cluster.node('c').stateHash).toBe(cluster.node(leader).stateHash);
     expect(link.breaks).toBeGreaterThan(BALLAST_BYTES / LINK_BYTES - 1);
-    // What was under way when the link broke, a few pieces each time.
+    // Only chunks in flight are sent again, a few for each break.
     expect(link.bytes).toBeLessThan(1.1 * BALLAST_BYTES + link.breaks * 4 * PIECE_BYTES);
   });
 
-  it('goes on in its next life where it was left', async () => {
+  it('resumes the transfer after a restart', async () => {
     const link = new Link('host-c:1');
     await withoutC(link);
     link.isSlow = true;
@@ -112,7 +119,28 @@ describe('a follower that needs a snapshot', () => {
     expect(link.bytes - before).toBeLessThan(BALLAST_BYTES / 2 + 8 * PIECE_BYTES);
   });
 
-  it('holds up nobody: the others commit and apply while it is sent', async () => {
+  it('logs size, limit and setting if the snapshot exceeds its limit, on both nodes and not at every attempt', async () => {
+    const lines: string[] = [];
+    const log: Logger['log'] = (_, message, fields = {}) =>
+      void lines.push(`${String(fields['node'])}: ${message} ${JSON.stringify(fields['reason'])}`);
+    await withoutC(new Link('host-c:1'), { settings: { maxSnapshotBytes: 1_000_000 }, logger: { log } });
+    await cluster.startNode('c');
+    const leader = await cluster.leader();
+    await cluster.pass(30_000);
+    const reason =
+      /the snapshot has 3\d{6} bytes, but this node accepts at most 1000000; raise its maxSnapshotBytes/;
+    const from = (id: string): readonly string[] =>
+      lines.filter((line) => line.startsWith(`${id}: `) && reason.test(line));
+    for (const id of [leader, 'c']) {
+      expect(from(id).length).toBeGreaterThan(0);
+      expect(from(id).length).toBeLessThan(8);
+    }
+    const [wait] = cluster.node(leader).waiting.filter(({ what }) => what === 'c to receive a snapshot');
+    expect(wait?.details).toMatch(reason);
+    expect(wait?.waitedMs).toBeGreaterThan(20_000);
+  });
+
+  it('delays no other node: they commit and apply entries during the transfer', async () => {
     const link = new Link('host-c:1');
     const count = await withoutC(link);
     link.isSlow = true;
@@ -131,7 +159,7 @@ describe('a follower that needs a snapshot', () => {
     );
   });
 
-  it('ends loudly when its machine cannot be restored, with the snapshot on its disk', async () => {
+  it('stops with an error if the machine cannot be restored, and keeps the snapshot on disk', async () => {
     const link = new Link('host-c:1');
     await withoutC(link);
     link.isSlow = true;

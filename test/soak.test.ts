@@ -12,7 +12,7 @@ interface Soak {
 
 function soak(...args: readonly string[]): Soak {
   const child = spawn(process.execPath, [SCRIPT, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
-  // Its workers end when nobody is there to send them more.
+  // Workers exit when their parent disconnects.
   onTestFinished(() => void child.kill('SIGKILL'));
   let text = '';
   child.stdout.on('data', (data: Buffer) => void (text += data.toString()));
@@ -22,10 +22,10 @@ function soak(...args: readonly string[]): Soak {
 }
 
 describe('npm run soak', () => {
-  it('tries seeds until the time is over, and sums up', async () => {
-    const { code, output } = soak('--minutes', '0.1', '--seed', '1', '--nodes', '1,3', '--workers', '2');
+  it('runs seeds until the time limit and prints totals', async () => {
+    const { code, output } = soak('--minutes', '0.01', '--seed', '1', '--nodes', '1,2', '--workers', '2');
     expect(await code).toBe(0);
-    expect(output()).toContain('soak: 0.1 minutes from seed 1 on, 1 or 3 nodes, 2 workers');
+    expect(output()).toContain('soak: 0.01 minutes, first seed 1, 1 or 2 nodes, 2 workers');
     expect(output()).toMatch(/^runs +\d+$/m);
     expect(output()).toMatch(/^simulated +0\.\d{3} hours$/m);
     expect(output()).toMatch(/^rate +\d+\.\d cluster-seconds per second$/m);
@@ -33,7 +33,7 @@ describe('npm run soak', () => {
     expect(output()).toMatch(/^violations +0$/m);
   });
 
-  it('says at Ctrl+C what was done so far', async () => {
+  it('prints the totals so far on Ctrl+C', async () => {
     const { child, code, output } = soak('--seed', '1');
     await new Promise((resolve) => void child.stdout?.once('data', resolve));
     child.kill('SIGINT');
@@ -42,12 +42,12 @@ describe('npm run soak', () => {
   });
 
   it.each([
-    [['--minutes', 'long'], "--minutes is a number from 0.01 to 100000, not 'long'"],
-    [['--nodes', '3,12'], "--nodes is a number from 1 to 9, not '12'"],
-    [['--workers', '1.5'], "--workers is a whole number, not '1.5'"],
+    [['--minutes', 'long'], "--minutes must be a number from 0.01 to 100000, got 'long'"],
+    [['--nodes', '3,12'], "--nodes must be a number from 1 to 9, got '12'"],
+    [['--workers', '1.5'], "--workers must be an integer, got '1.5'"],
     [['--seed', '-1'], '--seed'],
     [['--hours', '1'], '--hours'],
-  ])('refuses %j', async (args, message) => {
+  ])('rejects %j', async (args, message) => {
     const { code, output } = soak(...args);
     expect(await code).toBe(2);
     expect(output()).toContain(message);

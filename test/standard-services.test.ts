@@ -1,4 +1,4 @@
-import { pause, systemClock } from '@decoraft/base';
+import { sleep, systemClock } from '@decoraft/base';
 import {
   type Cluster,
   connect,
@@ -14,7 +14,7 @@ import {
   type NodeOptions,
   RpcServer,
   startNode,
-  valueService,
+  createFunctionService,
 } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Counter } from '../examples/counter/src/counter.machine.js';
@@ -37,28 +37,28 @@ async function open({ address }: { readonly address: string }): Promise<Cluster>
   return later(await connect([address]));
 }
 
-const healthOf = (cluster: Cluster): HealthClient => new HealthClient(cluster, HEALTH_SERVICE);
-const reflectionOf = (cluster: Cluster): ReflectionClient =>
+const createHealthClient = (cluster: Cluster): HealthClient => new HealthClient(cluster, HEALTH_SERVICE);
+const createReflectionClient = (cluster: Cluster): ReflectionClient =>
   new ReflectionClient(cluster, REFLECTION_SERVICE);
 
 async function until(isTrue: () => boolean | Promise<boolean>): Promise<void> {
   for (let tries = 0; tries < 2_000; tries++) {
     if (await isTrue()) return;
-    await pause(systemClock, 5);
+    await sleep(systemClock, 5);
   }
   expect.fail('it did not become true');
 }
 
-const codeOf = (work: Promise<unknown>): Promise<string> =>
+const getErrorCode = (work: Promise<unknown>): Promise<string> =>
   work.then(
     () => 'answered',
     (error: unknown) => (error as { code: string }).code,
   );
 
 describe('the services of a node', () => {
-  it('are what is registered: a class, functions, or one with an ID and limits of its own', async () => {
+  it('can be classes, functions, or objects with their own ID and limits', async () => {
     const limited = { service: new Greeter('limited'), id: 77, limits: { maxPayloadBytes: 1_000 } };
-    const plain = valueService({ greet: (name: string) => `plain ${name}` });
+    const plain = createFunctionService({ greet: (name: string) => `plain ${name}` });
     const node = await start({ services: { greeter: new Greeter(), plain, limited } });
     const cluster = await open(node);
     const greet = (name: ConstructorParameters<typeof GreeterClient>[1]) =>
@@ -66,32 +66,32 @@ describe('the services of a node', () => {
     expect(await greet('greeter')).toBe('hello you');
     expect(await cluster.service('plain').call('greet', ['you'])).toBe('plain you');
     await expect(greet('plain')).rejects.toThrow(
-      'plain functions are called by name, not by a generated client',
+      'call plain functions by name, not through a generated client',
     );
     expect(await greet({ name: 'limited', id: 77 })).toBe('limited you');
     const long = new GreeterClient(cluster, { name: 'limited', id: 77 }).greet('x'.repeat(1_001));
-    expect(await codeOf(long)).toBe('InvalidArgument');
+    expect(await getErrorCode(long)).toBe('InvalidArgument');
   });
 
-  it('collide with nothing that the node has itself', async () => {
+  it('cannot conflict with built-in services', async () => {
     const taken = start({ services: { [HEALTH_SERVICE]: new Greeter() } });
     await expect(taken).rejects.toMatchObject({ code: 'InvalidArgument' });
   });
 });
 
-describe('health', () => {
-  it('says of services, machines, groups and the node that they are serving', async () => {
-    const health = healthOf(await open(await start({ services: { greeter: new Greeter() } })));
+describe('the health service', () => {
+  it('reports services, machines, groups and the node as serving', async () => {
+    const health = createHealthClient(await open(await start({ services: { greeter: new Greeter() } })));
     await until(async () => (await health.check()) === 'serving');
     const names = ['greeter', 'visits', 'decoraft.group.main', HEALTH_SERVICE, ''];
     expect(await Promise.all(names.map((name) => health.check(name)))).toEqual(names.map(() => 'serving'));
     expect(await health.check('nobody')).toBe('unknown');
   });
 
-  it('says of a group without a leader, and of its machines, that they are not', async () => {
+  it('reports a group without a leader, and its machines, as not serving', async () => {
     const peers = await freePeers(['a', 'b', 'c']);
     const node = await start({ peers, services: { greeter: new Greeter() } });
-    const health = healthOf(await open(node));
+    const health = createHealthClient(await open(node));
     const names = ['greeter', 'visits', 'decoraft.group.main', ''];
     expect(await Promise.all(names.map((name) => health.check(name)))).toEqual([
       'serving',
@@ -101,20 +101,20 @@ describe('health', () => {
     ]);
   });
 
-  it('says what it was told, until that is taken back', async () => {
+  it('reports a manually set status until it is cleared', async () => {
     const node = await start({ services: { greeter: new Greeter() } });
-    const health = healthOf(await open(node));
+    const health = createHealthClient(await open(node));
     node.health?.set('greeter', 'not-serving');
     expect(await health.check('greeter')).toBe('not-serving');
     node.health?.set('greeter', undefined);
     expect(await health.check('greeter')).toBe('serving');
   });
 
-  it('is watched: each change once, as services come and go', async () => {
+  it('streams each change once, as services are added and removed', async () => {
     const node = await start();
     const seen: HealthStatus[] = [];
     const loop = (async () => {
-      for await (const status of healthOf(await open(node)).watch('late'))
+      for await (const status of createHealthClient(await open(node)).watch('late'))
         if (seen.push(status) === 4) return;
     })();
     await until(() => seen.length === 1);
@@ -128,40 +128,40 @@ describe('health', () => {
     expect(seen).toEqual(['unknown', 'serving', 'not-serving', 'unknown']);
   });
 
-  it('says before the node closes that it is not serving any more', async () => {
+  it('reports not serving before the node closes', async () => {
     const node = await start();
-    const health = healthOf(await open(node));
+    const health = createHealthClient(await open(node));
     await until(async () => (await health.check()) === 'serving');
     const seen: HealthStatus[] = [];
     const loop = async (): Promise<void> => {
       for await (const status of health.watch()) seen.push(status);
     };
-    const ended = codeOf(loop());
+    const ended = getErrorCode(loop());
     await until(() => seen.length === 1);
     await node.close();
     expect(await ended).toBe('Unavailable');
     expect(seen).toEqual(['serving', 'not-serving']);
   });
 
-  it('is had by a server without any group as well, and by none that does not want it', async () => {
+  it('is also available on a server without groups, and can be disabled', async () => {
     const server = later(new RpcServer({ address: '127.0.0.1:0' }));
     addHealth({ server });
     await server.listen();
-    expect(await healthOf(await open(server)).check()).toBe('serving');
+    expect(await createHealthClient(await open(server)).check()).toBe('serving');
     const cluster = await open(await start({ health: false, reflection: false }));
-    expect(await codeOf(healthOf(cluster).check())).toBe('Unimplemented');
-    expect(await codeOf(reflectionOf(cluster).list())).toBe('Unimplemented');
+    expect(await getErrorCode(createHealthClient(cluster).check())).toBe('Unimplemented');
+    expect(await getErrorCode(createReflectionClient(cluster).list())).toBe('Unimplemented');
   });
 });
 
-describe('reflection', () => {
-  it('lists what is registered, as it is now', async () => {
+describe('the reflection service', () => {
+  it('lists the current services and machines', async () => {
     const node = await start({ services: { greeter: { service: new Greeter(), id: 77 } } });
-    const reflection = reflectionOf(await open(node));
+    const reflection = createReflectionClient(await open(node));
     const names = async () => (await reflection.list()).map(({ kind, name }) => `${kind} ${name}`);
     const standard = [`service ${HEALTH_SERVICE}`, `service ${REFLECTION_SERVICE}`];
     const known = ['service decoraft.group.main', 'service greeter', ...standard, 'machine visits'];
-    // A node may have further services of its own.
+    // A node may have additional services.
     expect((await names()).filter((name) => known.includes(name))).toEqual(known);
     node.server.unregister('greeter');
     expect(await names()).not.toContain('service greeter');
@@ -170,9 +170,9 @@ describe('reflection', () => {
     expect(late?.members).toContain('echo');
   });
 
-  it('describes a service with what its methods take and give', async () => {
+  it('describes a service with parameters and results of its methods', async () => {
     const services = { greeter: { service: new Greeter(), id: 77 } };
-    const [greeter] = await reflectionOf(await open(await start({ services }))).describe('greeter');
+    const [greeter] = await createReflectionClient(await open(await start({ services }))).describe('greeter');
     expect(greeter).toMatchObject({ kind: 'service', id: 77, className: 'Greeter' });
     expect(greeter).toHaveProperty(
       'methods',
@@ -191,9 +191,9 @@ describe('reflection', () => {
     expect(greeter?.types).toHaveProperty('Person');
   });
 
-  it('describes a machine with its group, and a service that was not generated by its methods', async () => {
-    const plain = valueService({ greet: (name: string) => `plain ${name}` });
-    const reflection = reflectionOf(await open(await start({ services: { plain } })));
+  it('describes a machine with its group, and a service without generated code by its method names', async () => {
+    const plain = createFunctionService({ greet: (name: string) => `plain ${name}` });
+    const reflection = createReflectionClient(await open(await start({ services: { plain } })));
     const [visits] = await reflection.describe('visits');
     expect(visits).toMatchObject({ kind: 'machine', group: 'main', className: 'Counter' });
     const operations = visits?.kind === 'machine' ? visits.operations : [];
@@ -201,6 +201,6 @@ describe('reflection', () => {
     expect(await reflection.describe('plain')).toMatchObject([
       { kind: 'service', name: 'plain', methods: [{ name: 'greet', kind: 'unary' }], types: {} },
     ]);
-    expect(await codeOf(reflection.describe('nobody'))).toBe('NotFound');
+    expect(await getErrorCode(reflection.describe('nobody'))).toBe('NotFound');
   });
 });

@@ -12,12 +12,12 @@ function logged(thrown: unknown): string {
   }
 }
 
-it('a mistake in a handler is logged with the place where it was thrown, in one line', () => {
+it('an error in a handler is logged in one line, with the place where it was thrown', () => {
   const line = logged(new TypeError('no such field'));
   expect(line).toMatch(/TypeError: no such field\\n +at .*stderr-logger\.test\.ts/);
   expect(line.trimEnd()).not.toContain('\n');
 });
 
-it('an error with a code is its words', () => {
+it('an error with a code is logged by its message only', () => {
   expect(logged(new CodedError('NotFound', 'nobody'))).toMatch(/ thrown="NotFound: nobody"\n$/);
 });

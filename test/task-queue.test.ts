@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 
 const demo = fileURLToPath(new URL('../examples/task-queue/dist/demo.js', import.meta.url));
 
-it('the task queue survives a dead leader and a dead worker, and refuses what a paused worker brings too late', async () => {
+it('the task queue survives the loss of the leader and of a worker, and rejects a late result of a paused worker', async () => {
   const { stdout } = await promisify(execFile)(process.execPath, [demo], { timeout: 110_000 });
   expect(stdout.trim().split('\n')).toEqual([
     expect.stringMatching(/^three nodes and 4 workers run/),
@@ -15,7 +15,7 @@ it('the task queue survives a dead leader and a dead worker, and refuses what a 
     expect.stringMatching(/^worker paused with task 302: \w+$/),
     expect.stringMatching(/^task 301 was done by \w+$/),
     expect.stringMatching(/^task 302 was done by \w+$/),
-    expect.stringMatching(/^\w+ woke up and was refused: its receipt is too old$/),
+    expect.stringMatching(/^\w+ resumed and was rejected: its receipt is too old$/),
     'every task is done: 302 of 302, and the queue is empty',
   ]);
 });

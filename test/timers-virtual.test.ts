@@ -14,10 +14,10 @@ interface Machine {
   schedule(delayMs: number, method: string, ...args: readonly unknown[]): number;
 }
 
-/** A counter whose `add` has itself run again so many milliseconds later, once; more than 5,000 do not go well. */
+/** A counter whose `add` schedules itself again once, after the given milliseconds. More than 5,000 are too many. */
 function lateCounter(): Counter {
   const counter = new Counter();
-  // Not enumerable: no part of the state.
+  // Not enumerable, so not part of the state.
   Object.defineProperty(counter, 'add', {
     value: function add(this: Machine, amount: number): number {
       if (this.context.session !== undefined) return this.schedule(amount, 'add', amount);
@@ -30,13 +30,13 @@ function lateCounter(): Counter {
 }
 
 let cluster: VirtualCluster;
-let told: { readonly level: string; readonly message: string; readonly node: unknown }[];
+let logLines: { readonly level: string; readonly message: string; readonly node: unknown }[];
 let count: CounterClient;
 
 beforeEach(async () => {
-  told = [];
+  logLines = [];
   const log = (level: string, message: string, fields?: Readonly<Record<string, unknown>>): void =>
-    void told.push({ level, message, node: fields?.['node'] });
+    void logLines.push({ level, message, node: fields?.['node'] });
   cluster = await VirtualCluster.start({ tickMs: TICK_MS }, { machine: lateCounter, logger: { log } });
   await cluster.leader();
   count = new CounterClient(await cluster.connect(), 'counter').with({ timeoutMs: 60_000 });
@@ -44,19 +44,19 @@ beforeEach(async () => {
 
 afterEach(() => cluster.close());
 
-it('a timer fires within some two ticks behind its due time where nothing else happens', async () => {
+it('a timer in an idle group fires within about two ticks after its due time', async () => {
   const startMs = cluster.clock.now();
   await cluster.during(count.add(2_000));
   await cluster.until('it has fired everywhere', () => IDS.every((id) => cluster.machine(id).current() > 0));
   const [first] = IDS.map((id) => cluster.machine(id).current());
   expect(first).toBeGreaterThanOrEqual(startMs + 2_000);
-  // The tick that finds it due, and the time that the command itself took to be applied.
+  // The tick at which the timer is due, and the time to apply the command.
   expect(first).toBeLessThan(startMs + 2_000 + 4 * TICK_MS);
   for (const id of IDS) expect(cluster.machine(id).current()).toBe(first);
 });
 
-it('an entry is made for a timer only when one is due, and only one', async () => {
-  // By then the leader has registered the disks of all members.
+it('a timer adds a single entry, when it is due', async () => {
+  // By then, the leader has registered the disks of all members.
   await cluster.pass(2_000);
   await cluster.during(count.add(2_000));
   const { appliedIndex } = cluster.node(await cluster.leader());
@@ -66,7 +66,7 @@ it('an entry is made for a timer only when one is due, and only one', async () =
   expect(cluster.node(await cluster.leader()).appliedIndex).toBe(appliedIndex + 1);
 });
 
-it('the next leader fires what the one before it could not', async () => {
+it('the next leader fires timers that the previous one could not', async () => {
   await cluster.during(count.add(2_000));
   const first = await cluster.leader();
   await cluster.stopNode(first);
@@ -74,9 +74,9 @@ it('the next leader fires what the one before it could not', async () => {
   await cluster.until('it has fired', () => others.every((id) => cluster.machine(id).current() > 0));
 });
 
-it('what a timer throws is a warning of the leader, and of nobody else', async () => {
+it('an error in a timer is logged as a warning by the leader only', async () => {
   const warnings = (): readonly unknown[] =>
-    told.filter(({ message }) => message.startsWith("a timer's command failed"));
+    logLines.filter(({ message }) => message.startsWith("a timer's command failed"));
   await cluster.during(count.add(5_001));
   await cluster.pass(6_000);
   expect(warnings()).toEqual([
@@ -88,7 +88,7 @@ it('what a timer throws is a warning of the leader, and of nobody else', async (
   ]);
 });
 
-it('nobody but the leader lets time pass', async () => {
+it('only the leader advances the time of the log', async () => {
   const { clock, network: transport } = cluster;
   const channel = await cluster.during(
     openChannel(cluster.address(await cluster.leader()), { transport, clock }),

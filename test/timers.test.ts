@@ -6,7 +6,7 @@ import { LeasesClient } from '../examples/lease/src/generated/leases.client.js';
 import { ProcessCluster } from './support/process-cluster.js';
 
 const program = [fileURLToPath(new URL('support/lease-node.mjs', import.meta.url))];
-/** So small that a few leases are a snapshot. */
+/** Small enough that a few leases cause a snapshot. */
 const more = { settings: { snapshotEntries: 20, snapshotTailEntries: 5 } };
 
 let cluster: ProcessCluster;
@@ -25,7 +25,7 @@ interface Expired {
   readonly ordinal: number;
 }
 
-/** All that the nodes have seen expire, over all their lives. */
+/** All expiries that the nodes reported, including those before restarts. */
 function expired(): readonly Expired[] {
   return cluster.nodes.flatMap(({ id, output }) =>
     [...output.matchAll(/^EXPIRED (.*)$/gm)].map(
@@ -38,7 +38,7 @@ async function leases(): Promise<LeasesClient> {
   return new LeasesClient(await cluster.connect(), 'leases', { timeoutMs: 60_000 });
 }
 
-/** Takes so many leases, and leaves. Gives their fences. */
+/** Acquires several leases and disconnects. Returns their fencing tokens. */
 async function acquire(count: number, ttlMs: number): Promise<readonly number[]> {
   const client = await leases();
   const fences: number[] = [];
@@ -49,7 +49,7 @@ async function acquire(count: number, ttlMs: number): Promise<readonly number[]>
   return fences;
 }
 
-/** Waits until these nodes have seen these leases expire: each at one place of the log, which is the same everywhere. */
+/** Waits until these nodes have seen these leases expire, each at a single log index that is equal on all nodes. */
 async function untilExpired(fences: readonly number[], nodes: readonly string[]): Promise<void> {
   const seen = (node: string, fence: number): boolean =>
     expired().some((one) => one.node === node && one.fence === fence);
@@ -96,26 +96,26 @@ async function untilEqual(): Promise<void> {
 
 const ids = (): readonly string[] => cluster.nodes.map(({ id }) => id);
 
-it('fires where no client is left to do anything, once and at one place of the log', async () => {
+it('fires without any clients, once and at a single log index', async () => {
   const fences = await acquire(3, 500);
   await untilExpired(fences, ids());
   await untilEqual();
   expect(await (await leases()).with({ consistency: 'linearizable' }).holderOf('lease-1')).toBeUndefined();
 });
 
-it('fires after the leader was killed that had taken the command', async () => {
+it('fires after the leader that accepted the command was killed', async () => {
   const leader = await cluster.leader();
   const fences = await acquire(3, 1_000);
   await leader.kill();
   const others = ids().filter((id) => id !== leader.id);
   await untilExpired(fences, others);
-  // The one who was dead comes to the same.
+  // The restarted node reaches the same result.
   cluster.startAll();
   await untilExpired(fences, ids());
   await untilEqual();
 });
 
-it('goes on to wait through a snapshot, and a restart of all nodes from it, and fires once', async () => {
+it('survives a snapshot and a restart of all nodes from it, and fires once', async () => {
   const first = await acquire(30, 6_000);
   await until('all nodes have taken a snapshot with leases in it', async () =>
     (await probes()).every(({ snapshot }) => snapshot > 5),
@@ -126,7 +126,7 @@ it('goes on to wait through a snapshot, and a restart of all nodes from it, and 
   for (let number = 30; number < 40; number++) await client.acquire(`lease-${number}`, 'Grace', 500);
   await cluster.disconnect();
   const last = Array.from({ length: 10 }, (_, at) => Math.max(...first) + 1 + at);
-  // What fired before the kill is in a snapshot by now, perhaps; all others fire now, on every node.
+  // Timers that fired before the kill may be in a snapshot by now. All others fire now, on every node.
   await until(
     'all leases have expired somewhere',
     () => {

@@ -1,34 +1,35 @@
 import { compareText } from '@decoraft/base';
 import { dirname, resolve } from 'node:path/posix';
-import { checkClasses } from './check/check.js';
+import type { SourceFile } from 'ts-morph';
+import { checkClasses } from './check/class-checks.js';
 import { emitReference } from './emit/reference.js';
-import { findGeneratedPaths, findSources } from './find-files.js';
-import { readGeneratedFiles } from './generated-files.js';
 import type { CurrentClass } from './lock/lock.js';
-import { currentClasses, planLock } from './lock/plan-lock.js';
-import { Memory } from './memory.js';
+import { currentClasses, planLock } from './lock/update.js';
 import type { ClassModel, NamedClass } from './model.js';
-import { emitClass, planFiles } from './plan.js';
 import { type Finding, sortProblems } from './problem.js';
-import { ClassReader } from './read/class-reader.js';
-import { readSyntaxErrors } from './read/syntax-errors.js';
 import {
   DEFAULT_PATTERNS,
+  findGeneratedPaths,
+  findSources,
   type GeneratedFile,
   type GenerateOptions,
   type GenerateResult,
+  groupByConfiguration,
   type ReferenceResult,
-} from './result.js';
-import { sortByConfiguration } from './tsconfigs.js';
-import { UserProject } from './user-project.js';
+  sharesAliases,
+  UserProject,
+} from './project.js';
+import { ClassReader } from './read/class-reader.js';
+import { readSyntaxErrors } from './read/positions.js';
+import { emitClass, forOtherPackage, planFiles, readGeneratedFiles } from './write-files.js';
 
-/** Generates again and again, and parses only what has changed in between. */
+/** Generates repeatedly; parses only files that changed since the last run. */
 export interface Generator {
-  /** Reads what is on disk now. Writes nothing. */
+  /** Reads the files on disk. Writes nothing. */
   generate(): GenerateResult;
 }
 
-/** Load → read → check → emit, once. Writes nothing: that is `writeFiles`. */
+/** Loads, reads, checks and emits, once. Writes nothing: pass the result to `writeFiles`. */
 export function generate(options: GenerateOptions): GenerateResult {
   return createGenerator(options).generate();
 }
@@ -38,11 +39,12 @@ export function createGenerator(options: GenerateOptions): Generator {
   return {
     generate() {
       const before = last;
-      // Should this run fail, the next one begins anew.
+      // If this run throws, the next one starts from scratch.
       last = new Map();
       const opened = openProjects(options, before);
       const result = generateFrom([...opened.values()], options);
-      // What could not be resolved may be there the next time, and the compiler would not look again.
+      // An import that is missing now may exist in the next run, but the compiler would not look for it
+      // again.
       const isUnresolved = result.problems.some(({ code }) => code === 'type-unresolved');
       if (!isUnresolved) last = opened;
       return result;
@@ -50,50 +52,40 @@ export function createGenerator(options: GenerateOptions): Generator {
   };
 }
 
-/** A part of the user's files that has options of its own. */
+/** The sources that share compiler options. */
 interface OpenProject {
   readonly project: UserProject;
-  readonly memory: Memory;
-  /** The files that the patterns name, absolute, sorted. */
+  readonly cache: GeneratorCache;
+  /** Absolute, sorted. */
   readonly sources: readonly string[];
 }
 
-/** By what configures them; those that were open before with the same options go on. */
+/** Projects by compiler options. Reuses open projects whose options are unchanged. */
 function openProjects(
   options: GenerateOptions,
   before: ReadonlyMap<string, OpenProject>,
 ): ReadonlyMap<string, OpenProject> {
-  const configured = sortByConfiguration(findSources(options), options);
+  const configured = groupByConfiguration(findSources(options), options);
   return new Map(
     configured.map(({ key, tsconfig, sources }) => {
       const known = before.get(key);
       known?.project.refresh();
-      const { project, memory } = known ?? { project: new UserProject(tsconfig), memory: new Memory() };
-      return [key, { project, memory, sources }];
+      const { project, cache } = known ?? {
+        project: new UserProject(tsconfig),
+        cache: new GeneratorCache(),
+      };
+      return [key, { project, cache, sources }];
     }),
   );
 }
 
-/**
- * A reference of all classes, in Markdown; empty while there are problems.
- *
- * @param path Where it will stand, absolute: its links are relative to that.
- */
-export function generateReference(options: GenerateOptions, path: string): ReferenceResult {
-  const opened = [...openProjects(options, new Map()).values()];
-  const { classes, findings } = readAll(opened, options);
-  const { problems, warnings } = bySeverity(findings);
-  const text = problems.length > 0 ? '' : emitReference(classes.filter(isNamed), path);
-  return { problems, warnings, text };
-}
-
 function generateFrom(opened: readonly OpenProject[], options: GenerateOptions): GenerateResult {
-  const { classes, directoryOf, findings, inputs, reads, sources } = readAll(opened, options);
+  const { classes, getDirectory, findings, inputs, reads, sources } = readAll(opened, options);
   const { lockPath } = options;
-  // What is wrong in itself is not compared with what it was.
-  const isSound = sortProblems(findings).every(({ severity }) => severity === 'warning');
-  const lock = isSound && lockPath !== undefined ? planLock(lockPath, classes, sources) : undefined;
-  const { problems, warnings } = bySeverity([...findings, ...(lock?.findings ?? [])]);
+  // The lock is only compared with classes that have no errors.
+  const hasNoErrors = sortProblems(findings).every(({ severity }) => severity === 'warning');
+  const lock = hasNoErrors && lockPath !== undefined ? planLock(lockPath, classes, sources) : undefined;
+  const { problems, warnings } = splitBySeverity([...findings, ...(lock?.findings ?? [])]);
   const found = {
     problems,
     warnings,
@@ -103,27 +95,50 @@ function generateFrom(opened: readonly OpenProject[], options: GenerateOptions):
   if (problems.length > 0) return { ...found, files: [], orphans: [] };
   const { hasLinks = true } = options;
   const files = reads.flatMap((read) =>
-    read.classes
-      .filter(isNamed)
-      .flatMap((model) =>
-        read.memory.filesOf(model, () => emitClass(model, directoryOf(model), { hasLinks })),
-      ),
+    read.classes.filter(isNamed).flatMap((model) =>
+      read.cache.getFiles(model, () => {
+        const directory = getDirectory(model);
+        const hasSameAliases = sharesAliases(model.sourcePath, directory);
+        return emitClass(hasSameAliases ? model : forOtherPackage(model), directory, { hasLinks });
+      }),
+    ),
   );
-  const directories = new Set(classes.map(directoryOf));
+  const directories = new Set(classes.map(getDirectory));
   const existing = readGeneratedFiles(findGeneratedPaths(options, directories));
   const planned = planFiles(files, directories, { existing, sources });
   return { ...found, ...planned, files: [...planned.files, ...(lock?.files ?? [])].toSorted(byPath) };
 }
 
 /**
- * Load → read → check, once: what the classes are now, for whoever compares them with what they were.
+ * Returns a Markdown reference of all classes; empty if there are problems.
  *
- * @param options Of them `lockPath` says what the sources of classes are relative to.
+ * @param path Absolute path of the reference. Links are relative to it.
+ */
+export function generateReference(options: GenerateOptions, path: string): ReferenceResult {
+  const opened = [...openProjects(options, new Map()).values()];
+  const { classes, findings } = readAll(opened, options);
+  const { problems, warnings } = splitBySeverity(findings);
+  const text = problems.length > 0 ? '' : emitReference(classes.filter(isNamed), path);
+  return { problems, warnings, text };
+}
+
+export interface CurrentClasses extends Pick<GenerateResult, 'problems' | 'warnings'> {
+  /** Empty if there are problems. */
+  readonly classes: readonly CurrentClass[];
+  /** Absolute paths of the files that were searched for classes. */
+  readonly sources: ReadonlySet<string>;
+}
+
+/**
+ * Loads, reads and checks, once. Returns the classes as their sources define them now, for comparison with a
+ * lock.
+ *
+ * @param options `lockPath` is the path that class sources are relative to.
  */
 export function readCurrentClasses(options: GenerateOptions & { readonly lockPath: string }): CurrentClasses {
   const opened = [...openProjects(options, new Map()).values()];
   const { classes, findings, sources } = readAll(opened, options);
-  const { problems, warnings } = bySeverity(findings);
+  const { problems, warnings } = splitBySeverity(findings);
   return {
     problems,
     warnings,
@@ -132,44 +147,63 @@ export function readCurrentClasses(options: GenerateOptions & { readonly lockPat
   };
 }
 
-/** What was read and checked. */
-export interface CurrentClasses extends Pick<GenerateResult, 'problems' | 'warnings'> {
-  /** Empty when there are problems. */
-  readonly classes: readonly CurrentClass[];
-  /** Absolute paths of the files that were looked into. */
-  readonly sources: ReadonlySet<string>;
-}
-
 interface ReadAll {
   readonly reads: readonly ReadClasses[];
   readonly classes: readonly ClassModel[];
   readonly findings: readonly Finding[];
   readonly inputs: readonly string[];
   readonly sources: ReadonlySet<string>;
-  /** Where the files of a class go. */
-  readonly directoryOf: (model: ClassModel) => string;
+  /** The output directory of a class. */
+  readonly getDirectory: (model: ClassModel) => string;
 }
 
 function readAll(opened: readonly OpenProject[], options: GenerateOptions): ReadAll {
   const reads = opened.map((project) => readClasses(project, options));
   const classes = reads.flatMap((read) => read.classes).toSorted(bySource);
   const syntaxErrors = reads.flatMap((read) => read.syntaxErrors);
-  const directoryOf = ({ sourcePath }: ClassModel): string =>
+  const getDirectory = ({ sourcePath }: ClassModel): string =>
     options.outDirectory === undefined
       ? `${dirname(sourcePath)}/generated`
       : resolve(options.cwd, options.outDirectory);
-  const isNone = classes.length === 0 && syntaxErrors.length === 0;
+  const isEmpty = classes.length === 0 && syntaxErrors.length === 0;
   return {
     reads,
     classes,
-    findings: [...syntaxErrors, ...checkClasses(classes, directoryOf), ...(isNone ? [noClass(options)] : [])],
+    findings: [
+      ...syntaxErrors,
+      ...checkClasses(classes, getDirectory),
+      ...(isEmpty ? [createNoMachineFinding(options)] : []),
+    ],
     inputs: [...new Set(reads.flatMap((read) => read.inputs))].toSorted(compareText),
     sources: new Set(opened.flatMap((project) => project.sources)),
-    directoryOf,
+    getDirectory,
   };
 }
 
-function bySeverity(findings: readonly Finding[]): Pick<GenerateResult, 'problems' | 'warnings'> {
+interface ReadClasses {
+  readonly classes: readonly ClassModel[];
+  readonly syntaxErrors: readonly Finding[];
+  readonly inputs: readonly string[];
+  readonly cache: GeneratorCache;
+}
+
+/** Skips files with syntax errors, except for reporting these errors. */
+function readClasses({ project, cache, sources }: OpenProject, { cwd }: GenerateOptions): ReadClasses {
+  const files = project.open(sources);
+  const inputs = project.inputs();
+  const reader = new ClassReader(project.project, cwd);
+  const run = cache.startRun(files, inputs);
+  const classes: ClassModel[] = [];
+  const syntaxErrors: Finding[] = [];
+  for (const file of files) {
+    const errors = readSyntaxErrors(project.project, file, cwd);
+    syntaxErrors.push(...errors);
+    if (errors.length === 0) classes.push(...run.getClasses(file, () => reader.read(file)));
+  }
+  return { classes, syntaxErrors, inputs: inputs.map((file) => file.getFilePath()), cache };
+}
+
+function splitBySeverity(findings: readonly Finding[]): Pick<GenerateResult, 'problems' | 'warnings'> {
   const sorted = sortProblems(findings);
   return {
     problems: sorted.filter(({ severity }) => severity === 'error'),
@@ -181,31 +215,7 @@ function byPath(left: GeneratedFile, right: GeneratedFile): number {
   return compareText(left.path, right.path);
 }
 
-/** What was read from one project. */
-interface ReadClasses {
-  readonly classes: readonly ClassModel[];
-  readonly syntaxErrors: readonly Finding[];
-  readonly inputs: readonly string[];
-  readonly memory: Memory;
-}
-
-/** Of a file with syntax errors nothing else is read. */
-function readClasses({ project, memory, sources }: OpenProject, { cwd }: GenerateOptions): ReadClasses {
-  const files = project.open(sources);
-  const inputs = project.inputs();
-  const reader = new ClassReader(project.project, cwd);
-  const remembered = memory.recall(files, inputs);
-  const classes: ClassModel[] = [];
-  const syntaxErrors: Finding[] = [];
-  for (const file of files) {
-    const errors = readSyntaxErrors(project.project, file, cwd);
-    syntaxErrors.push(...errors);
-    if (errors.length === 0) classes.push(...remembered.classesOf(file, () => reader.read(file)));
-  }
-  return { classes, syntaxErrors, inputs: inputs.map((file) => file.getFilePath()), memory };
-}
-
-/** Those of one file stay as they stand there. */
+/** Keeps the order of classes within a file. */
 function bySource(left: ClassModel, right: ClassModel): number {
   return compareText(left.sourcePath, right.sourcePath);
 }
@@ -214,13 +224,90 @@ function isNamed(model: ClassModel): model is NamedClass {
   return model.name !== undefined;
 }
 
-function noClass({ cwd, patterns = [] }: GenerateOptions): Finding {
+function createNoMachineFinding({ cwd, patterns = [] }: GenerateOptions): Finding {
   const globs = patterns.length === 0 ? DEFAULT_PATTERNS : patterns;
   return {
     code: 'no-machine',
     position: undefined,
     subject: '',
-    message: `no machine and no service found in ${globs.toSorted(compareText).join(', ')} below ${cwd}`,
-    remedy: 'Name the files that declare one: `decoraft generate src/key-value.machine.ts`.',
+    message: `no machine or service found in ${globs.toSorted(compareText).join(', ')} below ${cwd}`,
+    remedy: 'Pass the files that declare them: `decoraft generate src/key-value.machine.ts`.',
   };
+}
+
+/** The classes of a file, and the texts of all files that they depend on. */
+interface CachedClasses {
+  readonly texts: ReadonlyMap<string, string>;
+  readonly classes: readonly ClassModel[];
+}
+
+/**
+ * Caches the results of a generator whose options stay the same. A file is read again if its text changed, or
+ * that of a file that it imports or that affects all files. Models are plain data, so they outlive the
+ * compiler's state.
+ */
+export class GeneratorCache {
+  readonly #classes = new Map<string, CachedClasses>();
+  readonly #emitted = new WeakMap<ClassModel, readonly GeneratedFile[]>();
+
+  startRun(sources: readonly SourceFile[], inputs: readonly SourceFile[]): RunCache {
+    const userFiles = new Set(inputs);
+    const closures = new Map(sources.map((source) => [source, getImportClosure(source, userFiles)]));
+    const reached = new Set([...closures.values()].flatMap((closure) => [...closure]));
+    const shared = inputs.filter(
+      (file) => !reached.has(file) || /\bdeclare (global|module)\b/.test(file.getFullText()),
+    );
+    return {
+      getClasses: (source, read) => {
+        const files = [...(closures.get(source) ?? []), ...shared];
+        return this.#getClasses(
+          source,
+          new Map(files.map((file) => [file.getFilePath(), file.getFullText()])),
+          read,
+        );
+      },
+    };
+  }
+
+  #getClasses(
+    source: SourceFile,
+    texts: ReadonlyMap<string, string>,
+    read: () => readonly ClassModel[],
+  ): readonly ClassModel[] {
+    const known = this.#classes.get(source.getFilePath());
+    if (known && areEqual(known.texts, texts)) return known.classes;
+    const classes = read();
+    this.#classes.set(source.getFilePath(), { texts, classes });
+    return classes;
+  }
+
+  /** Returns the generated files of a class; calls `emit` only once for each. */
+  getFiles(
+    model: NamedClass,
+    emit: (model: NamedClass) => readonly GeneratedFile[],
+  ): readonly GeneratedFile[] {
+    const files = this.#emitted.get(model) ?? emit(model);
+    this.#emitted.set(model, files);
+    return files;
+  }
+}
+
+/** The cache as seen by one run. */
+export interface RunCache {
+  getClasses(source: SourceFile, read: () => readonly ClassModel[]): readonly ClassModel[];
+}
+
+/**
+ * Returns a file and the user's files that it imports, directly or not. Libraries are assumed not to change.
+ */
+function getImportClosure(source: SourceFile, userFiles: ReadonlySet<SourceFile>): ReadonlySet<SourceFile> {
+  const found = new Set<SourceFile>([source]);
+  for (const file of found) {
+    for (const next of file.getReferencedSourceFiles()) if (userFiles.has(next)) found.add(next);
+  }
+  return found;
+}
+
+function areEqual(left: ReadonlyMap<string, string>, right: ReadonlyMap<string, string>): boolean {
+  return left.size === right.size && [...left].every(([path, text]) => right.get(path) === text);
 }

@@ -1,63 +1,69 @@
-import type { Position } from './position.js';
+import { stableHash } from '@decoraft/base';
+import type { Position } from './problem.js';
 import type { Definitions, TypeModel } from './type-model.js';
 
-/** The words of Decoraft that make an operation of a member. */
+/** Decorators that turn a member into an operation. */
 export type DecoratorName = 'cmd' | 'qry' | 'sub' | 'rpc';
 
-/** A class that is, or looks as if it should be, a state machine or a service. Plain data: what checks and emitters see. */
+/** A state machine or service, or a class that looks like one. Plain data for checks and emitters. */
 export type ClassModel = MachineModel | ServiceModel;
 
 interface DecoratedClass {
   readonly name: string | undefined;
-  /** Absolute path of the file that declares it. */
+  /** Absolute path of the declaring file. */
   readonly sourcePath: string;
-  /** Where the source has the words of Decoraft from: what is generated takes its own from there as well. */
+  /** The Decoraft modules that the source imports; generated files import the same ones. */
   readonly runtime: RuntimeModel;
   readonly position: Position;
-  /** The name under which the file exports it; `default` for a default export. */
+  /** The name under which the file exports it, or `default`; `undefined` if not exported. */
   readonly exportedName: string | undefined;
   readonly isGeneric: boolean;
-  /** Whether it extends what its kind asks for. */
+  /** Whether it extends `StateMachine` or `RpcService`, directly or not. */
   readonly extendsBase: boolean;
-  /** What of the classes above it could not be read. */
+  /** Why its base classes could not be read completely. */
   readonly baseFault: BaseFaultModel | undefined;
-  /** The JSDoc comment as written. */
+  /** The JSDoc comment, as written. */
   readonly documentation: string | undefined;
-  /** In the order of the source: its own, then those of each class above it. */
+  /** Own members in source order, then inherited ones. */
   readonly members: readonly MemberModel[];
   readonly definitions: Definitions;
 }
 
 export interface BaseFaultModel {
-  /** It could not be followed; or only declarations of it are there, which have no decorators. */
+  /**
+   * `unreadable`: the base expression cannot be resolved to a class. `compiled`: only its declarations exist,
+   * which have no decorators.
+   */
   readonly kind: 'unreadable' | 'compiled';
-  /** Where the class says what it extends. */
+  /** Position of the `extends` clause. */
   readonly position: Position;
-  /** The expression that leads no further, or the name of the class. */
+  /** The unresolved expression, or the name of the compiled class. */
   readonly text: string;
-  /** Public members of the compiled class that may be operations. */
+  /** Public members of the compiled class, which may be operations. */
   readonly members: readonly string[];
 }
 
 export interface MachineModel extends DecoratedClass {
   readonly kind: 'machine';
   readonly state: StateModel;
-  /** What it has itself run later. */
+  /** Its calls of `this.schedule(…)`. */
   readonly schedules: readonly ScheduleModel[];
   readonly version: VersionModel;
-  /** What its code does that is not the same on every replica, each place once. */
+  /** The commands that cannot throw after their first change. Not part of tables or of the lock. */
+  readonly atomicCommands: readonly string[];
+  /** Code that may differ between replicas; each place once. */
   readonly impurities: readonly ImpurityModel[];
-  /** What its queries do to it. */
+  /** Changes of state that are reachable from queries. */
   readonly effects: readonly EffectModel[];
-  /** Of its file, and of the functions elsewhere that its code leads to. */
+  /** `decoraft-allow` comments in its file and in functions that it reaches. */
   readonly allowances: readonly AllowanceModel[];
 }
 
-/** What a machine's state means, and how it becomes of what it meant before. */
+/** The version of a machine's state, and how earlier state is migrated. */
 export interface VersionModel {
-  /** As declared by `static readonly version`; 1 where nothing is. */
+  /** `static readonly version`; 1 if absent. */
   readonly declared: DeclaredVersion;
-  /** The oldest that the class serves itself, by `static readonly oldestVersion`; 1 where nothing is said. */
+  /** The oldest version that the class supports itself: `static readonly oldestVersion`; 1 if absent. */
   readonly oldest: number;
   readonly previous: PreviousModel | undefined;
   readonly migrate: HookModel | undefined;
@@ -67,42 +73,45 @@ export type DeclaredVersion =
   | { readonly kind: 'given'; readonly version: number }
   | { readonly kind: 'unreadable'; readonly text: string; readonly position: Position };
 
-/** `previous()`: what gives the machine of the version before. */
+/** `previous()`, which returns the machine of the preceding version. */
 export interface PreviousModel extends HookModel {
-  /** The class of what it gives, where its type says one. */
+  /** The class that it returns, if known from the source. */
   readonly machine: OlderMachine | undefined;
 }
 
-export interface OlderMachine {
+interface OlderMachine {
   readonly name: string;
   readonly declared: DeclaredVersion;
-  /** Of its file, absolute; `undefined` where that has declarations only: a package brings its own tables. */
+  /**
+   * Absolute path of its file. `undefined` if only declarations exist: a package brings its own operation
+   * tables.
+   */
   readonly sourcePath: string | undefined;
 }
 
 export interface ServiceModel extends DecoratedClass {
   readonly kind: 'service';
-  /** Members that are decorated with @derived, which means nothing in a service. */
+  /** Members decorated with @derived, which has no meaning in a service. */
   readonly derived: readonly { readonly name: string; readonly position: Position }[];
 }
 
 /** The modules that generated code imports. */
 export interface RuntimeModel {
-  /** What machines are written with. */
+  /** Exports `StateMachine`. */
   readonly machine: string;
-  /** What services are written with. */
+  /** Exports `RpcService`. */
   readonly service: string;
   readonly client: string;
 }
 
-/** A call of `this.schedule(…)`. What is computed is `undefined`. */
+/** A call of `this.schedule(…)`. Computed values are `undefined`. */
 export interface ScheduleModel {
-  /** In whose body it stands. */
+  /** The member that contains the call. */
   readonly member: string;
   readonly position: Position;
   readonly delay: LiteralModel | undefined;
   readonly method: LiteralModel | undefined;
-  /** Behind the name of the method, up to the first that is spread. */
+  /** The arguments after the method name, up to the first spread. */
   readonly args: readonly { readonly position: Position; readonly literal: LiteralModel | undefined }[];
   readonly hasSpread: boolean;
 }
@@ -111,15 +120,15 @@ export interface LiteralModel {
   readonly value: string | number | boolean | null | undefined;
 }
 
-/** What snapshots of a machine take, and how. */
+/** The state of a machine that snapshots contain. */
 export interface StateModel {
-  /** Methods that Decoraft calls by itself, most of them for snapshots: those that the class or one above it has. */
+  /** Hooks that the class defines or inherits. */
   readonly hooks: ReadonlyMap<HookName, HookModel>;
-  /** What the names in the types of its fields stand for. */
+  /** Named types used by its fields. */
   readonly definitions: Definitions;
-  /** All fields of the instance but its events: its own, then those of each class above it. */
+  /** All instance fields except events: own ones, then inherited ones. */
   readonly fields: readonly FieldModel[];
-  /** Members that are decorated with @derived and are no fields of the instance, or are something else as well. */
+  /** Members decorated with @derived that are not instance fields, or are also operations. */
   readonly strayDerived: readonly StrayDerivedModel[];
 }
 
@@ -134,14 +143,17 @@ export interface HookModel {
 export interface FieldModel {
   readonly name: string;
   readonly position: Position;
-  /** As the lock keeps it; named types are those of the state, not of the class. `undefined` where it is no state. */
+  /**
+   * The type stored in the lock; its named types are in `StateModel.definitions`. `undefined` if the field is
+   * not part of the state.
+   */
   readonly type: TypeModel | undefined;
-  /** Whether it is only declared: it is not there before something is assigned to it. */
+  /** Declared with `declare`: the field does not exist before it is assigned. */
   readonly isDeclared: boolean;
-  /** Whether nobody but the class can see it: `#name`, and `accessor name`, which is kept under such a name. */
+  /** `#name` or `accessor name`: snapshots cannot read it. */
   readonly isHidden: boolean;
   readonly isDerived: boolean;
-  /** What it may hold that no snapshot can keep; the first that was found. */
+  /** The first value found in its type that snapshots cannot contain. */
   readonly fault: StateFaultModel | undefined;
 }
 
@@ -149,25 +161,25 @@ export type StateFault = 'function' | 'symbol' | 'class' | 'promise' | 'library'
 
 export interface StateFaultModel {
   readonly fault: StateFault;
-  /** How the compiler calls the type. */
+  /** The compiler's name for the type. */
   readonly text: string;
-  /** What leads there from the field: `.entries[]`. */
+  /** Path from the field to the type: `.entries[]`. */
   readonly steps: string;
 }
 
 export interface StrayDerivedModel {
   readonly name: string;
   readonly position: Position;
-  /** What it is beside that: an operation, or no field. */
+  /** Its other role: an operation, or not a field. */
   readonly is: DecoratorName | 'no-field';
 }
 
-/** A machine that has passed the checks. */
+/** Classes that passed the checks. */
 export type NamedMachine = MachineModel & { readonly name: string };
 export type NamedService = ServiceModel & { readonly name: string };
 export type NamedClass = NamedMachine | NamedService;
 
-/** What a member has that no operation may have, as far as the syntax shows it. */
+/** Syntactic properties that operations may not have. */
 export type MemberTrait =
   | 'private'
   | 'protected'
@@ -183,36 +195,36 @@ export interface MemberModel {
   readonly name: string;
   readonly position: Position;
   readonly documentation: string | undefined;
-  /** Decorators of Decoraft, in the order of the source; none for an event that nobody decorated. */
+  /** Decoraft decorators in source order; empty for an undecorated event. */
   readonly decorators: readonly DecoratorModel[];
   readonly form: MemberForm;
   readonly traits: readonly MemberTrait[];
   readonly parameters: readonly ParameterModel[];
-  /** What a method returns, or the value of an event; of a stream, each of its items. */
+  /** The return type, or the value of an event. For a stream, the type of its items. */
   readonly result: TypeModel;
-  /** Whether the method of a service gives one item after the other. */
+  /** Whether a service method returns a stream. */
   readonly isStream: boolean;
   readonly resultPosition: Position;
-  /** What it declares that it throws, in the order of its comment. */
+  /** Errors declared with `@throws`, in the order of the comment. */
   readonly errors: readonly ErrorModel[];
 }
 
 export interface ErrorModel {
   readonly code: string | number;
-  /** `undefined` where it has none. */
+  /** `undefined` if the error has no data. */
   readonly data: TypeModel | undefined;
   readonly isDataOptional: boolean;
   readonly position: Position;
 }
 
-/** An `unreadable-event` is `event(…)` without a function type. */
+/** `unreadable-event`: `event(…)` without a function type. */
 export type MemberForm = 'method' | 'event' | 'unreadable-event' | 'other';
 
 export interface DecoratorModel {
   readonly name: DecoratorName;
   readonly position: Position;
   readonly consistency: OptionModel<string>;
-  /** The name that the operation had first. */
+  /** The original name of a renamed operation. */
   readonly was: OptionModel<string>;
   readonly retired: OptionModel<boolean>;
 }
@@ -221,7 +233,7 @@ export interface DecoratorModel {
 export type OptionModel<Value> =
   | { readonly kind: 'not-given' }
   | { readonly kind: 'given'; readonly value: Value }
-  /** The options are no object literal with a literal in it. */
+  /** The options are not an object literal, or the value is not a literal. */
   | { readonly kind: 'unreadable'; readonly text: string };
 
 export interface ParameterModel {
@@ -229,19 +241,19 @@ export interface ParameterModel {
   readonly position: Position;
   readonly type: TypeModel;
   readonly isOptional: boolean;
-  /** Its type is that of one argument, not of the array. */
+  /** If true, `type` is that of one argument, not of the array. */
   readonly isRest: boolean;
-  /** Whether its argument comes item by item; its type is that of an item. Of services only. */
+  /** Whether the argument is a stream (services only); then `type` is that of an item. */
   readonly isStream: boolean;
   readonly isDestructured: boolean;
 }
 
-/** What a query does that it must not. */
+/** A change of state in a query. */
 export interface EffectModel extends ReachedModel {
   readonly kind: 'assigns' | 'mutates' | 'calls-command' | 'notifies' | 'schedules';
 }
 
-/** In what way code may differ between replicas. */
+/** Reasons why code may differ between replicas. */
 export type ImpurityKind =
   | 'clock'
   | 'random'
@@ -259,18 +271,17 @@ export interface ImpurityModel extends ReachedModel {
   readonly kind: ImpurityKind;
 }
 
-/** An expression that the code of a machine leads to. */
+/** An expression reachable from the code of a machine. */
 export interface ReachedModel {
-  /** The expression as written. */
+  /** The source text of the expression. */
   readonly text: string;
   readonly position: Position;
-  /** From where it is reached. */
   readonly entry: EntryModel;
-  /** The names that lead there, none where the expression stands in the entry itself. */
-  readonly way: readonly StepModel[];
+  /** Calls and constants on the way from the entry; empty if the entry contains the expression. */
+  readonly path: readonly StepModel[];
 }
 
-/** What Decoraft runs of a machine. */
+/** Code of a machine that Decoraft runs. */
 export interface EntryModel {
   readonly role: 'command' | 'query' | 'hook' | 'constructor';
   readonly name: string;
@@ -279,16 +290,36 @@ export interface EntryModel {
 export interface StepModel {
   /** `stamp()`, `new Clock()`, `LIMITS`. */
   readonly name: string;
-  /** Where it is declared. */
+  /** Position of its declaration. */
   readonly position: Position;
 }
 
-/** A comment by which the author allows a line. */
+/** A `decoraft-allow` comment, which permits a problem on one line. */
 export interface AllowanceModel {
   readonly codes: readonly string[];
   readonly reason: string;
-  /** Of the comment. */
+  /** Position of the comment. */
   readonly position: Position;
-  /** Which line it allows. */
+  /** The line that it applies to. */
   readonly line: number;
+}
+
+/** Returns the original name of an operation: `was` of its decorator, or else its current name. */
+export function getFirstName({ decorators, name }: MemberModel): string {
+  const was = decorators[0]?.was;
+  return was?.kind === 'given' ? was.value : name;
+}
+
+/**
+ * Returns the ID by which logs, snapshots and clients identify an operation. Does not change when it is
+ * renamed.
+ */
+export function getOperationId(member: MemberModel): number {
+  return stableHash(getFirstName(member));
+}
+
+/** Whether the operation exists only to replay old log entries. */
+export function isRetired({ decorators }: MemberModel): boolean {
+  const retired = decorators[0]?.retired;
+  return retired?.kind === 'given' && retired.value;
 }

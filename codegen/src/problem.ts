@@ -1,7 +1,16 @@
 import { compareText } from '@decoraft/base';
-import type { Position } from './position.js';
 
-/** All codes, stable across releases. Each has an entry in docs/problems.md. */
+/** A position in a source file. */
+export interface Position {
+  /** Relative to the directory of the run, with forward slashes. */
+  readonly file: string;
+  /** From 1. */
+  readonly line: number;
+  /** From 1. */
+  readonly column: number;
+}
+
+/** All problem codes, stable across releases. Each has an entry in docs/reference/problems. */
 export const PROBLEM_CODES = [
   'no-machine',
   'syntax-error',
@@ -96,31 +105,31 @@ export const PROBLEM_CODES = [
 
 export type ProblemCode = (typeof PROBLEM_CODES)[number];
 
-/** What is generated all the same: the user asked for it, and is told what follows from it. */
+/** Codes that do not prevent generation. */
 const WARNINGS: ReadonlySet<ProblemCode> = new Set<ProblemCode>([
   'allow-unused',
   'previous-not-read',
   'type-unchecked',
 ]);
 
-/** What the checks find. How bad it is depends on nothing but the code. */
+/** A problem without its severity, which follows from the code. */
 export interface Finding {
   readonly code: ProblemCode;
-  /** `undefined` where the problem is the run's and not a place's. */
+  /** `undefined` if the problem concerns the whole run. */
   readonly position: Position | undefined;
-  /** `Class`, or `Class.member`; empty where there is none. */
+  /** `Class` or `Class.member`; empty if there is none. */
   readonly subject: string;
   readonly message: string;
-  /** What to write instead. */
+  /** The recommended fix. */
   readonly remedy: string;
 }
 
-/** An error is why nothing was generated; a warning stops nothing. */
+/** An error prevents generation; a warning does not. */
 export interface Problem extends Finding {
   readonly severity: 'error' | 'warning';
 }
 
-/** In the order of files, lines and columns, each once. */
+/** Removes duplicates and sorts by file, line and column. */
 export function sortProblems(findings: readonly Finding[]): readonly Problem[] {
   const unique = new Map(findings.map((finding) => [JSON.stringify(finding), finding]));
   const problems = [...unique.values()].map((finding): Problem => ({

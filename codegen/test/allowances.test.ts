@@ -32,7 +32,7 @@ const found = ({ problems, warnings }: GenerateResult): readonly string[] =>
     [severity, code, `${position?.file}:${position?.line}`].join(' '),
   );
 
-test('a line that several machines come to is allowed once', () => {
+test('one comment allows a line for all machines that reach it', () => {
   const head = "import { stamp } from './helpers.js';\n";
   const workspace = new Workspace({
     'a.machine.ts': machine('A', 'this.at = stamp();', head),
@@ -42,7 +42,7 @@ test('a line that several machines come to is allowed once', () => {
   expect(found(run(workspace))).toEqual([]);
 });
 
-test('one that allows nothing is a warning once a machine leads to the function around it', () => {
+test('an unused comment in a function is reported once a machine calls the function', () => {
   const workspace = new Workspace({
     'a.machine.ts': machine('A', 'this.at = zero();', "import { zero } from './helpers.js';\n"),
     'helpers.ts': HELPERS,
@@ -50,7 +50,7 @@ test('one that allows nothing is a warning once a machine leads to the function 
   expect(found(run(workspace))).toEqual(['warning allow-unused helpers.ts:7']);
 });
 
-test('what an earlier run allowed is told of as soon as the comment is gone', () => {
+test('removing a comment brings the problem back in the next run', () => {
   const body = 'this.at = Date.now(); // decoraft-allow impure-clock: only shown.';
   const workspace = new Workspace({ 'a.machine.ts': machine('A', body) });
   expect(run(workspace).files).not.toEqual([]);
@@ -59,7 +59,7 @@ test('what an earlier run allowed is told of as soon as the comment is gone', ()
   expect(found(run(workspace))).toEqual(['error impure-clock a.machine.ts:7']);
 });
 
-test('what a helper does is told of as soon as the helper does it', () => {
+test('a change of a helper is checked in the next run', () => {
   const workspace = new Workspace({
     'a.machine.ts': machine('A', 'this.at = zero();', "import { zero } from './helpers.js';\n"),
     'helpers.ts': 'export const zero = (): number => 0;\n',
@@ -70,7 +70,7 @@ test('what a helper does is told of as soon as the helper does it', () => {
   expect(found(run(workspace))).toEqual(['error impure-random helpers.ts:1']);
 });
 
-test('an allowance says nothing about other codes, other lines, and what is no impurity', () => {
+test('a comment applies only to its code and line, and only to impure code', () => {
   const workspace = new Workspace({
     'a.machine.ts': machine(
       'A',

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { codes, run, textOf, Workspace } from './workspace.js';
+import { codes, run, getText, Workspace } from './workspace.js';
 
 const MACHINE = `import { cmd, event, StateMachine, sub } from 'decoraft';
 import { weigh } from './weigh.js';
@@ -22,7 +22,7 @@ const HELPER = `export function weigh(weight: number): number {
 }
 `;
 
-/** A text as it is while somebody writes it: up to a place, and with a piece missing there. */
+/** Yields a text as it looks while being typed: cut off at a position, or with 5 characters missing there. */
 function* unfinished(text: string, every: number): Iterable<string> {
   for (let at = 0; at < text.length; at += every) {
     yield text.slice(0, at);
@@ -30,9 +30,9 @@ function* unfinished(text: string, every: number): Iterable<string> {
   }
 }
 
-test('a generator that goes on lives through whatever is written in between, in machines and in what they import', () => {
+test('a generator survives broken intermediate versions of machines and their imports', () => {
   const workspace = new Workspace({ 'scale.machine.ts': MACHINE, 'weigh.ts': HELPER });
-  const client = textOf(run(workspace), 'scale.client.ts');
+  const client = getText(run(workspace), 'scale.client.ts');
   expect(client).toContain('add(name: string, weight: number)');
   for (const [path, text, every] of [
     ['scale.machine.ts', MACHINE, 41],
@@ -45,7 +45,7 @@ test('a generator that goes on lives through whatever is written in between, in 
     workspace.write(path, text);
     const mended = run(workspace);
     expect(codes(mended)).toEqual([]);
-    expect(textOf(mended, 'scale.client.ts')).toBe(client);
+    expect(getText(mended, 'scale.client.ts')).toBe(client);
   }
 });
 
@@ -56,7 +56,7 @@ test.each([
   "import { Scale } from './scale.machine.js'; export const weigh = (weight: number) => new Scale().add('', weight);",
   'export const { weigh } = { weigh };',
   '',
-])('what a machine imports may go round in circles, or be gone: %s', (helper) => {
+])('imports may be circular or missing: %s', (helper) => {
   const workspace = new Workspace({ 'scale.machine.ts': MACHINE, 'weigh.ts': helper });
-  expect(textOf(run(workspace), 'scale.client.ts')).toContain('add(name: string, weight: number)');
+  expect(getText(run(workspace), 'scale.client.ts')).toContain('add(name: string, weight: number)');
 });

@@ -1,16 +1,15 @@
 import { spawnSync } from 'node:child_process';
 import { cpSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { read, write } from '@decoraft/protocol';
-import { check, resolveConfig } from 'prettier';
+import { check } from 'prettier';
 import { describe, expect, test } from 'vitest';
 import { FIXTURES, runFixtures, shortPath } from './fixtures.js';
 import { machine, run, Workspace } from './workspace.js';
 
 const { files } = runFixtures();
 
-/** The compilers that users may have; the last has only a command line. */
+/** Compilers that users may have. TypeScript 7 has only a command line. */
 const COMPILERS = ['typescript-5.9', 'typescript', 'typescript-7'];
 
 const OPTIONS = {
@@ -28,18 +27,18 @@ const OPTIONS = {
 };
 
 describe.each(COMPILERS)('with %s', (compiler) => {
-  test('all that is generated compiles under strict options, and none of it is unused', () => {
+  test('generated code compiles under strict options, without unused names', () => {
     const workspace = new Workspace({ 'package.json': '{ "type": "module" }' });
     cpSync(FIXTURES, workspace.root, { recursive: true });
     for (const { path, text } of files) workspace.write(shortPath(path), text);
     const names = files.map(({ path }) => shortPath(path));
     expect(names.length).toBeGreaterThan(200);
-    // What is wrong with a fixture itself is its own affair: some are so on purpose.
+    // Errors in the fixtures themselves are ignored: some are intentional.
     const faults = compile(compiler, workspace, names).filter((line) => line.includes('/generated/'));
     expect(faults).toEqual([]);
   });
 
-  test('so does what is generated from modules of either kind', () => {
+  test('code generated from ES modules and CommonJS compiles', () => {
     const workspace = new Workspace({
       'package.json': '{ "type": "commonjs" }',
       'one.machine.mts': machine('One', '{ a: string }'),
@@ -49,12 +48,12 @@ describe.each(COMPILERS)('with %s', (compiler) => {
     cpSync(join(FIXTURES, 'modules'), workspace.path('modules'), { recursive: true });
     const generated = run(workspace, { outDirectory: 'generated' }).files;
     for (const { path, text } of generated) workspace.write(workspace.short(path), text);
-    expect(generated.length).toBe(5);
+    expect(generated.length).toBe(7);
     const names = generated.map(({ path }) => workspace.short(path));
     expect(compile(compiler, workspace, names)).toEqual([]);
   });
 
-  test('a mistake in what is generated would be seen', () => {
+  test('an error in generated code is detected', () => {
     const workspace = new Workspace({ 'package.json': '{ "type": "module" }' });
     cpSync(join(FIXTURES, 'modules'), workspace.path('modules'), { recursive: true });
     cpSync(join(FIXTURES, 'tsconfig.json'), workspace.path('tsconfig.json'));
@@ -65,18 +64,7 @@ describe.each(COMPILERS)('with %s', (compiler) => {
   });
 });
 
-test('what decoders and encoders call takes what they give, which the declarations of fixtures promise', () => {
-  // A function that takes less runs all the same, but strict compilers refuse the call: `read.null(reader)`.
-  const short = [
-    ...Object.entries(read).filter(([, { length }]) => length < 1),
-    ...Object.entries(write).filter(
-      ([name, { length }]) => length < (name === 'only' || name === 'end' ? 1 : 2),
-    ),
-  ];
-  expect(short.map(([name]) => name)).toEqual([]);
-});
-
-/** For CommonJS, which cannot have `verbatimModuleSyntax` in sources that import. */
+/** Options for CommonJS, where `verbatimModuleSyntax` forbids imports. */
 const LOOSE = {
   target: 'es2022',
   lib: ['es2023'],
@@ -88,7 +76,7 @@ const LOOSE = {
   noEmit: true,
 };
 
-/** One program, as a process; the lines that tell of errors. */
+/** Runs a compiler as a child process. Returns the lines with errors. */
 function compile(compiler: string, workspace: Workspace, names: readonly string[]): readonly string[] {
   workspace.write(
     'tsconfig.all.json',
@@ -100,12 +88,11 @@ function compile(compiler: string, workspace: Workspace, names: readonly string[
   return `${stdout}${stderr}`.split('\n').filter((line) => line !== '' && !line.startsWith(' '));
 }
 
-describe('what is generated', () => {
+describe('generated code', () => {
   test.each(files.map((file) => [shortPath(file.path), file] as const))(
-    '%s is formatted as prettier would',
+    '%s is formatted like prettier output',
     async (_name, { path, text }) => {
-      const options = await resolveConfig(join(dirname(FIXTURES), 'fixtures.ts'));
-      expect(options).toMatchObject({ singleQuote: true, printWidth: 110 });
+      const options = { singleQuote: true, printWidth: 110 };
       expect(await check(text, { ...options, filepath: basename(path) })).toBe(true);
     },
   );

@@ -1,3 +1,4 @@
+import { parseTable } from '@decoraft/protocol';
 import { generate, type GeneratedFile, type GenerateResult } from '../src/index.js';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
@@ -5,24 +6,24 @@ import { fileURLToPath } from 'node:url';
 
 export const FIXTURES = fileURLToPath(new URL('./fixtures/', import.meta.url)).replace(/\/$/, '');
 
-/** Every directory with an `input.ts` is a claim. */
+/** Names of the fixtures: directories with an `input.ts`. Each name is a claim. */
 export const claims: readonly string[] = readdirSync(FIXTURES)
   .filter((name) => existsSync(join(FIXTURES, name, 'input.ts')))
   .toSorted();
 
 export interface FixtureRun {
-  /** By claim: the generated files, or the problems. */
+  /** The generated files or the problems, by claim. */
   readonly outcomes: ReadonlyMap<string, Outcome>;
   readonly files: readonly GeneratedFile[];
 }
 
-/** The texts of a claim by the names under which they are expected. */
+/** Texts by file name. */
 export type Outcome = Readonly<Record<string, string>>;
 
 /**
- * Runs claims in two runs: those with problems, and those without.
+ * Runs claims with problems and those without in separate runs.
  *
- * @param root Where the fixtures, or a copy of them, are.
+ * @param root The directory of the fixtures, or of a copy.
  */
 export function runFixtures(among = claims, root = FIXTURES): FixtureRun {
   const all = run(among, root);
@@ -35,9 +36,9 @@ export function runFixtures(among = claims, root = FIXTURES): FixtureRun {
   const { files } = outcomes.size > 0 ? run(sound, root) : all;
   const { warnings } = all;
   for (const claim of sound) {
-    const told = warnings.filter(({ position }) => position?.file.startsWith(`${claim}/`));
-    const texts = told.length > 0 ? { 'expected.warnings.txt': describe(told, claim) } : {};
-    outcomes.set(claim, { ...outcomeOf(files, join(root, claim)), ...texts });
+    const ownWarnings = warnings.filter(({ position }) => position?.file.startsWith(`${claim}/`));
+    const texts = ownWarnings.length > 0 ? { 'expected.warnings.txt': describe(ownWarnings, claim) } : {};
+    outcomes.set(claim, { ...getOutcome(files, join(root, claim)), ...texts });
   }
   return { outcomes, files };
 }
@@ -55,11 +56,11 @@ function describe(problems: GenerateResult['problems'], claim: string): string {
     .join('');
 }
 
-function outcomeOf(files: readonly GeneratedFile[], directory: string): Outcome {
+function getOutcome(files: readonly GeneratedFile[], directory: string): Outcome {
   const own = files
     .filter(({ path }) => dirname(path) === join(directory, 'generated'))
     .filter(({ path }) => basename(path) !== 'operations.ts');
-  const isOnly = own.length === 2;
+  const isOnly = own.length === 3;
   return Object.fromEntries(
     own.map(({ path, text }) => {
       const name = basename(path);
@@ -68,11 +69,19 @@ function outcomeOf(files: readonly GeneratedFile[], directory: string): Outcome 
   );
 }
 
-/** The texts that a claim expects, by name. */
-export function expectedOf(claim: string): Outcome {
+/** Returns the expected texts of a claim, by file name. */
+export function getExpectedOutcome(claim: string): Outcome {
   const directory = join(FIXTURES, claim);
   const names = readdirSync(directory).filter((name) => name.startsWith('expected.'));
   return Object.fromEntries(names.map((name) => [name, readFileSync(join(directory, name), 'utf8')]));
 }
 
 export const shortPath = (path: string): string => relative(FIXTURES, path);
+
+/** Parses the table in a generated file. */
+export function readTable(text: string): ReturnType<typeof parseTable> {
+  // The generated code is what is tested, so it has to run.
+  // oxlint-disable-next-line no-implied-eval, no-new-func, typescript/no-implied-eval
+  const read = new Function(`return ${text.slice(text.indexOf('`\n'))}`) as () => string;
+  return parseTable(read());
+}

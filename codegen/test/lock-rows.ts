@@ -1,12 +1,12 @@
 import type { Rule } from '../src/index.js';
 
-/** A class as it was released, as it is now, and what is said of it. */
+/** A class before and after a change, and the expected result of the comparison. */
 export interface Row {
   readonly claim: string;
-  /** The members of `class Store`; or, where it begins with `class`, a whole file. */
+  /** The members of `class Store`, or a whole file if it begins with `class`. */
   readonly before: string;
   readonly after: string;
-  /** By what it is said of: `rule subject`. */
+  /** Expected changes, as `rule subject`. */
   readonly changes: readonly `${Rule} ${string}`[];
 }
 
@@ -27,43 +27,43 @@ export const ROWS: readonly Row[] = [
     changes: ['operation-added Store.get'],
   },
   {
-    claim: 'a command does not go',
+    claim: 'removing a command breaks the log',
     before: `${PUT} @cmd drop(): void {}`,
     after: PUT,
     changes: ['command-removed Store.drop'],
   },
   {
-    claim: 'nor does one that is retired',
+    claim: 'removing a retired command breaks the log',
     before: `${PUT} @cmd({ retired: true }) drop(): void {}`,
     after: PUT,
     changes: ['command-removed Store.drop'],
   },
   {
-    claim: 'clients miss a query',
+    claim: 'removing a query breaks clients',
     before: `${PUT} @qry get(): number { return 1; }`,
     after: PUT,
     changes: ['query-removed Store.get'],
   },
   {
-    claim: 'subscriptions are in the log',
+    claim: 'removing an event breaks the log',
     before: `${PUT} @sub onPut = event<(key: string) => number>();`,
     after: PUT,
     changes: ['event-removed Store.onPut'],
   },
   {
-    claim: 'a new name says what it was',
+    claim: 'an operation may be renamed with `was`',
     before: PUT,
     after: `@cmd({ was: 'put' }) set(key: string): void {}`,
     changes: ['operation-renamed Store.set'],
   },
   {
-    claim: 'a new name alone is another operation',
+    claim: 'an operation renamed without `was` is another operation',
     before: PUT,
     after: `@cmd set(key: string): void {}`,
     changes: ['renamed-without-was Store.put'],
   },
   {
-    claim: 'of two that are alike nobody knows which is which',
+    claim: 'two renamed operations with the same signature cannot be matched',
     before: `${PUT} @cmd drop(key: string): void {}`,
     after: '@cmd set(key: string): void {} @cmd remove(key: string): void {}',
     changes: [
@@ -74,37 +74,37 @@ export const ROWS: readonly Row[] = [
     ],
   },
   {
-    claim: 'a query under another name is another one to clients',
+    claim: 'renaming a query without `was` breaks clients',
     before: `${PUT} @qry get(): number { return 1; }`,
     after: `${PUT} @qry read(): number { return 1; }`,
     changes: ['query-removed Store.get'],
   },
   {
-    claim: 'an id is for ever',
+    claim: 'an ID never changes',
     before: `@cmd({ was: 'set' }) put(key: string): void {}`,
     after: PUT,
     changes: ['id-changed Store.put'],
   },
   {
-    claim: 'a command that becomes a query is in logs all the same',
+    claim: 'a command cannot become a query: logs contain it',
     before: '@cmd get(): number { return 1; }',
     after: '@qry get(): number { return 1; }',
     changes: ['kind-changed Store.get'],
   },
   {
-    claim: 'clients ask a query that becomes a command in vain',
+    claim: 'a query that becomes a command breaks clients',
     before: '@qry get(): number { return 1; }',
     after: '@cmd get(): number { return 1; }',
     changes: ['query-removed Store.get'],
   },
   {
-    claim: 'what is retired takes no new calls',
+    claim: 'retiring an operation breaks clients',
     before: PUT,
     after: '@cmd({ retired: true }) put(key: string): void {}',
     changes: ['operation-retired Store.put'],
   },
   {
-    claim: 'what was retired may be called again',
+    claim: 'a retired operation may be revived',
     before: '@cmd({ retired: true }) put(key: string): void {}',
     after: PUT,
     changes: ['operation-revived Store.put'],
@@ -116,175 +116,175 @@ export const ROWS: readonly Row[] = [
     changes: ['arguments-widened Store.put'],
   },
   {
-    claim: 'a parameter that must be given is in no old entry',
+    claim: 'a required parameter cannot be added: old log entries lack it',
     before: PUT,
     after: '@cmd put(key: string, ttl: number): void {}',
     changes: ['parameter-required Store.put'],
   },
   {
-    claim: 'a parameter does not go',
+    claim: 'a parameter cannot be removed',
     before: '@cmd put(key: string, ttl: number): void {}',
     after: PUT,
     changes: ['command-arguments Store.put'],
   },
   {
-    claim: 'a parameter may take more',
+    claim: 'the type of a parameter may be widened',
     before: PUT,
     after: '@cmd put(key: string | number): void {}',
     changes: ['arguments-widened Store.put'],
   },
   {
-    claim: 'a parameter may not take less',
+    claim: 'the type of a parameter cannot be narrowed',
     before: '@cmd put(key: string | number): void {}',
     after: PUT,
     changes: ['command-arguments Store.put'],
   },
   {
-    claim: 'parameters keep their places, though their types are alike',
+    claim: 'parameters of the same type cannot be reordered',
     before: '@cmd move(from: string, to: string): void {}',
     after: '@cmd move(to: string, from: string): void {}',
     changes: ['parameters-reordered Store.move'],
   },
   {
-    claim: 'a parameter may be called otherwise',
+    claim: 'a parameter may be renamed',
     before: PUT,
     after: '@cmd put(name: string): void {}',
     changes: ['parameter-renamed Store.put'],
   },
   {
-    claim: 'queries are in no log',
+    claim: 'a required parameter of a query breaks clients only',
     before: '@qry get(key: string): number { return 1; }',
     after: '@qry get(key: string, at: number): number { return 1; }',
     changes: ['query-arguments Store.get'],
   },
   {
-    claim: 'clients do not know what else comes back',
+    claim: 'widening a result breaks clients',
     before: '@qry get(): number { return 1; }',
     after: '@qry get(): number | undefined { return 1; }',
     changes: ['result-changed Store.get'],
   },
   {
-    claim: 'less may come back',
+    claim: 'a result may be narrowed',
     before: '@qry get(): number | undefined { return 1; }',
     after: '@qry get(): number { return 1; }',
     changes: ['result-narrowed Store.get'],
   },
   {
-    claim: 'subscriptions select by what they were',
+    claim: 'the parameters of an event cannot change: subscriptions contain them',
     before: `${PUT} @sub onPut = event<(key: string) => number>();`,
     after: `${PUT} @sub onPut = event<(key: string, more: string) => number>();`,
     changes: ['event-parameters Store.onPut'],
   },
   {
-    claim: 'an event tells no more than it did',
+    claim: 'the value of an event cannot be widened',
     before: `${PUT} @sub onPut = event<(key: string) => number>();`,
     after: `${PUT} @sub onPut = event<(key: string) => number | string>();`,
     changes: ['event-value Store.onPut'],
   },
   {
-    claim: 'nor less, for what was notified is still to come',
+    claim: 'the value of an event cannot be narrowed: undelivered events have the old type',
     before: `${PUT} @sub onPut = event<(key: string) => number | string>();`,
     after: `${PUT} @sub onPut = event<(key: string) => number>();`,
     changes: ['event-value Store.onPut'],
   },
   {
-    claim: 'a field that the constructor makes is in no older snapshot',
+    claim: 'a field may be added',
     before: PUT,
     after: `${PUT} count = 0;`,
     changes: ['field-added Store.count'],
   },
   {
-    claim: 'one that may be undefined is there all the same',
+    claim: 'a field without an initialiser may be added',
     before: PUT,
     after: `${PUT} note?: string;`,
     changes: ['field-added Store.note'],
   },
   {
-    claim: 'one that is only declared is not there before it is assigned',
+    claim: 'a field may be added with `declare`',
     before: PUT,
     after: `${PUT} declare note?: string;`,
     changes: ['field-declared Store.note'],
   },
   {
-    claim: 'a field does not go',
+    claim: 'a field cannot be removed',
     before: `${PUT} count = 0;`,
     after: PUT,
     changes: ['field-removed Store.count'],
   },
   {
-    claim: 'nor out of the state',
+    claim: 'a field cannot become derived',
     before: `${PUT} count = 0;`,
     after: `${PUT} @derived count = 0; override restored(): void { this.count = 0; }`,
     changes: ['field-removed Store.count'],
   },
   {
-    claim: 'a field keeps its type',
+    claim: 'the type of a field cannot change',
     before: `${PUT} readonly entries = new Map<string, number>();`,
     after: `${PUT} readonly entries = new Map<string, string>();`,
     changes: ['field-changed Store.entries'],
   },
   {
-    claim: 'the type of a field may hold more',
+    claim: 'the type of a field may be widened',
     before: `${PUT} readonly entries = new Map<string, { a: number }>();`,
     after: `${PUT} readonly entries = new Map<string, { a: number; b?: string }>();`,
     changes: ['field-widened Store.entries'],
   },
   {
-    claim: 'memory is what it is',
+    claim: 'the kind of a typed array cannot change',
     before: `${PUT} bytes = new Float64Array(1);`,
     after: `${PUT} bytes = new Float32Array(1);`,
     changes: ['field-changed Store.bytes'],
   },
   {
-    claim: 'fields keep their order',
+    claim: 'fields may be reordered',
     before: `${PUT} a = 1; b = 1;`,
     after: `${PUT} b = 1; a = 1;`,
-    changes: ['fields-reordered Store'],
+    changes: [],
   },
   {
-    claim: 'a class may begin to write its snapshots itself',
+    claim: 'a class cannot add snapshot() and restore() at the same version',
     before: `${PUT} a = 1;`,
     after: `${PUT} a = 'x'; ${HOOKS}`,
     changes: ['snapshot-own Store'],
   },
   {
-    claim: 'and does not end it',
+    claim: 'a class cannot remove snapshot() and restore()',
     before: `${PUT} a = 1; ${HOOKS}`,
     after: `${PUT} a = 1;`,
     changes: ['snapshot-gone Store'],
   },
   {
-    claim: 'a name is what clients import',
+    claim: 'a machine may be renamed',
     before: machine(PUT),
     after: machine(PUT).replace('Store', 'Storage'),
     changes: ['machine-renamed Storage'],
   },
   {
-    claim: 'a class may come',
+    claim: 'a machine may be added',
     before: '',
     after: machine('@cmd appear(): void {}'),
     changes: ['machine-added Store'],
   },
   {
-    claim: 'a class does not go',
+    claim: 'a machine cannot be removed',
     before: machine('@cmd vanish(): void {}'),
     after: '',
     changes: ['machine-removed Store'],
   },
   {
-    claim: 'a version does not go back',
+    claim: 'a version cannot be lowered',
     before: version(2, 'Store', PUT),
     after: machine(PUT),
     changes: ['version-lowered Store'],
   },
   {
-    claim: 'a class may serve the version before as well',
+    claim: 'a class may support the preceding version as well',
     before: machine(PUT),
     after: version(2, 'Store', PUT),
     changes: ['version-raised Store'],
   },
   {
-    claim: 'then it has all that logs hold of it',
+    claim: 'a class that supports the preceding version must keep its operations and fields',
     before: machine(`${PUT} a = 1;`),
     after: version(2, 'Store', '@cmd set(key: number): void {} a = "x";'),
     changes: [
@@ -295,41 +295,41 @@ export const ROWS: readonly Row[] = [
     ],
   },
   {
-    claim: 'a class that no longer serves an old version breaks groups at it',
+    claim: 'dropping support for a version breaks groups that use it',
     before: machine(PUT),
     after: version(3, 'Store', `static override readonly oldestVersion = 2; ${PUT}`),
     changes: ['version-unserved Store', 'version-raised Store'],
   },
   {
-    claim: 'the old class runs what logs hold, and the state is migrated',
+    claim: 'with previous() and migrate(), operations and fields may change',
     before: machine(`${PUT} a = 1;`),
     after: `${machine(`${PUT} a = 1;`).replace('Store', 'Store1')}
       export ${version(2, 'Store', `@cmd put(key: number): void {} a = "x"; ${PREVIOUS} ${MIGRATE}`)}`,
     changes: ['operation-superseded Store.put', 'version-raised Store', 'machine-added Store1'],
   },
   {
-    claim: 'a state of another type is migrated',
+    claim: 'changed fields need migrate()',
     before: machine(`${PUT} a = 1;`),
     after: `${machine(`${PUT} a = 1;`).replace('Store', 'Store1')}
       export ${version(2, 'Store', `${PUT} a = "x"; ${PREVIOUS}`)}`,
     changes: ['migrate-missing Store', 'version-raised Store', 'machine-added Store1'],
   },
   {
-    claim: 'a field may come with a version, for it begins as the constructor says',
+    claim: 'a new version may add a field without migrate()',
     before: machine(`${PUT} a = 1;`),
     after: `${machine(`${PUT} a = 1;`).replace('Store', 'Store1')}
       export ${version(2, 'Store', `${PUT} b = 1; a = 1; ${PREVIOUS}`)}`,
     changes: ['version-raised Store', 'machine-added Store1'],
   },
   {
-    claim: 'the old class is what it was',
+    claim: 'the class in previous() cannot change',
     before: machine(`${PUT} a = 1;`),
     after: `${machine(`@cmd put(key: number): void {} a = 1;`).replace('Store', 'Store1')}
       export ${version(2, 'Store', `${PUT} a = 1; ${PREVIOUS}`)}`,
     changes: ['command-arguments Store1.put', 'version-raised Store', 'machine-added Store1'],
   },
   {
-    claim: 'a version may be skipped, as long as the way leads to it',
+    claim: 'previous() may lead over several versions',
     before: machine(`${PUT} a = 1;`),
     after: `${machine(`${PUT} a = 1;`).replace('Store', 'Store0')}
       export ${version(2, 'Store1', `${PUT} ${PREVIOUS.replace('Store1', 'Store0')}`)}
@@ -337,14 +337,14 @@ export const ROWS: readonly Row[] = [
     changes: ['version-raised Store', 'machine-added Store0', 'machine-added Store1'],
   },
   {
-    claim: 'methods of services may be added, widened and narrowed in what they give',
+    claim: 'service methods may be added, accept more and return less',
     before: 'class Store extends RpcService { @rpc get(key: string): number | string { return 1; } }',
     after:
       'class Store extends RpcService { @rpc get(key: string, at?: number): number { return 1; } @rpc all(): void {} }',
     changes: ['operation-added Store.all', 'arguments-widened Store.get', 'result-narrowed Store.get'],
   },
   {
-    claim: 'services are in no log, but clients call them',
+    claim: 'other changes of service methods break clients',
     before:
       'class Store extends RpcService { @rpc get(key: string): number { return 1; } @rpc all(): void {} @rpc list(): number[] { return []; } @rpc send(items: AsyncIterable<number>): void {} }',
     after:
@@ -358,19 +358,19 @@ export const ROWS: readonly Row[] = [
     ],
   },
   {
-    claim: 'a service may come',
+    claim: 'a service may be added',
     before: '',
     after: 'class Store extends RpcService { @rpc appear(): void {} }',
     changes: ['service-added Store'],
   },
   {
-    claim: 'a service does not go unnoticed',
+    claim: 'removing a service breaks clients',
     before: 'class Store extends RpcService { @rpc all(): void {} }',
     after: '',
     changes: ['service-removed Store'],
   },
   {
-    claim: 'nor changes its name',
+    claim: 'a service may be renamed',
     before: 'class Store extends RpcService { @rpc all(): void {} }',
     after: 'class Storage extends RpcService { @rpc all(): void {} }',
     changes: ['service-renamed Storage'],

@@ -7,18 +7,18 @@ import { Workspace } from './workspace.js';
 
 const IMPORTS = `import { cmd, derived, event, qry, rpc, RpcService, StateMachine, sub } from 'decoraft';\n`;
 
-/** The file of a row. Names of classes get its number, so that all rows are read at once. */
-function sourceOf(text: string, at: number): string {
+/** Returns the file for a row. Class names contain the row number, so that one run can read all rows. */
+function getSource(text: string, at: number): string {
   if (text === '') return IMPORTS;
   const whole = text.startsWith('class') ? text : `class Store extends StateMachine { ${text} }`;
   return `${IMPORTS}export ${whole.replaceAll(/\b(Store|Storage)(\d?)\b/g, `$1$2_${at}_`)}\n`;
 }
 
-function changesOf(rows: readonly Row[]): readonly (readonly Change[])[] {
+function getChanges(rows: readonly Row[]): readonly (readonly Change[])[] {
   const workspace = new Workspace({ 'package.json': '{}' });
   const options = { cwd: workspace.root, lockPath: workspace.path('decoraft.lock.json') };
   const write = (side: 'before' | 'after'): void => {
-    for (const [at, row] of rows.entries()) workspace.write(`r${at}.machine.ts`, sourceOf(row[side], at));
+    for (const [at, row] of rows.entries()) workspace.write(`r${at}.machine.ts`, getSource(row[side], at));
   };
   write('before');
   const result = generate(options);
@@ -34,11 +34,11 @@ function changesOf(rows: readonly Row[]): readonly (readonly Change[])[] {
   });
 }
 
-/** All rows in one run: the compiler takes half a second to open. */
-let known: readonly (readonly Change[])[] | undefined;
-const found = (): readonly (readonly Change[])[] => (known ??= changesOf(ROWS));
+/** Compares all rows in one run, because creating a compiler takes half a second. */
+let cachedChanges: readonly (readonly Change[])[] | undefined;
+const found = (): readonly (readonly Change[])[] => (cachedChanges ??= getChanges(ROWS));
 
-describe('what a change of a class does', () => {
+describe('a change of a class', () => {
   test.each(ROWS.map((row, at) => [row.claim, row, at] as const))('%s', (_claim, row, at) => {
     const own = found()[at] ?? [];
     expect(own.map(({ rule, subject }) => `${rule} ${subject}`).toSorted()).toEqual(row.changes.toSorted());
@@ -49,35 +49,38 @@ describe('what a change of a class does', () => {
     expect(Object.keys(RULES).filter((rule) => !shown.has(rule))).toEqual([]);
   });
 
-  test('what breaks has a remedy, and what is safe needs none', () => {
+  test('exactly the breaking changes have a remedy', () => {
     for (const change of found().flat()) {
       expect([change.rule, change.remedy === undefined]).toEqual([change.rule, change.verdict === 'safe']);
     }
   });
 });
 
-describe('docs/evolution.md', () => {
-  const page = readFileSync(fileURLToPath(new URL('../../docs/evolution.md', import.meta.url)), 'utf8');
+describe('docs', () => {
+  const read = (path: string): string =>
+    readFileSync(fileURLToPath(new URL(`../../docs/${path}`, import.meta.url)), 'utf8');
 
   const example =
     /<!-- before -->\n\n```ts\nexport ([^]+?)\n```[^]+?<!-- after: (.+) -->\n\n```ts\nexport ([^]+?)\n```/g;
-  const rows = [...page.matchAll(example)].map(([, before = '', changes = '', after = ''], at): Row => ({
-    claim: `example ${at + 1}`,
-    before,
-    after,
-    changes: changes.split(', ') as Row['changes'],
-  }));
+  const rows = [...read('concepts/evolution.md').matchAll(example)].map(
+    ([, before = '', changes = '', after = ''], at): Row => ({
+      claim: `example ${at + 1}`,
+      before,
+      after,
+      changes: changes.split(', ') as Row['changes'],
+    }),
+  );
 
-  test('shows changes as the check sees them', () => {
-    const shown = changesOf(rows).map((own) =>
+  test('shows the same changes as the check', () => {
+    const shown = getChanges(rows).map((own) =>
       own.map(({ rule, subject }) => `${rule} ${subject}`).toSorted(),
     );
     expect(shown).toEqual(rows.map(({ changes }) => changes.toSorted()));
     expect(rows.length).toBe(4);
   });
 
-  test('has each rule with its verdict, its reason and its remedy, and no other', () => {
-    const sections = page.split(/^### /m).slice(1);
+  test('lists each rule with its verdict, reason and remedy', () => {
+    const sections = read('reference/changes.md').split(/^## /m).slice(1);
     const entries = sections.flatMap((section) => {
       const [verdict = ''] = section.split('\n');
       return [...section.matchAll(/^- `([a-z-]+)`: (.+)$/gm)].map(([, rule, words]) => [

@@ -1,12 +1,16 @@
 import type { Schema } from '@decoraft/protocol';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { lockPathOf, LockSyntaxError, writeFiles } from '../src/index.js';
+import { findLockPath, LockSyntaxError, writeFiles } from '../src/index.js';
+import {
+  lockText,
+  readLock,
+  readSignature,
+  readType,
+  signatureText,
+  typeText,
+} from '../src/lock/lock-text.js';
 import type { Lock, LockedOperation } from '../src/lock/lock.js';
-import { readLock } from '../src/lock/lock-reader.js';
-import { lockText } from '../src/lock/lock-text.js';
-import { readSignature, readType } from '../src/lock/type-reader.js';
-import { signatureText, typeText } from '../src/lock/type-text.js';
 import { run as generate, Workspace } from './workspace.js';
 
 const name = fc.oneof(
@@ -58,7 +62,7 @@ const { schema } = fc.letrec<{ schema: Schema; element: Schema }>((tie) => ({
 const parameter = fc.record({ name, schema, optional: fc.boolean() });
 
 describe('the text of a type', () => {
-  test('is read as what was written', () => {
+  test('is parsed to the original type', () => {
     fc.assert(
       fc.property(schema, (given) => {
         expect(readType(typeText(given))).toEqual(given);
@@ -66,7 +70,7 @@ describe('the text of a type', () => {
     );
   });
 
-  test('of a signature, too', () => {
+  test('and of a signature is parsed to the original', () => {
     const signature = fc.record(
       { name, parameters: fc.array(parameter, { maxLength: 3 }), rest: parameter, result: schema },
       { requiredKeys: ['name', 'parameters', 'result'] },
@@ -79,17 +83,17 @@ describe('the text of a type', () => {
   });
 
   test.each([
-    ['key: string', 'has `:` where it means nothing'],
-    ['Map<string', 'ends too early'],
-    ['[string, ...number]', 'has a rest that is no array'],
-    ['string §', 'cannot be read from `§` on'],
-    ['', 'ends too early'],
-  ])('%j is none', (text, words) => {
-    expect(() => readType(text)).toThrow(words);
+    ['key: string', 'has an unexpected `:`'],
+    ['Map<string', 'has an incomplete type'],
+    ['[string, ...number]', 'has a rest element that is not an array'],
+    ['string §', 'has an invalid token at `§`'],
+    ['', 'has an incomplete type'],
+  ])('%j is invalid', (text, message) => {
+    expect(() => readType(text)).toThrow(message);
     expect(() => readType(text)).toThrow(LockSyntaxError);
   });
 
-  test('names where the stream of a method stands', () => {
+  test('contains the position of a stream parameter', () => {
     const text = 'send(room: string, items: AsyncIterable<number>, more?: string): void';
     const signature = readSignature(text);
     expect(signature.source).toEqual({ name: 'items', at: 1, item: { kind: 'number' } });
@@ -133,7 +137,7 @@ describe('the text of a lock', () => {
     ],
   };
 
-  test('is read as what was written, and stands in an order of its own', () => {
+  test('is parsed to the original, and is sorted', () => {
     const [store, api] = lock.classes;
     expect(readLock(lockText(lock))).toEqual({ classes: [api, store] });
     expect(lockText({ classes: lock.classes.toReversed() })).toBe(lockText(lock));
@@ -146,16 +150,13 @@ describe('the text of a lock', () => {
   });
 
   test.each([
-    ['<<<<<<< ours\n{}', 'has marks of a merge in it'],
-    ['{', 'is no JSON'],
-    ['{ "format": 2 }', 'has format 2, and this Decoraft reads 1'],
-    ['{ "format": 1 }', 'is not as `decoraft generate` writes it: classes should be a list'],
-    [
-      '{ "format": 1, "classes": [{ "machine": "A" }] }',
-      'is not as `decoraft generate` writes it: source should be a text',
-    ],
-  ])('%j is none', (text, words) => {
-    expect(() => readLock(text)).toThrow(words);
+    ['<<<<<<< ours\n{}', 'contains merge conflict markers'],
+    ['{', 'is not valid JSON'],
+    ['{ "format": 2 }', 'has format 2, but this version of Decoraft reads format 1'],
+    ['{ "format": 1 }', 'is invalid: classes must be an array'],
+    ['{ "format": 1, "classes": [{ "machine": "A" }] }', 'is invalid: source must be a string'],
+  ])('%j is invalid', (text, message) => {
+    expect(() => readLock(text)).toThrow(message);
   });
 });
 
@@ -164,8 +165,8 @@ const store = (body: string, version = 1): string =>
   `export class Store extends StateMachine { static override readonly version = ${version}; ${body} }\n`;
 const PUT = '@cmd put(key: string): void {}';
 
-/** Generates, and gives the lines of the lock that begin with `{` or name a version; or the problems. */
-function lockOf(workspace: Workspace): readonly string[] {
+/** Generates, and returns the lines of the lock that begin with `{` or contain a version; or the problems. */
+function generateLockLines(workspace: Workspace): readonly string[] {
   const result = generate(workspace, { lockPath: workspace.path('decoraft.lock.json') });
   writeFiles(result);
   if (result.problems.length > 0) {
@@ -174,36 +175,36 @@ function lockOf(workspace: Workspace): readonly string[] {
   const lines = workspace.read('decoraft.lock.json').split('\n');
   return lines
     .map((line) => line.trim().replace(/,$/, ''))
-    .filter((line) => /^\{ |version|until|"a"/.test(line));
+    .filter((line) => /^\{ |"version"|until|"a"/.test(line));
 }
 
 describe('generating', () => {
-  test('follows the source at the same version, and keeps the names that operations had', () => {
+  test('updates the lock at the same version, and keeps former names of operations', () => {
     const workspace = new Workspace({ 'a.machine.ts': store(`${PUT} @cmd drop(): void {}`) });
-    lockOf(workspace);
+    generateLockLines(workspace);
     workspace.write('a.machine.ts', store(`@cmd({ was: 'put' }) set(key: number): void {}`));
-    expect(lockOf(workspace)).toEqual([
+    expect(generateLockLines(workspace)).toEqual([
       '"version": 1',
       '{ "id": 2071827952, "kind": "cmd", "signature": "set(key: number): void", "was": ["put"] }',
     ]);
     workspace.write('a.machine.ts', store(`@cmd({ was: 'put' }) write(key: number): void {}`));
-    expect(lockOf(workspace)).toEqual([
+    expect(generateLockLines(workspace)).toEqual([
       '"version": 1',
       '{ "id": 2071827952, "kind": "cmd", "signature": "write(key: number): void", "was": ["put", "set"] }',
     ]);
     workspace.write('a.machine.ts', store(`@cmd({ was: 'set' }) write(key: number): void {}`));
-    expect(lockOf(workspace)).toEqual([
-      'was-not-first Store.write was set, but that was put before: it is known by its first name',
+    expect(generateLockLines(workspace)).toEqual([
+      "was-not-first Store.write has `was: 'set'`, but set is not its first name: logs identify it as put",
     ]);
     workspace.write('a.machine.ts', store(`@cmd({ was: 'putt' }) write(key: number): void {}`));
-    expect(lockOf(workspace)).toEqual([
-      'was-unknown Store.write was putt, which no operation of Store in the lock was ever called',
+    expect(generateLockLines(workspace)).toEqual([
+      "was-unknown Store.write has `was: 'putt'`, but no operation of Store in the lock ever had this name",
     ]);
   });
 
-  test('freezes what a raised version supersedes, and nothing else', () => {
+  test('keeps operations and fields that a raised version replaces', () => {
     const workspace = new Workspace({ 'a.machine.ts': store(`a = 1; ${PUT} @cmd drop(): void {}`) });
-    lockOf(workspace);
+    generateLockLines(workspace);
     workspace.write('a.machine.ts', store(`a = ''; @cmd put(key: number): void {} @cmd drop(): void {}`, 2));
     const raised = [
       '"version": 2',
@@ -214,44 +215,44 @@ describe('generating', () => {
       '{ "id": 2071827952, "kind": "cmd", "signature": "put(key: string): void" }',
       '"a": "number"',
     ];
-    const found = lockOf(workspace);
+    const found = generateLockLines(workspace);
     expect(found.map((line) => line.replace(/"id": \d+/, '"id"'))).toEqual(
       raised.map((line) => line.replace(/"id": \d+/, '"id"')),
     );
-    expect(lockOf(workspace)).toEqual(found);
+    expect(generateLockLines(workspace)).toEqual(found);
     workspace.write('a.machine.ts', store(`a = ''; @cmd drop(): void {}`, 2));
-    expect(lockOf(workspace).at(-1)).toBe('"a": "number"');
+    expect(generateLockLines(workspace).at(-1)).toBe('"a": "number"');
     workspace.write('a.machine.ts', store(PUT));
-    expect(lockOf(workspace)).toEqual([
-      'version-lowered Store is version 1 here, and was version 2 in the lock',
+    expect(generateLockLines(workspace)).toEqual([
+      'version-lowered Store is version 1, but the lock has version 2',
     ]);
   });
 
-  test('lets no operation go with a raised version, unless the old class is kept', () => {
+  test('rejects a raised version without an old operation, unless previous() has it', () => {
     const workspace = new Workspace({
       'a.machine.ts': store(`${PUT} @cmd drop(): void {} @qry get(): void {}`),
     });
-    lockOf(workspace);
+    generateLockLines(workspace);
     workspace.write('a.machine.ts', store(PUT, 2));
-    expect(lockOf(workspace)).toEqual([
-      'operation-gone Store.drop was a @cmd of version 1, and logs may hold it: version 2 has nothing in its place',
+    expect(generateLockLines(workspace)).toEqual([
+      'operation-gone Store.drop was a @cmd in version 1, and logs may contain it, but version 2 does not have it',
     ]);
     const previous = 'override previous(): StateMachine { return new Store1(); }';
     const old = 'export class Store1 extends StateMachine { @cmd put(key: string): void {} }';
     workspace.write('a.machine.ts', store(`${PUT} ${previous}`, 2) + old);
-    expect(lockOf(workspace)[0]).toBe('"version": 2');
+    expect(generateLockLines(workspace)[0]).toBe('"version": 2');
   });
 
-  test('lets nothing else have an id that an older version used', () => {
+  test('rejects an operation with the ID of another kind in an older version', () => {
     const workspace = new Workspace({ 'a.machine.ts': store(PUT) });
-    lockOf(workspace);
+    generateLockLines(workspace);
     workspace.write('a.machine.ts', store('@qry put(key: string): void {}', 2));
-    expect(lockOf(workspace)).toEqual([
-      'operation-reused Store.put is a @qry, but was the @cmd put up to version 1: logs and clients would take the one for the other',
+    expect(generateLockLines(workspace)).toEqual([
+      'operation-reused Store.put is a @qry, but was the @cmd put up to version 1: logs and clients would confuse them',
     ]);
   });
 
-  test('leaves alone what another run has read, and drops what is gone', () => {
+  test('keeps classes of other runs, and drops those of deleted files', () => {
     const workspace = new Workspace({
       'a.machine.ts': store(PUT),
       'b.machine.ts': store('@cmd other(): void {}').replace('Store', 'Other'),
@@ -259,7 +260,7 @@ describe('generating', () => {
     const lockPath = workspace.path('decoraft.lock.json');
     const machines = (): unknown[] =>
       readLock(workspace.read('decoraft.lock.json')).classes.map(({ name: found }) => found);
-    lockOf(workspace);
+    generateLockLines(workspace);
     writeFiles(generate(workspace, { lockPath, patterns: ['a.machine.ts'] }));
     expect(machines()).toEqual(['Other', 'Store']);
     workspace.remove('b.machine.ts');
@@ -267,39 +268,51 @@ describe('generating', () => {
     expect(machines()).toEqual(['Store']);
   });
 
-  test('keeps what is known of a class that has another name or another file', () => {
+  test('keeps the history of a class that was renamed or moved', () => {
     const workspace = new Workspace({ 'a.machine.ts': store(PUT) });
-    lockOf(workspace);
+    generateLockLines(workspace);
     workspace.write('a.machine.ts', store(`@cmd({ was: 'put' }) set(key: string): void {}`));
-    lockOf(workspace);
+    generateLockLines(workspace);
     workspace.write(
       'a.machine.ts',
       store(`@cmd({ was: 'put' }) write(key: string): void {}`).replace('Store', 'Shelf'),
     );
-    expect(lockOf(workspace).at(-1)).toContain('"was": ["put", "set"]');
+    expect(generateLockLines(workspace).at(-1)).toContain('"was": ["put", "set"]');
     workspace.remove('a.machine.ts');
     workspace.write(
       'c.machine.ts',
       store(`@cmd({ was: 'put' }) lay(key: string): void {}`).replace('Store', 'Shelf'),
     );
-    expect(lockOf(workspace).at(-1)).toContain('"was": ["put", "set", "write"]');
+    expect(generateLockLines(workspace).at(-1)).toContain('"was": ["put", "set", "write"]');
   });
 
-  test('writes nothing over a lock that it cannot read', () => {
+  test('does not overwrite an unreadable lock', () => {
     const workspace = new Workspace({ 'a.machine.ts': store(PUT), 'decoraft.lock.json': '<<<<<<< ours\n' });
-    expect(lockOf(workspace)).toEqual(['lock-unreadable  decoraft.lock.json has marks of a merge in it']);
+    expect(generateLockLines(workspace)).toEqual([
+      'lock-unreadable  decoraft.lock.json contains merge conflict markers',
+    ]);
     expect(workspace.read('decoraft.lock.json')).toBe('<<<<<<< ours\n');
   });
 });
 
-describe('the place of the lock', () => {
+describe('the path of the lock', () => {
   test.each([
-    ['beside the package of the directory', 'a', ['package.json', 'a/package.json'], 'a/decoraft.lock.json'],
-    ['beside the nearest package above it', 'a/b', ['package.json'], 'decoraft.lock.json'],
-    ['beside a configuration of the compiler', 'a/b', ['a/tsconfig.json'], 'a/decoraft.lock.json'],
-    ['in the directory, where its repository has none', 'a/b', ['a/.git/HEAD'], 'a/b/decoraft.lock.json'],
+    [
+      'next to the package.json of the directory',
+      'a',
+      ['package.json', 'a/package.json'],
+      'a/decoraft.lock.json',
+    ],
+    ['next to the nearest package.json above', 'a/b', ['package.json'], 'decoraft.lock.json'],
+    ['next to a tsconfig.json', 'a/b', ['a/tsconfig.json'], 'a/decoraft.lock.json'],
+    [
+      'in the directory itself, if its repository has neither',
+      'a/b',
+      ['a/.git/HEAD'],
+      'a/b/decoraft.lock.json',
+    ],
   ])('is %s', (_claim, cwd, files, place) => {
     const workspace = new Workspace(Object.fromEntries(files.map((file) => [file, ''])));
-    expect(workspace.short(lockPathOf(workspace.path(cwd)))).toBe(place);
+    expect(workspace.short(findLockPath(workspace.path(cwd)))).toBe(place);
   });
 });

@@ -1,23 +1,22 @@
 import { expect, test } from 'vitest';
-import { Memory } from '../src/memory.js';
-import { findSources } from '../src/find-files.js';
-import { UserProject } from '../src/user-project.js';
+import { GeneratorCache } from '../src/generate.js';
+import { findSources, UserProject } from '../src/project.js';
 import { machine, Workspace } from './workspace.js';
 
 const importing = (name: string, module: string) =>
   machine(name, 'Item').replace('\n', `\nimport type { Item } from '${module}';\n`);
 
-/** The files that are read anew, run by run. */
-function readings(workspace: Workspace): () => readonly string[] {
+/** Returns a function that starts a run and returns the files that are not cached. */
+function trackReads(workspace: Workspace): () => readonly string[] {
   const project = new UserProject(undefined);
-  const memory = new Memory();
+  const cache = new GeneratorCache();
   return () => {
     project.refresh();
     const sources = project.open(findSources({ cwd: workspace.root }));
-    const remembered = memory.recall(sources, project.inputs());
+    const run = cache.startRun(sources, project.inputs());
     const read: string[] = [];
     for (const source of sources) {
-      remembered.classesOf(source, () => {
+      run.getClasses(source, () => {
         read.push(source.getBaseName());
         return [];
       });
@@ -26,7 +25,7 @@ function readings(workspace: Workspace): () => readonly string[] {
   };
 }
 
-test('a file is read anew only when it, what it leads to, or what concerns all has changed', () => {
+test('a file is read again only if it, its imports or global declarations changed', () => {
   const workspace = new Workspace({
     'a.machine.ts': importing('A', './one.js'),
     'b.machine.ts': importing('B', './two.js'),
@@ -34,7 +33,7 @@ test('a file is read anew only when it, what it leads to, or what concerns all h
     'deep.ts': 'export interface Item { id: string }\n',
     'two.ts': 'export interface Item { id: string }\n',
   });
-  const read = readings(workspace);
+  const read = trackReads(workspace);
   expect(read()).toEqual(['a.machine.ts', 'b.machine.ts']);
   expect(read()).toEqual([]);
 

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { createGenerator, writeFiles } from '../src/index.js';
-import { machine, outputs, run, textOf, Workspace } from './workspace.js';
+import { machine, outputs, run, getText, Workspace } from './workspace.js';
 
-describe('what is generated is a module of the kind of its source', () => {
-  test('from .mts', () => {
+describe('generated files have the module kind of their source', () => {
+  test('for .mts', () => {
     const workspace = new Workspace({
       'a.machine.mts': machine('A', 'Item').replace('\n', "\nimport type { Item } from './item.mjs';\n"),
       'item.mts': 'export interface Item { id: string }\n',
@@ -12,35 +12,37 @@ describe('what is generated is a module of the kind of its source', () => {
     expect(outputs(workspace, result)).toEqual([
       'generated/a.client.mts',
       'generated/a.operations.mts',
+      'generated/a.table.mts',
       'generated/operations.mts',
     ]);
-    expect(textOf(result, 'a.client.mts')).toContain("from '../item.mjs';");
-    expect(textOf(result, 'a.operations.mts')).toContain("import { A } from '../a.machine.mjs';");
-    expect(textOf(result, 'operations.mts')).toContain("import './a.operations.mjs';");
+    expect(getText(result, 'a.client.mts')).toContain("from '../item.mjs';");
+    expect(getText(result, 'a.operations.mts')).toContain("import { A as Source } from '../a.machine.mjs';");
+    expect(getText(result, 'operations.mts')).toContain("export * from './a.operations.mjs';");
   });
 
-  test('from .cts', () => {
+  test('for .cts', () => {
     const workspace = new Workspace({ 'a.service.cts': machine('A') });
     const result = run(workspace);
     expect(outputs(workspace, result)).toEqual([
       'generated/a.client.cts',
       'generated/a.operations.cts',
+      'generated/a.table.cts',
       'generated/operations.cts',
     ]);
-    expect(textOf(result, 'a.operations.cts')).toContain("import { A } from '../a.service.cjs';");
-    expect(textOf(result, 'operations.cts')).toContain("import './a.operations.cjs';");
+    expect(getText(result, 'a.operations.cts')).toContain("import { A as Source } from '../a.service.cjs';");
+    expect(getText(result, 'operations.cts')).toContain("export * from './a.operations.cjs';");
   });
 
-  test('and tables of several kinds are named by one .ts', () => {
+  test('and one .ts index lists tables of several kinds', () => {
     const workspace = new Workspace({ 'a.machine.mts': machine('A'), 'b.machine.ts': machine('B') });
     const result = run(workspace);
     expect(outputs(workspace, result)).toContain('generated/operations.ts');
-    expect(textOf(result, 'operations.ts')).toContain(
-      "import './a.operations.mjs';\nimport './b.operations.js';\n",
+    expect(getText(result, 'operations.ts')).toContain(
+      "export * from './a.operations.mjs';\nexport * from './b.operations.js';\n",
     );
   });
 
-  test('so that files of the kind before go when the source becomes another', () => {
+  test('and are replaced when the kind changes', () => {
     const workspace = new Workspace({ 'a.machine.ts': machine('A') });
     const generator = createGenerator({ cwd: workspace.root });
     writeFiles(generator.generate());
@@ -51,6 +53,7 @@ describe('what is generated is a module of the kind of its source', () => {
       'a.machine.mts',
       'generated/a.client.mts',
       'generated/a.operations.mts',
+      'generated/a.table.mts',
       'generated/operations.mts',
     ]);
   });

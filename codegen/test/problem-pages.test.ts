@@ -1,10 +1,11 @@
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { generate, PROBLEM_CODES } from '../src/index.js';
 import { Workspace } from './workspace.js';
 
-const page = readFileSync(fileURLToPath(new URL('../../docs/problems.md', import.meta.url)), 'utf8');
+const directory = fileURLToPath(new URL('../../docs/reference/problems/', import.meta.url));
+const pages = readdirSync(directory).map((name) => readFileSync(`${directory}${name}`, 'utf8'));
 
 interface Entry {
   readonly code: string;
@@ -13,16 +14,15 @@ interface Entry {
 }
 
 interface Example {
-  /** What stands behind the fence: `ts` is run through the generator. */
+  /** The language of the code block. Blocks in `ts` are passed to the generator. */
   readonly language: string;
   readonly text: string;
 }
 
 const ENTRY = /^[^]+?\n\nWrong:\n\n```(\w+)\n([^]+?)\n```\n\nRight:\n\n```(\w+)\n([^]+?)\n```\n$/;
 
-const entries = page
-  .split(/^## /m)
-  .slice(1)
+const entries = pages
+  .flatMap((page) => page.split(/^## /m).slice(1))
   .map((text): Entry => {
     const [code = ''] = text.split('\n');
     const body = `${text.slice(code.length).trim()}\n`;
@@ -30,26 +30,26 @@ const entries = page
     return { code, wrong: { language, text: wrong }, right: { language: otherLanguage, text: right } };
   });
 
-describe('docs/problems.md', () => {
-  test('has an entry for each code, and none without a code', () => {
+describe('docs/reference/problems', () => {
+  test('has exactly one entry for each code', () => {
     expect(entries.map(({ code }) => code).toSorted()).toEqual([...PROBLEM_CODES].toSorted());
   });
 
-  test('says in each entry what is wrong, and shows it wrong and right', () => {
-    const misshapen = entries.filter(({ wrong, right }) => wrong.text === '' || right.text === '');
-    expect(misshapen.map(({ code }) => code)).toEqual([]);
+  test('has a description, a wrong and a right example in each entry', () => {
+    const incomplete = entries.filter(({ wrong, right }) => wrong.text === '' || right.text === '');
+    expect(incomplete.map(({ code }) => code)).toEqual([]);
   });
 
-  test('the generator finds in each wrong example its problem', () => {
-    const problems = problemsOf(({ wrong }) => wrong);
-    const tried = entries.filter(({ wrong }) => wrong.language === 'ts');
-    expect(tried.length).toBeGreaterThan(50);
-    const silent = tried.filter(({ code }) => !problems.get(code)?.includes(code));
-    expect(silent.map(({ code }) => code)).toEqual([]);
+  test('the generator reports the problem in each wrong example', () => {
+    const problems = getProblems(({ wrong }) => wrong);
+    const tsEntries = entries.filter(({ wrong }) => wrong.language === 'ts');
+    expect(tsEntries.length).toBeGreaterThan(50);
+    const undetected = tsEntries.filter(({ code }) => !problems.get(code)?.includes(code));
+    expect(undetected.map(({ code }) => code)).toEqual([]);
   });
 
-  test('the generator finds nothing in a right example', () => {
-    expect([...problemsOf(({ right }) => right)]).toEqual([]);
+  test('the generator reports nothing in the right examples', () => {
+    expect([...getProblems(({ right }) => right)]).toEqual([]);
   });
 });
 
@@ -59,11 +59,11 @@ const IMPORTS = `import {
 } from 'decoraft';
 `;
 
-/** All examples in one run, each in a directory of its own: the codes found, by entry. */
-function problemsOf(exampleOf: (entry: Entry) => Example): ReadonlyMap<string, readonly string[]> {
+/** Runs all examples at once, each in its own directory. Returns the reported codes by entry. */
+function getProblems(getExample: (entry: Entry) => Example): ReadonlyMap<string, readonly string[]> {
   const workspace = new Workspace();
   for (const entry of entries) {
-    const { language, text } = exampleOf(entry);
+    const { language, text } = getExample(entry);
     if (language === 'ts') workspace.write(`${entry.code}/input.machine.ts`, `${IMPORTS}\n${text}\n`);
   }
   const found = new Map<string, string[]>();

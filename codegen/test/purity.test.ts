@@ -5,25 +5,25 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 
 /**
- * The hostile set: `caught/` holds machines of which each does what replicas could not repeat, `fine/` machines that look
- * alike and are sound. A name is a claim. The first lines of a caught one say what is found, and where:
- * `// expect: impure-clock at line 12`, or `… at line 3 of NAME.helper.ts`. `missed/` holds what should be caught and is not
- * yet: one that is caught by now moves.
+ * Examples for the purity checks. Machines in `caught/` have code that differs between replicas; those in
+ * `fine/` look similar, but are correct. File names are claims. The first lines of a file in `caught/`
+ * contain the expected problems: `// expect: impure-clock at line 12`, or `… at line 3 of NAME.helper.ts`.
+ * `missed/` contains known gaps: move a file to `caught/` when its problem is found.
  */
 const PURITY = fileURLToPath(new URL('./purity/', import.meta.url));
 
-const caught = claimsOf('caught');
-const fine = claimsOf('fine');
-const missed = claimsOf('missed');
+const caught = getClaims('caught');
+const fine = getClaims('fine');
+const missed = getClaims('missed');
 
-/** All of them in one run, so that nothing that is remembered of one file is told of another. */
+/** One run for all, which also shows that cached results do not leak between files. */
 const { problems } = generate({
   cwd: PURITY,
   patterns: ['caught/*.ts', 'fine/*.ts', 'missed/*.ts'],
 });
 
-function claimsOf(folder: string): readonly string[] {
-  // Git keeps no folder that is empty.
+function getClaims(folder: string): readonly string[] {
+  // Git does not store empty directories.
   if (!existsSync(join(PURITY, folder))) return [];
   return readdirSync(join(PURITY, folder))
     .filter((name) => name.endsWith('.ts') && !name.endsWith('.helper.ts'))
@@ -31,7 +31,7 @@ function claimsOf(folder: string): readonly string[] {
     .toSorted();
 }
 
-/** What is found in the files of a claim, in the words of its first lines; each once, whoever reaches it. */
+/** Returns the problems in the files of a claim, in the format of `// expect:`, without duplicates. */
 function foundIn(folder: string, claim: string): readonly string[] {
   const main = `${folder}/${claim}.ts`;
   const found = problems.flatMap(({ code, position }) => {
@@ -48,7 +48,7 @@ function expectedIn(folder: string, claim: string): readonly string[] {
   return matches.map((match): string => match[1] ?? '').toSorted();
 }
 
-describe('what replicas could not repeat is caught where it stands', () => {
+describe('code that differs between replicas is reported at its position', () => {
   test.each(caught)('%s', (claim) => {
     expect(expectedIn('caught', claim)).not.toEqual([]);
     expect(foundIn('caught', claim)).toEqual(expectedIn('caught', claim));
@@ -56,25 +56,25 @@ describe('what replicas could not repeat is caught where it stands', () => {
 });
 
 if (missed.length > 0) {
-  describe('what is not caught yet is known; whoever mends it moves it to caught/', () => {
+  describe('known gaps are still missed; move a fixed one to caught/', () => {
     test.each(missed)('%s', (claim) => {
       expect(foundIn('missed', claim)).not.toEqual(expectedIn('missed', claim));
     });
   });
 }
 
-describe('what looks alike and is sound is not reported', () => {
+describe('correct code that looks similar is not reported', () => {
   test.each(fine)('%s', (claim) => {
     expect(foundIn('fine', claim)).toEqual([]);
   });
 });
 
-test('there are at least 60 of each', () => {
+test('there are at least 60 examples of each kind', () => {
   expect(caught.length).toBeGreaterThanOrEqual(60);
   expect(fine.length).toBeGreaterThanOrEqual(60);
 });
 
-test('nothing is found in any other place', () => {
+test('no problem is reported in other files', () => {
   const folders = { caught, fine, missed };
   const known = new Set(
     Object.entries(folders).flatMap(([folder, claims]) => claims.map((claim) => `${folder}/${claim}`)),

@@ -1,8 +1,8 @@
-import { describe, expect, test } from 'vitest';
 import { format } from 'prettier';
-import { markdownOf } from '../src/emit/markdown.js';
+import { describe, expect, test } from 'vitest';
+import { toMarkdown } from '../src/emit/documentation.js';
 import { generateReference } from '../src/index.js';
-import { claims, expectedOf, FIXTURES } from './fixtures.js';
+import { claims, getExpectedOutcome, FIXTURES } from './fixtures.js';
 import { machine, Workspace } from './workspace.js';
 
 const SOURCE = `import { cmd, event, qry, rpc, RpcService, StateMachine, sub } from 'decoraft';
@@ -14,14 +14,14 @@ export interface User {
 
 export type Tag = 'old' | 'new';
 
-/** Who is known. */
+/** Registered users. */
 export class Users extends StateMachine {
   @sub onAdded = event<(tag: Tag) => User>();
 
   /**
    * Adds one, see {@link Users.find}.
    *
-   * @param user Whom.
+   * @param user The user to add.
    * @throws CommandRejected When there is one.
    */
   @cmd({ was: 'put' }) add(user: User): void {
@@ -58,7 +58,7 @@ Service, declared in [../users.machine.ts](../users.machine.ts).
 all(from: AsyncIterable<number>): AsyncIterable<User>
 \`\`\`
 
-Runs on the node that is asked; id 2960263497.
+Runs on the node that receives the call; id 2960263497.
 
 ### Types
 
@@ -74,7 +74,7 @@ type User = { readonly name: string; readonly tags?: Tag[] }
 
 Machine of version 1, declared in [../users.machine.ts](../users.machine.ts).
 
-Who is known.
+Registered users.
 
 ### Commands
 
@@ -88,7 +88,7 @@ Changes the state; first called \`put\`; id 2449190325.
 
 Adds one, see \`Users.find\`.
 
-- \`user\`: Whom.
+- \`user\`: The user to add.
 - **throws** CommandRejected When there is one.
 
 #### drop
@@ -130,25 +130,25 @@ type User = { readonly name: string; readonly tags?: Tag[] }
 \`\`\`
 `;
 
-/** Hashes are tested where they are made. */
+/** IDs are tested elsewhere. */
 const withoutIds = (text: string): string => text.replaceAll(/id \d+/g, 'id …');
 
 describe('a reference', () => {
-  test('has all that callers may rely on', () => {
+  test('describes all types and operations', () => {
     const workspace = new Workspace({ 'users.machine.ts': SOURCE });
     const { text, problems } = generateReference({ cwd: workspace.root }, workspace.path('docs/api.md'));
     expect(problems).toEqual([]);
     expect(withoutIds(text)).toBe(withoutIds(EXPECTED));
   });
 
-  test('is empty while there are problems', () => {
+  test('is empty if there are problems', () => {
     const workspace = new Workspace({ 'a.machine.ts': machine('A', 'any') });
     const { text, problems } = generateReference({ cwd: workspace.root }, workspace.path('api.md'));
     expect({ text, codes: problems.map(({ code }) => code) }).toEqual({ text: '', codes: ['type-any'] });
   });
 
-  test('can be written of whatever the generator takes, twice the same, and prettier leaves its form alone', async () => {
-    const sound = claims.filter((claim) => !('expected.problems.txt' in expectedOf(claim)));
+  test('works for all fixtures, is reproducible, and is formatted like prettier output', async () => {
+    const sound = claims.filter((claim) => !('expected.problems.txt' in getExpectedOutcome(claim)));
     const options = { cwd: FIXTURES, patterns: sound.map((claim) => `${claim}/input.ts`) };
     const path = `${FIXTURES}/api.md`;
     const { text } = generateReference(options, path);
@@ -172,5 +172,5 @@ describe('a comment becomes Markdown', () => {
       '/**\n * One.\n * @example\n * ```ts\n * @cmd put() {}\n * ```\n * @returns Two.\n */',
       ['One.', '- **returns** Two.', 'Example:\n\n```ts\n@cmd put() {}\n```'],
     ],
-  ])('%j', (comment, blocks) => expect(markdownOf(comment)).toEqual(blocks));
+  ])('%j', (comment, blocks) => expect(toMarkdown(comment)).toEqual(blocks));
 });

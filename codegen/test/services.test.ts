@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
 import { createGenerator } from '../src/index.js';
-import { codes, machine, outputs, run, textOf, Workspace } from './workspace.js';
+import { codes, machine, outputs, run, getText, Workspace } from './workspace.js';
 
-/** The source of a service with one method. */
+/** Returns the source of a service with one method. */
 const service = (name: string, methods = 'greet(name: string): string { return name; }'): string =>
   `import { rpc, RpcService } from 'decoraft';\n\nexport class ${name} extends RpcService {\n  @rpc ${methods}\n}\n`;
 
 describe('services', () => {
-  test('are looked for in *.service.ts, and stand beside the machines', () => {
+  test('are found in *.service.ts, and generated next to machines', () => {
     const workspace = new Workspace({
       'src/greeter.service.ts': service('Greeter'),
       'src/store.machine.ts': machine('Store'),
@@ -20,14 +20,16 @@ describe('services', () => {
     expect(outputs(workspace, result)).toEqual([
       'src/generated/greeter.client.ts',
       'src/generated/greeter.operations.ts',
+      'src/generated/greeter.table.ts',
       'src/generated/operations.ts',
       'src/generated/store.client.ts',
       'src/generated/store.operations.ts',
+      'src/generated/store.table.ts',
     ]);
-    expect(textOf(result, 'generated/operations.ts')).toContain("import './greeter.operations.js';");
+    expect(getText(result, 'generated/operations.ts')).toContain("export * from './greeter.operations.js';");
   });
 
-  test('share a file with machines, whatever the file is called', () => {
+  test('may share a file with machines', () => {
     const both = `${service('Greeter')}${machine('Store')}`;
     const workspace = new Workspace({ 'both.ts': both });
     const { classes, problems } = run(workspace, { patterns: ['both.ts'] });
@@ -35,7 +37,7 @@ describe('services', () => {
     expect(classes.map(({ name }) => name)).toEqual(['Greeter', 'Store']);
   });
 
-  test('of the name of a machine would be written to the same file, which names both', () => {
+  test('cannot have the name of a machine in the same output directory', () => {
     const workspace = new Workspace({
       'greeter.machine.ts': machine('Greeter'),
       'greeter.service.ts': service('Greeter'),
@@ -47,16 +49,16 @@ describe('services', () => {
     expect(problems[0]?.message).toContain('Greeter (greeter.machine.ts:3)');
   });
 
-  test('have no two methods whose names have one id', () => {
+  test('cannot have two methods with the same ID', () => {
     const text = service('A', 'closeUser249(): void {}\n  @rpc setLabel620(): void {}');
     const { problems } = run(new Workspace({ 'a.service.ts': text }));
     expect(problems).toMatchObject([{ code: 'member-id-clash', subject: 'A.setLabel620' }]);
   });
 
-  test('that change are generated anew, and those that go take their files with them', () => {
+  test('are generated again after a change, and their files disappear with them', () => {
     const workspace = new Workspace({ 'a.service.ts': service('A'), 'b.service.ts': service('B') });
     const generator = createGenerator({ cwd: workspace.root });
-    const client = () => textOf(generator.generate(), 'a.client.ts');
+    const client = () => getText(generator.generate(), 'a.client.ts');
     expect(client()).toContain('greet(name: string): Promise<string> {');
     workspace.write('a.service.ts', service('A', 'async *greet(to: number): AsyncIterable<bigint> {}'));
     expect(client()).toContain('greet(to: number): AsyncIterable<bigint> {');
@@ -67,11 +69,11 @@ describe('services', () => {
     expect(outputs(workspace, generator.generate())).not.toContain('generated/b.client.ts');
   });
 
-  test('become a machine, or a machine a service, when the base changes', () => {
+  test('become machines when their base class changes', () => {
     const workspace = new Workspace({ 'a.service.ts': service('A') });
     const generator = createGenerator({ cwd: workspace.root });
-    expect(textOf(generator.generate(), 'a.operations.ts')).toContain('defineService(A, {');
+    expect(getText(generator.generate(), 'a.operations.ts')).toContain('defineService(Source, TABLE)');
     workspace.write('a.service.ts', machine('A'));
-    expect(textOf(generator.generate(), 'a.operations.ts')).toContain('defineOperations(A, {');
+    expect(getText(generator.generate(), 'a.operations.ts')).toContain('defineOperations(Source, TABLE');
   });
 });

@@ -40,7 +40,7 @@ export async function call(client: KeyValueClient): Promise<void> {
 }
 `;
 
-/** What an editor asks, of a project where clients were generated. */
+/** Sends the requests of an editor to the language service, for a project with generated clients. */
 class Editor {
   readonly #workspace = new Workspace({ 'key-value.machine.ts': SOURCE, 'caller.ts': CALLER });
   readonly #service: ts.LanguageService;
@@ -52,36 +52,36 @@ class Editor {
     this.#service = project.getLanguageService().compilerObject;
   }
 
-  /** The lines of the source to which the links lead that are shown where `text` of the caller is pointed at. */
+  /** Returns the source lines that links lead to, for links shown when hovering over `text` in the caller. */
   linksAt(text: string): readonly string[] {
     const at = CALLER.indexOf(text) + text.indexOf('.') + 1;
     const { tags = [] } = this.#service.getQuickInfoAtPosition(this.#workspace.path('caller.ts'), at) ?? {};
     return tags
       .flatMap(({ text: parts = [] }) => parts)
       .filter((part): part is ts.JSDocLinkDisplayPart => part.kind === 'linkName')
-      .map(({ target }) => this.#lineOf(target));
+      .map(({ target }) => this.#getLine(target));
   }
 
-  /** The line of the source where a jump from the link that a client has ends. */
+  /** Returns the source line that "go to definition" opens for a link in a client. */
   jumpFrom(link: string): string | undefined {
     const path = this.#workspace.path('generated/key-value.client.ts');
     const at = this.#workspace.read('generated/key-value.client.ts').indexOf(link) + link.length - 2;
     const [definition] = this.#service.getDefinitionAtPosition(path, at) ?? [];
-    return definition && this.#lineOf(definition);
+    return definition && this.#getLine(definition);
   }
 
   client(): string {
     return this.#workspace.read('generated/key-value.client.ts');
   }
 
-  complaints(): readonly string[] {
+  unusedErrors(): readonly string[] {
     return this.#service
       .getSemanticDiagnostics(this.#workspace.path('generated/key-value.client.ts'))
       .map(({ messageText }) => JSON.stringify(messageText))
       .filter((message) => message.includes('never'));
   }
 
-  #lineOf({ fileName, textSpan }: ts.DocumentSpan): string {
+  #getLine({ fileName, textSpan }: ts.DocumentSpan): string {
     expect(this.#workspace.short(fileName)).toBe('key-value.machine.ts');
     const start = SOURCE.lastIndexOf('\n', textSpan.start) + 1;
     return SOURCE.slice(start, SOURCE.indexOf('\n', start)).trim();
@@ -89,7 +89,7 @@ class Editor {
 }
 
 describe('an editor', () => {
-  test('shows where a client is called a link to the member of the class', () => {
+  test('shows a link to the class member when hovering over a client call', () => {
     const editor = new Editor();
     expect(editor.linksAt('client.set')).toEqual(['@cmd set(key: string): void {']);
     expect(editor.linksAt('client.delete')).toEqual(['@cmd delete(): void {}']);
@@ -99,16 +99,16 @@ describe('an editor', () => {
     expect(editor.linksAt("client.onSet('a', ")).toEqual([event]);
   });
 
-  test('goes from a link of the client to the class, and takes it for a use', () => {
+  test('opens the class from a link, and counts the link as a use of the import', () => {
     const editor = new Editor();
     expect(editor.jumpFrom('{@link KeyValue.set}')).toBe('@cmd set(key: string): void {');
     expect(editor.jumpFrom('{@link KeyValue.size}')).toBe('@qry size(): number {');
     expect(editor.jumpFrom('{@link KeyValue}')).toBe('export class KeyValue extends Sized {');
-    expect(editor.complaints()).toEqual([]);
+    expect(editor.unusedErrors()).toEqual([]);
   });
 });
 
-test('a client without links knows nothing of the class', () => {
+test('a client without links does not import the class', () => {
   const text = new Editor({ hasLinks: false }).client();
   expect(text).not.toContain('@see');
   expect(text).not.toContain('key-value.machine.js');

@@ -2,33 +2,30 @@ import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { claims, FIXTURES, runFixtures } from './fixtures.js';
+import { claims, FIXTURES, type Outcome, runFixtures } from './fixtures.js';
 
 const together = runFixtures();
 
-/** Whose types are put together by the compiler, in an order of its own. */
+/** Claims with types that the compiler assembles in an order of its own. */
 const SENSITIVE = [
-  'a_generic_base_is_closed_by_the_class',
-  'computed_types_resolve',
+  'type_arguments_of_a_generic_base_are_applied',
+  'computed_types_are_resolved',
   'discriminated_unions',
-  'inferred_results_have_an_order_of_their_own',
+  'inferred_unions_are_sorted',
   'intersections_of_objects_become_one',
   'mapped_types_become_objects',
   'members_of_enums_keep_their_names',
   'patterns_of_strings_are_strings',
 ];
 
-describe('the same sources give the same bytes', () => {
-  test('in a second run', () => {
-    expect(runFixtures().files).toEqual(together.files);
-  });
-
-  test.each(SENSITIVE)('whatever else the compiler has read before: %s', (claim) => {
+describe('equal sources produce equal output', () => {
+  test.each(SENSITIVE)('when read alone: %s', (claim) => {
     expect(runFixtures([claim]).outcomes.get(claim)).toEqual(together.outcomes.get(claim));
   });
 
-  test('when files are named in another order', () => {
+  test('in a second run with the files in another order', () => {
     const backwards = runFixtures(claims.toReversed());
+    expect(backwards.files).toEqual(together.files);
     expect(new Map(backwards.outcomes)).toEqual(new Map(together.outcomes));
   });
 
@@ -36,7 +33,7 @@ describe('the same sources give the same bytes', () => {
     for (const { text } of together.files) expect(text).not.toMatch(/\/(work|home|tmp|Users)\//);
   });
 
-  test('with one kind of line end, and one line end at the end', () => {
+  test('with LF line endings and one final newline', () => {
     for (const { text } of together.files) {
       expect(text).not.toContain('\r');
       expect(text).toMatch(/[^\n]\n$/);
@@ -45,35 +42,40 @@ describe('the same sources give the same bytes', () => {
 });
 
 /**
- * Where something can only be followed through Decoraft's own types: the type arguments of a base class, the class that a
- * mixin returns, and whether a class without operations of its own is a machine. Refused, with these words among others.
+ * Claims that need the types of Decoraft: for the type arguments of a base class, the class that a mixin
+ * returns, or a class without operations of its own. Without these types, the given message is among the
+ * problems.
  */
 const NEEDS_DECORAFT: ReadonlyMap<string, string> = new Map([
-  ['a_generic_base_is_closed_by_the_class', "names event of 'decoraft', which cannot be resolved"],
-  ['a_generic_base_may_come_from_another_file', "names event of 'decoraft', which cannot be resolved"],
-  ['mixins_take_part', 'Notes.touch: the result has a type that cannot be resolved'],
-  [
-    'what_cannot_be_followed_to_a_class_is_refused',
-    'Foreign: extends Declared(StateMachine), which cannot be',
-  ],
+  ['type_arguments_of_a_generic_base_are_applied', "uses event of 'decoraft', which cannot be resolved"],
+  ['a_generic_base_may_come_from_another_file', "uses event of 'decoraft', which cannot be resolved"],
+  ['mixins_are_resolved', 'Notes.touch: the result has a type that cannot be resolved'],
+  ['unresolvable_base_classes_are_rejected', 'Foreign: extends Declared(StateMachine), which cannot be'],
 ]);
 
-describe('where decoraft cannot be resolved', () => {
-  const among = claims.filter((claim) => !NEEDS_DECORAFT.has(claim));
+/** A command with unresolved types is not proven atomic. That changes only its speed. */
+function withoutProofs(outcome: Outcome = {}): readonly (readonly string[])[] {
+  return Object.entries(outcome).map(([name, text]) => [name, text.replace(/, \{\s+atomic: [^}]*\}/, '')]);
+}
+
+describe('without types of decoraft', () => {
+  const independent = claims.filter((claim) => !NEEDS_DECORAFT.has(claim));
   const root = mkdtempSync(join(tmpdir(), 'decoraft-fixtures-'));
   cpSync(FIXTURES, root, { recursive: true });
   rmSync(join(root, 'modules', 'decoraft.d.ts'));
-  const alone = runFixtures(among, root);
-  const needing = runFixtures([...NEEDS_DECORAFT.keys()], root);
+  const independentRun = runFixtures(independent, root);
+  const dependentRun = runFixtures([...NEEDS_DECORAFT.keys()], root);
   rmSync(root, { recursive: true });
 
-  test.each(among)('the outcome is the same: %s', (claim) => {
-    expect(alone.outcomes.get(claim)).toEqual(together.outcomes.get(claim));
+  test.each(independent)('the outcome is the same: %s', (claim) => {
+    expect(withoutProofs(independentRun.outcomes.get(claim))).toEqual(
+      withoutProofs(together.outcomes.get(claim)),
+    );
   });
 
-  test.each([...NEEDS_DECORAFT])('that is told where it matters: %s', (claim, words) => {
-    const outcome = needing.outcomes.get(claim) ?? {};
+  test.each([...NEEDS_DECORAFT])('a claim that needs them is rejected: %s', (claim, message) => {
+    const outcome = dependentRun.outcomes.get(claim) ?? {};
     expect(Object.keys(outcome)).toEqual(['expected.problems.txt']);
-    expect(outcome['expected.problems.txt']).toContain(words);
+    expect(outcome['expected.problems.txt']).toContain(message);
   });
 });

@@ -1,11 +1,12 @@
 import { checkArguments, type OperationTable } from '@decoraft/protocol';
 import { describe, expect, test } from 'vitest';
-import { runFixtures } from './fixtures.js';
+import { readTable, runFixtures } from './fixtures.js';
 
 const { outcomes } = runFixtures([
   'a_default_before_a_required_parameter_takes_undefined',
   'discriminated_unions',
   'enums',
+  'generic_types_are_instantiated',
   'literals',
   'maps_and_sets',
   'optional_parameters_stay_optional',
@@ -15,18 +16,13 @@ const { outcomes } = runFixtures([
   'tuples',
 ]);
 
-/** What a node gets when it imports the generated file. */
-function tableOf(claim: string): OperationTable {
-  const text = outcomes.get(claim)?.['expected.operations.ts'] ?? '';
-  const defined = text.slice(text.indexOf('defineOperations('));
-  const literal = defined.slice(defined.indexOf(', {') + 2, defined.indexOf('\n});') + 2);
-  // Generated text is what is under test: it has to be run.
-  // oxlint-disable-next-line no-implied-eval, no-new-func, typescript/no-implied-eval
-  return new Function(`return ${literal}`)() as OperationTable;
+/** The table of the generated file, as nodes read it. */
+function createTable(claim: string): OperationTable {
+  return readTable(outcomes.get(claim)?.['expected.table.ts'] ?? '') as OperationTable;
 }
 
 function call(claim: string, name: string, args: readonly unknown[]): string {
-  const table = tableOf(claim);
+  const table = createTable(claim);
   const operation = table.operations.find((one) => one.name === name);
   if (!operation) throw new Error(`${claim} has no ${name}`);
   try {
@@ -37,7 +33,7 @@ function call(claim: string, name: string, args: readonly unknown[]): string {
   }
 }
 
-describe('a server that checks calls with a generated table', () => {
+describe('a server that validates calls against a generated table', () => {
   test.each<[claim: string, name: string, args: readonly unknown[]]>([
     ['optional_parameters_stay_optional', 'find', ['a']],
     ['optional_parameters_stay_optional', 'find', ['a', undefined, undefined]],
@@ -57,13 +53,25 @@ describe('a server that checks calls with a generated table', () => {
       [{ value: '', children: [] }, { a: [1, null, { b: true }] }],
     ],
     ['enums', 'mix', [5, 'large', 'one', 17]],
+    [
+      'generic_types_are_instantiated',
+      'all',
+      [
+        { items: [{ id: 'a' }] },
+        { items: ['z'] },
+        undefined,
+        { value: 1, history: [{ value: 0, history: [] }] },
+        { left: { id: 'a' }, right: { id: 'b' } },
+        { left: 'a', right: { items: [{ items: [{ id: 'a' }] }] } },
+      ],
+    ],
     ['literals', 'level', ['low', -3, true, -1n]],
     ['literals', 'quoted', ['line\nbreak']],
     ['discriminated_unions', 'area', [{ kind: 'square', side: 1 }]],
     ['discriminated_unions', 'same', [null]],
     ['maps_and_sets', 'all', [new Map(), new Map([[1, new Set(['a'])]]), new Set(['z']), new Map()]],
     ['tuples', 'all', [['', 1], [''], ['', undefined], [new Date(0), 'a', 1], [true, false]]],
-  ])('takes a call that the types allow: %s, %s %#', (claim, name, args) => {
+  ])('accepts arguments of the right types: %s, %s %#', (claim, name, args) => {
     expect(call(claim, name, args)).toBe('accepted');
   });
 
@@ -90,7 +98,7 @@ describe('a server that checks calls with a generated table', () => {
     ],
     ['records_and_index_signatures', 'all', [{ a: 'b' }], '(a["a"]) must be a number'],
     ['tuples', 'all', [['', 1, 2]], 'a tuple of at most 2'],
-  ])('refuses one that they do not: %s, %s %#', (claim, name, args, message) => {
+  ])('rejects arguments of other types: %s, %s %#', (claim, name, args, message) => {
     expect(call(claim, name, args)).toContain(message);
   });
 });

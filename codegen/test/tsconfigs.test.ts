@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { createGenerator } from '../src/index.js';
-import { codes, machine, outputs, run, textOf, Workspace } from './workspace.js';
+import { codes, machine, outputs, run, getText, Workspace } from './workspace.js';
 
-/** A machine whose type comes through an alias of a `tsconfig.json`. */
+/** A machine whose result type is imported through an alias of a `tsconfig.json`. */
 const aliased = (name: string): string =>
   machine(name, 'Item').replace('\n', "\nimport type { Item } from '@model';\n");
 
@@ -14,11 +14,11 @@ const tsconfig = (more: object, options: object = {}): string =>
     ...more,
   });
 
-const valueOf = (result: ReturnType<typeof run>, name: string): string | undefined =>
-  /name: 'value', schema: { kind: '(\w+)' }/.exec(textOf(result, name) ?? '')?.[1];
+const getValue = (result: ReturnType<typeof run>, name: string): string | undefined =>
+  /\bvalue: (\w+)/.exec(getText(result, name) ?? '')?.[1];
 
-describe('each source is read with the tsconfig.json that speaks for it', () => {
-  test('in one run over several packages', () => {
+describe('each source is read with its own tsconfig.json', () => {
+  test('in a single run for several packages', () => {
     const workspace = new Workspace({
       'tsconfig.json': JSON.stringify({
         files: [],
@@ -33,16 +33,15 @@ describe('each source is read with the tsconfig.json that speaks for it', () => 
     });
     const result = run(workspace);
     expect(codes(result)).toEqual([]);
-    expect([valueOf(result, 'a.operations.ts'), valueOf(result, 'b.operations.ts')]).toEqual([
-      'string',
-      'number',
-    ]);
+    expect([getValue(result, 'a.table.ts'), getValue(result, 'b.table.ts')]).toEqual(['string', 'number']);
     expect(outputs(workspace, result)).toEqual([
       'packages/a/src/generated/a.client.ts',
       'packages/a/src/generated/a.operations.ts',
+      'packages/a/src/generated/a.table.ts',
       'packages/a/src/generated/operations.ts',
       'packages/b/src/generated/b.client.ts',
       'packages/b/src/generated/b.operations.ts',
+      'packages/b/src/generated/b.table.ts',
       'packages/b/src/generated/operations.ts',
     ]);
     expect(result.inputs.map((path) => workspace.short(path))).toEqual([
@@ -53,43 +52,43 @@ describe('each source is read with the tsconfig.json that speaks for it', () => 
     ]);
   });
 
-  test('the nearest one that includes it, not the nearest', () => {
+  test('the nearest one that includes the source', () => {
     const workspace = new Workspace({
       'tsconfig.json': tsconfig({}),
       'model.ts': item('string'),
       'src/tsconfig.json': tsconfig({ include: ['other'] }),
       'src/a.machine.ts': aliased('A'),
     });
-    expect(valueOf(run(workspace), 'a.operations.ts')).toBe('string');
+    expect(getValue(run(workspace), 'a.table.ts')).toBe('string');
   });
 
-  test('one that another leaves it to', () => {
+  test('one that is referenced by another', () => {
     const workspace = new Workspace({
       'tsconfig.json': JSON.stringify({ files: [], references: [{ path: './tsconfig.app.json' }] }),
       'tsconfig.app.json': tsconfig({ include: ['src'] }),
       'model.ts': item('string'),
       'src/a.machine.ts': aliased('A'),
     });
-    expect(valueOf(run(workspace), 'a.operations.ts')).toBe('string');
+    expect(getValue(run(workspace), 'a.table.ts')).toBe('string');
   });
 
-  test('one above the directory of the run', () => {
+  test('one above cwd', () => {
     const workspace = new Workspace({
       'tsconfig.json': tsconfig({}),
       'model.ts': item('string'),
       'src/a.machine.ts': aliased('A'),
     });
     const result = createGenerator({ cwd: workspace.path('src') }).generate();
-    expect(valueOf(result, 'a.operations.ts')).toBe('string');
+    expect(getValue(result, 'a.table.ts')).toBe('string');
   });
 
-  test('the nearest below that directory where none includes it', () => {
+  test('the nearest one below cwd, if none includes the source', () => {
     const workspace = new Workspace({
       'tsconfig.json': tsconfig({ include: ['nothing'] }),
       'model.ts': item('string'),
       'a.machine.ts': aliased('A'),
     });
-    expect(valueOf(run(workspace), 'a.operations.ts')).toBe('string');
+    expect(getValue(run(workspace), 'a.table.ts')).toBe('string');
     expect(codes(createGenerator({ cwd: workspace.root, tsconfig: 'tsconfig.json' }).generate())).toEqual([]);
     workspace.write('sub/b.machine.ts', aliased('B'));
     expect(codes(createGenerator({ cwd: workspace.path('sub') }).generate())).toEqual([
@@ -97,7 +96,7 @@ describe('each source is read with the tsconfig.json that speaks for it', () => 
     ]);
   });
 
-  test('a named one, which speaks for all', () => {
+  test('the one in the options, if given', () => {
     const workspace = new Workspace({
       'a/tsconfig.json': tsconfig({}),
       'a/model.ts': item('string'),
@@ -105,11 +104,11 @@ describe('each source is read with the tsconfig.json that speaks for it', () => 
       'named.json': tsconfig({}),
       'model.ts': item('number'),
     });
-    expect(valueOf(run(workspace), 'a.operations.ts')).toBe('string');
-    expect(valueOf(run(workspace, { tsconfig: 'named.json' }), 'a.operations.ts')).toBe('number');
+    expect(getValue(run(workspace), 'a.table.ts')).toBe('string');
+    expect(getValue(run(workspace, { tsconfig: 'named.json' }), 'a.table.ts')).toBe('number');
   });
 
-  test('as it is now: a change of one that it extends is seen', () => {
+  test('in its current version, including the configurations that it extends', () => {
     const workspace = new Workspace({
       'base.json': tsconfig({}),
       'tsconfig.json': JSON.stringify({ extends: './base.json' }),
@@ -117,12 +116,12 @@ describe('each source is read with the tsconfig.json that speaks for it', () => 
       'other.ts': item('number'),
       'a.machine.ts': aliased('A'),
     });
-    expect(valueOf(run(workspace), 'a.operations.ts')).toBe('string');
+    expect(getValue(run(workspace), 'a.table.ts')).toBe('string');
     workspace.write('base.json', tsconfig({}, { paths: { '@model': ['./other.ts'] } }));
-    expect(valueOf(run(workspace), 'a.operations.ts')).toBe('number');
+    expect(getValue(run(workspace), 'a.table.ts')).toBe('number');
   });
 
-  test('two packages of one repository have one index where everything goes to one directory', () => {
+  test('two packages with the same output directory share an index', () => {
     const workspace = new Workspace({
       'a/tsconfig.json': tsconfig({}),
       'a/a.machine.ts': machine('A'),
@@ -130,8 +129,8 @@ describe('each source is read with the tsconfig.json that speaks for it', () => 
       'b/b.machine.ts': machine('B'),
     });
     const result = run(workspace, { outDirectory: 'out' });
-    expect(textOf(result, 'out/operations.ts')).toContain(
-      "import './a.operations.js';\nimport './b.operations.js';\n",
+    expect(getText(result, 'out/operations.ts')).toContain(
+      "export * from './a.operations.js';\nexport * from './b.operations.js';\n",
     );
   });
 });

@@ -13,7 +13,7 @@ import { dirname, join, relative } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { createGenerator, type GenerateOptions, type GenerateResult, type Generator } from '../src/index.js';
 
-/** A directory of a test's own, gone when the test is done. */
+/** A temporary directory, deleted at the end of the test. */
 export class Workspace {
   readonly root = realpathSync(mkdtempSync(join(tmpdir(), 'decoraft-codegen-')));
 
@@ -43,7 +43,7 @@ export class Workspace {
     return relative(this.root, path);
   }
 
-  /** All files, sorted, relative. */
+  /** Returns relative paths of all files, sorted. */
   files(): readonly string[] {
     return readdirSync(this.root, { recursive: true, encoding: 'utf8' })
       .filter((path) => statSync(this.path(path)).isFile())
@@ -57,7 +57,7 @@ export function machine(name: string, result = 'string'): string {
 
 export class ${name} extends StateMachine {
   @qry get(): ${result} {
-    throw new Error('no answer');
+    throw new Error('not implemented');
   }
 }
 `;
@@ -65,7 +65,10 @@ export class ${name} extends StateMachine {
 
 type Options = Omit<GenerateOptions, 'cwd'>;
 
-/** The compiler is opened once for each workspace and list of options: it takes half a second. */
+/**
+ * Runs a generator. Reuses one for each workspace and list of options, because creating a compiler takes half
+ * a second.
+ */
 export function run(workspace: Workspace, options: Options = {}): GenerateResult {
   const key = JSON.stringify(options);
   const generators = opened.get(workspace) ?? new Map<string, Generator>();
@@ -80,7 +83,7 @@ const opened = new WeakMap<Workspace, Map<string, Generator>>();
 export const outputs = (workspace: Workspace, result: GenerateResult): readonly string[] =>
   result.files.map(({ path }) => workspace.short(path));
 
-export const textOf = (result: GenerateResult, name: string): string | undefined =>
+export const getText = (result: GenerateResult, name: string): string | undefined =>
   result.files.find(({ path }) => path.endsWith(`/${name}`))?.text;
 
 export const codes = (result: GenerateResult): readonly string[] =>

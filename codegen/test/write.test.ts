@@ -2,15 +2,15 @@ import { describe, expect, test } from 'vitest';
 import { staleFiles, writeFiles } from '../src/index.js';
 import { machine, outputs, run, Workspace } from './workspace.js';
 
-describe('what is on disk', () => {
-  test('is missing, then right, then different, then orphaned', () => {
+describe('a file on disk', () => {
+  test('is missing, then up to date, then different, then orphaned', () => {
     const workspace = new Workspace({ 'a.machine.ts': machine('A'), 'b.machine.ts': machine('B') });
     const stale = () =>
       staleFiles(run(workspace)).map(({ kind, path }) => `${workspace.short(path)} ${kind}`);
-    expect(stale()).toHaveLength(5);
+    expect(stale()).toHaveLength(7);
     expect(stale()[0]).toBe('generated/a.client.ts missing');
 
-    expect(writeFiles(run(workspace)).written).toHaveLength(5);
+    expect(writeFiles(run(workspace)).written).toHaveLength(7);
     expect(stale()).toEqual([]);
     expect(writeFiles(run(workspace))).toEqual({ written: [], removed: [] });
 
@@ -24,6 +24,7 @@ describe('what is on disk', () => {
     expect(stale()).toEqual([
       'generated/a.client.ts orphaned',
       'generated/a.operations.ts orphaned',
+      'generated/a.table.ts orphaned',
       'generated/operations.ts different',
     ]);
     writeFiles(run(workspace));
@@ -31,11 +32,12 @@ describe('what is on disk', () => {
       'b.machine.ts',
       'generated/b.client.ts',
       'generated/b.operations.ts',
+      'generated/b.table.ts',
       'generated/operations.ts',
     ]);
   });
 
-  test('is as right with the ends of lines that git gives it on Windows', () => {
+  test('is up to date with CRLF line endings, which git uses on Windows', () => {
     const workspace = new Workspace({ 'a.machine.ts': machine('A') });
     const { written } = writeFiles(run(workspace));
     for (const path of written.map((file) => workspace.short(file))) {
@@ -45,28 +47,30 @@ describe('what is on disk', () => {
     expect(staleFiles(run(workspace))).toEqual([]);
   });
 
-  test('a class that was renamed leaves orphans', () => {
+  test('is orphaned when its class is renamed', () => {
     const workspace = new Workspace({ 'a.machine.ts': machine('Before') });
     writeFiles(run(workspace));
     workspace.write('a.machine.ts', machine('After'));
     expect(writeFiles(run(workspace)).removed.map((path) => workspace.short(path))).toEqual([
       'generated/before.client.ts',
       'generated/before.operations.ts',
+      'generated/before.table.ts',
     ]);
   });
 
-  test('the last machine of a directory takes the index with it', () => {
+  test('is orphaned as an index without machines', () => {
     const workspace = new Workspace({ 'a/a.machine.ts': machine('A'), 'b/b.machine.ts': machine('B') });
     writeFiles(run(workspace));
     workspace.remove('a/a.machine.ts');
     expect(run(workspace).orphans.map((path) => workspace.short(path))).toEqual([
       'a/generated/a.client.ts',
       'a/generated/a.operations.ts',
+      'a/generated/a.table.ts',
       'a/generated/operations.ts',
     ]);
   });
 
-  test('what people wrote themselves is never an orphan', () => {
+  test('is never orphaned if it was written by hand', () => {
     const workspace = new Workspace({
       'a.machine.ts': machine('A'),
       'generated/mine.client.ts': '// Mine.\n',
@@ -75,7 +79,7 @@ describe('what is on disk', () => {
     expect(run(workspace).orphans).toEqual([]);
   });
 
-  test('a run for one machine leaves those of others alone, and keeps them in the index', () => {
+  test('is kept, also in the index, by a run for another machine', () => {
     const workspace = new Workspace({ 'a.machine.ts': machine('A'), 'b.machine.ts': machine('B') });
     writeFiles(run(workspace));
     const result = run(workspace, { patterns: ['a.machine.ts'] });
@@ -83,11 +87,12 @@ describe('what is on disk', () => {
     expect(outputs(workspace, result)).toEqual([
       'generated/a.client.ts',
       'generated/a.operations.ts',
+      'generated/a.table.ts',
       'generated/operations.ts',
     ]);
   });
 
-  test('the same machine may be generated into two directories', () => {
+  test('may exist in two output directories for the same machine', () => {
     const workspace = new Workspace({ 'a.machine.ts': machine('A') });
     writeFiles(run(workspace));
     writeFiles(run(workspace, { outDirectory: 'web' }));

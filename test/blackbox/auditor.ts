@@ -1,51 +1,52 @@
 import { type Cluster, connect } from 'decoraft/client';
 import { until } from '../../examples/key-value/src/node-process.js';
-import { Truth } from './checks/truth.js';
+import { ChangeLog } from './checks/change-log.js';
 import { JournalClient } from './processes/generated/journal.client.js';
 import type { Witness } from './processes/journal.machine.js';
 import { JOURNAL } from './processes/names.js';
 
-const PATIENCE_MS = 60_000;
-/** Nodes may be away for long; who hears everything must not be forgotten. */
+const TIMEOUT_MS = 60_000;
+/** Nodes may be down for long, so the session of the auditor needs a long timeout. */
 const SESSION_TIMEOUT_MS = 600_000;
 
-/** The one client before whom no proxy stands: it hears of every change from the first on, and asks in the end. */
+/** The only client without a proxy. It receives every change from the first on, and reads the final state. */
 export class Auditor {
-  readonly truth = new Truth();
+  readonly changeLog = new ChangeLog();
   readonly #cluster: Cluster;
   readonly #journal: JournalClient;
   readonly #keys: readonly string[];
-  readonly #complaints: string[] = [];
+  readonly #problems: string[] = [];
 
   private constructor(cluster: Cluster, keys: readonly string[]) {
     this.#cluster = cluster;
     this.#keys = keys;
-    this.#journal = new JournalClient(cluster, JOURNAL, { timeoutMs: PATIENCE_MS });
+    this.#journal = new JournalClient(cluster, JOURNAL, { timeoutMs: TIMEOUT_MS });
   }
 
-  /** Resolves when it hears of all that follows. */
+  /** Resolves when the auditor has subscribed to all changes. */
   static async begin(addresses: readonly string[], keys: readonly string[]): Promise<Auditor> {
-    const options = { connectTimeoutMs: PATIENCE_MS, sessionTimeoutMs: SESSION_TIMEOUT_MS };
+    const options = { connectTimeoutMs: TIMEOUT_MS, sessionTimeoutMs: SESSION_TIMEOUT_MS };
     const auditor = new Auditor(await connect(addresses, options), keys);
     await Promise.all(keys.map((key) => auditor.#listenTo(key)));
     return auditor;
   }
 
-  /** Why it does not know all that it should, in words. */
-  get complaints(): readonly string[] {
-    return [...this.#complaints, ...this.truth.gaps];
+  /** Reason why the auditor may have missed changes. */
+  get problems(): readonly string[] {
+    return [...this.#problems, ...this.changeLog.gaps];
   }
 
-  /** How often each key was changed, when nobody changes it any more; all that was heard of by then. */
+  /** Number of changes of each key after all writes have ended, once the auditor has received all of them. */
   async versions(): Promise<Readonly<Record<string, number>>> {
     const journal = this.#journal.with({ consistency: 'linearizable' });
     const versions = await Promise.all(
       this.#keys.map(async (key) => [key, (await journal.read(key)).version] as const),
     );
     await until(
-      'the unhindered subscriber has heard of every change',
-      () => this.#complaints.length > 0 || versions.every(([key, last]) => this.truth.of(key).length >= last),
-      PATIENCE_MS,
+      'the direct subscriber has received every change',
+      () =>
+        this.#problems.length > 0 || versions.every(([key, last]) => this.changeLog.of(key).length >= last),
+      TIMEOUT_MS,
     );
     return Object.fromEntries(versions);
   }
@@ -59,10 +60,10 @@ export class Auditor {
   }
 
   async #listenTo(key: string): Promise<void> {
-    const { ended } = await this.#journal.onChanged(key, (change) => this.truth.heard(change));
+    const { ended } = await this.#journal.onChanged(key, (change) => this.changeLog.record(change));
     void ended.then(
       (reason) =>
-        reason && this.#complaints.push(`the subscription without proxies has ended: ${reason.message}`),
+        reason && this.#problems.push(`the subscription without proxies has ended: ${reason.message}`),
     );
   }
 }

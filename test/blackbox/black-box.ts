@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { messageOf, seededRandom, systemRandom } from '@decoraft/base';
+import { getErrorMessage, seededRandom, systemRandom } from '@decoraft/base';
 import { Auditor } from './auditor.js';
 import { countSubscriptions } from './checks/events-check.js';
 import { readHistories } from './checks/history-file.js';
@@ -9,10 +9,10 @@ import { describeOperations, longestSilence } from './checks/report.js';
 import { violationsIn } from './checks/violations.js';
 import { ClientProcess } from './client-process.js';
 import { Nodes } from './cluster.js';
-import { conduct } from './faults/conductor.js';
-import { Happenings } from './faults/happenings.js';
-import { NetworkConductor } from './faults/network-conductor.js';
-import { ProcessConductor } from './faults/process-conductor.js';
+import { injectFaults } from './faults/injector.js';
+import { FaultLog } from './faults/fault-log.js';
+import { NetworkFaultInjector } from './faults/network-injector.js';
+import { ProcessFaultInjector } from './faults/process-injector.js';
 import { FaultyNetwork } from './network/faulty-network.js';
 import { steadyPeers } from './ports.js';
 import { monotonicMs } from './processes/monotonic.js';
@@ -20,37 +20,37 @@ import { monotonicMs } from './processes/monotonic.js';
 const NODES = ['a', 'b', 'c'] as const;
 const KEYS = ['k0', 'k1', 'k2', 'k3', 'k4', 'k5'] as const;
 const CONNECT_LIMIT_MS = 120_000;
-/** What was under way when the last fault was over ends by its own limit, which is shorter. */
+/** Timeout of calls that were in flight when the last fault ended; their own timeouts are shorter. */
 const FINISH_LIMIT_MS = 120_000;
-/** When all is well again, everybody is answered within this time, on a machine that has much else to do. */
+/** After recovery, every command must succeed within this time, even on a busy computer. */
 const ANSWER_LIMIT_MS = 30_000;
-/** What happened so long before a time without answers may have led to it. */
+/** Faults this long before a period without successful commands may have caused it. */
 const BEFORE_SILENCE_MS = 3_000;
 const DRAIN_LIMIT_MS = 60_000;
-/** Some clients are forgotten when they are cut off for some seconds; they are told so, and begin anew. */
+/** Short enough that some disconnected clients lose their session, and start a new one. */
 const SESSION_TIMEOUTS_MS = [5_000, 5_000, 30_000, 30_000] as const;
 
 export interface BlackBoxOptions {
   readonly seed: number;
-  /** How long faults happen. */
+  /** Duration of the faults. */
   readonly forMs: number;
   readonly clients: number;
   readonly clientProcesses: number;
-  /** Keeps disks and histories where something was violated, and names the place. */
+  /** Keeps disks and histories after a violation, and prints their location. */
   readonly isKept: boolean;
 }
 
 export interface BlackBoxReport {
   readonly violations: readonly string[];
-  /** For a person. */
+  /** Summary in plain text. */
   readonly lines: readonly string[];
-  /** All that was done to the cluster, in order. */
-  readonly happenings: readonly string[];
+  /** All faults in order. */
+  readonly faultLog: readonly string[];
   readonly commandsDone: number;
   readonly output: string;
 }
 
-/** One run: real processes, a proxy between every two, faults for some time, and in the end all that must hold. */
+/** One test run: real processes, a proxy between each pair, faults for some time, then all checks. */
 export async function runBlackBox(options: BlackBoxOptions): Promise<BlackBoxReport> {
   const { clientProcesses, clients, seed } = options;
   const names = Array.from({ length: clients }, (_, number) => `client${number}`);
@@ -71,7 +71,7 @@ export async function runBlackBox(options: BlackBoxOptions): Promise<BlackBoxRep
     for (const [group, members] of groups.entries()) {
       const described = members.map((name, number) => ({
         name,
-        ways: network.waysOf(name),
+        routes: network.getRoutes(name),
         renewsByHand: number % 2 === 0,
         sessionTimeoutMs: SESSION_TIMEOUTS_MS[number % SESSION_TIMEOUTS_MS.length] ?? 30_000,
       }));
@@ -112,23 +112,23 @@ interface Stage {
 async function play({ forMs, seed }: BlackBoxOptions, stage: Stage): Promise<BlackBoxReport> {
   const { auditor, names, network, nodes, paths, processes } = stage;
   await Promise.all(processes.map((process) => process.said('connected', CONNECT_LIMIT_MS)));
-  const happenings = new Happenings();
+  const faultLog = new FaultLog();
   const began = new Date().toISOString();
-  const { startedMs } = happenings;
+  const { startedMs } = faultLog;
   const leader = (): string => nodes.leader();
-  await conduct({
+  await injectFaults({
     seed,
     forMs,
-    happenings,
-    progress: () => auditor.truth.count,
-    processes: new ProcessConductor({ nodes: nodes.processes, clients: processes, leader }, happenings),
-    network: new NetworkConductor(network, { nodes: NODES, clients: names, leader }, happenings),
+    faultLog,
+    progress: () => auditor.changeLog.count,
+    processes: new ProcessFaultInjector({ nodes: nodes.processes, clients: processes, leader }, faultLog),
+    network: new NetworkFaultInjector(network, { nodes: NODES, clients: names, leader }, faultLog),
   });
   const healedMs = monotonicMs() - startedMs;
-  happenings.note('all faults are over');
+  faultLog.note('all faults have ended');
   const late: string[] = [];
   const attempt = async (work: () => Promise<void>): Promise<void> => {
-    await work().catch((thrown: unknown) => void late.push(messageOf(thrown)));
+    await work().catch((thrown: unknown) => void late.push(getErrorMessage(thrown)));
   };
   await attempt(async () => {
     for (const process of processes) process.tell({ kind: 'finish' });
@@ -141,17 +141,17 @@ async function play({ forMs, seed }: BlackBoxOptions, stage: Stage): Promise<Bla
   });
   let versions: Readonly<Record<string, number>> = {};
   await attempt(async () => void (versions = await auditor.versions()));
-  await attempt(async () => void (await nodes.mustBeEqual()));
+  await attempt(async () => void (await nodes.assertEqual()));
   for (const process of processes) process.tell({ kind: 'drain', versions, timeoutMs: DRAIN_LIMIT_MS });
   await Promise.all(processes.map((process) => process.said('written', DRAIN_LIMIT_MS * 2)));
   const history = await readHistories(paths, startedMs);
   const witnesses = await auditor.witnesses();
-  const { truth } = auditor;
+  const { changeLog } = auditor;
   const violations = [
-    ...nodes.complaints,
-    ...auditor.complaints,
+    ...nodes.problems,
+    ...auditor.problems,
     ...late,
-    ...violationsIn({ history, truth, witnesses }),
+    ...violationsIn({ history, changeLog, witnesses }),
   ];
   const silence = longestSilence(history, 0, healedMs);
   const subscriptions = countSubscriptions(history);
@@ -161,17 +161,17 @@ async function play({ forMs, seed }: BlackBoxOptions, stage: Stage): Promise<Bla
     ...describeOperations(history),
     `subscriptions: ${subscriptions.all}, of which ${subscriptions.live} to the end`,
     'faults:',
-    ...happenings.counts.map(([kind, count]) => `  ${kind.padEnd(48)} ${count}`),
+    ...faultLog.counts.map(([kind, count]) => `  ${kind.padEnd(48)} ${count}`),
     `longest time without an answered command: ${Math.round(silence.forMs)} ms, from ${silence.sinceMs} ms on`,
     `slowest start of a node: ${nodes.slowestStartMs} ms`,
-    ...happenings.between(silence.sinceMs - BEFORE_SILENCE_MS, silence.sinceMs + silence.forMs),
+    ...faultLog.between(silence.sinceMs - BEFORE_SILENCE_MS, silence.sinceMs + silence.forMs),
     `violations: ${violations.length}`,
   ];
   const commandsDone = witnesses.reduce((sum, { last, skipped }) => sum + last - skipped.length, 0);
   return {
     violations,
     lines,
-    happenings: happenings.between(0, Infinity),
+    faultLog: faultLog.between(0, Infinity),
     commandsDone,
     output: nodes.output,
   };

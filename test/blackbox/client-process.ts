@@ -4,12 +4,12 @@ import type { ClientsOptions, FromClients, ToClients } from './processes/message
 
 const PROGRAM = fileURLToPath(new URL('processes/dist/clients.js', import.meta.url));
 
-/** Some clients, as a process that is told what to do and tells when it has. */
+/** A process with several clients, controlled by messages. */
 export class ClientProcess {
   readonly name: string;
   readonly #child: ChildProcess;
   readonly #waiting = new Map<FromClients['kind'], (message: FromClients) => void>();
-  readonly #told = new Map<FromClients['kind'], FromClients>();
+  readonly #messages = new Map<FromClients['kind'], FromClients>();
   readonly #gone: Promise<never>;
   #output = '';
   #hasEnded = false;
@@ -23,7 +23,7 @@ export class ClientProcess {
     const note = (chunk: Buffer): void => void (this.#output += chunk.toString());
     child.stdout?.on('data', note);
     child.stderr?.on('data', note);
-    child.on('message', (message) => this.#hear(message as FromClients));
+    child.on('message', (message) => this.#receive(message as FromClients));
     this.#gone = new Promise((_, reject) =>
       child.once('exit', (code, signal) => {
         this.#hasEnded = true;
@@ -46,14 +46,14 @@ export class ClientProcess {
     if (!this.#hasEnded) this.#child.send(message);
   }
 
-  /** Resolves when the process has said so. Rejects when it is gone instead, or when it takes longer than so. */
+  /** Resolves when the process has sent the message. Rejects if it exits first or exceeds the timeout. */
   async said<Kind extends FromClients['kind']>(
     kind: Kind,
     limitMs: number,
   ): Promise<Extract<FromClients, { readonly kind: Kind }>> {
     const said = new Promise<FromClients>((resolve, reject) => {
-      const told = this.#told.get(kind);
-      if (told) return resolve(told);
+      const received = this.#messages.get(kind);
+      if (received) return resolve(received);
       this.#waiting.set(kind, resolve);
       setTimeout(
         () => reject(new Error(`${this.name} was not ${kind} within ${limitMs} ms`)),
@@ -68,8 +68,8 @@ export class ClientProcess {
     await this.#gone.catch(() => undefined);
   }
 
-  #hear(message: FromClients): void {
-    this.#told.set(message.kind, message);
+  #receive(message: FromClients): void {
+    this.#messages.set(message.kind, message);
     this.#waiting.get(message.kind)?.(message);
   }
 }

@@ -7,10 +7,10 @@ import type { FaultyNetwork } from './network/faulty-network.js';
 import type { NodeProbe } from './processes/names.js';
 
 const PROGRAM = fileURLToPath(new URL('processes/dist/node.js', import.meta.url));
-/** Of each node, in characters. */
+/** Maximum characters of output kept for each node. */
 const OUTPUT_SHOWN = process.env['DECORAFT_BLACKBOX_LOG'] === undefined ? 10_000 : 10_000_000;
 const EQUAL_LIMIT_MS = 60_000;
-/** Small, so that within some seconds snapshots are taken, logs compacted, and followers left behind. */
+/** Small, so that a few seconds include snapshots, compaction and followers that need a snapshot. */
 const SETTINGS = {
   snapshotEntries: 1_000,
   snapshotTailEntries: 200,
@@ -25,14 +25,14 @@ export interface NodesOptions {
   readonly network: FaultyNetwork;
 }
 
-/** The nodes, as processes that reach each other through the network. */
+/** The nodes, as processes that connect through the faulty network. */
 export class Nodes {
   readonly processes: readonly NodeProcess[];
 
   constructor({ directory, network, peers }: NodesOptions) {
     const ids = Object.keys(peers);
-    const ways = Object.fromEntries(ids.map((id) => [id, network.waysOf(id)]));
-    const more = { settings: SETTINGS, storage: STORAGE, ways };
+    const routes = Object.fromEntries(ids.map((id) => [id, network.getRoutes(id)]));
+    const more = { settings: SETTINGS, storage: STORAGE, routes };
     this.processes = ids.map(
       (id) => new NodeProcess(id, join(directory, id), peers, { program: [PROGRAM], more }),
     );
@@ -46,7 +46,7 @@ export class Nodes {
     await Promise.all(this.processes.map((node) => node.kill()));
   }
 
-  /** Who led in the highest term of which anybody has told. */
+  /** The leader of the highest term reported so far. */
   leader(): string {
     const led = this.processes.map(({ id, output }) => ({ id, term: lastTermIn(output) }));
     return led.toSorted((left, right) => right.term - left.term)[0]?.id ?? '';
@@ -56,14 +56,14 @@ export class Nodes {
     return this.processes.reduce((sum, { output }) => sum + output.split('LEADS ').length - 1, 0);
   }
 
-  /** How long it took the slowest of all that were ever started: what a busy machine adds to every silence. */
+  /** Slowest start of any node so far. Indicates how much a busy computer prolongs outages. */
   get slowestStartMs(): number {
     const starts = this.processes.flatMap(({ output }) => [...output.matchAll(/^STARTED (\d+)$/gm)]);
     return Math.max(0, ...starts.map(([, durationMs]) => Number(durationMs)));
   }
 
-  /** What nodes said that ended by themselves, or differ from the others. */
-  get complaints(): readonly string[] {
+  /** Output of nodes that failed or diverged. */
+  get problems(): readonly string[] {
     return this.processes.flatMap(({ id, output }) =>
       output
         .split('\n')
@@ -76,8 +76,8 @@ export class Nodes {
     return this.processes.map(({ id, output }) => `--- ${id}\n${output.slice(-OUTPUT_SHOWN)}`).join('\n');
   }
 
-  /** Waits until all have applied the same. Throws when their states differ, or when it takes too long. */
-  async mustBeEqual(): Promise<readonly NodeProbe[]> {
+  /** Waits until all nodes have applied the same entries. Throws if their states differ or the time limit passes. */
+  async assertEqual(): Promise<readonly NodeProbe[]> {
     const hashes = new StateHashes();
     const doors = await Promise.all(
       this.processes.map(async ({ address, id }) => {
@@ -86,7 +86,7 @@ export class Nodes {
       }),
     );
     try {
-      const ask = async (): Promise<readonly NodeProbe[] | undefined> => {
+      const probeAll = async (): Promise<readonly NodeProbe[] | undefined> => {
         const probes = await Promise.all(
           doors.map(async ({ id, service }) => {
             const probe = (await service.call('probe')) as NodeProbe;
@@ -96,7 +96,7 @@ export class Nodes {
         );
         return probes.every(({ applied }) => applied === probes[0]?.applied) ? probes : undefined;
       };
-      return await until('all nodes have applied the same', ask, EQUAL_LIMIT_MS);
+      return await until('all nodes have applied the same', probeAll, EQUAL_LIMIT_MS);
     } finally {
       await Promise.all(doors.map(({ door }) => door.close()));
     }

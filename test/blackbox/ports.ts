@@ -2,14 +2,14 @@ import { createServer } from 'node:net';
 import type { Random } from '@decoraft/base';
 
 /**
- * Below those that the system gives to whoever connects: else a node's port could be taken while the node is dead, or one
- * who connects to it then, to nobody, be connected to itself.
+ * Below the range of ephemeral ports. Otherwise another connection could take the port of a stopped node, or a
+ * client that connects to the free port could connect to itself.
  */
-const LEAST_PORT = 10_000;
-const MOST_PORT = 30_000;
+const MIN_PORT = 10_000;
+const MAX_PORT = 30_000;
 const TRIES = 100;
 
-/** Addresses for nodes that are killed and come back. */
+/** Returns addresses for nodes that are killed and restarted. */
 export async function steadyPeers(ids: readonly string[], random: Random): Promise<Record<string, string>> {
   const peers: Record<string, string> = {};
   for (const id of ids) peers[id] = `127.0.0.1:${await steadyPort(random, Object.values(peers))}`;
@@ -18,7 +18,7 @@ export async function steadyPeers(ids: readonly string[], random: Random): Promi
 
 async function steadyPort(random: Random, taken: readonly string[]): Promise<number> {
   for (let tries = 0; tries < TRIES; tries++) {
-    const port = LEAST_PORT + Math.floor(random() * (MOST_PORT - LEAST_PORT));
+    const port = MIN_PORT + Math.floor(random() * (MAX_PORT - MIN_PORT));
     if (!taken.some((address) => address.endsWith(`:${port}`)) && (await isFree(port))) return port;
   }
   throw new Error('no port is free');

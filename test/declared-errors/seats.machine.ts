@@ -1,6 +1,6 @@
 import { cmd, qry, StateMachine } from 'decoraft';
 
-/** Somebody sits there. */
+/** The seat is taken by another guest. */
 export class Taken extends Error {
   readonly code = 'Taken';
 
@@ -9,7 +9,7 @@ export class Taken extends Error {
   }
 }
 
-/** Nobody may come any more. */
+/** The show is sold out. */
 export class Full extends Error {
   readonly code = 'Full';
 }
@@ -18,9 +18,9 @@ export class Seats extends StateMachine {
   private readonly taken = new Map<number, { readonly by: string; readonly since: Date }>();
 
   /**
-   * @throws {Taken} When somebody else sits there.
-   * @throws {Full} When all seats are taken.
-   * @throws {RangeError} When there is no such seat.
+   * @throws {Taken} If another guest has the seat.
+   * @throws {Full} If all seats are taken.
+   * @throws {RangeError} If the seat does not exist.
    */
   @cmd take(seat: number, by: string): void {
     if (seat < 0) throw new RangeError(`no seat ${seat}`);
@@ -30,7 +30,7 @@ export class Seats extends StateMachine {
     this.taken.set(seat, { by, since: new Date(this.context.time) });
   }
 
-  /** @throws {Full} When all seats are taken. */
+  /** @throws {Full} If all seats are taken. */
   @qry free(): number {
     if (this.taken.size >= 2) throw new Full('all seats are taken');
     return 2 - this.taken.size;

@@ -4,14 +4,14 @@ import type { Theme } from './world/themes.js';
 
 const NO_LIMIT_MS = 3_600_000;
 
-/** The product as it is: without it, a mutation that is caught would say nothing. */
+/** Runs the unmodified code with the same seeds. Without this control, a detected mutation would prove nothing. */
 export class Control {
   readonly #mutant = new Mutant(undefined);
-  /** By theme: how many seeds have passed. */
+  /** Number of seeds that passed, by theme. */
   readonly #passed = new Map<Theme, number>();
 
-  /** How it fails in one of the seeds up to `last`; `undefined` when it passes all of them. Runs each seed once. */
-  async failureUpTo(theme: Theme, last: number): Promise<SeedOutcome | undefined> {
+  /** Runs seeds up to `last`, each once. Returns the failure, or `undefined` if all pass. */
+  async findFailureUpTo(theme: Theme, last: number): Promise<SeedOutcome | undefined> {
     const passed = this.#passed.get(theme) ?? 0;
     if (last <= passed) return undefined;
     const seeds = seedsBetween(passed + 1, last);

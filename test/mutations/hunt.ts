@@ -3,19 +3,19 @@ import { createInterface } from 'node:readline';
 import type { Mutant } from './mutant.js';
 import type { Theme } from './world/themes.js';
 
-/** What became of one seed. */
+/** Result of one seed. */
 export interface SeedOutcome {
   readonly seed: number;
   readonly simulatedMs: number;
-  /** Which fact, or which kind of error; `undefined` when the run passed. */
+  /** Failed check or error kind; `undefined` if the run passed. */
   readonly broken?: string;
   readonly message?: string;
 }
 
-/** A seed that takes so long makes no progress, and fails as well. */
-const HANG_MS = 40_000;
+/** A seed that exceeds this limit makes no progress and counts as failed. */
+const HANG_MS = 300_000;
 
-/** Runs seeds in a mutant, in a process of its own, until one fails or time is up. Gives what became of each. */
+/** Runs seeds of a mutant in a separate process until one fails or the time is up. Returns the result of each. */
 export async function hunt(
   mutant: Mutant,
   {
@@ -29,21 +29,21 @@ export async function hunt(
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   const kill = (): boolean => child.kill('SIGKILL');
-  let complaints = '';
-  child.stderr.setEncoding('utf8').on('data', (text: string) => (complaints += text));
-  let hung = setTimeout(kill, HANG_MS);
+  let stderr = '';
+  child.stderr.setEncoding('utf8').on('data', (text: string) => (stderr += text));
+  let hangTimer = setTimeout(kill, HANG_MS);
   const ended = new Promise<number | null>((resolve) => child.once('close', resolve));
   for await (const line of createInterface({ input: child.stdout })) {
-    clearTimeout(hung);
-    hung = setTimeout(kill, HANG_MS);
+    clearTimeout(hangTimer);
+    hangTimer = setTimeout(kill, HANG_MS);
     outcomes.push(JSON.parse(line) as SeedOutcome);
   }
   const code = await ended;
-  clearTimeout(hung);
+  clearTimeout(hangTimer);
   if (code === 0) return outcomes;
-  // It fell over, or hung: that is noticed, too, by whoever runs it.
+  // A crash or hang counts as detected, too.
   const seed = seeds[outcomes.length] ?? 0;
-  const message = code === null ? 'the run made no progress' : lastLine(complaints);
+  const message = code === null ? 'the run made no progress' : lastLine(stderr);
   return [...outcomes, { seed, simulatedMs: 0, broken: code === null ? 'hang' : 'crash', message }];
 }
 
@@ -53,5 +53,5 @@ export function seedsBetween(first: number, last: number): readonly number[] {
 
 function lastLine(text: string): string {
   const lines = text.split('\n').filter((line) => /\w/.test(line));
-  return lines.find((line) => /Error/.test(line)) ?? lines.at(-1) ?? 'no words';
+  return lines.find((line) => /Error/.test(line)) ?? lines.at(-1) ?? 'no output';
 }

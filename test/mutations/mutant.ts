@@ -12,35 +12,32 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
-import type { Mutation } from './mutation.js';
+import type { Edit, Mutation } from './mutation.js';
 
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const SCOPE = '@decoraft';
 const HUNTER = fileURLToPath(new URL('hunter', import.meta.url));
 const WORLD = fileURLToPath(new URL('world', import.meta.url));
 
-/** How many times `text` occurs in the mutation's source; anything but 1 means that the mutation is out of date. */
-export function countOccurrences({ file, find }: Mutation): number {
+/** Number of occurrences of `find` in the mutation's source file. If it is not 1, the mutation is outdated. */
+export function countOccurrences({ file, find }: Edit): number {
   return readFileSync(join(ROOT, file), 'utf8').split(find).length - 1;
 }
 
-/**
- * A copy of the built packages in a directory of its own, with one line broken, and the simulated world beside it. The
- * repository itself is not touched.
- */
+/** A copy of the built packages with one broken line, and the simulation next to it. The repository is not modified. */
 export class Mutant {
   readonly directory: string;
 
-  /** @param mutation What is broken; `undefined` for the control, in which nothing is. */
+  /** @param mutation The mutation to apply; `undefined` for the unmodified control. */
   constructor(mutation: Mutation | undefined) {
     this.directory = mkdtempSync(join(tmpdir(), 'decoraft-mutant-'));
     copyPackages(this.directory);
-    if (mutation) breakLine(this.directory, mutation);
+    for (const edit of [mutation, mutation?.also]) if (edit) breakLine(this.directory, edit);
     for (const source of [WORLD, HUNTER]) transpileFolder(source, join(this.directory, basename(source)));
     writeFileSync(join(this.directory, 'package.json'), '{ "type": "module" }');
   }
 
-  /** The program that runs seeds in this copy. */
+  /** Path of the program that runs seeds in this copy. */
   get hunter(): string {
     return join(this.directory, 'hunter', 'main.js');
   }
@@ -50,7 +47,7 @@ export class Mutant {
   }
 }
 
-/** Our own packages are copied, so that they find each other there; those of others are linked. */
+/** Copies our own packages, so that they import each other's copies, and links all others. */
 function copyPackages(directory: string): void {
   const modules = join(directory, 'node_modules');
   mkdirSync(join(modules, SCOPE), { recursive: true });
@@ -68,11 +65,11 @@ function copyPackages(directory: string): void {
   }
 }
 
-function breakLine(directory: string, mutation: Mutation): void {
-  const { file, find, name, replace } = mutation;
-  const count = countOccurrences(mutation);
-  if (count !== 1) throw new Error(`${name}: its text occurs ${count} times in ${file}`);
-  // A function, because a plain text would have its dollars read.
+function breakLine(directory: string, edit: Edit): void {
+  const { file, find, replace } = edit;
+  const count = countOccurrences(edit);
+  if (count !== 1) throw new Error(`${JSON.stringify(find)} occurs ${count} times in ${file}`);
+  // A function, because a string would interpret `$`.
   const source = readFileSync(join(ROOT, file), 'utf8').replace(find, () => replace);
   const [, packageName = '', ...path] = file.split('/');
   const [, ...insideSource] = path;
@@ -94,13 +91,13 @@ function transpile(source: string, fileName: string): string {
 
 let options: ts.CompilerOptions | undefined;
 
-/** Those of `tsconfig.base.json`, without what is for whole projects only. */
+/** The options of `tsconfig.base.json`, except those for whole projects. */
 function compilerOptions(): ts.CompilerOptions {
   if (options) return options;
   const path = join(ROOT, 'tsconfig.base.json');
   const { config } = ts.readConfigFile(path, (file) => ts.sys.readFile(file)) as { config: object };
   const { options: read } = ts.parseJsonConfigFileContent({ ...config, files: [] }, ts.sys, dirname(path));
-  // A single file that is transpiled cannot be asked for its package's module system; all of ours have modules.
+  // Transpiling a single file does not read the module type from package.json. All our packages use ES modules.
   options = {
     ...read,
     composite: false,

@@ -1,16 +1,21 @@
 import type { Theme } from './world/themes.js';
 
-/** One line of the product, broken on purpose: the simulator must notice. */
-export interface Mutation {
-  /** What is wrong with the product then; unique. */
+/** A line of the product broken on purpose. The simulator must detect it. */
+export interface Mutation extends Edit {
+  /** Description of the fault; unique. */
   readonly name: string;
-  /** Of the checklist of mistakes that others made: `C11`. CHECKLIST.md has them all. */
+  /** The point in CHECKLIST.md, such as `C11`. */
   readonly point: `C${number}`;
-  /** In which worlds it is looked for. */
+  /** Theme of the simulated worlds that should detect it. */
   readonly theme: Theme;
-  /** The TypeScript source, from the root of the repository. */
+  /** Removes a second safeguard that would hide the fault. Must be in another file. */
+  readonly also?: Edit;
+}
+
+export interface Edit {
+  /** Path of the TypeScript source in the repository. */
   readonly file: `packages/${string}.ts`;
-  /** Occurs in it exactly once. */
+  /** Occurs exactly once in the source. */
   readonly find: string;
   readonly replace: string;
 }

@@ -8,7 +8,7 @@ import { SNAPSHOTS } from './list/snapshots.js';
 import { STORAGE } from './list/storage.js';
 import type { Mutation } from './mutation.js';
 
-/** Every mistake that the simulator has to find, in the order of the checklist. */
+/** All mutations that the simulator must detect, in the order of the checklist. */
 export const MUTATIONS: readonly Mutation[] = [
   ...ELECTIONS,
   ...LOG,

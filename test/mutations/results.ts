@@ -1,19 +1,19 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { format, resolveConfig } from 'prettier';
+import { format } from 'prettier';
 import { MUTATIONS } from './mutations.js';
 
-/** How one mutation fared. */
+/** Result for one mutation. */
 export interface Result {
   readonly name: string;
   readonly point: string;
-  /** In which worlds. */
+  /** Theme of the simulated worlds. */
   readonly theme: string;
-  /** The first seed that failed; `undefined` where none did. */
+  /** First seed that failed; `undefined` if none did. */
   readonly seed: number | undefined;
-  /** The fact, or the kind of error, by which it was noticed. */
+  /** Failed check or error kind that revealed the mutation. */
   readonly caughtBy: string;
-  /** Simulated seconds of all seeds up to that one. */
+  /** Simulated seconds of all seeds up to the failed one. */
   readonly simulatedSeconds: number;
 }
 
@@ -28,7 +28,7 @@ const TABLE = `| mutation | point | theme | seed | caught by | simulated seconds
 | --- | --- | --- | ---: | --- | ---: |
 `;
 
-/** The table as it is on disk, by the names of mutations. */
+/** Reads the table by mutation name. */
 export function readResults(): ReadonlyMap<string, Result> {
   if (!existsSync(FILE)) return new Map();
   const rows = readFileSync(FILE, 'utf8')
@@ -51,16 +51,15 @@ export function readResults(): ReadonlyMap<string, Result> {
   return new Map(results.map((result) => [result.name, result]));
 }
 
-/** Writes the table: what is new over what was known; mutations that are no more are left out. */
+/** Updates the table with new results, and removes mutations that no longer exist. */
 export async function writeResults(fresh: readonly Result[]): Promise<void> {
   const results = new Map([...readResults(), ...fresh.map((result) => [result.name, result] as const)]);
-  const rows = MUTATIONS.flatMap(({ name }) => results.get(name) ?? []).map(rowOf);
+  const rows = MUTATIONS.flatMap(({ name }) => results.get(name) ?? []).map(formatRow);
   const text = `${HEAD}${TABLE}${rows.join('\n')}\n`;
-  const style = await resolveConfig(FILE);
-  writeFileSync(FILE, await format(text, { ...style, parser: 'markdown' }));
+  writeFileSync(FILE, await format(text, { parser: 'markdown' }));
 }
 
-function rowOf({ caughtBy, name, point, seed, simulatedSeconds, theme }: Result): string {
+function formatRow({ caughtBy, name, point, seed, simulatedSeconds, theme }: Result): string {
   const cells = [name, point, theme, seed ?? 'survives', caughtBy, simulatedSeconds];
   return `| ${cells.join(' | ')} |`;
 }

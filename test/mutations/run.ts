@@ -1,13 +1,13 @@
 /**
- * `npm run mutations`: does the simulator find what is broken on purpose? For each mutation, a copy of the built
+ * `npm run mutations`: checks that the simulator detects injected bugs. For each mutation, a copy of the built
  * packages with that one line broken runs seed after seed until a check fails; then the unbroken product runs the same
  * seeds, and must pass. Exit code 1 when a mutation survives, or when the product does not pass.
  *
  * --list         shows the mutations
- * --only NAME    those whose point or theme is this, or whose name contains it
- * --open         those that the table does not have as caught
- * --seeds N      at most so many seeds each; 2000 by default
- * --limit-s N    at most so many real seconds each; 120 by default
+ * --only NAME    runs mutations whose point or theme is NAME, or whose name contains it
+ * --open         runs mutations that RESULTS.md does not list as caught
+ * --seeds N      maximum number of seeds per mutation; 2000 by default
+ * --limit-s N    maximum real time per mutation, in seconds; 120 by default
  */
 import { parseArgs } from 'node:util';
 import { Control } from './control.js';
@@ -41,17 +41,17 @@ if (values.list) {
 
 async function runAll(): Promise<boolean> {
   const control = new Control();
-  let isGood = true;
+  let allCaught = true;
   try {
-    for (const mutation of chosen) isGood = (await runOne(mutation, control)) && isGood;
+    for (const mutation of chosen) allCaught = (await runOne(mutation, control)) && allCaught;
   } finally {
     control.remove();
   }
-  return isGood;
+  return allCaught;
 }
 
 async function runOne(mutation: Mutation, control: Control): Promise<boolean> {
-  const result = resultOf(mutation, await hunted(mutation));
+  const result = toResult(mutation, await huntMutation(mutation));
   const { caughtBy, name, point, seed, simulatedSeconds } = result;
   const found = seed === undefined ? `SURVIVES, ${caughtBy}` : `seed ${seed}, ${caughtBy}`;
   print(`${point.padEnd(4)} ${name}: ${found}, ${simulatedSeconds} s`);
@@ -59,19 +59,19 @@ async function runOne(mutation: Mutation, control: Control): Promise<boolean> {
     await writeResults([result]);
     return false;
   }
-  const failure = await control.failureUpTo(mutation.theme, seed);
+  const failure = await control.findFailureUpTo(mutation.theme, seed);
   if (!failure) {
     await writeResults([result]);
     return true;
   }
-  print(`     but so does the product: seed ${failure.seed}, ${failure.message ?? failure.broken}`);
+  print(`     the unmodified code fails too: seed ${failure.seed}, ${failure.message ?? failure.broken}`);
   await writeResults([
     { ...result, seed: undefined, caughtBy: `nothing: the product fails at seed ${failure.seed}` },
   ]);
   return false;
 }
 
-async function hunted(mutation: Mutation): Promise<readonly SeedOutcome[]> {
+async function huntMutation(mutation: Mutation): Promise<readonly SeedOutcome[]> {
   const mutant = new Mutant(mutation);
   try {
     const seeds = seedsBetween(1, Number(values.seeds));
@@ -81,7 +81,7 @@ async function hunted(mutation: Mutation): Promise<readonly SeedOutcome[]> {
   }
 }
 
-function resultOf({ name, point, theme }: Mutation, outcomes: readonly SeedOutcome[]): Result {
+function toResult({ name, point, theme }: Mutation, outcomes: readonly SeedOutcome[]): Result {
   const last = outcomes.at(-1);
   const simulatedMs = outcomes.reduce((sum, outcome) => sum + outcome.simulatedMs, 0);
   return {

@@ -1,20 +1,20 @@
 /**
  * A client process: `node load-client.mjs {"addresses":[…],"name":…,"seconds":…,"perSecond":…|"inFlight":…,"timeoutMs":…,
- * "leastBytes":…,"mostBytes":…,"window":…}`. With `perSecond` commands begin by the clock, however many have no answer yet;
- * with `inFlight`, so many are under way. Sizes go evenly through the powers of two from `leastBytes` to `mostBytes`. Prints
- * what became of them as JSON.
+ * "minBytes":…,"maxBytes":…,"window":…}`. With `perSecond` commands start at a fixed rate, regardless of pending replies;
+ * with `inFlight`, that number is kept pending. Sizes are spread over the powers of two from `minBytes` to `maxBytes`. Prints
+ * the outcomes as JSON.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from 'decoraft/client';
-import { callOf } from './tally.mjs';
+import { createCall } from './tally.mjs';
 
 const TURN_MS = 10;
 
 const {
   addresses,
   inFlight = 0,
-  leastBytes,
-  mostBytes,
+  minBytes,
+  maxBytes,
   name,
   perSecond = 0,
   seconds,
@@ -22,22 +22,22 @@ const {
   window,
 } = JSON.parse(process.argv[2]);
 const paddings = [];
-for (let bytes = leastBytes; bytes <= mostBytes; bytes *= 2) paddings.push('x'.repeat(bytes));
+for (let bytes = minBytes; bytes <= maxBytes; bytes *= 2) paddings.push('x'.repeat(bytes));
 const cluster = await connect(addresses, { connectTimeoutMs: 30_000, window });
 const acknowledged = [];
 const latenciesMs = [];
 const ends = {};
 let number = 0;
-/** Acknowledged while the load lasted. */
+/** Commands acknowledged during the load. */
 let inTime = 0;
 
 async function once() {
   const own = ++number;
   const sentMs = performance.now();
   try {
-    await cluster.command(callOf('add', name, own, paddings[own % paddings.length]), { timeoutMs });
+    await cluster.command(createCall('add', name, own, paddings[own % paddings.length]), { timeoutMs });
     acknowledged.push(own);
-    if (!isOver()) inTime += 1;
+    if (!isEnded()) inTime += 1;
     latenciesMs.push(performance.now() - sentMs);
   } catch (error) {
     ends[error.code ?? error] = (ends[error.code ?? error] ?? 0) + 1;
@@ -46,15 +46,15 @@ async function once() {
 
 const beganMs = performance.now();
 const elapsedMs = () => performance.now() - beganMs;
-const isOver = () => elapsedMs() >= seconds * 1_000;
+const isEnded = () => elapsedMs() >= seconds * 1_000;
 const all = [];
 if (inFlight > 0) {
   const lane = async () => {
-    while (!isOver()) await once();
+    while (!isEnded()) await once();
   };
   all.push(...Array.from({ length: inFlight }, lane));
 } else {
-  while (!isOver()) {
+  while (!isEnded()) {
     while (number < (elapsedMs() / 1_000) * perSecond) all.push(once());
     await pause(TURN_MS);
   }

@@ -2,70 +2,70 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { RpcLimits } from '@decoraft/rpc';
-import { connect, type WindowLimits } from 'decoraft/client';
+import { connect, type InFlightLimits } from 'decoraft/client';
 import type { HostSettings } from 'decoraft/server';
 import { until } from '../../examples/key-value/src/node-process.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 
 const program = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
 
-/** What each process may keep on its heap, in MiB: whatever grows without a limit ends it. */
+/** Heap limit of each process in MiB. A process whose memory grows without limit crashes. */
 const HEAP_MEBIBYTES = 128;
-/** For a client to start, and to be answered at the end, whatever else the machine does. */
-const CLIENT_PATIENCE_MS = 120_000;
+/** Timeout for a client to start and to get its last results on a busy computer. */
+const CLIENT_TIMEOUT_MS = 120_000;
 
-/** What the nodes are, and what the clients send. */
+/** Options of the nodes, and the sizes of the clients' commands. */
 export interface OverloadOptions {
   readonly settings?: Partial<HostSettings>;
   readonly limits?: Partial<RpcLimits>;
-  /** What a flush of a node's disk takes beside the disk's own time. */
+  /** Milliseconds added to each disk flush. */
   readonly flushMs?: number;
-  /** When the nodes end by themselves: nothing may outlive a test that was killed. */
+  /** Nodes exit after this time, so that a killed test leaves no processes. */
   readonly lifeMs?: number;
-  /** Of a command, from the least to the most, in powers of two. */
-  readonly leastBytes: number;
-  readonly mostBytes: number;
-  /** How much each client keeps that has no answer yet. */
-  readonly window?: Partial<WindowLimits>;
+  /** Command sizes, in powers of two from the smallest to the largest. */
+  readonly minBytes: number;
+  readonly maxBytes: number;
+  /** Bytes of pending commands that each client may keep. */
+  readonly window?: Partial<InFlightLimits>;
 }
 
 export interface Load {
   readonly name: string;
   readonly seconds: number;
-  /** Begins by the clock, however many have no answer yet. */
+  /** Starts commands at a fixed rate, however many are pending. */
   readonly perSecond?: number;
-  /** Keeps so many under way. */
+  /** Keeps this many commands in flight. */
   readonly inFlight?: number;
   readonly timeoutMs: number;
 }
 
-/** What became of a load. */
+/** Result of a load. */
 export interface Served {
   readonly name: string;
   readonly offered: number;
-  /** Acknowledged while the load lasted. */
+  /** Commands acknowledged during the load. */
   readonly perSecond: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** How many ended with which error. */
+  /** Number of failed commands by error code. */
   readonly ends: Readonly<Record<string, number>>;
-  /** The numbers that were. */
+  /** Numbers of the acknowledged commands. */
   readonly acknowledged: readonly number[];
 }
 
-/** What a node says of itself. */
+/** State reported by a node. */
 export interface NodeState {
-  /** Resident, in bytes. */
+  /** Resident memory in bytes. */
   readonly rss: number;
-  /** The most that it ever had. */
+  /** Peak resident memory in bytes. */
   readonly peak: number;
-  /** The queries that it has read. */
-  readonly asked: number;
-  /** What it has not let in, of all that it was asked for. */
+  /** Number of queries received. */
+  readonly requested: number;
+  /** Number of rejected requests. */
   readonly refused: number;
 }
 
-/** Three node processes with little memory, and client processes that ask for too much. */
+/** Three node processes with little memory, and client processes that overload them. */
 export class OverloadCluster {
   readonly processes: ProcessCluster;
   readonly #options: OverloadOptions;
@@ -78,7 +78,7 @@ export class OverloadCluster {
   static async start(options: OverloadOptions): Promise<OverloadCluster> {
     const { flushMs, lifeMs, limits, settings } = options;
     const node = [`--max-old-space-size=${HEAP_MEBIBYTES}`, program('tally-node.mjs')];
-    // Whoever runs beside this test must not cost the cluster its leader: that is tried elsewhere.
+    // Long election timeout, because other load on the computer must not change the leader. Other tests cover that.
     const more = { settings: { electionTicks: 60, ...settings }, limits, flushMs, lifeMs };
     const processes = await ProcessCluster.start({ program: node, more });
     await processes.leader();
@@ -89,14 +89,14 @@ export class OverloadCluster {
     return this.processes.addresses;
   }
 
-  /** A process for each load; resolves when all of them are over. */
+  /** Runs a process for each load. Resolves when all have finished. */
   run(loads: readonly Load[]): Promise<readonly Served[]> {
     return Promise.all(
       loads.map(async (load) => {
-        const { leastBytes, mostBytes, window } = this.#options;
-        const options = JSON.stringify({ addresses: this.addresses, leastBytes, mostBytes, window, ...load });
+        const { minBytes, maxBytes, window } = this.#options;
+        const options = JSON.stringify({ addresses: this.addresses, minBytes, maxBytes, window, ...load });
         const parts = [`--max-old-space-size=${HEAP_MEBIBYTES}`, program('load-client.mjs'), options];
-        const timeout = load.seconds * 1_000 + load.timeoutMs + CLIENT_PATIENCE_MS;
+        const timeout = load.seconds * 1_000 + load.timeoutMs + CLIENT_TIMEOUT_MS;
         const { stdout } = await promisify(execFile)(process.execPath, parts, {
           maxBuffer: 64 * 1024 * 1024,
           timeout,
@@ -107,7 +107,7 @@ export class OverloadCluster {
     );
   }
 
-  /** Of every node. */
+  /** Reads the state of every node. */
   states(): Promise<readonly NodeState[]> {
     return Promise.all(
       this.addresses.map((address) =>

@@ -1,4 +1,4 @@
-/** The machine's disk, every flush of which takes so much longer: what it serves then does not depend on the machine. */
+/** Wraps the disk and delays each flush, so that capacity does not depend on the computer. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { nodeDisk } from '@decoraft/storage';
 

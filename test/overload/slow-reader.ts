@@ -11,7 +11,7 @@ import { WebSocket } from 'ws';
 
 const SERVICE = serviceId(groupServiceName('main'));
 
-/** A connection below the client: nothing is retried, and nothing waits here. */
+/** A raw connection without the client library: no retries and no limits on the client side. */
 export class RawConnection {
   readonly #channel: Channel;
   readonly #socket: WebSocket | undefined;
@@ -33,19 +33,19 @@ export class RawConnection {
     return new RawConnection(channel, opened[0]);
   }
 
-  /** Reads nothing from now on. */
+  /** Stops reading from the socket. */
   stopReading(): void {
     this.#socket?.pause();
   }
 
-  /** Asks for so many answers of so many characters; what becomes of them is not waited for. */
+  /** Requests `count` results of `characters` characters without waiting for them. */
   ask(count: number, length: number, consistency: Consistency): void {
     const query = { consistency, machine: machineId('tally'), operation: stableHash('text') as OperationId };
     const payload = encodeQuery({ ...query, cluster: 0, minIndex: 0, args: encodeValue([length]) });
     for (let left = count; left > 0; left--) this.#call('query', payload);
   }
 
-  /** Proposes so many times; what becomes of it is not waited for. */
+  /** Sends `count` proposals without waiting for the results. */
   propose(count: number, payload: Uint8Array): void {
     for (let left = count; left > 0; left--) this.#call('propose', payload);
   }

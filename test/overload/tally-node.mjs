@@ -1,9 +1,9 @@
 /**
  * A node with a {@link Tally}: `node tally-node.mjs ID DATA_DIR PEERS_AS_JSON [{"settings":…,"limits":…,"flushMs":…,"lifeMs":…}]`.
- * With `flushMs` its disk is that much slower; after `lifeMs` it ends, whatever became of who started it.
+ * `flushMs` delays every flush. The node exits after `lifeMs`, even if its parent has died.
  */
 import { systemClock, systemRandom } from '@decoraft/base';
-import { assembleNode, durableStorage, stderrLogger, valueService } from 'decoraft/server';
+import { assembleNode, durableStorage, stderrLogger, createFunctionService } from 'decoraft/server';
 import { slowDisk } from './slow-disk.mjs';
 import { Tally } from './tally.mjs';
 
@@ -11,10 +11,10 @@ const [id, dataDir, peers, more = '{}'] = process.argv.slice(2);
 const { flushMs = 0, lifeMs = 600_000, ...options } = JSON.parse(more);
 setTimeout(() => process.exit(1), lifeMs);
 
-let asked = 0;
+let requested = 0;
 let refused = 0;
 const counting = (next) => async (request) => {
-  if (request.method === 'query') asked += 1;
+  if (request.method === 'query') requested += 1;
   try {
     return await next(request);
   } catch (error) {
@@ -25,14 +25,14 @@ const counting = (next) => async (request) => {
 
 const state = () => {
   const peak = process.resourceUsage().maxRSS * 1_024;
-  return { rss: process.memoryUsage.rss(), peak, asked, refused };
+  return { rss: process.memoryUsage.rss(), peak, requested, refused };
 };
 
 const description = {
   id,
   peers: JSON.parse(peers),
   machines: { tally: new Tally() },
-  services: { probe: valueService({ state }) },
+  services: { probe: createFunctionService({ state }) },
   interceptors: [counting],
   onFatal: (error) => {
     console.log(`FAILED ${error?.stack ?? error}`);

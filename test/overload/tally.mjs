@@ -1,6 +1,6 @@
 /**
- * A machine that remembers the numbers it was given, by whom: enough to see that each was taken once. Plain JavaScript,
- * so that node and client processes start without a build of their own.
+ * Records the numbers received from each client, to check that each was applied once. Plain JavaScript, so that node
+ * and client processes start without a build step.
  */
 import { stableHash } from '@decoraft/base';
 import { cmd, defineOperations, qry, StateMachine } from 'decoraft';
@@ -8,10 +8,10 @@ import { cmd, defineOperations, qry, StateMachine } from 'decoraft';
 export class Tally extends StateMachine {
   numbers = new Map();
   twice = 0;
-  /** Of the last padding: something has to be stored. */
+  /** Length of the last padding, so that the state depends on it. */
   last = '';
 
-  /** @returns How many of this client were taken. */
+  /** @returns How many numbers of this client were recorded. */
   add(client, number, padding) {
     const taken = this.numbers.get(client) ?? new Set();
     if (taken.has(number)) this.twice += 1;
@@ -21,13 +21,15 @@ export class Tally extends StateMachine {
     return taken.size;
   }
 
-  /** Which of these numbers of a client are missing, and how many were taken twice, of anybody. */
+  /**
+   * Returns which of these numbers are missing for a client, and how many numbers of any client were recorded twice.
+   */
   missing(client, numbers) {
     const taken = this.numbers.get(client) ?? new Set();
     return { missing: numbers.filter((number) => !taken.has(number)), twice: this.twice };
   }
 
-  /** An answer of so many characters: what a slow reader asks for. */
+  /** Returns a text of this length, for slow readers. */
   text(length) {
     return 'x'.repeat(length);
   }
@@ -61,7 +63,7 @@ defineOperations(Tally, {
   })),
 });
 
-/** A call of it, as a generated client would make it. */
-export function callOf(name, ...args) {
+/** Calls the machine like a generated client. */
+export function createCall(name, ...args) {
   return { machine: 'tally', operation: stableHash(name), name, args };
 }

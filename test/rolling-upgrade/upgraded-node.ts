@@ -2,9 +2,10 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import type { Changes } from './builds.js';
 
-/** Which build of the ledger a process runs. */
-export type Build = 'v1' | 'v2';
+/** The build that a process runs: a version of the ledger, or a bundle of `changed-node.ts` and its changes. */
+export type Build = 'v1' | 'v2' | { readonly bundle: string; readonly changes: Changes };
 
 export interface NodePlace {
   readonly id: string;
@@ -12,7 +13,7 @@ export interface NodePlace {
   readonly peers: Readonly<Record<string, string>>;
 }
 
-/** A process that runs one node with one build, and what it has said. */
+/** Process of one node with one build, and its output. */
 export class UpgradedNode {
   readonly lines: string[] = [];
   readonly #process: ChildProcess;
@@ -21,8 +22,12 @@ export class UpgradedNode {
   #onLine = (): void => undefined;
 
   constructor(build: Build, { dataDir, id, peers }: NodePlace) {
-    const file = fileURLToPath(new URL(`${build}/node.ts`, import.meta.url));
-    const child = spawn(process.execPath, ['--import', 'tsx', file, id, dataDir, JSON.stringify(peers)], {
+    const place = [id, dataDir, JSON.stringify(peers)];
+    const args =
+      typeof build === 'string'
+        ? ['--import', 'tsx', fileURLToPath(new URL(`${build}/node.ts`, import.meta.url)), ...place]
+        : [build.bundle, ...place, JSON.stringify(build.changes)];
+    const child = spawn(process.execPath, args, {
       stdio: ['pipe', 'pipe', 'pipe'],
     });
     this.#process = child;
@@ -35,12 +40,12 @@ export class UpgradedNode {
     void this.#ended.then(() => this.#onLine());
   }
 
-  /** All that it wrote to its error output. */
+  /** Complete error output. */
   get errors(): string {
     return this.#errors;
   }
 
-  /** Resolves with the first line that begins so, from now on or before; rejects when the process ends before. */
+  /** Resolves with the first line that starts with this text, past or future. Rejects if the process exits first. */
   async line(beginning: string, since = 0): Promise<string> {
     for (;;) {
       const found = this.lines.slice(since).find((line) => line.startsWith(beginning));
@@ -50,14 +55,14 @@ export class UpgradedNode {
     }
   }
 
-  /** What it answers to a line. */
-  async ask(question: 'snapshot' | 'state' | 'version'): Promise<string> {
+  /** Sends an input line and returns the response. */
+  async ask(question: 'hold' | 'snapshot' | 'state' | 'version'): Promise<string> {
     const since = this.lines.length;
     this.#process.stdin?.write(`${question}\n`);
     return this.line(question.toUpperCase(), since);
   }
 
-  /** Resolves with its exit code. */
+  /** Resolves with the exit code. */
   ended(): Promise<number | null> {
     return this.#ended;
   }

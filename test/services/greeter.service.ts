@@ -1,16 +1,16 @@
 import { CodedError } from '@decoraft/base';
 import { DecoraftError, rpc, RpcService } from 'decoraft';
 
-/** A person, for what is checked. */
+/** A person, to test validation. */
 export interface Person {
   readonly name: string;
   readonly born?: Date;
   readonly tags: ReadonlySet<string>;
 }
 
-/** All that a service can do, for the tests. */
+/** Test service with every kind of method. */
 export class Greeter extends RpcService {
-  /** What each stream has done, for the tests to see. */
+  /** Activity of each stream, for assertions. */
   readonly seen: string[] = [];
   readonly #greeting: string;
 
@@ -30,7 +30,7 @@ export class Greeter extends RpcService {
     return { ...person, greeting: loudly ? greeting.toUpperCase() : greeting };
   }
 
-  /** Counts from 1. */
+  /** Counts up from 1. */
   @rpc async *count(to: number): AsyncGenerator<number> {
     try {
       for (let n = 1; n <= to; n++) yield n;
@@ -40,7 +40,7 @@ export class Greeter extends RpcService {
     }
   }
 
-  /** Waits until the caller goes, and says so. */
+  /** Waits until the caller cancels, and records it. */
   @rpc async *wait(): AsyncGenerator<string> {
     const { signal } = this.context;
     yield 'waiting';
@@ -56,7 +56,7 @@ export class Greeter extends RpcService {
     return bytes.length;
   }
 
-  /** What the handler knows of its caller, at once and behind everything that it awaits. */
+  /** Returns the caller's metadata as the handler sees it, before and after an await. */
   @rpc async whoAsks(): Promise<(string | undefined)[]> {
     const before = this.context.metadata['user'];
     await new Promise((resolve) => setTimeout(resolve, 1));
@@ -69,7 +69,7 @@ export class Greeter extends RpcService {
   }
 
   @rpc fail(how: 'coded' | 'own code' | 'secret' | 'unsendable'): string {
-    if (how === 'coded') throw new DecoraftError('NotFound', 'nobody of that name', { data: { tried: 2 } });
+    if (how === 'coded') throw new DecoraftError('NotFound', 'unknown name', { data: { tried: 2 } });
     if (how === 'own code') throw new CodedError('TooLate', 'it is');
     if (how === 'secret') throw new Error('the password is 1234');
     return (() => 'a function') as unknown as string;
@@ -77,7 +77,7 @@ export class Greeter extends RpcService {
 
   @rpc async *failLater(after: number): AsyncGenerator<number> {
     for (let n = 1; n <= after; n++) yield n;
-    throw new DecoraftError('NotFound', `nothing behind ${after}`);
+    throw new DecoraftError('NotFound', `no items after ${after}`);
   }
 
   @rpc async sum(values: AsyncIterable<number>): Promise<number> {
@@ -86,7 +86,7 @@ export class Greeter extends RpcService {
     return sum;
   }
 
-  /** Takes as many as it was told to, and leaves the rest. */
+  /** Reads the given number of items and ignores the rest. */
   @rpc async take(count: number, values: AsyncIterable<string>, ...suffixes: string[]): Promise<string[]> {
     const taken: string[] = [];
     if (count === 0) return taken;

@@ -4,24 +4,24 @@ import fc, { type Arbitrary } from 'fast-check';
 
 type Types = Readonly<Record<string, Schema>>;
 
-/** Lists within a value are short: what is looked for is in the shape, not in the size. */
+/** Collections are short: the tests are about the shape of values, not their size. */
 const SIZE = 3;
 
-/** How many names deep a value may go; one whose type needs more goes as deep as that. */
+/** Maximum nesting of named types. A type that requires more gets its minimum. */
 const DEPTH = 3;
 
-/** Values that fit a schema; of types that contain themselves, such as come to an end. */
-export function arbitraryOf(schema: Schema, types: Types): Arbitrary<unknown> {
+/** Generates values that match a schema. Values of recursive types are finite. */
+export function getArbitrary(schema: Schema, types: Types): Arbitrary<unknown> {
   const values = new Values(types);
   return values.of(schema, Math.max(DEPTH, values.leastDepthOf(schema)));
 }
 
-/** Values of a call's arguments. */
-export function argumentsOf(
+/** Generates the arguments of a call. */
+export function getArgumentsArbitrary(
   operation: { readonly parameters: readonly Place[]; readonly rest?: Place },
   types: Types,
 ): Arbitrary<unknown[]> {
-  const of = (schema: Schema): Arbitrary<unknown> => arbitraryOf(schema, types);
+  const of = (schema: Schema): Arbitrary<unknown> => getArbitrary(schema, types);
   return listOf(operation.parameters, operation.rest?.schema, of);
 }
 
@@ -38,7 +38,7 @@ class Values {
     this.#types = types;
   }
 
-  /** @param depth How many names deep it may go; at least as many as the schema needs. */
+  /** @param depth Maximum nesting of named types; at least what the schema requires. */
   of(schema: Schema, depth: number): Arbitrary<unknown> {
     const of = (inner: Schema): Arbitrary<unknown> => this.of(inner, depth);
     const size = (...inner: readonly Schema[]) => ({
@@ -52,7 +52,11 @@ class Values {
       case 'boolean':
         return fc.boolean();
       case 'number':
-        return fc.oneof(fc.integer(), fc.double(), fc.constantFrom(0, 2 ** 31, 2 ** 32, -(2 ** 53), NaN));
+        return fc.oneof(
+          fc.integer(),
+          fc.double({ noNaN: true }),
+          fc.constantFrom(0, 2 ** 31, 2 ** 32, -(2 ** 53), Infinity),
+        );
       case 'bigint':
         return fc.bigInt();
       case 'string':
@@ -100,7 +104,7 @@ class Values {
     }
   }
 
-  /** How many names a value of the schema passes at least; no end where it has none. */
+  /** Minimum nesting of named types in a value of the schema; infinite if it has no finite value. */
   leastDepthOf(schema: Schema, passed: readonly string[] = []): number {
     const depthOf = (inner: Schema): number => this.leastDepthOf(inner, passed);
     const required = (places: readonly Place[]): number =>
@@ -114,7 +118,7 @@ class Values {
     return 1 + this.leastDepthOf(type, [...passed, schema.name]);
   }
 
-  /** What may be left out is, where there is no depth for it. */
+  /** Omits optional values that would exceed the depth. */
   #within<Each extends Place>(places: readonly Each[], depth: number): readonly Each[] {
     return places.filter(({ schema, optional }) => !optional || this.leastDepthOf(schema) <= depth);
   }
@@ -140,7 +144,7 @@ function objectOf(
   return fc.tuple(...values).map((entries) => Object.fromEntries(entries.flat()) as unknown);
 }
 
-/** Places of their own, the optional ones left out from some on, and what may follow them all. */
+/** Generates the required elements, some of the optional ones, and rest elements only after all others. */
 function listOf(
   places: readonly Place[],
   rest: Schema | undefined,

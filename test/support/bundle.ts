@@ -5,21 +5,21 @@ import { build, type Plugin } from 'vite';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
-/** A program as a browser gets it. */
+/** A program as delivered to a browser. */
 export interface Bundle {
   readonly code: string;
-  /** Minified, and the same compressed. */
+  /** Minified size, uncompressed and compressed. */
   readonly bytes: number;
   readonly gzipBytes: number;
-  /** What it was made of, as paths in the repository. */
+  /** Source modules, as paths in the repository. */
   readonly modules: readonly string[];
 }
 
 /**
- * Bundles and minifies as an application would, with nothing configured for our sake.
+ * Bundles and minifies a program like an application, without special configuration.
  *
- * @param path Of the program, in the repository.
- * @param text What stands there, when there is no such file.
+ * @param path Path of the program in the repository.
+ * @param text Content of the program, if the file does not exist.
  */
 export async function bundle(path: string, text?: string): Promise<Bundle> {
   const modules: string[] = [];

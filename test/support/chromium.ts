@@ -7,10 +7,10 @@ import type { TestContext } from 'vitest';
 import { WebSocket } from 'ws';
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable'];
-/** A machine with two cores and a load of fifteen needs some of it. */
+/** Long enough for two cores under a load of fifteen. */
 const START_LIMIT_MS = 60_000;
 
-/** What keeps it to itself: without these it looks up hosts of its maker at every start. */
+/** Flags that disable background requests. Without them, Chromium contacts its vendor at every start. */
 const QUIET = [
   '--headless',
   '--no-sandbox',
@@ -34,14 +34,14 @@ interface Answer {
   };
 }
 
-/** Where Chromium is on this machine, if it is: where `CHROMIUM` says, else the first on the path. */
+/** Returns the path of Chromium: `CHROMIUM` if set, otherwise the first one in `PATH`. */
 function findChromium(): string | undefined {
-  const { CHROMIUM: told, PATH: path = '' } = process.env;
+  const { CHROMIUM: configured, PATH: path = '' } = process.env;
   const onPath = path.split(delimiter).flatMap((folder) => NAMES.map((name) => join(folder, name)));
-  return (told === undefined ? onPath : [told]).find(isExecutable);
+  return (configured === undefined ? onPath : [configured]).find(isExecutable);
 }
 
-/** The browser. Where there is none, says so: the run ends with a list of what was not run. */
+/** Returns the path of the browser. Skips the test with a message if there is none. */
 export function chromiumFor(context: TestContext): string {
   const chromium = findChromium();
   if (chromium !== undefined) return chromium;
@@ -59,21 +59,21 @@ function isExecutable(path: string): boolean {
   }
 }
 
-/** One page in a browser without a window, driven through the DevTools protocol. */
+/** A page in a headless browser, controlled through the DevTools protocol. */
 export class Page {
   readonly #browser: ChildProcess;
   readonly #socket: WebSocket;
   readonly #profile: string;
   readonly #waiting = new Map<number, (answer: Answer) => void>();
   #lastId = 0;
-  /** What the page wrote to its console, and what it threw and nobody caught. */
+  /** Console messages and uncaught errors of the page. */
   readonly console: string[] = [];
 
   private constructor(browser: ChildProcess, socket: WebSocket, profile: string) {
     this.#browser = browser;
     this.#socket = socket;
     this.#profile = profile;
-    socket.on('message', (data: Buffer) => this.#hear(JSON.parse(data.toString()) as Answer));
+    socket.on('message', (data: Buffer) => this.#receive(JSON.parse(data.toString()) as Answer));
   }
 
   static async open(chromium: string, url: string): Promise<Page> {
@@ -81,13 +81,13 @@ export class Page {
     const options = [...QUIET, `--user-data-dir=${profile}`, '--remote-debugging-port=0', 'about:blank'];
     const browser = spawn(chromium, options, { stdio: ['ignore', 'ignore', 'pipe'], detached: true });
     try {
-      const port = await portOf(browser);
+      const port = await getPort(browser);
       const socket = new WebSocket(await firstPage(port));
       await new Promise((resolve, reject) => socket.once('open', resolve).once('error', reject));
       const page = new Page(browser, socket, profile);
-      await page.#ask('Runtime.enable');
-      await page.#ask('Log.enable');
-      await page.#ask('Page.navigate', { url });
+      await page.#sendRequest('Runtime.enable');
+      await page.#sendRequest('Log.enable');
+      await page.#sendRequest('Page.navigate', { url });
       return page;
     } catch (error) {
       await stop(browser, profile);
@@ -95,9 +95,9 @@ export class Page {
     }
   }
 
-  /** The value of an expression in the page, awaited. */
+  /** Evaluates an expression in the page and awaits its value. */
   async evaluate(expression: string): Promise<unknown> {
-    const { result } = await this.#ask('Runtime.evaluate', {
+    const { result } = await this.#sendRequest('Runtime.evaluate', {
       expression,
       awaitPromise: true,
       returnByValue: true,
@@ -112,7 +112,7 @@ export class Page {
     await stop(this.#browser, this.#profile);
   }
 
-  async #ask(method: string, params: unknown = {}): Promise<Answer> {
+  async #sendRequest(method: string, params: unknown = {}): Promise<Answer> {
     const id = ++this.#lastId;
     const answer = await new Promise<Answer>((resolve) => {
       this.#waiting.set(id, resolve);
@@ -122,7 +122,7 @@ export class Page {
     return answer;
   }
 
-  #hear(answer: Answer): void {
+  #receive(answer: Answer): void {
     if (answer.id !== undefined) {
       this.#waiting.get(answer.id)?.(answer);
       this.#waiting.delete(answer.id);
@@ -132,12 +132,12 @@ export class Page {
   }
 }
 
-/** It takes a free port and says which. */
-function portOf(browser: ChildProcess): Promise<string> {
+/** Reads the port that Chromium has chosen from its output. */
+function getPort(browser: ChildProcess): Promise<string> {
   return new Promise((resolve, reject) => {
     let said = '';
     const fail = (why: string): void => reject(new Error(`Chromium ${why}: ${said}`));
-    const timer = setTimeout(() => fail(`said no port within ${START_LIMIT_MS} ms`), START_LIMIT_MS);
+    const timer = setTimeout(() => fail(`reported no port within ${START_LIMIT_MS} ms`), START_LIMIT_MS);
     browser.stderr?.on('data', (chunk: Buffer) => {
       said += chunk.toString();
       const [, port] = /DevTools listening on ws:\/\/[^:]+:(\d+)\//.exec(said) ?? [];
@@ -161,7 +161,7 @@ async function firstPage(port: string): Promise<string> {
 async function stop(browser: ChildProcess, profile: string): Promise<void> {
   if (browser.pid !== undefined && browser.exitCode === null && browser.signalCode === null) {
     const gone = new Promise((resolve) => browser.once('exit', resolve));
-    // Its children as well: they write to the profile until they notice.
+    // Also kill its child processes, which would otherwise keep writing to the profile.
     process.kill(-browser.pid, 'SIGKILL');
     await gone;
   }

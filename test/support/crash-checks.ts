@@ -14,18 +14,19 @@ interface Probe {
 }
 
 /**
- * Waits until all nodes have applied the same, and compares them with each other and with what clients were told.
+ * Waits until all nodes have applied the same entries. Compares them with each other and with the results that
+ * clients received.
  *
- * @returns What is wrong, in words; nothing when all is well.
+ * @returns Descriptions of all violations.
  */
-export async function violationsOf(cluster: ProcessCluster, ledger: Ledger): Promise<readonly string[]> {
-  // Nodes that have differed, or ended by themselves, may never come to the same again: that would be waited for.
-  const complaints = cluster.nodes.flatMap(({ id, output }) =>
-    complaintsIn(output).map((line) => `${id}: ${line}`),
+export async function findViolations(cluster: ProcessCluster, ledger: Ledger): Promise<readonly string[]> {
+  // Check for failed or diverged nodes first: they may never reach the same state, and waiting would time out.
+  const problems = cluster.nodes.flatMap(({ id, output }) =>
+    findErrorLines(output).map((line) => `${id}: ${line}`),
   );
-  if (complaints.length > 0) return complaints;
+  if (problems.length > 0) return problems;
   const users = await cluster.users(CATCH_UP_MS);
-  // Whoever answers this has applied all that was acknowledged before; the others follow.
+  // The node that serves this read has applied all acknowledged commands; the others follow.
   const size = await users.with({ consistency: 'linearizable' }).size();
   const nodes = await Promise.all(
     cluster.nodes.map(async ({ id, address }) => {
@@ -55,13 +56,13 @@ export async function violationsOf(cluster: ProcessCluster, ledger: Ledger): Pro
         return keys.map((key) => `${id} has lost ${key}`);
       }),
     );
-    const told = { least: ledger.acknowledged.length, most: ledger.attempted };
+    const bounds = { min: ledger.acknowledged.length, max: ledger.attempted };
     return [
       ...lost.flat(),
       ...ledger.twice.map((key) => `${key} was applied twice`),
       ...probes
-        .filter((probe) => probe.size < told.least || probe.size > told.most)
-        .map(({ id, size: has }) => `${id} has ${has} keys, not ${told.least} to ${told.most}`),
+        .filter((probe) => probe.size < bounds.min || probe.size > bounds.max)
+        .map(({ id, size: has }) => `${id} has ${has} keys, not ${bounds.min} to ${bounds.max}`),
       ...[...hashes]
         .filter(([, different]) => different.size > 1)
         .map(([index, different]) => `states differ at ${index}: ${[...different].join(' ')}`),
@@ -71,23 +72,23 @@ export async function violationsOf(cluster: ProcessCluster, ledger: Ledger): Pro
   }
 }
 
-/** How often a node became what a snapshot of its leader says. */
+/** Counts the snapshots that a node installed. */
 export function installsIn(output: string): number {
-  return output.split('a snapshot replaces the log').length - 1;
+  return output.split('replacing the log with a snapshot').length - 1;
 }
 
-/** What a process prints that ended by itself, or that found the states to differ. */
-function complaintsIn(output: string): readonly string[] {
+/** Output lines of a process that failed or diverged. */
+function findErrorLines(output: string): readonly string[] {
   return output.split('\n').filter((line) => /^(FAILED|DIVERGED)/.test(line));
 }
 
 async function missing(
-  ask: (keys: readonly string[]) => Promise<unknown>,
+  runQuery: (keys: readonly string[]) => Promise<unknown>,
   keys: readonly string[],
 ): Promise<readonly string[]> {
   const lost: string[] = [];
   for (let at = 0; at < keys.length; at += KEYS_PER_CALL) {
-    lost.push(...((await ask(keys.slice(at, at + KEYS_PER_CALL))) as string[]));
+    lost.push(...((await runQuery(keys.slice(at, at + KEYS_PER_CALL))) as string[]));
   }
   return lost;
 }

@@ -2,15 +2,15 @@ import type { KeyValueClient } from '../../examples/key-value/src/generated/key-
 
 const WRITERS = 16;
 
-/** What clients were told, over all rounds. Every key is written once, with itself for a value. */
+/** Results received by clients in all rounds. Every key is written once, with itself as the value. */
 export class Ledger {
   readonly acknowledged: string[] = [];
-  /** Keys that had a value before they were written: a command that was applied twice. */
+  /** Keys that already had a value when written: the command was applied twice. */
   readonly twice: string[] = [];
   attempted = 0;
 }
 
-/** Clients that write, each its next key when the last one is acknowledged, until they are stopped. */
+/** Clients that each write the next key when the last write is acknowledged, until they are stopped. */
 export class CrashLoad {
   readonly #ledger: Ledger;
   readonly #writers: Promise<unknown>;
@@ -25,7 +25,7 @@ export class CrashLoad {
     this.#writers = Promise.all(writers);
   }
 
-  /** Resolves when so many more commands are acknowledged. Throws what a writer met instead. */
+  /** Resolves after `count` more acknowledged commands. Rejects if a writer failed. */
   async more(count: number): Promise<void> {
     const goal = this.#acknowledged + count;
     while (this.#acknowledged < goal) {
@@ -34,12 +34,12 @@ export class CrashLoad {
     }
   }
 
-  /** Begins nothing more. */
+  /** Starts no new commands. */
   stop(): void {
     this.#isStopped = true;
   }
 
-  /** Resolves when nothing is under way. What was, and is not acknowledged, may have happened or not. */
+  /** Resolves when no command is in flight. Commands that were not acknowledged may have been applied or not. */
   async ended(): Promise<void> {
     await this.#writers;
   }

@@ -1,22 +1,22 @@
 import type { Random } from '@decoraft/base';
 
-/** What happens in one round: which nodes are killed, and when. */
+/** Plan of one round: which nodes are killed, and when. */
 export interface CrashPlan {
   readonly victims: readonly string[];
   readonly moment:
     | { readonly kind: 'starting'; readonly afterMs: number }
     | { readonly kind: 'writing'; readonly afterCommands: number; readonly afterMs: number };
-  /** What is acknowledged after the kill, where those that are left can: that far the victims fall behind. */
+  /** Commands to acknowledge after the kill, if there is a majority. The killed nodes lag by as many. */
   readonly commandsBehind: number;
 }
 
-/** Starting takes a node about half a second: what it finds on its disk is read in the middle of it. */
+/** A node needs about half a second to start, and reads its disk during that time. */
 const STARTING_MS = 600;
-/** A kill does not wait for an acknowledgement. */
+/** Kills must not coincide with acknowledgements. */
 const WRITING_MS = 10;
 const COMMANDS = 320;
 
-/** One, two or all nodes, most often in the middle of writing. Equal for equal `random`. */
+/** Selects one, two or all nodes, usually during writes. Deterministic for the same `random`. */
 export function planCrash(random: Random, ids: readonly string[]): CrashPlan {
   const below = (limit: number): number => Math.floor(random() * limit);
   const count = 1 + below(ids.length);

@@ -1,7 +1,7 @@
 import { stableHash } from '@decoraft/base';
 import { generate, writeFiles } from '@decoraft/codegen';
 import type { Operation, OperationTable } from '@decoraft/protocol';
-import { operationsOf, type Tag, tagsOf } from '@decoraft/state-machine';
+import { getOperations, type MemberTag, getMemberTags } from '@decoraft/state-machine';
 import { cmd, defineOperations, event, qry, StateMachine, sub } from 'decoraft';
 import type { Cluster, MachineClient } from 'decoraft/client';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,28 +11,28 @@ import { fileURLToPath } from 'node:url';
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const FIXTURES = join(ROOT, 'codegen/test/fixtures');
 
-/** Whose sources run only under standard decorators: legacy ones have none in class expressions. */
+/** Fixtures that require standard decorators: legacy decorators do not support class expressions. */
 const STANDARD_ONLY: ReadonlySet<string> = new Set(['mixins_may_be_class_expressions']);
 
-/** A package of which fixtures take no more than types. */
+/** Package from which fixtures import only types. */
 const NOTHING_BUT_TYPES = '{ "name": "crm", "version": "1.0.0", "type": "module", "exports": "./index.js" }';
 
-/** What is generated from the generator's fixtures, as modules that can be imported. */
+/** Code generated from the generator's fixtures, as imported modules. */
 export interface GeneratedFixtures {
   readonly machines: readonly GeneratedMachine[];
   readonly remove: () => void;
 }
 
 export interface GeneratedMachine {
-  /** `claim/Class`. */
+  /** `fixture/Class`. */
   readonly label: string;
   readonly table: OperationTable;
-  /** What its members are decorated with, by name: of overrides, what all of them say. */
-  readonly tags: ReadonlyMap<string, Tag>;
+  /** Decorator options by member name. Options of overridden members are merged. */
+  readonly tags: ReadonlyMap<string, MemberTag>;
   readonly Client: new (cluster: Cluster, name: string) => MachineClient;
 }
 
-/** Generates from all sound fixtures, in a copy within the repository: what they import has to be found. */
+/** Generates code for all valid fixtures, in a copy within the repository so that their imports resolve. */
 export async function generateFixtures(): Promise<GeneratedFixtures> {
   const home = join(ROOT, '.decoraft-test');
   mkdirSync(home, { recursive: true });
@@ -46,12 +46,12 @@ export async function generateFixtures(): Promise<GeneratedFixtures> {
     const claims = readdirSync(root).filter(
       (name) => existsSync(join(root, name, 'input.ts')) && !STANDARD_ONLY.has(name),
     );
-    const patternsOf = (names: readonly string[]) => names.map((name) => `${name}/input.ts`);
-    const { problems } = generate({ cwd: root, patterns: patternsOf(claims) });
+    const toPatterns = (names: readonly string[]) => names.map((name) => `${name}/input.ts`);
+    const { problems } = generate({ cwd: root, patterns: toPatterns(claims) });
     const refused = new Set(problems.map(({ position }) => position?.file.split('/')[0]));
     const sound = generate({
       cwd: root,
-      patterns: patternsOf(claims.filter((claim) => !refused.has(claim))),
+      patterns: toPatterns(claims.filter((claim) => !refused.has(claim))),
     });
     writeFiles(sound);
     const machines = sound.classes.filter(({ kind }) => kind === 'machine');
@@ -79,8 +79,8 @@ async function load({
     (value) => typeof value === 'function' && value.name === name,
   ) as new () => StateMachine;
   const instance = Object.create(declared.prototype as object) as StateMachine;
-  const tags = new Map<string, Tag>();
-  for (const tag of tagsOf(instance).toReversed().flat())
+  const tags = new Map<string, MemberTag>();
+  for (const tag of getMemberTags(instance).toReversed().flat())
     tags.set(tag.member, { ...tags.get(tag.member), ...tag });
   for (const file of files.filter((each) => each.endsWith('.client.ts'))) {
     const module = (await import(/* @vite-ignore */ join(directory, file))) as Readonly<
@@ -91,7 +91,7 @@ async function load({
       const label = `${basename(dirname(sourcePath))}/${name}`;
       return {
         label,
-        table: operationsOf(instance),
+        table: getOperations(instance),
         tags,
         Client: Client as GeneratedMachine['Client'],
       };
@@ -100,21 +100,24 @@ async function load({
   throw new Error(`no client of ${name} in ${directory}`);
 }
 
-/** Notes what it was called with, and gives what it is told to give. The same for a call that is run a second time. */
+/** Records the arguments of each call and returns a preset value. Repeated execution of a call has the same result. */
 export interface Echo {
   readonly machine: StateMachine;
-  /** What the last call got. */
-  got: readonly unknown[] | undefined;
-  /** What the next call gives. */
-  gives: unknown;
+  /** Arguments of the last call. */
+  lastArguments: readonly unknown[] | undefined;
+  /** Result of the next call. */
+  nextResult: unknown;
 }
 
-/** The operation that has an echo machine tell an event: the arguments by which it is selected; the value is what it gives next. */
-export const TELL = 'echoTell';
+/**
+ * Operation that makes an echo machine publish an event. Its arguments select the subscribers; the preset result is
+ * the value.
+ */
+export const PUBLISH = 'echoTell';
 
-export const TELLING: Operation = {
-  id: stableHash(TELL),
-  name: TELL,
+export const PUBLISH_OPERATION: Operation = {
+  id: stableHash(PUBLISH),
+  name: PUBLISH,
   kind: 'cmd',
   parameters: [
     { name: 'name', schema: { kind: 'string' }, optional: false },
@@ -123,15 +126,15 @@ export const TELLING: Operation = {
   result: { kind: 'void' },
 };
 
-/** Stands in for a machine: the same operations, and one more by which its events are told. */
-export function echoOf({ table: given, tags }: GeneratedMachine): Echo {
+/** Creates a machine with the same operations, and an additional one to publish events. */
+export function createEcho({ table: given, tags }: GeneratedMachine): Echo {
   const { format, operations, types } = given;
   const table: OperationTable = { format, machine: given.machine, operations, types };
   class Echoing extends StateMachine {}
-  const echo: Echo = { machine: undefined as never, got: undefined, gives: undefined };
+  const echo: Echo = { machine: undefined as never, lastArguments: undefined, nextResult: undefined };
   const call = (...args: unknown[]): unknown => {
-    echo.got = args;
-    return echo.gives;
+    echo.lastArguments = args;
+    return echo.nextResult;
   };
   const prototype = Echoing.prototype as unknown as Record<string, unknown>;
   for (const { kind, name } of table.operations) {
@@ -144,14 +147,14 @@ export function echoOf({ table: given, tags }: GeneratedMachine): Echo {
     prototype[name] = call;
     (kind === 'cmd' ? cmd : qry)(options)(prototype, name, { value: call });
   }
-  prototype[TELL] = function tell(this: StateMachine, name: string, args: readonly unknown[]): void {
+  prototype[PUBLISH] = function tell(this: StateMachine, name: string, args: readonly unknown[]): void {
     const source = (
       this as unknown as Record<string, (...given: readonly unknown[]) => { notify(value: unknown): void }>
     )[name];
-    source?.(...args).notify(echo.gives);
+    source?.(...args).notify(echo.nextResult);
   };
-  cmd(prototype, TELL, { value: prototype[TELL] as () => void });
-  defineOperations(Echoing, { ...table, operations: [...table.operations, TELLING] });
+  cmd(prototype, PUBLISH, { value: prototype[PUBLISH] as () => void });
+  defineOperations(Echoing, { ...table, operations: [...table.operations, PUBLISH_OPERATION] });
   const machine = new Echoing();
   for (const { kind, name } of table.operations) {
     if (kind === 'sub') Object.assign(machine, { [name]: event<(...args: never[]) => unknown>() });

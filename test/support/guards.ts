@@ -5,14 +5,14 @@ import { MUTATIONS } from '../mutations/mutations.js';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const SCRIPTS = 'packages/raft/test/scripts';
-/** One folder for each claim about the generator. */
+/** One directory per generator test. */
 const FIXTURES = 'codegen/test/fixtures';
-/** Where what Raft's random runs check after every step lies. */
+/** Directory of the checks that Raft's random runs make after every step. */
 export const FACTS = 'packages/raft/test/facts';
 
-/** One line of an entry: what is named, and where it should be. */
+/** A line of an entry: names, and the file that should contain them. */
 export interface Guard {
-  /** A path from the root, or the kind: `Scripts`, `Facts`, `Fixtures`, `Mutations`. */
+  /** A path in the repository, or one of `Scripts`, `Facts`, `Fixtures` and `Mutations`. */
   readonly where: string;
   readonly names: readonly string[];
 }
@@ -20,20 +20,20 @@ export interface Guard {
 export interface Entry {
   readonly point: string;
   readonly guards: readonly Guard[];
-  /** Lines that begin like a guard and are none. */
+  /** List items that do not have the required format. */
   readonly odd: readonly string[];
 }
 
-/** A file, by its path from the root. */
+/** Reads a file by its path in the repository. */
 export const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 
-/** The entries of a list: each begins with `### ` and a letter with its number, as `C1. `. */
-export function entriesOf(list: string): readonly Entry[] {
+/** Parses the entries of a list. Each starts with `### `, a letter and its number, such as `C1. `. */
+export function parseEntries(list: string): readonly Entry[] {
   const [, ...sections] = list.split(/^### (?=[A-Z]\d+\. )/m);
   return sections.map((section) => {
     const [head = '', ...lines] = section.split('\n');
     const items = lines.filter((line) => line.startsWith('- '));
-    const guards = items.map(guardOf);
+    const guards = items.map(parseGuard);
     return {
       point: head.slice(0, head.indexOf('.')),
       guards: guards.filter((guard) => guard !== undefined),
@@ -42,7 +42,7 @@ export function entriesOf(list: string): readonly Entry[] {
   });
 }
 
-function guardOf(line: string): Guard | undefined {
+function parseGuard(line: string): Guard | undefined {
   const [, path, kind, rest = ''] =
     /^- (?:`([^`]+)`|(Scripts|Facts|Fixtures|Mutations)): (.+)$/.exec(line) ?? [];
   const where = path ?? kind;
@@ -51,13 +51,17 @@ function guardOf(line: string): Guard | undefined {
   return { where, names: named.map((match) => match?.[1] ?? match?.[2] ?? '') };
 }
 
-/** Whether one line of the file has the name, with whatever stands in the place of `…`. */
+/** Returns whether a line of the file contains the name. `…` matches any text. */
 function names(text: string, name: string): boolean {
-  const words = name.split('…').map((part) => part.trim().replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`));
-  return new RegExp(words.join('.*')).test(text);
+  const parts = name.split('…').map((part) => part.trim().replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`));
+  return new RegExp(parts.join('.*')).test(text);
 }
 
-/** What a guard names that is not there. @param point The entry that it stands in. */
+/**
+ * Returns the names that do not exist.
+ *
+ * @param point The entry that contains the guard.
+ */
 function missing({ names: given, where }: Guard, point: string): readonly string[] {
   switch (where) {
     case 'Scripts':
@@ -74,14 +78,14 @@ function missing({ names: given, where }: Guard, point: string): readonly string
   }
 }
 
-/** What the guards of all entries name that is not there, with the entry. */
+/** Returns all names in the entries that do not exist, each with its entry. */
 export function lostGuards(entries: readonly Entry[]): readonly string[] {
   return entries.flatMap(({ guards, point }) =>
     guards.flatMap((guard) => missing(guard, point).map((name) => `${point}: ${name}`)),
   );
 }
 
-/** The entries that no test and no script guards. */
+/** Returns the entries without a test or script. */
 export function unguarded(entries: readonly Entry[]): readonly string[] {
   const isTest = ({ where }: Guard): boolean =>
     where === 'Scripts' || where === 'Fixtures' || where.includes('/');

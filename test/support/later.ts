@@ -4,13 +4,13 @@ interface Closable {
 
 const closing: Closable[] = [];
 
-/** Is closed by {@link closeAll}: nodes, clients, pages. Gives what it was given. */
+/** Registers a node, client or page for {@link closeAll}, and returns it. */
 export function later<Thing extends Closable>(thing: Thing): Thing {
   closing.push(thing);
   return thing;
 }
 
-/** What every test file that uses {@link later} does after each test: closes all, the last one first. */
+/** Closes everything registered with {@link later}, in reverse order. Call it after each test. */
 export async function closeAll(): Promise<void> {
   for (const thing of closing.splice(0).toReversed()) await thing.close();
 }

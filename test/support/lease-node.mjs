@@ -1,8 +1,8 @@
 /**
- * One node of the lease example, as a process: `node lease-node.mjs ID DATA_DIR PEERS_AS_JSON [{"settings":…}]`. Says in
- * a line `EXPIRED {…}` what it has seen expire, and where in the log; after a restart again what it applies again.
+ * Node process of the lease example: `node lease-node.mjs ID DATA_DIR PEERS_AS_JSON [{"settings":…}]`. Prints a line
+ * `EXPIRED {…}` with the log index for each expired lease. After a restart, prints again what it applies again.
  */
-import { durableStorage, RaftService, RpcServer, stderrLogger, valueService } from 'decoraft/server';
+import { durableStorage, RaftService, RpcServer, stderrLogger, createFunctionService } from 'decoraft/server';
 import { Leases } from '../../examples/lease/dist/leases.machine.js';
 import '../../examples/lease/dist/generated/operations.js';
 
@@ -27,7 +27,7 @@ for (let number = 0; number < 40; number++) {
 }
 server.register(
   'probe',
-  valueService({
+  createFunctionService({
     probe: () => ({
       applied: raft.appliedIndex,
       hash: raft.stateHash,

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -7,20 +7,22 @@ import { promisify } from 'node:util';
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const execute = promisify(execFile);
 
-/** Packs everything that is published, as npm would; the paths of the tarballs in `folder`. */
+/** Packs all published packages like npm. Returns the paths of the tarballs in `folder`. */
 export async function packAll(folder: string): Promise<readonly string[]> {
-  const directories = readdirSync(join(root, 'packages')).map((name) => `packages/${name}`);
-  return Promise.all(
-    ['codegen', ...directories].map(async (directory) => {
-      const args = ['pack', '--silent', '--pack-destination', folder];
-      const { stdout } = await execute('npm', args, { cwd: join(root, directory) });
-      return join(folder, stdout.trim().split('\n').at(-1) ?? '');
-    }),
-  );
+  const args = [
+    'pack',
+    '--silent',
+    '--workspace=codegen',
+    '--workspace=packages',
+    '--pack-destination',
+    folder,
+  ];
+  const { stdout } = await execute('npm', args, { cwd: root });
+  return stdout.split('\n').flatMap((name) => (name.endsWith('.tgz') ? [join(folder, name)] : []));
 }
 
-/** The version of a library that this repository has installed. */
-export function versionOf(library: string): string {
+/** Returns the version of a library installed in this repository. */
+export function getVersion(library: string): string {
   const manifest = readFileSync(join(root, 'node_modules', library, 'package.json'), 'utf8');
   return (JSON.parse(manifest) as { version: string }).version;
 }

@@ -1,12 +1,11 @@
 /**
- * One node of the key-value example that can be asked what it holds, as a process:
- * `node probed-node.mjs ID DATA_DIR PEERS_AS_JSON [{"settings":…,"storage":…}]`. Plain JavaScript on what the build
- * made, so that it starts as fast as a node does: it is killed and started by the hundred.
- *
- * Whatever ends it, or tells it apart from the others, is printed in a line that begins with `FAILED` or `DIVERGED`.
+ * Node process of the key-value example with a service that reports its state: `node probed-node.mjs ID DATA_DIR
+ * PEERS_AS_JSON [{"settings":…,"storage":…}]`. Plain JavaScript on the built packages for a fast start, because
+ * tests kill and restart it hundreds of times. Prints a line with `FAILED` or `DIVERGED` if the node fails or
+ * diverges.
  */
-import { statisticsOf } from '@decoraft/storage';
-import { durableStorage, RaftService, RpcServer, stderrLogger, valueService } from 'decoraft/server';
+import { getStatistics } from '@decoraft/storage';
+import { durableStorage, RaftService, RpcServer, stderrLogger, createFunctionService } from 'decoraft/server';
 import { KeyValue } from '../../examples/key-value/dist/key-value.machine.js';
 import '../../examples/key-value/dist/generated/operations.js';
 
@@ -14,7 +13,7 @@ const [id, dataDir, peersAsJson, moreAsJson = '{}'] = process.argv.slice(2);
 const peers = JSON.parse(peersAsJson);
 const { settings = {}, storage = {} } = JSON.parse(moreAsJson);
 
-// It tells when a snapshot replaces the log, which is counted.
+// Logs when a snapshot replaces the log. Tests count these messages.
 const logger = stderrLogger('info');
 const users = new KeyValue();
 const server = new RpcServer({ address: peers[id], logger });
@@ -29,7 +28,7 @@ raft.on('failed', fail);
 raft.on('diverged', (found) => console.log(`DIVERGED ${JSON.stringify(found)}`));
 raft.register('users', users);
 
-/** @returns Which of these keys do not have themselves for a value, in what this process has applied. */
+/** @returns Which of these keys do not have themselves as the value in the state of this process. */
 const missing = (keys) => keys.filter((key) => users.get(key) !== key);
 
 const probe = () => ({
@@ -39,13 +38,13 @@ const probe = () => ({
   size: users.size(),
   isLeader: raft.isLeader,
   snapshot: raft.log?.snapshot()?.index ?? 0,
-  cachedBytes: (raft.log && statisticsOf(raft.log)?.cachedBytes) ?? 0,
+  cachedBytes: (raft.log && getStatistics(raft.log)?.cachedBytes) ?? 0,
 });
 
-/** As {@link probe}, but for what costs nothing. */
+/** Like {@link probe}, but cheap. */
 const applied = () => raft.appliedIndex;
 
-server.register('probe', valueService({ applied, missing, probe }));
+server.register('probe', createFunctionService({ applied, missing, probe }));
 try {
   await server.listen();
   await raft.bootstrap(peers);

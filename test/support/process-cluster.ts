@@ -10,7 +10,7 @@ import {
   until,
 } from '../../examples/key-value/src/node-process.js';
 
-/** Three processes, three disks: the key-value example's nodes, to be killed at will. */
+/** Three node processes of the key-value example with separate disks, which tests can kill. */
 export class ProcessCluster {
   readonly directory: string;
   readonly peers: Readonly<Record<string, string>>;
@@ -27,7 +27,7 @@ export class ProcessCluster {
     this.nodes = Object.keys(peers).map((id) => new NodeProcess(id, join(directory, id), peers, options));
   }
 
-  /** @param options What runs on every node; the example's own program when nothing is said. */
+  /** @param options Program of the nodes. Default: that of the example. */
   static async start(options: NodeProcessOptions = {}): Promise<ProcessCluster> {
     const directory = await mkdtemp(join(tmpdir(), 'decoraft-system-'));
     const cluster = new ProcessCluster(directory, await freePeers(), options);
@@ -47,7 +47,7 @@ export class ProcessCluster {
     await this.kill(Object.keys(this.peers));
   }
 
-  /** At once, or as near to it as signals are. */
+  /** Kills nodes as simultaneously as signals permit. */
   async kill(ids: readonly string[]): Promise<void> {
     await Promise.all(this.nodes.filter(({ id }) => ids.includes(id)).map((node) => node.kill()));
   }
@@ -62,7 +62,7 @@ export class ProcessCluster {
     return new KeyValueClient(await this.connect(), 'users').with({ timeoutMs });
   }
 
-  /** The node that the cluster agrees to be led by, and that is alive. */
+  /** Awaits a running node that the cluster reports as its leader. */
   async leader(): Promise<NodeProcess> {
     const cluster = await this.connect();
     return until('a living leader is known', async () => {
@@ -71,7 +71,7 @@ export class ProcessCluster {
     });
   }
 
-  /** Closes every client; what they had under way rejects. */
+  /** Closes all clients. Their calls in flight reject. */
   async disconnect(): Promise<void> {
     await Promise.all(this.#clusters.splice(0).map((cluster) => cluster.close()));
   }
@@ -82,7 +82,7 @@ export class ProcessCluster {
     await rm(this.directory, { recursive: true, force: true });
   }
 
-  /** What the nodes printed, for a failing test's message. */
+  /** Output of all nodes, for messages of failed tests. */
   get output(): string {
     return this.nodes.map((node) => `--- ${node.id}\n${node.output}`).join('\n');
   }

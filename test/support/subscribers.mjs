@@ -1,7 +1,7 @@
 /**
- * Many subscribers of one key, each with a connection and a session of its own, as one process that can be stopped:
- * `node subscribers.mjs ADDRESSES_AS_JSON COUNT KEY`. Each expects the values 0, 1, 2 and so on. Says, as messages to its
- * parent, when all are registered and, when asked, how far they are.
+ * Process with many subscribers of one key, each with its own connection and session: `node subscribers.mjs
+ * ADDRESSES_AS_JSON COUNT KEY`. Each expects the values 0, 1, 2 and so on. Sends a message to its parent when all
+ * have subscribed and, on request, their progress.
  */
 import { connect } from 'decoraft/client';
 import { KeyValueClient } from '../../examples/key-value/dist/generated/key-value.client.js';
@@ -24,7 +24,7 @@ async function subscribe() {
   const users = new KeyValueClient(cluster, 'users').with({ timeoutMs: 120_000 });
   const subscriber = { received: 0, wrong: [], status: () => 'resuming' };
   const stop = await users.onKeyInserted(key, (value) => {
-    // Lost, twice, or out of order: it is another one than the next.
+    // The event was lost, repeated or reordered.
     if (value !== `${subscriber.received}` && subscriber.wrong.length < 5) {
       subscriber.wrong.push({ expected: subscriber.received, got: value });
     }
@@ -37,8 +37,8 @@ async function subscribe() {
 function report() {
   const received = subscribers.map((subscriber) => subscriber.received);
   return {
-    least: Math.min(...received),
-    most: Math.max(...received),
+    min: Math.min(...received),
+    max: Math.max(...received),
     wrong: subscribers.flatMap((subscriber) => subscriber.wrong),
     ended: subscribers.filter((subscriber) => subscriber.status() === 'ended').length,
   };

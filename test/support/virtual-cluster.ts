@@ -1,5 +1,6 @@
-import { type Logger, silentLogger, VirtualClock } from '@decoraft/base';
-import { type Dialer, memoryNetwork } from '@decoraft/rpc';
+import { type Clock, type Logger, noopLogger, VirtualClock } from '@decoraft/base';
+import { type Dialer, memoryNetwork, type RpcLimits } from '@decoraft/rpc';
+import type { StateMachine } from 'decoraft';
 import { type Cluster, connect, type ConnectOptions } from 'decoraft/client';
 import {
   type GroupLimits,
@@ -18,15 +19,21 @@ const STEP_MS = 10;
 const STEPS_LIMIT = 20_000;
 
 export interface VirtualOptions {
-  /** A node's own machine. */
+  /** Creates the counter of a node. */
   readonly machine?: () => Counter;
-  /** How a node reaches the others, given how it would. */
+  /** Machines in addition to the counter, by name. */
+  readonly machines?: () => Readonly<Record<string, StateMachine>>;
+  /** Limits of a node's connections. */
+  readonly rpcLimits?: (id: string) => Partial<RpcLimits>;
+  /** Wraps the dialer through which a node connects to others. */
   readonly dialer?: (id: string, network: Dialer) => Dialer;
+  /** Wraps the clock of a node. */
+  readonly clock?: (id: string, clock: Clock) => Clock;
   readonly logger?: Logger;
-  /** What a node is started with, for a group that has agreed on nothing. */
+  /** Start options of a node, used if the group has no limits yet. */
   readonly limits?: (id: string) => Partial<GroupLimits>;
-  /** What each node keeps its log in; memory when it is not given. */
-  readonly storageOf?: (id: string, clock: VirtualClock) => Storage;
+  /** Storage of each node. Default: in memory. */
+  readonly getStorage?: (id: string, clock: VirtualClock) => Storage;
 }
 
 interface Running {
@@ -35,7 +42,7 @@ interface Running {
   readonly raft: RaftService;
 }
 
-/** Three real nodes in one process, on a network in memory, under a clock that moves only when it is told to. */
+/** Three real nodes in one process, with an in-memory network and a clock that only tests advance. */
 export class VirtualCluster {
   readonly clock = new VirtualClock(1_000_000);
   readonly network = memoryNetwork();
@@ -49,8 +56,8 @@ export class VirtualCluster {
   constructor(settings: Partial<HostSettings> = {}, options: VirtualOptions = {}) {
     this.settings = settings;
     this.#options = options;
-    const { storageOf } = options;
-    if (storageOf) for (const id of Object.keys(PEERS)) this.#storages.set(id, storageOf(id, this.clock));
+    const { getStorage } = options;
+    if (getStorage) for (const id of Object.keys(PEERS)) this.#storages.set(id, getStorage(id, this.clock));
   }
 
   static async start(settings?: Partial<HostSettings>, options?: VirtualOptions): Promise<VirtualCluster> {
@@ -64,7 +71,7 @@ export class VirtualCluster {
     await this.during(raft.bootstrap(PEERS));
   }
 
-  /** Starts a node that enters the running cluster. */
+  /** Starts a node that joins the running cluster. */
   async joinNode(id: string, options: JoinOptions = {}): Promise<RaftService> {
     const raft = await this.#assemble(id);
     await this.during(raft.join(Object.values(PEERS), options));
@@ -89,19 +96,19 @@ export class VirtualCluster {
     return node.machine;
   }
 
-  /** The disk of a node that does not run. */
+  /** The disk of a stopped node. */
   survivor(id: string): { readonly id: string; readonly storage: Storage } {
     const storage = this.#storages.get(id);
     if (!storage) throw new Error(`${id} has no disk`);
     return { id, storage };
   }
 
-  /** The node's disk is lost: it comes back with another, which is empty. */
+  /** Replaces the disk of a node by an empty one. */
   loseDisk(id: string): void {
     this.#storages.set(id, memoryStorage());
   }
 
-  /** Stops a node as its owner would: a leader hands over first. */
+  /** Closes a node properly: a leader hands over first. */
   async closeNode(id: string): Promise<void> {
     const { raft, server } = this.#nodes.get(id) ?? {};
     await this.during(raft?.close() ?? Promise.resolve());
@@ -110,12 +117,14 @@ export class VirtualCluster {
   }
 
   async #assemble(id: string): Promise<RaftService> {
-    const { clock, network } = this;
-    const server = new RpcServer({ address: this.address(id), listener: network, clock });
+    const { network } = this;
+    const clock = this.#options.clock?.(id, this.clock) ?? this.clock;
+    const rpcLimits = this.#options.rpcLimits?.(id);
+    const server = new RpcServer({ address: this.address(id), listener: network, clock, limits: rpcLimits });
     const storage = this.#storages.get(id) ?? memoryStorage();
     this.#storages.set(id, storage);
     const { settings } = this;
-    const { dialer, limits, logger = silentLogger, machine: create } = this.#options;
+    const { dialer, limits, logger = noopLogger, machine: create } = this.#options;
     const machine = create?.() ?? new Counter();
     const raft = new RaftService({
       server,
@@ -128,12 +137,13 @@ export class VirtualCluster {
       logger,
     });
     raft.register('counter', machine);
+    for (const [name, other] of Object.entries(this.#options.machines?.() ?? {})) raft.register(name, other);
     await server.listen();
     this.#nodes.set(id, { server, raft, machine });
     return raft;
   }
 
-  /** Takes a node off the network and stops it, without a word to anybody. */
+  /** Disconnects and stops a node without notifying others. */
   async stopNode(id: string): Promise<void> {
     const node = this.#nodes.get(id);
     this.#nodes.delete(id);
@@ -142,15 +152,18 @@ export class VirtualCluster {
     await this.during(node?.server.close({ drainMs: 0 }) ?? Promise.resolve());
   }
 
-  async connect(options: ConnectOptions = {}): Promise<Cluster> {
+  async connect(
+    options: ConnectOptions = {},
+    addresses: readonly string[] = Object.values(PEERS),
+  ): Promise<Cluster> {
     const { clock, network } = this;
-    const connecting = connect(Object.values(PEERS), { clock, transport: network, ...options });
+    const connecting = connect(addresses, { clock, transport: network, ...options });
     const client = await this.during(connecting);
     this.#clients.push(client);
     return client;
   }
 
-  /** The id of the node that leads, once one does. */
+  /** Awaits a leader and returns its id. */
   async leader(): Promise<string> {
     return this.until('a node leads', () => [...this.#nodes].find(([, { raft }]) => raft.isLeader)?.[0]);
   }
@@ -159,7 +172,7 @@ export class VirtualCluster {
     return `host-${id}:1`;
   }
 
-  /** Lets time pass, in small steps, until `work` has settled. */
+  /** Advances the clock in small steps until `work` has settled. */
   async during<Result>(work: Promise<Result>): Promise<Result> {
     let isSettled = false;
     const settle = (): void => void (isSettled = true);
@@ -168,7 +181,7 @@ export class VirtualCluster {
     return work;
   }
 
-  /** Lets time pass until `condition` gives something. */
+  /** Advances the clock until `condition` returns a value. */
   async until<Value>(what: string, condition: () => Value | undefined | false): Promise<Value> {
     for (let step = 0; step < STEPS_LIMIT; step++) {
       const value = condition();
@@ -187,7 +200,7 @@ export class VirtualCluster {
     for (const id of this.#nodes.keys()) await this.stopNode(id);
   }
 
-  /** What is ready happens first, then time moves. */
+  /** Runs pending work first, then advances the clock. */
   async #step(): Promise<void> {
     for (let turn = 0; turn < 4; turn++) await new Promise((resolve) => setImmediate(resolve));
     this.clock.advance(STEP_MS);

@@ -1,5 +1,5 @@
-import { silentLogger } from '@decoraft/base';
-import { BEATS_METHOD, SERVER_BEATS } from '@decoraft/host';
+import { noopLogger } from '@decoraft/base';
+import { PEER_SERVICE_METHOD, PEER_SERVICE_NAME } from '@decoraft/host';
 import { type Dialer, methodId, readFrames, serviceId } from '@decoraft/rpc';
 import { type HostSettings, memoryStorage, RaftService } from 'decoraft/server';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
@@ -7,26 +7,28 @@ import { VirtualCluster } from './virtual-cluster.js';
 
 export const IDS = ['a', 'b', 'c'] as const;
 const PEERS = Object.fromEntries(IDS.map((id) => [id, `host-${id}:1`]));
-const BEATS = serviceId(SERVER_BEATS);
-const QUIET_METHODS = [BEATS_METHOD.quiet, BEATS_METHOD.quietAnswer].map((name) => methodId(name));
+const BEATS = serviceId(PEER_SERVICE_NAME);
+const QUIET_METHODS = [PEER_SERVICE_METHOD.quiet, PEER_SERVICE_METHOD.quietAnswer].map((name) =>
+  methodId(name),
+);
 
-/** What the nodes sent each other without waiting for an answer: Raft messages, and beats of servers. */
+/** One-way messages between nodes: Raft messages and shared heartbeats. */
 export interface Sent {
-  /** Messages, whatever is in them. */
+  /** Number of messages. */
   readonly messages: number;
-  /** Those among them that say which groups rest. */
+  /** Number of messages about quiescent groups. */
   readonly quiet: number;
 }
 
-/** Three nodes in one process under a virtual clock, with further groups on them, which are counted and cut off. */
+/** Three nodes in one process with a virtual clock and several groups. Counts messages, and can isolate nodes. */
 export class VirtualGroups {
   readonly #groups = new Map<string, Map<string, RaftService>>();
   readonly #dialers = new Map<string, Dialer>();
   readonly #settings: Partial<HostSettings>;
-  /** Nodes that reach nobody. */
+  /** Isolated nodes. */
   readonly cutOff = new Set<string>();
   readonly cluster: VirtualCluster;
-  /** The machine of a group that is started. */
+  /** Creates the machine of a new group. */
   machine = (): Counter => new Counter();
   #sent = { messages: 0, quiet: 0 };
 
@@ -52,7 +54,7 @@ export class VirtualGroups {
       clock,
       transport: this.#dialer(id, network),
       settings: this.#settings,
-      logger: silentLogger,
+      logger: noopLogger,
     });
     raft.register('counter', this.machine());
     await this.cluster.during(raft.bootstrap(PEERS));
@@ -66,12 +68,12 @@ export class VirtualGroups {
     return raft;
   }
 
-  /** All of them, of the nodes that are named. */
+  /** All groups of the given nodes. */
   all(ids: readonly string[] = IDS): readonly RaftService[] {
     return ids.flatMap((id) => [...(this.#groups.get(id)?.values() ?? [])]);
   }
 
-  /** Sees to it that this node leads the group. */
+  /** Makes a node the leader of a group. */
   async leadBy(id: string, name: string): Promise<void> {
     await this.cluster.until('there is a leader', () =>
       IDS.some((other) => this.group(other, name).isLeader),
@@ -86,7 +88,7 @@ export class VirtualGroups {
     await this.cluster.until('all follow', () => IDS.every((other) => this.group(other, name).leader === id));
   }
 
-  /** What is sent while so much time passes. */
+  /** Counts messages sent during this time. */
   async sentWithin(durationMs: number): Promise<Sent> {
     this.#sent = { messages: 0, quiet: 0 };
     await this.cluster.pass(durationMs);
@@ -94,8 +96,8 @@ export class VirtualGroups {
   }
 
   async whenAllRest(): Promise<void> {
-    await this.cluster.until('all rest', () => this.all().every((raft) => raft.isQuiet));
-    // What was on its way arrives.
+    await this.cluster.until('all are quiescent', () => this.all().every((raft) => raft.isQuiet));
+    // Let messages in flight arrive.
     await this.cluster.pass(200);
   }
 
@@ -136,7 +138,7 @@ export class VirtualGroups {
   }
 
   #count(message: Uint8Array): void {
-    // The hello is no frame of these.
+    // The initial hello is not one of these frames.
     try {
       readFrames(message, (frame) => {
         if (frame.kind !== 'send') return true;

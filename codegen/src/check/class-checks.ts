@@ -1,24 +1,46 @@
-import { stableHash } from '@decoraft/base';
-import { firstNameOf, idOf } from '../lasting.js';
-import type {
-  BaseFaultModel,
-  ClassModel,
-  MachineModel,
-  MemberModel,
-  NamedMachine,
-  ServiceModel,
+import { compareText, stableHash } from '@decoraft/base';
+import { basename } from 'node:path/posix';
+import { clientFileName } from '../emit/imports.js';
+import {
+  type AllowanceModel,
+  type BaseFaultModel,
+  type ClassModel,
+  getFirstName,
+  getOperationId,
+  type MachineModel,
+  type MemberModel,
+  type NamedMachine,
+  type ServiceModel,
 } from '../model.js';
-import type { Position } from '../position.js';
-import type { Finding } from '../problem.js';
-import { checkEvolution } from './evolution-checks.js';
-import { checkMember, hasReadableTypes, isAsync } from './member-checks.js';
+import { type Finding, type Position, PROBLEM_CODES } from '../problem.js';
+import {
+  checkMember,
+  checkScheduledValues,
+  checkSchedules,
+  hasReadableTypes,
+  isAsync,
+} from './member-checks.js';
 import { checkEffects, checkPurity } from './purity-checks.js';
-import { checkScheduledValues, checkSchedules } from './schedule-checks.js';
-import { checkState } from './state-checks.js';
+import { checkEvolution, checkState } from './state-checks.js';
 import { TypeChecks } from './type-checks.js';
 
-/** All that is wrong with one class. */
-export function checkClass(model: ClassModel): readonly Finding[] {
+/**
+ * Returns all problems of the classes of a run, unsorted.
+ *
+ * @param getDirectory Returns the output directory of a class.
+ */
+export function checkClasses(
+  classes: readonly ClassModel[],
+  getDirectory: (model: ClassModel) => string,
+): readonly Finding[] {
+  return [
+    ...applyAllowances(classes.flatMap(checkClass), classes),
+    ...checkFileNames(classes, getDirectory),
+    ...checkOlderClasses(classes),
+  ];
+}
+
+function checkClass(model: ClassModel): readonly Finding[] {
   const types = new TypeChecks(model);
   for (const member of model.members) {
     if (!hasReadableTypes(model.kind, member)) continue;
@@ -35,7 +57,7 @@ export function checkClass(model: ClassModel): readonly Finding[] {
     ...(model.kind === 'machine' ? [...checkSchedules(model), ...checkEvolution(model)] : []),
   ];
   if (model.kind === 'service') return problems;
-  // What is impure may be allowed, and says nothing about the shape of the class.
+  // Impure code may be allowed by comments, and does not affect the shape of the class.
   const impure = [...checkPurity(model), ...checkEffects(model)];
   if (problems.length > 0) return [...problems, ...impure];
   return isNamed(model) ? [...checkScheduledValues(model), ...impure] : impure;
@@ -45,39 +67,38 @@ function isNamed(machine: MachineModel): machine is NamedMachine {
   return machine.name !== undefined;
 }
 
-/** What a class of either kind is called, and how it is written. */
-const KIND_WORDS = {
+const KIND_MESSAGES = {
   machine: {
     example: 'KeyValue',
     base: 'StateMachine',
     code: 'class-not-a-machine',
-    nothing: 'has no operation that a client could call',
+    empty: 'has no operations',
     decorate: 'Decorate methods with @cmd and @qry',
   },
   service: {
     example: 'Greeter',
     base: 'RpcService',
     code: 'class-not-a-service',
-    nothing: 'has no method that a client could call',
+    empty: 'has no methods for clients',
     decorate: 'Decorate methods with @rpc',
   },
 } as const;
 
 function checkDeclaration(model: ClassModel): readonly Finding[] {
   const { kind, name, position } = model;
-  const { base, code, decorate, example, nothing } = KIND_WORDS[kind];
+  const { base, code, decorate, empty, example } = KIND_MESSAGES[kind];
   const problem = (
-    words: Pick<Finding, 'code' | 'message' | 'remedy'> & { readonly position?: Position },
-  ): Finding[] => [{ subject: name ?? '', position, ...words }];
+    message: Pick<Finding, 'code' | 'message' | 'remedy'> & { readonly position?: Position },
+  ): Finding[] => [{ subject: name ?? '', position, ...message }];
   if (name === undefined) {
     return problem({
       code: 'class-anonymous',
-      message: `a ${kind} without a name`,
+      message: `this ${kind} has no name`,
       remedy: `Declare it: \`export class ${example} extends ${base} { … }\`.`,
     });
   }
   if (model.baseFault)
-    return problem({ position: model.baseFault.position, ...wordsOfBase(model.baseFault) });
+    return problem({ position: model.baseFault.position, ...describeBaseFault(model.baseFault) });
   if (!model.extendsBase) {
     return problem({
       code,
@@ -89,73 +110,198 @@ function checkDeclaration(model: ClassModel): readonly Finding[] {
     return problem({
       code: 'class-generic',
       message: 'has type parameters, which do not exist at run time',
-      remedy: `Make it abstract and close it: \`export class Users extends ${name}<User> {}\`.`,
+      remedy: `Make it abstract, and extend it with concrete types: \`export class Users extends ${name}<User> {}\`.`,
     });
   }
   if (model.members.length === 0) {
     return problem({
       code: 'class-without-operations',
-      message: nothing,
-      remedy: `${decorate}; make a class that others extend abstract.`,
+      message: empty,
+      remedy: `${decorate}. If it is a base class, make it abstract.`,
     });
   }
   if (model.exportedName !== undefined) return [];
   return problem({
     code: 'class-not-exported',
-    message: 'is not exported, so the generated table cannot be tied to it',
-    remedy: `Write \`export class ${name}\`; make a class that others extend abstract.`,
+    message: 'is not exported, so generated code cannot import it',
+    remedy: `Write \`export class ${name}\`. If it is a base class, make it abstract.`,
   });
 }
 
-function wordsOfBase({ kind, text, members }: BaseFaultModel): Pick<Finding, 'code' | 'message' | 'remedy'> {
+function describeBaseFault({
+  kind,
+  text,
+  members,
+}: BaseFaultModel): Pick<Finding, 'code' | 'message' | 'remedy'> {
   if (kind === 'unreadable') {
     return {
       code: 'base-unreadable',
-      message: `extends ${text}, which cannot be followed to a class: operations that it has would be missing`,
+      message: `extends ${text}, which cannot be resolved to a class, so inherited operations would be missing`,
       remedy:
-        'Extend a class by its name, or call a function whose source is there and which returns one class: `return class extends Base { … }`.',
+        'Extend a class by name, or call a function in your sources that returns one class: `return class extends Base { … }`.',
     };
   }
   return {
     code: 'base-compiled',
-    message: `extends ${text}, of which only declarations are there: nobody sees how ${members.join(', ')} ${members.length === 1 ? 'is' : 'are'} decorated`,
+    message: `extends the compiled class ${text}, whose declarations do not show how ${members.join(', ')} ${members.length === 1 ? 'is' : 'are'} decorated`,
     remedy:
-      'Override what is an operation, with its decorator, and what is none without one; or have the package bring its sources.',
+      'Override these members: operations with their decorator, others without one. Or publish the package with its sources.',
   };
 }
 
-/** A service has no state that would have to be kept. */
 function checkDerived({ derived, name }: ServiceModel): readonly Finding[] {
   return derived.map((member) => ({
     code: 'decorator-misplaced',
     position: member.position,
     subject: `${name ?? ''}.${member.name}`,
     message: 'is decorated with @derived, but a service has no snapshots',
-    remedy: 'Take the decorator away.',
+    remedy: 'Remove the decorator.',
   }));
 }
 
-/** Logs and calls hold ids, not names. */
+/** Logs and calls identify operations by ID, not by name. */
 function checkIds({ kind, name, members }: ClassModel): readonly Finding[] {
   const holders = new Map<number, MemberModel>();
   return members.flatMap((member) => {
-    const id = kind === 'machine' ? idOf(member) : stableHash(member.name);
+    const id = kind === 'machine' ? getOperationId(member) : stableHash(member.name);
     const holder = holders.get(id);
     if (!holder) {
       holders.set(id, member);
       return [];
     }
     if (holder.name === member.name) return [];
-    const [first, holdersFirst] = [firstNameOf(member), firstNameOf(holder)];
-    const why = first === holdersFirst ? `both say that they began as ${first}` : `the hash of either name`;
+    const [first, holdersFirst] = [getFirstName(member), getFirstName(holder)];
+    const why =
+      first === holdersFirst
+        ? `because both have the first name ${first}`
+        : 'because their names have the same hash';
     return [
       {
         code: 'member-id-clash' as const,
         position: member.position,
         subject: `${name ?? ''}.${member.name}`,
-        message: `has the same id as ${holder.name}: ${id}, ${why}`,
-        remedy: 'Give the one that came later another name.',
+        message: `has the same ID as ${holder.name}: ${id}, ${why}`,
+        remedy: 'Rename the newer one.',
       },
     ];
   });
+}
+
+/** A class returned by `previous()` needs an operation table, or the node does not start. */
+function checkOlderClasses(classes: readonly ClassModel[]): readonly Finding[] {
+  const read = new Set(classes.map(({ sourcePath }) => sourcePath));
+  return classes.flatMap((model): readonly Finding[] => {
+    const previous = model.kind === 'machine' ? model.version.previous : undefined;
+    const { name = '', sourcePath } = previous?.machine ?? {};
+    if (!previous || sourcePath === undefined || read.has(sourcePath)) return [];
+    const fileName = basename(sourcePath);
+    return [
+      {
+        code: 'previous-not-read',
+        position: previous.position,
+        subject: `${model.name ?? ''}.previous`,
+        message: `returns ${name} of ${fileName}, which this run does not read, so it gets no operation table`,
+        remedy: `Rename the file to \`${fileName.replace(/\.([cm]?ts)$/, '.machine.$1')}\`, or generate its table in a separate run.`,
+      },
+    ];
+  });
+}
+
+function checkFileNames(
+  classes: readonly ClassModel[],
+  getDirectory: (model: ClassModel) => string,
+): readonly Finding[] {
+  const holders = new Map<string, ClassModel>();
+  return classes.flatMap((model) => {
+    if (model.name === undefined) return [];
+    const fileName = clientFileName({ ...model, name: model.name });
+    const path = `${getDirectory(model)}/${fileName}`;
+    const holder = holders.get(path);
+    if (!holder) {
+      holders.set(path, model);
+      return [];
+    }
+    const { file, line } = holder.position;
+    return [
+      {
+        code: 'file-name-clash' as const,
+        position: model.position,
+        subject: model.name,
+        message: `and ${holder.name ?? ''} (${file}:${line}) would both be written to ${fileName}`,
+        remedy: 'Rename one of the classes, or generate them into different directories.',
+      },
+    ];
+  });
+}
+
+/** Codes that a `decoraft-allow` comment can allow. The author is then responsible for equal replicas. */
+const ALLOWABLE: ReadonlySet<string> = new Set(
+  PROBLEM_CODES.filter((code) => code.startsWith('impure-') || code === 'query-changes-state'),
+);
+
+/**
+ * Removes allowed problems, and reports unused and incomplete comments. One comment may apply to several
+ * machines.
+ */
+function applyAllowances(findings: readonly Finding[], classes: readonly ClassModel[]): readonly Finding[] {
+  const allowances = removeDuplicates(
+    classes.flatMap((model) => (model.kind === 'machine' ? model.allowances : [])),
+  );
+  if (allowances.length === 0) return findings;
+  const used = new Map<AllowanceModel, Set<string>>(allowances.map((allowance) => [allowance, new Set()]));
+  const remaining = findings.filter(({ code, position }) => {
+    if (!ALLOWABLE.has(code)) return true;
+    const allowing = allowances.filter(
+      ({ codes, line, position: { file } }) =>
+        file === position?.file && line === position.line && codes.includes(code),
+    );
+    for (const allowance of allowing) used.get(allowance)?.add(code);
+    return allowing.length === 0;
+  });
+  return [
+    ...remaining,
+    ...allowances.flatMap((allowance) => findAllowanceProblems(allowance, used.get(allowance))),
+  ];
+}
+
+function findAllowanceProblems(
+  { codes, position, reason }: AllowanceModel,
+  used: ReadonlySet<string> = new Set(),
+): readonly Finding[] {
+  const unused = codes.filter((code) => !used.has(code)).toSorted(compareText);
+  const subject = '';
+  const incomplete: Finding[] =
+    codes.length > 0 && reason !== ''
+      ? []
+      : [
+          {
+            code: 'allow-without-reason',
+            position,
+            subject,
+            message:
+              codes.length === 0
+                ? '`decoraft-allow` has no problem code'
+                : `\`decoraft-allow ${codes.join(', ')}\` has no reason`,
+            remedy:
+              'Add the code and the reason: `// decoraft-allow impure-clock: only logged, never stored`.',
+          },
+        ];
+  return [
+    ...incomplete,
+    ...unused.map((code): Finding => ({
+      code: 'allow-unused',
+      position,
+      subject,
+      message: ALLOWABLE.has(code)
+        ? `\`decoraft-allow ${code}\` has no effect: its line does not have this problem`
+        : `\`decoraft-allow ${code}\` has no effect: this code cannot be allowed`,
+      remedy: 'Remove the comment, or move it to the line of the problem or the line above.',
+    })),
+  ];
+}
+
+function removeDuplicates(allowances: readonly AllowanceModel[]): readonly AllowanceModel[] {
+  return [
+    ...new Map(allowances.map((allowance) => [JSON.stringify(allowance.position), allowance])).values(),
+  ];
 }

@@ -1,73 +1,148 @@
-import { CONSISTENCIES } from '@decoraft/protocol';
-import type { DecoratorModel, ClassModel, MemberForm, MemberModel, MemberTrait } from '../model.js';
-import type { Position } from '../position.js';
-import type { Finding } from '../problem.js';
-import { whyReserved } from './reserved-names.js';
+import { CONSISTENCIES, matchesSchema, type OperationTable } from '@decoraft/protocol';
+import { createOperationTable } from '../emit/operations.js';
+import type {
+  ClassModel,
+  DecoratorModel,
+  MachineModel,
+  MemberForm,
+  MemberModel,
+  MemberTrait,
+  NamedMachine,
+  ScheduleModel,
+} from '../model.js';
+import type { Finding, Position } from '../problem.js';
 
-type Words = Pick<Finding, 'code' | 'message' | 'remedy'> & { readonly position?: Position };
+const CLIENT_MEMBERS: ReadonlySet<string> = new Set([
+  'constructor',
+  'with',
+  'cluster',
+  'machineName',
+  'options',
+  'command',
+  'query',
+  'subscribe',
+]);
 
-/** What is wrong with a member itself; its types are looked at apart. */
+const SERVICE_CLIENT_MEMBERS: ReadonlySet<string> = new Set([
+  'constructor',
+  'with',
+  'host',
+  'serviceName',
+  'options',
+  'unary',
+  'serverStream',
+  'clientStream',
+  'bidirectionalStream',
+]);
+
+const SERVICE_MEMBERS: ReadonlySet<string> = new Set(['methods', 'context', 'ignoresContext']);
+
+const SNAPSHOT_HOOKS: ReadonlySet<string> = new Set(['snapshot', 'restore', 'restored']);
+
+/** Protected members of `StateMachine`: subclasses cannot redefine them. */
+const MACHINE_MEMBERS: ReadonlySet<string> = new Set(['context', 'schedule', 'cancel']);
+
+const OBJECT_MEMBERS: ReadonlySet<string> = new Set([
+  'hasOwnProperty',
+  'isPrototypeOf',
+  'propertyIsEnumerable',
+  'toLocaleString',
+  'toString',
+  'valueOf',
+  'toJSON',
+  '__proto__',
+  '__defineGetter__',
+  '__defineSetter__',
+  '__lookupGetter__',
+  '__lookupSetter__',
+]);
+
+/** Returns why an operation cannot have this name; `undefined` if it can. */
+function getReservedReason(kind: ClassModel['kind'], name: string): string | undefined {
+  return kind === 'machine' ? getMachineReason(name) : getServiceReason(name);
+}
+
+function getMachineReason(name: string): string | undefined {
+  if (CLIENT_MEMBERS.has(name)) return 'every generated client has a member with this name';
+  if (name === 'then') return '`await` would treat the client as a promise';
+  if (SNAPSHOT_HOOKS.has(name)) return 'it is a hook for snapshots';
+  if (name === 'previous' || name === 'migrate') return 'it is a hook for migrations';
+  if (name === 'sessionEnded') return 'it is a hook for ended sessions';
+  if (MACHINE_MEMBERS.has(name)) return 'every machine has a member with this name';
+  return OBJECT_MEMBERS.has(name) ? 'every object has a member with this name' : undefined;
+}
+
+function getServiceReason(name: string): string | undefined {
+  if (SERVICE_CLIENT_MEMBERS.has(name)) return 'every generated client has a member with this name';
+  if (name === 'then') return '`await` would treat the client as a promise';
+  if (SERVICE_MEMBERS.has(name)) return 'every service has a member with this name';
+  return OBJECT_MEMBERS.has(name) ? 'every object has a member with this name' : undefined;
+}
+
+type MemberProblem = Pick<Finding, 'code' | 'message' | 'remedy'> & { readonly position?: Position };
+
+/** Checks everything about a member except its types. */
 export function checkMember({ kind, name = '' }: ClassModel, member: MemberModel): readonly Finding[] {
   const subject = `${name}.${member.name}`;
-  const words = [
+  const problems = [
     ...checkDecorators(kind, member),
     ...checkTraits(kind, member),
     ...checkForm(kind, member),
     ...checkName(kind, member),
     ...checkParameters(member),
   ];
-  return words.map((word) => ({ subject, ...word, position: word.position ?? member.position }));
+  return problems.map((problem) => ({ subject, ...problem, position: problem.position ?? member.position }));
 }
 
-/** Whether a member is sound enough for its types to be worth a word. */
+/** Whether checking the types of a member makes sense, given its other problems. */
 export function hasReadableTypes(kind: ClassModel['kind'], member: MemberModel): boolean {
-  const hides: readonly MemberTrait[] = ['static', 'generic', 'overloaded', 'computed-name'];
+  const hidingTraits: readonly MemberTrait[] = ['static', 'generic', 'overloaded', 'computed-name'];
   const isCallable = member.form === 'method' || (member.form === 'event' && kind === 'machine');
-  const isHidden = member.traits.some((trait) => hides.includes(trait));
-  return isCallable && !isHidden && !isStrayGenerator(kind, member);
+  const isHidden = member.traits.some((trait) => hidingTraits.includes(trait));
+  return isCallable && !isHidden && !isInvalidGenerator(kind, member);
 }
 
-/** One in a machine, and one in a service that could not wait for its caller. */
-function isStrayGenerator(kind: ClassModel['kind'], { traits }: MemberModel): boolean {
+/** A generator in a machine, or one in a service that is not async and so cannot wait for its caller. */
+function isInvalidGenerator(kind: ClassModel['kind'], { traits }: MemberModel): boolean {
   return traits.includes('generator') && !(kind === 'service' && traits.includes('async'));
 }
 
-/** A promise is told of once: as an async method, not as a type that cannot be sent. */
+/** Reports a promise only once: as an async method, not as a type that cannot be sent. */
 export function isAsync(member: MemberModel): boolean {
   const { result } = member;
   const isPromise = result.kind === 'unsupported' && result.fault === 'promise';
   return member.form === 'method' && (member.traits.includes('async') || isPromise);
 }
 
-function checkDecorators(kind: ClassModel['kind'], { decorators }: MemberModel): readonly Words[] {
+function checkDecorators(kind: ClassModel['kind'], { decorators }: MemberModel): readonly MemberProblem[] {
   const [first, second] = decorators;
-  const words = [
+  const problems = [
     ...decorators.flatMap(checkConsistency),
-    ...decorators.filter(({ name }) => (name === 'rpc') !== (kind === 'service')).map(misplaced),
+    ...decorators.filter(({ name }) => (name === 'rpc') !== (kind === 'service')).map(createMisplacedProblem),
   ];
-  if (!first || !second) return words;
-  const twice: Words = {
+  if (!first || !second) return problems;
+  const twice: MemberProblem = {
     code: 'decorated-twice',
     position: second.position,
     message: `is decorated with @${first.name} and with @${second.name}`,
-    remedy: 'Keep one: @cmd changes the state, @qry reads it, @sub is an event, @rpc is of services.',
+    remedy: 'Keep one: @cmd changes the state, @qry reads it, @sub declares an event, @rpc is for services.',
   };
-  return [twice, ...words];
+  return [twice, ...problems];
 }
 
-function misplaced({ name, position }: DecoratorModel): Words {
+function createMisplacedProblem({ name, position }: DecoratorModel): MemberProblem {
   const isRpc = name === 'rpc';
   return {
     code: 'decorator-misplaced',
     position,
     message: `is decorated with @${name}, which is for ${isRpc ? 'services' : 'machines'}`,
     remedy: isRpc
-      ? 'Write @cmd or @qry; what is no part of the replicated state belongs in a class that extends RpcService.'
-      : 'Write @rpc; what all nodes must agree on belongs in a class that extends StateMachine.',
+      ? 'Use @cmd or @qry. Move code without replicated state to a class that extends RpcService.'
+      : 'Use @rpc. Move replicated state to a class that extends StateMachine.',
   };
 }
 
-function checkConsistency({ consistency, position }: DecoratorModel): readonly Words[] {
+function checkConsistency({ consistency, position }: DecoratorModel): readonly MemberProblem[] {
   if (consistency.kind === 'not-given') return [];
   if (consistency.kind === 'given' && CONSISTENCIES.some((level) => level === consistency.value)) return [];
   return [
@@ -75,101 +150,101 @@ function checkConsistency({ consistency, position }: DecoratorModel): readonly W
       code: 'consistency-unreadable',
       position,
       message: `has options that the generator cannot read: ${consistency.kind === 'given' ? consistency.value : consistency.text}`,
-      remedy: `Write one of ${CONSISTENCIES.map((level) => `{ consistency: '${level}' }`).join(', ')} there, in full.`,
+      remedy: `Write one of these literals: ${CONSISTENCIES.map((level) => `{ consistency: '${level}' }`).join(', ')}.`,
     },
   ];
 }
 
-const TRAIT_WORDS: Readonly<Partial<Record<MemberTrait, Words>>> = {
+const TRAIT_PROBLEMS: Readonly<Partial<Record<MemberTrait, MemberProblem>>> = {
   private: {
     code: 'member-not-public',
-    message: 'is private, but every client may call it',
-    remedy: 'Make it public, or take the decorator away.',
+    message: 'is private, but operations are called by clients',
+    remedy: 'Make it public, or remove the decorator.',
   },
   protected: {
     code: 'member-not-public',
-    message: 'is protected, but every client may call it',
-    remedy: 'Make it public, or take the decorator away.',
+    message: 'is protected, but operations are called by clients',
+    remedy: 'Make it public, or remove the decorator.',
   },
   static: {
     code: 'member-static',
     message: 'is static, but operations belong to an instance',
-    remedy: 'Take `static` away.',
+    remedy: 'Remove `static`.',
   },
   abstract: {
     code: 'member-abstract',
-    message: 'is abstract: there is nothing to run',
+    message: 'is abstract, so it cannot run',
     remedy: 'Decorate the implementation.',
   },
   generator: {
     code: 'method-generator',
-    message: 'is a generator, but an answer is one value',
-    remedy: 'Return an array; to tell clients of one thing after the other, declare an event with @sub.',
+    message: 'is a generator, but an operation returns a single value',
+    remedy: 'Return an array. To send values to clients over time, declare an event with @sub.',
   },
   generic: {
     code: 'method-generic',
     message: 'has type parameters, which do not exist at run time',
-    remedy: 'Write the types that it takes; where they are several, a union of them.',
+    remedy: 'Write concrete types, or a union if there are several.',
   },
   overloaded: {
     code: 'method-overloaded',
-    message: 'has overloads, but a call is checked against one signature',
-    remedy: 'Write one signature with unions and optional parameters, or several methods.',
+    message: 'has overloads, but calls are validated against a single signature',
+    remedy: 'Use one signature with unions and optional parameters, or several methods.',
   },
   'computed-name': {
     code: 'member-computed-name',
-    message: 'has a computed name, which clients and logs could not rely on',
-    remedy: 'Write the name out.',
+    message: 'has a computed name, which may change and break clients and logs',
+    remedy: 'Write the name as a literal.',
   },
 };
 
-function checkTraits(kind: ClassModel['kind'], member: MemberModel): readonly Words[] {
-  const told = member.traits.filter((trait) => trait !== 'generator' || isStrayGenerator(kind, member));
-  const words = told.flatMap(
-    (trait) => (kind === 'service' && SERVICE_WORDS[trait]) || (TRAIT_WORDS[trait] ?? []),
+function checkTraits(kind: ClassModel['kind'], member: MemberModel): readonly MemberProblem[] {
+  const traits = member.traits.filter((trait) => trait !== 'generator' || isInvalidGenerator(kind, member));
+  const problems = traits.flatMap(
+    (trait) => (kind === 'service' && SERVICE_TRAIT_PROBLEMS[trait]) || (TRAIT_PROBLEMS[trait] ?? []),
   );
-  if (kind === 'service' || !isAsync(member)) return words;
+  if (kind === 'service' || !isAsync(member)) return problems;
   const isQuery = member.decorators.some(({ name }) => name === 'qry');
   return [
-    ...words,
+    ...problems,
     {
       code: 'method-async',
-      message: `is asynchronous, but a ${isQuery ? 'query' : 'command'} must be done when it returns`,
-      remedy: 'Do the waiting in the client, before the call, and pass what came of it.',
+      message: `is asynchronous, but a ${isQuery ? 'query' : 'command'} must finish before it returns`,
+      remedy: 'Await the result in the client before the call, and pass it as an argument.',
     },
   ];
 }
 
-/** Where a service's word is another than a machine's. */
-const SERVICE_WORDS: Readonly<Partial<Record<MemberTrait, Words>>> = {
+/** Problems that services have instead of those in `TRAIT_PROBLEMS`. */
+const SERVICE_TRAIT_PROBLEMS: Readonly<Partial<Record<MemberTrait, MemberProblem>>> = {
   generator: {
     code: 'method-generator',
-    message: 'is a generator that cannot wait for its caller',
-    remedy: 'Write `async *`: each item is asked for when the caller has room for it.',
+    message: 'is a synchronous generator, which cannot wait for its caller',
+    remedy: 'Write `async *`: it then produces items only as fast as the caller receives them.',
   },
 };
 
-function checkForm(owner: ClassModel['kind'], { form, decorators }: MemberModel): readonly Words[] {
+function checkForm(owner: ClassModel['kind'], { form, decorators }: MemberModel): readonly MemberProblem[] {
   const kind = decorators[0]?.name;
   if (!kind && owner === 'service') {
-    const message = 'holds an event, but events are of machines';
-    const remedy = 'Give a stream: `@rpc async *changes(): AsyncGenerator<Change> { … }`.';
+    const message = 'is an event, but only machines have events';
+    const remedy = 'Return a stream: `@rpc async *changes(): AsyncGenerator<Change> { … }`.';
     return [{ code: 'decorator-misplaced', message, remedy }];
   }
   if (!kind) {
-    const message = 'holds an event but is not decorated';
-    return [{ code: 'event-undecorated', message, remedy: 'Put @sub before it.' }];
+    const message = 'is an event but is not decorated';
+    return [{ code: 'event-undecorated', message, remedy: 'Add @sub.' }];
   }
   if (kind === 'sub') return checkEventForm(form);
   if (form === 'method') return [];
-  const message = `is decorated with @${kind} but is no method`;
+  const message = `is decorated with @${kind} but is not a method`;
   return [{ code: 'method-expected', message, remedy: 'Write it as a method: `name(…) { … }`.' }];
 }
 
-function checkEventForm(form: MemberForm): readonly Words[] {
+function checkEventForm(form: MemberForm): readonly MemberProblem[] {
   if (form === 'event') return [];
   const remedy =
-    'Write `@sub onChanged = event<(key: string) => Item>();`: parameters select, the result arrives.';
+    'Write `@sub onChanged = event<(key: string) => Item>();`: the parameters filter, and the result is the value.';
   if (form === 'unreadable-event') {
     return [{ code: 'event-without-signature', message: 'is an event without a function type', remedy }];
   }
@@ -177,53 +252,147 @@ function checkEventForm(form: MemberForm): readonly Words[] {
   return [{ code: 'event-expected', message, remedy }];
 }
 
-function checkName(kind: ClassModel['kind'], { name }: MemberModel): readonly Words[] {
-  const why = whyReserved(kind, name);
+function checkName(kind: ClassModel['kind'], { name }: MemberModel): readonly MemberProblem[] {
+  const why = getReservedReason(kind, name);
   if (!why) return [];
   return [
     {
       code: 'member-reserved-name',
-      message: `cannot be called ${name}: ${why}`,
-      remedy: 'Give it another name.',
+      message: `cannot have the name ${name}: ${why}`,
+      remedy: 'Rename it.',
     },
   ];
 }
 
-function checkParameters({ form, parameters }: MemberModel): readonly Words[] {
+function checkParameters({ form, parameters }: MemberModel): readonly MemberProblem[] {
   const [, ...furtherStreams] = parameters.filter(({ isStream }) => isStream);
-  const streams = furtherStreams.map(({ name, position }): Words => ({
+  const streams = furtherStreams.map(({ name, position }): MemberProblem => ({
     code: 'stream-parameter',
     position,
-    message: `takes a second stream, ${name}`,
-    remedy: 'One stream travels with a call: let its items be a union, or make it two methods.',
+    message: `has a second stream parameter, ${name}`,
+    remedy: 'A call can send one stream. Use a union as its item type, or write two methods.',
   }));
   const others = parameters.flatMap(({ name, position, isDestructured, isOptional, isRest, isStream }) => {
-    const words: Words[] = [];
+    const problems: MemberProblem[] = [];
     if (isDestructured) {
-      words.push({
+      problems.push({
         code: 'parameter-destructured',
         position,
-        message: `has a parameter without a name, ${name}`,
-        remedy: 'Name it, and take it apart in the body: clients show the name.',
+        message: `has a destructured parameter, ${name}, but clients need a name for it`,
+        remedy: 'Name the parameter, and destructure it in the body.',
       });
     }
     if (isStream && isOptional) {
-      words.push({
+      problems.push({
         code: 'stream-parameter',
         position,
-        message: `has a stream that may be left out, ${name}`,
-        remedy: `Let it be given always: \`${name}: AsyncIterable<Item>\`; one without items is a stream, too.`,
+        message: `has an optional stream, ${name}`,
+        remedy: `Make it required: \`${name}: AsyncIterable<Item>\`. Callers can pass an empty stream.`,
       });
     }
     if (form === 'event' && (isOptional || isRest)) {
-      words.push({
+      problems.push({
         code: 'event-parameter',
         position,
-        message: `has ${isRest ? 'a rest parameter' : 'an optional parameter'}, ${name}, behind which a listener has no place`,
-        remedy: `Let it be given always: \`${name}: ${isRest ? 'readonly Item[]' : 'Item | undefined'}\`.`,
+        message: `has ${isRest ? 'a rest parameter' : 'an optional parameter'}, ${name}, so the position of the listener would vary`,
+        remedy: `Make it required: \`${name}: ${isRest ? 'readonly Item[]' : 'Item | undefined'}\`.`,
       });
     }
-    return words;
+    return problems;
   });
   return [...streams, ...others];
+}
+
+type ScheduleProblem = Pick<Finding, 'code' | 'message' | 'remedy'> & { readonly position?: Position };
+
+/**
+ * Finds calls of `this.schedule(…)` that would fail. Checks literals only; other values are checked at run
+ * time.
+ */
+export function checkSchedules(machine: MachineModel): readonly Finding[] {
+  return machine.schedules.flatMap((schedule) => {
+    const subject = `${machine.name ?? ''}.${schedule.member}`;
+    const problems = [...checkDelay(schedule), ...checkMethod(machine, schedule)];
+    return problems.map((problem) => ({
+      subject,
+      ...problem,
+      position: problem.position ?? schedule.position,
+    }));
+  });
+}
+
+/**
+ * Checks literal arguments of `this.schedule(…)` against the parameters of the command. The machine must have
+ * no other problems.
+ */
+export function checkScheduledValues(machine: NamedMachine): readonly Finding[] {
+  if (machine.schedules.length === 0) return [];
+  const table = createOperationTable(machine);
+  return machine.schedules.flatMap((schedule) => checkValues(machine.name, table, schedule));
+}
+
+function checkDelay({ delay }: ScheduleModel): readonly ScheduleProblem[] {
+  if (!delay) return [];
+  const { value } = delay;
+  if (typeof value === 'number' && Number.isFinite(value) && value >= 0) return [];
+  return [
+    {
+      code: 'schedule-delay',
+      message: `schedules with a delay of ${String(value)}`,
+      remedy: 'The delay must be a finite number of milliseconds, 0 or more.',
+    },
+  ];
+}
+
+function checkMethod(
+  { members }: MachineModel,
+  { args, hasSpread, method }: ScheduleModel,
+): readonly ScheduleProblem[] {
+  if (!method) return [];
+  const name = String(method.value);
+  const command = members.find((member) => member.name === method.value && isCommand(member));
+  if (!command) {
+    const message = `schedules ${name}, which is not a @cmd of the class`;
+    return [{ code: 'schedule-method', message, remedy: 'Pass the name of a method decorated with @cmd.' }];
+  }
+  const max = command.parameters.some(({ isRest }) => isRest) ? Infinity : command.parameters.length;
+  const min = command.parameters.filter(({ isOptional, isRest }) => !isOptional && !isRest).length;
+  if (args.length <= max && (hasSpread || args.length >= min)) return [];
+  const takes = min === max ? String(min) : `${min} to ${max}`.replace(' to Infinity', ' or more');
+  return [
+    {
+      code: 'schedule-arguments',
+      message: `schedules ${name} with ${args.length} argument(s), but it takes ${takes}`,
+      remedy: `Pass them after the name: \`this.schedule(delayMs, '${name}', …)\`.`,
+    },
+  ];
+}
+
+function checkValues(
+  machine: string,
+  { operations, types }: OperationTable,
+  { args, member, method }: ScheduleModel,
+): readonly Finding[] {
+  const command = operations.find(({ name }) => name === method?.value);
+  if (!command) return [];
+  return args.flatMap(({ literal, position }, at) => {
+    const parameter = command.parameters[at] ?? command.rest;
+    if (!literal || !parameter) return [];
+    const { name, optional, schema } = parameter;
+    if ((literal.value === undefined && optional) || matchesSchema(schema, types, literal.value)) return [];
+    const shown = typeof literal.value === 'string' ? `'${literal.value}'` : String(literal.value);
+    return [
+      {
+        code: 'schedule-arguments' as const,
+        position,
+        subject: `${machine}.${member}`,
+        message: `schedules ${command.name} with ${shown} for ${name}, which has another type`,
+        remedy: `Pass a value of the type that ${command.name} declares for ${name}.`,
+      },
+    ];
+  });
+}
+
+function isCommand({ decorators }: MemberModel): boolean {
+  return decorators.some(({ name }) => name === 'cmd');
 }

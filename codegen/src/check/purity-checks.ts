@@ -1,44 +1,133 @@
-import type { EffectModel, MachineModel, ReachedModel } from '../model.js';
+import type { EffectModel, EntryModel, ImpurityKind, MachineModel, ReachedModel } from '../model.js';
 import type { Finding } from '../problem.js';
-import { IMPURITY_WORDS } from './purity-words.js';
 
-/** What a machine's code does that would make replicas differ. */
+/** Reports code that makes replicas differ. */
 export function checkPurity({ impurities, name = '' }: MachineModel): readonly Finding[] {
   return impurities.map((impurity) => {
     const { kind, position, text } = impurity;
-    const { describe, remedy } = IMPURITY_WORDS[kind];
+    const { describe, remedy } = IMPURITY_MESSAGES[kind];
     return {
       code: `impure-${kind}` as const,
       position,
       subject: `${name}.${impurity.entry.name}`,
-      message: `${describe}: \`${text}\`${describeWay(name, impurity)}`,
+      message: `${describe}: \`${text}\`${describePath(name, impurity)}`,
       remedy: remedy[impurity.entry.role],
     };
   });
 }
 
-/** What its queries do that only commands may. */
+/** Reports changes of state in queries. */
 export function checkEffects({ effects, name = '' }: MachineModel): readonly Finding[] {
   return effects.map((effect) => ({
     code: 'query-changes-state',
     position: effect.position,
     subject: `${name}.${effect.entry.name}`,
-    message: `is a query but ${EFFECT_WORDS[effect.kind]}: \`${effect.text}\`${describeWay(name, effect)}`,
-    remedy: 'A query runs on one node only. Make it a @cmd, or work on a copy.',
+    message: `is a query but ${EFFECT_MESSAGES[effect.kind]}: \`${effect.text}\`${describePath(name, effect)}`,
+    remedy: 'A query runs on a single node. Make it a @cmd, or change a copy.',
   }));
 }
 
-const EFFECT_WORDS: Readonly<Record<EffectModel['kind'], string>> = {
+const EFFECT_MESSAGES: Readonly<Record<EffectModel['kind'], string>> = {
   assigns: 'changes the state',
   mutates: 'changes the state',
   'calls-command': 'calls a command',
-  notifies: 'notifies',
-  schedules: 'sets a timer or cancels one',
+  notifies: 'notifies listeners',
+  schedules: 'sets or cancels a timer',
 };
 
-/** `, by KeyValue.set → stamp() (helpers.ts:12)`; nothing for what stands in the entry itself. */
-function describeWay(machine: string, { entry, way }: ReachedModel): string {
-  if (way.length === 0) return '';
-  const steps = way.map(({ name, position }) => ` → ${name} (${position.file}:${position.line})`);
-  return `, by ${machine}.${entry.name}${steps.join('')}`;
+/**
+ * Returns `, reached by KeyValue.set → stamp() (helpers.ts:12)`; empty if the entry contains the expression.
+ */
+function describePath(machine: string, { entry, path }: ReachedModel): string {
+  if (path.length === 0) return '';
+  const steps = path.map(({ name, position }) => ` → ${name} (${position.file}:${position.line})`);
+  return `, reached by ${machine}.${entry.name}${steps.join('')}`;
 }
+
+interface ImpurityMessages {
+  /** Describes the expression, without a subject. */
+  readonly describe: string;
+  /** The recommended fix, by the kind of code that contains the expression. */
+  readonly remedy: Readonly<Record<EntryModel['role'], string>>;
+}
+
+const ARGUMENT = 'Pass it as an argument';
+
+function forAllRoles(remedy: string): ImpurityMessages['remedy'] {
+  return { command: remedy, query: remedy, hook: remedy, constructor: remedy };
+}
+
+const IMPURITY_MESSAGES: Readonly<Record<ImpurityKind, ImpurityMessages>> = {
+  clock: {
+    describe: 'reads the clock of the node',
+    remedy: {
+      command: 'Use `this.context.time`: milliseconds since 1970, equal on every replica.',
+      query: 'Pass the time as an argument, or store `this.context.time` in a field when a command runs.',
+      hook: 'In `sessionEnded`, use `this.context.time`. Other hooks may only use the state.',
+      constructor:
+        'Each node creates its own instance when it starts. Set the field in a command, from `this.context.time`.',
+    },
+  },
+  random: {
+    describe: 'returns a different value on every replica',
+    remedy: {
+      command: 'Use `this.context.random()`: seeded by the log entry, equal on every replica.',
+      query: 'Pass it as an argument, or store a value of `this.context.random()` in a command.',
+      hook: 'In `sessionEnded`, use `this.context.random()`. Other hooks may only use the state.',
+      constructor:
+        'Each node creates its own instance. Set the field in a command, from `this.context.random()`.',
+    },
+  },
+  timer: {
+    describe: 'runs code later, on this node only',
+    remedy: {
+      ...forAllRoles(
+        "Use `this.schedule(delayMs, 'method', …)` in a command: its timers are part of the replicated state.",
+      ),
+      query:
+        'A query must finish before it returns. To run something later, use `this.schedule` in a command.',
+    },
+  },
+  io: {
+    describe: 'does I/O',
+    remedy: forAllRoles(
+      'Do it in the client before the call, and pass the result. To do it after a command, notify a client with an event (@sub).',
+    ),
+  },
+  environment: {
+    describe: 'depends on the process or machine that it runs on',
+    remedy: forAllRoles(`${ARGUMENT}, or store it in a field with a command: configuration is state, too.`),
+  },
+  global: {
+    describe: 'depends on state outside of the machine',
+    remedy: forAllRoles(
+      'Make it a field of the machine: snapshots contain fields only. Constants may stay outside.',
+    ),
+  },
+  await: {
+    describe: 'continues later, when the state may have changed',
+    remedy: forAllRoles('Await the result in the client before the call, and pass it as an argument.'),
+  },
+  order: {
+    describe: 'has an order that may differ between replicas',
+    remedy: forAllRoles(
+      'Return a negative number, 0 or a positive number from a comparator. Sort the entries of a @derived collection.',
+    ),
+  },
+  float: {
+    describe: 'returns an approximation that differs between JavaScript engines',
+    remedy: forAllRoles(
+      `${ARGUMENT}, or use + - * / and Math.sqrt, which are exact: \`x * x\` instead of \`x ** 2\`.`,
+    ),
+  },
+  locale: {
+    describe: 'depends on the language or time zone of the node',
+    remedy: forAllRoles(
+      'Compare strings with < and >, use the UTC methods of Date, and format values in the client.',
+    ),
+  },
+  code: {
+    describe: 'depends on the JavaScript engine or the build, or cannot be analysed',
+    remedy: forAllRoles('Use only the state and the arguments, in code that is not created at run time.'),
+  },
+};

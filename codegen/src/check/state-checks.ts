@@ -1,21 +1,31 @@
-import type { FieldModel, HookModel, HookName, MachineModel, StateFault, StateModel } from '../model.js';
+import type {
+  DecoratorModel,
+  FieldModel,
+  HookModel,
+  HookName,
+  MachineModel,
+  MemberModel,
+  OptionModel,
+  StateFault,
+  StateModel,
+} from '../model.js';
 import type { Finding, ProblemCode } from '../problem.js';
 
-type Words = Pick<Finding, 'code' | 'message' | 'remedy'>;
+type Message = Pick<Finding, 'code' | 'message' | 'remedy'>;
 
-/** What no snapshot could take of a machine, or nobody would rebuild. */
+/** Finds state that snapshots cannot contain, and derived state that is not rebuilt. */
 export function checkState(machine: MachineModel): readonly Finding[] {
   const { state } = machine;
   const name = machine.name ?? '';
-  const stray = state.strayDerived.map(({ is, name: member, position }) => ({
+  const strayDerived = state.strayDerived.map(({ is, name: member, position }) => ({
     subject: `${name}.${member}`,
     position,
-    ...(is === 'no-field' ? NO_FIELD : derivedOperation(is)),
+    ...(is === 'no-field' ? NOT_A_FIELD : describeDerivedOperation(is)),
   }));
-  // A class that snapshots itself may keep what it likes.
-  const isOwn = state.hooks.has('snapshot') && state.hooks.has('restore');
-  const fields = isOwn ? [] : state.fields.flatMap((field) => checkField(name, field, state));
-  return [...stray, ...fields, ...checkPair(name, state), ...checkForms(name, state)];
+  // A class with its own snapshot() and restore() may have any fields.
+  const hasOwnSnapshot = state.hooks.has('snapshot') && state.hooks.has('restore');
+  const fields = hasOwnSnapshot ? [] : state.fields.flatMap((field) => checkField(name, field, state));
+  return [...strayDerived, ...fields, ...checkPair(name, state), ...checkHookForms(name, state)];
 }
 
 function checkPair(machine: string, { hooks }: StateModel): readonly Finding[] {
@@ -28,77 +38,79 @@ function checkPair(machine: string, { hooks }: StateModel): readonly Finding[] {
       code: 'snapshot-unpaired',
       position: only.position,
       subject: `${machine}.${has}`,
-      message: `has no ${lacks}() beside it`,
+      message: `is defined without ${lacks}()`,
       remedy:
-        'Write both: what snapshot() gives is what restore() gets. To rebuild derived fields, write restored().',
+        'Define both: restore() receives the result of snapshot(). To rebuild derived fields only, use restored().',
     },
   ];
 }
 
-const FORMS: Readonly<Record<HookName, (hook: HookModel) => Omit<Words, 'code'> | undefined>> = {
+const HOOK_FORMS: Readonly<Record<HookName, (hook: HookModel) => Omit<Message, 'code'> | undefined>> = {
   snapshot: ({ isAsync, isGenerator }) =>
     isAsync && !isGenerator
       ? {
-          message: 'is asynchronous, but a snapshot is of one moment',
-          remedy:
-            'Return the state, or yield it in chunks from a generator: `*snapshot()`, `async *snapshot()`.',
+          message: 'is asynchronous, but the state may change before it finishes',
+          remedy: 'Return the state, or yield it in chunks: `*snapshot()` or `async *snapshot()`.',
         }
       : undefined,
   restore: ({ isGenerator }) =>
     isGenerator
-      ? { message: 'is a generator, but it takes chunks and gives none', remedy: 'Take the `*` away.' }
+      ? { message: 'is a generator, but it receives chunks and yields none', remedy: 'Remove the `*`.' }
       : undefined,
   restored: ({ isAsync, isGenerator }) =>
     isAsync || isGenerator
       ? {
-          message: 'must be done when it returns',
-          remedy: 'Rebuild the derived fields at once; an own restore() may wait.',
+          message: 'must finish before it returns',
+          remedy: 'Rebuild the derived fields synchronously. Only restore() may be asynchronous.',
         }
       : undefined,
   sessionEnded: ({ isAsync, isGenerator }) =>
     isAsync || isGenerator
       ? {
-          message: 'must be done when it returns: it runs on every replica, at one place of the log',
-          remedy: 'Change the state at once; what has to wait is done by whoever hears of an event.',
+          message: 'must finish before it returns: every replica runs it at the same log entry',
+          remedy: 'Change the state synchronously. For asynchronous work, notify a client with an event.',
         }
       : undefined,
 };
 
-function checkForms(machine: string, { hooks }: StateModel): readonly Finding[] {
+function checkHookForms(machine: string, { hooks }: StateModel): readonly Finding[] {
   return [...hooks].flatMap(([name, hook]): readonly Finding[] => {
-    const words = FORMS[name](hook);
+    const message = HOOK_FORMS[name](hook);
     const subject = `${machine}.${name}`;
     const code = name === 'sessionEnded' ? 'session-hook-form' : 'snapshot-form';
-    return words ? [{ code, position: hook.position, subject, ...words }] : [];
+    return message ? [{ code, position: hook.position, subject, ...message }] : [];
   });
 }
 
-const NO_FIELD: Words = {
+const NOT_A_FIELD: Message = {
   code: 'derived-not-a-field',
-  message: 'is decorated with @derived but is no field of the instance',
-  remedy: 'Take @derived away: what is no field of the instance is in no snapshot.',
+  message: 'is decorated with @derived but is not an instance field',
+  remedy: 'Remove @derived: snapshots contain instance fields only.',
 };
 
-function derivedOperation(operation: string): Words {
+function describeDerivedOperation(operation: string): Message {
   return {
     code: 'decorated-twice',
     message: `is decorated with @derived and with @${operation}`,
-    remedy: 'Keep one: @derived is a field that is computed from others.',
+    remedy: 'Keep one: @derived is for fields that are computed from others.',
   };
 }
 
 function checkField(machine: string, field: FieldModel, state: StateModel): readonly Finding[] {
   const { name, position } = field;
-  const words = wordsOf(field, state);
-  return words ? [{ subject: `${machine}.${name}`, position, ...words }] : [];
+  const message = describeField(field, state);
+  return message ? [{ subject: `${machine}.${name}`, position, ...message }] : [];
 }
 
-function wordsOf({ fault, isDerived, isHidden, name }: FieldModel, { hooks }: StateModel): Words | undefined {
+function describeField(
+  { fault, isDerived, isHidden, name }: FieldModel,
+  { hooks }: StateModel,
+): Message | undefined {
   if (isDerived) {
     if (hooks.has('restored')) return undefined;
     return {
       code: 'derived-without-restored',
-      message: 'is derived, but the class has no restored() that rebuilds it',
+      message: 'is derived, but the class has no restored() to rebuild it',
       remedy: 'Write `override restored(): void { … }` that computes it from the other fields.',
     };
   }
@@ -106,53 +118,151 @@ function wordsOf({ fault, isDerived, isHidden, name }: FieldModel, { hooks }: St
     const plain = name.replace('#', '');
     return {
       code: 'state-private',
-      message: 'can be seen by the class only, so it would be in no snapshot',
-      remedy: `Write \`private ${plain}\`, mark it with @derived and rebuild it in restored(), or write snapshot() and restore().`,
+      message: 'is hidden from snapshots, so its value would be lost',
+      remedy: `Write \`private ${plain}\`. Or decorate it with @derived and rebuild it in restored(), or define snapshot() and restore().`,
     };
   }
   if (!fault) return undefined;
-  const { code, describe, remedy } = FAULTS[fault.fault];
-  const where = fault.steps === '' ? 'holds' : `holds, at ${fault.steps.trim()},`;
-  return { code, message: `${where} ${describe(fault.text)}, which no snapshot keeps`, remedy };
+  const { code, describe, remedy } = STATE_FAULTS[fault.fault];
+  const contains = fault.steps === '' ? 'contains' : `contains, at ${fault.steps.trim()},`;
+  return { code, message: `${contains} ${describe(fault.text)}, which snapshots cannot store`, remedy };
 }
 
-interface FaultWords {
+interface FaultMessage {
   readonly code: ProblemCode;
   readonly describe: (text: string) => string;
   readonly remedy: string;
 }
 
-const ELSE = 'What is computed from other fields: mark it with @derived and rebuild it in restored().';
+const DERIVED_REMEDY =
+  'If it is computed from other fields, decorate it with @derived and rebuild it in restored().';
 
-const FAULTS: Readonly<Record<StateFault, FaultWords>> = {
+const STATE_FAULTS: Readonly<Record<StateFault, FaultMessage>> = {
   function: {
     code: 'state-function',
     describe: () => 'a function',
-    remedy: `Make it a method of the class. ${ELSE}`,
+    remedy: `Make it a method of the class. ${DERIVED_REMEDY}`,
   },
   symbol: {
     code: 'state-symbol',
-    describe: () => 'a symbol, or what has one as a key',
+    describe: () => 'a symbol or a symbol key',
     remedy: 'Use a string, or an enum of strings.',
   },
   'symbol-name': {
     code: 'state-symbol',
-    describe: () => 'its value under a computed name',
-    remedy: 'Write the name out.',
+    describe: () => 'a value under a computed name',
+    remedy: 'Write the name as a literal.',
   },
   class: {
     code: 'state-class',
     describe: (text) => `an instance of class ${text}`,
-    remedy: `Keep its data as a plain object, described by an interface. ${ELSE}`,
+    remedy: `Store its data as a plain object, described by an interface. ${DERIVED_REMEDY}`,
   },
   promise: {
     code: 'state-promise',
     describe: () => 'a promise',
-    remedy: 'A command is done when it returns: let the client wait, and pass what came of it.',
+    remedy: 'Await it in the client, and pass the result to a command.',
   },
   library: {
     code: 'state-library',
     describe: (text) => `an instance of ${text}`,
-    remedy: `Kept are primitives, bigint, Date, Map, Set, ArrayBuffer, typed arrays, arrays and plain objects. ${ELSE}`,
+    remedy: `Use primitives, bigint, Date, Map, Set, ArrayBuffer, typed arrays, arrays or plain objects. ${DERIVED_REMEDY}`,
   },
 };
+
+/** Checks renamed operations, versions and migrations, as far as a lock is not needed. */
+export function checkEvolution(machine: MachineModel): readonly Finding[] {
+  return [
+    ...machine.members.flatMap((member) => checkOptions(machine, member)),
+    ...checkVersion(machine),
+    ...checkMigrationForms(machine),
+    ...checkPrevious(machine),
+  ];
+}
+
+/** Options that are not an object literal are reported once, with `consistency`. */
+function checkOptions({ name = '' }: MachineModel, member: MemberModel): readonly Finding[] {
+  return member.decorators.flatMap((decorator) => {
+    const { consistency, retired, was } = decorator;
+    return [was, retired]
+      .filter((option) => option.kind === 'unreadable')
+      .filter((option) => !isSame(option, consistency))
+      .map((option) => createUnreadableOption(`${name}.${member.name}`, decorator, option.text));
+  });
+}
+
+function isSame(option: OptionModel<unknown>, other: OptionModel<unknown>): boolean {
+  return option.kind === 'unreadable' && other.kind === 'unreadable' && option.text === other.text;
+}
+
+function createUnreadableOption(subject: string, { position }: DecoratorModel, text: string): Finding {
+  return {
+    code: 'option-unreadable',
+    position,
+    subject,
+    message: `has an option that the generator cannot read: ${text}`,
+    remedy: "Write a literal: `{ was: 'firstName' }` or `{ retired: true }`.",
+  };
+}
+
+function checkVersion({ name = '', version }: MachineModel): readonly Finding[] {
+  const { declared } = version;
+  if (declared.kind === 'given') return [];
+  return [
+    {
+      code: 'version-unreadable',
+      position: declared.position,
+      subject: `${name}.version`,
+      message: `is not a version that the generator can read: \`${declared.text}\``,
+      remedy: 'Write an integer of 1 or more: `static override readonly version = 2;`.',
+    },
+  ];
+}
+
+function checkMigrationForms({ name = '', version }: MachineModel): readonly Finding[] {
+  const { migrate, previous } = version;
+  return Object.entries({ migrate, previous }).flatMap(([hook, model]): readonly Finding[] => {
+    if (!model || !(model.isAsync || model.isGenerator)) return [];
+    return [
+      {
+        code: 'migration-form',
+        position: model.position,
+        subject: `${name}.${hook}`,
+        message: 'must finish before it returns: every replica runs it at the same log entry',
+        remedy: 'Compute the result synchronously, from the arguments only.',
+      },
+    ];
+  });
+}
+
+function checkPrevious({ name = '', version }: MachineModel): readonly Finding[] {
+  const { declared, migrate, previous } = version;
+  const finding = (
+    hook: string,
+    { position }: HookModel,
+    message: Pick<Finding, 'code' | 'message' | 'remedy'>,
+  ) => [{ position, subject: `${name}.${hook}`, ...message }];
+  if (migrate && !previous) {
+    return finding('migrate', migrate, {
+      code: 'migrate-without-previous',
+      message: 'is defined without previous(), so the old state cannot be read',
+      remedy:
+        'Keep the class of the preceding version, and return it: `override previous() { return new Users1(); }`.',
+    });
+  }
+  if (!previous || declared.kind === 'unreadable') return [];
+  if (declared.version === 1) {
+    return finding('previous', previous, {
+      code: 'previous-without-version',
+      message: 'returns the preceding version, but this is version 1',
+      remedy: 'Declare the version: `static override readonly version = 2;`.',
+    });
+  }
+  const before = previous.machine;
+  if (before?.declared.kind !== 'given' || before.declared.version < declared.version) return [];
+  return finding('previous', previous, {
+    code: 'previous-not-older',
+    message: `returns ${before.name} of version ${before.declared.version}, but this is version ${declared.version}`,
+    remedy: 'Raise the version of this class, or return the class that it replaced.',
+  });
+}

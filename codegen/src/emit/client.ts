@@ -1,85 +1,153 @@
 import { InvariantViolation, unreachable } from '@decoraft/base';
-import { idOf, isRetired } from '../lasting.js';
-import type { MemberModel, NamedMachine, ParameterModel } from '../model.js';
-import { emitClientTable, TABLE_NAME } from './client-table.js';
-import { emitErrors, errorNamesOf } from './declared-errors.js';
-import { emitDocumentation } from './documentation.js';
-import { header } from './header.js';
-import { Imports } from './imports.js';
-import { hardLine, indent, type Layout, list, printLayout } from './layout.js';
-import { propertyName, quote } from './literal.js';
-import { PositionalWriters } from './positional-writers.js';
-import { tableOf } from './schema.js';
-import { emitListener, emitParameter, emitParameters, emitSignature, parameterList } from './signature.js';
-import { type ClientOptions, emitClassDocumentation, SourceLinks } from './source-links.js';
-import { relativePath } from './specifiers.js';
-import { emitOptions, TypeText } from './type-text.js';
+import { dirname } from 'node:path/posix';
+import {
+  type ErrorModel,
+  isRetired,
+  type MemberModel,
+  type NamedClass,
+  type NamedMachine,
+  type ParameterModel,
+} from '../model.js';
+import { createUnion, type PropertyModel, type TypeModel } from '../type-model.js';
+import {
+  type ClientOptions,
+  emitClassDocumentation,
+  emitDocumentation,
+  SourceLinks,
+} from './documentation.js';
+import { getImportSpecifier, Imports, relativePath, tableFileName } from './imports.js';
+import {
+  brokenGroup,
+  hardLine,
+  header,
+  indent,
+  type Layout,
+  list,
+  printLayout,
+  propertyName,
+  quote,
+} from './layout.js';
+import { emitErrorCodes, TABLE_NAME } from './operations.js';
+import {
+  emitListener,
+  emitOptions,
+  emitParameter,
+  emitParameters,
+  emitSignature,
+  parameterList,
+  TypeText,
+} from './type-text.js';
 
-/** The names that a client takes from the runtime. */
+/** Names in a client's file that concern the errors of its machine or service. */
+interface ErrorNames {
+  readonly errors: string;
+  readonly guard: string;
+}
+
+/** Returns `undefined` if no method declares an error. */
+export function getErrorNames(name: string, members: readonly MemberModel[]): ErrorNames | undefined {
+  if (members.every(({ errors }) => errors.length === 0)) return undefined;
+  return { errors: `${name}Errors`, guard: `is${name}Error` };
+}
+
+/** Emits the errors of each method as a type, and a type guard for them. */
+export function emitErrors(
+  { errors, guard }: ErrorNames,
+  members: readonly MemberModel[],
+  {
+    imports,
+    types,
+    client,
+  }: { readonly imports: Imports; readonly types: TypeText; readonly client: string },
+): Layout {
+  const declaring = members.filter((member) => member.errors.length > 0);
+  const properties = declaring.map((member) => createProperty(member.name, createErrorType(member.errors)));
+  return [
+    [hardLine, '/** Errors that methods declare with `@throws`. */', hardLine],
+    [`export interface ${errors} `, brokenGroup(types.emitOpenObject({ kind: 'object', properties }))],
+    [hardLine, hardLine],
+    '/** Whether a method declares this error; its `data` then has the code and the data of the thrown error. */',
+    [hardLine, `export const ${guard} = ${imports.value(client, 'errorGuard')}<${errors}>(`],
+    [emitErrorCodes(declaring), ');', hardLine],
+  ];
+}
+
+function createErrorType(errors: readonly ErrorModel[]): TypeModel {
+  return createUnion(
+    errors.map(({ code, data, isDataOptional }) => ({
+      kind: 'object',
+      properties: [
+        createProperty('code', { kind: 'literal', value: code }),
+        ...(data ? [{ ...createProperty('data', data), isOptional: isDataOptional }] : []),
+      ],
+    })),
+  );
+}
+
+function createProperty(name: string, type: TypeModel): PropertyModel {
+  return { name, type, isOptional: false, isReadonly: true };
+}
+
+/** Names that are imported from the runtime when an event needs them. */
 interface Runtime {
-  readonly callOptions: string;
-  readonly clientTable: string;
-  readonly cluster: string;
-  readonly machineClient: string;
   readonly subscription: () => string;
   readonly unsubscribe: () => string;
 }
 
 /**
- * The class by which clients call a machine.
+ * Emits the client class of a machine.
  *
- * @param path The file that is written, absolute.
+ * @param path The file to write, absolute.
  */
 export function emitClient(machine: NamedMachine, path: string, { hasLinks }: ClientOptions): string {
   const className = `${machine.name}Client`;
   const members = machine.members.filter((member) => !isRetired(member));
-  const errors = errorNamesOf(machine.name, members);
-  const imports = new Imports([className, TABLE_NAME, ...(errors ? [errors.errors, errors.guard] : [])]);
+  const errors = getErrorNames(machine.name, members);
+  const imports = new Imports([className, ...(errors ? [errors.errors, errors.guard] : [])]);
   const { client } = machine.runtime;
   const runtime: Runtime = {
-    callOptions: imports.type(client, 'CallOptions'),
-    clientTable: imports.type(client, 'ClientTable'),
-    cluster: imports.type(client, 'Cluster'),
-    machineClient: imports.value(client, 'MachineClient'),
     subscription: () => imports.type(client, 'Subscription'),
     unsubscribe: () => imports.type(client, 'Unsubscribe'),
   };
-  // The runtime's own names come first: it is the user's that give way.
-  if (members.some((member) => kindOf(member) === 'sub')) {
+  // Names of the runtime are imported first, so that clashing names of the user get the alias.
+  const head = emitClassHead(machine, path, { className, base: 'MachineClient', imports });
+  if (members.some((member) => getKind(member) === 'sub')) {
     runtime.subscription();
     runtime.unsubscribe();
   }
   const types = new TypeText(machine.definitions, imports, path);
   const links = hasLinks ? new SourceLinks(machine, imports, path) : undefined;
-  const { operations, types: schemas } = tableOf(machine);
-  const avoided = new Set(members.flatMap(({ parameters }) => parameters.map(({ name }) => name)));
-  const writers = new PositionalWriters(schemas, imports, client, avoided);
-  const methods = members.flatMap((member) => {
-    const operation = operations.find(({ name }) => name === member.name);
-    const encoder = operation && writers.encoderOf(operation);
+  const methods = members.map((member) => {
     const link = links?.toMember(member.name);
-    return [hardLine, hardLine, emitMember({ member, types, runtime, encoder, link })];
+    return [hardLine, hardLine, emitMember({ member, types, runtime, link })];
   });
-  const functions = writers.emit();
-  const body = [hardLine, emitConstructor(className, runtime), methods];
-  const table = emitClientTable(machine, runtime.clientTable);
   const declared = errors ? emitErrors(errors, members, { imports, types, client }) : [];
   return printLayout([
     [header(relativePath(path, machine.sourcePath)), hardLine],
     [imports.emit(), hardLine],
     emitClassDocumentation(machine, links),
-    [
-      `export class ${className} extends ${runtime.machineClient} {`,
-      indent(body),
-      hardLine,
-      '}',
-      hardLine,
-      hardLine,
-    ],
-    table,
+    [head, indent(methods), hardLine, '}', hardLine],
     declared,
-    functions,
   ]);
+}
+
+/** Emits the first lines of a client's class: its base, and the table that it shares with the nodes. */
+export function emitClassHead(
+  model: NamedClass,
+  path: string,
+  {
+    base,
+    className,
+    imports,
+  }: { readonly base: string; readonly className: string; readonly imports: Imports },
+): Layout {
+  const parent = imports.value(model.runtime.client, base);
+  const table = imports.value(
+    getImportSpecifier(path, `${dirname(path)}/${tableFileName(model)}`),
+    TABLE_NAME,
+  );
+  const field = `protected static override readonly table: string = ${table};`;
+  return [`export class ${className} extends ${parent} {`, indent(hardLine, field)];
 }
 
 /** A method of the client. */
@@ -87,38 +155,18 @@ interface Method {
   readonly member: MemberModel;
   readonly types: TypeText;
   readonly runtime: Runtime;
-  /** Of its arguments; `undefined` where they travel as MessagePack. */
-  readonly encoder: string | undefined;
-  /** To the member in the user's class. */
+  /** Link to the member in the user's class. */
   readonly link: string | undefined;
 }
 
-function emitConstructor(className: string, { callOptions, cluster }: Runtime): Layout {
-  const comment = [
-    ['/**', hardLine],
-    [' * @param cluster The cluster to call, from `connect`.', hardLine],
-    [' * @param name The name under which the machine is registered.', hardLine],
-    [' * @param options For every call made through this object.', hardLine],
-    [' */', hardLine],
-  ];
-  const create = `return new ${className}(this.cluster, this.machineName, { ...this.options, ...options });`;
-  return [
-    comment,
-    [`constructor(cluster: ${cluster}, name: string, options?: ${callOptions}) {`],
-    [indent(hardLine, `super(cluster, name, options, ${TABLE_NAME});`), hardLine, '}', hardLine, hardLine],
-    ['/** The same client with other options for its calls. */', hardLine],
-    [`with(options: ${callOptions}): ${className} {`, indent(hardLine, create), hardLine, '}'],
-  ];
-}
-
-function kindOf({ decorators }: MemberModel) {
+function getKind({ decorators }: MemberModel) {
   return decorators[0]?.name ?? 'sub';
 }
 
 function emitMember(method: Method): Layout {
   const { link, member } = method;
   const documentation = emitDocumentation(member.documentation, link);
-  const kind = kindOf(member);
+  const kind = getKind(member);
   switch (kind) {
     case 'cmd':
     case 'qry':
@@ -126,26 +174,25 @@ function emitMember(method: Method): Layout {
     case 'sub':
       return emitEvent(method, documentation);
     case 'rpc':
-      throw new InvariantViolation(`${member.name} is no operation of a machine`);
+      throw new InvariantViolation(`${member.name} is a method of a service, not an operation of a machine`);
     default:
       return unreachable(kind);
   }
 }
 
-function emitCall({ encoder, member, types }: Method, verb: 'command' | 'query'): Layout {
+function emitCall({ member, types }: Method, verb: 'command' | 'query'): Layout {
   const consistency = member.decorators[0]?.consistency;
-  const declared = consistency?.kind === 'given' ? quote(consistency.value) : undefined;
-  const more = verb === 'query' ? [declared, encoder] : [encoder];
+  const declared = verb === 'query' && consistency?.kind === 'given' ? [quote(consistency.value)] : [];
   const parameters = emitParameters(member.parameters, types);
   const result = types.emitReference('Promise', [member.result]);
   return [
     [emitSignature(propertyName(member.name), parameters, result), ' {'],
-    [indent(hardLine, emitRequest(member, verb, more)), hardLine, '}'],
+    [indent(hardLine, emitRequest(member, verb, declared)), hardLine, '}'],
   ];
 }
 
-/** Three signatures: a stream, a listener, and the one that serves both. Editors show the comment of the one that is called. */
-function emitEvent({ encoder, member, types, runtime }: Method, documentation: Layout): Layout {
+/** Emits one signature for streams, one for listeners, and the implementation. Editors show the comment of the overload in use. */
+function emitEvent({ member, types, runtime }: Method, documentation: Layout): Layout {
   const listener = freeName('listener', member.parameters);
   const subscription = types.emitReference(runtime.subscription(), [member.result]);
   const promise = `Promise<${runtime.unsubscribe()}>`;
@@ -163,27 +210,24 @@ function emitEvent({ encoder, member, types, runtime }: Method, documentation: L
     ],
     [documentation, listening(':', promise), ';', hardLine],
     listening('?:', emitOptions([subscription, promise])),
-    [' {', indent(hardLine, emitRequest(member, 'subscribe', [listener, encoder])), hardLine, '}'],
+    [' {', indent(hardLine, emitRequest(member, 'subscribe', [listener])), hardLine, '}'],
   ];
 }
 
-/** `return this.command(id, 'name', [arguments], …);` */
-function emitRequest(member: MemberModel, verb: string, optional: readonly (string | undefined)[]): Layout {
-  // What is behind the last one that is given is left out.
-  const count = optional.findLastIndex((each) => each !== undefined) + 1;
-  const more = optional.slice(0, count).map((each) => each ?? 'undefined');
+/** `return this.command('name', [arguments], …);` */
+export function emitRequest(member: MemberModel, verb: string, more: readonly string[]): Layout {
+  const values = member.parameters.filter(({ isStream }) => !isStream);
   const args = list(
     '[',
-    member.parameters.map(({ name, isRest }) => (isRest ? `...${name}` : name)),
+    values.map(({ name, isRest }) => (isRest ? `...${name}` : name)),
     ']',
   );
-  const first = [String(idOf(member)), quote(member.name)];
-  const call =
-    more.length === 0 ? ['(', first.join(', '), ', ', args, ')'] : list('(', [...first, args, ...more], ')');
+  const name = quote(member.name);
+  const call = more.length === 0 ? ['(', name, ', ', args, ')'] : list('(', [name, args, ...more], ')');
   return [`return this.${verb}`, call, ';'];
 }
 
-/** A name that no parameter has. */
+/** Appends a number if a parameter has this name. */
 function freeName(wanted: string, parameters: readonly ParameterModel[]): string {
   let name = wanted;
   for (let number = 2; parameters.some((parameter) => parameter.name === name); number++)

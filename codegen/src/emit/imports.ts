@@ -1,4 +1,5 @@
 import { compareText } from '@decoraft/base';
+import { dirname, relative } from 'node:path/posix';
 import { group, hardLine, ifBroken, indent, join, type Layout, line } from './layout.js';
 
 interface Imported {
@@ -7,7 +8,7 @@ interface Imported {
   readonly isType: boolean;
 }
 
-/** Names that generated code uses and that no import may take. */
+/** Global names that generated code uses, so that imports need an alias. */
 const GLOBALS = [
   'AsyncIterable',
   'Date',
@@ -20,42 +21,34 @@ const GLOBALS = [
   'Uint8Array',
 ];
 
-/** Collects what a file imports while its text is made, and gives every import a name of its own. */
+/** Collects the imports of a file while its text is emitted, and gives each one a unique local name. */
 export class Imports {
   readonly #modules = new Map<string, Map<string, Imported>>();
   readonly #taken: Set<string>;
 
-  /** @param declared Names that the file itself declares. */
+  /** @param declared Names that the file declares. */
   constructor(declared: readonly string[]) {
     this.#taken = new Set([...GLOBALS, ...declared]);
   }
 
   /**
-   * @param wanted As it is declared.
-   * @returns The name to use in the file.
+   * Imports a value.
+   *
+   * @param wanted The preferred local name; a number is appended if it is taken.
+   * @returns The local name.
    */
   value(specifier: string, exportedName: string, wanted = exportedName): string {
     return this.#use(specifier, { exportedName, wanted, isType: false });
   }
 
   /**
-   * @param wanted The name as declared; where it is taken, a number is put behind it.
-   * @returns The name to use in the file.
+   * Imports a type.
+   *
+   * @param wanted The preferred local name; a number is appended if it is taken.
+   * @returns The local name.
    */
   type(specifier: string, exportedName: string, wanted = exportedName): string {
     return this.#use(specifier, { exportedName, wanted, isType: true });
-  }
-
-  /**
-   * A name for what the file itself declares.
-   *
-   * @param avoided Names that would hide it where it is used.
-   */
-  declare(wanted: string, avoided: ReadonlySet<string>): string {
-    let name = wanted;
-    for (let number = 2; this.#taken.has(name) || avoided.has(name); number++) name = `${wanted}${number}`;
-    this.#taken.add(name);
-    return name;
   }
 
   #use(
@@ -73,7 +66,7 @@ export class Imports {
     return localName;
   }
 
-  /** Packages first, then the project's own files. */
+  /** Emits the imports: packages first, then files of the project. */
   emit(): Layout {
     const sorted = [...this.#modules].toSorted(
       ([left], [right]) => Number(isRelative(left)) - Number(isRelative(right)) || compareText(left, right),
@@ -101,4 +94,52 @@ function renamed({ exportedName, localName }: Imported): string {
 
 function sortKey({ exportedName }: Imported): string {
   return `${exportedName.toLowerCase()} ${exportedName}`;
+}
+
+/** The path from one file to another, with a leading dot as in import specifiers. */
+export function relativePath(fromFile: string, toFile: string): string {
+  const path = relative(dirname(fromFile), toFile);
+  return path.startsWith('.') ? path : `./${path}`;
+}
+
+/** The specifier by which an ES module imports another: the path of the compiled file. */
+export function getImportSpecifier(fromFile: string, toFile: string): string {
+  return relativePath(fromFile, toFile)
+    .replace(/\.d\.([cm]?)ts$/, '.$1js')
+    .replace(/\.([cm]?)tsx?$/, '.$1js');
+}
+
+/** `KeyValue` → `key-value`, `HTTPServer2` → `http-server2`. */
+export function kebabCase(name: string): string {
+  return name
+    .replaceAll(/(\p{Lu}+)(\p{Lu}\p{Ll})/gu, '$1-$2')
+    .replaceAll(/([\p{Ll}\p{N}])(\p{Lu})/gu, '$1-$2')
+    .replaceAll('_', '-')
+    .toLowerCase();
+}
+
+/** The class after which files are named. */
+interface Named {
+  readonly name: string;
+  readonly sourcePath: string;
+}
+
+export const clientFileName = ({ name, sourcePath }: Named): string =>
+  `${kebabCase(name)}.client${getExtension(sourcePath)}`;
+export const tableFileName = ({ name, sourcePath }: Named): string =>
+  `${kebabCase(name)}.table${getExtension(sourcePath)}`;
+export const operationsFileName = ({ name, sourcePath }: Named): string =>
+  `${kebabCase(name)}.operations${getExtension(sourcePath)}`;
+
+/** Name of the file that nodes import, with the extension that all listed files share, or `.ts`. */
+export function indexFileName(tables: readonly string[]): string {
+  const [extension, ...others] = new Set(tables.map(getExtension));
+  return `operations${others.length === 0 ? (extension ?? '.ts') : '.ts'}`;
+}
+
+export const INDEX_FILE_NAMES: readonly string[] = ['operations.ts', 'operations.mts', 'operations.cts'];
+
+/** Generated files have the module kind of their source: `.mts`, `.cts` or `.ts`. */
+function getExtension(path: string): string {
+  return /\.[cm]ts$/.exec(path)?.[0] ?? '.ts';
 }

@@ -1,15 +1,15 @@
 import { unreachable } from '@decoraft/base';
 
 /**
- * Text that knows where it may be broken, after Wadler's "A prettier printer": a group stands on one line if it
- * fits, and is broken at all of its own lines if it does not.
+ * Text with possible line breaks, after Wadler's "A prettier printer": a group is printed on one line if it fits,
+ * otherwise all of its own `line`s become line breaks.
  */
 export type Layout =
   | string
   | readonly Layout[]
-  /** Nothing or a space where its group is flat, a new line where it is broken. */
+  /** `flat` if the group fits on one line, otherwise a line break. */
   | { readonly kind: 'line'; readonly flat: '' | ' ' }
-  /** Always a new line. */
+  /** Always a line break. */
   | { readonly kind: 'hard-line' }
   | { readonly kind: 'indent'; readonly content: Layout }
   | Group
@@ -61,7 +61,7 @@ export function join(separator: Layout, items: readonly Layout[]): readonly Layo
   return items.flatMap((item, at) => (at === 0 ? [item] : [separator, item]));
 }
 
-/** `open`, the items and `close` on one line, or each item on a line of its own with a comma behind it. */
+/** `open`, the items and `close` on one line, or each item on its own line with a trailing comma. */
 export function list(
   open: string,
   items: readonly Layout[],
@@ -72,7 +72,7 @@ export function list(
   return group(open, indent(padding, join([',', line], items)), ifBroken(','), padding, close);
 }
 
-const WIDTH = 110;
+export const WIDTH = 110;
 const STEP = 2;
 
 interface Command {
@@ -81,7 +81,7 @@ interface Command {
   readonly layout: Layout;
 }
 
-/** The text of a layout: lines of at most 110 columns where it can be, LF between them. */
+/** Prints a layout in lines of at most 110 columns where possible, separated by LF. */
 export function printLayout(layout: Layout): string {
   const lines: string[] = [];
   let current = '';
@@ -90,7 +90,7 @@ export function printLayout(layout: Layout): string {
     if (typeof command.layout === 'string') {
       current += command.layout;
     } else if (isNewLine(command)) {
-      // What breaks behind a colon leaves no space there, and empty lines are empty.
+      // No trailing spaces after a colon or on empty lines.
       lines.push(current.trimEnd());
       current = ' '.repeat(command.indentation);
     } else if (isGroup(command.layout)) {
@@ -118,7 +118,7 @@ function isNewLine({ layout, isFlat }: Command): boolean {
   return layout.kind === 'hard-line' || (layout.kind === 'line' && !isFlat);
 }
 
-/** What a command stands for, last first. */
+/** The parts of a command, in reverse order for the stack. */
 function expand({ indentation, isFlat, layout }: Command): readonly Command[] {
   if (typeof layout === 'string') return [];
   if (isSequence(layout)) return layout.map((item) => ({ indentation, isFlat, layout: item })).toReversed();
@@ -138,17 +138,92 @@ function expand({ indentation, isFlat, layout }: Command): readonly Command[] {
   }
 }
 
-/** Whether `first`, and what stands behind it up to the next place that breaks, fits into `width`. */
-function fits(first: Command, behind: readonly Command[], width: number): boolean {
+/** Whether `first` and the text after it, up to the next line break, fit into `width`. */
+function fits(first: Command, following: readonly Command[], width: number): boolean {
   const stack: Command[] = [first];
-  let next = behind.length;
+  let next = following.length;
   let left = width;
   while (left >= 0) {
-    const command = stack.pop() ?? behind[--next];
+    const command = stack.pop() ?? following[--next];
     if (!command) return true;
     if (isNewLine(command)) return true;
     if (typeof command.layout === 'string') left -= command.layout.length;
     else stack.push(...expand(command));
   }
   return false;
+}
+
+/** A string as source text, in single quotes unless double ones need fewer escapes. */
+export function quote(text: string): string {
+  if (/^[\w .-]*$/.test(text)) return `'${text}'`;
+  const singles = text.split("'").length;
+  const doubles = text.split('"').length;
+  const mark = singles > doubles ? '"' : "'";
+  const escaped = JSON.stringify(text)
+    .slice(1, -1)
+    .replaceAll(String.raw`\"`, '"');
+  // Line separators are legal in strings, but editors treat them as line breaks.
+  const body = escaped.replaceAll('\u2028', String.raw`\u2028`).replaceAll('\u2029', String.raw`\u2029`);
+  return `${mark}${body.replaceAll(mark, `\\${mark}`)}${mark}`;
+}
+
+/** A property's name as source text, quoted if necessary. */
+export function propertyName(name: string): string {
+  return /^[\p{ID_Start}$_][\p{ID_Continue}$\u200c\u200d]*$/u.test(name) ? name : quote(name);
+}
+
+/** Plain data as source text. Properties that are `undefined` are left out. */
+export function emitLiteral(value: unknown, style: 'compact' | 'expanded' = 'compact'): Layout {
+  if (typeof value === 'string') return quote(value);
+  if (typeof value === 'bigint') return `${value}n`;
+  if (Array.isArray(value)) return emitArray(value);
+  if (typeof value !== 'object' || value === null) return String(value);
+  const properties = Object.entries(value).filter(([, element]) => element !== undefined);
+  if (properties.length === 0) return '{}';
+  const items = properties.map(([key, element]) => emitProperty(key, element));
+  const build = style === 'expanded' ? brokenGroup : group;
+  return build('{', indent(line, join([',', line], items)), ifBroken(','), line, '}');
+}
+
+function emitProperty(key: string, value: unknown): Layout {
+  const name = `${propertyName(key)}:`;
+  // A string that is too long goes below its name.
+  if (typeof value === 'string') return group(name, indent(line, quote(value)));
+  return [name, ' ', emitLiteral(value)];
+}
+
+/** Puts each object on its own line if there are several with more than one property, even if all fit on one line. */
+function emitArray(values: readonly unknown[]): Layout {
+  if (values.length === 0) return '[]';
+  const isTable = values.length > 1 && values.every(isLarge);
+  const build = isTable ? brokenGroup : group;
+  const items = values.map((value) => emitLiteral(value));
+  return build('[', indent(softLine, join([',', line], items)), ifBroken(','), softLine, ']');
+}
+
+function isLarge(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && Object.values(value).length > 1;
+}
+
+/** Start of the first line of every generated file. Identifies these files. */
+export const GENERATED_MARK = '// Generated by `decoraft generate` from ';
+const END = '. Do not edit.';
+
+/**
+ * The first lines of a generated file. Disables linters: they report imports that only links in comments use as unused.
+ *
+ * @param source Relative to the file that gets the header.
+ */
+export const header = (source: string): Layout => [
+  `${GENERATED_MARK}${source}${END}`,
+  hardLine,
+  '/* eslint-disable */',
+];
+
+/** Returns the source path in a file's header; `undefined` if the file was not generated. */
+export function readHeader(text: string): string | undefined {
+  const [first = ''] = text.split(/\r?\n/, 1);
+  return first.startsWith(GENERATED_MARK) && first.endsWith(END)
+    ? first.slice(GENERATED_MARK.length, -END.length)
+    : undefined;
 }

@@ -1,51 +1,303 @@
-import type { OperationTable, ServiceTable } from '@decoraft/protocol';
-import type { NamedClass } from '../model.js';
-import { header } from './header.js';
-import { Imports } from './imports.js';
-import { hardLine, type Layout, printLayout } from './layout.js';
-import { emitLiteral } from './literal.js';
-import { PositionalReaders } from './positional-readers.js';
-import type { ArgumentsOf } from './positional-parts.js';
-import { serviceTableOf, tableOf } from './schema.js';
-import { relativePath, specifierOf } from './specifiers.js';
+import { compareText, InvariantViolation, stableHash, unreachable } from '@decoraft/base';
+import {
+  formatTable,
+  type Operation,
+  type OperationTable,
+  type ParameterSchema,
+  type Schema,
+  type ServiceMethod,
+  type ServiceTable,
+} from '@decoraft/protocol';
+import { dirname } from 'node:path/posix';
+import {
+  getOperationId,
+  isRetired,
+  type MemberModel,
+  type NamedClass,
+  type NamedMachine,
+  type NamedService,
+  type ParameterModel,
+} from '../model.js';
+import { type Definitions, getTypeName, type TypeModel } from '../type-model.js';
+import { getImportSpecifier, Imports, relativePath, tableFileName } from './imports.js';
+import {
+  emitLiteral,
+  group,
+  hardLine,
+  header,
+  ifBroken,
+  indent,
+  join,
+  type Layout,
+  line,
+  list,
+  printLayout,
+  propertyName,
+  quote,
+  WIDTH,
+} from './layout.js';
 
-/** What is emitted of a class: its table, and what in it has arguments. */
-interface Emitted {
-  readonly define: 'defineOperations' | 'defineService';
-  readonly runtime: string;
-  readonly table: OperationTable | ServiceTable;
-  readonly operations: readonly ArgumentsOf[];
+/** Creates the table against which nodes check calls to a machine. */
+export function createOperationTable(machine: NamedMachine): OperationTable {
+  const schemas = new Schemas(machine.definitions);
+  const operations = machine.members.map((member) => createOperation(member, schemas));
+  const { declared } = machine.version;
+  const version = declared.kind === 'given' && declared.version > 1 ? { version: declared.version } : {};
+  return { format: 1, machine: machine.name, ...version, operations, types: schemas.types() };
 }
 
+/** Creates the table against which nodes check calls to a service. */
+export function createServiceTable(service: NamedService): ServiceTable {
+  const schemas = new Schemas(service.definitions);
+  const methods = service.members.map((member) => createServiceMethod(member, schemas));
+  return { format: 1, service: service.name, methods, types: schemas.types() };
+}
+
+export function createOperation(member: MemberModel, schemas: Schemas): Operation {
+  const kind = member.decorators[0]?.name ?? 'sub';
+  if (kind === 'rpc')
+    throw new InvariantViolation(`${member.name} is a method of a service, not an operation of a machine`);
+  return {
+    id: getOperationId(member),
+    name: member.name,
+    kind,
+    ...(isRetired(member) ? { retired: true } : {}),
+    ...createArguments(member, schemas),
+    result: schemas.of(member.result),
+  };
+}
+
+export function createServiceMethod(member: MemberModel, schemas: Schemas): ServiceMethod {
+  const at = member.parameters.findIndex(({ isStream }) => isStream);
+  const source = member.parameters[at];
+  return {
+    id: stableHash(member.name),
+    name: member.name,
+    kind: getMethodKind(member),
+    ...createArguments(member, schemas),
+    ...(source ? { source: { name: source.name, at, item: schemas.of(source.type) } } : {}),
+    result: schemas.of(member.result),
+  };
+}
+
+/** Depends on whether the caller, the service or both send a stream. */
+export function getMethodKind({ isStream, parameters }: MemberModel): ServiceMethod['kind'] {
+  if (!parameters.some((parameter) => parameter.isStream)) return isStream ? 'stream' : 'unary';
+  return isStream ? 'bidirectional-stream' : 'client-stream';
+}
+
+/** Leaves out the parameter that is a stream. */
+function createArguments(member: MemberModel, schemas: Schemas): Pick<ServiceMethod, 'parameters' | 'rest'> {
+  const values = member.parameters.filter(({ isRest, isStream }) => !isRest && !isStream);
+  const rest = member.parameters.find(({ isRest }) => isRest);
+  return {
+    parameters: values.map((parameter) => createParameter(parameter, schemas)),
+    ...(rest ? { rest: createParameter(rest, schemas) } : {}),
+  };
+}
+
+function createParameter({ name, type, isOptional }: ParameterModel, schemas: Schemas): ParameterSchema {
+  return { name, schema: schemas.of(type), optional: isOptional };
+}
+
+/** Aliases of these types are replaced by the type itself. */
+const NAMELESS: ReadonlySet<string> = new Set<TypeModel['kind']>([
+  'primitive',
+  'literal',
+  'template',
+  'brand',
+  'date',
+  'bytes',
+  'named',
+  'unchecked',
+]);
+
+/** Converts types to schemas, and collects the named types that these refer to. */
+export class Schemas {
+  readonly #definitions: Definitions;
+  /** Names in the table by the keys of their definitions. */
+  readonly #names = new Map<string, string>();
+  readonly #types = new Map<string, Schema>();
+
+  readonly #ofUnsupported: (type: TypeModel & { readonly kind: 'unsupported' }) => Schema;
+
+  /** @param ofUnsupported Converts types that cannot be sent. By default they throw. */
+  constructor(
+    definitions: Definitions,
+    ofUnsupported: (type: TypeModel & { readonly kind: 'unsupported' }) => Schema = throwUnsupportedType,
+  ) {
+    this.#definitions = definitions;
+    this.#ofUnsupported = ofUnsupported;
+  }
+
+  types(): Readonly<Record<string, Schema>> {
+    return Object.fromEntries([...this.#types].toSorted(([left], [right]) => compareText(left, right)));
+  }
+
+  of(type: TypeModel): Schema {
+    switch (type.kind) {
+      case 'primitive':
+        return { kind: type.name === 'undefined' ? 'void' : type.name };
+      case 'date':
+      case 'bytes':
+        return { kind: type.kind };
+      case 'literal':
+      case 'enum-member':
+        return { kind: 'literal', value: type.value };
+      case 'template':
+        return { kind: 'string' };
+      case 'array':
+      case 'set':
+        return { kind: type.kind, element: this.of(type.element) };
+      case 'tuple':
+        return this.#tuple(type);
+      case 'record':
+        return { kind: 'record', value: this.of(type.value) };
+      case 'map':
+        return { kind: 'map', key: this.of(type.key), value: this.of(type.value) };
+      case 'object': {
+        const properties = type.properties.map(({ name, type: property, isOptional }) => ({
+          name,
+          schema: this.of(property),
+          optional: isOptional,
+        }));
+        return { kind: 'object', properties };
+      }
+      case 'union':
+        return createUnionSchema(type.options.map((option) => this.of(option)));
+      case 'named':
+        return this.#named(type);
+      case 'unchecked':
+        return { kind: 'unknown' };
+      case 'brand':
+        return this.of(type.primitive);
+      case 'unsupported':
+        return this.#ofUnsupported(type);
+      default:
+        return unreachable(type);
+    }
+  }
+
+  #tuple({ elements, rest }: TypeModel & { readonly kind: 'tuple' }): Schema {
+    const positions = elements.map(({ type, isOptional }) => ({
+      schema: this.of(type),
+      optional: isOptional,
+    }));
+    return { kind: 'tuple', elements: positions, ...(rest ? { rest: this.of(rest.type) } : {}) };
+  }
+
+  #named(type: TypeModel & { readonly kind: 'named' }): Schema {
+    const structure = this.#definitions.get(type.definition)?.structure ?? type;
+    if (NAMELESS.has(structure.kind)) return this.of(structure);
+    const known = this.#names.get(type.definition);
+    if (known !== undefined) return { kind: 'reference', name: known };
+    const name = this.#freeName(getTypeName(type, this.#definitions));
+    this.#names.set(type.definition, name);
+    this.#types.set(name, this.of(structure));
+    return { kind: 'reference', name };
+  }
+
+  /** Types of different files may have the same name, or that of a built-in type. */
+  #freeName(wanted: string): string {
+    const taken = new Set([...BUILT_IN, ...this.#names.values()]);
+    // In a table, ` = ` ends the name of a type.
+    const plain = wanted.replaceAll(/\s*=\s*/g, '=');
+    let name = plain;
+    for (let number = 2; taken.has(name); number++) name = `${plain}${number}`;
+    return name;
+  }
+}
+
+const BUILT_IN = ['Date', 'Map', 'Record', 'Set', 'Uint8Array'];
+
+function throwUnsupportedType({ text }: TypeModel & { readonly kind: 'unsupported' }): Schema {
+  throw new InvariantViolation(`${text} has no schema: the checks should have rejected it`);
+}
+
+function createUnionSchema(options: readonly Schema[]): Schema {
+  return {
+    kind: 'union',
+    options: options.flatMap((option) => (option.kind === 'union' ? option.options : [option])),
+  };
+}
+
+/** The name of the constant in a table's file. */
+export const TABLE_NAME = 'TABLE';
+
 /**
- * The table by which servers check calls to a machine or service, and the decoders of their arguments, tied to its class.
+ * Emits the table of a machine or service: its operations, and the types in their signatures. It imports nothing, so that
+ * clients and nodes can share it. `parseTable` of `@decoraft/protocol` reads it.
  *
- * @param path The file that is written, absolute.
+ * @param path The file to write, absolute.
  */
-export function emitOperations(model: NamedClass, path: string): string {
-  const { name, exportedName = name, sourcePath } = model;
-  const { define, operations, runtime, table } = emittedOf(model);
-  const imports = new Imports([]);
-  // The class keeps its name: it is unlike all of ours, which begin with a small letter.
-  const owner = imports.value(specifierOf(path, sourcePath), exportedName, name);
-  const defined: Layout = [
-    `${imports.value(runtime, define)}(${owner}, `,
-    emitLiteral(table, 'expanded'),
-    [');', hardLine],
-  ];
-  const readers = new PositionalReaders(table.types, imports, runtime);
-  const decoders = readers.emit(owner, operations);
+export function emitTable(model: NamedClass, path: string): string {
+  const table = model.kind === 'service' ? createServiceTable(model) : createOperationTable(model);
+  const text = formatTable(table).flatMap(wrap).join('\n');
   return printLayout([
-    [header(relativePath(path, sourcePath)), hardLine],
-    [imports.emit(), hardLine, defined, decoders],
+    [header(relativePath(path, model.sourcePath)), hardLine, hardLine],
+    [`/** The operations of \`${model.name}\` and their types, for its client and for nodes. */`, hardLine],
+    [`export const ${TABLE_NAME} = \`\n${text.replaceAll(/[`\\]|\$\{/g, String.raw`\$&`)}\n\`;`, hardLine],
   ]);
 }
 
-function emittedOf(model: NamedClass): Emitted {
-  if (model.kind === 'service') {
-    const table = serviceTableOf(model);
-    return { define: 'defineService', runtime: model.runtime.service, table, operations: table.methods };
+/** Breaks a statement after `|`, `,` and `;` into lines of at most 110 columns where possible. */
+function wrap(statement: string): readonly string[] {
+  const lines = [''];
+  for (const part of statement.match(/(?:"(?:[^"\\]|\\.)*"|[^"|,;])+[|,;]?/g) ?? []) {
+    if ((lines.at(-1) + part).length > WIDTH) lines.push(` ${part}`);
+    else lines[lines.length - 1] += part;
   }
-  const table = tableOf(model);
-  return { define: 'defineOperations', runtime: model.runtime.machine, table, operations: table.operations };
+  return lines;
+}
+
+/**
+ * Emits the file that assigns a table to its class and exports the class. Code that imports the class from this file cannot
+ * forget the table.
+ *
+ * @param path The file to write, absolute.
+ */
+export function emitOperations(model: NamedClass, path: string): string {
+  const { name, exportedName = name, kind, runtime, sourcePath } = model;
+  const imports = new Imports([name]);
+  const define =
+    kind === 'service'
+      ? imports.value(runtime.service, 'defineService')
+      : imports.value(runtime.machine, 'defineOperations');
+  const source = imports.value(getImportSpecifier(path, sourcePath), exportedName, 'Source');
+  const tableFile = `${dirname(path)}/${tableFileName(model)}`;
+  const table = imports.value(getImportSpecifier(path, tableFile), TABLE_NAME);
+  // A machine sends every error to its caller, a service only the declared ones.
+  const declaring = kind === 'service' ? model.members.filter(({ errors }) => errors.length > 0) : [];
+  const codes = declaring.length > 0 ? [', ', emitErrorCodes(declaring)] : [];
+  const atomic = model.kind === 'machine' ? model.atomicCommands.map(quote) : [];
+  const options =
+    atomic.length > 0 ? [', ', list('{', [['atomic: ', list('[', atomic, ']')]], '}', line)] : codes;
+  return printLayout([
+    [header(relativePath(path, sourcePath)), hardLine],
+    [imports.emit(), hardLine],
+    [`export const ${name}: typeof ${source} = ${define}(${source}, ${table}`, options, ');', hardLine],
+    [`export type ${name} = ${source};`, hardLine],
+  ]);
+}
+
+/**
+ * Emits the file from which a node imports the machines and services of a directory.
+ *
+ * @param fileNames The files of {@link emitOperations} in the same directory.
+ */
+export function emitOperationsIndex(fileNames: readonly string[]): string {
+  const lines = fileNames
+    .toSorted(compareText)
+    .map((name) => [`export * from ${quote(`./${name.replace(/\.([cm]?)ts$/, '.$1js')}`)};`, hardLine]);
+  return printLayout([header('./*.operations.ts'), hardLine, lines]);
+}
+
+/** Emits an object with the error codes that each method declares. */
+export function emitErrorCodes(declaring: readonly MemberModel[]): Layout {
+  const codes = declaring.map((member) => [
+    propertyName(member.name),
+    ': ',
+    list('[', [...new Set(member.errors.map(({ code }) => emitLiteral(code)))], ']'),
+  ]);
+  return group('{', indent(line, join([',', line], codes)), ifBroken(','), line, '}');
 }

@@ -1,19 +1,22 @@
 import { compareText } from '@decoraft/base';
-import { firstNameOf, idOf, isRetired } from '../lasting.js';
-import type { DecoratorName, MemberModel, NamedClass } from '../model.js';
-import type { TypeModel } from '../type-model.js';
-import { partsOf } from '../type-parts.js';
-import { Imports } from './imports.js';
+import {
+  type DecoratorName,
+  getFirstName,
+  getOperationId,
+  isRetired,
+  type MemberModel,
+  type NamedClass,
+} from '../model.js';
+import { getTypeParts, type TypeModel } from '../type-model.js';
+import { toMarkdown } from './documentation.js';
+import { Imports, relativePath } from './imports.js';
 import { group, type Layout, printLayout } from './layout.js';
-import { markdownOf } from './markdown.js';
-import { emitParameters, emitSignature } from './signature.js';
-import { relativePath } from './specifiers.js';
-import { TypeText } from './type-text.js';
+import { emitParameters, emitSignature, TypeText } from './type-text.js';
 
 /**
- * A reference of machines and services, in Markdown: what callers may rely on, and nothing of how it is done.
+ * Emits a reference of machines and services in Markdown, for callers.
  *
- * @param path Where it will stand, absolute.
+ * @param path The file to write, absolute.
  */
 export function emitReference(classes: readonly NamedClass[], path: string): string {
   const sorted = classes.toSorted((left, right) => compareText(left.name, right.name));
@@ -46,13 +49,13 @@ class ClassReference {
   blocks(): readonly string[] {
     const { documentation, kind, members, name, sourcePath } = this.#model;
     const source = relativePath(this.#path, sourcePath);
-    const version = this.#model.kind === 'machine' ? versionOf(this.#model.version.declared) : '';
+    const version = this.#model.kind === 'machine' ? getVersion(this.#model.version.declared) : '';
     return [
       `## ${name}`,
       `${kind === 'machine' ? 'Machine' : 'Service'}${version}, declared in [${source}](${encodeURI(source)}).`,
-      ...markdownOf(documentation),
+      ...toMarkdown(documentation),
       ...SECTIONS.flatMap(([decorator, title]) => {
-        const own = members.filter((member) => kindOf(member) === decorator);
+        const own = members.filter((member) => getKind(member) === decorator);
         return own.length === 0 ? [] : [`### ${title}`, ...own.flatMap((member) => this.#member(member))];
       }),
       ...this.#typeBlocks(),
@@ -68,8 +71,8 @@ class ClassReference {
     return [
       `#### ${member.name}`,
       codeBlock(signature),
-      factsOf(member, this.#model.kind),
-      ...markdownOf(member.documentation),
+      getFacts(member, this.#model.kind),
+      ...toMarkdown(member.documentation),
     ];
   }
 
@@ -78,7 +81,7 @@ class ClassReference {
     return group(this.#types.emit(member.result));
   }
 
-  /** What stands in signatures by its name, and what that is made of. */
+  /** Definitions of the named types in signatures, and of the types that they refer to. */
   #typeBlocks(): readonly string[] {
     const found = new Map<string, string>();
     const follow = (type: TypeModel): void => {
@@ -93,7 +96,7 @@ class ClassReference {
         found.set(text, codeBlock(['type ', text, ' = ', shown]));
       }
       if (definition) follow(definition.structure);
-      for (const part of partsOf(type)) follow(part.type);
+      for (const part of getTypeParts(type)) follow(part.type);
     };
     for (const member of this.#model.members) {
       for (const { type } of member.parameters) follow(type);
@@ -108,29 +111,29 @@ function codeBlock(layout: Layout): string {
   return ['```ts', printLayout(layout), '```'].join('\n');
 }
 
-function versionOf(declared: { readonly kind: string; readonly version?: number }): string {
+function getVersion(declared: { readonly kind: string; readonly version?: number }): string {
   return declared.version === undefined ? '' : ` of version ${declared.version}`;
 }
 
-function kindOf({ decorators }: MemberModel): DecoratorName {
+function getKind({ decorators }: MemberModel): DecoratorName {
   return decorators[0]?.name ?? 'sub';
 }
 
-/** In a line: what it is, how fresh it is, what it was called, by which id logs and callers know it. */
-function factsOf(member: MemberModel, owner: NamedClass['kind']): string {
-  const first = firstNameOf(member);
+/** One line with the kind of operation, its consistency, first name and ID. */
+function getFacts(member: MemberModel, owner: NamedClass['kind']): string {
+  const first = getFirstName(member);
   const consistency = member.decorators[0]?.consistency;
   const facts = [
     ...(isRetired(member) ? ['retired: replayed from old logs, refused to callers'] : []),
     ...(consistency?.kind === 'given' ? [`at least ${consistency.value}`] : []),
     ...(first === member.name ? [] : [`first called \`${first}\``]),
-    `id ${idOf(member)}`,
+    `id ${getOperationId(member)}`,
   ];
-  const what = WORDS[kindOf(member)];
-  return `${owner === 'machine' ? what : 'Runs on the node that is asked'}; ${facts.join('; ')}.`;
+  const what = KIND_DESCRIPTIONS[getKind(member)];
+  return `${owner === 'machine' ? what : 'Runs on the node that receives the call'}; ${facts.join('; ')}.`;
 }
 
-const WORDS: Readonly<Record<DecoratorName, string>> = {
+const KIND_DESCRIPTIONS: Readonly<Record<DecoratorName, string>> = {
   cmd: 'Changes the state',
   qry: 'Reads the state',
   sub: 'Parameters select, the value arrives',

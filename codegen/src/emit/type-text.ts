@@ -1,11 +1,23 @@
 import { InvariantViolation, unreachable } from '@decoraft/base';
+import type { ParameterModel } from '../model.js';
 import type { Definition, Definitions, PropertyModel, TypeModel } from '../type-model.js';
-import type { Imports } from './imports.js';
-import { group, ifBroken, indent, join, type Layout, line, list, softLine } from './layout.js';
-import { propertyName, quote } from './literal.js';
-import { specifierOf } from './specifiers.js';
+import { getImportSpecifier, type Imports } from './imports.js';
+import {
+  group,
+  hardLine,
+  ifBroken,
+  indent,
+  join,
+  type Layout,
+  line,
+  list,
+  printLayout,
+  propertyName,
+  quote,
+  softLine,
+} from './layout.js';
 
-/** Options behind what stands before them, or below it, on one line or each on its own. */
+/** Emits the options of a union: on the current line, on the next one, or each on its own line. */
 export function emitOptions(options: readonly Layout[]): Layout {
   return group(indent(softLine, joinOptions(options)));
 }
@@ -19,13 +31,13 @@ function joinOptions(options: readonly Layout[]): Layout {
   );
 }
 
-/** Writes types for one file: by their names where these can be imported, else in full. */
+/** Emits types for one file: by name if the name can be imported, otherwise in full. */
 export class TypeText {
   readonly #definitions: Definitions;
   readonly #imports: Imports;
   readonly #path: string;
 
-  /** @param path The file that is written, absolute. */
+  /** @param path The file to write, absolute. */
   constructor(definitions: Definitions, imports: Imports, path: string) {
     this.#definitions = definitions;
     this.#imports = imports;
@@ -39,12 +51,12 @@ export class TypeText {
     return emitOptions(this.#options(visible));
   }
 
-  /** Whether a type is written as `{ … }`: such a one stands closer to its brackets. */
+  /** Whether a type is written as `{ … }`. Such types start on the line of the opening bracket. */
   isObject(type: TypeModel): boolean {
     return this.#visible(type).kind === 'object';
   }
 
-  /** `{ … }` without a group: it breaks with what is around it. */
+  /** `{ … }` without a group: it breaks together with the surrounding group. */
   emitOpenObject(type: TypeModel): Layout {
     const visible = this.#visible(type);
     return visible.kind === 'object' ? this.#objectParts(visible.properties) : this.emit(type);
@@ -59,7 +71,7 @@ export class TypeText {
     return [name, group('<', indent(softLine, join([',', line], items)), softLine, '>')];
   }
 
-  /** `{ … } | null` is broken like the object alone. */
+  /** `{ … } | null` breaks like the object alone. */
   #isHuggedUnion(type: TypeModel): boolean {
     if (type.kind !== 'union') return false;
     const others = type.options.filter((option) => !isNull(option));
@@ -74,7 +86,7 @@ export class TypeText {
     );
   }
 
-  /** In brackets of their own, options are not indented once more. */
+  /** Emits the only type in a pair of brackets, whose options need no further indentation. */
   #emitArgument(type: TypeModel): Layout {
     const visible = this.#visible(type);
     if (visible.kind !== 'union' || this.#isHuggedUnion(visible)) return this.emit(visible);
@@ -82,7 +94,7 @@ export class TypeText {
   }
 
   #options(union: TypeModel & { readonly kind: 'union' }): readonly Layout[] {
-    // What is written in full may be a union in turn.
+    // A type that is written in full may itself be a union.
     return union.options.flatMap((option) => {
       const visible = this.#visible(option);
       return visible.kind === 'union' ? this.#options(visible) : [this.#emitSimple(visible)];
@@ -114,14 +126,16 @@ export class TypeText {
       case 'object':
         return group(this.#objectParts(type.properties));
       case 'named':
-        return this.emitReference(this.#nameOf(type.definition), type.typeArguments);
+        return this.emitReference(this.#getName(type.definition), type.typeArguments);
       case 'enum-member':
-        return `${this.#nameOf(type.definition)}.${type.member}`;
+        return `${this.#getName(type.definition)}.${type.member}`;
       case 'unchecked':
         return 'unknown';
       case 'brand':
       case 'unsupported':
-        throw new InvariantViolation(`no text is made of a ${type.kind} type before the checks pass`);
+        throw new InvariantViolation(
+          `a ${type.kind} type cannot be emitted: the checks should have rejected it`,
+        );
       default:
         return unreachable(type);
     }
@@ -149,7 +163,7 @@ export class TypeText {
     return [type.isReadonly ? 'readonly ' : '', list('[', [...elements, ...rest], ']')];
   }
 
-  /** Beside others, options that take several lines are put in brackets. */
+  /** Emits one of several elements. Options that take several lines are put in parentheses. */
   #emitAmong(type: TypeModel): Layout {
     const visible = this.#visible(type);
     if (visible.kind !== 'union' || this.#isHuggedUnion(visible)) return this.emit(visible);
@@ -171,7 +185,7 @@ export class TypeText {
     return ['{', indent(line, join([';', line], items)), ifBroken(';'), line, '}'];
   }
 
-  /** The type as it is written: a name that cannot be imported is what it stands for. */
+  /** The type as it is written: a name that cannot be imported is replaced by its definition. */
   #visible(type: TypeModel): TypeModel {
     if (type.kind === 'unchecked' && type.type) return this.#visible(type.type);
     if (type.kind !== 'named') return type;
@@ -179,7 +193,7 @@ export class TypeText {
     return definition?.origin.kind === 'not-exported' ? this.#visible(definition.structure) : type;
   }
 
-  /** Names and objects need no line of their own between angle brackets. */
+  /** Whether a type stays on the line of its angle brackets, as names and objects do. */
   #isHugged(type: TypeModel): boolean {
     const visible = this.#visible(type);
     if (visible.kind === 'named') return visible.typeArguments.length === 0;
@@ -187,7 +201,7 @@ export class TypeText {
     return ['primitive', 'date', 'bytes', 'object', 'enum-member', 'unchecked'].includes(visible.kind);
   }
 
-  #nameOf(key: string): string {
+  #getName(key: string): string {
     const definition = this.#definitions.get(key);
     return definition ? this.#import(definition) : '';
   }
@@ -195,7 +209,7 @@ export class TypeText {
   #import({ name, origin }: Definition): string {
     switch (origin.kind) {
       case 'file':
-        return this.#imports.type(specifierOf(this.#path, origin.path), origin.exportedName, name);
+        return this.#imports.type(getImportSpecifier(this.#path, origin.path), origin.exportedName, name);
       case 'package':
         return this.#imports.type(origin.specifier, origin.exportedName, name);
       case 'global':
@@ -207,7 +221,7 @@ export class TypeText {
   }
 }
 
-/** What is written with a name, or as an object. */
+/** Types that are written with a name or as an object. */
 const HUGGED: ReadonlySet<string> = new Set<TypeModel['kind']>([
   'bytes',
   'date',
@@ -226,4 +240,62 @@ function isNull(type: TypeModel): boolean {
 function emitLiteralType(value: string | number | boolean | bigint): string {
   if (typeof value === 'string') return quote(value);
   return typeof value === 'bigint' ? `${value}n` : String(value);
+}
+
+/** A list of parameters in parentheses. */
+export interface Parameters {
+  readonly count: number;
+  /** Not a group: parameters break together with the result type. */
+  readonly layout: Layout;
+}
+
+/**
+ * `name(parameters): result`, broken at the parameters if it is too long. A single parameter stays on the first line
+ * if the result is an object that must be broken anyway.
+ */
+export function emitSignature(name: string, { count, layout }: Parameters, result: Layout): Layout {
+  const apart = [name, group(layout), ': ', result];
+  return count === 1 && breaksObject(apart, result) ? apart : [name, group(layout, ': ', result)];
+}
+
+/** Whether the object in `result` must be broken because the signature, indented as in a class, is too long. */
+function breaksObject([name, parameters]: readonly Layout[], result: Layout): boolean {
+  const mark = ':\0';
+  const text = printLayout(indent(hardLine, [name ?? '', parameters ?? '', mark, result, ' {']));
+  return text.split(mark)[1]?.includes('{\n') ?? false;
+}
+
+export function emitParameters(parameters: readonly ParameterModel[], types: TypeText): Parameters {
+  const [only, ...others] = parameters;
+  // An object that is the only parameter starts on the line of the parenthesis.
+  if (only && others.length === 0 && !only.isRest && !only.isStream && types.isObject(only.type)) {
+    const mark = only.isOptional ? '?: ' : ': ';
+    return { count: 1, layout: ['(', only.name, mark, types.emitOpenObject(only.type), ')'] };
+  }
+  const items = parameters.map((parameter) => emitParameter(parameter, types));
+  return parameterList(items, parameters.some(({ isRest }) => isRest) ? 'with rest' : undefined);
+}
+
+export function parameterList(items: readonly Layout[], rest?: 'with rest'): Parameters {
+  if (items.length === 0) return { count: 0, layout: '()' };
+  const comma = rest ? [] : ifBroken(',');
+  const layout = ['(', indent(softLine, join([',', line], items)), comma, softLine, ')'];
+  return { count: items.length, layout };
+}
+
+export function emitParameter(
+  { name, type, isOptional, isRest, isStream }: ParameterModel,
+  types: TypeText,
+): Layout {
+  if (isStream) return [name, ': ', types.emitReference('AsyncIterable', [type])];
+  if (isRest) return ['...', name, ': ', types.emit({ kind: 'array', element: type, isReadonly: false })];
+  return [name, isOptional ? '?: ' : ': ', types.emit(type)];
+}
+
+/** The type of a function that takes the value of an event. */
+export function emitListener(value: TypeModel, types: TypeText): Layout {
+  const { layout } = types.isObject(value)
+    ? { layout: ['(value: ', types.emitOpenObject(value), ')'] }
+    : parameterList([['value: ', types.emit(value)]]);
+  return group(layout, ' => void');
 }

@@ -1,29 +1,39 @@
-import type { Position } from '../position.js';
-import type { Operation, Schema, ServiceMethod, SourceSchema } from '@decoraft/protocol';
+import { compareText } from '@decoraft/base';
+import {
+  type Operation,
+  operationText,
+  type Schema,
+  schemaText,
+  type ServiceMethod,
+  type SourceSchema,
+} from '@decoraft/protocol';
+import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path/posix';
+import type { Position } from '../problem.js';
 
 /**
- * What `decoraft.lock.json` keeps: of each class what logs, snapshots and clients know it by. Committed by the user, so that
- * a change is seen in a diff, and can be compared with what was released.
+ * The contents of `decoraft.lock.json`: everything by which logs, snapshots and clients identify each class.
+ * Users commit it, so that changes show up in a diff and can be compared with a release.
  */
 export interface Lock {
-  /** By name, then by source. */
+  /** Sorted by name, then by source. */
   readonly classes: readonly LockedClass[];
 }
 
 export interface LockedClass {
   readonly kind: 'machine' | 'service';
   readonly name: string;
-  /** The file that declares it, relative to the lock, with forward slashes. */
+  /** The declaring file, relative to the lock, with forward slashes. */
   readonly source: string;
   /** Always 1 for a service, which has no state. */
   readonly version: number;
-  /** In the order of the source. */
+  /** In source order. */
   readonly operations: readonly LockedOperation[];
   readonly state: LockedState;
-  /** What the schemas here refer to. */
+  /** Named types that the schemas refer to. */
   readonly types: Readonly<Record<string, Schema>>;
-  /** What later versions have superseded, oldest first. */
-  readonly history: readonly Superseded[];
+  /** Operations and fields replaced by later versions, oldest first. */
+  readonly history: readonly SupersededEntry[];
 }
 
 export interface LockedOperation {
@@ -32,50 +42,234 @@ export interface LockedOperation {
   readonly kind: Operation['kind'] | ServiceMethod['kind'];
   readonly parameters: Operation['parameters'];
   readonly rest?: Operation['parameters'][number];
-  /** Of a method of a service: the parameter that is a stream. */
+  /** The stream parameter of a service method. */
   readonly source?: SourceSchema;
   readonly result: Schema;
   readonly isRetired: boolean;
-  /** The names that it had, as far as they are known, oldest first. */
+  /** Known former names, oldest first. */
   readonly names: readonly string[];
 }
 
-export interface LockedState {
-  /** Whether the class writes and reads its snapshots itself; then its fields say nothing. */
+interface LockedState {
+  /** Whether the class defines snapshot() and restore(); then `fields` is empty. */
   readonly isOwn: boolean;
   readonly fields: readonly LockedField[];
 }
 
 export interface LockedField {
   readonly name: string;
-  /** What no schema has words for is a reference by the compiler's name for it, and no type of the lock. */
+  /** Types without a schema are references by the compiler's name, which `types` does not contain. */
   readonly schema: Schema;
 }
 
-/** What held up to a version, and not beyond it. */
-export interface Superseded {
+/** Operations and fields that were valid up to a version, inclusive. */
+export interface SupersededEntry {
   readonly until: number;
   readonly operations: readonly LockedOperation[];
   readonly fields: readonly LockedField[];
   readonly types: Readonly<Record<string, Schema>>;
 }
 
-/** A class as its source says it is now. */
+/** A class as its source defines it now. */
 export interface CurrentClass extends LockedClass {
-  /** The oldest version that it serves without `previous()`. */
+  /** The oldest version that it supports without `previous()`. */
   readonly oldest: number;
-  /** The name of the class that its `previous()` gives; empty where its type does not say. */
+  /** The name of the class returned by `previous()`; empty if its type does not name a class. */
   readonly previous: string | undefined;
   readonly migrates: boolean;
-  /** Fields that are only declared: they are not there before something is assigned to them. */
+  /** Fields declared with `declare`, which do not exist before they are assigned. */
   readonly declared: ReadonlySet<string>;
-  /** Fields that are computed from others. */
+  /** Fields decorated with @derived. */
   readonly derived: ReadonlySet<string>;
-  /** Of the class. */
   readonly position: Position;
-  /** Of its operations, by their names. */
+  /** Positions of its operations, by name. */
   readonly positions: ReadonlyMap<string, Position>;
 }
 
 export const NO_LOCK: Lock = { classes: [] };
 export const LOCK_FILE_NAME = 'decoraft.lock.json';
+
+/**
+ * Returns the path of the lock for a directory: next to the nearest `package.json` or `tsconfig.json` in it
+ * or above, within the repository; otherwise in the directory itself.
+ *
+ * @param cwd Absolute path.
+ */
+export function findLockPath(cwd: string): string {
+  for (let directory = cwd; ; directory = dirname(directory)) {
+    if (hasFile(directory, 'package.json') || hasFile(directory, 'tsconfig.json'))
+      return join(directory, LOCK_FILE_NAME);
+    if (hasFile(directory, '.git') || directory === dirname(directory)) return join(cwd, LOCK_FILE_NAME);
+  }
+}
+
+function hasFile(directory: string, name: string): boolean {
+  return existsSync(join(directory, name));
+}
+
+/** A class in the lock and in the sources; one of the two may be missing. */
+export interface ClassPair {
+  readonly before: LockedClass | undefined;
+  readonly now: CurrentClass | undefined;
+}
+
+/**
+ * Matches the classes of a lock with those in the sources, in this order: same name and file; same name,
+ * moved from a deleted file; same file, renamed, if the new class has all commands and events of the old one;
+ * moved and renamed, if operations and fields are the same.
+ *
+ * @param isGone Whether a file was deleted, or was read by this run.
+ */
+export function matchClasses(
+  before: readonly LockedClass[],
+  now: readonly CurrentClass[],
+  isGone: (source: string) => boolean,
+): readonly ClassPair[] {
+  const pairs = new Map<CurrentClass, LockedClass>();
+  const match = (isSame: (was: LockedClass, current: CurrentClass) => boolean): void => {
+    for (const current of now) {
+      if (pairs.has(current)) continue;
+      const found = before.find((was) => !isTaken(was) && was.kind === current.kind && isSame(was, current));
+      if (found) pairs.set(current, found);
+    }
+  };
+  const isTaken = (was: LockedClass): boolean => [...pairs.values()].includes(was);
+  match((was, current) => was.name === current.name && was.source === current.source);
+  match((was, current) => was.name === current.name && isGone(was.source));
+  match((was, current) => was.source === current.source && hasLastingMembers(was, current));
+  match((was, current) => isGone(was.source) && hasSameMembers(was, current));
+  return [
+    ...now.map((current) => ({ before: pairs.get(current), now: current })),
+    ...before
+      .filter((was) => !isTaken(was) && isGone(was.source))
+      .map((was) => ({ before: was, now: undefined })),
+  ];
+}
+
+function hasLastingMembers(was: LockedClass, current: CurrentClass): boolean {
+  const ids = new Set(current.operations.map(({ id }) => id));
+  const lasting =
+    was.kind === 'service' ? was.operations : was.operations.filter(({ kind }) => kind !== 'qry');
+  return lasting.length > 0 && lasting.every(({ id }) => ids.has(id));
+}
+
+function hasSameMembers(was: LockedClass, current: CurrentClass): boolean {
+  return getKey(was) === getKey(current);
+}
+
+/** Equal for classes with the same operations and fields, whatever their names. */
+function getKey({ operations, state }: LockedClass): string {
+  const ids = operations.map(({ id }) => String(id)).toSorted(compareText);
+  return JSON.stringify([ids, state.fields.map(({ name }) => name)]);
+}
+
+/**
+ * Returns the class that runs log entries of an older version: the class itself, or one reached through
+ * `previous()`. `undefined` if the chain leads to a class that this run did not read.
+ */
+export function findClassForVersion(
+  current: CurrentClass,
+  version: number,
+  all: readonly CurrentClass[],
+): CurrentClass | undefined {
+  let found = current;
+  for (
+    let steps = 0;
+    found.version > version && found.previous !== undefined && steps < all.length;
+    steps++
+  ) {
+    const { previous } = found;
+    const next = all.find(({ kind, name }) => kind === 'machine' && name === previous);
+    if (!next) return undefined;
+    if (next.version < version) return found;
+    found = next;
+  }
+  return found;
+}
+
+/** An operation with the named types that it refers to. */
+export type TypedOperation = LockedOperation & { readonly types: Readonly<Record<string, Schema>> };
+
+/** Whether two operations have the same name, kind, parameters and result, and both or neither are retired. */
+export function isSameOperation(left: TypedOperation, right: TypedOperation): boolean {
+  return left.name === right.name && left.isRetired === right.isRetired && isSameShape(left, right);
+}
+
+/** Whether two operations have the same kind, parameters and result, whatever their names. */
+export function isSameShape(left: TypedOperation, right: TypedOperation): boolean {
+  return left.kind === right.kind && shapeText(left) === shapeText(right);
+}
+
+function shapeText(operation: TypedOperation): string {
+  const { source, types } = operation;
+  return `${source ? schemaText(source.item, types) : ''} ${operationText(operation, types)}`;
+}
+
+type Types = Readonly<Record<string, Schema>>;
+
+function getSchemas({ parameters, rest, result, source }: LockedOperation): readonly Schema[] {
+  return [
+    ...parameters.map(({ schema }) => schema),
+    ...(rest ? [rest.schema] : []),
+    ...(source ? [source.item] : []),
+    result,
+  ];
+}
+
+/** Returns the types that operations and fields refer to, directly or not. */
+export function getReferencedTypes(
+  operations: readonly LockedOperation[],
+  fields: readonly LockedField[],
+  types: Types,
+): Types {
+  const schemas = [...operations.flatMap(getSchemas), ...fields.map(({ schema }) => schema)];
+  const names = new Set(findReferencedNames(schemas, types));
+  return Object.fromEntries(Object.entries(types).filter(([name]) => names.has(name)));
+}
+
+/**
+ * Adds a type for each reference that has none, which is the compiler's name for something without a schema.
+ * Such a type is only equal to itself.
+ */
+export function withOpaqueTypes(schemas: readonly Schema[], types: Types): Types {
+  const opaque = [...findReferencedNames(schemas, types)].filter((name) => !Object.hasOwn(types, name));
+  return { ...types, ...Object.fromEntries(opaque.map((name) => [name, createOpaqueSchema(name)])) };
+}
+
+function createOpaqueSchema(name: string): Schema {
+  return { kind: 'literal', value: `the type ${name}` };
+}
+
+function findReferencedNames(schemas: readonly Schema[], types: Types): ReadonlySet<string> {
+  const names = new Set<string>();
+  const pending = [...schemas];
+  for (const schema of pending) {
+    if (schema.kind === 'reference') {
+      if (names.has(schema.name)) continue;
+      names.add(schema.name);
+      const target = Object.hasOwn(types, schema.name) ? types[schema.name] : undefined;
+      if (target) pending.push(target);
+    } else pending.push(...getParts(schema));
+  }
+  return names;
+}
+
+function getParts(schema: Schema): readonly Schema[] {
+  switch (schema.kind) {
+    case 'array':
+    case 'set':
+      return [schema.element];
+    case 'tuple':
+      return [...schema.elements.map((element) => element.schema), ...(schema.rest ? [schema.rest] : [])];
+    case 'record':
+      return [schema.value];
+    case 'map':
+      return [schema.key, schema.value];
+    case 'object':
+      return schema.properties.map((property) => property.schema);
+    case 'union':
+      return schema.options;
+    default:
+      return [];
+  }
+}

@@ -1,13 +1,13 @@
-/** What a change does to those who know the machine as it was. Each holds what the ones before it hold. */
+/** Effects of a change, from harmless to severe. */
 export const VERDICTS = ['safe', 'breaks clients', 'breaks the log'] as const;
 
 export type Verdict = (typeof VERDICTS)[number];
 
-/** A rule has one verdict and one remedy; what changed is said by the change. Each has an entry in docs/evolution.md. */
+/** Every rule has an entry in docs/reference/changes.md. */
 interface RuleEntry {
   readonly verdict: Verdict;
   readonly why: string;
-  /** What to do instead; of what is safe, nothing. */
+  /** What to do instead. Undefined for safe changes. */
   readonly remedy?: string;
 }
 
@@ -16,144 +16,142 @@ const clients = (why: string, remedy: string): RuleEntry => ({ verdict: 'breaks 
 const log = (why: string, remedy: string): RuleEntry => ({ verdict: 'breaks the log', why, remedy });
 
 const RAISE = 'raise `version` and keep the old class in `previous()`';
-const BESIDE = `Write a new command beside it and mark this one \`@cmd({ retired: true })\`; or ${RAISE}.`;
+const ADD_NEW_COMMAND = `Add a new command and mark this one \`@cmd({ retired: true })\`; or ${RAISE}.`;
 
 export const RULES = {
-  'machine-added': safe('nobody knows it yet'),
+  'machine-added': safe('no client or log refers to it yet'),
   'machine-renamed': safe(
-    'logs know machines by the names under which they are registered; clients import another name',
+    'logs identify machines by the name under which they are registered; newly generated clients have another name',
   ),
-  'service-added': safe('nobody knows it yet'),
+  'service-added': safe('no client refers to it yet'),
   'service-renamed': safe(
-    'it is called by the name under which it is registered; clients import another name',
+    'calls use the name under which it is registered; newly generated clients have another name',
   ),
-  'operation-added': safe('nobody calls it yet'),
-  'operation-renamed': safe(
-    'it keeps the id of its first name; clients that are generated anew call it otherwise',
-  ),
-  'operation-revived': safe('logs hold it all the same'),
-  'parameter-renamed': safe('arguments go by their places'),
-  'arguments-widened': safe('what was sent and logged still fits'),
-  'result-narrowed': safe('clients take what comes back, and more'),
-  'field-declared': safe('it is not there before a command assigns it, whatever the snapshot is of'),
-  'field-widened': safe('what snapshots hold still fits'),
-  'snapshot-own': safe('restore() is given the plain fields of older snapshots'),
-  'version-raised': safe('a group goes over to it at one entry of its log, once every member can'),
+  'operation-added': safe('no client calls it yet'),
+  'operation-renamed': safe('it keeps the ID of its first name; newly generated clients use the new name'),
+  'operation-revived': safe('logs contain it anyway'),
+  'parameter-renamed': safe('arguments are identified by position'),
+  'arguments-widened': safe('existing calls and log entries still match'),
+  'result-narrowed': safe('clients accept all results'),
+  'field-added': safe('it starts with its initial value at one log entry, once every member has it'),
+  'field-declared': safe('it does not exist until a command assigns it, whatever the snapshot contains'),
+  'field-widened': safe('existing snapshots still match'),
+  'version-raised': safe('a group switches to it at one log entry, once every member supports it'),
 
   'query-removed': clients(
     'clients call it',
     'Keep it, or mark it `@qry({ retired: true })` until no client calls it.',
   ),
   'query-arguments': clients(
-    'clients send what it does not take any more',
-    'Make what is new optional, or write a new query beside it.',
+    'existing clients send arguments that it no longer accepts',
+    'Make new parameters optional, or add a new query.',
   ),
-  'operation-retired': clients('new calls are refused', 'Retire it when no client calls it any more.'),
+  'operation-retired': clients(
+    'new calls are rejected',
+    'Retire it only when no client calls it any longer.',
+  ),
   'result-changed': clients(
-    'clients get what they do not know',
-    'Give what was given before, and the new in another operation.',
+    'existing clients do not understand the new result',
+    'Keep the old result, and return the new one from another operation.',
   ),
   'event-value': clients(
-    'listeners get what they do not know, and what was notified before is still delivered as it was',
-    'Notify a new event beside it, and mark this one `@sub({ retired: true })` when nobody listens.',
+    'existing listeners do not understand the new value, and undelivered events still have the old one',
+    'Add a new event, and mark this one `@sub({ retired: true })` when it has no listeners.',
   ),
   'operation-superseded': clients(
-    'the class in previous() runs what logs hold, but calls of older clients do not fit the new version',
-    'Keep it as it was beside the new one until no client calls it.',
+    'the class in previous() runs old log entries, but calls of existing clients do not match the new version',
+    'Keep the old operation next to the new one until no client calls it.',
   ),
   'method-removed': clients('clients call it', 'Keep it until no client calls it.'),
   'method-arguments': clients(
-    'clients send what it does not take any more',
-    'Make what is new optional, or write a new method beside it.',
+    'existing clients send arguments that it no longer accepts',
+    'Make new parameters optional, or add a new method.',
   ),
-  'method-kind': clients('clients expect streams elsewhere', 'Write a new method beside it.'),
+  'method-kind': clients('existing clients expect other streams', 'Add a new method.'),
   'service-removed': clients('clients call it', 'Keep it until no client calls it.'),
 
   'machine-removed': log(
-    'logs and snapshots hold machines of it',
-    'Keep the class until no group has a machine of it.',
+    'logs and snapshots contain machines of this class',
+    'Keep the class until no group hosts it.',
   ),
   'command-removed': log(
-    'old entries and timers call it',
-    'Mark it `@cmd({ retired: true })`: it is replayed and takes no new calls.',
+    'log entries and timers call it',
+    'Mark it `@cmd({ retired: true })`: it is replayed, and new calls are rejected.',
   ),
   'event-removed': log(
-    'subscriptions to it are in logs and snapshots',
-    'Mark it `@sub({ retired: true })`: subscriptions that there are go on, new ones are refused.',
+    'logs and snapshots contain subscriptions to it',
+    'Mark it `@sub({ retired: true })`: existing subscriptions continue, and new ones are rejected.',
   ),
   'renamed-without-was': log(
-    'logs know it by the id of its first name',
-    'Say what it was: `{ was: … }` in its decorator.',
+    'logs identify it by the ID of its first name',
+    'Add the first name to its decorator: `{ was: … }`.',
   ),
-  'id-changed': log(
-    'logs know it by the id of its first name',
-    'Let `was` be what it was, or leave it out as it was.',
-  ),
+  'id-changed': log('logs identify it by the ID of its first name', 'Restore the previous value of `was`.'),
   'kind-changed': log(
-    'logs hold it as what it was',
-    'Write the new one under another name, and retire this one.',
+    'logs contain it as the previous kind',
+    'Use another name for the new operation, and retire this one.',
   ),
-  'parameter-required': log('old entries do not have it', `Make it optional: \`name?: Type\`. ${BESIDE}`),
+  'parameter-required': log(
+    'old log entries do not have it',
+    `Make it optional: \`name?: Type\`. ${ADD_NEW_COMMAND}`,
+  ),
   'parameters-reordered': log(
-    'arguments go by their places: old entries have them the other way round',
-    BESIDE,
+    'arguments are identified by position, and old log entries have the previous order',
+    ADD_NEW_COMMAND,
   ),
-  'command-arguments': log('old entries hold what it does not take any more', BESIDE),
+  'command-arguments': log('old log entries have arguments that it no longer accepts', ADD_NEW_COMMAND),
   'event-parameters': log(
-    'subscriptions in logs and snapshots select by what they were',
-    `Write a new event beside it and mark this one \`@sub({ retired: true })\`; or ${RAISE}.`,
-  ),
-  'field-added': log(
-    'it is absent after a restore from an older snapshot, and present on replicas that replay the log',
-    `Only declare it, \`declare name?: Type\`, and assign it in new commands; or ${RAISE}: it then begins with what the constructor gives it.`,
+    'subscriptions in logs and snapshots have the previous parameters',
+    `Add a new event and mark this one \`@sub({ retired: true })\`; or ${RAISE}.`,
   ),
   'field-removed': log(
-    'snapshots hold it, and replicas that replay the log would not',
-    `Leave it there unused; or ${RAISE}.`,
+    "the group's state contains it, so a build without it refuses to start",
+    `Keep it unused; or ${RAISE}.`,
   ),
   'field-changed': log(
-    'snapshots hold what it was',
-    `Widen its type instead, and read both; or ${RAISE}, with a \`migrate()\`.`,
+    'snapshots contain the previous type',
+    `Widen its type and accept both; or ${RAISE}, with a \`migrate()\`.`,
   ),
-  'fields-reordered': log(
-    'fields are in snapshots and hashes of the state in their order, so replicas would be taken to differ',
-    `Put them back in the order in which they were; or ${RAISE}.`,
+  'snapshot-own': log(
+    'members with the previous build cannot read or compare the result of snapshot()',
+    `Keep the plain fields; or ${RAISE}.`,
   ),
   'snapshot-gone': log(
-    'snapshots hold what snapshot() gave, and nobody reads it',
-    `Keep restore() and snapshot(); or ${RAISE}, with a \`migrate()\`.`,
+    'snapshots contain the result of snapshot(), and no code reads it',
+    `Keep snapshot() and restore(); or ${RAISE}, with a \`migrate()\`.`,
   ),
   'migrate-missing': log(
-    'the state of the version before is taken over as it is, and does not fit',
-    'Write `migrate(from, state)`, which gives the fields as they are now.',
+    'the state of the earlier version does not match the new fields',
+    'Write `migrate(from, state)`, which returns the new fields.',
   ),
   'version-lowered': log(
-    'a group that has agreed on the later version cannot go back',
-    'Raise it again: to undo a version, write the old behaviour as the next one.',
+    'a group that agreed on the later version cannot go back',
+    'Restore the version. To undo a version, publish the old behaviour as the next one.',
   ),
   'version-unserved': log(
-    'groups that are at the older version have no class that runs it',
-    'Keep the old class in `previous()`, or serve its version by `oldestVersion`, until no group is at it.',
+    'no class runs groups that still use the older version',
+    'Keep the old class in `previous()`, or support its version with `oldestVersion`, until no group uses it.',
   ),
 } as const satisfies Readonly<Record<string, RuleEntry>>;
 
 export type Rule = keyof typeof RULES;
 
-/** A change of a class, and what it does. */
+/** A change of a class and its effect. */
 export interface Change {
   readonly rule: Rule;
   readonly verdict: Verdict;
   /** `Class`, `Class.operation` or `Class.field`. */
   readonly subject: string;
-  /** What it was and what it is, as one reads it: signatures, types, versions. */
+  /** Signatures, types or versions, as text. */
   readonly before: string | undefined;
   readonly after: string | undefined;
-  /** What in it differs, where a place inside can be named. */
+  /** Differences inside the signature or type, if they can be located. */
   readonly details: readonly string[];
   readonly why: string;
   readonly remedy: string | undefined;
 }
 
+/** Creates a change with the verdict and texts of its rule. */
 export function changeBy(
   rule: Rule,
   subject: string,

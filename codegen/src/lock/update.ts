@@ -1,36 +1,171 @@
-import { stableHash } from '@decoraft/base';
-import { schemaText } from '@decoraft/protocol';
+import { getErrorMessage, stableHash } from '@decoraft/base';
+import { type Schema, schemaText } from '@decoraft/protocol';
+import { existsSync, readFileSync } from 'node:fs';
+import { basename, dirname, relative, resolve } from 'node:path/posix';
+import { createOperation, createServiceMethod, Schemas } from '../emit/operations.js';
+import {
+  type ClassModel,
+  getFirstName,
+  isRetired,
+  type MemberModel,
+  type NamedClass,
+  type NamedMachine,
+} from '../model.js';
 import type { Finding } from '../problem.js';
-import type { CurrentClass, Lock, LockedClass, LockedOperation, Superseded } from './lock.js';
-import { matchClasses } from './matching.js';
-import { typesOf, withOpaque } from './references.js';
-import { isSameOperation } from './same.js';
+import type { GeneratedFile } from '../project.js';
+import type { TypeModel } from '../type-model.js';
+import { lockText, readLock } from './lock-text.js';
+import {
+  type CurrentClass,
+  getReferencedTypes,
+  isSameOperation,
+  type Lock,
+  type LockedClass,
+  type LockedField,
+  type LockedOperation,
+  matchClasses,
+  NO_LOCK,
+  type SupersededEntry,
+  withOpaqueTypes,
+} from './lock.js';
 
-/** What becomes of a lock, and what it knows better than the source. */
-export interface LockUpdate {
+export interface LockPlan {
+  readonly files: readonly GeneratedFile[];
+  readonly findings: readonly Finding[];
+}
+
+/**
+ * Updates the lock from the classes, and reports where classes contradict it.
+ *
+ * @param path Absolute path of the lock.
+ * @param classes Classes that passed the checks.
+ * @param sources Absolute paths of the files that were searched for classes.
+ */
+export function planLock(
+  path: string,
+  classes: readonly ClassModel[],
+  sources: ReadonlySet<string>,
+): LockPlan {
+  let before: Lock;
+  try {
+    before = existsSync(path) ? readLock(readFileSync(path, 'utf8')) : NO_LOCK;
+  } catch (error) {
+    return { files: [], findings: [createUnreadableLock(path, error)] };
+  }
+  const { findings, lock } = updateLock(before, currentClasses(path, classes), isSourceGone(path, sources));
+  return { files: [{ path, text: lockText(lock) }], findings };
+}
+
+/** Returns the classes in the form of a lock at `path`. */
+export function currentClasses(path: string, classes: readonly ClassModel[]): readonly CurrentClass[] {
+  const named = classes.filter((model): model is NamedClass => model.name !== undefined);
+  return named.map((model) => toCurrentClass(model, relative(dirname(path), model.sourcePath)));
+}
+
+/**
+ * Returns a function that tells whether a file of the lock was deleted, or was read by this run. If a class
+ * is missing in such a file, it was removed.
+ */
+export function isSourceGone(path: string, sources: ReadonlySet<string>): (source: string) => boolean {
+  return (source) => {
+    const file = resolve(dirname(path), source);
+    return sources.has(file) || !existsSync(file);
+  };
+}
+
+function createUnreadableLock(path: string, error: unknown): Finding {
+  return {
+    code: 'lock-unreadable',
+    position: undefined,
+    subject: '',
+    message: `${basename(path)} ${getErrorMessage(error)}`,
+    remedy:
+      'Restore it from git (after a merge conflict with `git checkout --ours` or `--theirs`), and generate again. If its format is newer, update @decoraft/cli.',
+  };
+}
+
+/**
+ * Converts a class that passed the checks.
+ *
+ * @param source Its file, relative to the lock.
+ */
+function toCurrentClass(model: NamedClass, source: string): CurrentClass {
+  const state = model.kind === 'machine' ? model.state : undefined;
+  const definitions = new Map([...(state?.definitions ?? []), ...model.definitions]);
+  const schemas = new Schemas(definitions, createOpaqueSchema);
+  const operations = model.members.map((member) => toLockedOperation(model.kind, member, schemas));
+  const fields = model.kind === 'machine' ? getFields(model, schemas) : [];
+  const version = model.kind === 'machine' ? model.version : undefined;
+  return {
+    kind: model.kind,
+    name: model.name,
+    source,
+    version: version?.declared.kind === 'given' ? version.declared.version : 1,
+    operations,
+    state: { isOwn: state?.hooks.has('snapshot') === true, fields },
+    types: schemas.types(),
+    history: [],
+    oldest: version?.oldest ?? 1,
+    previous: version?.previous && (version.previous.machine?.name ?? ''),
+    migrates: version?.migrate !== undefined,
+    declared: new Set(state?.fields.filter(({ isDeclared }) => isDeclared).map(({ name }) => name)),
+    derived: new Set(state?.fields.filter(({ isDerived }) => isDerived).map(({ name }) => name)),
+    position: model.position,
+    positions: new Map(model.members.map(({ name, position }) => [name, position])),
+  };
+}
+
+function toLockedOperation(kind: NamedClass['kind'], member: MemberModel, schemas: Schemas): LockedOperation {
+  const { retired: _retired, ...operation } = {
+    retired: undefined,
+    ...(kind === 'service' ? createServiceMethod(member, schemas) : createOperation(member, schemas)),
+  };
+  const first = kind === 'service' ? member.name : getFirstName(member);
+  return { ...operation, isRetired: isRetired(member), names: first === member.name ? [] : [first] };
+}
+
+function getFields({ state }: NamedMachine, schemas: Schemas): readonly LockedField[] {
+  if (state.hooks.has('snapshot')) return [];
+  return state.fields.flatMap(({ name, type }) => (type ? [{ name, schema: schemas.of(type) }] : []));
+}
+
+/**
+ * Types that snapshots can contain but clients cannot send are stored by the compiler's name, without import
+ * paths.
+ */
+function createOpaqueSchema({ fault, text }: TypeModel & { readonly kind: 'unsupported' }): Schema {
+  if (fault === 'any' || fault === 'unknown') return { kind: 'unknown' };
+  if (fault === 'never') return { kind: 'union', options: [] };
+  // Only some compiler versions print the buffer type of a typed array.
+  const name = text.replaceAll(/import\([^)]*\)\./g, '').replace(/^(\w+Array|ArrayBuffer)<.*>$/, '$1');
+  return { kind: 'reference', name };
+}
+
+interface LockUpdate {
   readonly lock: Lock;
   readonly findings: readonly Finding[];
 }
 
 /**
- * Brings a lock up to what the sources say. At the same version the lock follows the source: what it says may never have
- * left a laptop, and what was released is compared by `decoraft check`. Where the version is raised, what it says of the
- * version before is kept. A class whose file this run did not read stays as it is.
+ * Updates a lock to match the sources. If the version of a class did not change, its entry is replaced: it
+ * may never have been released, and `decoraft check` compares releases. If the version was raised, the
+ * replaced operations and fields are kept as history. Removed classes are deleted: the repository has their
+ * history. Classes whose file this run did not read stay unchanged.
  *
- * @param isGone Whether nothing of a file is left that this run did not read.
+ * @param isGone Whether a file was deleted, or was read by this run.
  */
-export function updateLock(
+function updateLock(
   lock: Lock,
   now: readonly CurrentClass[],
   isGone: (source: string) => boolean,
 ): LockUpdate {
   const pairs = matchClasses(lock.classes, now, isGone);
   const known = new Set(pairs.map(({ before }) => before));
-  const unread = lock.classes.filter((each) => !known.has(each));
+  const unread = lock.classes.filter((locked) => !known.has(locked));
   const findings: Finding[] = [];
   const classes = pairs.flatMap(({ before, now: current }) => {
     if (!current) return [];
-    findings.push(...(before ? findingsOf(before, current) : []));
+    findings.push(...(before ? checkAgainstLock(before, current) : []));
     return [updateClass(before, current)];
   });
   return { lock: { classes: [...unread, ...classes] }, findings };
@@ -40,12 +175,12 @@ function updateClass(before: LockedClass | undefined, current: CurrentClass): Lo
   const { kind, name, source, state, types, version } = current;
   const operations = current.operations.map((operation) => withNames(operation, before));
   const isRaised = before !== undefined && version > before.version;
-  const superseded = isRaised ? supersededBy(before, current) : [];
+  const superseded = isRaised ? findSuperseded(before, current) : [];
   const history = [...(before?.history ?? []), ...superseded];
   return { kind, name, source, version, operations, state, types, history };
 }
 
-/** Its first name, and then those that the lock has seen. */
+/** Adds the former names that the lock knows, after the first name. */
 function withNames(operation: LockedOperation, before: LockedClass | undefined): LockedOperation {
   const was = before?.operations.find(({ id }) => id === operation.id);
   if (!was) return operation;
@@ -54,49 +189,63 @@ function withNames(operation: LockedOperation, before: LockedClass | undefined):
   return { ...operation, names: [...names] };
 }
 
-/** What a class was, as far as it is not that any more. */
-function supersededBy(before: LockedClass, current: CurrentClass): readonly Superseded[] {
+/** Returns the operations and fields that the new version changed or removed. */
+function findSuperseded(before: LockedClass, current: CurrentClass): readonly SupersededEntry[] {
   const operations = before.operations.filter((was) => {
     const same = current.operations.find(({ id }) => id === was.id);
     return !same || !isSameOperation({ ...was, types: before.types }, { ...same, types: current.types });
   });
-  const texts = new Map(current.state.fields.map(({ name, schema }) => [name, textOf(schema, current)]));
-  const fields = before.state.fields.filter(({ name, schema }) => texts.get(name) !== textOf(schema, before));
+  const texts = new Map(
+    current.state.fields.map(({ name, schema }) => [name, getSchemaText(schema, current)]),
+  );
+  const fields = before.state.fields.filter(
+    ({ name, schema }) => texts.get(name) !== getSchemaText(schema, before),
+  );
   if (operations.length + fields.length === 0) return [];
-  return [{ until: before.version, operations, fields, types: typesOf(operations, fields, before.types) }];
+  return [
+    {
+      until: before.version,
+      operations,
+      fields,
+      types: getReferencedTypes(operations, fields, before.types),
+    },
+  ];
 }
 
-function textOf(schema: LockedClass['state']['fields'][number]['schema'], { types }: LockedClass): string {
-  return schemaText(schema, withOpaque([schema], types));
+function getSchemaText(
+  schema: LockedClass['state']['fields'][number]['schema'],
+  { types }: LockedClass,
+): string {
+  return schemaText(schema, withOpaqueTypes([schema], types));
 }
 
-/** What the source says and the lock knows better. */
-function findingsOf(before: LockedClass, current: CurrentClass): readonly Finding[] {
+/** Reports where the source contradicts the lock. */
+function checkAgainstLock(before: LockedClass, current: CurrentClass): readonly Finding[] {
   if (before.kind === 'service') return [];
   return [
-    ...versionFindings(before, current),
-    ...goneFindings(before, current),
+    ...checkVersion(before, current),
+    ...checkRemovedOperations(before, current),
     ...current.operations.flatMap((operation) => [
-      ...nameFindings(operation, before, current),
-      ...reuseFindings(operation, before, current),
+      ...checkFormerName(operation, before, current),
+      ...checkReusedId(operation, before, current),
     ]),
   ];
 }
 
-function versionFindings(before: LockedClass, { name, position, version }: CurrentClass): readonly Finding[] {
+function checkVersion(before: LockedClass, { name, position, version }: CurrentClass): readonly Finding[] {
   if (version >= before.version) return [];
   return [
     {
       code: 'version-lowered',
       position,
       subject: name,
-      message: `is version ${version} here, and was version ${before.version} in the lock`,
-      remedy: `Write \`static override readonly version = ${before.version};\`. If ${before.version} was never released, take the lock back as well.`,
+      message: `is version ${version}, but the lock has version ${before.version}`,
+      remedy: `Write \`static override readonly version = ${before.version};\`. If version ${before.version} was never released, also restore the previous lock.`,
     },
   ];
 }
 
-function goneFindings(before: LockedClass, current: CurrentClass): readonly Finding[] {
+function checkRemovedOperations(before: LockedClass, current: CurrentClass): readonly Finding[] {
   if (current.version <= before.version || current.previous !== undefined) return [];
   const ids = new Set(current.operations.map(({ id }) => id));
   return before.operations
@@ -105,12 +254,12 @@ function goneFindings(before: LockedClass, current: CurrentClass): readonly Find
       code: 'operation-gone',
       position: current.position,
       subject: `${current.name}.${name}`,
-      message: `was a @${kind} of version ${before.version}, and logs may hold it: version ${current.version} has nothing in its place`,
-      remedy: `Keep it: \`@${kind}({ retired: true }) ${name}\`; or write \`{ was: '${name}' }\` where it goes by another name, or keep the old class in previous().`,
+      message: `was a @${kind} in version ${before.version}, and logs may contain it, but version ${current.version} does not have it`,
+      remedy: `Keep it as \`@${kind}({ retired: true }) ${name}\`. If it was renamed, add \`{ was: '${name}' }\` to the new name. Or return the old class from previous().`,
     }));
 }
 
-function nameFindings(
+function checkFormerName(
   operation: LockedOperation,
   before: LockedClass,
   current: CurrentClass,
@@ -120,15 +269,15 @@ function nameFindings(
   if (first === undefined || known.some(({ id }) => id === operation.id)) return [];
   const subject = `${current.name}.${operation.name}`;
   const position = current.positions.get(operation.name) ?? current.position;
-  const meant = known.find(({ name, names }) => name === first || names.includes(first));
-  if (meant) {
-    const oldest = meant.names.find((name) => stableHash(name) === meant.id) ?? meant.name;
+  const renamed = known.find(({ name, names }) => name === first || names.includes(first));
+  if (renamed) {
+    const oldest = renamed.names.find((name) => stableHash(name) === renamed.id) ?? renamed.name;
     return [
       {
         code: 'was-not-first',
         position,
         subject,
-        message: `was ${first}, but that was ${oldest} before: it is known by its first name`,
+        message: `has \`was: '${first}'\`, but ${first} is not its first name: logs identify it as ${oldest}`,
         remedy: `Write \`{ was: '${oldest}' }\`.`,
       },
     ];
@@ -138,32 +287,32 @@ function nameFindings(
       code: 'was-unknown',
       position,
       subject,
-      message: `was ${first}, which no operation of ${before.name} in the lock was ever called`,
-      remedy: `Write one of ${known.map(({ name }) => name).join(', ')}, or leave \`was\` out.`,
+      message: `has \`was: '${first}'\`, but no operation of ${before.name} in the lock ever had this name`,
+      remedy: `Use one of ${known.map(({ name }) => name).join(', ')}, or remove \`was\`.`,
     },
   ];
 }
 
-function reuseFindings(
+function checkReusedId(
   operation: LockedOperation,
   before: LockedClass,
   current: CurrentClass,
 ): readonly Finding[] {
-  const frozen = [
+  const superseded = [
     ...before.history.flatMap(({ operations, until }) => operations.map((was) => ({ was, until }))),
     ...(current.version > before.version
       ? before.operations.map((was) => ({ was, until: before.version }))
       : []),
   ];
-  const other = frozen.find(({ was }) => was.id === operation.id && was.kind !== operation.kind);
+  const other = superseded.find(({ was }) => was.id === operation.id && was.kind !== operation.kind);
   if (!other) return [];
   return [
     {
       code: 'operation-reused',
       position: current.positions.get(operation.name) ?? current.position,
       subject: `${current.name}.${operation.name}`,
-      message: `is a @${operation.kind}, but was the @${other.was.kind} ${other.was.name} up to version ${other.until}: logs and clients would take the one for the other`,
-      remedy: 'Give the new one another name.',
+      message: `is a @${operation.kind}, but was the @${other.was.kind} ${other.was.name} up to version ${other.until}: logs and clients would confuse them`,
+      remedy: 'Rename the new one.',
     },
   ];
 }

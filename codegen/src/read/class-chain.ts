@@ -1,49 +1,55 @@
-import { type ClassMemberTypes, type JSDoc, Node } from 'ts-morph';
-import type { DecoratorModel } from '../model.js';
-import { type ClassNode, follow, NO_SCOPE, type Place } from './base-class.js';
-import { inheritOptions } from './decorator-options.js';
+import {
+  type ClassDeclaration,
+  type ClassExpression,
+  type ClassMemberTypes,
+  type Decorator,
+  type JSDoc,
+  Node,
+  type PropertyDeclaration,
+  Scope,
+  ts,
+  type Symbol as TypeScriptSymbol,
+  VariableDeclarationKind,
+} from 'ts-morph';
+import type { BaseFaultModel, DecoratorModel, OptionModel } from '../model.js';
+import type { Locate } from './positions.js';
+import { withoutAliases } from './type-names.js';
 
-/** The classes of Decoraft that users extend. */
+/** Base classes of Decoraft that users extend. */
 export type BaseName = 'StateMachine' | 'RpcService';
 
-/** A class with those above it, up to and without Decoraft's own. */
+/** Mixins return class expressions, which have members like declarations. */
+export type ClassNode = ClassDeclaration | ClassExpression;
+
+/** A class with its base classes, nearest first, without those of Decoraft. */
 export interface ClassChain {
   readonly classes: readonly ClassNode[];
-  /** Which of Decoraft's it ends in, if it does. */
+  /** The Decoraft class at the end of the chain, if any. */
   readonly base: BaseName | undefined;
-  /** Where it could not be followed any further: what the last of the classes extends. */
+  /** The `extends` expression that could not be resolved, if any. */
   readonly end: Node | undefined;
-}
-
-/** A member that is part of a class's face, or looks as if it should be. */
-export interface FacingMember {
-  /** The nearest declaration: the one that runs. */
-  readonly node: ClassMemberTypes;
-  /** Its JSDoc comment, or that of the nearest that it overrides. */
-  readonly comment: JSDoc | undefined;
-  /** Of this declaration and of those that it overrides; each kind once. */
-  readonly decorators: readonly DecoratorModel[];
-}
-
-/** Tells which members face clients. */
-export interface FaceReader {
-  decoratorsOf(node: ClassMemberTypes): readonly DecoratorModel[];
-  isEvent(node: ClassMemberTypes): boolean;
 }
 
 const HEIGHT_LIMIT = 100;
 
-export function chainOf(declaration: ClassNode, baseOf: (node: Node) => BaseName | undefined): ClassChain {
+export function getClassChain(
+  declaration: ClassNode,
+  findBase: (node: Node) => BaseName | undefined,
+): ClassChain {
   const classes: ClassNode[] = [];
-  let place: Place | undefined = { node: declaration, scope: NO_SCOPE };
-  // A class that extends itself is an error of the compiler's, not a loop of ours; the class of a mixin may come twice.
-  for (let height = 0; place && isClass(place.node) && height < HEIGHT_LIMIT; height++) {
-    if (!classes.includes(place.node)) classes.push(place.node);
-    const extended: Node | undefined = place.node.getExtends()?.getExpression();
+  let current: ScopedExpression | undefined = { node: declaration, scope: EMPTY_SCOPE };
+  // The limit ends classes that extend themselves, which is a compiler error. The class of a mixin may occur
+  // twice.
+  for (let height = 0; current && isClass(current.node) && height < HEIGHT_LIMIT; height++) {
+    if (!classes.includes(current.node)) classes.push(current.node);
+    const extended: Node | undefined = current.node.getExtends()?.getExpression();
     if (!extended) break;
-    place = follow({ node: extended, scope: place.scope }, (node) => baseOf(node) !== undefined);
-    if (!place) return { classes, base: undefined, end: extended };
-    const base = baseOf(place.node);
+    current = followExpression(
+      { node: extended, scope: current.scope },
+      (node) => findBase(node) !== undefined,
+    );
+    if (!current) return { classes, base: undefined, end: extended };
+    const base = findBase(current.node);
     if (base) return { classes, base, end: undefined };
   }
   return { classes, base: undefined, end: undefined };
@@ -53,44 +59,273 @@ function isClass(node: Node): node is ClassNode {
   return Node.isClassDeclaration(node) || Node.isClassExpression(node);
 }
 
-/** Own members in the order of the source, then inherited ones; an override stands for what it overrides. */
-export function facingMembers({ classes }: ClassChain, reader: FaceReader): readonly FacingMember[] {
+/** An operation, or a member that looks like one. */
+export interface PublicMember {
+  /** The nearest declaration, which is the one that runs. */
+  readonly node: ClassMemberTypes;
+  /** Its JSDoc comment, or that of the nearest overridden member with one. */
+  readonly comment: JSDoc | undefined;
+  /** Decorators of this declaration and of those that it overrides; each kind once. */
+  readonly decorators: readonly DecoratorModel[];
+}
+
+/** Recognises operations and events. */
+export interface PublicMemberReader {
+  getDecorators(node: ClassMemberTypes): readonly DecoratorModel[];
+  isEvent(node: ClassMemberTypes): boolean;
+}
+
+/**
+ * Returns own members in source order, then inherited ones. An override takes the place of the overridden
+ * member.
+ */
+export function getPublicMembers(
+  { classes }: ClassChain,
+  reader: PublicMemberReader,
+): readonly PublicMember[] {
   const nearest = new Map<string, ClassMemberTypes>();
-  const facing = new Map<string, { node: ClassMemberTypes; decorators: DecoratorModel[] }>();
+  const publicMembers = new Map<string, { node: ClassMemberTypes; decorators: DecoratorModel[] }>();
   const comments = new Map<string, JSDoc>();
   for (const node of classes.flatMap((declaration) => declaration.getMembers())) {
-    const key = keyOf(node);
-    const decorators = reader.decoratorsOf(node);
+    const key = getKey(node);
+    const decorators = reader.getDecorators(node);
     if (!nearest.has(key)) nearest.set(key, node);
     const comment = Node.isJSDocable(node) ? node.getJsDocs().at(-1) : undefined;
     if (comment && !comments.has(key)) comments.set(key, comment);
     if (decorators.length === 0 && !reader.isEvent(node)) continue;
-    const known = facing.get(key);
+    const known = publicMembers.get(key);
     if (known) {
       for (const decorator of decorators) {
         const at = known.decorators.findIndex(({ name }) => name === decorator.name);
-        const nearer = known.decorators[at];
-        if (nearer) known.decorators[at] = inheritOptions(nearer, decorator);
+        const own = known.decorators[at];
+        if (own) known.decorators[at] = inheritOptions(own, decorator);
         else known.decorators.push(decorator);
       }
     } else {
-      // What is decorated where there is nothing to run is looked at there.
+      // A decorated abstract member is checked itself, not its implementation.
       const isAbstract = Node.isAbstractable(node) && node.isAbstract();
-      const runs = isAbstract ? node : (nearest.get(key) ?? node);
-      facing.set(key, { node: runs, decorators: [...decorators] });
+      const implementation = isAbstract ? node : (nearest.get(key) ?? node);
+      publicMembers.set(key, { node: implementation, decorators: [...decorators] });
     }
   }
-  return [...facing].map(([key, member]) => ({ ...member, comment: comments.get(key) }));
+  return [...publicMembers].map(([key, member]) => ({ ...member, comment: comments.get(key) }));
 }
 
-function keyOf(node: ClassMemberTypes): string {
+function getKey(node: ClassMemberTypes): string {
   const isStatic = Node.isStaticable(node) && node.isStatic();
-  return `${isStatic ? 'static ' : ''}${nameOfMember(node)}`;
+  return `${isStatic ? 'static ' : ''}${getMemberName(node)}`;
 }
 
-/** The name as a caller writes it; of a computed one, its source. */
-export function nameOfMember(node: ClassMemberTypes): string {
+/** Returns the name of a member; for a computed name, its source text. */
+export function getMemberName(node: ClassMemberTypes): string {
   if (Node.isConstructorDeclaration(node) || Node.isClassStaticBlockDeclaration(node)) return '';
   const name = node.getNameNode();
   return Node.isStringLiteral(name) ? name.getLiteralText() : name.getText();
+}
+
+/** Hooks that Decoraft calls. They are never operations. */
+const HOOKS: ReadonlySet<string> = new Set([
+  'migrate',
+  'previous',
+  'restore',
+  'restored',
+  'sessionEnded',
+  'snapshot',
+]);
+
+/** Returns why a base class could not be read completely, for the nearest one concerned. */
+export function readBaseFault(
+  declaration: ClassDeclaration,
+  { classes, end }: ClassChain,
+  locate: Locate,
+): BaseFaultModel | undefined {
+  const position = locate(declaration.getExtends() ?? declaration);
+  const seen = new Set<string>();
+  for (const base of classes) {
+    const members = base.getMembers();
+    const names = members.filter(isPublic).map(getMemberName);
+    const hidden = names.filter((name) => !seen.has(name) && !HOOKS.has(name));
+    if (isCompiled(base) && hidden.length > 0) {
+      return { kind: 'compiled', position, text: base.getName() ?? '', members: hidden };
+    }
+    for (const member of members) seen.add(getMemberName(member));
+  }
+  return end && { kind: 'unreadable', position, text: end.getText(), members: [] };
+}
+
+function isCompiled(declaration: ClassNode): boolean {
+  return Node.isClassDeclaration(declaration) && declaration.isAmbient();
+}
+
+/** Whether a member is a public method or event of the instance. */
+function isPublic(node: ClassMemberTypes): boolean {
+  if (!Node.isMethodDeclaration(node) && !isDeclaredEvent(node)) return false;
+  return node.getScope() === Scope.Public && !node.isStatic() && !getMemberName(node).startsWith('#');
+}
+
+/** Whether a member is an event of a class that has declarations only. */
+export function isDeclaredEvent(node: ClassMemberTypes): node is PropertyDeclaration {
+  if (!Node.isPropertyDeclaration(node)) return false;
+  const isAmbient = node.getFirstAncestorByKind(ts.SyntaxKind.ClassDeclaration)?.isAmbient() ?? false;
+  return isAmbient && node.getType().getAliasSymbol()?.getName() === 'EventSource';
+}
+
+/** An expression, with the arguments of the function calls that led to it. */
+interface ScopedExpression {
+  readonly node: Node;
+  readonly scope: ExpressionScope;
+}
+
+/** Arguments by parameter declaration, for all functions entered so far. */
+type ExpressionScope = ReadonlyMap<Node, ScopedExpression>;
+
+const EMPTY_SCOPE: ExpressionScope = new Map();
+
+/** Limits mixins that call themselves. */
+const STEPS_LIMIT = 100;
+
+/**
+ * Resolves an expression to a class, a function or an export of Decoraft: through names, constants,
+ * parameters and calls of functions that return a single expression. Runs no code, so other expressions
+ * cannot be resolved.
+ *
+ * @param isEnd Whether to stop at an expression.
+ * @returns `undefined` if the expression cannot be resolved.
+ */
+function followExpression(
+  start: ScopedExpression,
+  isEnd: (node: Node) => boolean,
+): ScopedExpression | undefined {
+  let current: ScopedExpression | undefined = start;
+  for (let step = 0; current && step < STEPS_LIMIT; step++) {
+    if (isEnd(current.node) || isResult(current.node)) return current;
+    current = followStep(current, isEnd);
+  }
+  return undefined;
+}
+
+function isResult(node: Node): boolean {
+  return Node.isClassDeclaration(node) || Node.isClassExpression(node) || isFunction(node);
+}
+
+function followStep(
+  { node, scope }: ScopedExpression,
+  isEnd: (node: Node) => boolean,
+): ScopedExpression | undefined {
+  if (Node.isParenthesizedExpression(node) || Node.isAsExpression(node) || Node.isSatisfiesExpression(node)) {
+    return { node: node.getExpression(), scope };
+  }
+  if (Node.isNonNullExpression(node)) return { node: node.getExpression(), scope };
+  if (Node.isExpressionWithTypeArguments(node)) return { node: node.getExpression(), scope };
+  if (Node.isCallExpression(node)) {
+    const called = followExpression({ node: node.getExpression(), scope }, isEnd);
+    return called && isFunction(called.node) ? followCall(called, node.getArguments(), scope) : undefined;
+  }
+  const name = Node.isPropertyAccessExpression(node) ? node.getNameNode() : node;
+  return Node.isIdentifier(name) ? followSymbol(name.getSymbol(), scope) : undefined;
+}
+
+function followSymbol(
+  symbol: TypeScriptSymbol | undefined,
+  scope: ExpressionScope,
+): ScopedExpression | undefined {
+  for (const declaration of symbol ? withoutAliases(symbol).getDeclarations() : []) {
+    const argument = scope.get(declaration);
+    if (argument) return argument;
+    if (Node.isClassDeclaration(declaration)) return { node: declaration, scope };
+    // Skips overload signatures.
+    if (Node.isFunctionDeclaration(declaration) && declaration.hasBody()) return { node: declaration, scope };
+    if (Node.isVariableDeclaration(declaration)) {
+      const value = declaration.getInitializer();
+      const isConstant =
+        declaration.getVariableStatement()?.getDeclarationKind() === VariableDeclarationKind.Const;
+      return value && isConstant ? { node: value, scope } : undefined;
+    }
+    if (Node.isExportAssignment(declaration)) return { node: declaration.getExpression(), scope };
+  }
+  return undefined;
+}
+
+type FunctionNode = Node & { getParameters(): readonly Node[] };
+
+function isFunction(node: Node): node is FunctionNode {
+  return Node.isFunctionDeclaration(node) || Node.isFunctionExpression(node) || Node.isArrowFunction(node);
+}
+
+/** Returns the only expression that a function returns; `undefined` if there are several. */
+function followCall(
+  called: ScopedExpression,
+  args: readonly Node[],
+  outer: ExpressionScope,
+): ScopedExpression | undefined {
+  if (!isFunction(called.node)) return undefined;
+  const scope = new Map(called.scope);
+  for (const [at, parameter] of called.node.getParameters().entries()) {
+    const arg = args[at] ?? (Node.isParameterDeclaration(parameter) ? parameter.getInitializer() : undefined);
+    if (arg) scope.set(parameter, { node: arg, scope: outer });
+  }
+  const body = Node.isBodyable(called.node) || Node.isBodied(called.node) ? called.node.getBody() : undefined;
+  if (body && !Node.isBlock(body)) return { node: body, scope };
+  const returned = findReturnedExpressions(body);
+  const [only, ...others] = returned;
+  return only && others.length === 0 ? { node: only, scope } : undefined;
+}
+
+/** Skips nested functions and classes. */
+function findReturnedExpressions(body: Node | undefined): readonly Node[] {
+  const returned: Node[] = [];
+  body?.forEachDescendant((node, traversal) => {
+    if (isFunction(node) || Node.isClassLikeDeclarationBase(node)) traversal.skip();
+    const value = node.isKind(ts.SyntaxKind.ReturnStatement) ? node.getExpression() : undefined;
+    if (value) returned.push(value);
+  });
+  return returned;
+}
+
+/** Reads the options of a decorator, as far as they are literals. */
+export function readDecoratorOptions(
+  decorator: Decorator,
+): Pick<DecoratorModel, 'consistency' | 'was' | 'retired'> {
+  return {
+    consistency: readOption(decorator, 'consistency', findText),
+    was: readOption(decorator, 'was', findText),
+    retired: readOption(decorator, 'retired', findBoolean),
+  };
+}
+
+/**
+ * Combines the options of an overriding member's decorator with those of the overridden one: `was` and
+ * `retired` are inherited unless set again.
+ */
+function inheritOptions(own: DecoratorModel, inherited: DecoratorModel): DecoratorModel {
+  return {
+    ...own,
+    was: own.was.kind === 'not-given' ? inherited.was : own.was,
+    retired: own.retired.kind === 'not-given' ? inherited.retired : own.retired,
+  };
+}
+
+function readOption<Value>(
+  decorator: Decorator,
+  name: string,
+  parseValue: (node: Node) => Value | undefined,
+): OptionModel<Value> {
+  const [options] = decorator.getArguments();
+  if (!options) return { kind: 'not-given' };
+  if (!Node.isObjectLiteralExpression(options)) return { kind: 'unreadable', text: options.getText() };
+  const property = options.getProperty(name);
+  if (!property) return { kind: 'not-given' };
+  const initializer = Node.isPropertyAssignment(property) ? property.getInitializer() : undefined;
+  const value = initializer && parseValue(initializer);
+  return value === undefined ? { kind: 'unreadable', text: property.getText() } : { kind: 'given', value };
+}
+
+function findText(node: Node): string | undefined {
+  const isText = Node.isStringLiteral(node) || Node.isNoSubstitutionTemplateLiteral(node);
+  // An empty string is never a name.
+  return isText && node.getLiteralText() !== '' ? node.getLiteralText() : undefined;
+}
+
+function findBoolean(node: Node): boolean | undefined {
+  return Node.isTrueLiteral(node) || Node.isFalseLiteral(node) ? node.getLiteralValue() : undefined;
 }

@@ -1,21 +1,25 @@
 import { type ClassDeclaration, Node, type Project, type SourceFile } from 'ts-morph';
 import type { ClassModel } from '../model.js';
-import { type BaseName, chainOf, type ClassChain, facingMembers, type FacingMember } from './class-chain.js';
-import { DecoraftWords, runtimeOf } from './decoraft-words.js';
-import { Library } from './library-types.js';
+import { readAtomicCommands } from './atomic-commands.js';
+import {
+  type BaseName,
+  type ClassChain,
+  getClassChain,
+  getPublicMembers,
+  type PublicMember,
+  readBaseFault,
+} from './class-chain.js';
+import { DecoraftImports, getRuntimeModules } from './decoraft-imports.js';
 import { MemberReader } from './member-reader.js';
-import { Origins } from './origins.js';
-import { readBaseFault } from './base-fault.js';
-import { NO_STATE, StateReader } from './state-reader.js';
 import { type Locate, locateFrom } from './positions.js';
 import { PURE, PurityReader } from './purity/purity-reader.js';
-import { readSchedules } from './schedules.js';
+import { FIRST_VERSION, NO_STATE, readSchedules, readVersion, StateReader } from './state-reader.js';
+import { Library, Origins } from './type-names.js';
 import { TypeReader } from './type-reader.js';
-import { FIRST_VERSION, readVersion } from './version-reader.js';
 
-/** Reads decorated classes into plain models. Good for one state of the files: what it learns is kept. */
+/** Reads decorated classes into plain models. Caches what it reads, so create a new one when files change. */
 export class ClassReader {
-  readonly #words: DecoraftWords;
+  readonly #imports: DecoraftImports;
   readonly #library: Library;
   readonly #origins = new Origins();
   readonly #members: MemberReader;
@@ -23,80 +27,85 @@ export class ClassReader {
   readonly #purity: PurityReader;
   readonly #locate: Locate;
 
-  /** @param cwd What positions are relative to. */
+  /** @param cwd Directory that positions are relative to. */
   constructor(project: Project, cwd: string) {
-    this.#words = new DecoraftWords(project);
+    this.#imports = new DecoraftImports(project);
     this.#library = new Library(project);
     this.#locate = locateFrom(cwd);
-    this.#members = new MemberReader(this.#words, this.#locate);
-    this.#state = new StateReader(this.#words, this.#library, this.#members, this.#locate);
+    this.#members = new MemberReader(this.#imports, this.#locate);
+    this.#state = new StateReader(this.#imports, this.#library, this.#members, this.#locate);
     this.#purity = new PurityReader(project, cwd);
   }
 
   /**
-   * The machines and services of a file, and the classes that look as if they should be one: those that extend
-   * StateMachine or RpcService, and those with decorated members. Abstract classes are what others are made of.
+   * Returns the machines and services of a file, and classes that look like one: those that extend
+   * StateMachine or RpcService, or have decorated members. Skips abstract classes, which are base classes of
+   * others.
    */
   read(file: SourceFile): readonly ClassModel[] {
     const found: ClassModel[] = [];
     for (const declaration of file.getClasses()) {
       if (declaration.isAbstract()) continue;
-      const chain = this.#chainOf(declaration);
+      const chain = this.#getChain(declaration);
       const model = this.#readClass(declaration, chain);
       if (chain.base || model.members.length > 0) found.push(model);
     }
     return [...found, ...this.#readExpressions(file)];
   }
 
-  /** Where syntax does not lead to the end, the type may still say what the end is. */
-  #chainOf(declaration: ClassDeclaration): ClassChain {
-    const chain = chainOf(declaration, (node) => this.#baseOf(node));
+  /** If the syntax of a base class cannot be followed, uses its type to find StateMachine or RpcService. */
+  #getChain(declaration: ClassDeclaration): ClassChain {
+    const chain = getClassChain(declaration, (node) => this.#findBase(node));
     return chain.end
-      ? { ...chain, base: this.#words.baseOfType(declaration.getType(), declaration.getSourceFile()) }
+      ? { ...chain, base: this.#imports.baseOfType(declaration.getType(), declaration.getSourceFile()) }
       : chain;
   }
 
-  #baseOf(node: Node): BaseName | undefined {
-    const name = this.#words.nameOf(node);
+  #findBase(node: Node): BaseName | undefined {
+    const name = this.#imports.findName(node);
     return name === 'StateMachine' || name === 'RpcService' ? name : undefined;
   }
 
   #readClass(declaration: ClassDeclaration, chain: ClassChain): ClassModel {
-    const facing = facingMembers(chain, this.#members);
-    const kind = kindOf(chain, facing);
-    const types = new TypeReader(declaration, this.#library, this.#origins, this.#words);
+    const publicMembers = getPublicMembers(chain, this.#members);
+    const kind = getKind(chain, publicMembers);
+    const types = new TypeReader(declaration, this.#library, this.#origins, this.#imports);
     const symbol = declaration.getSymbol();
     const model = {
       name: declaration.getName(),
       sourcePath: declaration.getSourceFile().getFilePath(),
-      runtime: runtimeOf(declaration.getSourceFile()),
+      runtime: getRuntimeModules(declaration.getSourceFile()),
       position: this.#locate(declaration.getNameNode() ?? declaration),
       exportedName: symbol && this.#origins.exportedName(symbol, declaration.getSourceFile()),
       isGeneric: declaration.getTypeParameters().length > 0,
       extendsBase: chain.base !== undefined,
       baseFault: readBaseFault(declaration, chain, this.#locate),
       documentation: declaration.getJsDocs().at(-1)?.getText(),
-      members: facing.map((member) => this.#members.read(member, { kind, declaration }, types)),
+      members: publicMembers.map((member) => this.#members.read(member, { kind, declaration }, types)),
       definitions: types.definitions,
     };
     if (kind === 'service') return { kind, ...model, derived: this.#state.readDerived(chain) };
     const state = this.#state.read(
       declaration,
       chain,
-      new TypeReader(declaration, this.#library, this.#origins, this.#words),
+      new TypeReader(declaration, this.#library, this.#origins, this.#imports),
     );
     const derived = new Set(state.fields.filter(({ isDerived }) => isDerived).map((field) => field.name));
     return {
       kind,
       ...model,
       state,
+      atomicCommands: chain.base ? readAtomicCommands(declaration, chain, publicMembers) : [],
       schedules: chain.base ? readSchedules(chain, this.#locate) : [],
-      version: readVersion(chain.classes, (node) => this.#baseOf(node), this.#locate),
-      ...(chain.base ? this.#purity.read(declaration, chain, facing, derived) : PURE),
+      version: readVersion(chain.classes, (node) => this.#findBase(node), this.#locate),
+      ...(chain.base ? this.#purity.read(declaration, chain, publicMembers, derived) : PURE),
     };
   }
 
-  /** `const X = class extends StateMachine { … }`: recognised, so that its author is told. */
+  /**
+   * Finds `const X = class extends StateMachine { … }`. Such classes have no name for an operation table, and
+   * are reported.
+   */
   #readExpressions(file: SourceFile): readonly ClassModel[] {
     return file
       .getVariableDeclarations()
@@ -104,12 +113,12 @@ export class ClassReader {
       .filter(Node.isClassExpression)
       .flatMap((expression): readonly ClassModel[] => {
         const extended = expression.getExtends()?.getExpression();
-        const base = extended && this.#baseOf(extended);
+        const base = extended && this.#findBase(extended);
         if (!base) return [];
         const model = {
           name: undefined,
           sourcePath: file.getFilePath(),
-          runtime: runtimeOf(file),
+          runtime: getRuntimeModules(file),
           position: this.#locate(expression),
           exportedName: undefined,
           isGeneric: false,
@@ -121,15 +130,23 @@ export class ClassReader {
         };
         if (base === 'RpcService') return [{ kind: 'service', ...model, derived: [] }];
         return [
-          { kind: 'machine', ...model, state: NO_STATE, schedules: [], version: FIRST_VERSION, ...PURE },
+          {
+            kind: 'machine',
+            ...model,
+            state: NO_STATE,
+            atomicCommands: [],
+            schedules: [],
+            version: FIRST_VERSION,
+            ...PURE,
+          },
         ];
       });
   }
 }
 
-/** What it extends says what it is; where that is nothing of Decoraft's, what its members are decorated with. */
-function kindOf({ base }: ClassChain, facing: readonly FacingMember[]): ClassModel['kind'] {
+/** Returns the kind of a class by its base class, or else by its decorators. */
+function getKind({ base }: ClassChain, publicMembers: readonly PublicMember[]): ClassModel['kind'] {
   if (base) return base === 'RpcService' ? 'service' : 'machine';
-  const names = new Set(facing.flatMap(({ decorators }) => decorators.map(({ name }) => name)));
+  const names = new Set(publicMembers.flatMap(({ decorators }) => decorators.map(({ name }) => name)));
   return names.size === 1 && names.has('rpc') ? 'service' : 'machine';
 }

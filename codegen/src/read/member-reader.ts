@@ -2,57 +2,62 @@ import {
   type CallExpression,
   type ClassDeclaration,
   type ClassMemberTypes,
+  type JSDoc,
   type MethodDeclaration,
   Node,
   type PropertyDeclaration,
   Scope,
+  type Signature,
+  type Type,
+  type TypeNode,
+  type Symbol as TypeScriptSymbol,
 } from 'ts-morph';
 import type {
   ClassModel,
   DecoratorModel,
   DecoratorName,
+  ErrorModel,
   MemberForm,
   MemberModel,
   MemberTrait,
+  ParameterModel,
 } from '../model.js';
-import { type FaceReader, type FacingMember, nameOfMember } from './class-chain.js';
-import { readErrors } from './declared-errors.js';
-import type { DecoraftWords } from './decoraft-words.js';
-import { readDecoratorOptions } from './decorator-options.js';
-import type { Locate } from './positions.js';
+import type { Position } from '../problem.js';
+import { createUnion, type TypeModel, UNDEFINED } from '../type-model.js';
 import {
-  NO_SIGNATURE,
-  readProcedure,
-  readSignature,
-  readSourceType,
-  type SignatureModel,
-} from './signatures.js';
-import type { TypeContext } from './type-context.js';
+  getMemberName,
+  type PublicMember,
+  type PublicMemberReader,
+  readDecoratorOptions,
+} from './class-chain.js';
+import type { DecoraftImports } from './decoraft-imports.js';
+import type { Locate } from './positions.js';
+import { argumentNodes, type Library, writtenAs } from './type-names.js';
+import { readOptional, type TypeContext } from './type-reader.js';
 
 const DECORATORS: ReadonlySet<string> = new Set<DecoratorName>(['cmd', 'qry', 'sub', 'rpc']);
 
-/** The class whose member is read. */
 interface Owner {
   readonly kind: ClassModel['kind'];
   readonly declaration: ClassDeclaration;
 }
 
 /** Reads members of decorated classes. */
-export class MemberReader implements FaceReader {
-  readonly #words: DecoraftWords;
+export class MemberReader implements PublicMemberReader {
+  readonly #imports: DecoraftImports;
   readonly #locate: Locate;
 
-  constructor(words: DecoraftWords, locate: Locate) {
-    this.#words = words;
+  constructor(imports: DecoraftImports, locate: Locate) {
+    this.#imports = imports;
     this.#locate = locate;
   }
 
-  /** Those of Decoraft; other people's are none of ours. */
-  decoratorsOf(node: ClassMemberTypes): readonly DecoratorModel[] {
+  /** Returns Decoraft's decorators; ignores all others. */
+  getDecorators(node: ClassMemberTypes): readonly DecoratorModel[] {
     const decorators = Node.isDecoratable(node) ? node.getDecorators() : [];
     return decorators.flatMap((decorator) => {
       const options = decorator.getCallExpression();
-      const name = this.#words.nameOf(options?.getExpression() ?? decorator.getExpression());
+      const name = this.#imports.findName(options?.getExpression() ?? decorator.getExpression());
       if (name === undefined || !DECORATORS.has(name)) return [];
       const position = this.#locate(decorator);
       return [{ name: name as DecoratorName, position, ...readDecoratorOptions(decorator) }];
@@ -61,31 +66,31 @@ export class MemberReader implements FaceReader {
 
   /** Whether a field is initialised with `event<…>()`. */
   isEvent(node: ClassMemberTypes): node is PropertyDeclaration {
-    return this.#eventCall(node) !== undefined;
+    return this.#findEventCall(node) !== undefined;
   }
 
-  read({ node, comment, decorators }: FacingMember, owner: Owner, types: TypeContext): MemberModel {
-    const call = this.#eventCall(node);
+  read({ node, comment, decorators }: PublicMember, owner: Owner, types: TypeContext): MemberModel {
+    const call = this.#findEventCall(node);
     const signature = call
       ? this.#readEvent(node, call, owner.declaration, types)
       : this.#readMethod(node, owner, types);
     return {
-      name: nameOfMember(node),
+      name: getMemberName(node),
       position: this.#locate(Node.hasName(node) ? node.getNameNode() : node),
       documentation: comment?.getText(),
       decorators,
-      form: formOf(node, call, signature),
-      traits: traitsOf(node),
+      form: getForm(node, call, signature),
+      traits: getTraits(node),
       ...(signature ?? NO_SIGNATURE),
-      resultPosition: this.#locate(resultNode(node) ?? node),
-      errors: owner.kind === 'machine' && !call ? readErrors(comment, types, this.#locate) : [],
+      resultPosition: this.#locate(getResultNode(node) ?? node),
+      errors: call ? [] : readErrors(comment, types, this.#locate),
     };
   }
 
-  #eventCall(node: ClassMemberTypes): CallExpression | undefined {
+  #findEventCall(node: ClassMemberTypes): CallExpression | undefined {
     const call = Node.isPropertyDeclaration(node) ? node.getInitializer() : undefined;
     if (!Node.isCallExpression(call)) return undefined;
-    return this.#words.nameOf(call.getExpression()) === 'event' ? call : undefined;
+    return this.#imports.findName(call.getExpression()) === 'event' ? call : undefined;
   }
 
   #readMethod(
@@ -94,17 +99,17 @@ export class MemberReader implements FaceReader {
     types: TypeContext,
   ): SignatureModel | undefined {
     if (!Node.isMethodDeclaration(node) || node.isStatic()) return undefined;
-    const symbol = declaration.getType().getProperty(nameOfMember(node));
-    // A mixin may say less of its class than there is: then what is written stands for itself.
-    const seen = symbol && types.typeOf(symbol).getCallSignatures()[0];
-    const signature = seen ?? node.getType().getCallSignatures()[0];
+    const symbol = declaration.getType().getProperty(getMemberName(node));
+    // A mixin's declared type may lack the member: then use the signature as written.
+    const resolved = symbol && types.getType(symbol).getCallSignatures()[0];
+    const signature = resolved ?? node.getType().getCallSignatures()[0];
     if (!signature) return undefined;
     return kind === 'service'
-      ? readProcedure(signature, node, types, this.#locate)
+      ? readServiceSignature(signature, node, types, this.#locate)
       : readSignature(signature, node, types, this.#locate);
   }
 
-  /** Within a generic base, what the machine made of it; elsewhere what is written. */
+  /** In a generic base class, reads the type that the subclass sees; otherwise the type as written. */
   #readEvent(
     node: ClassMemberTypes,
     call: CallExpression,
@@ -113,8 +118,8 @@ export class MemberReader implements FaceReader {
   ): SignatureModel | undefined {
     const [written] = call.getTypeArguments();
     if (hasTypeParametersAround(node)) {
-      const symbol = machine.getType().getProperty(nameOfMember(node));
-      const source = symbol && readSourceType(types.typeOf(symbol), call, types, this.#locate);
+      const symbol = machine.getType().getProperty(getMemberName(node));
+      const source = symbol && readEventType(types.getType(symbol), call, types, this.#locate);
       if (source) return source;
     }
     const signature = written?.getType().getCallSignatures()[0];
@@ -122,14 +127,14 @@ export class MemberReader implements FaceReader {
   }
 }
 
-/** Those of its class, and of the functions that the class is made in. */
+/** Whether the class of a member, or a function around the class, has type parameters. */
 function hasTypeParametersAround(node: Node): boolean {
   return node
     .getAncestors()
     .some((around) => Node.isTypeParametered(around) && around.getTypeParameters().length > 0);
 }
 
-function formOf(
+function getForm(
   node: ClassMemberTypes,
   call: CallExpression | undefined,
   signature: SignatureModel | undefined,
@@ -138,19 +143,19 @@ function formOf(
   return Node.isMethodDeclaration(node) ? 'method' : 'other';
 }
 
-function traitsOf(node: ClassMemberTypes): readonly MemberTrait[] {
+function getTraits(node: ClassMemberTypes): readonly MemberTrait[] {
   const traits: MemberTrait[] = [];
   const scope = Node.isScoped(node) ? node.getScope() : Scope.Public;
   if (scope !== Scope.Public) traits.push(scope);
-  if (nameOfMember(node).startsWith('#')) traits.push('private');
+  if (getMemberName(node).startsWith('#')) traits.push('private');
   if (Node.isStaticable(node) && node.isStatic()) traits.push('static');
   if (Node.isAbstractable(node) && node.isAbstract()) traits.push('abstract');
   if (Node.hasName(node) && Node.isComputedPropertyName(node.getNameNode())) traits.push('computed-name');
-  if (Node.isMethodDeclaration(node)) traits.push(...traitsOfMethod(node));
+  if (Node.isMethodDeclaration(node)) traits.push(...getMethodTraits(node));
   return traits;
 }
 
-function traitsOfMethod(node: MethodDeclaration): readonly MemberTrait[] {
+function getMethodTraits(node: MethodDeclaration): readonly MemberTrait[] {
   const traits: MemberTrait[] = [];
   if (node.isAsync()) traits.push('async');
   if (node.isGenerator()) traits.push('generator');
@@ -159,10 +164,270 @@ function traitsOfMethod(node: MethodDeclaration): readonly MemberTrait[] {
   return traits;
 }
 
-function resultNode(node: ClassMemberTypes): Node | undefined {
+function getResultNode(node: ClassMemberTypes): Node | undefined {
   if (Node.isMethodDeclaration(node)) return node.getReturnTypeNode() ?? node.getNameNode();
   if (!Node.isPropertyDeclaration(node)) return undefined;
   const call = node.getInitializer();
   const written = Node.isCallExpression(call) ? call.getTypeArguments()[0] : undefined;
   return Node.isFunctionTypeNode(written) ? written.getReturnTypeNode() : (written ?? node.getNameNode());
+}
+
+const THROWS_TAGS: ReadonlySet<string> = new Set(['throws', 'exception']);
+
+/**
+ * Reads errors from `@throws {Taken}`, where `Taken` is a class or type whose `code` is a literal. Callers
+ * cannot distinguish errors without a code, so other tags are documentation only.
+ */
+function readErrors(comment: JSDoc | undefined, types: TypeContext, locate: Locate): readonly ErrorModel[] {
+  const tags = comment?.getTags().filter((tag) => THROWS_TAGS.has(tag.getTagName())) ?? [];
+  return tags.flatMap((tag) => {
+    if (!Node.isJSDocThrowsTag(tag)) return [];
+    const type = tag.getTypeExpression()?.getTypeNode().getType();
+    const position = locate(tag);
+    return getUnionOptions(type).flatMap((option) =>
+      getCodes(option, types).map((code): ErrorModel => ({ code, position, ...readData(option, types) })),
+    );
+  });
+}
+
+function getUnionOptions(type: Type | undefined): readonly Type[] {
+  if (!type) return [];
+  return type.isUnion() ? type.getUnionTypes() : [type];
+}
+
+function getCodes(type: Type, types: TypeContext): readonly (string | number)[] {
+  const symbol = type.getProperty('code');
+  return getUnionOptions(symbol && types.getType(symbol)).flatMap((option) => {
+    const value = option.getLiteralValue();
+    return typeof value === 'string' || typeof value === 'number' ? [value] : [];
+  });
+}
+
+function readData(type: Type, types: TypeContext): Pick<ErrorModel, 'data' | 'isDataOptional'> {
+  const symbol = type.getProperty('data');
+  if (!symbol) return { data: undefined, isDataOptional: true };
+  const held = types.getType(symbol);
+  const node = findTypeNode(symbol);
+  return symbol.isOptional()
+    ? { data: readOptional(types, held, node), isDataOptional: true }
+    : { data: types.read(held, node), isDataOptional: false };
+}
+
+function findTypeNode(symbol: TypeScriptSymbol): TypeNode | undefined {
+  const declaration = symbol.getValueDeclaration();
+  return Node.isTyped(declaration) ? declaration.getTypeNode() : undefined;
+}
+
+/** A type, and its node if it is written in the source. */
+interface Written {
+  readonly type: Type;
+  readonly node: TypeNode | undefined;
+}
+
+const PROMISE_TYPES: ReadonlySet<string> = new Set(['Promise', 'PromiseLike']);
+
+/** Types that `for await` accepts, and the return type of `async *` methods. */
+const STREAM_TYPES: ReadonlySet<string> = new Set([
+  'AsyncIterable',
+  'AsyncIterableIterator',
+  'AsyncIteratorObject',
+  'AsyncGenerator',
+]);
+
+/** Returns `Item` for `Promise<Item>`, and any other type unchanged. */
+function getAwaitedType(written: Written, library: Library): Written {
+  return getArgument(written, PROMISE_TYPES, library) ?? written;
+}
+
+/** Returns `Item` for `AsyncIterable<Item>` and similar types; otherwise `undefined`. */
+function getItemType(written: Written, library: Library): Written | undefined {
+  return getArgument(written, STREAM_TYPES, library);
+}
+
+function getArgument(
+  { type, node }: Written,
+  names: ReadonlySet<string>,
+  library: Library,
+): Written | undefined {
+  const symbol = type.getSymbol();
+  if (!symbol || !names.has(symbol.getName()) || !library.has(symbol)) return undefined;
+  const [argument] = type.getTypeArguments();
+  if (!argument) return undefined;
+  const written = writtenAs(node, type);
+  return { type: argument, node: written && argumentNodes(written)[0] };
+}
+
+/** Parameters and result of an operation. */
+export interface SignatureModel {
+  readonly parameters: readonly ParameterModel[];
+  readonly result: TypeModel;
+  readonly isStream: boolean;
+}
+
+/** For members that are neither methods nor events. */
+const NO_SIGNATURE: SignatureModel = {
+  parameters: [],
+  result: { kind: 'primitive', name: 'void' },
+  isStream: false,
+};
+
+/**
+ * @param signature The signature with the type arguments that the class passes to its base classes.
+ * @param written The method or function type in the source.
+ */
+function readSignature(
+  signature: Signature,
+  written: Node | undefined,
+  types: TypeContext,
+  locate: Locate,
+): SignatureModel {
+  const node = Node.isReturnTyped(written) ? written.getReturnTypeNode() : undefined;
+  const parameters = signature.getParameters().flatMap((symbol) => readParameter(symbol, types, locate));
+  const result = types.read(signature.getReturnType(), node);
+  return { parameters: normalizeOptionalParameters(parameters), result, isStream: false };
+}
+
+/** The same for a method of a service, which may return promises, and accept and return streams. */
+function readServiceSignature(
+  signature: Signature,
+  written: Node | undefined,
+  types: TypeContext,
+  locate: Locate,
+): SignatureModel {
+  const node = Node.isReturnTyped(written) ? written.getReturnTypeNode() : undefined;
+  const parameters = signature
+    .getParameters()
+    .flatMap((symbol) => readStreamParameter(symbol, types, locate) ?? readParameter(symbol, types, locate));
+  const awaited = getAwaitedType({ type: signature.getReturnType(), node }, types.library);
+  const items = getItemType(awaited, types.library);
+  const { type, node: where } = items ?? awaited;
+  return {
+    parameters: normalizeOptionalParameters(parameters),
+    result: types.read(type, where),
+    isStream: items !== undefined,
+  };
+}
+
+/** Reads a stream parameter; `undefined` for any other. */
+function readStreamParameter(
+  symbol: TypeScriptSymbol,
+  types: TypeContext,
+  locate: Locate,
+): readonly ParameterModel[] | undefined {
+  const declaration = symbol.getValueDeclaration();
+  if (!Node.isParameterDeclaration(declaration) || declaration.isRestParameter()) return undefined;
+  const type = types.getType(symbol);
+  const items = getItemType(
+    { type: type.getNonNullableType(), node: declaration.getTypeNode() },
+    types.library,
+  );
+  if (!items) return undefined;
+  const isOptional = declaration.hasQuestionToken() || declaration.hasInitializer() || type.isNullable();
+  return [
+    {
+      name: declaration.getName(),
+      position: locate(declaration),
+      type: types.read(items.type, items.node),
+      isOptional,
+      isRest: false,
+      isStream: true,
+      isDestructured: !Node.isIdentifier(declaration.getNameNode()),
+    },
+  ];
+}
+
+function readParameter(
+  symbol: TypeScriptSymbol,
+  types: TypeContext,
+  locate: Locate,
+): readonly ParameterModel[] {
+  const declaration = symbol.getValueDeclaration();
+  if (!Node.isParameterDeclaration(declaration)) return [];
+  const type = types.getType(symbol);
+  const node = declaration.getTypeNode();
+  const position = locate(declaration);
+  if (declaration.isRestParameter()) return readRest(declaration.getName(), types.read(type, node), position);
+  const isOptional = declaration.hasQuestionToken() || declaration.hasInitializer();
+  return [
+    {
+      name: declaration.getName(),
+      position,
+      type: readWritten(types, { type, node, isOptional }),
+      isOptional,
+      isRest: false,
+      isStream: false,
+      isDestructured: !Node.isIdentifier(declaration.getNameNode()),
+    },
+  ];
+}
+
+function readWritten(
+  types: TypeContext,
+  {
+    type,
+    node,
+    isOptional,
+  }: { readonly type: Type; readonly node: TypeNode | undefined; readonly isOptional: boolean },
+): TypeModel {
+  return isOptional ? readOptional(types, type, node) : types.read(type, node);
+}
+
+/**
+ * Reads a rest parameter. `...items: Item[]` stays one; `...pair: [key: string, value?: number]` becomes two
+ * parameters.
+ */
+function readRest(name: string, type: TypeModel, position: Position): readonly ParameterModel[] {
+  const rest = { name, position, isOptional: false, isRest: true, isStream: false, isDestructured: false };
+  if (type.kind === 'array') return [{ ...rest, type: type.element }];
+  if (type.kind !== 'tuple') return [{ ...rest, type }];
+  const elements = type.elements.map((element, at) => ({
+    name: element.label ?? `${name}${at + 1}`,
+    position,
+    type: element.type,
+    isOptional: element.isOptional,
+    isRest: false,
+    isStream: false,
+    isDestructured: false,
+  }));
+  return type.rest
+    ? [...elements, { ...rest, name: type.rest.label ?? name, type: type.rest.type }]
+    : elements;
+}
+
+/**
+ * Makes optional parameters required if a required one follows: callers cannot omit them, but can pass
+ * `undefined`.
+ */
+function normalizeOptionalParameters(parameters: readonly ParameterModel[]): readonly ParameterModel[] {
+  const lastRequired = parameters.findLastIndex((parameter) => !parameter.isOptional && !parameter.isRest);
+  return parameters.map((parameter, at) =>
+    parameter.isOptional && at < lastRequired
+      ? { ...parameter, isOptional: false, type: createUnion([parameter.type, UNDEFINED]) }
+      : parameter,
+  );
+}
+
+/** Reads the signature of an event from its resolved type, `EventSource<[key: string], Item>`. */
+function readEventType(
+  type: Type,
+  call: Node,
+  types: TypeContext,
+  locate: Locate,
+): SignatureModel | undefined {
+  if (type.isAny()) {
+    return {
+      parameters: [],
+      result: { kind: 'unsupported', fault: 'unresolved', text: "event of 'decoraft'" },
+      isStream: false,
+    };
+  }
+  const [parameters, value] = type.getAliasTypeArguments();
+  if (!parameters || !value) return undefined;
+  return {
+    parameters: normalizeOptionalParameters(
+      readRest('parameter', types.read(parameters, undefined), locate(call)),
+    ),
+    result: types.read(value, undefined),
+    isStream: false,
+  };
 }

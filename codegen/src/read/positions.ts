@@ -1,8 +1,8 @@
-import type { Node, ts } from 'ts-morph';
 import { relative } from 'node:path/posix';
-import type { Position } from '../position.js';
+import type { Node, Project, SourceFile, ts } from 'ts-morph';
+import type { Finding, Position } from '../problem.js';
 
-/** Tells where a node stands, relative to the directory of the run. */
+/** Returns the position of a node, relative to the directory of the run. */
 export type Locate = (node: Node) => Position;
 
 export function locateFrom(cwd: string): Locate {
@@ -13,13 +13,34 @@ export function locateFrom(cwd: string): Locate {
   };
 }
 
-/** The same of the compiler's own nodes; `at` is a place within a file. */
-export type Place = (node: ts.Node, at?: number) => Position;
+/**
+ * The same for compiler nodes instead of ts-morph nodes. `at` is an offset in the file; by default the start
+ * of the node.
+ */
+export type LocateNode = (node: ts.Node, at?: number) => Position;
 
-export function placeFrom(cwd: string): Place {
+export function locateNodeFrom(cwd: string): LocateNode {
   return (node, at = node.getStart()) => {
     const file = node.getSourceFile();
     const { character, line } = file.getLineAndCharacterOfPosition(at);
     return { file: relative(cwd, file.fileName), line: line + 1, column: character + 1 };
   };
+}
+
+/** Returns the syntax errors of a file. Classes of such a file may lack members. */
+export function readSyntaxErrors(project: Project, file: SourceFile, cwd: string): readonly Finding[] {
+  return project
+    .getProgram()
+    .getSyntacticDiagnostics(file)
+    .map((diagnostic) => {
+      const { line, column } = file.getLineAndColumnAtPos(diagnostic.getStart());
+      const message = diagnostic.getMessageText();
+      return {
+        code: 'syntax-error',
+        position: { file: relative(cwd, file.getFilePath()), line, column },
+        subject: '',
+        message: typeof message === 'string' ? message : message.getMessageText(),
+        remedy: 'Make the file compile, then generate again.',
+      };
+    });
 }

@@ -1,29 +1,45 @@
 import {
+  type CallExpression,
   type ClassDeclaration,
   type ClassMemberTypes,
   type Decorator,
+  type MethodDeclaration,
   Node,
   type ParameterDeclaration,
   type PropertyDeclaration,
+  ts,
+  type Type,
+  type Symbol as TypeScriptSymbol,
 } from 'ts-morph';
 import type {
+  DeclaredVersion,
   DecoratorName,
   FieldModel,
   HookModel,
   HookName,
+  LiteralModel,
+  PreviousModel,
+  ScheduleModel,
   ServiceModel,
+  StateFaultModel,
   StateModel,
   StrayDerivedModel,
+  VersionModel,
 } from '../model.js';
-import { isDeclaredEvent } from './base-fault.js';
-import type { ClassNode } from './base-class.js';
-import { type ClassChain, type FaceReader, nameOfMember } from './class-chain.js';
-import type { DecoraftWords } from './decoraft-words.js';
-import type { Library } from './library-types.js';
+import { createUnion, type TypeModel, UNDEFINED } from '../type-model.js';
+import {
+  type BaseName,
+  type ClassChain,
+  type ClassNode,
+  getClassChain,
+  getMemberName,
+  isDeclaredEvent,
+  type PublicMemberReader,
+} from './class-chain.js';
+import type { DecoraftImports } from './decoraft-imports.js';
 import type { Locate } from './positions.js';
-import { readFieldType } from './field-types.js';
-import { findStateFault } from './state-types.js';
-import type { TypeContext } from './type-context.js';
+import { isClassSymbol, type Library } from './type-names.js';
+import type { TypeContext } from './type-reader.js';
 
 export const NO_STATE: StateModel = {
   hooks: new Map(),
@@ -34,7 +50,6 @@ export const NO_STATE: StateModel = {
 
 const HOOKS: ReadonlySet<string> = new Set<HookName>(['snapshot', 'restore', 'restored', 'sessionEnded']);
 
-/** What a field is read for. */
 interface Owner {
   readonly machine: ClassDeclaration;
   readonly types: TypeContext;
@@ -43,27 +58,27 @@ interface Owner {
 
 type FieldNode = PropertyDeclaration | ParameterDeclaration;
 
-/** Reads what snapshots of a machine would take. */
+/** Reads the state of a machine that snapshots contain. */
 export class StateReader {
-  readonly #words: DecoraftWords;
+  readonly #imports: DecoraftImports;
   readonly #library: Library;
-  readonly #face: FaceReader;
+  readonly #members: PublicMemberReader;
   readonly #locate: Locate;
 
-  constructor(words: DecoraftWords, library: Library, face: FaceReader, locate: Locate) {
-    this.#words = words;
+  constructor(imports: DecoraftImports, library: Library, members: PublicMemberReader, locate: Locate) {
+    this.#imports = imports;
     this.#library = library;
-    this.#face = face;
+    this.#members = members;
     this.#locate = locate;
   }
 
-  /** @param types Of the state alone: what a client needs to know of is another matter. */
+  /** @param types A reader for the state only: named types of clients are collected separately. */
   read(machine: ClassDeclaration, { classes }: ClassChain, types: TypeContext): StateModel {
     const fields = new Map<string, FieldModel>();
     const members = classes.flatMap((declaration) => declaration.getMembers());
-    const derived = new Set(members.filter((node) => this.#derivedOf(node)).map(nameOfMember));
-    for (const [node, key] of fieldsOf(classes)) {
-      if (fields.has(key) || (Node.isPropertyDeclaration(node) && this.#isFace(node))) continue;
+    const derived = new Set(members.filter((node) => this.#findDerivedDecorator(node)).map(getMemberName));
+    for (const [node, key] of getFields(classes)) {
+      if (fields.has(key) || (Node.isPropertyDeclaration(node) && this.#isOperation(node))) continue;
       fields.set(key, this.#readField(node, { machine, types, derived }));
     }
     return {
@@ -74,37 +89,37 @@ export class StateReader {
     };
   }
 
-  /** Members of a class that is no machine and are decorated as if it were. */
+  /** Returns members of a service that are decorated with @derived. */
   readDerived({ classes }: ClassChain): ServiceModel['derived'] {
     return classes
       .flatMap((declaration) => declaration.getMembers())
       .flatMap((node) => {
-        const decorator = this.#derivedOf(node);
-        return decorator ? [{ name: nameOfMember(node), position: this.#locate(decorator) }] : [];
+        const decorator = this.#findDerivedDecorator(node);
+        return decorator ? [{ name: getMemberName(node), position: this.#locate(decorator) }] : [];
       });
   }
 
-  /** The nearest of each. */
+  /** Returns the nearest definition of each hook. */
   #readHooks(members: readonly ClassMemberTypes[]): StateModel['hooks'] {
     const hooks = new Map<HookName, HookModel>();
     for (const node of members) {
-      const name = nameOfMember(node);
+      const name = getMemberName(node);
       if (!Node.isMethodDeclaration(node) || node.isStatic() || !isHook(name) || hooks.has(name)) continue;
-      const position = this.#locate(node.getNameNode());
-      const isPromise = node.getReturnType().getSymbol()?.getName() === 'Promise';
-      hooks.set(name, { position, isAsync: node.isAsync() || isPromise, isGenerator: node.isGenerator() });
+      hooks.set(name, readHook(node, this.#locate));
     }
     return hooks;
   }
 
-  /** Events, and what is decorated as an operation and reported as such. */
-  #isFace(node: PropertyDeclaration): boolean {
-    return isDeclaredEvent(node) || this.#face.isEvent(node) || this.#face.decoratorsOf(node).length > 0;
+  /** Whether a field is an event or decorated as an operation. These are checked elsewhere. */
+  #isOperation(node: PropertyDeclaration): boolean {
+    return (
+      isDeclaredEvent(node) || this.#members.isEvent(node) || this.#members.getDecorators(node).length > 0
+    );
   }
 
   #readField(node: FieldNode, { derived, machine, types }: Owner): FieldModel {
     const nameNode = node.getNameNode();
-    const name = Node.isPropertyDeclaration(node) ? nameOfMember(node) : node.getName();
+    const name = Node.isPropertyDeclaration(node) ? getMemberName(node) : node.getName();
     const isAccessor = Node.isPropertyDeclaration(node) && node.hasAccessorKeyword();
     const isHidden = name.startsWith('#') || isAccessor;
     const isDerived = derived.has(name);
@@ -115,49 +130,49 @@ export class StateReader {
       isDeclared: Node.isPropertyDeclaration(node) && node.hasDeclareKeyword(),
       isHidden,
       isDerived,
-      fault: isHidden ? undefined : this.#faultOf(node, name, machine),
+      fault: isHidden ? undefined : this.#findFault(node, name, machine),
     };
   }
 
-  #faultOf(node: FieldNode, name: string, machine: ClassDeclaration): FieldModel['fault'] {
+  #findFault(node: FieldNode, name: string, machine: ClassDeclaration): FieldModel['fault'] {
     const nameNode = node.getNameNode();
     if (Node.isComputedPropertyName(nameNode)) {
-      // Names that are constants of a text are as good as written out.
+      // Names from string constants are as good as literals.
       const isText = nameNode.getExpression().getType().isStringLiteral();
       return isText ? undefined : { fault: 'symbol-name', text: name, steps: '' };
     }
     const symbol = machine.getType().getProperty(name);
-    // As the machine sees it: with the type arguments that it gave to its base class.
+    // With the type arguments that the class passes to its base classes.
     const type = symbol ? symbol.getTypeAtLocation(machine) : node.getType();
     return findStateFault(type, machine, this.#library);
   }
 
-  #derivedOf(node: ClassMemberTypes): Decorator | undefined {
+  #findDerivedDecorator(node: ClassMemberTypes): Decorator | undefined {
     const decorators = Node.isDecoratable(node) ? node.getDecorators() : [];
     return decorators.find((decorator) => {
       const expression = decorator.getCallExpression()?.getExpression() ?? decorator.getExpression();
-      return this.#words.nameOf(expression) === 'derived';
+      return this.#imports.findName(expression) === 'derived';
     });
   }
 
   #readStray(node: ClassMemberTypes): readonly StrayDerivedModel[] {
-    const decorator = this.#derivedOf(node);
+    const decorator = this.#findDerivedDecorator(node);
     if (!decorator) return [];
-    const operation: DecoratorName | undefined = this.#face.decoratorsOf(node)[0]?.name;
+    const operation: DecoratorName | undefined = this.#members.getDecorators(node)[0]?.name;
     const isField = Node.isPropertyDeclaration(node) && !node.isStatic();
     if (isField && operation === undefined) return [];
     const position = this.#locate(decorator);
-    return [{ name: nameOfMember(node), position, is: operation ?? 'no-field' }];
+    return [{ name: getMemberName(node), position, is: operation ?? 'no-field' }];
   }
 }
 
-/** Fields as they are written and as parameters of constructors declare them, the nearest class first. */
-function* fieldsOf(classes: readonly ClassNode[]): Iterable<readonly [FieldNode, string]> {
+/** Yields fields and parameter properties, those of the nearest class first. */
+function* getFields(classes: readonly ClassNode[]): Iterable<readonly [FieldNode, string]> {
   for (const declaration of classes) {
     for (const node of declaration.getMembers()) {
       if (Node.isPropertyDeclaration(node) && !node.isStatic() && !node.isAbstract()) {
-        const name = nameOfMember(node);
-        // Private names of two classes are two fields.
+        const name = getMemberName(node);
+        // Private names of different classes are different fields.
         yield [node, name.startsWith('#') ? `${name}@${declaration.getStart()}` : name];
       }
       const parameters = Node.isConstructorDeclaration(node) ? node.getParameters() : [];
@@ -171,3 +186,314 @@ function* fieldsOf(classes: readonly ClassNode[]): Iterable<readonly [FieldNode,
 function isHook(name: string): name is HookName {
   return HOOKS.has(name);
 }
+
+/** Reads the type of a field, with the type arguments that the class passes to its base classes. */
+function readFieldType(
+  node: PropertyDeclaration | ParameterDeclaration,
+  name: string,
+  machine: ClassDeclaration,
+  types: TypeContext,
+): TypeModel {
+  const symbol = machine.getType().getProperty(name);
+  const type = types.read(symbol ? types.getType(symbol) : node.getType(), node.getTypeNode());
+  return node.hasQuestionToken() ? createUnion([type, UNDEFINED]) : type;
+}
+
+/** Library classes that snapshots can store, in addition to Map, Set, Date and Uint8Array. */
+const BUFFER_TYPES: ReadonlySet<string> = new Set([
+  'ArrayBuffer',
+  'ArrayBufferLike',
+  'Int8Array',
+  'Uint8ClampedArray',
+  'Int16Array',
+  'Uint16Array',
+  'Int32Array',
+  'Uint32Array',
+  'Float32Array',
+  'Float64Array',
+  'BigInt64Array',
+  'BigUint64Array',
+]);
+
+/** Limits types that refer to themselves with new type arguments each time. */
+const DEPTH_LIMIT = 24;
+
+/** A type nested in the type of a field, and the path that leads to it. */
+interface FieldTypePath {
+  readonly type: Type;
+  readonly steps: string;
+  readonly depth: number;
+}
+
+/**
+ * Returns the first nested type that snapshots cannot store. Types that do not tell (`unknown`, `any`,
+ * `object`, an open type parameter) are accepted: registering the machine checks the values.
+ *
+ * @param from The node from which property types are resolved.
+ */
+function findStateFault(type: Type, from: Node, library: Library): StateFaultModel | undefined {
+  const seen = new Set<ts.Type>();
+  const pending: FieldTypePath[] = [{ type, steps: '', depth: 0 }];
+  for (const place of pending) {
+    if (seen.has(place.type.compilerType) || place.depth > DEPTH_LIMIT) continue;
+    seen.add(place.type.compilerType);
+    const fault = getStateFault(place.type, library);
+    if (fault) return { fault, text: getTypeText(place.type), steps: place.steps };
+    pending.push(...getParts(place, from, library));
+  }
+  return undefined;
+}
+
+function getStateFault(type: Type, library: Library): StateFaultModel['fault'] | undefined {
+  if ((type.getFlags() & ts.TypeFlags.ESSymbolLike) !== 0) return 'symbol';
+  if (!type.isObject() || type.isArray() || type.isReadonlyArray() || type.isTuple()) return undefined;
+  const symbol = type.getSymbol();
+  const libraryType = symbol && library.findType(symbol);
+  if (libraryType === 'promise' || libraryType === 'function') return libraryType;
+  if (symbol && libraryType === 'other') return isPlainData(type, symbol) ? undefined : 'library';
+  if (libraryType !== undefined) return undefined;
+  if (symbol && isClassSymbol(symbol)) return 'class';
+  if (type.getCallSignatures().length + type.getConstructSignatures().length > 0) return 'function';
+  return type.getProperties().some((property) => property.getEscapedName().startsWith('__@'))
+    ? 'symbol'
+    : undefined;
+}
+
+/** Whether a library type is a buffer, or describes a plain object instead of an instance. */
+function isPlainData(type: Type, symbol: TypeScriptSymbol): boolean {
+  if (BUFFER_TYPES.has(symbol.getName())) return true;
+  const isConstructed = (symbol.getFlags() & (ts.SymbolFlags.Variable | ts.SymbolFlags.Class)) !== 0;
+  // Iterable types have a symbol as a key.
+  const isSymbolic = type.getProperties().some((property) => property.getEscapedName().startsWith('__@'));
+  return !isConstructed && !isSymbolic;
+}
+
+function getParts(place: FieldTypePath, from: Node, library: Library): readonly FieldTypePath[] {
+  const { type, steps } = place;
+  const part = (of: Type, step: string): FieldTypePath => ({
+    type: of,
+    steps: steps + step,
+    depth: place.depth + 1,
+  });
+  if (type.isUnion()) return type.getUnionTypes().map((option) => part(option, ''));
+  if (type.isIntersection()) {
+    // A branded primitive is stored as a primitive, whatever properties its type declares.
+    if (type.getIntersectionTypes().some((one) => !one.isObject())) return [];
+    return getProperties(type, from, part);
+  }
+  if (!type.isObject()) return [];
+  const element = type.getArrayElementType();
+  if (element) return [part(element, '[]')];
+  if (type.isTuple()) return type.getTupleElements().map((one, at) => part(one, `[${at}]`));
+  const symbol = type.getSymbol();
+  switch (symbol && library.findType(symbol)) {
+    case 'map':
+    case 'readonly-map':
+      return type.getTypeArguments().map((one, at) => part(one, at === 0 ? ' (key)' : ' (value)'));
+    case 'set':
+    case 'readonly-set':
+      return type.getTypeArguments().map((one) => part(one, '[]'));
+    case 'date':
+    case 'bytes':
+      return [];
+    default:
+      return symbol && library.has(symbol) && BUFFER_TYPES.has(symbol.getName())
+        ? []
+        : getProperties(type, from, part);
+  }
+}
+
+function getProperties(
+  type: Type,
+  from: Node,
+  part: (of: Type, step: string) => FieldTypePath,
+): readonly FieldTypePath[] {
+  const named = type
+    .getProperties()
+    .map((property) => part(property.getTypeAtLocation(from), `.${property.getName()}`));
+  const indexed = [type.getStringIndexType(), type.getNumberIndexType()].flatMap((one) =>
+    one ? [part(one, '[key]')] : [],
+  );
+  return [...named, ...indexed];
+}
+
+function getTypeText(type: Type): string {
+  return type.getText(undefined, ts.TypeFormatFlags.None);
+}
+
+export const FIRST_VERSION: VersionModel = {
+  declared: { kind: 'given', version: 1 },
+  oldest: 1,
+  previous: undefined,
+  migrate: undefined,
+};
+
+/** Reads the version of a machine. As at run time, the nearest definition in the class chain counts. */
+export function readVersion(
+  classes: readonly ClassNode[],
+  getBase: (node: Node) => BaseName | undefined,
+  locate: Locate,
+): VersionModel {
+  const members = classes.flatMap((declaration) => declaration.getMembers());
+  const migrate = findMethod(members, 'migrate');
+  const previous = findMethod(members, 'previous');
+  return {
+    declared: readDeclaredVersion(members, locate),
+    oldest: readOldestVersion(members),
+    migrate: migrate && readHook(migrate, locate),
+    previous: previous && readPrevious(previous, getBase, locate),
+  };
+}
+
+function readDeclaredVersion(members: readonly ClassMemberTypes[], locate: Locate): DeclaredVersion {
+  const declared = findStatic(members, 'version');
+  if (!declared) return { kind: 'given', version: 1 };
+  const number = findNumber(declared);
+  if (number !== undefined && Number.isSafeInteger(number) && number > 0) {
+    return { kind: 'given', version: number };
+  }
+  const [text = ''] = declared.getText().split('\n');
+  return { kind: 'unreadable', text, position: locate(declared) };
+}
+
+function readOldestVersion(members: readonly ClassMemberTypes[]): number {
+  const declared = findStatic(members, 'oldestVersion');
+  return (declared && findNumber(declared)) ?? 1;
+}
+
+function findStatic(members: readonly ClassMemberTypes[], name: string): ClassMemberTypes | undefined {
+  return members.find((node) => Node.isStaticable(node) && node.isStatic() && getMemberName(node) === name);
+}
+
+function findNumber(node: ClassMemberTypes): number | undefined {
+  const value = Node.isPropertyDeclaration(node) ? node.getInitializer() : undefined;
+  return value && Node.isNumericLiteral(value) ? value.getLiteralValue() : undefined;
+}
+
+function findMethod(members: readonly ClassMemberTypes[], name: string): MethodDeclaration | undefined {
+  const found = members.filter(Node.isMethodDeclaration);
+  return found.find((node) => !node.isStatic() && !node.isAbstract() && getMemberName(node) === name);
+}
+
+function readHook(node: MethodDeclaration, locate: Locate): HookModel {
+  const isPromise = node.getReturnType().getSymbol()?.getName() === 'Promise';
+  return {
+    position: locate(node.getNameNode()),
+    isAsync: node.isAsync() || isPromise,
+    isGenerator: node.isGenerator(),
+  };
+}
+
+function readPrevious(
+  node: MethodDeclaration,
+  getBase: (node: Node) => BaseName | undefined,
+  locate: Locate,
+): PreviousModel {
+  const declaration = findReturnedClass(node);
+  if (!declaration) return { ...readHook(node, locate), machine: undefined };
+  const { classes } = getClassChain(declaration, getBase);
+  const members = classes.flatMap((each) => each.getMembers());
+  const name = declaration.getName() ?? '';
+  const file = declaration.getSourceFile();
+  const sourcePath = file.isDeclarationFile() ? undefined : file.getFilePath();
+  return {
+    ...readHook(node, locate),
+    machine: { name, declared: readDeclaredVersion(members, locate), sourcePath },
+  };
+}
+
+/**
+ * Returns the class that a method instantiates, `Users1` for `return new Users1()`, whatever return type it
+ * declares.
+ */
+function findReturnedClass(node: MethodDeclaration): ClassDeclaration | undefined {
+  const created = node
+    .getStatements()
+    .filter(Node.isReturnStatement)
+    .map((statement) => statement.getExpression())
+    .find(Node.isNewExpression);
+  const type = created?.getType() ?? node.getReturnType();
+  const found = type.getSymbol()?.getDeclarations().find(Node.isClassDeclaration);
+  return found?.isAbstract() === false ? found : undefined;
+}
+
+/** Visits all nodes below `root` with the same `this`. Skips functions with their own. */
+function forEachWithSameThis(root: Node | undefined, visit: (node: Node) => void): void {
+  root?.forEachDescendant((node, traversal) => {
+    if (hasOwnThis(node)) traversal.skip();
+    else visit(node);
+  });
+}
+
+/** Arrow functions use the `this` around them. */
+function hasOwnThis(node: Node): boolean {
+  return (
+    Node.isFunctionDeclaration(node) ||
+    Node.isFunctionExpression(node) ||
+    Node.isClassLikeDeclarationBase(node)
+  );
+}
+
+/** Returns the calls of `this.schedule(…)` in a class and its base classes. */
+export function readSchedules({ classes }: ClassChain, locate: Locate): readonly ScheduleModel[] {
+  return classes.flatMap((declaration) =>
+    declaration.getMembers().flatMap((member) => readMember(member, locate)),
+  );
+}
+
+function readMember(member: ClassMemberTypes, locate: Locate): readonly ScheduleModel[] {
+  // Fast path: most members schedule nothing.
+  if (!member.getText().includes('schedule')) return [];
+  const schedules: ScheduleModel[] = [];
+  forEachWithSameThis(member, (node) => {
+    if (Node.isCallExpression(node) && isOwnCall(node, 'schedule')) {
+      schedules.push(readCall(node, getMemberName(member), locate));
+    }
+  });
+  return schedules;
+}
+
+/** `this.name(…)` */
+function isOwnCall(call: CallExpression, name: string): boolean {
+  const callee = call.getExpression();
+  if (!Node.isPropertyAccessExpression(callee) || callee.getName() !== name) return false;
+  return callee.getExpression().isKind(ts.SyntaxKind.ThisKeyword);
+}
+
+function readCall(call: CallExpression, member: string, locate: Locate): ScheduleModel {
+  const [delay, method, ...args] = call.getArguments();
+  const firstSpread = args.findIndex(Node.isSpreadElement);
+  return {
+    member,
+    position: locate(call),
+    delay: delay && readLiteral(delay),
+    method: method && readLiteral(method),
+    args: (firstSpread === -1 ? args : args.slice(0, firstSpread)).map((arg) => ({
+      position: locate(arg),
+      literal: readLiteral(arg),
+    })),
+    hasSpread: call.getArguments().some(Node.isSpreadElement),
+  };
+}
+
+/** Returns the value of a literal; `undefined` for anything that must be computed. */
+function readLiteral(node: Node): LiteralModel | undefined {
+  if (Node.isStringLiteral(node) || Node.isNoSubstitutionTemplateLiteral(node)) {
+    return { value: node.getLiteralText() };
+  }
+  if (Node.isNumericLiteral(node)) return { value: node.getLiteralValue() };
+  if (Node.isTrueLiteral(node) || Node.isFalseLiteral(node)) return { value: node.getLiteralValue() };
+  if (node.isKind(ts.SyntaxKind.NullKeyword)) return { value: null };
+  if (Node.isIdentifier(node)) return GLOBAL_CONSTANTS.get(node.getText());
+  if (Node.isPrefixUnaryExpression(node) && node.getOperatorToken() === ts.SyntaxKind.MinusToken) {
+    const operand = readLiteral(node.getOperand());
+    return typeof operand?.value === 'number' ? { value: -operand.value } : undefined;
+  }
+  return undefined;
+}
+
+const GLOBAL_CONSTANTS: ReadonlyMap<string, LiteralModel> = new Map([
+  ['undefined', { value: undefined }],
+  ['Infinity', { value: Infinity }],
+  ['NaN', { value: NaN }],
+]);

@@ -1,65 +1,95 @@
+import { compareText, unreachable } from '@decoraft/base';
 import {
   type ClassDeclaration,
   Node,
-  type Symbol as TypeScriptSymbol,
   ts,
   type Type,
   type TypeNode,
   type TypeReferenceNode,
+  type Symbol as TypeScriptSymbol,
 } from 'ts-morph';
-import type { Definition, Definitions, TypeModel } from '../type-model.js';
-import { keyOfType } from '../union-model.js';
-import type { DecoraftWords } from './decoraft-words.js';
-import { readEnum, readEnumMember } from './enum-types.js';
-import type { Library } from './library-types.js';
-import { aliasedNode, findName, nameAsWritten, type TypeName } from './names.js';
-import { readIntersection } from './intersection-types.js';
-import { readObject } from './object-types.js';
-import type { Origins } from './origins.js';
-import { readTuple } from './tuple-types.js';
-import { type TypeContext, unsupported } from './type-context.js';
-import { findUnchecked } from './unchecked.js';
-import { readUnion } from './union-types.js';
-import { elementNode, writtenAs } from './written-type.js';
+import {
+  createUnion,
+  type Definition,
+  type Definitions,
+  getTypeKey,
+  getTypeName,
+  type PropertyModel,
+  type TupleElementModel,
+  type TypeFault,
+  type TypeModel,
+  withoutUndefined,
+} from '../type-model.js';
+import type { DecoraftImports } from './decoraft-imports.js';
+import {
+  aliasedNode,
+  argumentNodes,
+  elementNode,
+  findName,
+  isClassSymbol,
+  type Library,
+  type LibraryType,
+  nameAsWritten,
+  optionalWrittenAs,
+  optionNodes,
+  type Origins,
+  tupleElementNodes,
+  type TypeName,
+  withoutAliases,
+  writtenAs,
+} from './type-names.js';
 
-/** Types that are built from themselves with ever new arguments have no end; nobody writes deeper than this. */
+/** Passed to the functions that read one kind of type, to read nested types. */
+export interface TypeContext {
+  readonly library: Library;
+  readonly definitions: Definitions;
+  /** @param node The type as written in the source, if available; ignored if it differs from `type`. */
+  read(type: Type, node: TypeNode | undefined): TypeModel;
+  /** @param type The type that the name refers to. */
+  readNamed(name: TypeName, type: Type, written?: TypeNode): TypeModel;
+  /** Returns the type of a member, with the type arguments that the class passes to its base classes. */
+  getType(symbol: TypeScriptSymbol): Type;
+}
+
+/** Limits types that refer to themselves with new type arguments each time. */
 const DEPTH_LIMIT = 64;
+
 const DEFINITIONS_LIMIT = 1_000;
 
-/** Reads the types of one machine into plain models, and gathers what their names stand for. */
+/** Reads the types of one class into plain models, and collects their named types. */
 export class TypeReader implements TypeContext {
   readonly library: Library;
   readonly #origins: Origins;
   readonly #machine: ClassDeclaration;
   readonly #definitions = new Map<string, Definition>();
-  readonly #words: DecoraftWords;
+  readonly #imports: DecoraftImports;
   #depth = 0;
 
-  constructor(machine: ClassDeclaration, library: Library, origins: Origins, words: DecoraftWords) {
+  constructor(machine: ClassDeclaration, library: Library, origins: Origins, imports: DecoraftImports) {
     this.#machine = machine;
     this.library = library;
     this.#origins = origins;
-    this.#words = words;
+    this.#imports = imports;
   }
 
   get definitions(): Definitions {
     return this.#definitions;
   }
 
-  typeOf(symbol: TypeScriptSymbol): Type {
+  getType(symbol: TypeScriptSymbol): Type {
     return symbol.getTypeAtLocation(this.#machine);
   }
 
   read(type: Type, node: TypeNode | undefined): TypeModel {
     if (this.#depth >= DEPTH_LIMIT || this.#definitions.size >= DEFINITIONS_LIMIT) {
-      return unsupported('too-deep', type);
+      return createUnsupported('too-deep', type);
     }
     this.#depth++;
     try {
       const written = writtenAs(node, type);
-      const marked = findUnchecked(written, this.#words);
+      const marked = findUnchecked(written, this.#imports);
       if (marked) return this.#readUnchecked(marked);
-      const name = isFaulty(type) ? undefined : findName(type, written, this.library);
+      const name = isAnyUnknownOrNever(type) ? undefined : findName(type, written, this.library);
       return name ? this.readNamed(name, type, written) : this.#readStructure(type, written);
     } finally {
       this.#depth--;
@@ -75,24 +105,27 @@ export class TypeReader implements TypeContext {
 
   readNamed({ symbol, typeArguments }: TypeName, type: Type, written?: TypeNode): TypeModel {
     const models = typeArguments.map((argument) => this.read(argument.type, argument.node));
-    const definition = keyOf(symbol, models);
+    const definition = getKey(symbol, models);
     if (!this.#definitions.has(definition)) {
       const machineFile = this.#machine.getSourceFile();
       const users = written ? [written.getSourceFile(), machineFile] : [machineFile];
       const described = {
-        name: declaredName(symbol),
+        name: getDeclaredName(symbol),
         origin: this.#origins.find(symbol, users),
         isEnum: symbol.hasFlags(ts.SymbolFlags.RegularEnum) || symbol.hasFlags(ts.SymbolFlags.ConstEnum),
       };
-      // In place before its structure is read, because that may lead back here.
-      this.#definitions.set(definition, { ...described, structure: unsupported('too-deep', type) });
+      // Registered before its structure is read, because the type may refer to itself.
+      this.#definitions.set(definition, { ...described, structure: createUnsupported('too-deep', type) });
       const structure = described.isEnum ? readEnum(symbol) : this.#readAliased(symbol, type);
       this.#definitions.set(definition, { ...described, structure });
     }
     return { kind: 'named', definition, typeArguments: models };
   }
 
-  /** An alias of a name is that name; any other is what it stands for, not itself again. */
+  /**
+   * Reads the right side of an alias: as a named type if it is a name, otherwise as a structure, so that the
+   * alias does not refer to itself.
+   */
   #readAliased(symbol: TypeScriptSymbol, type: Type): TypeModel {
     const node = aliasedNode(symbol, type);
     return nameAsWritten(node, this.library) ? this.read(type, node) : this.#readStructure(type, node);
@@ -109,7 +142,7 @@ export class TypeReader implements TypeContext {
     if (type.isTuple()) return readTuple(this, type, written);
     if (type.isObject()) return readObject(this, type, written);
     const isOpen = (type.getFlags() & ts.TypeFlags.Instantiable) !== 0;
-    return unsupported(isOpen ? 'type-parameter' : 'empty-object', type);
+    return createUnsupported(isOpen ? 'type-parameter' : 'empty-object', type);
   }
 
   #readArray(element: Type, type: Type, written: TypeNode | undefined): TypeModel {
@@ -118,14 +151,14 @@ export class TypeReader implements TypeContext {
   }
 }
 
-function isFaulty(type: Type): boolean {
+function isAnyUnknownOrNever(type: Type): boolean {
   return type.isAny() || type.isUnknown() || type.isNever();
 }
 
 function readSimple(type: Type): TypeModel | undefined {
-  if (type.isAny()) return unsupported(isUnresolved(type) ? 'unresolved' : 'any', type);
-  if (type.isUnknown()) return unsupported('unknown', type);
-  if (type.isNever()) return unsupported('never', type);
+  if (type.isAny()) return createUnsupported(isUnresolved(type) ? 'unresolved' : 'any', type);
+  if (type.isUnknown()) return createUnsupported('unknown', type);
+  if (type.isNever()) return createUnsupported('never', type);
   if (type.isString()) return { kind: 'primitive', name: 'string' };
   if (type.isNumber()) return { kind: 'primitive', name: 'number' };
   if (type.isBoolean()) return { kind: 'primitive', name: 'boolean' };
@@ -133,7 +166,7 @@ function readSimple(type: Type): TypeModel | undefined {
   if (type.isNull()) return { kind: 'primitive', name: 'null' };
   if (type.isUndefined()) return { kind: 'primitive', name: 'undefined' };
   if (type.isVoid()) return { kind: 'primitive', name: 'void' };
-  if ((type.getFlags() & ts.TypeFlags.ESSymbolLike) !== 0) return unsupported('symbol', type);
+  if ((type.getFlags() & ts.TypeFlags.ESSymbolLike) !== 0) return createUnsupported('symbol', type);
   if ((type.getFlags() & (ts.TypeFlags.TemplateLiteral | ts.TypeFlags.StringMapping)) !== 0) {
     return { kind: 'template', text: type.getText() };
   }
@@ -148,21 +181,322 @@ function readLiteral(type: Type): TypeModel | undefined {
   return { kind: 'literal', value: BigInt(value.base10Value) * (value.negative ? -1n : 1n) };
 }
 
-/** What the compiler puts where a name leads nowhere: an `any` that nobody wrote. Not in its public types. */
+/**
+ * Whether the type is the `any` that the compiler uses for unresolved names. Its public types do not expose
+ * this.
+ */
 function isUnresolved(type: Type): boolean {
   return (type.compilerType as { readonly intrinsicName?: string }).intrinsicName === 'error';
 }
 
-/** One for each declaration and list of type arguments. Never written anywhere. */
-function keyOf(symbol: TypeScriptSymbol, typeArguments: readonly TypeModel[]): string {
+/** Unique for each declaration and list of type arguments. Used in memory only. */
+function getKey(symbol: TypeScriptSymbol, typeArguments: readonly TypeModel[]): string {
   const [declaration] = symbol.getDeclarations();
   const place = declaration ? `${declaration.getSourceFile().getFilePath()}:${declaration.getStart()}` : '';
   const key = `${symbol.getName()}@${place}`;
-  return typeArguments.length === 0 ? key : `${key}<${typeArguments.map(keyOfType).join()}>`;
+  return typeArguments.length === 0 ? key : `${key}<${typeArguments.map(getTypeKey).join()}>`;
 }
 
-/** A default export is known as `default`; the name that its author gave it stands in the declaration. */
-function declaredName(symbol: TypeScriptSymbol): string {
+/** Returns the declared name: the symbol of a default export is named `default`. */
+function getDeclaredName(symbol: TypeScriptSymbol): string {
   const declaration = symbol.getDeclarations().find((node) => Node.hasName(node));
   return declaration && Node.hasName(declaration) ? declaration.getName() : symbol.getName();
+}
+
+function createUnsupported(fault: TypeFault, type: Type): TypeModel {
+  return { kind: 'unsupported', fault, text: type.getText(undefined, ts.TypeFormatFlags.None) };
+}
+
+/** Reads the values of an enum in declaration order; `number` if one of them is computed. */
+function readEnum(symbol: TypeScriptSymbol): TypeModel {
+  const values = symbol
+    .getDeclarations()
+    .filter(Node.isEnumDeclaration)
+    .flatMap((declaration) => declaration.getMembers())
+    .map((member) => member.getValue());
+  const literals = values.filter((value) => value !== undefined);
+  if (literals.length < values.length || literals.length === 0) return { kind: 'primitive', name: 'number' };
+  return { kind: 'union', options: literals.map((value) => ({ kind: 'literal', value })) };
+}
+
+/**
+ * Reads `Color.Red`, which TypeScript distinguishes from `'red'`. The only member of an enum equals the enum.
+ */
+function readEnumMember(context: TypeContext, type: Type): TypeModel {
+  const member = type.getSymbol()?.getDeclarations().find(Node.isEnumMember);
+  const value = member?.getValue();
+  const symbol = member?.getParent().getSymbol();
+  if (!member || !symbol || value === undefined) return createUnsupported('unresolved', type);
+  const named = context.readNamed({ symbol, typeArguments: [] }, type);
+  if (named.kind !== 'named' || member.getParent().getMembers().length === 1) return named;
+  return { kind: 'enum-member', definition: named.definition, member: member.getName(), value };
+}
+
+/** Replaces the members of an enum by the enum, if all are present: the compiler splits enums in unions. */
+function joinEnumMembers(context: TypeContext, options: readonly TypeModel[]): readonly TypeModel[] {
+  const present = new Map<string, Set<string | number>>();
+  for (const option of options) {
+    if (option.kind !== 'enum-member') continue;
+    const values = present.get(option.definition) ?? new Set();
+    present.set(option.definition, values.add(option.value));
+  }
+  const whole = new Set(
+    [...present].filter(([key, values]) => hasEveryOption(context, key, values)).map(([key]) => key),
+  );
+  const others = options.filter((option) => option.kind !== 'enum-member' || !whole.has(option.definition));
+  return [
+    ...others,
+    ...[...whole].map((key) => ({ kind: 'named', definition: key, typeArguments: [] }) as const),
+  ];
+}
+
+function hasEveryOption(
+  context: TypeContext,
+  definition: string,
+  values: ReadonlySet<string | number>,
+): boolean {
+  const structure = context.definitions.get(definition)?.structure;
+  const all = structure?.kind === 'union' ? structure.options : [];
+  return all.every((option) => option.kind === 'literal' && values.has(option.value as string | number));
+}
+
+/** Reads library classes such as `Map`, and plain objects. */
+function readObject(context: TypeContext, type: Type, written: TypeNode | undefined): TypeModel {
+  const symbol = type.getSymbol();
+  const libraryType = symbol && context.library.findType(symbol);
+  if (libraryType) return readLibraryType(context, libraryType, type, written);
+  if (symbol && isClassSymbol(symbol)) return createUnsupported('class', type);
+  return readProperties(context, type, written);
+}
+
+function readLibraryType(
+  context: TypeContext,
+  libraryType: LibraryType,
+  type: Type,
+  written: TypeNode | undefined,
+): TypeModel {
+  const nodes = argumentNodes(written);
+  const read = (position: number): TypeModel => {
+    const argument = type.getTypeArguments()[position];
+    return argument ? context.read(argument, nodes[position]) : createUnsupported('unresolved', type);
+  };
+  switch (libraryType) {
+    case 'map':
+    case 'readonly-map':
+      return { kind: 'map', key: read(0), value: read(1), isReadonly: libraryType === 'readonly-map' };
+    case 'set':
+    case 'readonly-set':
+      return { kind: 'set', element: read(0), isReadonly: libraryType === 'readonly-set' };
+    case 'date':
+    case 'bytes':
+      return { kind: libraryType };
+    case 'promise':
+    case 'function':
+      return createUnsupported(libraryType, type);
+    case 'other':
+      return createUnsupported('library', type);
+    default:
+      return unreachable(libraryType);
+  }
+}
+
+/** Reads an object type by its properties or its index signature. */
+function readProperties(context: TypeContext, type: Type, written?: TypeNode): TypeModel {
+  if (type.getCallSignatures().length + type.getConstructSignatures().length > 0) {
+    return createUnsupported('function', type);
+  }
+  if (type.isInterface() && extendsLibrary(context, type)) return createUnsupported('library', type);
+  const properties = getProperties(type);
+  const index = type.getStringIndexType() ?? type.getNumberIndexType();
+  if (index) {
+    return properties.length === 0
+      ? { kind: 'record', value: context.read(index, indexNode(written)) }
+      : createUnsupported('mixed-index', type);
+  }
+  if (properties.length === 0) return createUnsupported('empty-object', type);
+  if (properties.some((property) => property.getEscapedName().startsWith('__@'))) {
+    return createUnsupported('symbol', type);
+  }
+  return { kind: 'object', properties: properties.map((property) => readProperty(context, property)) };
+}
+
+/** Returns the node of the value type `X` in `Record<string, X>` or `{ [key: string]: X }`. */
+function indexNode(written: TypeNode | undefined): TypeNode | undefined {
+  if (Node.isTypeLiteral(written)) return written.getIndexSignatures()[0]?.getReturnTypeNode();
+  return argumentNodes(written).at(-1);
+}
+
+/**
+ * Returns properties in declaration order. The compiler's order for mapped types varies between runs, so
+ * these are sorted: by declaration, or by name if there is none.
+ */
+function getProperties(type: Type): readonly TypeScriptSymbol[] {
+  const properties = type.getProperties();
+  if ((type.getObjectFlags() & ts.ObjectFlags.Mapped) === 0) return properties;
+  const files = new Set(properties.map((property) => property.getDeclarations()[0]?.getSourceFile()));
+  const isDeclaredTogether = files.size === 1 && !files.has(undefined);
+  return properties.toSorted((left, right) =>
+    isDeclaredTogether ? getStart(left) - getStart(right) : compareText(left.getName(), right.getName()),
+  );
+}
+
+function getStart(property: TypeScriptSymbol): number {
+  return property.getDeclarations()[0]?.getStart() ?? 0;
+}
+
+function extendsLibrary(context: TypeContext, type: Type): boolean {
+  return type.getBaseTypes().some((base) => {
+    const symbol = base.getSymbol();
+    return symbol !== undefined && (context.library.has(symbol) || extendsLibrary(context, base));
+  });
+}
+
+function readProperty(context: TypeContext, property: TypeScriptSymbol): PropertyModel {
+  const declaration = property.getDeclarations()[0];
+  const type = context.getType(property);
+  const isOptional = property.isOptional();
+  const node =
+    Node.isPropertySignature(declaration) || Node.isPropertyDeclaration(declaration)
+      ? declaration.getTypeNode()
+      : undefined;
+  return {
+    name: property.getName(),
+    type: isOptional ? readOptional(context, type, node) : context.read(type, node),
+    isOptional,
+    isReadonly: isReadonlyProperty(property),
+  };
+}
+
+/** Reads the type of an optional parameter or property, without the implied `undefined`. */
+export function readOptional(context: TypeContext, type: Type, node: TypeNode | undefined): TypeModel {
+  const written = optionalWrittenAs(node, type);
+  return written ? context.read(written.getType(), written) : withoutUndefined(context.read(type, undefined));
+}
+
+function isReadonlyProperty(property: TypeScriptSymbol): boolean {
+  return property
+    .getDeclarations()
+    .some((declaration) => Node.isReadonlyable(declaration) && declaration.isReadonly());
+}
+
+/**
+ * Reads an intersection. Objects are merged. A primitive with an object is a brand, of which only the
+ * primitive exists at run time.
+ */
+function readIntersection(context: TypeContext, type: Type): TypeModel {
+  const primitive = type.getIntersectionTypes().find((part) => !part.isObject());
+  if (!primitive) return readProperties(context, type);
+  const model = context.read(primitive, undefined);
+  return model.kind === 'unsupported'
+    ? createUnsupported(model.fault, type)
+    : { kind: 'brand', primitive: model };
+}
+
+/** Reads a tuple. Elements after a rest element are not supported: their positions vary. */
+function readTuple(context: TypeContext, type: Type, written: TypeNode | undefined): TypeModel {
+  const target = type.getTargetType()?.compilerType as ts.TupleType | undefined;
+  if (!target) return createUnsupported('unresolved', type);
+  const types = type.getTypeArguments();
+  const nodes = tupleElementNodes(written);
+  const elements: TupleElementModel[] = [];
+  for (const [position, flags] of target.elementFlags.entries()) {
+    const element = types[position];
+    if (!element) break;
+    const label = getLabel(target, position);
+    const node = nodes[position];
+    if ((flags & ts.ElementFlags.Variable) !== 0) {
+      if (position < target.elementFlags.length - 1) return createUnsupported('tuple-rest', type);
+      const rest = { type: context.read(element, elementNode(node)), label };
+      return { kind: 'tuple', elements, rest, isReadonly: target.readonly };
+    }
+    const isOptional = (flags & ts.ElementFlags.Optional) !== 0;
+    const model = isOptional ? readOptional(context, element, node) : context.read(element, node);
+    elements.push({ type: model, isOptional, label });
+  }
+  return { kind: 'tuple', elements, isReadonly: target.readonly };
+}
+
+function getLabel(target: ts.TupleType, position: number): string | undefined {
+  return target.labeledElementDeclarations?.[position]?.name.getText();
+}
+
+/**
+ * Finds `Unchecked` in a type as written: `Unchecked`, `Unchecked<Item>`, an alias of these, or a union with
+ * `Unchecked`. The compiler replaces all of these by the underlying type, so only the node shows the mark.
+ */
+function findUnchecked(
+  written: TypeNode | undefined,
+  imports: DecoraftImports,
+): TypeReferenceNode | undefined {
+  if (Node.isTypeReference(written)) {
+    return imports.findName(written.getTypeName()) === 'Unchecked'
+      ? written
+      : findUnchecked(getAliasedNode(written), imports);
+  }
+  const type = written?.getType();
+  if (!type?.isUnknown() && !type?.isAny()) return undefined;
+  for (const option of optionNodes(written)) {
+    const marked = findUnchecked(option, imports);
+    if (marked) return marked;
+  }
+  return undefined;
+}
+
+/** Returns `Unchecked` for `type Document = Unchecked`: the compiler does not keep the alias. */
+function getAliasedNode(reference: TypeReferenceNode): TypeNode | undefined {
+  const type = reference.getType();
+  if (!type.isUnknown() && !type.isAny()) return undefined;
+  const symbol = reference.getTypeName().getSymbol();
+  const declarations = symbol && withoutAliases(symbol).getDeclarations();
+  return declarations?.find(Node.isTypeAliasDeclaration)?.getTypeNode();
+}
+
+/**
+ * Reads a union in the order of the source, if written. Otherwise sorts the options, because the compiler's
+ * order depends on which type it saw first.
+ */
+function readUnion(context: TypeContext, type: Type, written: TypeNode | undefined): TypeModel {
+  const nodes = optionNodes(written);
+  if (nodes.length > 0) return createUnion(nodes.map((node) => context.read(node.getType(), node)));
+  const aliased = readNullableAlias(context, type);
+  if (aliased) return aliased;
+  const options = type.getUnionTypes().map((option) => context.read(option, undefined));
+  const whole = joinEnumMembers(context, joinBooleans(options));
+  return createUnion(whole.toSorted((left, right) => compareOptions(context, left, right)));
+}
+
+/**
+ * Reads a type such as `Shape | undefined`, the result of `Map.get`. The compiler keeps the alias `Shape`
+ * only without `undefined`.
+ */
+function readNullableAlias(context: TypeContext, type: Type): TypeModel | undefined {
+  const bare = type.getNonNullableType();
+  const alias = bare.compilerType === type.compilerType ? undefined : bare.getAliasSymbol();
+  if (!alias || context.library.has(alias)) return undefined;
+  const nullish = type.getUnionTypes().filter((option) => option.isNull() || option.isUndefined());
+  const others = nullish.map((option) => context.read(option, undefined));
+  const sorted = others.toSorted((left, right) => compareOptions(context, left, right));
+  return createUnion([context.read(bare, undefined), ...sorted]);
+}
+
+function joinBooleans(options: readonly TypeModel[]): readonly TypeModel[] {
+  const others = options.filter((option) => option.kind !== 'literal' || typeof option.value !== 'boolean');
+  const isWhole = others.length === options.length - 2;
+  return isWhole ? [...others, { kind: 'primitive', name: 'boolean' }] : options;
+}
+
+function compareOptions(context: TypeContext, left: TypeModel, right: TypeModel): number {
+  const numbers = [left, right].map((type) => (type.kind === 'literal' ? type.value : undefined));
+  const [one, other] = numbers;
+  if (typeof one === 'number' && typeof other === 'number') return one - other;
+  const byRank = getRank(left) - getRank(right);
+  return (
+    byRank || compareText(getTypeName(left, context.definitions), getTypeName(right, context.definitions))
+  );
+}
+
+/** Sorts `null` and `undefined` last, as is customary. */
+function getRank(type: TypeModel): number {
+  if (type.kind !== 'primitive') return 0;
+  return ['null', 'undefined', 'void'].indexOf(type.name) + 1;
 }

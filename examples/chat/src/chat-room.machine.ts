@@ -1,52 +1,52 @@
 import { cmd, DecoraftError, event, qry, type SessionId, StateMachine, sub } from 'decoraft';
 
 export interface Message {
-  /** Counts the messages of a room from 1. */
+  /** Numbers the messages of a room from 1. */
   readonly id: number;
   readonly author: string;
   readonly text: string;
-  /** Of the log, in milliseconds since 1970. */
+  /** Log time in milliseconds since 1970. */
   readonly time: number;
 }
 
 const MAX_NAME_LENGTH = 40;
 const MAX_TEXT_LENGTH = 2_000;
-/** Of one page of the history. */
+/** Maximum number of messages in one page of the history. */
 const MAX_PAGE = 100;
-/** Of a room; older ones are forgotten. */
+/** Maximum number of messages per room. Older ones are deleted. */
 const MAX_MESSAGES = 10_000;
 
-/** Rooms with what was said in them, and who is there. */
+/** Chat rooms with their messages and the people who are present. */
 export class ChatRoom extends StateMachine {
   private readonly messages = new Map<string, Message[]>();
-  /** Who is in a room, by the session of the client: whose session ends has left. */
+  /** Names in each room by client session. People leave when their session ends. */
   private readonly people = new Map<string, Map<SessionId, string>>();
 
   @sub onMessage = event<(room: string) => Message>();
 
-  /** The names of all who are in a room now, whenever that has changed. */
+  /** Notifies of the names of everyone in the room, whenever they change. */
   @sub onPresence = event<(room: string) => readonly string[]>();
 
-  /** Enters a room under a name, or changes the name. Gives the names of all who are there. */
+  /** Joins a room, or changes the name there. Returns the names of everyone present. */
   @cmd join(room: string, name: string): readonly string[] {
     checkText('room', room, MAX_NAME_LENGTH);
     checkText('name', name, MAX_NAME_LENGTH);
     const inRoom = this.people.get(room) ?? new Map<SessionId, string>();
     this.people.set(room, inRoom.set(this.client(), name));
-    return this.tellWhoIsThere(room);
+    return this.notifyPresence(room);
   }
 
-  /** Gives whether the client was there. */
+  /** Returns whether the client was in the room. */
   @cmd leave(room: string): boolean {
     return this.remove(room, this.client());
   }
 
-  /** Says something where the client has joined. Gives the message's id. */
+  /** Sends a message to a room that the client has joined. Returns the message's ID. */
   @cmd say(room: string, text: string): number {
     checkText('text', text, MAX_TEXT_LENGTH);
     const author = this.people.get(room)?.get(this.client());
     if (author === undefined)
-      throw new DecoraftError('CommandRejected', `join ${room} before you say something`);
+      throw new DecoraftError('CommandRejected', `join ${room} before you send messages`);
     const messages = this.messages.get(room) ?? [];
     const message = { id: (messages.at(-1)?.id ?? 0) + 1, author, text, time: this.context.time };
     messages.push(message);
@@ -56,10 +56,10 @@ export class ChatRoom extends StateMachine {
     return message.id;
   }
 
-  /** The last messages of a room that are older than `before`, or the newest ones; the oldest of them first. */
+  /** Returns the latest messages, or the latest ones before `before`, in ascending order. */
   @qry history(room: string, count: number, before?: number): readonly Message[] {
     const messages = this.messages.get(room) ?? [];
-    // Ids follow each other without a gap.
+    // IDs are consecutive.
     const end = before === undefined ? messages.length : before - (messages[0]?.id ?? 1);
     const first = end - Math.min(count, MAX_PAGE);
     return messages.slice(Math.max(0, first), Math.max(0, end));
@@ -73,7 +73,7 @@ export class ChatRoom extends StateMachine {
     return [...this.messages.keys()].toSorted();
   }
 
-  /** A page was closed, or is cut off: whoever was behind it is gone. */
+  /** Called when a page was closed, or was disconnected for too long. */
   override sessionEnded(session: SessionId): void {
     for (const room of this.people.keys()) this.remove(room, session);
   }
@@ -82,20 +82,21 @@ export class ChatRoom extends StateMachine {
     const inRoom = this.people.get(room);
     if (!inRoom?.delete(session)) return false;
     if (inRoom.size === 0) this.people.delete(room);
-    this.tellWhoIsThere(room);
+    this.notifyPresence(room);
     return true;
   }
 
-  private tellWhoIsThere(room: string): readonly string[] {
+  private notifyPresence(room: string): readonly string[] {
     const names = this.present(room);
     this.onPresence(room).notify(names);
     return names;
   }
 
-  /** The session of the client who called: there is one for every command that a client sends. */
+  /** Returns the session of the calling client. Every command of a client has one. */
   private client(): SessionId {
     const { session } = this.context;
-    if (session === undefined) throw new DecoraftError('CommandRejected', 'only clients come and go');
+    if (session === undefined)
+      throw new DecoraftError('CommandRejected', 'this command requires a client session');
     return session;
   }
 }
@@ -104,6 +105,6 @@ function checkText(what: string, text: string, maxLength: number): void {
   if (text.trim() !== '' && text.length <= maxLength) return;
   throw new DecoraftError(
     'CommandRejected',
-    `a ${what} has 1 to ${maxLength} characters, not ${text.length}`,
+    `${what} must have 1 to ${maxLength} characters, got ${text.length}`,
   );
 }

@@ -1,4 +1,4 @@
-/** Starts three servers, and starts again each one that dies: `npm start --workspace examples/chat`. */
+/** Starts three servers, and restarts each one that is killed: `npm start --workspace examples/chat`. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -14,7 +14,7 @@ const directory = await mkdtemp(join(tmpdir(), 'decoraft-chat-'));
 const more = JSON.stringify({ pagePorts: PAGE_PORTS });
 const servers = new Set<ChildProcess>();
 
-/** One that was killed is started again; one that ended by itself has said why, and ends all. */
+/** Restarts a killed server. A server that exits on its own has printed an error, and ends the program. */
 function start(id: string): void {
   const parts = [SERVER, id, join(directory, id), JSON.stringify(PEERS), more];
   const server = spawn(process.execPath, parts, { stdio: ['ignore', 'inherit', 'inherit'] });
@@ -23,7 +23,7 @@ function start(id: string): void {
   server.once('exit', (code) => {
     servers.delete(server);
     if (code !== null) return end(code);
-    console.log(`${id} was killed, and comes back in ${RESTART_MS / 1_000} s`);
+    console.log(`${id} was killed; restarting in ${RESTART_MS / 1_000} s`);
     setTimeout(() => start(id), RESTART_MS);
     return undefined;
   });

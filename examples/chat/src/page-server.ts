@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:http';
 import { extname, join, normalize } from 'node:path';
 
-/** What a page may do: run its own scripts, and talk to servers of this machine. */
+/** The page may run its own scripts, and connect to servers on this machine. */
 const POLICY =
   "default-src 'none'; script-src 'self'; style-src 'self'; img-src data:; connect-src 'self' ws://127.0.0.1:*; form-action 'none'";
 
@@ -14,13 +14,12 @@ const TYPES: Readonly<Record<string, string>> = {
 
 export interface PageServerOptions {
   readonly port: number;
-  /** Where the bundled page is. */
+  /** Directory of the bundled page. */
   readonly directory: string;
-  /** Where the page finds the cluster: it is asked for as `/cluster.json`. */
+  /** Addresses of the cluster. The page loads them from `/cluster.json`. */
   readonly addresses: readonly string[];
 }
 
-/** Serves the files of the page. */
 export function startPageServer({ addresses, directory, port }: PageServerOptions): Promise<Server> {
   const server = createServer((request, response) => {
     const { pathname } = new URL(request.url ?? '/', 'http://localhost');
@@ -34,7 +33,7 @@ export function startPageServer({ addresses, directory, port }: PageServerOption
     };
     if (pathname === '/cluster.json') return answer(200, 'application/json', JSON.stringify(addresses));
     const type = TYPES[extname(pathname === '/' ? '/index.html' : pathname)];
-    // A URL has no way up: what is left of one after normalize() stays below the directory.
+    // URL paths contain no `..` segments, so the normalized path stays below the directory.
     const path = join(directory, normalize(pathname === '/' ? '/index.html' : pathname));
     if (type === undefined) return answer(404, 'text/plain', 'not found');
     readFile(path).then(

@@ -1,17 +1,16 @@
 /**
- * One server: a node of the cluster, and the page's files on a port beside it.
+ * One server: a node of the cluster, and a web server for the page.
  * `node dist/server.js ID DATA_DIR PEERS_AS_JSON {"pagePorts":{"a":8080,…},"directory":…}`
  */
 import { fileURLToPath } from 'node:url';
 import { startNode } from 'decoraft/server';
-import { ChatRoom } from './chat-room.machine.js';
-import './generated/operations.js';
+import { ChatRoom } from './generated/operations.js';
 import { startPageServer } from './page-server.js';
 
 interface More {
-  /** Where each server serves the page. */
+  /** Port of the web server of each node. */
   readonly pagePorts: Readonly<Record<string, number>>;
-  /** Where the bundled page is; `dist/page` when it is not said. */
+  /** Directory of the bundled page; `dist/page` by default. */
   readonly directory?: string;
 }
 
@@ -26,7 +25,7 @@ const node = await startNode({
   dataDir,
   peers,
   machines: { chat: new ChatRoom() },
-  // The page of any server may talk to all of them.
+  // The page of any server may connect to all of them.
   origins: Object.values(pagePorts).flatMap((port) => [
     `http://127.0.0.1:${port}`,
     `http://localhost:${port}`,

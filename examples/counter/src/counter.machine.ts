@@ -3,7 +3,7 @@ import { cmd, event, qry, StateMachine, sub } from 'decoraft';
 export class Counter extends StateMachine {
   private value = 0;
 
-  /** Whenever the counter has changed: its new value. */
+  /** Notifies of the new value when the counter changes. */
   @sub onChanged = event<() => number>();
 
   /** Adds to the counter and returns the new value. */

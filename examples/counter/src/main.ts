@@ -1,8 +1,7 @@
 import { connect } from 'decoraft/client';
 import { startNode } from 'decoraft/server';
-import { Counter } from './counter.machine.js';
 import { CounterClient } from './generated/counter.client.js';
-import './generated/operations.js';
+import { Counter } from './generated/operations.js';
 
 const address = '127.0.0.1:2100';
 const node = await startNode({

@@ -1,6 +1,6 @@
 /**
- * Three nodes, three disks, one client. Half-way through the writes the leader is killed with SIGKILL; at the end
- * every acknowledged write must be on every node, and every event must have arrived once and in order.
+ * Three nodes and one client. The leader is killed with SIGKILL halfway through the writes. In the end, every
+ * acknowledged write must be on every node, and every event must have arrived once and in order.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -19,7 +19,7 @@ const nodes = Object.keys(peers).map((id) => new NodeProcess(id, join(directory,
 try {
   for (const node of nodes) node.start();
   await using cluster = await connect(Object.values(peers), { connectTimeoutMs: 30_000 });
-  await tellTheStory(cluster);
+  await runDemo(cluster);
 } catch (error) {
   for (const node of nodes) console.error(`--- output of ${node.id}\n${node.output}`);
   throw error;
@@ -28,7 +28,7 @@ try {
   await rm(directory, { recursive: true, force: true });
 }
 
-async function tellTheStory(cluster: Cluster): Promise<void> {
+async function runDemo(cluster: Cluster): Promise<void> {
   const users = new KeyValueClient(cluster, 'users').with({ timeoutMs: 30_000 });
   const events: string[] = [];
   await users.onInserted(({ key }) => events.push(key));
@@ -65,7 +65,7 @@ async function tellTheStory(cluster: Cluster): Promise<void> {
   console.log(`old leader back and caught up: ${present} of ${WRITES} writes present on ${oldLeader.id}`);
 }
 
-/** Each writer has its own keys, one after the other: their events must come in that order. */
+/** Each writer uses its own keys in ascending order. Their events must arrive in the same order. */
 async function writeEvery(users: KeyValueClient, writer: number, acknowledged: Set<string>): Promise<void> {
   for (let number = writer; number < WRITES; number += WRITERS) {
     await users.set(`key-${number}`, `value-${number}`);
@@ -74,12 +74,12 @@ async function writeEvery(users: KeyValueClient, writer: number, acknowledged: S
 }
 
 function inOrder(events: readonly string[]): boolean {
-  const nextOf = new Map<number, number>();
+  const nextByWriter = new Map<number, number>();
   return events.every((key) => {
     const number = Number(key.slice('key-'.length));
     const writer = number % WRITERS;
-    const expected = nextOf.get(writer) ?? writer;
-    nextOf.set(writer, number + WRITERS);
+    const expected = nextByWriter.get(writer) ?? writer;
+    nextByWriter.set(writer, number + WRITERS);
     return number === expected;
   });
 }
@@ -91,7 +91,7 @@ async function findLeader(cluster: Cluster, other?: NodeProcess): Promise<NodePr
   });
 }
 
-/** Asks one node alone for what it has itself. */
+/** Counts the keys that one node has stored locally. */
 async function countPresent(node: NodeProcess, keys: ReadonlySet<string>): Promise<number> {
   await using cluster = await connect([node.address]);
   const users = new KeyValueClient(cluster, 'users').with({ consistency: 'local' });

@@ -1,16 +1,16 @@
 import { cmd, event, qry, StateMachine, sub } from 'decoraft';
 
-/** A replicated map from text to text. */
+/** A replicated map from strings to strings. */
 export class KeyValue extends StateMachine {
   private entries = new Map<string, string>();
 
-  /** Every insertion. */
+  /** Notifies of every `set`. */
   @sub onInserted = event<() => { key: string; value: string }>();
 
-  /** Insertions under one key: the new value. */
+  /** Notifies of the new value when this key is set. */
   @sub onKeyInserted = event<(key: string) => string>();
 
-  /** Sets the value of a key and returns the one that it had before. */
+  /** Sets the value of a key and returns the previous one. */
   @cmd set(key: string, value: string): string | undefined {
     const previous = this.entries.get(key);
     this.entries.set(key, value);

@@ -1,4 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -8,13 +9,13 @@ const NODE_PROGRAM = fileURLToPath(new URL('../dist/node.js', import.meta.url));
 const POLL_MS = 20;
 
 export interface NodeProcessOptions {
-  /** What the node is started with beside its id, its directory and its peers. */
+  /** Additional options for the node. */
   readonly more?: Readonly<Record<string, unknown>>;
-  /** What is run, with what before the node's own arguments. */
+  /** The program to run, followed by arguments that precede the node's own. */
   readonly program?: readonly string[];
 }
 
-/** One node of a cluster as a process of its own, that can be killed and started again on the same disk. */
+/** One node as a separate process, which can be killed and restarted on the same disk. */
 export class NodeProcess {
   readonly id: string;
   readonly address: string;
@@ -35,7 +36,7 @@ export class NodeProcess {
     this.#arguments = [...program, id, dataDir, JSON.stringify(peers), JSON.stringify(more)];
   }
 
-  /** Everything that the process has printed, over all its lives. */
+  /** Everything that the process has printed, across restarts. */
   get output(): string {
     return this.#output;
   }
@@ -54,7 +55,7 @@ export class NodeProcess {
     this.#process = child;
   }
 
-  /** Sends a signal, by default the one that no process can refuse, and resolves when the process is gone. */
+  /** Sends a signal, SIGKILL by default, and waits until the process has exited. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     const child = this.#process;
     if (!child || !this.isRunning) return;
@@ -63,35 +64,41 @@ export class NodeProcess {
     await gone;
   }
 
-  /** Stops the process where it stands, or lets it go on. */
+  /** Suspends or resumes the process. */
   signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
     this.#process?.kill(signal);
   }
 }
 
-/** Ports on the loopback that are free now. */
-async function freePorts(count: number): Promise<readonly number[]> {
-  const servers = Array.from({ length: count }, () => createServer());
-  const ports = await Promise.all(
-    servers.map(
-      (server) =>
-        new Promise<number>((resolve, reject) => {
-          server.once('error', reject);
-          server.listen(0, '127.0.0.1', () => resolve((server.address() as { port: number }).port));
-        }),
-    ),
-  );
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
-  return ports;
+/**
+ * Ports come from below the range that operating systems assign, so that no other socket gets the port of a node that
+ * is down. Each process starts at a different one.
+ */
+const FIRST_PORT = 11_000;
+const PORT_COUNT = 21_000;
+let portCursor = process.pid * 7_919;
+
+/** Finds a free port on the loopback interface. */
+async function findFreePort(): Promise<number> {
+  const port = FIRST_PORT + (portCursor++ % PORT_COUNT);
+  const server = createServer();
+  try {
+    await once(server.listen(port, '127.0.0.1'), 'listening');
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') return findFreePort();
+    throw error;
+  }
+  await once(server.close(), 'close');
+  return port;
 }
 
-/** Three members with free ports. */
+/** Returns an address with a free port for each ID. */
 export async function freePeers(ids: readonly string[] = ['a', 'b', 'c']): Promise<Record<string, string>> {
-  const ports = await freePorts(ids.length);
+  const ports = await Promise.all(ids.map(findFreePort));
   return Object.fromEntries(ids.map((id, position) => [id, `127.0.0.1:${ports[position]}`]));
 }
 
-/** Asks again and again until `condition` gives something; throws when it does not within `limitMs`. */
+/** Polls until `condition` returns a value. Throws after `limitMs`. */
 export async function until<Value>(
   what: string,
   condition: () => Promise<Value | undefined | false> | Value | undefined | false,
@@ -101,7 +108,7 @@ export async function until<Value>(
   for (;;) {
     const value = await condition();
     if (value !== undefined && value !== false) return value;
-    if (performance.now() > deadline) throw new Error(`not within ${limitMs} ms: ${what}`);
+    if (performance.now() > deadline) throw new Error(`timed out after ${limitMs} ms: ${what}`);
     await pause(POLL_MS);
   }
 }

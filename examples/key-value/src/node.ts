@@ -1,7 +1,6 @@
 /** One node of the cluster, as a process: `node dist/node.js ID DATA_DIR PEERS_AS_JSON [MORE_OPTIONS_AS_JSON]`. */
 import { type NodeOptions, startNode } from 'decoraft/server';
-import { KeyValue } from './key-value.machine.js';
-import './generated/operations.js';
+import { KeyValue } from './generated/operations.js';
 
 const [id = 'a', dataDir = './data/a', peers = '{"a":"127.0.0.1:2100"}', more = '{}'] = process.argv.slice(2);
 

@@ -2,7 +2,10 @@ import { cmd, event, qry, StateMachine, sub, type TimerId } from 'decoraft';
 
 export interface Lease {
   readonly holder: string;
-  /** Grows with every lease: what is protected refuses work with a smaller one than it has seen. */
+  /**
+   * Fencing token: grows with every lease. The protected resource rejects tokens smaller than the greatest it has
+   * seen.
+   */
   readonly fence: number;
 }
 
@@ -10,15 +13,15 @@ interface Held extends Lease {
   readonly timer: TimerId;
 }
 
-/** A name belongs to one holder at a time, until it is released, or not renewed in time. */
+/** Leases on names. A name has one holder at a time, until the lease is released or expires. */
 export class Leases extends StateMachine {
   private readonly held = new Map<string, Held>();
   private lastFence = 0;
 
-  /** Nobody renewed the lease in time: whose it was. */
+  /** Notifies of a lease that was not renewed in time. */
   @sub onExpired = event<(name: string) => Lease>();
 
-  /** Gives the lease, or `undefined` while somebody has it. */
+  /** Returns the lease, or `undefined` if the name is taken. */
   @cmd acquire(name: string, holder: string, ttlMs: number): Lease | undefined {
     if (this.held.has(name)) return undefined;
     const fence = ++this.lastFence;
@@ -26,7 +29,7 @@ export class Leases extends StateMachine {
     return { holder, fence };
   }
 
-  /** Gives whether there was time for it. */
+  /** Returns whether the lease was renewed before it expired. */
   @cmd renew(name: string, fence: number, ttlMs: number): boolean {
     const lease = this.held.get(name);
     if (lease?.fence !== fence) return false;
@@ -35,7 +38,7 @@ export class Leases extends StateMachine {
     return true;
   }
 
-  /** Gives whether it was held still. */
+  /** Returns whether the lease was still held. */
   @cmd release(name: string, fence: number): boolean {
     const lease = this.held.get(name);
     if (lease?.fence !== fence) return false;
@@ -43,9 +46,9 @@ export class Leases extends StateMachine {
     return this.held.delete(name);
   }
 
-  /** Run by the lease's own timer. */
+  /** Called by the lease's own timer. */
   @cmd expire(name: string): void {
-    if (this.context.session !== undefined) throw new Error('a lease expires by itself');
+    if (this.context.session !== undefined) throw new Error('only the timer of a lease may call expire');
     const lease = this.held.get(name);
     if (!lease) return;
     this.held.delete(name);

@@ -1,8 +1,7 @@
 import { connect } from 'decoraft/client';
 import { startNode } from 'decoraft/server';
 import { LeasesClient } from './generated/leases.client.js';
-import './generated/operations.js';
-import { Leases } from './leases.machine.js';
+import { Leases } from './generated/operations.js';
 
 const address = '127.0.0.1:2107';
 const node = await startNode({

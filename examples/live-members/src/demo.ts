@@ -1,6 +1,6 @@
 /**
- * Three nodes keep a membership; three processes are members. One is killed and comes back, one leaves, a node is killed
- * as well: an observer prints each change once, in the order of the versions.
+ * Three nodes keep a membership with three members. One member is killed and returns, a node is killed, and one
+ * member leaves. An observer prints each change once, in the order of the versions.
  */
 import type { ChildProcess } from 'node:child_process';
 import { type Cluster, connect } from 'decoraft/client';
@@ -25,24 +25,24 @@ try {
   await using cluster = await connect(addresses, { connectTimeoutMs: 30_000 });
   await using observer = await Observer.open(cluster);
   observer.onChange((change) => console.log(describe(change)));
-  await tellTheStory(cluster, observer);
+  await runDemo(cluster, observer);
 } finally {
   await Promise.all([...members.values(), ...nodes.values()].map((child) => end(child)));
 }
 
-async function tellTheStory(cluster: Cluster, observer: Observer): Promise<void> {
+async function runDemo(cluster: Cluster, observer: Observer): Promise<void> {
   const leads = (id: string) => () => observer.groupLeader('storage')?.id === id;
   const isOnline = (id: string) => observer.member(id)?.isOnline ?? false;
 
   for (const id of ['cleo', 'bob', 'ada']) {
     startMember(id);
-    await until(`${id} is there`, () => isOnline(id));
+    await until(`${id} is online`, () => isOnline(id));
   }
-  await until('cleo leads, who joined first', leads('cleo'));
+  await until('cleo leads, because it joined first', leads('cleo'));
 
   console.log('--- the process of cleo is killed');
   await endMember('cleo');
-  await until('ada leads, who has the smallest id', leads('ada'));
+  await until('ada leads, because it has the smallest ID', leads('ada'));
 
   console.log('--- the process of cleo is started again');
   startMember('cleo');

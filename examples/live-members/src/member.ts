@@ -1,4 +1,4 @@
-/** A process that is a member, until it is told to end, or killed: `node dist/member.js ID ADDRESSES [GROUP…]`. */
+/** A member process, until SIGTERM or a kill: `node dist/member.js ID ADDRESSES [GROUP…]`. */
 import { connect } from 'decoraft/client';
 import { Member } from 'decoraft/membership';
 
@@ -11,10 +11,10 @@ const member = await Member.join(cluster, {
   groups,
   timeoutMs: 3_000,
 });
-console.log(`${id} is a member, in its life ${member.incarnation}`);
+console.log(`${id} joined with incarnation ${member.incarnation}`);
 member.on('offline', () => console.log(`${id} was taken offline`));
 member.on('online', () => console.log(`${id} is online again`));
-member.on('ended', ({ reason }) => console.log(`${id} is no member any more: ${reason}`));
+member.on('ended', ({ reason }) => console.log(`${id} is no longer a member: ${reason}`));
 
 process.once('SIGTERM', () => void leave());
 

@@ -6,14 +6,13 @@ import { fileURLToPath } from 'node:url';
 
 /** The compiled programs of this example, whether this file runs from `src` or from `dist`. */
 const PROGRAMS = fileURLToPath(new URL('../dist/', import.meta.url));
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
-/** Starts one of this example's programs. */
 export function start(program: 'node' | 'member', ...args: readonly string[]): ChildProcess {
   return spawn(process.execPath, [`${PROGRAMS}${program}.js`, ...args], { stdio: 'inherit' });
 }
 
-/** Ends a process, by default with the signal that none can refuse, and waits until it is gone. */
+/** Sends a signal, SIGKILL by default, and waits until the process has exited. */
 export async function end(child: ChildProcess, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
   const exited = once(child, 'exit');
@@ -21,7 +20,7 @@ export async function end(child: ChildProcess, signal: NodeJS.Signals = 'SIGKILL
   await exited;
 }
 
-/** An address that is free now, for each id. */
+/** Returns a free address for each ID. */
 export async function freePeers(ids: readonly string[]): Promise<Readonly<Record<string, string>>> {
   const servers = ids.map(() => createServer().listen(0, '127.0.0.1'));
   await Promise.all(servers.map((server) => once(server, 'listening')));
@@ -33,9 +32,9 @@ export async function freePeers(ids: readonly string[]): Promise<Readonly<Record
   return Object.fromEntries(peers);
 }
 
-/** Waits until something is so. */
-export async function until(what: string, isSo: () => boolean | Promise<boolean>): Promise<void> {
-  for (const untilMs = Date.now() + PATIENCE_MS; !(await isSo()); await pause(20)) {
-    if (Date.now() > untilMs) throw new Error(`the demo failed: ${what}, and that did not come`);
+/** Polls until the condition holds. Throws after a minute. */
+export async function until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
+  for (const untilMs = Date.now() + TIMEOUT_MS; !(await condition()); await pause(20)) {
+    if (Date.now() > untilMs) throw new Error(`the demo timed out: ${what}`);
   }
 }

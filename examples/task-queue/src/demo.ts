@@ -1,6 +1,6 @@
 /**
- * Three nodes and four workers. The leader is killed, a worker is killed with a task in its hands, and another one stands
- * still until its task is somebody else's: every task must be done, and what comes too late be refused.
+ * Three nodes and four workers. The leader is killed, one worker is killed during a task, and another one is paused
+ * until its task is redelivered. Every task must be done, and the late result must be rejected.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -12,7 +12,7 @@ import { freePeers, Program, until } from './program.js';
 import { type Task, TASKS } from './task.js';
 
 const COUNT = 300;
-/** Tasks that take long: one worker dies with the first, another one is paused with the second. */
+/** Two long tasks: one worker is killed during the first, another one is paused during the second. */
 const LONG = [COUNT + 1, COUNT + 2] as const;
 const LONG_MS = 1_500;
 
@@ -28,7 +28,7 @@ const workers = ['Ada', 'Bob', 'Cyd', 'Dan'].map(
 
 try {
   await using cluster = await connect(addresses, { connectTimeoutMs: 30_000 });
-  await tellTheStory(cluster);
+  await runDemo(cluster);
 } catch (error) {
   for (const program of [...nodes, ...workers]) {
     console.error(`--- output of ${program.name}\n${program.output}`);
@@ -40,14 +40,14 @@ try {
   await rm(directory, { recursive: true, force: true });
 }
 
-async function tellTheStory(cluster: Cluster): Promise<void> {
+async function runDemo(cluster: Cluster): Promise<void> {
   const tasks = new Queue<Task>(cluster, 'queues', TASKS, { timeoutMs: 30_000 });
   const results = new ResultsClient(cluster, 'results').with({
     consistency: 'linearizable',
     timeoutMs: 30_000,
   });
   const enqueue = async (number: number, workMs: number): Promise<void> => {
-    // Asked again after whatever went wrong, it is in the queue once.
+    // Retries enqueue the task only once.
     await tasks.enqueue({ number, workMs }, { deduplicationId: `task ${number}` });
   };
   await until('all workers are ready', () => workers.every(({ output }) => output.includes('is ready')));
@@ -68,12 +68,12 @@ async function tellTheStory(cluster: Cluster): Promise<void> {
 
   const [dying, pausing] = LONG;
   await enqueue(dying, LONG_MS);
-  const dead = await workerOf(dying);
+  const dead = await findWorker(dying);
   await dead.kill();
   console.log(`worker killed with task ${dying}: ${dead.name}`);
 
   await enqueue(pausing, LONG_MS);
-  const zombie = await workerOf(pausing);
+  const zombie = await findWorker(pausing);
   zombie.signal('SIGSTOP');
   console.log(`worker paused with task ${pausing}: ${zombie.name}`);
 
@@ -82,16 +82,16 @@ async function tellTheStory(cluster: Cluster): Promise<void> {
     [dying, dead],
     [pausing, zombie],
   ] as const) {
-    const { worker = 'nobody' } = (await results.resultOf(task)) ?? {};
-    assert(worker !== lost.name, `${worker} has done task ${task}`);
+    const { worker = 'no worker' } = (await results.resultOf(task)) ?? {};
+    assert(worker !== lost.name, `task ${task} was done by the lost worker ${worker}`);
     console.log(`task ${task} was done by ${worker}`);
   }
 
   zombie.signal('SIGCONT');
-  await until('the paused worker is refused', () =>
-    zombie.output.includes(`${zombie.name} comes too late with task ${pausing}`),
+  await until('the result of the paused worker is rejected', () =>
+    zombie.output.includes(`${zombie.name} was too late for task ${pausing}`),
   );
-  console.log(`${zombie.name} woke up and was refused: its receipt is too old`);
+  console.log(`${zombie.name} resumed and was rejected: its receipt is too old`);
   await until('the queue is empty', async () => {
     const { delayed, delivered, ready } = await tasks.count();
     return delayed + delivered + ready === 0;
@@ -102,10 +102,10 @@ async function tellTheStory(cluster: Cluster): Promise<void> {
   await Promise.all(workers.filter((worker) => worker !== dead).map((worker) => worker.kill('SIGTERM')));
 }
 
-/** Who has begun with a task. */
-function workerOf(task: number): Promise<Program> {
-  return until(`somebody has begun with task ${task}`, () =>
-    workers.find(({ name, output }) => output.includes(`${name} begins task ${task}\n`)),
+/** Returns the worker that has started a task. */
+function findWorker(task: number): Promise<Program> {
+  return until(`a worker has started task ${task}`, () =>
+    workers.find(({ name, output }) => output.includes(`${name} started task ${task}\n`)),
   );
 }
 

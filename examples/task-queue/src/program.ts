@@ -5,13 +5,13 @@ import { fileURLToPath } from 'node:url';
 
 const POLL_MS = 20;
 
-/** One of the compiled programs of this example as a process of its own. */
+/** One of this example's compiled programs, in a separate process. */
 export class Program {
   readonly name: string;
   readonly #process: ChildProcess;
   #output = '';
 
-  /** @param file Of the program, in `dist`. @param name The first of its arguments. */
+  /** @param file The program, in `dist`. @param name Its first argument. */
   constructor(file: string, name: string, ...others: readonly string[]) {
     this.name = name;
     const path = fileURLToPath(new URL(`../dist/${file}`, import.meta.url));
@@ -21,17 +21,17 @@ export class Program {
     this.#process.stderr?.on('data', note);
   }
 
-  /** Everything that it has printed. */
+  /** Everything that the process has printed. */
   get output(): string {
     return this.#output;
   }
 
-  /** Stops it where it stands, or lets it go on. */
+  /** Suspends or resumes the process. */
   signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
     this.#process.kill(signal);
   }
 
-  /** Resolves when it is gone. */
+  /** Sends a signal, and waits until the process has exited. */
   async kill(signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): Promise<void> {
     if (this.#process.exitCode !== null || this.#process.signalCode !== null) return;
     const gone = new Promise<void>((resolve) => this.#process.once('exit', () => resolve()));
@@ -40,7 +40,7 @@ export class Program {
   }
 }
 
-/** Three members with ports that are free now. */
+/** Returns three members with free ports. */
 export async function freePeers(): Promise<Record<string, string>> {
   const servers = ['a', 'b', 'c'].map((id) => ({ id, server: createServer() }));
   const peers = await Promise.all(
@@ -53,7 +53,7 @@ export async function freePeers(): Promise<Record<string, string>> {
   return Object.fromEntries(peers);
 }
 
-/** Asks again and again until `condition` gives something; throws when it does not within a minute. */
+/** Polls until `condition` returns a value. Throws after a minute. */
 export async function until<Value>(
   what: string,
   condition: () => Promise<Value | undefined | false> | Value | undefined | false,
@@ -62,7 +62,7 @@ export async function until<Value>(
   for (;;) {
     const value = await condition();
     if (value !== undefined && value !== false) return value;
-    if (performance.now() > deadline) throw new Error(`not within a minute: ${what}`);
+    if (performance.now() > deadline) throw new Error(`timed out after a minute: ${what}`);
     await pause(POLL_MS);
   }
 }

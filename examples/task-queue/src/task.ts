@@ -1,9 +1,9 @@
-/** What is put into the queue. */
+/** An item of the queue. */
 export interface Task {
   readonly number: number;
-  /** How long it takes, in milliseconds. */
+  /** How long the task takes, in milliseconds. */
   readonly workMs: number;
 }
 
-/** The queue's name. */
+/** Name of the queue. */
 export const TASKS = 'tasks';

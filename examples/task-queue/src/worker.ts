@@ -1,4 +1,4 @@
-/** One worker, as a process: `node dist/worker.js NAME ADDRESSES_AS_JSON`. SIGTERM lets it finish what it has. */
+/** One worker process: `node dist/worker.js NAME ADDRESSES_AS_JSON`. SIGTERM lets it finish its current task. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { Queue } from '@decoraft/collections/client';
 import { connect, DecoraftError } from 'decoraft/client';
@@ -8,7 +8,7 @@ import { type Task, TASKS } from './task.js';
 const [name = 'worker', addresses = '["127.0.0.1:2100"]'] = process.argv.slice(2);
 const VISIBILITY_MS = 3_000;
 
-// What it cannot say in time it may say under a new session: the queue knows by the receipt whether it is too late.
+// The worker may continue under a new session. The queue uses the receipt to reject late results.
 const cluster = await connect(JSON.parse(addresses) as string[], {
   connectTimeoutMs: 30_000,
   sessionTimeoutMs: 5_000,
@@ -21,11 +21,11 @@ const end = new AbortController();
 process.once('SIGTERM', () => end.abort());
 console.log(`${name} is ready`);
 
-/** Asks what does no harm twice, under a new session where the last one has ended meanwhile. */
-async function ask<Answer>(question: () => Promise<Answer>): Promise<Answer> {
+/** Retries an idempotent call under a new session if the old one has ended. */
+async function retry<Result>(call: () => Promise<Result>): Promise<Result> {
   for (;;) {
     try {
-      return await question();
+      return await call();
     } catch (error) {
       if (DecoraftError.from(error).code !== 'SessionExpired') throw error;
     }
@@ -34,17 +34,17 @@ async function ask<Answer>(question: () => Promise<Answer>): Promise<Answer> {
 
 await tasks.consume(
   async ({ item: { number, workMs }, receipt }) => {
-    await ask(() => results.begin(number, receipt));
-    console.log(`${name} begins task ${number}`);
+    await retry(() => results.begin(number, receipt));
+    console.log(`${name} started task ${number}`);
     await pause(workMs);
-    const isTaken = await ask(() => results.finish(number, receipt, name));
-    console.log(`${name} ${isTaken ? 'has done' : 'comes too late with'} task ${number}`);
+    const isAccepted = await retry(() => results.finish(number, receipt, name));
+    console.log(`${name} ${isAccepted ? 'finished' : 'was too late for'} task ${number}`);
   },
   {
     signal: end.signal,
     visibilityMs: VISIBILITY_MS,
     onFailed: (error, { item }) =>
-      console.log(`${name} hears of task ${(item as Task).number}: ${String(error)}`),
+      console.log(`${name} failed at task ${(item as Task).number}: ${String(error)}`),
   },
 );
 await cluster.close();

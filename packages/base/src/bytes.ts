@@ -3,15 +3,19 @@ import { CodedError } from './errors.js';
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const TWO_TO_32 = 0x1_0000_0000;
+/** Up to these lengths, a loop over ASCII characters is faster than a call of `TextEncoder` or `TextDecoder`. */
+const MAX_LOOP_WRITE_LENGTH = 128;
+const MAX_LOOP_READ_LENGTH = 12;
+const MAX_ASCII = 0x7f;
 
-/** Small writers share memory: an allocation of its own would cost each of them more than all that it writes. */
+/** Small writers share a slab of memory: allocating a buffer for each would cost more than writing its bytes. */
 const SLAB_BYTES = 64 * 1024;
 const SHARED_BYTES_LIMIT = 4 * 1024;
 let slab = new DataView(new ArrayBuffer(SLAB_BYTES));
 let slabUsed = 0;
 
-/** A view over a slab, and where in it `capacity` bytes are free. Nobody is given the same bytes twice. */
-function takeRoom(capacity: number): { readonly view: DataView; readonly start: number } {
+/** Reserves `capacity` bytes from `start` in the returned view. No two callers get the same bytes. */
+function allocate(capacity: number): { readonly view: DataView; readonly start: number } {
   if (capacity > SHARED_BYTES_LIMIT) return { view: new DataView(new ArrayBuffer(capacity)), start: 0 };
   if (slabUsed + capacity > SLAB_BYTES) {
     slab = new DataView(new ArrayBuffer(SLAB_BYTES));
@@ -23,8 +27,8 @@ function takeRoom(capacity: number): { readonly view: DataView; readonly start: 
 }
 
 /**
- * Writes little-endian fields into one growing buffer. Integers up to 2^53 are written in 8 bytes (`u53`):
- * indexes, terms and sequence numbers stay ordinary numbers.
+ * Writes little-endian fields into one growing buffer. `u53` writes integers up to 2^53 in 8 bytes, so that indexes,
+ * terms and sequence numbers can be ordinary numbers.
  */
 export class ByteWriter {
   #view: DataView;
@@ -32,9 +36,9 @@ export class ByteWriter {
   #end: number;
   #capacityEnd: number;
 
-  /** @param capacity How many bytes are expected; more may be written, at the price of a copy. */
+  /** @param capacity Expected number of bytes. Writing more copies the buffer. */
   constructor(capacity = 64) {
-    const { start, view } = takeRoom(capacity);
+    const { start, view } = allocate(capacity);
     this.#view = view;
     this.#start = start;
     this.#end = start;
@@ -76,29 +80,46 @@ export class ByteWriter {
     return this;
   }
 
-  /** Bytes as they are; the reader must know how many. */
+  /** Writes bytes without their length; the reader must know it. */
   raw(value: Uint8Array): this {
     const at = this.#reserve(value.length);
     new Uint8Array(this.#view.buffer, at, value.length).set(value);
     return this;
   }
 
-  /** A length of 4 bytes, then the bytes. */
+  /** Writes the length in 4 bytes, then the bytes. */
   bytes(value: Uint8Array): this {
     return this.u32(value.length).raw(value);
   }
 
-  /** A length of 4 bytes, then UTF-8. */
+  /** Writes the length in bytes as 4 bytes, then the text as UTF-8. */
   text(value: string): this {
-    return value === '' ? this.u32(0) : this.bytes(encoder.encode(value));
+    if (value.length <= MAX_LOOP_WRITE_LENGTH && this.#tryAscii(value)) return this;
+    return this.bytes(encoder.encode(value));
   }
 
-  /** What was written, as a view: write no more afterwards. */
+  /** Returns the written bytes as a view. Do not write afterwards. */
   finish(): Uint8Array {
     return new Uint8Array(this.#view.buffer, this.#start, this.length);
   }
 
-  /** Takes `count` more bytes; the buffer may be another one afterwards. */
+  /** Returns false, and writes nothing, if the text is not ASCII. */
+  #tryAscii(value: string): boolean {
+    const start = this.#reserve(4 + value.length);
+    const view = this.#view;
+    view.setUint32(start, value.length, true);
+    for (let at = 0; at < value.length; at++) {
+      const code = value.charCodeAt(at);
+      if (code > MAX_ASCII) {
+        this.#end = start;
+        return false;
+      }
+      view.setUint8(start + 4 + at, code);
+    }
+    return true;
+  }
+
+  /** Reserves `count` more bytes and returns their offset. May replace the buffer. */
   #reserve(count: number): number {
     if (this.#end + count > this.#capacityEnd) this.#grow(count);
     const at = this.#end;
@@ -109,7 +130,7 @@ export class ByteWriter {
   #grow(count: number): void {
     const written = this.finish();
     const capacity = Math.max(written.length + count, written.length * 2);
-    const { start, view } = takeRoom(capacity);
+    const { start, view } = allocate(capacity);
     new Uint8Array(view.buffer, start, written.length).set(written);
     this.#view = view;
     this.#start = start;
@@ -118,7 +139,7 @@ export class ByteWriter {
   }
 }
 
-/** The bytes are not what their reader expects: too few, too many, or not UTF-8. */
+/** The bytes do not match the expected format: too few, too many, or not UTF-8. */
 export class MalformedBytes extends CodedError {
   override name = 'MalformedBytes';
 
@@ -127,7 +148,7 @@ export class MalformedBytes extends CodedError {
   }
 }
 
-/** Reads what {@link ByteWriter} wrote. Every declared length is checked before anything is taken. */
+/** Reads the output of {@link ByteWriter}. Checks every declared length before it reads. Throws {@link MalformedBytes}. */
 export class ByteReader {
   readonly #bytes: Uint8Array;
   #at = 0;
@@ -169,38 +190,50 @@ export class ByteReader {
     return new DataView(buffer, byteOffset + this.#take(8), 8).getFloat64(0, true);
   }
 
-  /** The next `count` bytes, as a view of the input. */
+  /** Returns the next `count` bytes as a view of the input. */
   raw(count: number): Uint8Array {
     const at = this.#take(count);
     return this.#bytes.subarray(at, at + count);
   }
 
-  /** What {@link ByteWriter.bytes} wrote, as a view of the input. */
+  /** Reads the output of {@link ByteWriter.bytes} as a view of the input. */
   bytes(): Uint8Array {
     return this.raw(this.u32());
   }
 
   text(): string {
     const at = this.#at;
+    const length = this.u32();
+    const start = this.#take(length);
+    const ascii = length <= MAX_LOOP_READ_LENGTH ? this.#tryAscii(start, this.#at) : undefined;
     try {
-      return decoder.decode(this.bytes());
+      return ascii ?? decoder.decode(this.#bytes.subarray(start, this.#at));
     } catch (cause) {
-      if (cause instanceof MalformedBytes) throw cause;
       throw new MalformedBytes(`text at byte ${at} is not UTF-8`, { cause });
     }
   }
 
-  /** All that is left, as a view of the input. */
+  /** Returns all remaining bytes as a view of the input. */
   rest(): Uint8Array {
     return this.raw(this.remaining);
   }
 
-  /** The end must be here. */
+  /** Throws {@link MalformedBytes} if bytes remain. */
   end(): void {
     if (this.remaining > 0) throw new MalformedBytes(`${this.remaining} bytes too many`);
   }
 
-  /** By hand: most readers read a few fields, and a view would cost more than they do. */
+  #tryAscii(start: number, end: number): string | undefined {
+    let text = '';
+    for (let at = start; at < end; at++) {
+      const code = this.#byte(at);
+      if (code > MAX_ASCII) return undefined;
+      text += String.fromCharCode(code);
+    }
+    return text;
+  }
+
+  /** Decoded by hand: most readers read a few fields, and creating a `DataView` would cost more. */
   #u32At(at: number): number {
     const high = (this.#byte(at + 2) << 16) | (this.#byte(at + 3) << 24);
     return (this.#byte(at) | (this.#byte(at + 1) << 8) | high) >>> 0;
@@ -218,4 +251,18 @@ export class ByteReader {
     this.#at += count;
     return at;
   }
+}
+
+/** With the `u` flag, a surrogate matches only if it is not part of a pair. */
+const LONE_SURROGATE = /\p{Surrogate}/u;
+const LONE_SURROGATES = /\p{Surrogate}/gu;
+
+/** Whether the text has no lone surrogates. Only such text can be encoded as UTF-8. */
+export function isWellFormed(text: string): boolean {
+  return !LONE_SURROGATE.test(text);
+}
+
+/** Replaces each lone surrogate by U+FFFD. */
+export function toWellFormed(text: string): string {
+  return text.replace(LONE_SURROGATES, '\ufffd');
 }

@@ -1,11 +1,11 @@
-/** What every error of this project is: a stable code first, then words for a person, then the cause. */
+/** Base class of all errors of this project: a stable code, a message for humans, and a cause. */
 export class CodedError extends Error {
   override name = 'CodedError';
 
   /**
-   * @param code Stable across releases; programs compare this, never the message.
-   * @param message What was wrong, where, and what to do next. The code is put in front of it.
-   * @param options `cause` keeps the error that led here; `data` is anything a program may want to read.
+   * @param code Stable across releases. Programs should compare the code, never the message.
+   * @param message Says what happened, why, and what to do next. The code is prepended.
+   * @param options `cause` is the underlying error; `data` holds details for programs.
    */
   constructor(
     readonly code: string,
@@ -19,29 +19,29 @@ export class CodedError extends Error {
   readonly data: unknown;
 }
 
-/** A fact of the program itself did not hold. Never caught to go on: the one who sees it stops. */
+/** A bug: an invariant of this program does not hold. Never catch it to continue; stop the component. */
 export class InvariantViolation extends Error {
   override name = 'InvariantViolation';
 }
 
-/** States a fact that must hold; throws {@link InvariantViolation} with `fact` when it does not. */
+/** Throws {@link InvariantViolation} with `fact` if `condition` is false. */
 export function assertInvariant(condition: boolean, fact: string): asserts condition {
   if (!condition) throw new InvariantViolation(fact);
 }
 
-/** Closes a `switch` over a discriminated union: the compiler proves that no case is missing. */
+/** Closes a `switch` over a discriminated union: the compiler proves that every case is handled. */
 export function unreachable(value: never): never {
   throw new InvariantViolation(`unreachable: ${String(value)}`);
 }
 
-/** The words of anything that was thrown. */
-export function messageOf(thrown: unknown): string {
+/** The message of any thrown value. */
+export function getErrorMessage(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
 }
 
-/** The words of anything that was thrown, without the code that a coded error puts in front of its own. */
-export function plainMessage(thrown: unknown): string {
-  const message = messageOf(thrown);
+/** The message of any thrown value, without the code that {@link CodedError} prepends. */
+export function getErrorMessageWithoutCode(thrown: unknown): string {
+  const message = getErrorMessage(thrown);
   const prefix = thrown instanceof CodedError ? `${thrown.code}: ` : '';
   return message.startsWith(prefix) ? message.slice(prefix.length) : message;
 }

@@ -1,14 +1,16 @@
+/** A type that the compiler keeps apart from others of the same shape: a term is not an index. */
+export type Brand<Value, Name extends string> = Value & { readonly __brand: Name };
+
 const FNV_OFFSET = 0x811c9dc5;
 const FNV_PRIME = 0x01000193;
-
-/** FNV-1a over bytes, 32 bits: for names and fingerprints, never for secrets. */
-export function hashBytes(bytes: Uint8Array, seed = FNV_OFFSET): number {
+/** FNV-1a over bytes, 32 bits. For names and fingerprints; not cryptographic. */
+export function hash32(bytes: Uint8Array, seed = FNV_OFFSET): number {
   let hash = seed >>> 0;
   for (const byte of bytes) hash = Math.imul(hash ^ byte, FNV_PRIME) >>> 0;
   return hash;
 }
 
-/** What {@link hashBytes} gives for its UTF-8, where each character is one byte of that. */
+/** Same result as {@link hash32} over the text's UTF-8, without encoding it. `undefined` if the text is not ASCII. */
 function hashAscii(text: string): number | undefined {
   let hash = FNV_OFFSET;
   for (let at = 0; at < text.length; at++) {
@@ -20,12 +22,111 @@ function hashAscii(text: string): number | undefined {
 }
 
 /**
- * The stable ID of a name: the same on every build and platform, for ever, because logs and peers hold it.
- * FNV-1a over UTF-8, then murmur3's finalizer, since FNV alone leaves near names near.
+ * The stable ID of a name. It must never change, on any build or platform, because logs and peers store it. FNV-1a over
+ * UTF-8, then murmur3's finalizer, since FNV alone maps similar names to similar hashes.
  */
 export function stableHash(name: string): number {
-  let hash = hashAscii(name) ?? hashBytes(new TextEncoder().encode(name));
+  let hash = hashAscii(name) ?? hash32(new TextEncoder().encode(name));
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
   return (hash ^ (hash >>> 16)) >>> 0;
 }
+
+const BLOCK_BYTES = 16;
+
+const rotate = (value: number, by: number): number => (value << by) | (value >>> (32 - by));
+
+const C1 = 0x239b961b;
+const C2 = 0xab0e9789;
+const C3 = 0x38b34ae5;
+const C4 = 0xa1e38b93;
+
+const mix1 = (word: number): number => Math.imul(rotate(Math.imul(word, C1), 15), C2);
+const mix2 = (word: number): number => Math.imul(rotate(Math.imul(word, C2), 16), C3);
+const mix3 = (word: number): number => Math.imul(rotate(Math.imul(word, C3), 17), C4);
+const mix4 = (word: number): number => Math.imul(rotate(Math.imul(word, C4), 18), C1);
+
+/**
+ * Hashes bytes to 128 bits, as 32 hexadecimal digits: wide enough to tell different states apart. This is Murmur3's
+ * variant for 32-bit machines, which suits JavaScript's integers. It detects mistakes and divergence but is not
+ * cryptographic: collisions can be constructed.
+ */
+export function hash128(bytes: Uint8Array, seed = 0): string {
+  return new Hasher128(seed).update(bytes).digest();
+}
+
+/** {@link hash128} of bytes that arrive in pieces of any size. */
+export class Hasher128 {
+  /** Four words that cover all full blocks so far. */
+  #h1: number;
+  #h2: number;
+  #h3: number;
+  #h4: number;
+  #length = 0;
+  /** The bytes of an incomplete block, followed by zeros. */
+  readonly #tail = new Uint8Array(BLOCK_BYTES);
+
+  constructor(seed = 0) {
+    [this.#h1, this.#h2, this.#h3, this.#h4] = [seed, seed, seed, seed];
+  }
+
+  update(bytes: Uint8Array): this {
+    const tailLength = this.#length % BLOCK_BYTES;
+    this.#length += bytes.length;
+    let start = 0;
+    if (tailLength > 0) {
+      start = Math.min(BLOCK_BYTES - tailLength, bytes.length);
+      this.#tail.set(bytes.subarray(0, start), tailLength);
+      if (tailLength + start < BLOCK_BYTES) return this;
+      this.#blocks(this.#tail);
+      this.#tail.fill(0);
+    }
+    const end = bytes.length - ((bytes.length - start) % BLOCK_BYTES);
+    this.#blocks(bytes.subarray(start, end));
+    this.#tail.set(bytes.subarray(end));
+    return this;
+  }
+
+  /** Returns the hash of all bytes so far. More may follow. */
+  digest(): string {
+    // The tail is padded with zeros: a word of zeros mixes to zero and changes nothing.
+    const tail = new DataView(this.#tail.buffer);
+    const h1 = this.#h1 ^ mix1(tail.getUint32(0, true)) ^ this.#length;
+    const h2 = this.#h2 ^ mix2(tail.getUint32(4, true)) ^ this.#length;
+    const h3 = this.#h3 ^ mix3(tail.getUint32(8, true)) ^ this.#length;
+    const h4 = this.#h4 ^ mix4(tail.getUint32(12, true)) ^ this.#length;
+    return spread(h1, h2, h3, h4).map(toHex).join('');
+  }
+
+  /** Hashes whole blocks. Uses local variables, because hashing a large state spends all its time in this loop. */
+  #blocks(bytes: Uint8Array): void {
+    let [h1, h2, h3, h4] = [this.#h1, this.#h2, this.#h3, this.#h4];
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    for (let at = 0; at < bytes.length; at += BLOCK_BYTES) {
+      h1 = (Math.imul(rotate(h1 ^ mix1(view.getUint32(at, true)), 19) + h2, 5) + 0x561ccd1b) | 0;
+      h2 = (Math.imul(rotate(h2 ^ mix2(view.getUint32(at + 4, true)), 17) + h3, 5) + 0x0bcaa747) | 0;
+      h3 = (Math.imul(rotate(h3 ^ mix3(view.getUint32(at + 8, true)), 15) + h4, 5) + 0x96cd1c35) | 0;
+      h4 = (Math.imul(rotate(h4 ^ mix4(view.getUint32(at + 12, true)), 13) + h1, 5) + 0x32ac3b17) | 0;
+    }
+    [this.#h1, this.#h2, this.#h3, this.#h4] = [h1, h2, h3, h4];
+  }
+}
+
+/** Makes every bit of each word affect all others. */
+function spread(h1: number, h2: number, h3: number, h4: number): readonly number[] {
+  return addAcross(addAcross([h1, h2, h3, h4]).map(finalize));
+}
+
+/** The first word becomes the sum of all; the sum is added to the others. */
+function addAcross([h1 = 0, h2 = 0, h3 = 0, h4 = 0]: readonly number[]): readonly number[] {
+  const sum = (h1 + h2 + h3 + h4) | 0;
+  return [sum, (h2 + sum) | 0, (h3 + sum) | 0, (h4 + sum) | 0];
+}
+
+function finalize(word: number): number {
+  let hash = Math.imul(word ^ (word >>> 16), 0x85ebca6b);
+  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
+  return (hash ^ (hash >>> 16)) | 0;
+}
+
+const toHex = (word: number): string => (word >>> 0).toString(16).padStart(8, '0');

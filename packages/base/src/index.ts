@@ -1,36 +1,55 @@
 /**
  * # Base
  *
- * The leaf of the house: ids, clocks, randomness, errors, bytes, listeners and logging. It does no I/O, knows no other
- * package, and runs in a browser as it does in Node. Time and randomness are ports here, because everything
- * above must be able to run under a virtual clock and a seed. `binding.ts` with `binding-scope.ts` carries values along
- * the flow of the program (`house-bindings.ts` are our own); `vector-clock.ts` says which of two histories came first.
- * `on-abort.ts` is how a signal is listened to, wherever it may be somebody else's; `follower.ts` keeps up with a state
- * elsewhere by the events that tell its changes.
+ * Building blocks without I/O and without dependencies on other packages. They run in browsers as well as in Node. Time
+ * and randomness are ports, so that everything above can run under a virtual clock and a seed.
+ *
+ * - `errors.ts`: coded errors and invariants. `ports.ts`: `Clock`, `Random` and `Logger`.
+ * - `async.ts`, `events.ts`: promises, timeouts, backoff, listeners and abort signals.
+ * - `bytes.ts`, `hash.ts`, `ordering.ts`: binary encoding, stable hashes, heap and text order.
+ * - `context.ts`: values that follow the flow of control, such as the metadata of the current call.
+ * - `fair-limiter.ts`: shares limited memory among clients. `pending-waits.ts`: lists and logs long waits.
+ * - `vector-clock.ts`: tells which of two histories came first.
  */
-export { type Binding, binding, bindingsHere, unbound, withoutBindings } from './binding.js';
-export type { Brand } from './brand.js';
-export { ByteReader, ByteWriter, MalformedBytes } from './bytes.js';
-export { type Clock, pause, systemClock, type Timer, VirtualClock } from './clock.js';
-export { compareText } from './compare-text.js';
-export { createDeferred, type Deferred } from './deferred.js';
 export {
   assertInvariant,
   CodedError,
+  getErrorMessage,
+  getErrorMessageWithoutCode,
   InvariantViolation,
-  messageOf,
-  plainMessage,
   unreachable,
 } from './errors.js';
-export { EventEmitter, tell } from './event-emitter.js';
-export { type Followed, type FollowedEvents, Follower } from './follower.js';
-export { hashBytes, stableHash } from './hash.js';
-export { Heap } from './heap.js';
-export { CALL_METADATA, CURRENT_MEMBER, IS_LEADER } from './house-bindings.js';
-export { type Logger, type LogLevel, silentLogger, withFields } from './logger.js';
-export { NO_METADATA } from './no-metadata.js';
-export { onAbort } from './on-abort.js';
-export { type Random, seededRandom, systemRandom } from './random.js';
+export {
+  type Clock,
+  createChildLogger,
+  DeadlineTimer,
+  type Logger,
+  type LogLevel,
+  noopLogger,
+  type Random,
+  seededRandom,
+  sleep,
+  systemClock,
+  systemRandom,
+  type Timer,
+  VirtualClock,
+} from './ports.js';
+export { backoff, type BackoffOptions, createDeferred, type Deferred, withTimeout } from './async.js';
+export { emitSafely, EventEmitter, onAbort } from './events.js';
+export { ByteReader, ByteWriter, isWellFormed, MalformedBytes, toWellFormed } from './bytes.js';
+export { type Brand, hash128, hash32, Hasher128, stableHash } from './hash.js';
+export { compareText, Heap } from './ordering.js';
+export {
+  CALL_METADATA,
+  captureContext,
+  type ContextVariable,
+  contextVariable,
+  CURRENT_MEMBER,
+  forbidContext,
+  IS_LEADER,
+  NO_METADATA,
+  runWithoutContext,
+} from './context.js';
+export { FairLimiter, type FairLimiterLimits, type LimiterClientId } from './fair-limiter.js';
+export { describeWait, type PendingWait, PendingWaits, type Wait, type WaitSource } from './pending-waits.js';
 export { type ClockRelation, type EncodedClock, type VectorClock, vectorClock } from './vector-clock.js';
-export { isWellFormed, toWellFormed } from './well-formed.js';
-export { wideHash, WideHasher } from './wide-hash.js';

@@ -1,19 +1,19 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { hashBytes, pause, seededRandom, stableHash, VirtualClock } from '../src/index.js';
+import { hash32, sleep, seededRandom, stableHash, VirtualClock } from '../src/index.js';
 
 describe('stable ids', () => {
   it.each([
     ['', 2_872_998_923],
     ['set', 2_594_095_023],
     ['onKeyInserted', 2_630_008_502],
-  ])('the id of %j is what it was in every release', (name, id) => {
+  ])('the id of %j never changes between releases', (name, id) => {
     expect(stableHash(name)).toBe(id);
   });
 
-  it('are those of the UTF-8, whatever the characters', () => {
+  it('are computed from the UTF-8 bytes of any text', () => {
     const naive = (name: string): number => {
-      let hash = hashBytes(new TextEncoder().encode(name));
+      let hash = hash32(new TextEncoder().encode(name));
       hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
       hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
       return (hash ^ (hash >>> 16)) >>> 0;
@@ -24,7 +24,7 @@ describe('stable ids', () => {
 });
 
 describe('a virtual clock', () => {
-  it('fires what falls due, in order of due time, at its due time', () => {
+  it('fires timers in order, each at its due time', () => {
     const clock = new VirtualClock(100);
     const fired: [string, number][] = [];
     const note = (name: string) => () => fired.push([name, clock.now()]);
@@ -48,21 +48,21 @@ describe('a virtual clock', () => {
     expect(fired).toBe(1);
   });
 
-  it('ends a pause when its time has come, and not before', async () => {
+  it('ends a pause at its due time, not earlier', async () => {
     const clock = new VirtualClock();
-    let isOver = false;
-    const paused = pause(clock, 20).then(() => (isOver = true));
+    let isEnded = false;
+    const paused = sleep(clock, 20).then(() => (isEnded = true));
     clock.advance(19);
     await Promise.resolve();
-    expect(isOver).toBe(false);
+    expect(isEnded).toBe(false);
     clock.advance(1);
     await paused;
-    expect(isOver).toBe(true);
+    expect(isEnded).toBe(true);
   });
 });
 
 describe('seeded randomness', () => {
-  it('is the same for the same seed, another for another, and stays in [0, 1)', () => {
+  it('repeats for the same seed, differs for another seed, and stays in [0, 1)', () => {
     const draw = (seed: number): readonly number[] => {
       const random = seededRandom(seed);
       return Array.from({ length: 1_000 }, () => random());

@@ -1,15 +1,15 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { binding, bindingsHere, withoutBindings } from '../src/index.js';
+import { captureContext, contextVariable, forbidContext } from '../src/index.js';
 
 const turn = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 0));
 
 describe('a binding', () => {
-  it('is its default where nothing is bound', () => {
-    expect(binding('none').get()).toBe('none');
+  it('returns its default if no value is bound', () => {
+    expect(contextVariable('none').get()).toBe('none');
   });
 
   it('follows the flow of the program through promises, timers and callbacks', async () => {
-    const request = binding<string>('none');
+    const request = contextVariable<string>('none');
     const seen: string[] = [];
     await request.run('x', async () => {
       seen.push(request.get());
@@ -30,8 +30,8 @@ describe('a binding', () => {
     expect(request.get()).toBe('none');
   });
 
-  it('nests, and is what it was before where the inner run ends', async () => {
-    const depth = binding(0);
+  it('nests, and restores the outer value after the inner run', async () => {
+    const depth = contextVariable(0);
     await depth.run(1, async () => {
       await depth.run(2, async () => {
         await turn();
@@ -42,8 +42,8 @@ describe('a binding', () => {
     expect(depth.get()).toBe(0);
   });
 
-  it('leaves another binding alone', () => {
-    const [one, other] = [binding('a'), binding('b')];
+  it('does not affect other bindings', () => {
+    const [one, other] = [contextVariable('a'), contextVariable('b')];
     one.run('A', () =>
       other.run('B', () => {
         expect([one.get(), other.get()]).toEqual(['A', 'B']);
@@ -54,12 +54,12 @@ describe('a binding', () => {
   });
 
   it('may be bound to undefined, which is not its default', () => {
-    const maybe = binding<string | undefined>('default');
+    const maybe = contextVariable<string | undefined>('default');
     expect(maybe.run(undefined, () => maybe.get())).toBeUndefined();
   });
 
-  it('is restored by a throw, and gives what the callback gives', async () => {
-    const request = binding('none');
+  it('is restored after a throw, and returns the result of the callback', async () => {
+    const request = contextVariable('none');
     expect(() => request.run('x', () => fail('sync'))).toThrow('sync');
     expect(request.get()).toBe('none');
     const rejected = request.run('y', async () => {
@@ -71,8 +71,8 @@ describe('a binding', () => {
     expect(request.run('z', () => 7)).toBe(7);
   });
 
-  it('does not leak between tasks that run beside each other', async () => {
-    const task = binding(-1);
+  it('does not leak between concurrent tasks', async () => {
+    const task = contextVariable(-1);
     const numbers = Array.from({ length: 100 }, (_, at) => at);
     const seen = await Promise.all(
       numbers.map((number) =>
@@ -86,20 +86,20 @@ describe('a binding', () => {
     expect(task.get()).toBe(-1);
   });
 
-  it('refuses what is no function', () => {
-    expect(() => binding(0, 'DEPTH').run(1, 'x' as never)).toThrow(
-      'InvalidArgument: DEPTH.run: the callback is no function',
+  it('rejects a callback that is not a function', () => {
+    expect(() => contextVariable(0, 'DEPTH').run(1, 'x' as never)).toThrow(
+      'InvalidArgument: DEPTH.run: callback must be a function, got string',
     );
   });
 });
 
-describe('bindings that are kept for later', () => {
-  it('hold for what is called back by others', async () => {
-    const request = binding('none');
-    const here = request.run('x', () => bindingsHere());
+describe('captured bindings', () => {
+  it('apply in callbacks that other code invokes', async () => {
+    const request = contextVariable('none');
+    const here = request.run('x', () => captureContext());
     expect(here(() => request.get())).toBe('x');
     expect(request.run('y', () => here(() => request.get()))).toBe('x');
-    const nothing = bindingsHere();
+    const nothing = captureContext();
     await request.run('z', async () => {
       await turn();
       expect(nothing(() => request.get())).toBe('none');
@@ -108,39 +108,40 @@ describe('bindings that are kept for later', () => {
   });
 });
 
-describe('what must be the same on every node', () => {
-  it('reads no binding of its caller, nor a default', () => {
-    const request = binding('none', 'REQUEST');
-    const read = (): string => withoutBindings('users.set', () => request.get());
-    const words = 'InvalidArgument: REQUEST is read in users.set, where it would be another on every node';
-    expect(read).toThrow(words);
-    expect(() => request.run('x', read)).toThrow(words);
+describe('deterministic code', () => {
+  it('can read neither a binding of its caller nor a default', () => {
+    const request = contextVariable('none', 'REQUEST');
+    const read = (): string => forbidContext('users.set', () => request.get());
+    const message = 'InvalidArgument: REQUEST cannot be read in users.set: its value differs between nodes';
+    expect(read).toThrow(message);
+    expect(() => request.run('x', read)).toThrow(message);
     expect(request.run('x', () => [attempt(read), request.get()])).toEqual([undefined, 'x']);
   });
 
-  it('reads what it has bound itself, and only there', () => {
-    const request = binding('none');
-    withoutBindings('users.set', () => {
+  it('can read its own bindings, only within their scope', () => {
+    const request = contextVariable('none');
+    forbidContext('users.set', () => {
       expect(request.run('inner', () => request.get())).toBe('inner');
       expect(() => request.get()).toThrow('InvalidArgument');
-      withoutBindings('another', () => expect(() => request.get()).toThrow('another'));
+      forbidContext('another', () => expect(() => request.get()).toThrow('another'));
       expect(() => request.get()).toThrow('users.set');
     });
     expect(request.get()).toBe('none');
   });
 });
 
-describe('where there is no async context', () => {
+describe('without an async context', () => {
   afterEach(() => {
     vi.unstubAllGlobals();
     vi.resetModules();
   });
 
-  it('a binding lasts as long as the synchronous part, and then is the default, never another one’s', async () => {
+  it('a binding lasts as long as the synchronous part, then returns to its default and never leaks', async () => {
     vi.stubGlobal('process', undefined);
     vi.resetModules();
-    const page = await import('../src/index.js');
-    const request = page.binding('none');
+    // The source, because Node does not load a built file twice.
+    const page = await vi.importActual<{ contextVariable: typeof contextVariable }>('../src/context.ts');
+    const request = page.contextVariable('none');
     const seen: string[] = [];
     const tasks = ['x', 'y'].map((name) =>
       request.run(name, async () => {
@@ -159,8 +160,8 @@ describe('where there is no async context', () => {
   });
 });
 
-function fail(words: string): never {
-  throw new Error(words);
+function fail(message: string): never {
+  throw new Error(message);
 }
 
 function attempt<Result>(callback: () => Result): Result | undefined {

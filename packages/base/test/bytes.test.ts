@@ -24,7 +24,7 @@ describe('bytes', () => {
     );
   });
 
-  it('a declared length beyond the end takes no memory', () => {
+  it('a declared length beyond the end allocates no memory', () => {
     const lie = new ByteWriter().u32(0xffff_ffff).finish();
     expect(() => new ByteReader(lie).bytes()).toThrow(MalformedBytes);
   });
@@ -38,7 +38,7 @@ describe('bytes', () => {
     expect(() => new ByteReader(bytes).text()).toThrow('not UTF-8');
   });
 
-  it('bytes behind the end are refused', () => {
+  it('trailing bytes are rejected', () => {
     expect(() => new ByteReader(new Uint8Array(3)).end()).toThrow('3 bytes too many');
   });
 });

@@ -13,7 +13,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('keep'), modulus: fc.integer({ min: 2, max: 5 }) }) },
 );
 
-it('gives what a sorted list would give, whatever is pushed, taken and dropped between', () => {
+it('behaves like a sorted list under random insertions and removals', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const heap = new Heap<{ readonly rank: number; readonly number: number }>(

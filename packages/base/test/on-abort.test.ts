@@ -3,11 +3,11 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import { onAbort } from '../src/index.js';
 
 let controller: AbortController;
-let heard: string[];
+let received: string[];
 
 beforeEach(() => {
   controller = new AbortController();
-  heard = [];
+  received = [];
 });
 
 afterEach(() => expect(listenerCount()).toBe(0));
@@ -16,73 +16,73 @@ function listenerCount(): number {
   return getEventListeners(controller.signal, 'abort').length;
 }
 
-function hear(name: string): () => void {
-  return onAbort(controller.signal, () => heard.push(name));
+function receive(name: string): () => void {
+  return onAbort(controller.signal, () => received.push(name));
 }
 
 describe('onAbort', () => {
-  it('tells everyone once, in the order in which they came', () => {
-    for (const name of ['a', 'b', 'c']) hear(name);
-    expect(heard).toEqual([]);
+  it('calls each listener once, in registration order', () => {
+    for (const name of ['a', 'b', 'c']) receive(name);
+    expect(received).toEqual([]);
     controller.abort();
     controller.abort();
-    expect(heard).toEqual(['a', 'b', 'c']);
+    expect(received).toEqual(['a', 'b', 'c']);
   });
 
-  it('tells who comes too late at once, and who waits without a signal never', () => {
+  it('calls a listener immediately if the signal has aborted, and never without a signal', () => {
     controller.abort();
-    const leave = hear('late');
-    expect(heard).toEqual(['late']);
+    const leave = receive('late');
+    expect(received).toEqual(['late']);
     leave();
-    onAbort(undefined, () => heard.push('never'))();
-    expect(heard).toEqual(['late']);
+    onAbort(undefined, () => received.push('never'))();
+    expect(received).toEqual(['late']);
   });
 
-  it('tells nobody who has left, however often they leave, and leaves nothing on the signal then', () => {
-    const listener = (): unknown => heard.push('same');
+  it('skips removed listeners, allows repeated removal, and detaches from the signal', () => {
+    const listener = (): unknown => received.push('same');
     const leaves = [onAbort(controller.signal, listener), onAbort(controller.signal, listener)];
     leaves[0]?.();
     leaves[0]?.();
     expect(listenerCount()).toBe(1);
     leaves[1]?.();
     expect(listenerCount()).toBe(0);
-    hear('again');
+    receive('again');
     controller.abort();
-    expect(heard).toEqual(['again']);
+    expect(received).toEqual(['again']);
   });
 
-  it('tells nobody who leaves while others are told, and who comes then at once', () => {
+  it('during an abort, skips removed listeners and calls new ones immediately', () => {
     const leaves: (() => void)[] = [];
     onAbort(controller.signal, () => {
       for (const leave of leaves) leave();
-      hear('new');
+      receive('new');
     });
-    leaves.push(hear('left'));
-    hear('stayed');
+    leaves.push(receive('left'));
+    receive('stayed');
     controller.abort();
-    expect(heard).toEqual(['new', 'stayed']);
+    expect(received).toEqual(['new', 'stayed']);
   });
 
-  it('lets an error of one surface, and tells the others', () => {
+  it('surfaces the error of a listener, and still calls the others', () => {
     const tasks: (() => void)[] = [];
     vi.stubGlobal('queueMicrotask', (task: () => void) => tasks.push(task));
     onTestFinished(() => void vi.unstubAllGlobals());
     onAbort(controller.signal, () => {
       throw new Error('mine');
     });
-    hear('other');
+    receive('other');
     controller.abort();
-    expect(heard).toEqual(['other']);
+    expect(received).toEqual(['other']);
     expect(tasks).toHaveLength(1);
     expect(tasks[0]).toThrow('mine');
   });
 
-  it('has one listener on a signal, however many wait: Node warns of more than ten', async () => {
+  it('adds a single listener to the signal, because Node warns above ten', async () => {
     const warnings: Error[] = [];
     const note = (warning: Error): unknown => warnings.push(warning);
     process.on('warning', note);
     onTestFinished(() => void process.off('warning', note));
-    const leaves = Array.from({ length: 100 }, (_, at) => hear(String(at)));
+    const leaves = Array.from({ length: 100 }, (_, at) => receive(String(at)));
     expect(listenerCount()).toBe(1);
     for (const leave of leaves) leave();
     await new Promise((resolve) => void setImmediate(resolve));

@@ -4,19 +4,19 @@ import { type ClockRelation, type VectorClock, vectorClock } from '../src/index.
 
 const { compare, decode, encode, increment, merge } = vectorClock;
 
-/** Few names, so that clocks meet; some that an object would take for its own; zeros among the counts. */
+/** Few names, so that clocks overlap. Includes built-in property names and counts of zero. */
 const NODES = ['a', 'b', 'c', '__proto__', 'constructor', ''];
 const clocks: fc.Arbitrary<VectorClock> = fc
   .uniqueArray(fc.constantFrom(...NODES), { maxLength: NODES.length })
   .chain((nodes) => fc.tuple(...nodes.map((node) => fc.tuple(fc.constant(node), fc.nat({ max: 3 })))))
   .map((entries) => new Map(entries));
 
-/** A history as the set of all its events: what a clock is a shorthand for. */
-const historyOf = (clock: VectorClock): ReadonlySet<string> =>
+/** The set of events that a clock summarises. */
+const getHistory = (clock: VectorClock): ReadonlySet<string> =>
   new Set([...clock].flatMap(([node, count]) => Array.from({ length: count }, (_, at) => `${at}:${node}`)));
 
 function naiveCompare(one: VectorClock, other: VectorClock): ClockRelation {
-  const [mine, theirs] = [historyOf(one), historyOf(other)];
+  const [mine, theirs] = [getHistory(one), getHistory(other)];
   const isWithin = [...mine].every((event) => theirs.has(event));
   const contains = [...theirs].every((event) => mine.has(event));
   if (isWithin && contains) return 'equal';
@@ -38,16 +38,16 @@ describe('a vector clock', () => {
     );
   });
 
-  it('merges to the union of the histories, and stands to others as they do', () => {
+  it('merges and compares like the set of events in its history', () => {
     fc.assert(
       fc.property(clocks, clocks, (one, two) => {
-        expect(historyOf(merge(one, two))).toEqual(new Set([...historyOf(one), ...historyOf(two)]));
+        expect(getHistory(merge(one, two))).toEqual(new Set([...getHistory(one), ...getHistory(two)]));
         expect(compare(one, two)).toBe(naiveCompare(one, two));
       }),
     );
   });
 
-  it('stands to another in one way only, seen from both ends', () => {
+  it('has exactly one relation to another clock, consistent in both directions', () => {
     const seenFromTheOther = { equal: 'equal', before: 'after', after: 'before', concurrent: 'concurrent' };
     fc.assert(
       fc.property(clocks, clocks, (one, two) => {
@@ -57,18 +57,18 @@ describe('a vector clock', () => {
     );
   });
 
-  it('is before itself with one more event, of whatever node', () => {
+  it('precedes a copy with one more event of any node', () => {
     fc.assert(
       fc.property(clocks, fc.constantFrom(...NODES), (clock, node) => {
         const next = increment(clock, node);
         expect(next.get(node)).toBe((clock.get(node) ?? 0) + 1);
         expect(compare(clock, next)).toBe('before');
-        expect(historyOf(next).size).toBe(historyOf(clock).size + 1);
+        expect(getHistory(next).size).toBe(getHistory(clock).size + 1);
       }),
     );
   });
 
-  it('takes a missing node for one that has counted zero', () => {
+  it('treats a missing node as a count of zero', () => {
     expect(compare(new Map([['a', 0]]), vectorClock.zero)).toBe('equal');
     same(
       new Map([
@@ -79,7 +79,7 @@ describe('a vector clock', () => {
     );
   });
 
-  it('changes nothing that it is given', () => {
+  it('does not modify its arguments', () => {
     const one = Object.freeze(new Map([['a', 1]]));
     const other = new Map([['b', 2]]);
     merge(one, other);
@@ -88,7 +88,7 @@ describe('a vector clock', () => {
     expect(vectorClock.zero).not.toBe(vectorClock.zero);
   });
 
-  it('is encoded alike exactly when it is equal, and comes back', () => {
+  it('has the same encoding exactly when it is equal, and survives a round trip', () => {
     fc.assert(
       fc.property(clocks, clocks, (one, two) => {
         const isAlike = JSON.stringify(encode(one)) === JSON.stringify(encode(two));
@@ -98,33 +98,45 @@ describe('a vector clock', () => {
     );
   });
 
-  it('keeps a node named __proto__ as it does any other', () => {
+  it('treats a node named __proto__ like any other', () => {
     const clock = increment(increment(vectorClock.zero, '__proto__'), '__proto__');
     expect(encode(clock)).toEqual([['__proto__', 2]]);
     expect(Object.getPrototypeOf(clock)).toBe(Map.prototype);
   });
 
   it.each<readonly [string, () => unknown, RegExp]>([
-    ['a record', () => merge({ a: 1 } as never, vectorClock.zero), /{"a":1} is no map of counts/],
-    ['nothing', () => compare(vectorClock.zero, undefined as never), /undefined is no map/],
-    ['a negative count', () => encode(new Map([['a', -1]])), /-1 is no count of node a/],
-    ['a fraction', () => decode([['a', 0.5]]), /0.5 is no count of node a/],
-    ['a count past what is exact', () => increment(new Map([['a', 2 ** 53 - 1]]), 'a'), /no count of node a/],
-    ['a number for a node', () => increment(vectorClock.zero, 1 as never), /1 is no name of a node/],
-    ['a key that is no name', () => encode(new Map([[1, 1]]) as never), /1 is no name of a node/],
     [
-      'a node that comes twice',
+      'a record',
+      () => merge({ a: 1 } as never, vectorClock.zero),
+      /must be a Map of counts by node, got {"a":1}/,
+    ],
+    [
+      'nothing',
+      () => compare(vectorClock.zero, undefined as never),
+      /must be a Map of counts by node, got undefined/,
+    ],
+    ['a negative count', () => encode(new Map([['a', -1]])), /count of node a must be an integer .*, got -1/],
+    ['a fraction', () => decode([['a', 0.5]]), /count of node a must be an integer .*, got 0.5/],
+    [
+      'a count that is not a safe integer',
+      () => increment(new Map([['a', 2 ** 53 - 1]]), 'a'),
+      /count of node a must be an integer/,
+    ],
+    ['a number for a node', () => increment(vectorClock.zero, 1 as never), /name must be a string, got 1/],
+    ['a key that is not a name', () => encode(new Map([[1, 1]]) as never), /name must be a string, got 1/],
+    [
+      'a duplicate node',
       () =>
         decode([
           ['a', 1],
           ['a', 2],
         ]),
-      /node a comes twice/,
+      /duplicate node a/,
     ],
-    ['a triple', () => decode([['a', 1, 2]]), /\["a",1,2\] is no pair/],
-    ['an object to decode', () => decode({ a: 1 }), /is no array/],
-  ])('refuses %s by name', (_what, call, words) => {
-    expect(call).toThrow(words);
+    ['a triple', () => decode([['a', 1, 2]]), /must be \[node, count\], got \["a",1,2\]/],
+    ['an object to decode', () => decode({ a: 1 }), /must be an array/],
+  ])('rejects %s with a specific message', (_what, call, message) => {
+    expect(call).toThrow(message);
     expect(call).toThrow(/^InvalidArgument: /);
   });
 });

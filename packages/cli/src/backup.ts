@@ -1,44 +1,41 @@
-import { messageOf } from '@decoraft/base';
-import { takeBackup } from '@decoraft/server';
+import { getErrorMessage } from '@decoraft/base';
+import { restoreBackup, type RestoreResult, takeBackup } from '@decoraft/server';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { checkAddress } from './operator/address.js';
-import { ByteProgress } from './operator/byte-progress.js';
-import { describeBackup } from './operator/describe-backup.js';
-import { Interrupted, interruptionOf } from './operator/interruptible.js';
-import { number } from './operator/words.js';
-import { EXIT, type ExitCode, type Terminal, UsageError } from './terminal.js';
+import { describeBackup } from './inspect.js';
+import { ByteProgress, checkAddress, createInterruptSignal, formatNumber, Interrupted } from './output.js';
+import { EXIT, type ExitCode, type Terminal, UsageError } from './run.js';
 
-/** `decoraft backup`: a consistent snapshot of a running cluster, as a file. */
-export const backupVerb = {
+/** `decoraft backup`: writes a consistent snapshot of a running cluster to a file. */
+export const backupCommand = {
   help: [
     'Usage: decoraft backup --from HOST:PORT[,HOST:PORT…] --to FILE',
     '',
-    'Takes a backup of a running cluster: everything that was acknowledged to anyone before this command was given. The',
-    'cluster goes on meanwhile. Any member serves it; the addresses are tried one after the other.',
+    'Backs up a running cluster without interrupting it. The backup contains every command that was acknowledged before',
+    'this command started. Any member can serve it; the addresses are tried in order.',
     '',
-    'FILE is there whole, flushed and compared with its checksum, or not at all; one that is there is not overwritten.',
-    'Ctrl+C leaves nothing behind. `decoraft inspect FILE --verify` looks at it again, `decoraft restore` makes a new',
-    'cluster of it.',
+    'FILE appears only when it is complete, flushed and verified. An existing file is never overwritten, and Ctrl+C leaves',
+    'no partial file. Verify a backup again with `decoraft inspect FILE --verify`, and create a new cluster from it with',
+    '`decoraft restore`.',
     '',
-    '  --from HOST:PORT,…   Members of the cluster.',
-    '  --to FILE            Where the backup goes.',
-    '  --group NAME         The Raft group, where a server hosts several.',
+    '  --from HOST:PORT,…   Addresses of cluster members.',
+    '  --to FILE            The file to write.',
+    '  --group NAME         The Raft group, if the server hosts several.',
     '',
-    'Exits with 0 when the backup is there, 1 when it is not, 2 when the command was not understood.',
+    'Exits with 0 on success, 1 on failure, 2 for invalid arguments.',
   ].join('\n'),
-  run,
+  run: runBackup,
 };
 
-interface Parsed {
+interface BackupArguments {
   readonly from: readonly string[];
-  /** As it was given. */
+  /** As given on the command line. */
   readonly to: string;
   readonly group: string | undefined;
 }
 
-async function run(args: readonly string[], terminal: Terminal): Promise<ExitCode> {
-  const { from, group, to } = parse(args);
+async function runBackup(args: readonly string[], terminal: Terminal): Promise<ExitCode> {
+  const { from, group, to } = parseBackupArguments(args);
   let progress: ByteProgress | undefined;
   let servedBy: string | undefined;
   try {
@@ -46,11 +43,11 @@ async function run(args: readonly string[], terminal: Terminal): Promise<ExitCod
       from,
       to: resolve(terminal.cwd, to),
       ...(group !== undefined && { group }),
-      signal: interruptionOf(terminal),
+      signal: createInterruptSignal(terminal),
       onProgress: ({ address, description: { dataBytes, index }, doneBytes }) => {
         if (address !== servedBy || !progress) {
           terminal.printOver?.('');
-          terminal.print(`${address} serves entries up to ${number(index)}`);
+          terminal.print(`${address} sends all entries up to ${formatNumber(index)}`);
           progress = new ByteProgress(terminal, 'backup');
         }
         servedBy = address;
@@ -59,30 +56,127 @@ async function run(args: readonly string[], terminal: Terminal): Promise<ExitCod
     });
     terminal.printOver?.('');
     for (const line of describeBackup(to, description)) terminal.print(line);
-    terminal.print('Written, flushed, read back, and compared with its checksum.');
+    terminal.print('The backup was flushed to disk and verified.');
     return EXIT.done;
   } catch (error) {
     terminal.printOver?.('');
     if (!(error instanceof Interrupted)) throw error;
-    terminal.printError('decoraft: interrupted; there is no backup');
+    terminal.printError('decoraft: interrupted; no backup was written');
     return EXIT.failed;
   }
 }
 
-function parse(args: readonly string[]): Parsed {
-  const { from, group, to } = split(args);
-  if (!from) throw new UsageError('backup needs --from, the addresses of members');
-  if (!to) throw new UsageError('backup needs --to, the file to write');
-  return { from: from.split(',').map((address) => checkAddress('each of --from', address)), to, group };
+function parseBackupArguments(args: readonly string[]): BackupArguments {
+  const { from, group, to } = parseBackupOptions(args);
+  if (!from) throw new UsageError('backup: --from is required: addresses of cluster members');
+  if (!to) throw new UsageError('backup: --to is required: the file to write');
+  return { from: from.split(',').map((address) => checkAddress('--from', address)), to, group };
 }
 
-function split(args: readonly string[]) {
+function parseBackupOptions(args: readonly string[]) {
   try {
     return parseArgs({
       args: [...args],
       options: { from: { type: 'string' }, to: { type: 'string' }, group: { type: 'string' } },
     }).values;
   } catch (error) {
-    throw new UsageError(`backup: ${messageOf(error)}`, { cause: error });
+    throw new UsageError(`backup: ${getErrorMessage(error)}`, { cause: error });
+  }
+}
+
+/** `decoraft restore`: creates the first node of a new cluster from a backup. */
+export const restoreCommand = {
+  help: [
+    'Usage: decoraft restore FILE --to DIR --id ID --address HOST:PORT',
+    '',
+    'Creates the data directory of the first node of a NEW cluster, with a new cluster id and the machines of the backup.',
+    'Start the node as usual; other nodes join it with empty directories. The old cluster is not affected and can keep',
+    'running: members of different clusters ignore each other.',
+    '',
+    'Sessions and subscriptions are not restored: clients of the old cluster get SessionExpired. The log begins at an index',
+    'far above that of the backup, so that entries of the two clusters cannot be confused.',
+    '',
+    'DIR must be empty or not exist. It appears only when it is complete, flushed and verified; Ctrl+C leaves no partial',
+    'directory. Restore only one node: the others receive all data from it.',
+    '',
+    '  --to DIR              The data directory of the first node.',
+    '  --id ID               The id of the node.',
+    '  --address HOST:PORT   The address of the node.',
+    '',
+    'Exits with 0 on success, 1 on failure, 2 for invalid arguments.',
+  ].join('\n'),
+  run: runRestore,
+};
+
+interface RestoreArguments {
+  /** As given on the command line. */
+  readonly file: string;
+  readonly to: string;
+  readonly id: string;
+  readonly address: string;
+}
+
+async function runRestore(args: readonly string[], terminal: Terminal): Promise<ExitCode> {
+  const { address, file, id, to } = parseRestoreArguments(args);
+  const progress = new Map<string, ByteProgress>();
+  try {
+    const restored = await restoreBackup({
+      file: resolve(terminal.cwd, file),
+      directory: resolve(terminal.cwd, to),
+      id,
+      address,
+      signal: createInterruptSignal(terminal),
+      onProgress: ({ doneBytes, step, totalBytes }) => {
+        // Each step measures its own speed.
+        const shown = progress.get(step) ?? new ByteProgress(terminal, step);
+        progress.set(step, shown);
+        shown.show(doneBytes, totalBytes);
+      },
+    });
+    terminal.printOver?.('');
+    printRestored(restored, { address, file, id, to }, terminal);
+    return EXIT.done;
+  } catch (error) {
+    terminal.printOver?.('');
+    if (!(error instanceof Interrupted)) throw error;
+    terminal.printError('decoraft: interrupted; nothing was restored');
+    return EXIT.failed;
+  }
+}
+
+function printRestored(
+  { backup, clusterId, index }: RestoreResult,
+  { address, file, id, to }: RestoreArguments,
+  { print }: Terminal,
+): void {
+  for (const line of describeBackup(file, backup)) print(line);
+  print('');
+  print(`Restored ${to} as the new cluster ${clusterId}. Its log begins after entry ${formatNumber(index)}.`);
+  print(
+    `Start node ${id} on it with the peers { ${id}: '${address}' }. Other nodes join it with empty directories.`,
+  );
+}
+
+function parseRestoreArguments(args: readonly string[]): RestoreArguments {
+  const { positionals, values } = parseRestoreOptions(args);
+  const [file, ...rest] = positionals;
+  if (file === undefined) throw new UsageError('restore: the backup file is required');
+  if (rest.length > 0) throw new UsageError(`restore: takes one file, got ${positionals.join(', ')}`);
+  const { address, id, to } = values;
+  if (!to) throw new UsageError('restore: --to is required: the data directory to create');
+  if (!id) throw new UsageError('restore: --id is required: the id of the first node');
+  if (!address) throw new UsageError('restore: --address is required: the address of the first node');
+  return { file, to, id, address: checkAddress('--address', address) };
+}
+
+function parseRestoreOptions(args: readonly string[]) {
+  try {
+    return parseArgs({
+      args: [...args],
+      allowPositionals: true,
+      options: { to: { type: 'string' }, id: { type: 'string' }, address: { type: 'string' } },
+    });
+  } catch (error) {
+    throw new UsageError(`restore: ${getErrorMessage(error)}`, { cause: error });
   }
 }

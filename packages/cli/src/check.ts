@@ -1,36 +1,139 @@
-import { messageOf } from '@decoraft/base';
-import { type Comparison, compareWith, lockPathOf, LockSyntaxError } from '@decoraft/codegen';
-import { existsSync } from 'node:fs';
+import { getErrorMessage } from '@decoraft/base';
+import {
+  type Change,
+  compareWith,
+  type Comparison,
+  findLockPath,
+  LOCK_FILE_NAME,
+  LockSyntaxError,
+  type Verdict,
+  VERDICTS,
+} from '@decoraft/codegen';
+import { spawnSync } from 'node:child_process';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { describeChanges } from './changes-text.js';
-import { readReleasedLock } from './released-lock.js';
 import { reportProblems } from './report.js';
-import { EXIT, type ExitCode, type Terminal, UsageError } from './terminal.js';
+import { EXIT, type ExitCode, type Terminal, UsageError } from './run.js';
 
-/** `decoraft check`: what a change does to the logs and clients of what was released. */
-export const checkVerb = {
+/** Describes changes line by line: breaking ones with reason and remedy, safe ones briefly. */
+export function describeChanges({ changes, classCount }: Comparison, against: string): readonly string[] {
+  const sections = VERDICTS.toReversed().flatMap((verdict) => {
+    const own = changes.filter((change) => change.verdict === verdict);
+    if (own.length === 0) return [];
+    return [
+      verdict,
+      ...own.flatMap((change) => (verdict === 'safe' ? describeSafe(change) : describeBreaking(change))),
+      '',
+    ];
+  });
+  return [...sections, createSummary(changes, classCount, against)];
+}
+
+function describeSafe({ after, before, rule, subject }: Change): readonly string[] {
+  return [`  ${subject}  ${rule}`, ...formatSides(before, after)];
+}
+
+function describeBreaking({ after, before, details, remedy, rule, subject, why }: Change): readonly string[] {
+  return [
+    `  ${subject}  ${rule}: ${why}.`,
+    ...formatSides(before, after),
+    ...details.map((detail) => `      ${detail}`),
+    ...(remedy === undefined ? [] : [`    → ${remedy}`]),
+  ];
+}
+
+function formatSides(before: string | undefined, after: string | undefined): readonly string[] {
+  return [
+    ...(before === undefined ? [] : [`    - ${before}`]),
+    ...(after === undefined || after === before ? [] : [`    + ${after}`]),
+  ];
+}
+
+function createSummary(changes: readonly Change[], classCount: number, against: string): string {
+  const counted = VERDICTS.toReversed().flatMap((verdict) => {
+    const count = changes.filter((change) => change.verdict === verdict).length;
+    return count === 0 ? [] : [`${count} ${count === 1 ? verdict : PLURAL[verdict]}`];
+  });
+  const classes = `${classCount} class${classCount === 1 ? '' : 'es'}`;
+  return `${classes} against ${against}: ${counted.length === 0 ? 'nothing changed' : counted.join(', ')}.`;
+}
+
+const PLURAL: Readonly<Record<Verdict, string>> = {
+  safe: 'safe',
+  'breaks clients': 'break clients',
+  'breaks the log': 'break the log',
+};
+
+/**
+ * Reads the lock file of a release.
+ *
+ * @param against A file, or a git revision: `main`, `v1.2.0`, `HEAD~3`.
+ * @param places `cwd` resolves relative file paths; `directory` contains the current lock.
+ * @throws UsageError if the file or revision does not exist, or the revision has no lock.
+ */
+export function readReleasedLock(
+  against: string,
+  { cwd, directory }: { readonly cwd: string; readonly directory: string },
+): string {
+  const path = resolve(cwd, against);
+  if (existsSync(path) && statSync(path).isFile()) return readFileSync(path, 'utf8');
+  return readLockFromGit(against, directory);
+}
+
+function readLockFromGit(reference: string, directory: string): string {
+  if (reference === '' || reference.startsWith('-')) {
+    throw new UsageError(`--against ${reference}: must be a file, or a branch, tag or commit of git`);
+  }
+  const commit = git(directory, [
+    'rev-parse',
+    '--verify',
+    '--quiet',
+    '--end-of-options',
+    `${reference}^{commit}`,
+  ]);
+  if (commit === undefined) {
+    throw new UsageError(`--against ${reference}: neither a file nor a git revision`);
+  }
+  const lock = git(directory, ['show', `${commit.trim()}:./${LOCK_FILE_NAME}`]);
+  if (lock === undefined) {
+    throw new UsageError(
+      `--against ${reference}: has no ${LOCK_FILE_NAME}; run \`decoraft generate\` and commit the file first`,
+    );
+  }
+  return lock;
+}
+
+/** Returns the output of git, or `undefined` if git fails. */
+function git(cwd: string, args: readonly string[]): string | undefined {
+  const { error, status, stdout } = spawnSync('git', args, { cwd, encoding: 'utf8', maxBuffer: 1 << 28 });
+  if (error) throw new UsageError(`--against needs git: ${getErrorMessage(error)}`, { cause: error });
+  return status === 0 ? stdout : undefined;
+}
+
+/** `decoraft check`: compares the classes with a released lock file. */
+export const checkCommand = {
   help: [
     'Usage: decoraft check [globs…] --against REF [options]',
     '',
-    'Compares the classes as they are now with the decoraft.lock.json of what was released, and sorts what has changed:',
-    'what is safe; what breaks clients that were generated before; what breaks the log, so that old entries or snapshots',
-    'could not be replayed. Without globs it reads what `generate` reads, and all that either lock names. Writes nothing.',
+    'Compares the current classes with the decoraft.lock.json of a release, and classifies each change: safe, breaks',
+    'existing clients, or breaks the log, so that old entries or snapshots can no longer be replayed. Without globs, reads',
+    'the same files as `generate`, and all files that either lock names. Writes nothing.',
     '',
-    '  --against REF     What was released: a branch, tag or commit of git that has the lock, or a file.',
-    '  --allow clients   Be content with what breaks clients only, such as in a major release.',
+    '  --against REF     The release: a branch, tag or commit of git that contains the lock, or a lock file.',
+    '  --allow clients   Accept changes that break only clients, for example in a major release.',
     '  --json            Print the changes as JSON.',
     '  --tsconfig FILE   Read compiler options from FILE, as for `generate`.',
     '',
-    'Exits with 0 when all is safe, 1 when something breaks or the classes have problems, 2 when the command was not',
-    'understood or there is nothing to compare with. docs/evolution.md has each rule with its remedy.',
+    'Exits with 0 if all changes are safe, 1 if a change breaks something or the classes have problems, 2 for invalid',
+    'arguments or if REF has no lock. docs/reference/changes.md lists all rules.',
   ].join('\n'),
   run,
 };
 
 async function run(args: readonly string[], terminal: Terminal): Promise<ExitCode> {
   const { against, isAllowed, isJson, patterns, tsconfig } = parse(args, terminal.cwd);
-  const lockPath = lockPathOf(terminal.cwd);
+  const lockPath = findLockPath(terminal.cwd);
   const text = readReleasedLock(against, { cwd: terminal.cwd, directory: dirname(lockPath) });
   const comparison = compare(text, against, {
     cwd: terminal.cwd,
@@ -52,18 +155,21 @@ function compare(text: string, against: string, options: Parameters<typeof compa
     return compareWith(text, options);
   } catch (error) {
     if (!(error instanceof LockSyntaxError)) throw error;
-    throw new UsageError(`--against ${against}: the lock ${error.message}`, { cause: error });
+    throw new UsageError(`--against ${against}: invalid lock: ${error.message}`, { cause: error });
   }
 }
 
 function parse(args: readonly string[], cwd: string) {
   const { values, positionals: patterns } = parseArguments(args);
   const { against, allow, json: isJson, tsconfig } = values;
-  if (against === undefined) throw new UsageError('check: say with what to compare: --against main');
+  if (against === undefined)
+    throw new UsageError(
+      'check: --against is required: a branch, tag, commit or lock file, e.g. --against main',
+    );
   if (allow !== undefined && allow !== 'clients')
-    throw new UsageError(`--allow ${allow}: only clients may be allowed`);
+    throw new UsageError(`--allow must be 'clients', got '${allow}'`);
   if (tsconfig !== undefined && !existsSync(resolve(cwd, tsconfig))) {
-    throw new UsageError(`there is no ${tsconfig} (--tsconfig)`);
+    throw new UsageError(`--tsconfig ${tsconfig}: the file does not exist`);
   }
   const allowed = new Set(['safe', ...(allow === 'clients' ? ['breaks clients'] : [])]);
   const isAllowed = (verdict: string): boolean => allowed.has(verdict);
@@ -83,6 +189,6 @@ function parseArguments(args: readonly string[]) {
       },
     });
   } catch (error) {
-    throw new UsageError(`check: ${messageOf(error)}`, { cause: error });
+    throw new UsageError(`check: ${getErrorMessage(error)}`, { cause: error });
   }
 }

@@ -1,26 +1,25 @@
-import { messageOf } from '@decoraft/base';
+import { getErrorMessage } from '@decoraft/base';
 import { DEFAULT_PATTERNS, generateReference } from '@decoraft/codegen';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, relative, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { describeDifference } from './difference.js';
-import { reportProblems } from './report.js';
-import { EXIT, type ExitCode, type Terminal, UsageError } from './terminal.js';
+import { describeDifference, reportProblems } from './report.js';
+import { EXIT, type ExitCode, type Terminal, UsageError } from './run.js';
 
-/** `decoraft docs`: a reference of all machines and services. */
-export const docsVerb = {
+/** `decoraft docs`: writes a reference of all machines and services. */
+export const docsCommand = {
   help: [
     'Usage: decoraft docs [globs…] [options]',
     '',
-    'Writes a reference of all machines and services in Markdown: their operations with signatures, what they say in',
-    'comments, and their types. The same sources give the same text.',
-    `Without globs it reads ${DEFAULT_PATTERNS.join(', ')}, outside of node_modules, dist and generated.`,
+    'Writes a Markdown reference of all machines and services: operations with their signatures and comments, and types.',
+    'The output depends only on the sources.',
+    `Without globs, reads ${DEFAULT_PATTERNS.join(', ')}, except in node_modules, dist and generated.`,
     '',
-    '  --out FILE        Where to write. By default it is printed.',
-    '  --check           Write nothing; exit with 1 if FILE is not as it would be written.',
+    '  --out FILE        Write to FILE. Default: standard output.',
+    '  --check           Write nothing; exit with 1 if FILE is stale.',
     '  --tsconfig FILE   Read compiler options from FILE, as `decoraft generate` does.',
     '',
-    'Exits with 0 when all is well, 1 for problems or a stale file, 2 when the command was not understood.',
+    'Exits with 0 on success, 1 for problems or a stale file, 2 for invalid arguments.',
   ].join('\n'),
   run,
 };
@@ -30,7 +29,7 @@ async function run(args: readonly string[], terminal: Terminal): Promise<ExitCod
   const { out, check, tsconfig } = values;
   if (check && out === undefined) throw new UsageError('docs: --check needs --out FILE');
   if (tsconfig !== undefined && !existsSync(resolve(terminal.cwd, tsconfig))) {
-    throw new UsageError(`there is no ${tsconfig} (--tsconfig)`);
+    throw new UsageError(`--tsconfig ${tsconfig}: the file does not exist`);
   }
   const path = resolve(terminal.cwd, out ?? 'reference.md');
   const options = { cwd: terminal.cwd, patterns, ...(tsconfig === undefined ? {} : { tsconfig }) };
@@ -75,6 +74,6 @@ function parse(args: readonly string[]) {
       },
     });
   } catch (error) {
-    throw new UsageError(`docs: ${messageOf(error)}`, { cause: error });
+    throw new UsageError(`docs: ${getErrorMessage(error)}`, { cause: error });
   }
 }

@@ -1,23 +1,24 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { EXIT, type ExitCode, type Terminal, UsageError } from './terminal.js';
+import { EXIT, type ExitCode, type Terminal, UsageError } from './run.js';
 
-/** `decoraft explain`: what stands in docs/problems.md of a code. */
-export const explainVerb = {
+/** `decoraft explain`: prints the entry of a code from docs/reference. */
+export const explainCommand = {
   help: [
     'Usage: decoraft explain [CODE]',
     '',
-    'Says what a problem of the generator means and why it is refused, with a wrong and a right example.',
-    'Without a code it lists them all.',
+    'Explains a problem reported by `decoraft generate`, with a wrong and a right example, or a change reported by',
+    '`decoraft check`. Without a code it lists all codes.',
     '',
-    'Exits with 0, or with 2 when there is no such code.',
+    'Exits with 0, or with 2 if the code does not exist.',
   ].join('\n'),
   run,
 };
 
 async function run(args: readonly string[], terminal: Terminal): Promise<ExitCode> {
   const [code, ...others] = args;
-  if (others.length > 0) throw new UsageError('explain: takes one code');
+  if (others.length > 0) throw new UsageError(`explain: takes one code, got ${args.length}`);
   const entries = readEntries();
   if (code === undefined) {
     for (const known of entries.keys()) terminal.print(known);
@@ -25,20 +26,34 @@ async function run(args: readonly string[], terminal: Terminal): Promise<ExitCod
   }
   const entry = entries.get(code);
   if (entry === undefined) {
-    throw new UsageError(`explain: there is no code ${code}; \`decoraft explain\` lists them`);
+    throw new UsageError(`explain: unknown code ${code}; \`decoraft explain\` lists all codes`);
   }
   terminal.print(entry);
   return EXIT.done;
 }
 
-/** Beside `dist` in the package, which carries a copy (`scripts/copy-docs.mjs`); above it in the repository. */
-const PAGES = ['../docs/problems.md', '../../../docs/problems.md'];
+/** In the published package, which contains a copy (scripts/copy-docs.mjs), and in the repository. */
+const DIRECTORIES = ['../docs/reference/', '../../../docs/reference/'];
 
-/** The entries of the page by their codes, each as it is written there. */
+/** All entries by code, in the order of the pages. A code of both commands has both entries. */
 function readEntries(): ReadonlyMap<string, string> {
-  const paths = PAGES.map((path) => fileURLToPath(new URL(path, import.meta.url)));
-  const path = paths.find((candidate) => existsSync(candidate));
-  if (path === undefined) throw new Error(`docs/problems.md is missing from the package: ${paths[0]}`);
-  const [, ...entries] = readFileSync(path, 'utf8').split(/^## /m);
-  return new Map(entries.map((entry) => [entry.slice(0, entry.indexOf('\n')), entry.trim()]));
+  const paths = DIRECTORIES.map((path) => fileURLToPath(new URL(path, import.meta.url)));
+  const directory = paths.find((candidate) => existsSync(candidate));
+  if (directory === undefined) throw new Error(`the package is incomplete: ${paths[0]} is missing`);
+  const entries = new Map<string, string>();
+  const add = (code: string, entry: string): void => {
+    const previous = entries.get(code);
+    entries.set(code, previous === undefined ? entry : `${previous}\n\n${entry}`);
+  };
+  for (const name of readdirSync(join(directory, 'problems')).toSorted()) {
+    const [, ...sections] = readFileSync(join(directory, 'problems', name), 'utf8').split(/^## /m);
+    for (const section of sections) add(section.slice(0, section.indexOf('\n')), section.trim());
+  }
+  for (const section of readFileSync(join(directory, 'changes.md'), 'utf8').split(/^## /m)) {
+    const [verdict = ''] = section.split('\n');
+    for (const [, code = '', text = ''] of section.matchAll(/^- `([a-z-]+)`: (.+)$/gm)) {
+      add(code, `${code} (decoraft check: ${verdict})\n\n${text}`);
+    }
+  }
+  return entries;
 }

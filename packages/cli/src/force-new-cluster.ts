@@ -1,4 +1,4 @@
-import { messageOf } from '@decoraft/base';
+import { getErrorMessage } from '@decoraft/base';
 import {
   durableStorage,
   type ForcedClusterPlan,
@@ -9,34 +9,38 @@ import {
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { checkAddress } from './operator/address.js';
-import { EXIT, type ExitCode, type Terminal, UsageError } from './terminal.js';
+import { checkAddress } from './output.js';
+import { EXIT, type ExitCode, type Terminal, UsageError } from './run.js';
 
-/** What every directory of a node has; to open one that is none would make it one. */
+/**
+ * Present in every data directory. Checked first because opening another directory would turn it into a data
+ * directory.
+ */
 const METADATA_FILE = 'metadata';
 
-/** `decoraft force-new-cluster`: the way out, for an operator, when the majority is lost for good. */
-export const forceNewClusterVerb = {
+/** `decoraft force-new-cluster`: recovers from a permanent loss of the majority. */
+export const forceNewClusterCommand = {
   help: [
     'Usage: decoraft force-new-cluster DIR --id ID --address HOST:PORT [--token TOKEN]',
     '',
-    'For a cluster that lost the majority of its members FOR GOOD: makes one survivor, whose disk is DIR, the only',
-    'member of a new cluster. What only the others had is lost. As long as a majority can come back, start it instead.',
+    'For a cluster that lost the majority of its members PERMANENTLY: makes one survivor, whose data directory is DIR, the',
+    'only member of a new cluster. Data that only the other members had is lost. If a majority can still be started, start',
+    'it instead.',
     '',
-    'Without a token it changes nothing: it says what would be lost, who must never be started again, and the token.',
-    'The survivor must not be running. Afterwards it is started as always, and others join it under new ids.',
+    'Without --token, changes nothing: prints what would be lost, which members must never be started again, and the token.',
+    'Stop the survivor first. Afterwards, start it as usual; other nodes join it under new ids.',
     '',
     '  --id ID               The id of the survivor.',
-    '  --address HOST:PORT   Where the survivor will be reached.',
-    '  --token TOKEN         Does it. The token belongs to the disk as it was when it was printed.',
+    '  --address HOST:PORT   The address of the survivor in the new cluster.',
+    '  --token TOKEN         Create the new cluster. The token is valid until the data directory changes.',
     '',
-    'Exits with 0 when it was said or done, 1 when it was refused, 2 when the command was not understood.',
+    'Exits with 0 on success, 1 if refused, 2 for invalid arguments.',
   ].join('\n'),
   run,
 };
 
 interface Parsed {
-  /** As it was given. */
+  /** As given on the command line. */
   readonly directory: string;
   readonly id: string;
   readonly address: string;
@@ -47,7 +51,8 @@ async function run(args: readonly string[], terminal: Terminal): Promise<ExitCod
   const parsed = parse(args);
   const { address, directory, id, token } = parsed;
   const path = resolve(terminal.cwd, directory);
-  if (!existsSync(join(path, METADATA_FILE))) throw new Error(`${directory} is no directory of a node`);
+  if (!existsSync(join(path, METADATA_FILE)))
+    throw new Error(`${directory} is not the data directory of a node`);
   const survivor = { id, storage: durableStorage(path) };
   if (token === undefined) explain(await planForcedCluster(survivor), parsed, terminal);
   else await force(survivor, { address, token }, terminal);
@@ -58,24 +63,22 @@ function explain(plan: ForcedClusterPlan, parsed: Parsed, { print }: Terminal): 
   const { clusterId, id, lastIndex, lastTerm, lost, token } = plan;
   const { address, directory } = parsed;
   const others = lost.join(', ');
-  print(`Node ${id} would become the only member of a new cluster, with all that its disk holds.`);
+  print(`Node ${id} would become the only member of a new cluster, with all data on its disk.`);
   print('');
-  print(`  the cluster that ends    ${clusterId}`);
-  print(`  this log ends with       entry ${lastIndex} of term ${lastTerm}`);
-  print(`  members that are lost    ${lost.length === 0 ? 'none: it is alone already' : others}`);
+  print(`  old cluster              ${clusterId}`);
+  print(`  last log entry           ${lastIndex} of term ${lastTerm}`);
+  print(`  lost members             ${lost.length === 0 ? 'none: the node is the only member' : others}`);
   print('');
   if (lost.length > 0) {
-    print(`  !! WHAT ONLY ${others} HAD IS LOST, commands that were acknowledged among it.`);
-    print(
-      `  !! ${others} MUST NEVER BE STARTED AGAIN WITH THEIR DISKS. Delete these disks, or take them away.`,
-    );
-    print('  !! If a majority of the members can come back at all, start them instead.');
+    print(`  !! DATA THAT ONLY ${others} HAD IS LOST, including acknowledged commands.`);
+    print(`  !! ${others} MUST NEVER BE STARTED AGAIN WITH THEIR DISKS. Delete or disconnect these disks.`);
+    print('  !! If a majority of the members can still be started, start them instead.');
     print('');
     print(
-      'Of several survivors, choose the one whose log ends with the highest term, then the highest entry.',
+      'If there are several survivors, choose the one whose last log entry has the highest term, then the highest index.',
     );
   }
-  print('Nothing has been changed. To do it, with the node still stopped:');
+  print('Nothing was changed. To create the new cluster, keep the node stopped and run:');
   print('');
   print(`  npx decoraft force-new-cluster ${directory} --id ${id} --address ${address} --token ${token}`);
 }
@@ -87,25 +90,27 @@ async function force(
 ): Promise<void> {
   await forceNewCluster(survivor, options);
   print(`Node ${survivor.id} at ${options.address} is the only member of a new cluster.`);
-  print(
-    'Start it as always; others join it under new ids. The members that were lost must never be started again.',
-  );
+  print('Start it as usual; other nodes join it under new ids. Never start the lost members again.');
 }
 
 function parse(args: readonly string[]): Parsed {
-  const { positionals, values } = split(args);
+  const { positionals, values } = parseOptions(args);
   const [directory, ...rest] = positionals;
-  if (directory === undefined) throw new UsageError('force-new-cluster needs the directory of the survivor');
+  if (directory === undefined)
+    throw new UsageError('force-new-cluster: the data directory of the survivor is required');
   if (rest.length > 0)
-    throw new UsageError(`force-new-cluster takes one directory, not ${rest.join(', ')} as well`);
+    throw new UsageError(`force-new-cluster: takes one directory, got ${positionals.join(', ')}`);
   const { address, id, token } = values;
-  if (!id) throw new UsageError('force-new-cluster needs --id, the id of the survivor');
-  if (!address) throw new UsageError('force-new-cluster needs --address, where the survivor will be reached');
+  if (!id) throw new UsageError('force-new-cluster: --id is required: the id of the survivor');
+  if (!address)
+    throw new UsageError(
+      'force-new-cluster: --address is required: the address of the survivor in the new cluster',
+    );
   checkAddress('--address', address);
   return { directory, id, address, token };
 }
 
-function split(args: readonly string[]) {
+function parseOptions(args: readonly string[]) {
   try {
     return parseArgs({
       args: [...args],
@@ -113,6 +118,6 @@ function split(args: readonly string[]) {
       options: { id: { type: 'string' }, address: { type: 'string' }, token: { type: 'string' } },
     });
   } catch (error) {
-    throw new UsageError(`force-new-cluster: ${messageOf(error)}`, { cause: error });
+    throw new UsageError(`force-new-cluster: ${getErrorMessage(error)}`, { cause: error });
   }
 }

@@ -1,38 +1,169 @@
-import { messageOf, unreachable } from '@decoraft/base';
+import { getErrorMessage, systemClock, type Timer, unreachable } from '@decoraft/base';
 import {
   createGenerator,
   DEFAULT_PATTERNS,
-  type GenerateOptions,
+  findLockPath,
   generate,
-  lockPathOf,
+  type GenerateOptions,
+  type Generator,
   staleFiles,
   writeFiles,
 } from '@decoraft/codegen';
-import { existsSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { existsSync, type FSWatcher, readdirSync, watch } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { reportProblems, reportStale, reportWritten } from './report.js';
-import { EXIT, type ExitCode, type Terminal, UsageError } from './terminal.js';
-import { watch } from './watch.js';
+import { EXIT, type ExitCode, type Terminal, UsageError } from './run.js';
 
-/** `decoraft generate`: typed clients and tables of operations from decorated classes. */
-export const generateVerb = {
+const IGNORED_DIRECTORIES: ReadonlySet<string> = new Set(['node_modules', 'dist', 'coverage']);
+
+export interface TreeListener {
+  /** A TypeScript or JSON file was added, changed or removed. */
+  changed(path: string): void;
+  /** A directory cannot be watched, for instance because the system's limit is reached. */
+  failed(error: unknown): void;
+}
+
+/**
+ * Watches the directories of a tree one by one: Node's recursive watching would include node_modules and differs
+ * between systems.
+ */
+export class TreeWatcher {
+  readonly #listener: TreeListener;
+  readonly #watchers = new Map<string, FSWatcher>();
+  #ignored: ReadonlySet<string> = new Set();
+
+  constructor(listener: TreeListener) {
+    this.#listener = listener;
+  }
+
+  /** Watches a directory and its subdirectories, including those created later. */
+  watchTree(directory: string): void {
+    if (!this.#watchDirectory(directory)) return;
+    for (const name of listDirectories(directory)) this.watchTree(join(directory, name));
+  }
+
+  /** Watches the directories of these files, which may be outside the tree. */
+  watchFiles(paths: readonly string[]): void {
+    for (const path of paths) this.#watchDirectory(dirname(path));
+  }
+
+  /** Ignores changes to these files from now on: the generator writes them. */
+  ignore(paths: readonly string[]): void {
+    this.#ignored = new Set(paths);
+  }
+
+  close(): void {
+    for (const watcher of this.#watchers.values()) watcher.close();
+    this.#watchers.clear();
+  }
+
+  /** Returns false if the directory is already watched or cannot be watched. */
+  #watchDirectory(directory: string): boolean {
+    if (this.#watchers.has(directory)) return false;
+    try {
+      const watcher = watch(directory, (event, name) => this.#changed(directory, event, name));
+      watcher.on('error', (error) => this.#unwatch(directory, error));
+      this.#watchers.set(directory, watcher);
+      return true;
+    } catch (error) {
+      this.#unwatch(directory, error);
+      return false;
+    }
+  }
+
+  #changed(directory: string, event: string, name: string | null): void {
+    if (name === null) return this.#listener.changed(directory);
+    const path = join(directory, name);
+    if (this.#ignored.has(path)) return;
+    if (/\.([cm]?tsx?|json)$/.test(name)) return this.#listener.changed(path);
+    if (event === 'rename' && listDirectories(directory).includes(name)) {
+      this.watchTree(path);
+      // Files may have been created before the watcher started.
+      this.#listener.changed(path);
+    } else if (this.#watchers.has(path)) {
+      this.#unwatch(path);
+      this.#listener.changed(path);
+    }
+  }
+
+  /** Reports `error` unless it means that the directory was removed. */
+  #unwatch(directory: string, error?: unknown): void {
+    this.#watchers.get(directory)?.close();
+    this.#watchers.delete(directory);
+    const isRemoved =
+      error === undefined || ['ENOENT', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? '');
+    if (!isRemoved) this.#listener.failed(error);
+  }
+}
+
+function listDirectories(directory: string): readonly string[] {
+  try {
+    return readdirSync(directory, { withFileTypes: true })
+      .filter(
+        (entry) => entry.isDirectory() && !entry.name.startsWith('.') && !IGNORED_DIRECTORIES.has(entry.name),
+      )
+      .map((entry) => entry.name);
+  } catch {
+    // Removed in the meantime.
+    return [];
+  }
+}
+
+/** Editors write a file in several steps; changes within this time count as one. */
+const DEBOUNCE_MS = 40;
+
+/** Generates now, and again after every change below `root` or to another input file, until interrupted. */
+export async function generateOnChange(
+  generator: Generator,
+  root: string,
+  terminal: Terminal,
+): Promise<void> {
+  let timer: Timer | undefined;
+  const watcher = new TreeWatcher({
+    changed: () => {
+      timer?.cancel();
+      timer = systemClock.after(DEBOUNCE_MS, generateOnce);
+    },
+    failed: (error) => terminal.printError(`cannot watch for changes: ${getErrorMessage(error)}`),
+  });
+  const generateOnce = (): void => {
+    try {
+      const result = generator.generate();
+      watcher.ignore(result.files.map(({ path }) => path));
+      watcher.watchFiles(result.inputs);
+      if (!reportProblems(result, terminal)) reportWritten(result, writeFiles(result), terminal);
+    } catch (error) {
+      // Keep watching: the next change may fix the error.
+      terminal.printError(`generate: ${getErrorMessage(error)}`);
+    }
+  };
+  watcher.watchTree(root);
+  generateOnce();
+  terminal.print('Watching for changes; press Ctrl+C to stop.');
+  await terminal.untilInterrupted();
+  timer?.cancel();
+  watcher.close();
+}
+
+/** `decoraft generate`: writes typed clients and operation tables for decorated classes. */
+export const generateCommand = {
   help: [
     'Usage: decoraft generate [globs…] [options]',
     '',
-    'Reads the classes that extend StateMachine or RpcService, and writes for each a client and a table of operations.',
-    `Without globs it reads ${DEFAULT_PATTERNS.join(', ')}, outside of node_modules, dist and generated.`,
+    'Reads the classes that extend StateMachine or RpcService, and writes a client and an operation table for each.',
+    `Without globs, reads ${DEFAULT_PATTERNS.join(', ')}, except in node_modules, dist and generated.`,
     '',
-    '  --out DIR         Write everything to DIR. By default each goes to generated/ beside its source.',
-    '  --check           Write nothing; list what is stale and exit with 1 if there is any.',
-    '  --watch           Go on, and generate again whenever a file changes.',
-    '  --no-links        Leave out the links by which editors go from a client to its class: clients import its type for them,',
-    '                    so a project that compiles clients only must be able to compile the classes, too.',
-    '  --no-lock         Leave decoraft.lock.json alone, in which the ids and types of all classes are kept.',
-    '  --tsconfig FILE   Read compiler options from FILE. By default each source has those of the nearest tsconfig.json',
-    '                    above it that includes it.',
+    '  --out DIR         Write all files to DIR. Default: a generated/ directory next to each source file.',
+    '  --check           Write nothing; list stale files, and exit with 1 if there are any.',
+    '  --watch           Keep running, and generate again after every change.',
+    '  --no-links        Omit the links that editors follow from a client to its class. Clients import the types of their',
+    '                    classes for these links; without them, a project can compile the clients alone.',
+    '  --no-lock         Do not update decoraft.lock.json, which records the ids and types of all classes.',
+    '  --tsconfig FILE   Read compiler options from FILE. Default: the nearest tsconfig.json above each source file that',
+    '                    includes it.',
     '',
-    'Exits with 0 when all is well, 1 for problems or stale files, 2 when the command was not understood.',
+    'Exits with 0 on success, 1 for problems or stale files, 2 for invalid arguments.',
   ].join('\n'),
   run,
 };
@@ -43,7 +174,7 @@ async function run(args: readonly string[], terminal: Terminal): Promise<ExitCod
     case 'check':
       return check(options, terminal);
     case 'watch':
-      await watch(createGenerator(options), options.cwd, terminal);
+      await generateOnChange(createGenerator(options), options.cwd, terminal);
       return EXIT.done;
     case 'write':
       return write(options, terminal);
@@ -72,16 +203,16 @@ interface Parsed {
 
 function parse(args: readonly string[], cwd: string): Parsed {
   const { values, positionals: patterns } = parseArguments(args);
-  if (values.check && values.watch) throw new UsageError('--check and --watch exclude each other');
+  if (values.check && values.watch) throw new UsageError('--check and --watch cannot be combined');
   const { tsconfig, out } = values;
   if (tsconfig !== undefined && !existsSync(resolve(cwd, tsconfig))) {
-    throw new UsageError(`there is no ${tsconfig} (--tsconfig)`);
+    throw new UsageError(`--tsconfig ${tsconfig}: the file does not exist`);
   }
   const options = {
     cwd,
     patterns,
     hasLinks: !values['no-links'],
-    ...(values['no-lock'] ? {} : { lockPath: lockPathOf(cwd) }),
+    ...(values['no-lock'] ? {} : { lockPath: findLockPath(cwd) }),
     ...(out === undefined ? {} : { outDirectory: out }),
     ...(tsconfig === undefined ? {} : { tsconfig }),
   };
@@ -103,6 +234,6 @@ function parseArguments(args: readonly string[]) {
       },
     });
   } catch (error) {
-    throw new UsageError(`generate: ${messageOf(error)}`, { cause: error });
+    throw new UsageError(`generate: ${getErrorMessage(error)}`, { cause: error });
   }
 }

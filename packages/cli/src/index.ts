@@ -1,24 +1,17 @@
 /**
- * # The command
+ * # The `decoraft` command line
  *
- * `decoraft`, what a user types. One verb, one file: `init.ts`, which fills in `templates/`; `generate.ts` with `watch.ts`
- * behind its `--watch`; `check.ts` with `released-lock.ts` (what was released) and `changes-text.ts`; `docs.ts`;
- * `explain.ts`;
- * `simulate.ts` with `simulation/` (arguments, a user's module, progress, sums, failures) and `proof/`, a machine of
- * our own that tries Decoraft itself; `inspect.ts`, `backup.ts`, `restore.ts` with `operator/` (what they print);
- * `force-new-cluster.ts`. `run.ts` finds the verb, `report.ts` has the words of
- * the generator, `terminal.ts` is the port to the shell.
+ * - `main.ts` connects the process to `run.ts`, which runs the command. `output.ts` formats what commands print.
+ * - One file per command: `init.ts` (copies `templates/`), `generate.ts`, `check.ts`, `docs.ts`, `explain.ts`,
+ *   `simulate.ts`, `inspect.ts`, `backup.ts` (also `restore`) and `force-new-cluster.ts`.
+ * - `report.ts` prints problems and stale files, `simulation-report.ts` the progress and totals of simulations.
+ * - `self-test/` is the machine and workload with which `simulate` tests Decoraft itself.
+ * - `vite.ts` is a separate entry point, `@decoraft/cli/vite`: the generator as a plugin.
  *
- * `vite.ts` is an entry point of its own, `@decoraft/cli/vite`: the generator as a plugin, with `vite/`.
- *
- * It parses arguments and prints; what there is to do is done by `@decoraft/codegen`, `@decoraft/testing` and
- * `@decoraft/server`.
- *
- * What is not here: other verbs that talk to a running cluster than `backup` (issue 5 has them), and seeds tried by several processes at
- * once: `npm run soak` of the repository does this, with `PROOF`, `Totals` and `summarize` of this package.
+ * Commands parse arguments and print; `@decoraft/codegen`, `@decoraft/testing` and `@decoraft/server` do the work.
+ * `npm run soak` in the repository simulates seeds in several processes.
  */
-export { PROOF } from './proof/proof.js';
-export { run, type Verb } from './run.js';
-export { summarize } from './simulation/summary.js';
-export { Totals } from './simulation/totals.js';
-export { EXIT, type ExitCode, type Terminal } from './terminal.js';
+export { SELF_TEST } from './self-test/self-test.js';
+export { run, type CliCommand } from './run.js';
+export { SimulationTotals, summarize } from './simulation-report.js';
+export { EXIT, type ExitCode, type Terminal } from './run.js';

@@ -1,25 +1,60 @@
-import { messageOf } from '@decoraft/base';
-import { generate, lockPathOf, writeFiles } from '@decoraft/codegen';
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { getErrorMessage } from '@decoraft/base';
+import { findLockPath, generate, writeFiles } from '@decoraft/codegen';
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { readTemplates } from './init/templates.js';
 import { reportProblems, reportWritten } from './report.js';
-import { EXIT, type ExitCode, type Terminal, UsageError } from './terminal.js';
-import { version } from './version.js';
+import { EXIT, type ExitCode, type Terminal, UsageError, version } from './run.js';
 
-/** `decoraft init`: from an empty folder to a cluster that runs. */
-export const initVerb = {
+/** Values for `{{name}}` and `{{version}}` in templates. */
+export interface TemplateValues {
+  /** Name of the new package. */
+  readonly name: string;
+  /** Version of Decoraft. */
+  readonly version: string;
+}
+
+const DIRECTORY = fileURLToPath(new URL('../templates/', import.meta.url));
+
+/** Returns the files of a new project by path, with all values inserted. */
+export function readTemplates(values: TemplateValues): ReadonlyMap<string, string> {
+  const paths = readdirSync(DIRECTORY, { recursive: true, encoding: 'utf8' })
+    .filter((path) => statSync(join(DIRECTORY, path)).isFile())
+    .map((path) => path.replaceAll('\\', '/'))
+    .toSorted();
+  return new Map(
+    paths.map((path) => [getOutputName(path), fill(readFileSync(join(DIRECTORY, path), 'utf8'), values)]),
+  );
+}
+
+/** Templates with these names would affect the CLI package itself, so they have a prefix. */
+const OUTPUT_NAMES: ReadonlyMap<string, string> = new Map([
+  ['_package.json', 'package.json'],
+  ['_tsconfig.json', 'tsconfig.json'],
+  ['_gitignore', '.gitignore'],
+]);
+
+function getOutputName(path: string): string {
+  return OUTPUT_NAMES.get(path) ?? path;
+}
+
+function fill(text: string, values: TemplateValues): string {
+  return text.replaceAll('{{name}}', values.name).replaceAll('{{version}}', values.version);
+}
+
+/** `decoraft init`: creates a project with a cluster that runs. */
+export const initCommand = {
   help: [
     'Usage: decoraft init [DIR] [--name NAME]',
     '',
-    'Writes a project into DIR, by default where it is called: a machine, its generated client, a node, a script that starts',
-    'three of them, a script that calls them, and a test in a simulated world. It says what to type next. Where a file',
-    'that it would write is there already, it writes nothing.',
+    'Creates a project in DIR (default: the current directory): a machine, its generated client, a node, a script that',
+    'starts three nodes, a script that calls them, and a test with simulated faults. Then prints the next steps. Writes',
+    'nothing if one of the files already exists.',
     '',
-    '  --name NAME   The name of the new package. By default that of DIR.',
+    '  --name NAME   The name of the new package. Default: the name of DIR.',
     '',
-    'Exits with 0 when all is written, 1 when there are such files, 2 when the command was not understood.',
+    'Exits with 0 on success, 1 if files already exist, 2 for invalid arguments.',
   ].join('\n'),
   run,
 };
@@ -27,22 +62,22 @@ export const initVerb = {
 async function run(args: readonly string[], terminal: Terminal): Promise<ExitCode> {
   const { directory, name } = parse(args, terminal.cwd);
   const files = readTemplates({ name, version: version() });
-  const taken = [...files.keys()].filter((path) => existsSync(join(directory, path)));
-  if (taken.length > 0) {
-    for (const path of taken)
-      terminal.printError(`${shown(terminal, join(directory, path))}: is there already`);
-    terminal.printError('Nothing was written: init begins a new project, in a folder of its own.');
+  const existing = [...files.keys()].filter((path) => existsSync(join(directory, path)));
+  if (existing.length > 0) {
+    for (const path of existing)
+      terminal.printError(`${toRelative(terminal, join(directory, path))}: already exists`);
+    terminal.printError('Nothing was written. Run init in a new directory.');
     return EXIT.failed;
   }
   for (const [path, text] of files) {
     mkdirSync(dirname(join(directory, path)), { recursive: true });
     writeFileSync(join(directory, path), text);
-    terminal.print(`wrote ${shown(terminal, join(directory, path))}`);
+    terminal.print(`wrote ${toRelative(terminal, join(directory, path))}`);
   }
-  const result = generate({ cwd: directory, lockPath: lockPathOf(directory) });
+  const result = generate({ cwd: directory, lockPath: findLockPath(directory) });
   if (reportProblems(result, terminal)) return EXIT.failed;
   reportWritten(result, writeFiles(result), terminal);
-  for (const line of nextSteps(shown(terminal, directory))) terminal.print(line);
+  for (const line of nextSteps(toRelative(terminal, directory))) terminal.print(line);
   return EXIT.done;
 }
 
@@ -50,21 +85,21 @@ function nextSteps(directory: string): readonly string[] {
   return [
     '',
     'Next:',
-    ...(directory === '' ? [] : [`  cd ${quoted(directory)}`]),
+    ...(directory === '' ? [] : [`  cd ${quotePath(directory)}`]),
     '  npm install',
-    '  npm test            the machine, in a simulated world in which everything goes wrong',
-    '  npm start           a cluster of three nodes, on this machine',
-    '  npm run client      calls it, from another terminal',
+    '  npm test            tests the machine with simulated faults',
+    '  npm start           starts a cluster of three nodes on this machine',
+    '  npm run client      calls the cluster; run it in another terminal',
   ];
 }
 
-/** As every shell takes it. */
-function quoted(path: string): string {
+/** Quotes a path in a way that every shell accepts. */
+function quotePath(path: string): string {
   return /^[\w./\\:-]+$/.test(path) ? path : `"${path}"`;
 }
 
-/** As a person who is where the command was given would write a path. */
-function shown({ cwd }: Terminal, path: string): string {
+/** Returns `path` relative to the working directory. */
+function toRelative({ cwd }: Terminal, path: string): string {
   return relative(cwd, path);
 }
 
@@ -79,17 +114,17 @@ function parse(args: readonly string[], cwd: string): Parsed {
   const [given = '.', ...others] = positionals;
   if (others.length > 0) throw new UsageError('init: takes one directory');
   const directory = resolve(cwd, given);
-  if (values.name === undefined) return { directory, name: packageNameOf(basename(directory)) };
+  if (values.name === undefined) return { directory, name: getPackageName(basename(directory)) };
   if (!PACKAGE_NAME.test(values.name)) {
-    throw new UsageError(`init: ${values.name} is no name that npm takes (--name)`);
+    throw new UsageError(`init: --name must be a valid npm package name, got '${values.name}'`);
   }
   return { directory, name: values.name };
 }
 
 const PACKAGE_NAME = /^(?=.{1,214}$)(?:@[a-z0-9~-][a-z0-9._~-]*\/)?[a-z0-9~-][a-z0-9._~-]*$/;
 
-/** What npm takes, as near to the folder's name as it can be. */
-function packageNameOf(folder: string): string {
+/** Derives a valid npm package name from the name of a directory. */
+function getPackageName(folder: string): string {
   const name = folder
     .toLowerCase()
     .replaceAll(/[^a-z0-9._-]+/g, '-')
@@ -101,6 +136,6 @@ function parseArguments(args: readonly string[]) {
   try {
     return parseArgs({ args: [...args], allowPositionals: true, options: { name: { type: 'string' } } });
   } catch (error) {
-    throw new UsageError(`init: ${messageOf(error)}`, { cause: error });
+    throw new UsageError(`init: ${getErrorMessage(error)}`, { cause: error });
   }
 }

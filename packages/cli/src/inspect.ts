@@ -1,39 +1,218 @@
-import { messageOf, unreachable } from '@decoraft/base';
-import { type BackupInspection, inspectBackup, inspectNode, type NodeInspection } from '@decoraft/server';
+import { getErrorMessage, unreachable } from '@decoraft/base';
+import {
+  type BackupDescription,
+  type BackupInspection,
+  inspectBackup,
+  inspectNode,
+  type NodeInspection,
+} from '@decoraft/server';
 import { statSync } from 'node:fs';
-import { resolve } from 'node:path';
+import { basename, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { ByteProgress } from './operator/byte-progress.js';
-import { describeBackup } from './operator/describe-backup.js';
-import { describeDirectory } from './operator/describe-directory.js';
-import { EXIT, type ExitCode, type Terminal, UsageError } from './terminal.js';
+import { alignPairs, ByteProgress, formatBytes, formatCount, formatNumber, formatTable } from './output.js';
+import { EXIT, type ExitCode, type Terminal, UsageError } from './run.js';
 
-/** `decoraft inspect`: what is in a data directory, or in a backup. */
-export const inspectVerb = {
+/** Describes a backup from its header, line by line. */
+export function describeBackup(path: string, description: BackupDescription): readonly string[] {
+  const { clusterId, dataBytes, index, members, nodeId, term, timeMs } = description;
+  return alignPairs([
+    ['backup', path],
+    ['made', `${new Date(timeMs).toISOString()}, by node ${nodeId}`],
+    ['cluster', clusterId],
+    ['up to', `entry ${formatNumber(index)} of term ${formatNumber(term)}`],
+    ['data', formatBytes(dataBytes)],
+    ...members.map(
+      ({ address, id, role }, at) => [at === 0 ? 'members' : '', `${id} at ${address}, ${role}`] as const,
+    ),
+  ]);
+}
+
+type Directory = Extract<NodeInspection, { kind: 'inspected' }>;
+type Segment = Directory['segments'][number];
+type Snapshot = Directory['snapshots'][number];
+
+const MAX_SHOWN_TERMS = 8;
+
+/** Describes the contents of a data directory, line by line. */
+export function describeDirectory(directory: Directory): readonly string[] {
+  const { damages, notes } = directory;
+  return [
+    ...alignPairs([...createOwnerRows(directory), ...createLogRows(directory)]),
+    '',
+    ...formatSegments(directory.segments),
+    ...formatSnapshots(directory.snapshots),
+    ...notes.map((note) => `note     ${note}`),
+    ...damages.map(({ file, offset, problem }) => `DAMAGED  ${file}, byte ${offset}: ${problem}`),
+    describeConclusion(directory),
+  ];
+}
+
+function createOwnerRows({
+  cluster,
+  directory,
+  foreign,
+  lock,
+  owner,
+  unfinished,
+}: Directory): [string, string][] {
+  const lines: [string, string][] = [['directory', directory]];
+  if (owner) {
+    lines.push(['format', String(owner.format)], ['node', owner.nodeId], ['disk', String(owner.diskId)]);
+  }
+  lines.push(['in use', describeLock(lock)]);
+  if (cluster) {
+    lines.push(['cluster', cluster.clusterId || 'none: the log is empty']);
+    for (const [at, { address, id, role }] of cluster.members.entries()) {
+      lines.push([at === 0 ? 'members' : '', `${id} at ${address}, ${role}`]);
+    }
+  }
+  if (unfinished.length > 0) lines.push(['unfinished', unfinished.join(', ')]);
+  if (foreign.length > 0) lines.push(['other files', foreign.join(', ')]);
+  return lines;
+}
+
+function describeLock(lock: Directory['lock']): string {
+  switch (lock.kind) {
+    case 'held':
+      return `by process ${lock.pid}, which may have written during this inspection`;
+    case 'left-behind':
+      return `no: process ${lock.pid} ended without releasing it`;
+    case 'released':
+    case 'never-taken':
+      return 'no';
+    default:
+      return unreachable(lock);
+  }
+}
+
+function createLogRows({ log }: Directory): [string, string][] {
+  if (!log) return [];
+  const { compactedUpTo, entries, hardState, lastIndex, terms } = log;
+  const { commit, term, vote } = hardState;
+  const range =
+    entries === 0
+      ? 'no entries'
+      : `${formatNumber(compactedUpTo + 1)} to ${formatNumber(lastIndex)}, ${formatCount(entries, 'entry', 'entries')}`;
+  const compacted = compactedUpTo > 0 ? `; a snapshot covers up to ${formatNumber(compactedUpTo)}` : '';
+  return [
+    ['term', `${formatNumber(term)}, ${vote === '' ? 'no vote' : `voted for ${vote}`}`],
+    ['commit', `${formatNumber(commit)} or later`],
+    ['entries', range + compacted],
+    ...createTermRows(terms, lastIndex),
+  ];
+}
+
+function createTermRows(
+  terms: readonly { readonly from: number; readonly term: number }[],
+  lastIndex: number,
+): [string, string][] {
+  const ranges = terms.map(({ from, term }, at): string => {
+    const to = (terms[at + 1]?.from ?? lastIndex + 1) - 1;
+    return `term ${formatNumber(term)}: ${formatNumber(from)} to ${formatNumber(to)}`;
+  });
+  const hidden = Math.max(0, ranges.length - MAX_SHOWN_TERMS);
+  const shown = ranges.slice(hidden);
+  const lines = hidden > 0 ? [`${formatCount(hidden, 'older term')}; --json lists them`, ...shown] : shown;
+  return lines.map((line, at) => [at === 0 ? 'terms' : '', line]);
+}
+
+function formatSegments(segments: readonly Segment[]): readonly string[] {
+  if (segments.length === 0) return [];
+  const rows = segments.map(({ check, fileBytes, firstIndex, sequence, state, usedBytes }) => [
+    String(sequence),
+    state ?? 'unreadable',
+    firstIndex === undefined ? '-' : formatNumber(firstIndex),
+    formatNumber(usedBytes),
+    formatNumber(fileBytes),
+    describeSegmentCheck(check, 'header and seal'),
+  ]);
+  const columns = [
+    { title: 'segment', align: 'right' },
+    { title: 'state' },
+    { title: 'first index', align: 'right' },
+    { title: 'used bytes', align: 'right' },
+    { title: 'file bytes', align: 'right' },
+    { title: 'checksums' },
+  ] as const;
+  return [...formatTable(columns, rows), ''];
+}
+
+function formatSnapshots(snapshots: readonly Snapshot[]): readonly string[] {
+  if (snapshots.length === 0) return [];
+  const rows = snapshots.map(({ check, configuration, counts, file, fileBytes, index, term }) => [
+    basename(file),
+    formatNumber(index ?? 0),
+    formatNumber(term ?? 0),
+    formatBytes(fileBytes),
+    counts ? 'yes' : 'no',
+    describeSegmentCheck(check, 'header'),
+    configuration ? configuration.voters.join(', ') : '-',
+  ]);
+  const columns = [
+    { title: 'snapshot' },
+    { title: 'index', align: 'right' },
+    { title: 'term', align: 'right' },
+    { title: 'size', align: 'right' },
+    { title: 'of this log' },
+    { title: 'checksums' },
+    { title: 'voters' },
+  ] as const;
+  return [...formatTable(columns, rows), ''];
+}
+
+function describeSegmentCheck(check: Segment['check'], ends: string): string {
+  switch (check) {
+    case 'all':
+      return 'ok';
+    case 'ends':
+      return `ok: ${ends}`;
+    case 'none':
+      return 'not needed';
+    case 'damaged':
+      return 'DAMAGED';
+    default:
+      return unreachable(check);
+  }
+}
+
+function describeConclusion({ damages, isVerified, log }: Directory): string {
+  if (damages.length === 0) {
+    return isVerified
+      ? 'No damage: every byte was checked.'
+      : 'No damage in the data that a starting node reads; --verify checks every byte.';
+  }
+  const found = `Damaged in ${formatCount(damages.length, 'place')}. Nothing was changed.`;
+  const consequence = log
+    ? 'A node can still start from the intact data.'
+    : 'A node refuses to start from it. Keep the directory for examination, and replace the node by one with a new id.';
+  return `${found} ${consequence}`;
+}
+
+/** `decoraft inspect`: shows the contents of a data directory or a backup. */
+export const inspectCommand = {
   help: [
     'Usage: decoraft inspect DIR [--verify] [--json]',
     '       decoraft inspect FILE [--verify] [--json]',
     '',
-    'Says what is in the data directory of a node: whose it is, its cluster, term and vote, the entries of its log and',
-    'their terms, its segments and snapshots, and what of it is damaged. It takes no lock and changes nothing, and works',
-    'while the node runs.',
+    'Shows the contents of a data directory: its node and cluster, term and vote, log entries and their terms, segments and',
+    'snapshots, and any damage. Takes no lock, changes nothing, and also works while the node runs.',
     '',
-    'Of a backup it says when, by whom and of what it was made.',
+    'For a backup, shows when it was taken, by which node, and its contents.',
     '',
-    'It reads what a start of the node reads, and of a backup the header: a bit that flipped elsewhere shows only with',
-    '--verify.',
+    'By default, checks only the data that a starting node reads, or the header of a backup. Use --verify to find flipped',
+    'bits elsewhere.',
     '',
-    '  --verify   Reads every byte that a node may ever need, and compares it with its checksum.',
-    '  --json     Prints one JSON value, with all terms and segments.',
+    '  --verify   Compare all data that a node may ever need with its checksums.',
+    '  --json     Print one JSON value, with all terms and segments.',
     '',
-    'Exits with 0 when all that was read is whole, 1 when something is damaged, 2 when DIR is no data directory, or was',
+    'Exits with 0 if no damage was found, 1 if there is damage, 2 if the path is not a data directory or backup, or was',
     'written by a newer release.',
   ].join('\n'),
   run,
 };
 
 interface Parsed {
-  /** As it was given. */
+  /** As given on the command line. */
   readonly path: string;
   readonly verify: boolean;
   readonly json: boolean;
@@ -69,8 +248,8 @@ function reportBackup(inspection: BackupInspection, { json, path }: Parsed, term
       print('');
       print(
         inspection.isVerified
-          ? 'Whole: every byte was read.'
-          : 'Whole, as far as its header says; --verify reads every byte.',
+          ? 'No damage: every byte was checked.'
+          : 'No damage in the header; --verify checks every byte.',
       );
       return EXIT.done;
     case 'damaged-backup':
@@ -88,7 +267,7 @@ function reportBackup(inspection: BackupInspection, { json, path }: Parsed, term
 }
 
 function report(inspection: NodeInspection, json: boolean, terminal: Terminal): ExitCode {
-  if (json) terminal.print(JSON.stringify(asJson(inspection), undefined, 2));
+  if (json) terminal.print(JSON.stringify(toJson(inspection), undefined, 2));
   if (inspection.kind !== 'inspected') {
     if (!json) terminal.printError(`decoraft: ${inspection.reason}`);
     return EXIT.usage;
@@ -97,22 +276,22 @@ function report(inspection: NodeInspection, json: boolean, terminal: Terminal): 
   return inspection.damages.length > 0 ? EXIT.failed : EXIT.done;
 }
 
-/** Without what is of use to programs of ours only. */
-function asJson(inspection: NodeInspection): unknown {
+/** Omits fields that only our own programs use. */
+function toJson(inspection: NodeInspection): unknown {
   if (inspection.kind !== 'inspected' || !inspection.log) return inspection;
   const { configurationEntries: _, snapshotBeginning: __, ...log } = inspection.log;
   return { ...inspection, log };
 }
 
 function parse(args: readonly string[]): Parsed {
-  const { positionals, values } = split(args);
+  const { positionals, values } = parseOptions(args);
   const [path, ...rest] = positionals;
-  if (path === undefined) throw new UsageError('inspect needs a data directory');
-  if (rest.length > 0) throw new UsageError(`inspect takes one directory, not ${rest.join(', ')} as well`);
+  if (path === undefined) throw new UsageError('inspect: a data directory or backup is required');
+  if (rest.length > 0) throw new UsageError(`inspect: takes one path, got ${positionals.join(', ')}`);
   return { path, verify: values.verify, json: values.json };
 }
 
-function split(args: readonly string[]) {
+function parseOptions(args: readonly string[]) {
   try {
     return parseArgs({
       args: [...args],
@@ -120,6 +299,6 @@ function split(args: readonly string[]) {
       options: { verify: { type: 'boolean', default: false }, json: { type: 'boolean', default: false } },
     });
   } catch (error) {
-    throw new UsageError(`inspect: ${messageOf(error)}`, { cause: error });
+    throw new UsageError(`inspect: ${getErrorMessage(error)}`, { cause: error });
   }
 }

@@ -1,14 +1,14 @@
 #!/usr/bin/env node
 import { run } from './run.js';
 
-/** Back to the begin of the line, and nothing behind it. */
-const START_OVER = '\r\u001B[K';
+/** Returns the cursor to the start of the line and clears the rest of it. */
+const CLEAR_LINE = '\r\u001B[K';
 
 process.exitCode = await run(process.argv.slice(2), {
   cwd: process.cwd(),
   print: (line) => console.log(line),
   printError: (line) => console.error(line),
-  printOver: process.stdout.isTTY ? (line) => void process.stdout.write(START_OVER + line) : undefined,
+  printOver: process.stdout.isTTY ? (line) => void process.stdout.write(CLEAR_LINE + line) : undefined,
   untilInterrupted: () =>
     new Promise((resolve) => {
       process.once('SIGINT', () => resolve());

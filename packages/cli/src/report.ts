@@ -1,10 +1,107 @@
 import { unreachable } from '@decoraft/base';
 import type { GenerateResult, Problem, StaleFile, Written } from '@decoraft/codegen';
 import { relative } from 'node:path';
-import { describeDifference } from './difference.js';
-import type { Terminal } from './terminal.js';
+import type { Terminal } from './run.js';
 
-/** Prints all warnings and all problems of a run; whether there were problems. */
+/** Lines shown of each side of a hunk. */
+const MAX_SHOWN_LINES = 5;
+const MAX_SHOWN_HUNKS = 5;
+/** Above this product of line counts, the whole difference is one hunk: the table would take too much memory. */
+const MAX_LINE_PAIRS = 4_000_000;
+
+/** Consecutive lines in which two texts differ. */
+interface Hunk {
+  /** First line in the text on disk, from 0. */
+  readonly line: number;
+  readonly removed: readonly string[];
+  readonly added: readonly string[];
+}
+
+/** Describes how two texts differ, abbreviated. `-` marks lines of `actual`, the text on disk. */
+export function describeDifference({
+  actual,
+  expected,
+}: {
+  readonly actual: string;
+  readonly expected: string;
+}): readonly string[] {
+  const hunks = diffLines(actual.split('\n'), expected.split('\n'));
+  const hidden = hunks.length - MAX_SHOWN_HUNKS;
+  return [
+    ...hunks
+      .slice(0, MAX_SHOWN_HUNKS)
+      .flatMap(({ line, removed, added }) => [
+        `line ${line + 1}:`,
+        ...shorten(removed, '-'),
+        ...shorten(added, '+'),
+      ]),
+    ...(hidden > 0 ? [`… ${hidden} more differences`] : []),
+  ];
+}
+
+function diffLines(before: readonly string[], after: readonly string[]): readonly Hunk[] {
+  const start = countCommonPrefix(before, after);
+  const end = countCommonPrefix(before.slice(start).toReversed(), after.slice(start).toReversed());
+  const removed = before.slice(start, before.length - end);
+  const added = after.slice(start, after.length - end);
+  if (removed.length * added.length > MAX_LINE_PAIRS) return [{ line: start, removed, added }];
+  return diffByCommonLines(removed, added).map((hunk) => ({ ...hunk, line: start + hunk.line }));
+}
+
+function countCommonPrefix(left: readonly string[], right: readonly string[]): number {
+  const at = left.findIndex((line, position) => line !== right[position]);
+  return at === -1 ? left.length : at;
+}
+
+/** Returns the lines outside the longest common subsequence. */
+function diffByCommonLines(before: readonly string[], after: readonly string[]): readonly Hunk[] {
+  const common = buildCommonLengthTable(before, after);
+  const hunks: Hunk[] = [];
+  let [left, right] = [0, 0];
+  while (left < before.length || right < after.length) {
+    const [fromLeft, fromRight] = [left, right];
+    while ((left < before.length || right < after.length) && !areEqual(before[left], after[right])) {
+      const withoutLeft = common[left + 1]?.[right] ?? -1;
+      const withoutRight = common[left]?.[right + 1] ?? -1;
+      if (left < before.length && (right === after.length || withoutLeft >= withoutRight)) left++;
+      else right++;
+    }
+    const removed = before.slice(fromLeft, left);
+    const added = after.slice(fromRight, right);
+    if (removed.length + added.length > 0) hunks.push({ line: fromLeft, removed, added });
+    while (left < before.length && areEqual(before[left], after[right])) {
+      left++;
+      right++;
+    }
+  }
+  return hunks;
+}
+
+/** False at the end of either text. */
+function areEqual(left: string | undefined, right: string | undefined): boolean {
+  return left !== undefined && left === right;
+}
+
+/** `table[i][j]` is the length of the longest common subsequence of `before.slice(i)` and `after.slice(j)`. */
+function buildCommonLengthTable(before: readonly string[], after: readonly string[]): readonly Uint32Array[] {
+  const table = Array.from({ length: before.length + 1 }, () => new Uint32Array(after.length + 1));
+  for (let left = before.length - 1; left >= 0; left--) {
+    for (let right = after.length - 1; right >= 0; right--) {
+      table[left]![right] = areEqual(before[left], after[right])
+        ? table[left + 1]![right + 1]! + 1
+        : Math.max(table[left + 1]![right]!, table[left]![right + 1]!);
+    }
+  }
+  return table;
+}
+
+function shorten(lines: readonly string[], sign: string): readonly string[] {
+  const shown = lines.slice(0, MAX_SHOWN_LINES).map((line) => `${sign} ${line}`);
+  const hidden = lines.length - shown.length;
+  return hidden > 0 ? [...shown, `${sign} … ${hidden} more`] : shown;
+}
+
+/** Prints all warnings and problems. Returns whether there are problems. */
 export function reportProblems(
   { problems, warnings }: Pick<GenerateResult, 'problems' | 'warnings'>,
   terminal: Terminal,
@@ -13,22 +110,22 @@ export function reportProblems(
     terminal.printError(describeProblem(problem));
     terminal.printError(`    ${problem.remedy}`);
   }
-  const told = problems[0] ?? warnings[0];
-  if (told) terminal.printError(`What a code means: \`npx decoraft explain ${told.code}\`.`);
+  const first = problems[0] ?? warnings[0];
+  if (first) terminal.printError(`Run \`npx decoraft explain ${first.code}\` for details.`);
   if (warnings.length > 0) terminal.printError(`${count(warnings.length, 'warning')}.`);
   if (problems.length === 0) return false;
   terminal.printError(`${count(problems.length, 'problem')}; nothing was written.`);
   return true;
 }
 
-/** One line: where, which, and what. */
+/** Formats a problem as one line: position, code, subject and message. */
 export function describeProblem({ severity, position, code, subject, message }: Problem): string {
-  const place = position ? [`${position.file}:${position.line}:${position.column}`] : [];
-  const what = severity === 'warning' ? `warning ${code}` : code;
-  return [...place, what, subject === '' ? message : `${subject}: ${message}`].join('  ');
+  const location = position ? [`${position.file}:${position.line}:${position.column}`] : [];
+  const label = severity === 'warning' ? `warning ${code}` : code;
+  return [...location, label, subject === '' ? message : `${subject}: ${message}`].join('  ');
 }
 
-/** Prints what was done to the disk. */
+/** Prints the files written and removed. */
 export function reportWritten(
   result: GenerateResult,
   { written, removed }: Written,
@@ -36,11 +133,13 @@ export function reportWritten(
 ): void {
   for (const path of written) terminal.print(`wrote ${relative(terminal.cwd, path)}`);
   for (const path of removed) terminal.print(`removed ${relative(terminal.cwd, path)}`);
-  const right = result.files.length - written.length;
-  terminal.print(`${countClasses(result)}: ${count(written.length, 'file')} written, ${right} up to date.`);
+  const upToDate = result.files.length - written.length;
+  terminal.print(
+    `${countClasses(result)}: ${count(written.length, 'file')} written, ${upToDate} up to date.`,
+  );
 }
 
-/** Prints what is not as it should be; whether there was any. */
+/** Prints stale files. Returns whether there are any. */
 export function reportStale(
   result: GenerateResult,
   stale: readonly StaleFile[],
@@ -60,7 +159,7 @@ function describeStale(file: StaleFile, path: string): string {
     case 'missing':
       return `${path}: missing`;
     case 'orphaned':
-      return `${path}: its class is gone`;
+      return `${path}: its class no longer exists`;
     case 'different':
       return [`${path}: differs`, ...describeDifference(file).map((line) => `    ${line}`)].join('\n');
     default:
@@ -68,7 +167,7 @@ function describeStale(file: StaleFile, path: string): string {
   }
 }
 
-/** `2 machines, 1 service`; a run that found only one kind names only that one. */
+/** `2 machines, 1 service`; omits services or machines if there are none. */
 function countClasses({ classes }: GenerateResult): string {
   const machines = classes.filter(({ kind }) => kind === 'machine').length;
   const services = classes.length - machines;

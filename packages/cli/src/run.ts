@@ -1,108 +1,140 @@
-import { messageOf } from '@decoraft/base';
-import { EXIT, type ExitCode, type Terminal, UsageError } from './terminal.js';
-import { version } from './version.js';
+import { getErrorMessage } from '@decoraft/base';
+import { readFileSync } from 'node:fs';
 
-/** What the file of a verb exports. */
-export interface Verb {
-  /** How to call it, and all of its options. */
+/** Port between commands and the user's terminal. Tests provide their own. */
+export interface Terminal {
+  /** Working directory, absolute. */
+  readonly cwd: string;
+  /** Writes a line to standard output. */
+  readonly print: (line: string) => void;
+  /** Writes a line to standard error. */
+  readonly printError: (line: string) => void;
+  /**
+   * Writes a line that the next call overwrites; call it with an empty string at the end. Undefined if
+   * standard output is not a terminal.
+   */
+  readonly printOver: ((line: string) => void) | undefined;
+  /** Resolves when the user interrupts the command (SIGINT or SIGTERM). */
+  readonly untilInterrupted: () => Promise<void>;
+}
+
+/** Exit codes. `failed` includes problems and stale files; `usage` means invalid arguments. */
+export const EXIT = { done: 0, failed: 1, usage: 2 } as const;
+
+export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
+
+/** Invalid command line arguments. */
+export class UsageError extends Error {
+  override name = 'UsageError';
+}
+
+/** The version of this package. All Decoraft packages are released together with the same version. */
+export function version(): string {
+  const path = new URL('../package.json', import.meta.url);
+  return (JSON.parse(readFileSync(path, 'utf8')) as { readonly version: string }).version;
+}
+
+/** A command, such as `decoraft init`. */
+export interface CliCommand {
+  /** Usage text with all options. */
   readonly help: string;
-  /** @throws UsageError when the arguments make no sense. */
+  /** @throws UsageError if the arguments are invalid. */
   run(args: readonly string[], terminal: Terminal): Promise<ExitCode>;
 }
 
-interface VerbEntry {
-  /** One line for the list of verbs. */
+interface CommandEntry {
+  /** One line for `decoraft --help`. */
   readonly summary: string;
-  /** Loaded when it is called: the compiler alone takes half a second. */
-  readonly load: () => Promise<Verb>;
+  /** Imports the command on demand: loading the TypeScript compiler alone takes half a second. */
+  readonly load: () => Promise<CliCommand>;
 }
 
-const VERB_WIDTH = 20;
+const COMMAND_WIDTH = 20;
 
-const VERBS: ReadonlyMap<string, VerbEntry> = new Map([
+const COMMANDS: ReadonlyMap<string, CommandEntry> = new Map([
   [
     'init',
     {
-      summary: 'Begin a project: a machine, its client, a test, and a cluster of three nodes that runs.',
-      load: async () => (await import('./init.js')).initVerb,
+      summary: 'Create a project: a machine, its client, a test and a three-node cluster.',
+      load: async () => (await import('./init.js')).initCommand,
     },
   ],
   [
     'generate',
     {
-      summary: 'Write typed clients and tables of operations for machine classes.',
-      load: async () => (await import('./generate.js')).generateVerb,
+      summary: 'Generate typed clients and operation tables from machine classes.',
+      load: async () => (await import('./generate.js')).generateCommand,
     },
   ],
   [
     'check',
     {
-      summary: 'Say what of the changes since a release is safe, breaks clients, or breaks the log.',
-      load: async () => (await import('./check.js')).checkVerb,
+      summary: 'Classify changes since a release: safe, breaks clients, or breaks the log.',
+      load: async () => (await import('./check.js')).checkCommand,
     },
   ],
   [
     'docs',
     {
-      summary: 'Write a reference of all machines and services, in Markdown.',
-      load: async () => (await import('./docs.js')).docsVerb,
+      summary: 'Generate a Markdown reference of all machines and services.',
+      load: async () => (await import('./docs.js')).docsCommand,
     },
   ],
   [
     'explain',
     {
-      summary: 'Say what a problem of the generator means, with a wrong and a right example.',
-      load: async () => (await import('./explain.js')).explainVerb,
+      summary: 'Explain a problem code, with a wrong and a right example.',
+      load: async () => (await import('./explain.js')).explainCommand,
     },
   ],
   [
     'simulate',
     {
-      summary: 'Try machines, or Decoraft itself, on clusters in a simulated world full of faults.',
-      load: async () => (await import('./simulate.js')).simulateVerb,
+      summary: 'Test machines, or Decoraft itself, on simulated clusters with injected faults.',
+      load: async () => (await import('./simulate.js')).simulateCommand,
     },
   ],
   [
     'inspect',
     {
-      summary: 'Say what is in a data directory or a backup, and what of it is damaged. Changes nothing.',
-      load: async () => (await import('./inspect.js')).inspectVerb,
+      summary: 'Show the contents of a data directory or backup, and any damage. Read-only.',
+      load: async () => (await import('./inspect.js')).inspectCommand,
     },
   ],
   [
     'backup',
     {
-      summary: 'Take a backup of a running cluster: a file with everything that was acknowledged.',
-      load: async () => (await import('./backup.js')).backupVerb,
+      summary: 'Back up a running cluster to a file.',
+      load: async () => (await import('./backup.js')).backupCommand,
     },
   ],
   [
     'restore',
     {
-      summary: 'Make the first node of a new cluster from a backup.',
-      load: async () => (await import('./restore.js')).restoreVerb,
+      summary: 'Create the first node of a new cluster from a backup.',
+      load: async () => (await import('./backup.js')).restoreCommand,
     },
   ],
   [
     'force-new-cluster',
     {
-      summary: 'Go on from one survivor, when the majority of a cluster is lost for good.',
-      load: async () => (await import('./force-new-cluster.js')).forceNewClusterVerb,
+      summary: 'Recover from a single survivor after a permanent loss of the majority.',
+      load: async () => (await import('./force-new-cluster.js')).forceNewClusterCommand,
     },
   ],
 ]);
 
 /**
- * Runs `decoraft` with what stands behind it on the command line.
+ * Runs `decoraft` with the given command line arguments.
  *
- * @returns What the process should exit with. Never throws.
+ * @returns The exit code. Never rejects: errors are printed.
  */
 export async function run(args: readonly string[], terminal: Terminal): Promise<ExitCode> {
   const [name, ...rest] = args;
   try {
     return await dispatch(name, rest, terminal);
   } catch (error) {
-    terminal.printError(`decoraft: ${messageOf(error)}`);
+    terminal.printError(`decoraft: ${getErrorMessage(error)}`);
     if (!(error instanceof UsageError)) return EXIT.failed;
     terminal.printError('Try `decoraft --help`.');
     return EXIT.usage;
@@ -122,25 +154,25 @@ async function dispatch(
     terminal.print(version());
     return EXIT.done;
   }
-  if (name === undefined) throw new UsageError('no verb given');
-  const entry = VERBS.get(name);
-  if (!entry) throw new UsageError(`there is no ${name.startsWith('-') ? 'option' : 'verb'} ${name}`);
-  const verb = await entry.load();
+  if (name === undefined) throw new UsageError('no command given');
+  const entry = COMMANDS.get(name);
+  if (!entry) throw new UsageError(`unknown ${name.startsWith('-') ? 'option' : 'command'} ${name}`);
+  const command = await entry.load();
   if (rest.includes('--help') || rest.includes('-h')) {
-    terminal.print(verb.help);
+    terminal.print(command.help);
     return EXIT.done;
   }
-  return verb.run(rest, terminal);
+  return command.run(rest, terminal);
 }
 
 function help(): string {
-  const verbs = [...VERBS].map(([name, { summary }]) => `  ${name.padEnd(VERB_WIDTH)}${summary}`);
+  const commands = [...COMMANDS].map(([name, { summary }]) => `  ${name.padEnd(COMMAND_WIDTH)}${summary}`);
   return [
-    'Usage: decoraft <verb> [options]',
+    'Usage: decoraft <command> [options]',
     '',
-    ...verbs,
+    ...commands,
     '',
-    '  --help      Show this, or behind a verb all of its options.',
+    '  --help      Show this help, or with a command, the options of that command.',
     '  --version   Show the version.',
   ].join('\n');
 }

@@ -1,38 +1,120 @@
 /**
- * # The generator in vite
+ * # The generator as a vite plugin
  *
- * `@decoraft/cli/vite`: `plugins: [decoraft()]` in `vite.config.ts`. Generates when vite starts, and while it serves after every change of what
- * was read; problems stand in the terminal and over the page, with file, line and column, and end a build.
- *
- * Read `vite-shapes.ts` for what it knows of vite, of which it imports nothing.
+ * `@decoraft/cli/vite`: add `plugins: [decoraft()]` to `vite.config.ts`. Generates when vite starts and, in a dev server,
+ * after every change of an input file. Problems appear in the terminal and the browser overlay, and fail a build.
  */
-import { messageOf, systemClock, type Timer } from '@decoraft/base';
+import { getErrorMessage, systemClock, type Timer } from '@decoraft/base';
 import {
   createGenerator,
+  findLockPath,
   type GenerateOptions,
   type GenerateResult,
-  lockPathOf,
+  type Problem,
   writeFiles,
 } from '@decoraft/codegen';
+import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { errorOf, PLUGIN_NAME, warningOf, wordsOf } from './vite/vite-error.js';
-import type { DecoraftPlugin, ViteConfig, ViteError, ViteServer } from './vite/vite-shapes.js';
+import { describeProblem } from './report.js';
 
-export type { DecoraftPlugin } from './vite/vite-shapes.js';
+/** The parts of vite that the plugin uses. Declared here so that `@decoraft/cli` does not depend on vite. */
+export interface ViteConfig {
+  /** Absolute. */
+  readonly root: string;
+  readonly command: 'build' | 'serve';
+  readonly logger: {
+    warn(message: string, options?: { readonly timestamp?: boolean }): void;
+    error(message: string, options?: { readonly timestamp?: boolean }): void;
+  };
+}
 
-/** What `decoraft generate` takes, and where. */
+export interface ViteServer {
+  readonly watcher: {
+    on(event: 'all', listener: (event: string, path: string) => void): unknown;
+    add(paths: readonly string[]): unknown;
+  };
+  readonly ws: {
+    send(payload: OverlayError | { readonly type: 'update'; readonly updates: [] }): void;
+    on(event: 'connection', listener: () => void): unknown;
+  };
+}
+
+/** Message that makes pages show vite's error overlay. */
+export interface OverlayError {
+  readonly type: 'error';
+  readonly err: ViteError & { readonly stack: string };
+}
+
+export interface ViteError {
+  readonly message: string;
+  readonly plugin: string;
+  /** Absolute path of the file. */
+  readonly id?: string;
+  readonly loc?: { readonly file: string; readonly line: number; readonly column: number };
+  /** The source line, with a mark below the column. */
+  readonly frame?: string;
+}
+
+export interface BuildContext {
+  addWatchFile(path: string): void;
+  warn(warning: ViteError): void;
+  error(error: ViteError): never;
+}
+
+/** Assignable to vite's `Plugin`. */
+export interface DecoraftPlugin {
+  readonly name: string;
+  readonly enforce: 'pre';
+  configResolved(config: ViteConfig): void;
+  configureServer(server: ViteServer): void;
+  buildStart(this: BuildContext): void;
+  buildEnd(): void;
+}
+
+export const PLUGIN_NAME = 'decoraft';
+
+/** Combines all problems into the single error that vite can show, at the position of the first. */
+export function toViteError({ problems }: GenerateResult, root: string): ViteError | undefined {
+  const [first] = problems;
+  if (!first) return undefined;
+  return createViteError(first, root, problems.map(describeViteProblem).join('\n'));
+}
+
+export function toViteWarning(warning: Problem, root: string): ViteError {
+  return createViteError(warning, root, describeViteProblem(warning));
+}
+
+export function describeViteProblem(problem: Problem): string {
+  return `${describeProblem(problem)}\n    ${problem.remedy}`;
+}
+
+/** Converts columns, which vite counts from 0. */
+function createViteError({ position }: Problem, root: string, message: string): ViteError {
+  if (!position) return { plugin: PLUGIN_NAME, message };
+  const { line, column } = position;
+  const file = resolve(root, position.file);
+  const loc = { file, line, column: column - 1 };
+  return { plugin: PLUGIN_NAME, message, id: file, loc, frame: createCodeFrame(file, line, column) };
+}
+
+function createCodeFrame(file: string, line: number, column: number): string {
+  const text = readFileSync(file, 'utf8').split(/\r?\n/)[line - 1] ?? '';
+  const margin = `${line} | `;
+  return `${margin}${text}\n${' '.repeat(margin.length + column - 1)}^`;
+}
+
 export interface DecoraftOptions extends Omit<GenerateOptions, 'cwd'> {
-  /** Where machines are looked for, relative to vite's `root`, which it is by default. */
+  /** Directory to search for machines, relative to vite's `root`. Default: `root`. */
   readonly cwd?: string;
 }
 
-/** Editors write a file in several steps; what comes within this time is one change. */
+/** Editors write a file in several steps; changes within this time count as one. */
 const DEBOUNCE_MS = 40;
 
-/** The plugin. Nothing is done before vite has read its configuration. */
+/** Creates the plugin. It starts when vite has resolved its configuration. */
 export function decoraft(options: DecoraftOptions = {}): DecoraftPlugin {
   let run: Run | undefined;
-  const begun = (): Run => {
+  const getRun = (): Run => {
     if (!run) throw new Error('decoraft: vite has not called configResolved');
     return run;
   };
@@ -40,10 +122,10 @@ export function decoraft(options: DecoraftOptions = {}): DecoraftPlugin {
     name: PLUGIN_NAME,
     enforce: 'pre',
     configResolved: (config) => void (run = new Run(config, options)),
-    configureServer: (server) => begun().serve(server),
+    configureServer: (server) => getRun().serve(server),
     buildStart() {
-      if (!begun().isBuild) return;
-      const { result, error, warnings } = begun().generate();
+      if (!getRun().isBuild) return;
+      const { result, error, warnings } = getRun().generate();
       for (const path of result.inputs) this.addWatchFile(path);
       for (const warning of warnings) this.warn(warning);
       if (error) this.error(error);
@@ -58,7 +140,7 @@ interface Outcome {
   readonly warnings: readonly ViteError[];
 }
 
-/** One configuration of vite: a build, or a server. */
+/** State of one build or dev server. */
 class Run {
   readonly isBuild: boolean;
   readonly #config: ViteConfig;
@@ -73,25 +155,25 @@ class Run {
     this.#config = config;
     this.isBuild = config.command === 'build';
     this.#cwd = resolve(config.root, cwd);
-    this.#generator = createGenerator({ lockPath: lockPathOf(this.#cwd), ...options, cwd: this.#cwd });
+    this.#generator = createGenerator({ lockPath: findLockPath(this.#cwd), ...options, cwd: this.#cwd });
   }
 
-  /** Generates, and writes where there is no problem. */
+  /** Generates, and writes the files if there are no problems. */
   generate(): Outcome {
     const result = this.#generator.generate();
     if (result.problems.length === 0) writeFiles(result);
-    const error = errorOf(result, this.#cwd);
-    return { result, error, warnings: result.warnings.map((warning) => warningOf(warning, this.#cwd)) };
+    const error = toViteError(result, this.#cwd);
+    return { result, error, warnings: result.warnings.map((warning) => toViteWarning(warning, this.#cwd)) };
   }
 
   serve(server: ViteServer): void {
     server.watcher.add([this.#cwd]);
     server.watcher.on('all', (event, path) => {
-      if (!this.#concerns(event, resolve(this.#config.root, path))) return;
+      if (!this.#isRelevant(event, resolve(this.#config.root, path))) return;
       this.#timer?.cancel();
       this.#timer = systemClock.after(DEBOUNCE_MS, () => this.#generateFor(server));
     });
-    // A page that is opened while there is a problem shows it, too.
+    // Pages opened later show the current problem, too.
     server.ws.on('connection', () => this.#showError(server));
     this.#generateFor(server);
   }
@@ -100,8 +182,11 @@ class Run {
     this.#timer?.cancel();
   }
 
-  /** A change of what was not read changes nothing, unless there is a problem that it may solve; a new file may declare a machine. */
-  #concerns(event: string, path: string): boolean {
+  /**
+   * New and removed files always matter: they may declare machines. Changes of other files matter only if they are
+   * inputs, or if there is a problem that they may fix.
+   */
+  #isRelevant(event: string, path: string): boolean {
     if (this.#outputs.has(path) || !/\.([cm]?tsx?|json)$/.test(path)) return false;
     return (
       event !== 'change' || this.#inputs.has(path) || path.endsWith('.json') || this.#error !== undefined
@@ -115,20 +200,20 @@ class Run {
       this.#inputs = new Set(result.inputs);
       this.#outputs = new Set(result.files.map(({ path }) => path));
       server.watcher.add(result.inputs);
-      for (const warning of result.warnings) logger.warn(wordsOf(warning), { timestamp: true });
+      for (const warning of result.warnings) logger.warn(describeViteProblem(warning), { timestamp: true });
       if (error) logger.error(`${error.message}\n${error.frame ?? ''}`, { timestamp: true });
-      this.#tell(server, error);
+      this.#updateOverlay(server, error);
     } catch (error) {
-      // Whatever it was, the next change may set it right.
-      logger.error(`${PLUGIN_NAME}: ${messageOf(error)}`, { timestamp: true });
+      // Keep watching: the next change may fix the error.
+      logger.error(`${PLUGIN_NAME}: ${getErrorMessage(error)}`, { timestamp: true });
     }
   }
 
-  #tell(server: ViteServer, error: ViteError | undefined): void {
+  #updateOverlay(server: ViteServer, error: ViteError | undefined): void {
     const hadError = this.#error !== undefined;
     this.#error = error;
     if (error) this.#showError(server);
-    // An update takes the overlay away, be it of nothing.
+    // Even an empty update removes the overlay.
     else if (hadError) server.ws.send({ type: 'update', updates: [] });
   }
 

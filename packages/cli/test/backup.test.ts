@@ -1,22 +1,21 @@
 import { connect } from '@decoraft/client';
 import { type DecoraftNode, restoreBackup } from '@decoraft/server';
-import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { LedgerClient } from '../src/proof/ledger-client.js';
-import type { Finished } from './command.js';
-import { Workspace } from './command.js';
-import { fill, freeAddress, startLedgerNode, stateOf, textOf } from './node-directory.js';
+import { LedgerClient } from '../src/self-test/ledger.js';
+import { type Finished, Workspace } from './command.js';
+import { fill, findFreeAddress, startLedgerNode, snapshotDirectory, createText } from './node-directory.js';
 
-/** A node of its own with 20 keys. */
-async function servingNode(workspace: Workspace): Promise<{ node: DecoraftNode; address: string }> {
-  const address = await freeAddress();
+/** Starts a single-node cluster with 20 keys. */
+async function startFilledNode(workspace: Workspace): Promise<{ node: DecoraftNode; address: string }> {
+  const address = await findFreeAddress();
   const node = await startLedgerNode({ id: 'a', dataDir: workspace.path('a'), peers: { a: address } });
   await fill([address], 1, 20);
   return { node, address };
 }
 
-async function ledgerAt(address: string): Promise<LedgerClient> {
+async function connectLedger(address: string): Promise<LedgerClient> {
   const cluster = await connect([address], { connectTimeoutMs: 20_000 });
   onTestFinished(() => cluster.close());
   return LedgerClient.of(cluster);
@@ -26,8 +25,8 @@ async function restore(workspace: Workspace, address: string, to = 'restored'): 
   return workspace.run('restore', 'backup', '--to', to, '--id', 'r', '--address', address);
 }
 
-/** The address of a way to `target` on which so many bytes come back, and then no more. */
-async function stallingProxy(target: string, limitBytes: number): Promise<string> {
+/** Starts a proxy to `target` that stops forwarding responses after `limitBytes`. Returns its address. */
+async function startStallingProxy(target: string, limitBytes: number): Promise<string> {
   const [host = '', port = ''] = target.split(':');
   const sockets = new Set<Socket>();
   const proxy = createServer((near) => {
@@ -50,26 +49,26 @@ async function stallingProxy(target: string, limitBytes: number): Promise<string
 }
 
 describe('decoraft backup', () => {
-  test('writes a file that inspect understands, and overwrites none', async () => {
+  test('writes a verifiable file and never overwrites one', async () => {
     const workspace = new Workspace();
-    const { address } = await servingNode(workspace);
+    const { address } = await startFilledNode(workspace);
     const backup = await workspace.run('backup', '--from', address, '--to', 'backup');
     expect(backup.errors).toBe('');
     expect(backup.output).toMatch(/^cluster +[0-9a-f]{8}$/m);
     expect(backup.output).toContain(`members  a at ${address}, voter`);
-    expect(backup.output).toContain('Written, flushed, read back, and compared with its checksum.');
+    expect(backup.output).toContain('The backup was flushed to disk and verified.');
     expect(backup.code).toBe(0);
     expect(workspace.list()).toEqual(['a', 'backup']);
 
     const content = readFileSync(workspace.path('backup'));
     const again = await workspace.run('backup', '--from', address, '--to', 'backup');
-    expect(again.errors).toContain('exists already, and is not overwritten');
+    expect(again.errors).toContain('already exists and will not be overwritten');
     expect(again.code).toBe(1);
     expect(readFileSync(workspace.path('backup')).equals(content)).toBe(true);
 
     const whole = await workspace.run('inspect', 'backup', '--verify');
     expect(whole.output).toMatch(/^made +\d{4}-.* by node a$/m);
-    expect(whole.output).toContain('Whole: every byte was read.');
+    expect(whole.output).toContain('No damage: every byte was checked.');
     expect(whole.code).toBe(0);
     content[content.length - 5] = 255 - (content[content.length - 5] ?? 0);
     writeFileSync(workspace.path('backup'), content);
@@ -78,22 +77,22 @@ describe('decoraft backup', () => {
     expect(damaged.code).toBe(1);
   }, 30_000);
 
-  test('goes on to the next address when one does not serve, and says why when none does', async () => {
+  test('tries the next address if one does not serve, and reports why if none does', async () => {
     const workspace = new Workspace();
-    const { address } = await servingNode(workspace);
-    const nobody = await freeAddress();
-    const second = await workspace.run('backup', '--from', `${nobody},${address}`, '--to', 'backup');
-    expect(second.output).toContain(`${address} serves entries up to`);
+    const { address } = await startFilledNode(workspace);
+    const unusedAddress = await findFreeAddress();
+    const second = await workspace.run('backup', '--from', `${unusedAddress},${address}`, '--to', 'backup');
+    expect(second.output).toContain(`${address} sends all entries up to`);
     expect(second.code).toBe(0);
-    const none = await workspace.run('backup', '--from', nobody, '--to', 'other');
-    expect(none.errors).toContain(`none of ${nobody} served a backup: `);
+    const none = await workspace.run('backup', '--from', unusedAddress, '--to', 'other');
+    expect(none.errors).toContain(`none of ${unusedAddress} served a backup: `);
     expect(none.code).toBe(1);
     expect(workspace.list()).toEqual(['a', 'backup']);
   }, 30_000);
 
-  test('is not served by a node that cannot tell whether others acknowledged more', async () => {
+  test('is refused by a node without a quorum', async () => {
     const workspace = new Workspace();
-    const peers = { a: await freeAddress(), b: await freeAddress(), c: await freeAddress() };
+    const peers = { a: await findFreeAddress(), b: await findFreeAddress(), c: await findFreeAddress() };
     const nodes = await Promise.all(
       Object.keys(peers).map((id) => startLedgerNode({ id, dataDir: workspace.path(id), peers })),
     );
@@ -105,9 +104,9 @@ describe('decoraft backup', () => {
     expect(workspace.list()).toEqual(['a', 'b', 'c']);
   }, 30_000);
 
-  test('leaves nothing behind when it is interrupted in the middle', async () => {
+  test('removes the partial file when interrupted', async () => {
     const workspace = new Workspace();
-    const { address } = await servingNode(workspace);
+    const { address } = await startFilledNode(workspace);
     const cluster = await connect([address], { connectTimeoutMs: 20_000 });
     for (let at = 0; at < 20; at++) {
       await LedgerClient.of(cluster).set(`large${at}`, `large-${at}`, 'x'.repeat(100_000));
@@ -116,118 +115,119 @@ describe('decoraft backup', () => {
     const command = workspace.start(
       'backup',
       '--from',
-      await stallingProxy(address, 1_000_000),
+      await startStallingProxy(address, 1_000_000),
       '--to',
       'backup',
     );
-    const isHalf = (): boolean => workspace.list().some((name) => name.endsWith('.partial'));
-    await command.until('half of it is there', isHalf);
+    const hasPartialFile = (): boolean => workspace.list().some((name) => name.endsWith('.partial'));
+    await command.until('a partial file', hasPartialFile);
     command.interrupt();
     const { code, errors } = await command.finished;
-    expect(errors).toBe('decoraft: interrupted; there is no backup\n');
+    expect(errors).toBe('decoraft: interrupted; no backup was written\n');
     expect(code).toBe(1);
     expect(workspace.list()).toEqual(['a']);
   }, 30_000);
 
-  test('refuses a command that makes no sense', async () => {
+  test('rejects invalid arguments', async () => {
     const workspace = new Workspace();
     for (const args of [[], ['--from', 'one:1'], ['--to', 'x'], ['--from', 'one', '--to', 'x'], ['--all']]) {
       const { code, errors } = await workspace.run('backup', ...args);
-      expect(errors).toMatch(/^decoraft: (backup|each of --from)/);
+      expect(errors).toMatch(/^decoraft: (backup|--from)/);
       expect(code).toBe(2);
     }
   });
 });
 
 describe('decoraft restore', () => {
-  test('makes a new cluster with all machines, which others join', async () => {
+  test('creates a new cluster with all data, which other nodes can join', async () => {
     const workspace = new Workspace();
-    const { address } = await servingNode(workspace);
+    const { address } = await startFilledNode(workspace);
     await workspace.run('backup', '--from', address, '--to', 'backup');
     const before = readFileSync(workspace.path('backup'));
-    const home = await freeAddress();
-    const restored = await restore(workspace, home);
+    const newAddress = await findFreeAddress();
+    const restored = await restore(workspace, newAddress);
     expect(restored.errors).toBe('');
-    expect(restored.output).toMatch(/^Restored into restored, as the new cluster [0-9a-f]{8}\./m);
+    expect(restored.output).toMatch(/^Restored restored as the new cluster [0-9a-f]{8}\./m);
     expect(restored.code).toBe(0);
     expect(workspace.list()).toEqual(['a', 'backup', 'restored']);
     expect(readFileSync(workspace.path('backup')).equals(before)).toBe(true);
     const inspected = await workspace.run('inspect', 'restored', '--verify');
-    expect(inspected.output).toContain(`members    r at ${home}, voter`);
+    expect(inspected.output).toContain(`members    r at ${newAddress}, voter`);
     expect(inspected.code).toBe(0);
 
-    await startLedgerNode({ id: 'r', dataDir: workspace.path('restored'), peers: { r: home } });
-    const ledger = await ledgerAt(home);
-    for (let at = 1; at <= 20; at++) expect(await ledger.text(`key-${at}`)).toBe(textOf(at));
+    await startLedgerNode({ id: 'r', dataDir: workspace.path('restored'), peers: { r: newAddress } });
+    const ledger = await connectLedger(newAddress);
+    for (let at = 1; at <= 20; at++) expect(await ledger.text(`key-${at}`)).toBe(createText(at));
     await ledger.set('new', 'key-1', 'new');
-    // Ids of the old cluster are free in the new one.
-    const joined = await freeAddress();
+    // The new cluster can reuse node ids of the old one.
+    const joined = await findFreeAddress();
     const node = await startLedgerNode({
       id: 'a',
       dataDir: workspace.path('joined'),
       peers: { a: joined },
-      join: [home],
+      join: [newAddress],
     });
     await expect.poll(() => node.raft.members.map(({ role }) => role)).toEqual(['voter', 'voter']);
-    expect(await (await ledgerAt(joined)).text('key-1')).toBe('new');
-    expect(await (await ledgerAt(address)).text('key-1')).toBe(textOf(1));
+    expect(await (await connectLedger(joined)).text('key-1')).toBe('new');
+    expect(await (await connectLedger(address)).text('key-1')).toBe(createText(1));
   }, 60_000);
 
-  test('a client of the old cluster that finds the new one in its place is told that its session ended', async () => {
+  test('expires the sessions of clients that reconnect from the old cluster to the new one', async () => {
     const workspace = new Workspace();
-    const { address, node } = await servingNode(workspace);
+    const { address, node } = await startFilledNode(workspace);
     const old = await connect([address], { connectTimeoutMs: 20_000 });
     onTestFinished(() => old.close());
     const client = LedgerClient.of(old);
-    const heard: number[] = [];
-    const ended = (await client.onText('key-3', ({ index }) => heard.push(index))).ended;
+    const events: number[] = [];
+    const ended = (await client.onText('key-3', ({ index }) => events.push(index))).ended;
     await client.add('before', 'counter', 1);
     await workspace.run('backup', '--from', address, '--to', 'backup');
     await client.add('after', 'counter', 1);
     await node.close();
     expect((await restore(workspace, address)).code).toBe(0);
     await startLedgerNode({ id: 'r', dataDir: workspace.path('restored'), peers: { r: address } });
-    // The session is in the backup: were it restored, this would be executed, though its place in the order is lost.
+    // The backup contains the session. If it were restored, this command would run although its predecessors were
+    // lost.
     await expect(client.add('late', 'counter', 10)).rejects.toMatchObject({ code: 'SessionExpired' });
     expect(await ended).toMatchObject({ code: 'SessionExpired' });
-    const other = await ledgerAt(address);
+    const other = await connectLedger(address);
     expect(await other.count('counter')).toBe(1);
     await other.set('other', 'key-3', 'other');
-    expect(heard).toEqual([]);
+    expect(events).toEqual([]);
   }, 60_000);
 
-  test('goes into no directory that holds anything, and changes nothing there', async () => {
+  test('refuses a directory that is not empty, and leaves it unchanged', async () => {
     const workspace = new Workspace({ 'used/letter': 'dear' });
-    const { address } = await servingNode(workspace);
+    const { address } = await startFilledNode(workspace);
     await workspace.run('backup', '--from', address, '--to', 'backup');
-    const used = stateOf(workspace.path('used'));
+    const used = snapshotDirectory(workspace.path('used'));
     const refused = await restore(workspace, address, 'used');
     expect(refused.errors).toContain('used is not empty');
     expect(refused.code).toBe(1);
-    expect(stateOf(workspace.path('used'))).toEqual(used);
+    expect(snapshotDirectory(workspace.path('used'))).toEqual(used);
     mkdirSync(workspace.path('empty'));
     expect((await restore(workspace, address, 'empty')).code).toBe(0);
     expect((await restore(workspace, address, 'empty')).code).toBe(1);
     expect(workspace.list()).toEqual(['a', 'backup', 'empty', 'used']);
   }, 30_000);
 
-  test('two restores of one backup have nothing in common but the machines', async () => {
+  test('gives each restored cluster its own id and log range', async () => {
     const workspace = new Workspace();
-    const { address } = await servingNode(workspace);
+    const { address } = await startFilledNode(workspace);
     await workspace.run('backup', '--from', address, '--to', 'backup');
-    const told = await Promise.all([restore(workspace, address, 'x'), restore(workspace, address, 'y')]);
-    const facts = told.map(({ output }) =>
-      /new cluster (\w+)\. Its log begins behind entry ([\d,]+)/.exec(output),
+    const results = await Promise.all([restore(workspace, address, 'x'), restore(workspace, address, 'y')]);
+    const matches = results.map(({ output }) =>
+      /new cluster (\w+)\. Its log begins after entry ([\d,]+)/.exec(output),
     );
-    const [clusters, indexes] = [1, 2].map((group) => facts.map((found) => found?.[group]));
+    const [clusters, indexes] = [1, 2].map((group) => matches.map((found) => found?.[group]));
     expect(new Set(clusters).size).toBe(2);
     expect(new Set(indexes).size).toBe(2);
     for (const index of indexes ?? []) expect(Number(index?.replaceAll(',', ''))).toBeGreaterThan(1e12);
   }, 30_000);
 
-  test('leaves nothing behind when it is interrupted, while it verifies and while it restores', async () => {
+  test('removes the partial directory when interrupted while verifying or restoring', async () => {
     const workspace = new Workspace();
-    const { address } = await servingNode(workspace);
+    const { address } = await startFilledNode(workspace);
     await workspace.run('backup', '--from', address, '--to', 'backup');
     for (const interruptedAt of ['verifying', 'restoring']) {
       const controller = new AbortController();
@@ -238,34 +238,34 @@ describe('decoraft restore', () => {
         address,
         signal: controller.signal,
         onProgress: ({ step }) => {
-          if (step === interruptedAt) controller.abort(new Error(`enough of ${step}`));
+          if (step === interruptedAt) controller.abort(new Error(`stopped while ${step}`));
         },
       });
-      await expect(restoring).rejects.toThrow(`enough of ${interruptedAt}`);
+      await expect(restoring).rejects.toThrow(`stopped while ${interruptedAt}`);
       expect(workspace.list()).toEqual(['a', 'backup']);
     }
   }, 30_000);
 
-  test('refuses a damaged backup, and a file that is none, and leaves nothing behind', async () => {
+  test('refuses damaged backups and other files without creating a directory', async () => {
     const workspace = new Workspace({ letter: 'dear' });
-    const { address } = await servingNode(workspace);
+    const { address } = await startFilledNode(workspace);
     await workspace.run('backup', '--from', address, '--to', 'backup');
     const content = readFileSync(workspace.path('backup'));
     const middle = Math.floor(content.length / 2);
     content[middle] = 255 - (content[middle] ?? 0);
     writeFileSync(workspace.path('backup'), content);
     const damaged = await restore(workspace, address);
-    expect(damaged.errors).toMatch(/the checksum of the data does not match; this backup cannot be used/);
+    expect(damaged.errors).toMatch(/the checksum of the data does not match; use another backup/);
     expect(damaged.code).toBe(1);
     const place = ['--to', 'restored', '--id', 'r', '--address', address];
     const foreign = await workspace.run('restore', 'letter', ...place);
-    expect(foreign.errors).toContain('letter is no backup');
+    expect(foreign.errors).toContain('letter is not a backup');
     const missing = await workspace.run('restore', 'nothing', ...place);
     expect(missing.errors).toContain('nothing does not exist');
     expect(workspace.list()).toEqual(['a', 'backup', 'letter']);
   }, 30_000);
 
-  test('refuses a command that makes no sense', async () => {
+  test('rejects invalid arguments', async () => {
     const workspace = new Workspace();
     for (const args of [
       [],

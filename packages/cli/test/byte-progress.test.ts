@@ -1,26 +1,30 @@
 import { VirtualClock } from '@decoraft/base';
 import { expect, test } from 'vitest';
-import { ByteProgress } from '../src/operator/byte-progress.js';
-import type { Terminal } from '../src/terminal.js';
+import { ByteProgress } from '../src/output.js';
+import type { Terminal } from '../src/run.js';
 
-/** A terminal, or a pipe, that keeps what it was told. */
-function listener({ isTerminal }: { readonly isTerminal: boolean }): Terminal & { readonly told: string[] } {
-  const told: string[] = [];
-  const note = (line: string): void => void told.push(line);
+/** Records everything printed to a terminal, or to a pipe. */
+function createTerminal({
+  isTerminal,
+}: {
+  readonly isTerminal: boolean;
+}): Terminal & { readonly lines: string[] } {
+  const lines: string[] = [];
+  const record = (line: string): void => void lines.push(line);
   return {
-    told,
+    lines,
     cwd: '/',
-    print: note,
-    printError: note,
-    printOver: isTerminal ? note : undefined,
+    print: record,
+    printError: record,
+    printOver: isTerminal ? record : undefined,
     untilInterrupted: () => new Promise(() => undefined),
   };
 }
 
 const MEBIBYTE = 1 << 20;
 
-/** Ten pieces of a MiB, half a second each. */
-function goThrough(terminal: Terminal): void {
+/** Reports ten steps of 1 MiB, 500 ms apart. */
+function showProgress(terminal: Terminal): void {
   const clock = new VirtualClock();
   const progress = new ByteProgress(terminal, 'verifying', clock);
   for (let done = 1; done <= 10; done++) {
@@ -30,21 +34,21 @@ function goThrough(terminal: Terminal): void {
   progress.clear();
 }
 
-test('where a person looks there is a bar, which goes away at the end', () => {
-  const terminal = listener({ isTerminal: true });
-  goThrough(terminal);
-  expect(terminal.told).toHaveLength(11);
-  expect(terminal.told[4]).toBe('[============            ] verifying 5.0 MiB of 10.0 MiB, 50 %, 2.0 MiB/s');
-  expect(terminal.told[9]).toBe(
+test('shows a bar in a terminal and removes it at the end', () => {
+  const terminal = createTerminal({ isTerminal: true });
+  showProgress(terminal);
+  expect(terminal.lines).toHaveLength(11);
+  expect(terminal.lines[4]).toBe('[============            ] verifying 5.0 MiB of 10.0 MiB, 50 %, 2.0 MiB/s');
+  expect(terminal.lines[9]).toBe(
     '[========================] verifying 10.0 MiB of 10.0 MiB, 100 %, 2.0 MiB/s',
   );
-  expect(terminal.told[10]).toBe('');
+  expect(terminal.lines[10]).toBe('');
 });
 
-test('elsewhere there is a plain line now and then', () => {
-  const terminal = listener({ isTerminal: false });
-  goThrough(terminal);
-  expect(terminal.told).toEqual([
+test('prints a plain line every few seconds if output is not a terminal', () => {
+  const terminal = createTerminal({ isTerminal: false });
+  showProgress(terminal);
+  expect(terminal.lines).toEqual([
     'verifying 4.0 MiB of 10.0 MiB, 40 %, 2.0 MiB/s',
     'verifying 8.0 MiB of 10.0 MiB, 80 %, 2.0 MiB/s',
   ]);

@@ -19,8 +19,8 @@ const BREAKING = store(`@cmd put(key: string, ttl: number): void {}
   @qry get(key: string): string | undefined { return key; }
   @qry all(): readonly string[] { return []; }`);
 
-/** A repository of its own, in which `released` is what was released. */
-async function repository(): Promise<Workspace> {
+/** Creates a git repository with a tag `released`, and a tag `empty` before the lock file existed. */
+async function createRepository(): Promise<Workspace> {
   const workspace = new Workspace({ 'package.json': '{}', 'src/store.machine.ts': RELEASED });
   await workspace.run('generate');
   const git = (...args: readonly string[]): void => {
@@ -44,8 +44,8 @@ async function repository(): Promise<Workspace> {
 }
 
 describe('decoraft check', () => {
-  test('is content where nothing has changed, and where all is safe', async () => {
-    const workspace = await repository();
+  test('succeeds if nothing changed or all changes are safe', async () => {
+    const workspace = await createRepository();
     expect(await workspace.run('check', '--against', 'released')).toEqual({
       code: 0,
       output: '1 class against released: nothing changed.\n',
@@ -67,28 +67,28 @@ describe('decoraft check', () => {
     });
   });
 
-  test('tells what breaks, why, and what to do, worst first; a stale lock hides nothing', async () => {
-    const workspace = await repository();
+  test('reports breaking changes with reasons and remedies, worst first', async () => {
+    const workspace = await createRepository();
     workspace.write('src/store.machine.ts', BREAKING);
     const { code, output } = await workspace.run('check', '--against', 'released');
     expect(code).toBe(1);
     expect(output.split('\n')).toEqual([
       'breaks the log',
-      '  Store.drop  command-removed: old entries and timers call it.',
+      '  Store.drop  command-removed: log entries and timers call it.',
       '    - @cmd drop(key: string): boolean',
-      '    → Mark it `@cmd({ retired: true })`: it is replayed and takes no new calls.',
-      '  Store.put  parameter-required: old entries do not have it.',
+      '    → Mark it `@cmd({ retired: true })`: it is replayed, and new calls are rejected.',
+      '  Store.put  parameter-required: old log entries do not have it.',
       '    - @cmd put(key: string): void',
       '    + @cmd put(key: string, ttl: number): void',
       expect.stringMatching(/^ {6}argument 2 \(ttl\): /),
       expect.stringMatching(/^ {4}→ Make it optional/),
       '',
       'breaks clients',
-      '  Store.get  result-changed: clients get what they do not know.',
+      '  Store.get  result-changed: existing clients do not understand the new result.',
       '    - @qry get(key: string): string',
       '    + @qry get(key: string): string | undefined',
       expect.stringMatching(/^ {6}result: /),
-      '    → Give what was given before, and the new in another operation.',
+      '    → Keep the old result, and return the new one from another operation.',
       '',
       'safe',
       '  Store.all  operation-added',
@@ -99,8 +99,8 @@ describe('decoraft check', () => {
     ]);
   });
 
-  test('allows what breaks clients only where it is told to, and never what breaks the log', async () => {
-    const workspace = await repository();
+  test('accepts changes that break clients only with --allow clients, and never those that break the log', async () => {
+    const workspace = await createRepository();
     const check = async (): Promise<number | null> =>
       (await workspace.run('check', '--against', 'released', '--allow', 'clients')).code;
     workspace.write('src/store.machine.ts', BREAKING);
@@ -110,8 +110,8 @@ describe('decoraft check', () => {
     expect((await workspace.run('check', '--against', 'released')).code).toBe(1);
   });
 
-  test('compares with a file as well, from below, and prints for programs', async () => {
-    const workspace = await repository();
+  test('compares with a lock file and prints JSON', async () => {
+    const workspace = await createRepository();
     workspace.write('released.json', workspace.read('decoraft.lock.json'));
     workspace.write('src/store.machine.ts', SAFE);
     const { code, output } = await workspace.run('check', '--against', 'released.json', '--json');
@@ -122,8 +122,8 @@ describe('decoraft check', () => {
     });
   });
 
-  test('finds machines that the globs miss and the lock names', async () => {
-    const workspace = await repository();
+  test('checks machines that only the lock names', async () => {
+    const workspace = await createRepository();
     workspace.write('odd/shelf.ts', RELEASED.replace('Store', 'Shelf'));
     await workspace.run('generate', 'odd/*.ts', 'src/*.ts');
     workspace.write('both.json', workspace.read('decoraft.lock.json'));
@@ -133,39 +133,39 @@ describe('decoraft check', () => {
     expect(output).toContain('Shelf.drop  command-removed');
   });
 
-  test('tells problems of the classes first', async () => {
-    const workspace = await repository();
+  test('reports problems in the classes first', async () => {
+    const workspace = await createRepository();
     workspace.write('src/store.machine.ts', RELEASED.replace('boolean {', 'any {'));
     const { code, errors } = await workspace.run('check', '--against', 'released');
     expect(code).toBe(1);
     expect(errors).toContain('type-any  Store.drop');
   });
 
-  test('says what it cannot understand, or compare with', async () => {
-    const workspace = await repository();
-    for (const [args, words] of [
-      [[], 'check: say with what to compare: --against main'],
-      [['--against', 'nowhere'], '--against nowhere: there is no such file, and git knows no such state'],
-      [['--against', 'empty'], '--against empty: there is no decoraft.lock.json in it'],
-      [['--against=-p'], '--against -p: name a file, or a branch, tag or commit of git'],
-      [['--against', 'package.json'], '--against package.json: the lock has format undefined'],
-      [['--against', 'released', '--allow', 'log'], '--allow log: only clients may be allowed'],
+  test('rejects invalid arguments and releases without a lock', async () => {
+    const workspace = await createRepository();
+    for (const [args, message] of [
+      [[], 'check: --against is required'],
+      [['--against', 'nowhere'], '--against nowhere: neither a file nor a git revision'],
+      [['--against', 'empty'], '--against empty: has no decoraft.lock.json'],
+      [['--against=-p'], '--against -p: must be a file, or a branch, tag or commit of git'],
+      [['--against', 'package.json'], '--against package.json: invalid lock: '],
+      [['--against', 'released', '--allow', 'log'], "--allow must be 'clients', got 'log'"],
     ] as const) {
       const { code, errors } = await workspace.run('check', ...args);
       expect(code).toBe(2);
-      expect(errors).toContain(words);
+      expect(errors).toContain(message);
     }
   });
 });
 
 describe('decoraft generate', () => {
-  test('leaves the lock alone where it is told to', async () => {
+  test('does not write the lock file with --no-lock', async () => {
     const workspace = new Workspace({ 'package.json': '{}', 'a.machine.ts': RELEASED });
     await workspace.run('generate', '--no-lock');
     expect(workspace.list()).toEqual(['a.machine.ts', 'generated', 'package.json']);
   });
 
-  test('keeps one lock for a package, wherever in it it is called', async () => {
+  test('keeps one lock file at the root of the package', async () => {
     const workspace = new Workspace({ 'package.json': '{}', 'src/deep/a.machine.ts': RELEASED });
     await workspace.run('generate');
     expect(workspace.read('decoraft.lock.json')).toContain('"source": "src/deep/a.machine.ts"');

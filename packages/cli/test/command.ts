@@ -14,10 +14,11 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onTestFinished } from 'vitest';
+import { run } from '../dist/run.js';
 
 const MAIN = fileURLToPath(new URL('../dist/main.js', import.meta.url));
 const NODE_MODULES = fileURLToPath(new URL('../../../node_modules', import.meta.url));
-const LIMIT_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 const POLL_MS = 20;
 
 export interface Finished {
@@ -26,7 +27,7 @@ export interface Finished {
   readonly errors: string;
 }
 
-/** A directory of a test's own, with the real command to run in it. */
+/** A temporary directory in which a test runs the real `decoraft` command. */
 export class Workspace {
   readonly root = realpathSync(mkdtempSync(join(tmpdir(), 'decoraft-cli-')));
 
@@ -56,23 +57,37 @@ export class Workspace {
     rmSync(this.path(path));
   }
 
-  /** All that is in `directory`, sorted. */
+  /** Sorted names of the files in `directory`. */
   list(directory = '.'): readonly string[] {
     return readdirSync(this.path(directory)).toSorted();
   }
 
-  /** Lets what is in here import Decoraft, as in a project where it was installed. */
+  /** Makes Decoraft importable from the workspace, as if it were installed. */
   install(): this {
     symlinkSync(NODE_MODULES, this.path('node_modules'), 'junction');
     return this;
   }
 
-  /** Runs `decoraft` to its end. */
+  /** Runs `decoraft` in this process, which avoids loading the compiler for every run. */
   async run(...args: readonly string[]): Promise<Finished> {
+    const output: string[] = [];
+    const errors: string[] = [];
+    const code = await run(args, {
+      cwd: this.root,
+      print: (line) => void output.push(`${line}\n`),
+      printError: (line) => void errors.push(`${line}\n`),
+      printOver: undefined,
+      untilInterrupted: () => new Promise(() => undefined),
+    });
+    return { code, output: output.join(''), errors: errors.join('') };
+  }
+
+  /** Runs `decoraft` in a separate process, for modules that modify shared classes. */
+  async runAlone(...args: readonly string[]): Promise<Finished> {
     return this.start(...args).finished;
   }
 
-  /** Runs what stands behind `npx decoraft` in a command that was printed. */
+  /** Runs an `npx decoraft …` command from the output of an earlier run. */
   async runPrinted(command: string): Promise<Finished> {
     const [, args] = /npx decoraft (.*)/.exec(command) ?? [];
     if (args === undefined) throw new Error(`not a command: ${command}`);
@@ -83,13 +98,13 @@ export class Workspace {
     return new Running(this.root, [MAIN, ...args]);
   }
 
-  /** Runs `decoraft` to its end in a Node that reads TypeScript. */
+  /** Runs `decoraft` with TypeScript support. */
   async runWithTsx(...args: readonly string[]): Promise<Finished> {
     return new Running(this.root, ['--import', 'tsx', MAIN, ...args]).finished;
   }
 }
 
-/** A command that runs. */
+/** A running `decoraft` process. */
 export class Running {
   readonly finished: Promise<Finished>;
   readonly #child: ChildProcess;
@@ -120,11 +135,12 @@ export class Running {
     this.#child.kill('SIGINT');
   }
 
-  /** Resolves when `condition` holds; fails with what was printed so far. */
-  async until(what: string, condition: () => boolean): Promise<void> {
-    const limit = performance.now() + LIMIT_MS;
+  /** Polls until `condition` is true. After the time limit, rejects with the output so far. */
+  async until(description: string, condition: () => boolean): Promise<void> {
+    const limit = performance.now() + TIMEOUT_MS;
     while (!condition()) {
-      if (performance.now() > limit) throw new Error(`never: ${what}\n${this.#output}${this.#errors}`);
+      if (performance.now() > limit)
+        throw new Error(`timed out waiting for ${description}\n${this.#output}${this.#errors}`);
       await new Promise((resolve) => {
         setTimeout(resolve, POLL_MS);
       });
@@ -132,7 +148,7 @@ export class Running {
   }
 }
 
-/** A machine with one query. */
+/** Source of a machine with one query. */
 export function machine(name: string, result = 'string', query = 'get'): string {
   return `import { qry, StateMachine } from 'decoraft';
 

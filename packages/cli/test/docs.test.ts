@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { machine, Workspace } from './command.js';
 
 describe('decoraft docs', () => {
-  test('prints a reference, or writes it', async () => {
+  test('prints the reference, or writes it to a file', async () => {
     const workspace = new Workspace({ 'src/a.machine.ts': machine('A') });
     const printed = await workspace.run('docs');
     expect(printed).toMatchObject({ code: 0, errors: '' });
@@ -12,7 +12,7 @@ describe('decoraft docs', () => {
     expect(workspace.read('docs/api.md')).toContain('declared in [../src/a.machine.ts](../src/a.machine.ts)');
   });
 
-  test('with --check it says what is stale, and writes nothing', async () => {
+  test('reports stale files with --check, and writes nothing', async () => {
     const workspace = new Workspace({ 'a.machine.ts': machine('A') });
     const args = ['docs', '--out', 'api.md', '--check'];
     expect(await workspace.run(...args)).toMatchObject({
@@ -28,7 +28,7 @@ describe('decoraft docs', () => {
     expect(workspace.read('api.md')).toContain('get(): string');
   });
 
-  test('tells problems, and does not understand --check without a file', async () => {
+  test('reports problems, and rejects --check without --out', async () => {
     const workspace = new Workspace({ 'a.machine.ts': machine('A', 'any') });
     expect(await workspace.run('docs')).toMatchObject({
       code: 1,

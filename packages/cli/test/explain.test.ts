@@ -1,4 +1,4 @@
-import { PROBLEM_CODES } from '@decoraft/codegen';
+import { PROBLEM_CODES, RULES } from '@decoraft/codegen';
 import { describe, expect, test } from 'vitest';
 import { machine, Workspace } from './command.js';
 
@@ -6,25 +6,33 @@ describe('decoraft explain', () => {
   test('prints the entry of a code', async () => {
     const { code, output } = await new Workspace().run('explain', 'type-any');
     expect(code).toBe(0);
-    expect(output).toMatch(/^type-any\n\nA parameter, a result or an event's value is `any`/);
+    expect(output).toMatch(/^type-any\n\nA parameter, result or event value has the type `any`/);
     expect(output).toContain('Wrong:');
     expect(output).toContain('Right:');
     expect(output).not.toContain('type-unknown');
   });
 
-  test('lists all codes where none is given', async () => {
-    const { output } = await new Workspace().run('explain');
-    expect(output.trim().split('\n').toSorted()).toEqual([...PROBLEM_CODES].toSorted());
+  test('explains changes that check reports', async () => {
+    const { output } = await new Workspace().run('explain', 'command-removed');
+    expect(output).toMatch(
+      /^command-removed \(decoraft check: breaks the log\)\n\nlog entries and timers call it/,
+    );
   });
 
-  test('says where the codes are when there is none of that name', async () => {
+  test('lists the codes of generate and check if none is given', async () => {
+    const { output } = await new Workspace().run('explain');
+    const codes = new Set([...PROBLEM_CODES, ...Object.keys(RULES)]);
+    expect(output.trim().split('\n').toSorted()).toEqual([...codes].toSorted());
+  });
+
+  test('rejects an unknown code and refers to the list', async () => {
     const { code, errors } = await new Workspace().run('explain', 'type-whatever');
     expect(code).toBe(2);
-    expect(errors).toContain('there is no code type-whatever; `decoraft explain` lists them');
+    expect(errors).toContain('unknown code type-whatever; `decoraft explain` lists all codes');
     expect((await new Workspace().run('explain', 'type-any', 'type-never')).code).toBe(2);
   });
 
-  test('is what generate points to, in words that can be pasted', async () => {
+  test('explains the code that generate suggests', async () => {
     const workspace = new Workspace({ 'a.machine.ts': machine('A', 'any') });
     const { errors } = await workspace.run('generate');
     const [, code = ''] = /decoraft explain ([a-z-]+)/.exec(errors) ?? [];

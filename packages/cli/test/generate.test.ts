@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { machine, Workspace } from './command.js';
 
 describe('decoraft generate', () => {
-  test('writes what is missing, then nothing more', async () => {
+  test('writes missing files, then nothing', async () => {
     const workspace = new Workspace({ 'src/key-value.machine.ts': machine('KeyValue') });
     expect(await workspace.run('generate')).toEqual({
       code: 0,
@@ -10,27 +10,30 @@ describe('decoraft generate', () => {
         'wrote decoraft.lock.json\n' +
         'wrote src/generated/key-value.client.ts\n' +
         'wrote src/generated/key-value.operations.ts\n' +
+        'wrote src/generated/key-value.table.ts\n' +
         'wrote src/generated/operations.ts\n' +
-        '1 machine: 4 files written, 0 up to date.\n',
+        '1 machine: 5 files written, 0 up to date.\n',
       errors: '',
     });
     expect(workspace.read('src/generated/key-value.client.ts')).toContain('get(): Promise<string> {');
-    expect((await workspace.run('generate')).output).toBe('1 machine: 0 files written, 4 up to date.\n');
+    expect((await workspace.run('generate')).output).toBe('1 machine: 0 files written, 5 up to date.\n');
   });
 
-  test('reads what globs name and writes where --out says', async () => {
+  test('reads the given globs and writes to --out', async () => {
     const workspace = new Workspace({ 'a.ts': machine('A'), 'b.ts': machine('B'), 'c.ts': machine('C') });
     expect((await workspace.run('generate', 'a.ts', 'b.ts', '--out', 'out')).code).toBe(0);
     expect(workspace.list('out')).toEqual([
       'a.client.ts',
       'a.operations.ts',
+      'a.table.ts',
       'b.client.ts',
       'b.operations.ts',
+      'b.table.ts',
       'operations.ts',
     ]);
   });
 
-  test('leaves out the links to the class where a project may not see it', async () => {
+  test('omits links to classes with --no-links', async () => {
     const workspace = new Workspace({ 'a.machine.ts': machine('A') });
     await workspace.run('generate');
     expect(workspace.read('generated/a.client.ts')).toContain('{@link A.get}');
@@ -38,7 +41,7 @@ describe('decoraft generate', () => {
     expect(workspace.read('generated/a.client.ts')).not.toContain('a.machine.js');
   });
 
-  test('tells all problems, with places and remedies, and writes nothing', async () => {
+  test('reports all problems with positions and remedies, and writes nothing', async () => {
     const workspace = new Workspace({
       'a.machine.ts': machine('A', 'any'),
       'b.machine.ts': machine('B', 'RegExp'),
@@ -47,42 +50,42 @@ describe('decoraft generate', () => {
     const { code, output, errors } = await workspace.run('generate');
     expect({ code, output }).toEqual({ code: 1, output: '' });
     expect(errors.split('\n')).toEqual([
-      'a.machine.ts:4:15  type-any  A.get: the result is `any`, which nobody could check',
+      'a.machine.ts:4:15  type-any  A.get: the result is `any`, which cannot be validated',
       expect.stringMatching(/^ {4}Write the type of the data/),
-      'b.machine.ts:4:15  type-library  B.get: the result is of type RegExp, which the wire does not carry',
-      expect.stringMatching(/^ {4}Carried are primitives/),
-      'What a code means: `npx decoraft explain type-any`.',
+      'b.machine.ts:4:15  type-library  B.get: the result is of type RegExp, which cannot be sent',
+      expect.stringMatching(/^ {4}Use primitives/),
+      'Run `npx decoraft explain type-any` for details.',
       '2 problems; nothing was written.',
       '',
     ]);
     expect(workspace.list()).toEqual(['a.machine.ts', 'b.machine.ts', 'c.machine.ts']);
   });
 
-  test('tells warnings and goes on, also in a check', async () => {
+  test('reports warnings without failing, also with --check', async () => {
     const text = machine('A', 'Unchecked').replace('{ qry', '{ type Unchecked, qry');
     const workspace = new Workspace({ 'a.machine.ts': text });
-    const told = [
+    const expectedErrors = [
       expect.stringMatching(/^a\.machine\.ts:4:15 {2}warning type-unchecked {2}A\.get: the result is marked/),
-      expect.stringMatching(/^ {4}Look at the value/),
-      'What a code means: `npx decoraft explain type-unchecked`.',
+      expect.stringMatching(/^ {4}Validate the value/),
+      'Run `npx decoraft explain type-unchecked` for details.',
       '1 warning.',
       '',
     ];
     const first = await workspace.run('generate');
-    expect(first).toMatchObject({ code: 0, output: expect.stringContaining('4 files written') });
-    expect(first.errors.split('\n')).toEqual(told);
+    expect(first).toMatchObject({ code: 0, output: expect.stringContaining('5 files written') });
+    expect(first.errors.split('\n')).toEqual(expectedErrors);
     const check = await workspace.run('generate', '--check');
-    expect(check).toMatchObject({ code: 0, output: '4 files up to date.\n' });
-    expect(check.errors.split('\n')).toEqual(told);
+    expect(check).toMatchObject({ code: 0, output: '5 files up to date.\n' });
+    expect(check.errors.split('\n')).toEqual(expectedErrors);
   });
 
-  test('to find no machine is an error that names the globs', async () => {
+  test('fails if the globs match no machine', async () => {
     const { code, errors } = await new Workspace().run('generate', 'src/*.ts');
     expect(code).toBe(1);
-    expect(errors).toContain('no-machine  no machine and no service found in src/*.ts');
+    expect(errors).toContain('no-machine  no machine or service found in src/*.ts');
   });
 
-  test('takes away what no machine stands behind any more', async () => {
+  test('removes files of deleted machines', async () => {
     const workspace = new Workspace({ 'a.machine.ts': machine('A'), 'b.machine.ts': machine('B') });
     await workspace.run('generate');
     workspace.remove('b.machine.ts');
@@ -91,11 +94,12 @@ describe('decoraft generate', () => {
         'wrote generated/operations.ts\n' +
         'removed generated/b.client.ts\n' +
         'removed generated/b.operations.ts\n' +
-        '1 machine: 2 files written, 2 up to date.\n',
+        'removed generated/b.table.ts\n' +
+        '1 machine: 2 files written, 3 up to date.\n',
     );
   });
 
-  test('reads a tsconfig that is not valid as an error, not as a crash', async () => {
+  test('reports an invalid tsconfig.json without a stack trace', async () => {
     const workspace = new Workspace({
       'a.machine.ts': machine('A'),
       'tsconfig.json': '{ "compilerOptions": ',
@@ -108,17 +112,17 @@ describe('decoraft generate', () => {
 });
 
 describe('decoraft generate --check', () => {
-  test('is content with what is fresh', async () => {
+  test('succeeds if all files are up to date', async () => {
     const workspace = new Workspace({ 'a.machine.ts': machine('A') });
     await workspace.run('generate');
     expect(await workspace.run('generate', '--check')).toEqual({
       code: 0,
-      output: '4 files up to date.\n',
+      output: '5 files up to date.\n',
       errors: '',
     });
   });
 
-  test('tells what is missing, different and orphaned, and writes nothing', async () => {
+  test('reports missing, different and orphaned files, and writes nothing', async () => {
     const workspace = new Workspace({ 'a.machine.ts': machine('A'), 'b.machine.ts': machine('B') });
     await workspace.run('generate');
     workspace.write('a.machine.ts', machine('A', 'number'));
@@ -134,29 +138,24 @@ describe('decoraft generate --check', () => {
       ...Array.from({ length: 5 }, () => expect.stringMatching(/^ {4}- /)),
       expect.stringContaining('"signature": "get(): number"'),
       'generated/a.client.ts: differs',
-      '    line 23:',
+      '    line 12:',
       '    -   get(): Promise<string> {',
       '    +   get(): Promise<number> {',
+      'generated/a.table.ts: differs',
       expect.stringMatching(/^ {4}line \d+:$/),
-      expect.stringMatching(/^ {4}- {7}contract: \d+,$/),
-      expect.stringMatching(/^ {4}\+ {7}contract: \d+,$/),
-      expect.stringMatching(/^ {4}line \d+:$/),
-      "    -       result: { kind: 'string' },",
-      "    +       result: { kind: 'number' },",
-      'generated/a.operations.ts: differs',
-      expect.stringMatching(/^ {4}line \d+:$/),
-      expect.stringMatching(/^ {4}- .*'string'/),
-      expect.stringMatching(/^ {4}\+ .*'number'/),
-      'generated/b.client.ts: its class is gone',
-      'generated/b.operations.ts: its class is gone',
+      '    - qry get(): string',
+      '    + qry get(): number',
+      'generated/b.client.ts: its class no longer exists',
+      'generated/b.operations.ts: its class no longer exists',
+      'generated/b.table.ts: its class no longer exists',
       'generated/operations.ts: missing',
-      '6 files stale: run `decoraft generate`.',
+      '7 files stale: run `decoraft generate`.',
       '',
     ]);
     expect(workspace.list('generated')).toEqual(before);
   });
 
-  test('tells problems before anything else', async () => {
+  test('reports problems first', async () => {
     const { code, errors } = await new Workspace({ 'a.machine.ts': machine('A', 'any') }).run(
       'generate',
       '--check',
@@ -167,36 +166,42 @@ describe('decoraft generate --check', () => {
 });
 
 describe('decoraft generate --watch', () => {
-  test('generates after every change, lives through mistakes, and ends when interrupted', async () => {
+  test('generates after every change, survives errors, and stops on SIGINT', async () => {
     const workspace = new Workspace({ 'src/a.machine.ts': machine('A') });
     const running = workspace.start('generate', '--watch');
     const client = 'src/generated/a.client.ts';
-    await running.until('the first files', () => running.output.includes('Watching'));
+    await running.until('the first run', () => running.output.includes('Watching'));
     expect(workspace.read(client)).toContain('get(): Promise<string>');
 
     workspace.write('src/a.machine.ts', machine('A', 'number'));
-    await running.until('an edit', () => workspace.read(client).includes('get(): Promise<number>'));
+    await running.until('the edit is generated', () =>
+      workspace.read(client).includes('get(): Promise<number>'),
+    );
 
     workspace.write('src/a.machine.ts', machine('A').replace('get(): string {', 'get(: {'));
-    await running.until('a syntax error', () => running.errors.includes('syntax-error'));
+    await running.until('a syntax error is reported', () => running.errors.includes('syntax-error'));
     workspace.write('src/a.machine.ts', machine('A', 'any'));
-    await running.until('a problem', () => running.errors.includes('type-any'));
+    await running.until('a problem is reported', () => running.errors.includes('type-any'));
     expect(workspace.read(client)).toContain('get(): Promise<number>');
 
     workspace.write('src/a.machine.ts', machine('A', 'bigint'));
-    await running.until('the mistake is mended', () => workspace.read(client).includes('Promise<bigint>'));
+    await running.until('the fixed file is generated', () =>
+      workspace.read(client).includes('Promise<bigint>'),
+    );
 
     workspace.write('src/new/deep/b.machine.ts', machine('B'));
-    await running.until('a new directory', () => workspace.has('src/new/deep/generated/b.client.ts'));
+    await running.until('the new directory is generated', () =>
+      workspace.has('src/new/deep/generated/b.client.ts'),
+    );
 
     workspace.remove('src/a.machine.ts');
-    await running.until('a file is removed', () => !workspace.has(client));
+    await running.until('the client is removed', () => !workspace.has(client));
 
     running.interrupt();
     expect((await running.finished).code).toBe(0);
   });
 
-  test('sees files that machines import, wherever they are', async () => {
+  test('watches imported files outside the tree', async () => {
     const outside = new Workspace({ 'item.ts': 'export interface Item { id: string }\n' });
     const source = machine('A', 'Item').replace(
       '\n',
@@ -204,31 +209,29 @@ describe('decoraft generate --watch', () => {
     );
     const workspace = new Workspace({ 'a.machine.ts': source });
     const running = workspace.start('generate', '--watch');
-    const table = 'generated/a.operations.ts';
-    await running.until('the first files', () => running.output.includes('Watching'));
-    expect(workspace.read(table)).toContain("name: 'id', schema: { kind: 'string' }");
+    const table = 'generated/a.table.ts';
+    await running.until('the first run', () => running.output.includes('Watching'));
+    expect(workspace.read(table)).toContain('id: string');
     outside.write('item.ts', 'export interface Item { id: Date }\n');
-    await running.until('an edit', () =>
-      workspace.read(table).includes("name: 'id', schema: { kind: 'date' }"),
-    );
+    await running.until('the edit is generated', () => workspace.read(table).includes('id: Date'));
     running.interrupt();
     expect((await running.finished).code).toBe(0);
   });
 });
 
-describe('what the command does not understand', () => {
+describe('invalid arguments', () => {
   const workspaceWithMachine = () => new Workspace({ 'a.machine.ts': machine('A') });
 
   test.each([
     [['generate', '--colour'], "Unknown option '--colour'"],
     [['generate', '--out'], "'--out <value>' argument missing"],
     [['generate', '--check=yes'], "'--check' does not take an argument"],
-    [['generate', '--check', '--watch'], '--check and --watch exclude each other'],
-    [['generate', '--tsconfig', 'nowhere.json'], 'there is no nowhere.json'],
-    [['start'], 'there is no verb start'],
-    [['--verbose'], 'there is no option --verbose'],
-    [[], 'no verb given'],
-  ])('%j is told and ends with 2', async (args, message) => {
+    [['generate', '--check', '--watch'], '--check and --watch cannot be combined'],
+    [['generate', '--tsconfig', 'nowhere.json'], '--tsconfig nowhere.json: the file does not exist'],
+    [['start'], 'unknown command start'],
+    [['--verbose'], 'unknown option --verbose'],
+    [[], 'no command given'],
+  ])('%j prints an error and exits with 2', async (args, message) => {
     const workspace = workspaceWithMachine();
     const { code, output, errors } = await workspace.run(...args);
     expect({ code, output }).toEqual({ code: 2, output: '' });
@@ -238,7 +241,7 @@ describe('what the command does not understand', () => {
   });
 
   test.each([[['--help']], [['-h']], [['generate', '--help']], [['generate', '-h', '--nonsense']]])(
-    '%j asks for help, which is no error',
+    '%j prints help and exits with 0',
     async (args) => {
       const { code, output, errors } = await new Workspace().run(...args);
       expect({ code, errors }).toEqual({ code: 0, errors: '' });
@@ -246,7 +249,7 @@ describe('what the command does not understand', () => {
     },
   );
 
-  test('--version is the one of the package', async () => {
+  test('--version prints the version of the package', async () => {
     const { code, output } = await new Workspace().run('--version');
     expect(code).toBe(0);
     expect(output).toMatch(/^\d+\.\d+\.\d+\n$/);

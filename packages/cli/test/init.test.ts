@@ -2,17 +2,25 @@ import { existsSync, readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { Workspace } from './command.js';
 
-const WRITTEN = ['.gitignore', 'README.md', 'decoraft.lock.json', 'package.json', 'src', 'tsconfig.json'];
+const EXPECTED_FILES = [
+  '.gitignore',
+  'README.md',
+  'decoraft.lock.json',
+  'package.json',
+  'src',
+  'tsconfig.json',
+];
 
 describe('decoraft init', () => {
-  test('writes a project, its client as well, and says what to type next', async () => {
+  test('creates a project with a generated client, and prints the next steps', async () => {
     const workspace = new Workspace();
     const { code, output, errors } = await workspace.run('init', 'My Cluster');
     expect({ code, errors }).toEqual({ code: 0, errors: '' });
-    expect(workspace.list('My Cluster')).toEqual(WRITTEN);
+    expect(workspace.list('My Cluster')).toEqual(EXPECTED_FILES);
     expect(workspace.list('My Cluster/src/generated')).toEqual([
       'key-value.client.ts',
       'key-value.operations.ts',
+      'key-value.table.ts',
       'operations.ts',
     ]);
     expect(workspace.read('My Cluster/README.md')).toMatch(/^# my-cluster\n/);
@@ -24,7 +32,7 @@ describe('decoraft init', () => {
     });
   });
 
-  test('asks for the release of Decoraft that it is of', async () => {
+  test('depends on its own version of Decoraft', async () => {
     const workspace = new Workspace();
     await workspace.run('init', '--name', '@acme/store');
     const { version } = JSON.parse(readFileSync(new URL('../package.json', import.meta.url), 'utf8')) as {
@@ -38,7 +46,7 @@ describe('decoraft init', () => {
     expect(workspace.read('package.json')).not.toContain('{{');
   });
 
-  test('gives scripts only that name files which are there', async () => {
+  test('creates scripts that refer to existing files', async () => {
     const workspace = new Workspace();
     await workspace.run('init');
     const { scripts } = JSON.parse(workspace.read('package.json')) as { scripts: Record<string, string> };
@@ -47,22 +55,22 @@ describe('decoraft init', () => {
     expect(named.filter((path) => !existsSync(workspace.path(path)))).toEqual([]);
   });
 
-  test('writes nothing where it would write over something, and names it', async () => {
+  test('writes nothing if one of the files exists', async () => {
     const workspace = new Workspace({ 'package.json': '{}\n', 'src/node.ts': '', 'notes.txt': '' });
     const { code, output, errors } = await workspace.run('init');
     expect({ code, output }).toEqual({ code: 1, output: '' });
-    expect(errors).toContain('package.json: is there already\nsrc/node.ts: is there already\n');
+    expect(errors).toContain('package.json: already exists\nsrc/node.ts: already exists\n');
     expect(workspace.list()).toEqual(['notes.txt', 'package.json', 'src']);
     expect(workspace.read('package.json')).toBe('{}\n');
   });
 
-  test('goes beside what it does not touch', async () => {
+  test('ignores other files in the directory', async () => {
     const workspace = new Workspace({ 'notes.txt': '' });
     expect((await workspace.run('init')).code).toBe(0);
   });
 
   test.each([['Upper'], ['with space'], ['.hidden'], ['@acme/'], ['']])(
-    'does not take %j for the name of a package',
+    'rejects the package name %j',
     async (name) => {
       const workspace = new Workspace();
       expect((await workspace.run('init', '--name', name)).code).toBe(2);

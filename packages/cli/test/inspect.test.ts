@@ -13,25 +13,31 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Workspace } from './command.js';
-import { fill, freeAddress, startLedgerNode, stateOf, stoppedNode } from './node-directory.js';
+import {
+  fill,
+  findFreeAddress,
+  startLedgerNode,
+  snapshotDirectory,
+  createStoppedNode,
+} from './node-directory.js';
 
 let template: string;
 
 beforeAll(async () => {
   template = mkdtempSync(join(tmpdir(), 'decoraft-inspect-'));
-  await stoppedNode(join(template, 'a'));
+  await createStoppedNode(join(template, 'a'));
 }, 60_000);
 
 afterAll(() => rmSync(template, { recursive: true, force: true }));
 
-/** A workspace with a copy of the directory of a stopped node in `a`. */
-function copied(): Workspace {
+/** Creates a workspace with a copy of a stopped node's directory in `a`. */
+function copyNodeDirectory(): Workspace {
   const workspace = new Workspace();
   cpSync(join(template, 'a'), workspace.path('a'), { recursive: true });
   return workspace;
 }
 
-function filesOf(workspace: Workspace, ending: string): readonly string[] {
+function listFiles(workspace: Workspace, ending: string): readonly string[] {
   return readdirSync(workspace.path('a'))
     .filter((name) => name.endsWith(ending))
     .toSorted();
@@ -43,16 +49,16 @@ function flipBit(path: string, byte: number): void {
   writeFileSync(path, content);
 }
 
-interface Told {
+interface InspectResult {
   readonly code: number | null;
   readonly text: string;
 }
 
-/** Runs `inspect`, and checks that every file is as it was. */
-async function inspect(workspace: Workspace, ...options: readonly string[]): Promise<Told> {
-  const before = stateOf(workspace.path('a'));
+/** Runs `inspect` and checks that it changed no file. */
+async function inspect(workspace: Workspace, ...options: readonly string[]): Promise<InspectResult> {
+  const before = snapshotDirectory(workspace.path('a'));
   const { code, errors, output } = await workspace.run('inspect', 'a', ...options);
-  expect(stateOf(workspace.path('a'))).toEqual(before);
+  expect(snapshotDirectory(workspace.path('a'))).toEqual(before);
   return { code, text: output + errors };
 }
 
@@ -62,20 +68,20 @@ interface SegmentJson {
   readonly usedBytes: number;
 }
 
-async function segmentsOf(workspace: Workspace): Promise<readonly SegmentJson[]> {
+async function readSegments(workspace: Workspace): Promise<readonly SegmentJson[]> {
   const { text } = await inspect(workspace, '--json');
   return (JSON.parse(text) as { readonly segments: readonly SegmentJson[] }).segments;
 }
 
-async function openSegmentOf(workspace: Workspace): Promise<SegmentJson> {
-  const open = (await segmentsOf(workspace)).find(({ state }) => state === 'open');
+async function findOpenSegment(workspace: Workspace): Promise<SegmentJson> {
+  const open = (await readSegments(workspace)).find(({ state }) => state === 'open');
   if (!open) throw new Error('no segment is open');
   return open;
 }
 
 describe('decoraft inspect', () => {
-  test('says what is in the directory of a node that stopped, and changes nothing', async () => {
-    const { code, text } = await inspect(copied());
+  test('describes the directory of a stopped node and changes nothing', async () => {
+    const { code, text } = await inspect(copyNodeDirectory());
     expect(text).toMatch(/^node +a$/m);
     expect(text).toMatch(/^cluster +[0-9a-f]{8}$/m);
     expect(text).toMatch(/^members +a at 127\.0\.0\.1:\d+, voter$/m);
@@ -85,19 +91,19 @@ describe('decoraft inspect', () => {
     expect(text).toMatch(/^ +\d+ +sealed +\d+ +[\d,]+ +16,384 +ok: header and seal$/m);
     expect(text).toMatch(/^ +\d+ +open +\d+ +[\d,]+ +16,384 +ok$/m);
     expect(text.match(/^\d+-\d+\.snapshot +\d+ +2 .* yes +ok/gm)).toHaveLength(1);
-    expect(text).toMatch(/^Whole, as far as a start reads; --verify reads every byte\.$/m);
+    expect(text).toMatch(/^No damage in the data that a starting node reads; --verify checks every byte\.$/m);
     expect(code).toBe(0);
   });
 
-  test('reads every byte with --verify', async () => {
-    const { code, text } = await inspect(copied(), '--verify');
+  test('checks every byte with --verify', async () => {
+    const { code, text } = await inspect(copyNodeDirectory(), '--verify');
     expect(text).not.toContain('header');
-    expect(text).toMatch(/^Whole: every byte was read\.$/m);
+    expect(text).toMatch(/^No damage: every byte was checked\.$/m);
     expect(code).toBe(0);
   });
 
-  test('tells programs the same in JSON', async () => {
-    const { code, text } = await inspect(copied(), '--json', '--verify');
+  test('prints JSON with --json', async () => {
+    const { code, text } = await inspect(copyNodeDirectory(), '--json', '--verify');
     expect(JSON.parse(text)).toMatchObject({
       kind: 'inspected',
       owner: { nodeId: 'a', format: 3 },
@@ -110,16 +116,18 @@ describe('decoraft inspect', () => {
     expect(code).toBe(0);
   });
 
-  test('works beside a node that writes', async () => {
+  test('works while the node writes', async () => {
     const workspace = new Workspace();
-    const address = await freeAddress();
+    const address = await findFreeAddress();
     const node = await startLedgerNode({ id: 'a', dataDir: workspace.path('a'), peers: { a: address } });
-    const progress = { isOver: false };
-    const writing = fill([address], 1, 600).finally(() => (progress.isOver = true));
+    const writer = { hasFinished: false };
+    const writing = fill([address], 1, 600).finally(() => (writer.hasFinished = true));
     let inspections = 0;
-    while (!progress.isOver) {
+    while (!writer.hasFinished) {
       const { code, errors, output } = await workspace.run('inspect', 'a', '--verify');
-      expect(output + errors).toContain(`by process ${process.pid}: this is how it was while it was read`);
+      expect(output + errors).toContain(
+        `by process ${process.pid}, which may have written during this inspection`,
+      );
       expect(code).toBe(0);
       inspections++;
       if (inspections === 2) await node.raft.takeSnapshot();
@@ -129,20 +137,20 @@ describe('decoraft inspect', () => {
     expect(node.raft.isLeader).toBe(true);
   }, 60_000);
 
-  test('names the process that ended without releasing the directory', async () => {
-    const workspace = copied();
-    const [lock = ''] = filesOf(workspace, '').filter((name) => name.startsWith('lock.'));
-    const left = { state: 'held', holder: { pid: 4_194_303, started: 'long ago' } };
-    workspace.write(`a/${lock}`, JSON.stringify(left));
+  test('reports a stale lock with its process', async () => {
+    const workspace = copyNodeDirectory();
+    const [lock = ''] = listFiles(workspace, '').filter((name) => name.startsWith('lock.'));
+    const staleLock = { state: 'held', holder: { pid: 4_194_303, started: 'long ago' } };
+    workspace.write(`a/${lock}`, JSON.stringify(staleLock));
     const { code, text } = await inspect(workspace);
     expect(text).toMatch(/^in use +no: process 4194303 ended without releasing it$/m);
     expect(code).toBe(0);
   });
 
-  test('names file and byte of a bit that flipped in the middle of the log', async () => {
-    const segments = (await segmentsOf(copied())).filter(({ state }) => state === 'sealed');
+  test('reports the file and offset of a flipped bit in the log', async () => {
+    const segments = (await readSegments(copyNodeDirectory())).filter(({ state }) => state === 'sealed');
     for (const { file, usedBytes } of segments) {
-      const workspace = copied();
+      const workspace = copyNodeDirectory();
       const name = file.slice(file.lastIndexOf('/') + 1);
       const flipped = Math.floor(usedBytes / 2);
       flipBit(workspace.path(`a/${name}`), flipped);
@@ -156,94 +164,94 @@ describe('decoraft inspect', () => {
     expect(segments.length).toBeGreaterThan(1);
   }, 60_000);
 
-  test('notices without --verify what a start would notice', async () => {
-    const workspace = copied();
-    const { file, usedBytes } = await openSegmentOf(workspace);
+  test('detects damage that prevents a start, even without --verify', async () => {
+    const workspace = copyNodeDirectory();
+    const { file, usedBytes } = await findOpenSegment(workspace);
     flipBit(file, Math.floor(usedBytes / 2));
     const { code, text } = await inspect(workspace);
-    expect(text).toMatch(/^DAMAGED .* byte \d+: the record is damaged, and others follow it$/m);
+    expect(text).toMatch(/^DAMAGED .* byte \d+: the record is damaged, but others follow it$/m);
     expect(text).toMatch(/A node refuses to start from it/);
     expect(code).toBe(1);
   });
 
-  test('tells a torn tail from damage', async () => {
-    const workspace = copied();
-    const { file, usedBytes } = await openSegmentOf(workspace);
+  test('distinguishes a torn write at the end from damage', async () => {
+    const workspace = copyNodeDirectory();
+    const { file, usedBytes } = await findOpenSegment(workspace);
     const content = readFileSync(file);
     content.fill(0, usedBytes - 3, usedBytes);
     writeFileSync(file, content);
     const { code, text } = await inspect(workspace, '--verify');
-    expect(text).toMatch(/^note .*behind the end of the log stands a record that was not finished/m);
+    expect(text).toMatch(/^note .*the log is followed by an incomplete record/m);
     expect(text).not.toContain('DAMAGED');
     expect(code).toBe(0);
   });
 
-  test('names a missing segment', async () => {
-    const workspace = copied();
-    const segments = filesOf(workspace, '.segment');
+  test('reports a missing segment', async () => {
+    const workspace = copyNodeDirectory();
+    const segments = listFiles(workspace, '.segment');
     const missing = segments.at(-3) ?? '';
     workspace.remove(`a/${missing}`);
     const { code, text } = await inspect(workspace);
-    expect(text).toContain(`${missing}, byte 0: the segment is missing, others follow it`);
+    expect(text).toContain(`${missing}, byte 0: the segment is missing, but others follow it`);
     expect(code).toBe(1);
   });
 
-  test('names a segment whose file ends too early', async () => {
-    const workspace = copied();
-    const name = filesOf(workspace, '.segment').at(-3) ?? '';
+  test('reports a truncated segment', async () => {
+    const workspace = copyNodeDirectory();
+    const name = listFiles(workspace, '.segment').at(-3) ?? '';
     truncateSync(workspace.path(`a/${name}`), 5_000);
     const { code, text } = await inspect(workspace);
     expect(text).toMatch(new RegExp(`^DAMAGED  .*${name}, byte 5000: the file ends here`, 'm'));
     expect(code).toBe(1);
   });
 
-  test('names a truncated snapshot, and a bit that flipped in one', async () => {
-    const [, newest = ''] = filesOf(copied(), '.snapshot');
-    const truncated = copied();
+  test('reports a truncated snapshot and a flipped bit in a snapshot', async () => {
+    const [, newest = ''] = listFiles(copyNodeDirectory(), '.snapshot');
+    const truncated = copyNodeDirectory();
     truncateSync(truncated.path(`a/${newest}`), 1_000);
     const cut = await inspect(truncated);
     expect(cut.text).toMatch(new RegExp(`^DAMAGED  .*${newest}, byte 1000: the file ends here`, 'm'));
     expect(cut.text).toMatch(/A node refuses to start from it/);
     expect(cut.code).toBe(1);
 
-    const flipped = copied();
+    const flipped = copyNodeDirectory();
     flipBit(flipped.path(`a/${newest}`), 20_000);
     const bit = await inspect(flipped);
     expect(bit.text).toMatch(new RegExp(`^DAMAGED  .*${newest}, byte \\d+: the checksum of the data`, 'm'));
     expect(bit.code).toBe(1);
   });
 
-  test('tells damage to an older snapshot with --verify, and that a node would start', async () => {
-    const workspace = copied();
-    const [older = ''] = filesOf(workspace, '.snapshot');
+  test('reports damage to an older snapshot only with --verify, because a node can still start', async () => {
+    const workspace = copyNodeDirectory();
+    const [older = ''] = listFiles(workspace, '.snapshot');
     flipBit(workspace.path(`a/${older}`), 2_000);
     expect((await inspect(workspace)).code).toBe(0);
     const { code, text } = await inspect(workspace, '--verify');
-    expect(text).toContain('A node would start from what is whole.');
+    expect(text).toContain('A node can still start from the intact data.');
     expect(code).toBe(1);
   });
 
-  test('names damaged metadata, and metadata that is missing', async () => {
-    const damaged = copied();
+  test('reports damaged and missing metadata', async () => {
+    const damaged = copyNodeDirectory();
     flipBit(damaged.path('a/metadata'), 12);
     const flipped = await inspect(damaged);
     expect(flipped.text).toMatch(/^DAMAGED  .*metadata, byte 0: the checksum does not match$/m);
     expect(flipped.code).toBe(1);
-    const without = copied();
+    const without = copyNodeDirectory();
     without.remove('a/metadata');
     const missing = await inspect(without);
     expect(missing.text).toMatch(/^DAMAGED  .*metadata, byte 0: the file is missing/m);
     expect(missing.code).toBe(1);
   });
 
-  test('refuses what is no data directory with 2', async () => {
+  test('exits with 2 if the path is not a data directory', async () => {
     const workspace = new Workspace({ 'foreign/letter.txt': 'dear', 'other/metadata': 'of another program' });
     mkdirSync(workspace.path('empty'));
     const reasons = {
       missing: 'missing does not exist',
       empty: 'empty is empty',
-      foreign: 'foreign is no data directory',
-      other: 'other is no data directory',
+      foreign: 'foreign is not a data directory',
+      other: 'other is not a data directory',
       'foreign/letter.txt': 'letter.txt',
     };
     for (const [path, reason] of Object.entries(reasons)) {
@@ -254,27 +262,27 @@ describe('decoraft inspect', () => {
     }
   });
 
-  test('refuses the directory of a newer release with 2', async () => {
-    const workspace = copied();
+  test('exits with 2 if a newer release wrote the directory', async () => {
+    const workspace = copyNodeDirectory();
     const [line = ''] = workspace.read('a/metadata').split('\n');
     const newer = line.replace('"format":3', '"format":99');
     workspace.write('a/metadata', `${newer}\n${crc32(newer).toString(16).padStart(8, '0')}\n`);
     const { code, text } = await inspect(workspace);
-    expect(text).toContain('format version 99, this release reads up to version');
+    expect(text).toContain('format version 99, but this release supports only version 3');
     expect(code).toBe(2);
   });
 
-  test('leaves names alone that are not of a node, and says so', async () => {
-    const workspace = copied();
+  test('lists unknown and unfinished files separately', async () => {
+    const workspace = copyNodeDirectory();
     workspace.write('a/notes.txt', 'mine');
     workspace.write('a/snapshot.tmp', 'half');
     const { code, text } = await inspect(workspace);
-    expect(text).toMatch(/^not ours +notes\.txt$/m);
+    expect(text).toMatch(/^other files +notes\.txt$/m);
     expect(text).toMatch(/^unfinished +snapshot\.tmp$/m);
     expect(code).toBe(0);
   });
 
-  test('refuses a command that makes no sense', async () => {
+  test('rejects invalid arguments', async () => {
     const workspace = new Workspace();
     for (const args of [[], ['a', 'b'], ['a', '--mend']]) {
       const { code, errors } = await workspace.run('inspect', ...args);

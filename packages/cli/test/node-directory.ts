@@ -1,14 +1,14 @@
-import { silentLogger, systemClock, systemRandom } from '@decoraft/base';
+import { noopLogger, systemClock, systemRandom } from '@decoraft/base';
 import { connect } from '@decoraft/client';
 import { assembleNode, type DecoraftNode, durableStorage } from '@decoraft/server';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import { LedgerClient } from '../src/proof/ledger-client.js';
-import { PROOF } from '../src/proof/proof.js';
+import { LedgerClient } from '../src/self-test/ledger.js';
+import { SELF_TEST } from '../src/self-test/self-test.js';
 
-export async function freeAddress(): Promise<string> {
+export async function findFreeAddress(): Promise<string> {
   const server = createServer();
   await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
   const { port } = server.address() as AddressInfo;
@@ -16,7 +16,7 @@ export async function freeAddress(): Promise<string> {
   return `127.0.0.1:${port}`;
 }
 
-export interface NodeToStart {
+export interface NodeOptions {
   readonly id: string;
   readonly dataDir: string;
   readonly peers: Readonly<Record<string, string>>;
@@ -24,17 +24,17 @@ export interface NodeToStart {
   readonly segmentBytes?: number;
 }
 
-/** A real node with the ledger, in this process, until the test is over. */
-export async function startLedgerNode(node: NodeToStart): Promise<DecoraftNode> {
-  const started = await run(node);
+/** Starts a real node with a ledger in this process. It stops at the end of the test. */
+export async function startLedgerNode(node: NodeOptions): Promise<DecoraftNode> {
+  const started = await assembleLedgerNode(node);
   onTestFinished(() => started.close().catch(() => undefined));
   return started;
 }
 
-async function run(node: NodeToStart): Promise<DecoraftNode> {
+async function assembleLedgerNode(node: NodeOptions): Promise<DecoraftNode> {
   const { dataDir, id, join: seeds, peers, segmentBytes = 16_384 } = node;
   const machines = Object.fromEntries(
-    Object.entries(PROOF.machines).map(([name, create]) => [name, create()]),
+    Object.entries(SELF_TEST.machines).map(([name, create]) => [name, create()]),
   );
   return assembleNode(
     {
@@ -48,27 +48,27 @@ async function run(node: NodeToStart): Promise<DecoraftNode> {
     {
       clock: systemClock,
       random: systemRandom,
-      logger: silentLogger,
+      logger: noopLogger,
       storage: () => durableStorage(dataDir, { segmentBytes }),
       soon: (callback) => void setImmediate(callback),
     },
   );
 }
 
-/** Sets `key-FROM` up to `key-TO`, both included, each to a text of some hundred bytes. */
+/** Sets `key-FROM` to `key-TO`, inclusive, each to a text of a few hundred bytes. */
 export async function fill(addresses: readonly string[], from: number, to: number): Promise<void> {
   const client = await connect(addresses, { connectTimeoutMs: 20_000 });
   const ledger = LedgerClient.of(client);
-  for (let at = from; at <= to; at++) await ledger.set(`o${at}`, `key-${at}`, textOf(at));
+  for (let at = from; at <= to; at++) await ledger.set(`o${at}`, `key-${at}`, createText(at));
   await client.close();
 }
 
-export const textOf = (at: number): string => `${at}-`.repeat(100);
+export const createText = (at: number): string => `${at}-`.repeat(100);
 
-/** The directory of a node of its own that ran and stopped: two snapshots, and several segments. */
-export async function stoppedNode(directory: string): Promise<void> {
-  const address = await freeAddress();
-  const node = await run({ id: 'a', dataDir: directory, peers: { a: address } });
+/** Creates the data directory of a stopped single-node cluster, with two snapshots and several segments. */
+export async function createStoppedNode(directory: string): Promise<void> {
+  const address = await findFreeAddress();
+  const node = await assembleLedgerNode({ id: 'a', dataDir: directory, peers: { a: address } });
   await fill([address], 1, 40);
   await node.raft.takeSnapshot();
   await fill([address], 41, 80);
@@ -77,8 +77,8 @@ export async function stoppedNode(directory: string): Promise<void> {
   await node.close();
 }
 
-/** Every file with its bytes and the time of its last change: equal before and after what only looks. */
-export function stateOf(directory: string): ReadonlyMap<string, string> {
+/** Contents and metadata of every file, to check that a command changed nothing. */
+export function snapshotDirectory(directory: string): ReadonlyMap<string, string> {
   return new Map(
     readdirSync(directory)
       .toSorted()

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { type Finished, Workspace } from './command.js';
 
-const SHORT = ['--duration', '3000'] as const;
-/** Ends a run as soon as a node starts again: the machine of our own with a check that faults break. */
-const NOBODY_RESTARTS = `
-import { PROOF } from '@decoraft/cli';
-export const { machines, workload } = PROOF;
+const SHORT = ['--duration', '2000'] as const;
+/** The self-test with an extra check that fails as soon as a node restarts. */
+const FAIL_ON_RESTART = `
+import { SELF_TEST } from '@decoraft/cli';
+export const { machines, workload } = SELF_TEST;
 export const checks = [
   () => ({
     stepped({ id, life }) {
@@ -15,20 +15,20 @@ export const checks = [
 ];
 `;
 
-function traceHash({ errors, output }: Finished): string {
+function readTraceHash({ errors, output }: Finished): string {
   const [, hash] = /trace hash +([0-9a-f]{16})/.exec(errors + output) ?? [];
   if (hash === undefined) throw new Error(`no hash in ${errors}${output}`);
   return hash;
 }
 
-function commandAgain({ errors }: Finished): string {
-  const [, command] = /^again +(.*)$/m.exec(errors) ?? [];
+function readReproduceCommand({ errors }: Finished): string {
+  const [, command] = /^reproduce +(.*)$/m.exec(errors) ?? [];
   if (command === undefined) throw new Error(`no command in ${errors}`);
   return command;
 }
 
 describe('decoraft simulate', () => {
-  test('without a module tries Decoraft itself, and sums up', async () => {
+  test('tests Decoraft itself without a module, and prints totals', async () => {
     const { code, errors, output } = await new Workspace().run('simulate', '--seeds', '3', ...SHORT);
     expect({ code, errors }).toEqual({ code: 0, errors: '' });
     const rows = Object.fromEntries(
@@ -47,16 +47,16 @@ describe('decoraft simulate', () => {
     });
   });
 
-  test('one seed is one run, whoever runs it', async () => {
+  test('repeats the same run for the same seed', async () => {
     const workspace = new Workspace();
     const args = ['simulate', '--seed', '7', '--nodes', '5', '--clients', '3', ...SHORT];
     const [first, second] = [await workspace.run(...args), await workspace.run(...args)];
     expect(first.code).toBe(0);
-    expect(traceHash(second)).toBe(traceHash(first));
-    expect(traceHash(await workspace.run(...args, '--faults', 'none'))).not.toBe(traceHash(first));
+    expect(readTraceHash(second)).toBe(readTraceHash(first));
+    expect(readTraceHash(await workspace.run(...args, '--faults', 'none'))).not.toBe(readTraceHash(first));
   });
 
-  test('strikes with the named faults only', async () => {
+  test('injects only the given faults', async () => {
     const args = ['--seed', '1', '--duration', '15000', '--faults', 'kill,split'];
     const { code, output } = await new Workspace().run('simulate', ...args);
     expect(code).toBe(0);
@@ -68,78 +68,86 @@ describe('decoraft simulate', () => {
     ).toEqual(['kill', 'split']);
   });
 
-  test('--trace shows all that happens, and changes none of it', async () => {
+  test('prints every event with --trace without changing the run', async () => {
     const workspace = new Workspace();
     const args = ['simulate', '--seed', '2', '--duration', '300'];
     const plain = await workspace.run(...args);
     const traced = await workspace.run(...args, '--trace');
-    expect(traceHash(traced)).toBe(traceHash(plain));
+    expect(readTraceHash(traced)).toBe(readTraceHash(plain));
     const events = /^events +([\d,]+)/m.exec(traced.output)?.[1]?.replaceAll(',', '');
     expect(traced.output.match(/^ +\d+\.\d{3} \S+ +\S/gm)?.length).toBe(Number(events));
   });
 
-  test('--steps ends the faults earlier', async () => {
+  test('stops faults earlier with --steps', async () => {
     const { output } = await new Workspace().run('simulate', '--seed', '1', '--steps', '500');
     expect(Number(/^events +([\d,]+)/m.exec(output)?.[1]?.replaceAll(',', ''))).toBeLessThan(5_000);
   });
 });
 
 describe('a failure', () => {
-  test('comes with a command that does exactly the same again', async () => {
-    const workspace = new Workspace({ 'simulation.mjs': NOBODY_RESTARTS }).install();
-    const found = await workspace.run('simulate', 'simulation.mjs', '--seeds', '50', '--no-shrink');
+  test('prints a command that reproduces exactly the same run', async () => {
+    const workspace = new Workspace({ 'simulation.mjs': FAIL_ON_RESTART }).install();
+    const found = await workspace.run(
+      'simulate',
+      'simulation.mjs',
+      '--seeds',
+      '50',
+      '--stress',
+      '--no-shrink',
+    );
     expect(found.code).toBe(1);
     expect(found.errors).toMatch(/SimulationFailed: seed \d+ after \d+ virtual ms: n\d has started again/);
     expect(found.output).toMatch(/^violations +1$/m);
-    const again = await workspace.runPrinted(commandAgain(found));
+    expect(readReproduceCommand(found)).toContain('--stress');
+    const again = await workspace.runPrinted(readReproduceCommand(found));
     expect({ code: again.code, errors: again.errors }).toEqual({ code: 1, errors: found.errors });
   });
 
-  test('is made shorter, and the shorter one can be seen again as well', async () => {
-    const workspace = new Workspace({ 'simulation.mjs': NOBODY_RESTARTS }).install();
+  test('is shortened, and both the shorter and the original run are reproducible', async () => {
+    const workspace = new Workspace({ 'simulation.mjs': FAIL_ON_RESTART }).install();
     const args = ['simulation.mjs', '--seed', '2', '--faults', 'kill,clock-jump', '--duration', '6000'];
     const found = await workspace.run('simulate', ...args);
     expect(found.code).toBe(1);
-    const command = commandAgain(found);
+    const command = readReproduceCommand(found);
     expect(command).toMatch(
       /^npx decoraft simulate simulation.mjs --seed 2 .*--without-faults [\d,]+ --no-shrink$/,
     );
     expect(command).toContain('--faults kill,clock-jump');
     const again = await workspace.runPrinted(command);
     expect(again.code).toBe(1);
-    expect(traceHash(again)).toBe(traceHash(found));
-    const original = /^as found +(.*)$/m.exec(found.errors)?.[1] ?? '';
-    const hash = /^as found.*\n +trace hash ([0-9a-f]{16})/m.exec(found.errors)?.[1];
-    expect(traceHash(await workspace.runPrinted(original))).toBe(hash);
+    expect(readTraceHash(again)).toBe(readTraceHash(found));
+    const original = /^original +(.*)$/m.exec(found.errors)?.[1] ?? '';
+    const hash = /^original.*\n +trace hash ([0-9a-f]{16})/m.exec(found.errors)?.[1];
+    expect(readTraceHash(await workspace.runPrinted(original))).toBe(hash);
   }, 90_000);
 
-  test('of a machine whose replicas differ is found', async () => {
+  test('is reported if replicas of a machine differ', async () => {
     const workspace = new Workspace({
       'simulation.mjs': `
-import { PROOF } from '@decoraft/cli';
+import { SELF_TEST } from '@decoraft/cli';
 
-const { prototype } = PROOF.machines.ledger().constructor;
+const { prototype } = SELF_TEST.machines.ledger().constructor;
 const { add } = prototype;
 prototype.add = function (command, counter, amount) {
   this.lastAt = Date.now();
   return add.call(this, command, counter, amount);
 };
-export default PROOF;
+export default SELF_TEST;
 `,
     }).install();
-    const { code, errors } = await workspace.run('simulate', 'simulation.mjs', '--no-shrink', ...SHORT);
+    const { code, errors } = await workspace.runAlone('simulate', 'simulation.mjs', '--no-shrink', ...SHORT);
     expect(code).toBe(1);
-    expect(errors).toMatch(/^broken +state-hashes$/m);
+    expect(errors).toMatch(/^failed +state-hashes$/m);
   });
 });
 
-test('Ctrl+C ends it with what was done so far', async () => {
+test('stops on Ctrl+C and prints the totals so far', async () => {
   const running = new Workspace().start('simulate', '--seeds', '100000', '--duration', '500');
   await running.until('a line of progress', () => /^\d+\/100000 seeds/m.test(running.output));
   running.interrupt();
   const { code, output } = await running.finished;
   expect(code).toBe(0);
-  expect(output).toMatch(/^Interrupted; so far:\nruns +\d/m);
+  expect(output).toMatch(/^Interrupted\. Totals:\nruns +\d/m);
   expect(output).toMatch(/^violations +0$/m);
 });
 
@@ -179,7 +187,7 @@ export const workload: Workload = async ({ client, random, record }) => {
     'package.json': '{ "type": "module" }',
   };
 
-  test('runs through tsx, with what the generator wrote', async () => {
+  test('runs with tsx and generated clients', async () => {
     const workspace = new Workspace(files).install();
     expect((await workspace.run('generate')).code).toBe(0);
     const { code, errors, output } = await workspace.runWithTsx(
@@ -193,33 +201,33 @@ export const workload: Workload = async ({ client, random, record }) => {
     expect(output).toMatch(/^violations +0$/m);
   });
 
-  test('says what to do where Node alone does not read it', async () => {
+  test('explains how to run a module that Node cannot load', async () => {
     const { code, errors } = await new Workspace(files).install().run('simulate', 'simulation.ts');
     expect(code).toBe(2);
     expect(errors).toMatch(
-      /does not read simulation\.ts.*need tsx.*: node --import tsx \S+main\.js simulate simulation\.ts/,
+      /cannot load simulation\.ts.*requires tsx.*: node --import tsx \S+main\.js simulate simulation\.ts/,
     );
   });
 });
 
-describe('what makes no sense is refused, by name', () => {
+describe('invalid arguments', () => {
   test.each([
-    [['--seed', 'one'], "--seed is a whole number of 0 or more, not 'one'"],
-    [['--seeds', '0'], "--seeds is a whole number of 1 or more, not '0'"],
-    [['--nodes', '10'], "--nodes is a whole number from 1 to 9, not '10'"],
-    [['--clients', '1.5'], "--clients is a whole number from 1 to 100, not '1.5'"],
+    [['--seed', 'one'], "--seed must be an integer of at least 0, got 'one'"],
+    [['--seeds', '0'], "--seeds must be an integer of at least 1, got '0'"],
+    [['--nodes', '10'], "--nodes must be an integer from 1 to 9, got '10'"],
+    [['--clients', '1.5'], "--clients must be an integer from 1 to 100, got '1.5'"],
     [['--duration', '-5'], '--duration'],
-    [['--duration', '5', '--duration-ms', '5'], '--duration and --duration-ms are the same'],
-    [['--steps', ''], "--steps is a whole number of 1 or more, not ''"],
-    [['--faults', 'kill,flood'], "--faults: there is no fault 'flood'; there are kill, power-cut"],
+    [['--duration', '5', '--duration-ms', '5'], '--duration and --duration-ms are the same option'],
+    [['--steps', ''], "--steps must be an integer of at least 1, got ''"],
+    [['--faults', 'kill,flood'], "--faults: unknown fault 'flood'; use kill, power-cut"],
     [
       ['--without-faults', '1,x', '--seed', '1'],
-      "each of --without-faults is a whole number of 0 or more, not 'x'",
+      "--without-faults must be an integer of at least 0, got 'x'",
     ],
-    [['--without-faults', '1'], '--without-faults names faults of one run'],
+    [['--without-faults', '1'], '--without-faults refers to the faults of one run'],
     [['--fault', 'kill'], '--fault'],
-    [['a.mjs', 'b.mjs'], 'simulate takes one module, and was given b.mjs as well'],
-    [['nothing.mjs'], 'there is no nothing.mjs'],
+    [['a.mjs', 'b.mjs'], 'simulate: takes one module, got a.mjs, b.mjs'],
+    [['nothing.mjs'], 'nothing.mjs does not exist'],
   ])('%j', async (args, message) => {
     const { code, errors, output } = await new Workspace().run('simulate', ...args);
     expect({ code, output }).toEqual({ code: 2, output: '' });
@@ -240,23 +248,23 @@ describe('what makes no sense is refused, by name', () => {
       '`faults` as an object',
     ],
     ["export default { machines: { a: () => ({}) }, workload() {}, nodes: '3' };", '`nodes` as a number'],
-  ])('a module: %s', async (text, message) => {
+  ])('rejects the module %s', async (text, message) => {
     const { code, errors } = await new Workspace({ 'a.mjs': text }).run('simulate', 'a.mjs');
     expect(code).toBe(2);
     expect(errors).toContain(`a.mjs must export`);
     expect(errors).toContain(message);
   });
 
-  test('a module that throws is a failure with its own words', async () => {
+  test('reports the error of a module that throws', async () => {
     const workspace = new Workspace({ 'a.mjs': "throw new Error('out of coffee');" });
     const { code, errors } = await workspace.run('simulate', 'a.mjs');
     expect(code).toBe(1);
-    expect(errors).toContain('a.mjs could not be loaded: ');
+    expect(errors).toContain('cannot load a.mjs: ');
     expect(errors).toContain('out of coffee');
   });
 });
 
-test('--help tells all options and all kinds of faults', async () => {
+test('lists all options and faults in --help', async () => {
   const { code, output } = await new Workspace().run('simulate', '--help');
   expect(code).toBe(0);
   for (const word of ['--seeds', '--without-faults', '--trace', 'power-cut', 'bit-flip', 'tsx']) {

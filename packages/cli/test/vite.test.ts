@@ -1,4 +1,4 @@
-import { messageOf } from '@decoraft/base';
+import { getErrorMessage } from '@decoraft/base';
 import { readFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { build, createLogger, createServer, type Plugin, type ViteDevServer } from 'vite';
@@ -14,21 +14,21 @@ console.log(AClient.name);
 
 const FILES = { 'index.html': '<script type="module" src="/main.ts"></script>', 'main.ts': PAGE };
 
-function page(files: Readonly<Record<string, string>>): Workspace {
+function createPage(files: Readonly<Record<string, string>>): Workspace {
   return new Workspace({ ...FILES, ...files }).install();
 }
 
-/** What vite has told in its terminal. */
-function listeningLogger() {
-  const told: string[] = [];
-  const note = (message: string): void => void told.push(message);
-  const logger = { ...createLogger('silent'), info: note, warn: note, warnOnce: note, error: note };
-  return { told, logger };
+/** Records everything that vite logs. */
+function createRecordingLogger() {
+  const messages: string[] = [];
+  const record = (message: string): void => void messages.push(message);
+  const logger = { ...createLogger('silent'), info: record, warn: record, warnOnce: record, error: record };
+  return { messages, logger };
 }
 
-async function bundle(workspace: Workspace, options?: DecoraftOptions) {
-  const { told, logger } = listeningLogger();
-  // That this compiles says that the plugin has the shape which vite asks for.
+async function buildPage(workspace: Workspace, options?: DecoraftOptions) {
+  const { messages, logger } = createRecordingLogger();
+  // Compiles only if the plugin matches vite's type.
   const plugin: Plugin = decoraft(options);
   const outputs = await build({
     root: workspace.root,
@@ -37,48 +37,53 @@ async function bundle(workspace: Workspace, options?: DecoraftOptions) {
     plugins: [plugin],
     build: { write: false, minify: false },
   });
-  return { told: told.join('\n'), text: JSON.stringify(outputs) };
+  return { messages: messages.join('\n'), text: JSON.stringify(outputs) };
 }
 
 describe('vite build', () => {
-  test('generates what the page imports', async () => {
-    const workspace = page({ 'a.machine.ts': machine('A') });
-    const { text } = await bundle(workspace);
-    expect(workspace.list('generated')).toEqual(['a.client.ts', 'a.operations.ts', 'operations.ts']);
-    expect(text).toContain('class AClient extends');
-    // The page knows the class by its type only.
+  test('generates the client that the page imports', async () => {
+    const workspace = createPage({ 'a.machine.ts': machine('A') });
+    const { text } = await buildPage(workspace);
+    expect(workspace.list('generated')).toEqual([
+      'a.client.ts',
+      'a.operations.ts',
+      'a.table.ts',
+      'operations.ts',
+    ]);
+    expect(text).toMatch(/class AClient extends|AClient = class extends/);
+    // The page imports only the type of the class.
     expect(text).not.toContain('no answer');
   });
 
-  test('fails at a problem, and says where it is', async () => {
-    const workspace = page({ 'a.machine.ts': machine('A', 'any') });
-    const error: unknown = await bundle(workspace).catch((thrown: unknown) => thrown);
-    expect(messageOf(error)).toContain('a.machine.ts:4:15  type-any  A.get: the result is `any`');
-    expect(messageOf(error)).toContain('Write the type of the data');
+  test('fails with the position of a problem', async () => {
+    const workspace = createPage({ 'a.machine.ts': machine('A', 'any') });
+    const error: unknown = await buildPage(workspace).catch((thrown: unknown) => thrown);
+    expect(getErrorMessage(error)).toContain('a.machine.ts:4:15  type-any  A.get: the result is `any`');
+    expect(getErrorMessage(error)).toContain('Write the type of the data');
     expect(workspace.has('generated')).toBe(false);
   });
 
-  test('takes the configuration that the README shows', async () => {
-    const readme = readFileSync(new URL('../../../README.md', import.meta.url), 'utf8');
-    const [, config = ''] = /<!-- file: vite\.config\.ts -->\n+```ts\n([^]*?)```/.exec(readme) ?? [];
-    const workspace = page({ 'a.machine.ts': machine('A'), 'vite.config.ts': config });
+  test('works with the configuration in docs/guide/generator.md', async () => {
+    const guide = readFileSync(new URL('../../../docs/guide/generator.md', import.meta.url), 'utf8');
+    const [, config = ''] = /<!-- file: vite\.config\.ts -->\n+```ts\n([^]*?)```/.exec(guide) ?? [];
+    const workspace = createPage({ 'a.machine.ts': machine('A'), 'vite.config.ts': config });
     await build({ root: workspace.root, logLevel: 'silent', build: { write: false } });
     expect(workspace.has('generated/a.client.ts')).toBe(true);
   });
 
-  test('tells warnings and goes on', async () => {
+  test('reports warnings without failing', async () => {
     const text = machine('A', 'Unchecked').replace('{ qry', '{ type Unchecked, qry');
-    const { told } = await bundle(page({ 'a.machine.ts': text }));
-    expect(told).toContain('a.machine.ts:4:15  warning type-unchecked');
+    const { messages } = await buildPage(createPage({ 'a.machine.ts': text }));
+    expect(messages).toContain('a.machine.ts:4:15  warning type-unchecked');
   });
 
-  test('looks for machines where it is told to', async () => {
+  test('searches for machines in the directory of the option cwd', async () => {
     const workspace = new Workspace({
       'web/index.html': FILES['index.html'],
       'web/main.ts': PAGE.replace('./generated', '../server/generated'),
       'server/a.ts': machine('A'),
     }).install();
-    const { told, logger } = listeningLogger();
+    const { messages, logger } = createRecordingLogger();
     await build({
       root: workspace.path('web'),
       configFile: false,
@@ -86,15 +91,16 @@ describe('vite build', () => {
       plugins: [decoraft({ cwd: '../server', patterns: ['a.ts'] })],
       build: { write: false },
     });
-    expect(told.join('\n')).not.toContain('decoraft');
+    // Vite reports slow plugins, which may include this one on a busy computer.
+    expect(messages.filter((text) => !text.includes('PLUGIN_TIMINGS')).join('\n')).not.toContain('decoraft');
     expect(workspace.has('server/generated/a.client.ts')).toBe(true);
   });
 });
 
 describe('vite dev', () => {
-  test('generates at the start and at every change, and shows problems in terminal and page', async () => {
-    const workspace = page({ 'a.machine.ts': machine('A') });
-    const { told, logger } = listeningLogger();
+  test('generates at startup and after every change, and shows problems in the terminal and the page', async () => {
+    const workspace = createPage({ 'a.machine.ts': machine('A') });
+    const { messages, logger } = createRecordingLogger();
     const server = await createServer({
       root: workspace.root,
       configFile: false,
@@ -123,8 +129,8 @@ describe('vite dev', () => {
         frame: '4 |   @qry get(): any {\n                  ^',
       },
     });
-    expect(told.join('\n')).toContain('a.machine.ts:4:15  type-any');
-    // Also in a page that is opened later.
+    expect(messages.join('\n')).toContain('a.machine.ts:4:15  type-any');
+    // A page opened later shows the problem, too.
     const later = await openPage(server);
     await until(() => later.payloads.some(isProblem));
 
@@ -147,7 +153,7 @@ interface Payload {
 
 const isProblem = (payload: Payload): boolean => JSON.stringify(payload).includes('type-any');
 
-/** What a page hears from vite. */
+/** Opens a page's connection to vite and records all messages. */
 async function openPage({ httpServer, config }: ViteDevServer) {
   const { port } = httpServer!.address() as AddressInfo;
   const url = `ws://127.0.0.1:${port}/?token=${config.webSocketToken}`;

@@ -1,64 +1,71 @@
 import {
   type Clock,
+  getErrorMessage,
   type Logger,
-  messageOf,
+  noopLogger,
   type Random,
-  silentLogger,
   systemClock,
   systemRandom,
 } from '@decoraft/base';
-import { checkGroupName, DecoraftError, decodeToken } from '@decoraft/protocol';
-import { ChannelPool, type Dialer, type RpcLimits } from '@decoraft/rpc';
-import { checkSignal, checkTimeout } from './call-options.js';
+import { checkGroupName, checkMaxMessageBytes, decodeToken, DecoraftError } from '@decoraft/protocol';
+import { ChannelPool, defaultLimits, type Dialer, type RpcLimits } from '@decoraft/rpc';
 import { Cluster } from './cluster.js';
+import { type InFlightLimits, resolveWindow } from './execute-command.js';
 import { checkInterceptors, type Interceptor } from './interceptors.js';
-import { checkMetadata, type Metadata } from './metadata.js';
-import { checkOptionNames } from './option-names.js';
-import { limited } from './retry.js';
-import type { OnSessionExpired } from './session-keeper.js';
-import { resolveWindow, type WindowLimits } from './window.js';
+import { checkMetadata, checkOptionNames, checkSignal, checkTimeout, type Metadata } from './options.js';
+import { withTimeLimit } from './retry.js';
+import type { OnSessionExpired } from './session.js';
 
 /** Options of {@link connect}; all have defaults. */
 export interface ConnectOptions {
-  /** How long to look for the first node that answers, in milliseconds; 10,000 by default. */
+  /** How long to try to reach a first node, in milliseconds; 10,000 by default. */
   readonly connectTimeoutMs?: number;
-  /** The Raft group to talk to, where a server hosts several; `main` by default. More of them: `Cluster.group`. */
+  /**
+   * The Raft group to connect to, if the servers host several; `main` by default. `Cluster.group` connects to others.
+   */
   readonly group?: string;
   /**
-   * How long the cluster keeps this client's session without a sign of life, in milliseconds; 30,000 by default.
-   * After that, its subscriptions and the answers kept for its retries are gone. From 5,000 to 86,400,000.
+   * How long the cluster keeps this client's session without a heartbeat, in milliseconds: 5,000 to 86,400,000;
+   * 30,000 by default. When the session expires, the cluster drops its subscriptions and the replies stored for its
+   * retries.
    */
   readonly sessionTimeoutMs?: number;
   /**
-   * What follows when the cluster has ended this client's session, because it was cut off for longer than that. Its
-   * subscriptions end and its unanswered commands reject with `SessionExpired` in any case, and
-   * `error.data.mayHaveHappened` says of a command whether it may have been applied. `fail`, the default: so does every
-   * command and subscription that comes later, until `cluster.renewSession()` was called. `renew`: the next one begins a
-   * new session. Queries need no session.
+   * Behaviour after the cluster has expired this client's session because the client was disconnected for longer than
+   * `sessionTimeoutMs`. In both cases subscriptions end and pending commands reject with `SessionExpired`;
+   * `error.data.mayHaveHappened` is false if the command was certainly not applied.
+   *
+   * - `fail` (default): new commands and subscriptions also reject, until `cluster.renewSession()` is called.
+   * - `renew`: the next command or subscription opens a new session.
+   *
+   * Queries need no session.
    */
   readonly onSessionExpired?: OnSessionExpired;
-  /** How many commands are under way at once, and how many may wait for that before one more is `Overloaded`. */
-  readonly window?: Partial<WindowLimits>;
-  /** What another client has seen; see `Cluster.observeToken`. */
+  /**
+   * Limits for commands in flight and queued in this client. Beyond the queue limits, commands reject with
+   * `Overloaded`.
+   */
+  readonly window?: Partial<InFlightLimits>;
+  /** A read token from another client's `cluster.token()`; see `Cluster.observeToken`. */
   readonly token?: string;
-  /** Around every call made through the connection, the first of them outermost. */
+  /** Wrap every call made through the connection; the first is the outermost. */
   readonly interceptors?: readonly Interceptor[];
   /**
-   * Travels with everything that the client asks, also by itself, under what a call says in its own options. A function
-   * is asked each time: for a token that changes.
+   * Sent with every request, including the client's own heartbeats and event streams. Metadata in a call's options
+   * overrides it key by key. A function is called for each request, for example to refresh an access token.
    */
   readonly metadata?: Metadata | (() => Metadata);
-  /** How bytes travel; a WebSocket by default. */
+  /** Opens connections; WebSockets by default. */
   readonly transport?: Dialer;
   readonly limits?: Partial<RpcLimits>;
   readonly logger?: Logger;
   readonly clock?: Clock;
   readonly random?: Random;
-  /** Gives up connecting: `connect` rejects with its reason at once. Means nothing afterwards. */
+  /** Aborts connecting: `connect` rejects with the signal's reason. Has no effect once connected. */
   readonly signal?: AbortSignal;
 }
 
-const NAMES: Readonly<Record<keyof ConnectOptions, true>> = {
+const OPTION_NAMES: Readonly<Record<keyof ConnectOptions, true>> = {
   connectTimeoutMs: true,
   group: true,
   sessionTimeoutMs: true,
@@ -84,22 +91,23 @@ const RECONNECT_BACKOFF = { baseMs: 25, maxMs: 1_000 } as const;
 /**
  * Connects to a cluster.
  *
- * @param addresses `host:port` or `ws://…` of some of its nodes; one is enough, more survive more.
- * @returns A connection that follows the leader and reconnects by itself until it is closed.
- * @throws DecoraftError `InvalidArgument` for addresses or options that cannot be, `Unavailable` when no node
- *   answers in time.
+ * @param addresses `host:port` or `ws://…` of some nodes. One is enough; with several, connecting works while any of
+ *   them is up.
+ * @returns A connection that follows the leader and reconnects until it is closed.
+ * @throws DecoraftError `InvalidArgument` for invalid addresses or options, `Unavailable` if no node responds within
+ *   `connectTimeoutMs`.
  */
 export async function connect(addresses: readonly string[], options: ConnectOptions = {}): Promise<Cluster> {
-  checkOptionNames('connect', options, NAMES);
-  const { clock = systemClock, random = systemRandom, logger = silentLogger } = options;
+  checkOptionNames('connect', options, OPTION_NAMES);
+  const { clock = systemClock, random = systemRandom, logger = noopLogger } = options;
   const { onSessionExpired = 'fail' } = options;
   const { connectTimeoutMs = CONNECT_TIMEOUT_MS, sessionTimeoutMs = SESSION_TIMEOUT_MS } = options;
   const { interceptors = [], metadata, signal } = options;
   checkAddresses(addresses);
   checkSession(sessionTimeoutMs, onSessionExpired);
-  checkParts(options);
+  checkOptionTypes(options);
   const window = resolveWindow(options.window);
-  // What is no token is refused before anybody is asked.
+  // Reject an invalid token before connecting.
   if (options.token !== undefined) decodeToken(options.token);
   checkTimeout('connectTimeoutMs', connectTimeoutMs);
   checkInterceptors(interceptors);
@@ -112,7 +120,7 @@ export async function connect(addresses: readonly string[], options: ConnectOpti
     backoff: RECONNECT_BACKOFF,
     transport: options.transport,
     limits: options.limits,
-    metadata: typeof metadata === 'function' ? () => checked(metadata()) : metadata,
+    metadata: typeof metadata === 'function' ? () => validMetadata(metadata()) : metadata,
   });
   const { group, token } = options;
   try {
@@ -139,56 +147,62 @@ export async function connect(addresses: readonly string[], options: ConnectOpti
   }
 }
 
-function checked(metadata: Metadata): Metadata {
+function validMetadata(metadata: Metadata): Metadata {
   checkMetadata(metadata);
   return metadata;
 }
 
 function checkAddresses(addresses: unknown): void {
   if (!Array.isArray(addresses)) {
-    throw new DecoraftError('InvalidArgument', 'connect needs a list of addresses: write [address]');
+    throw new DecoraftError(
+      'InvalidArgument',
+      `connect: addresses must be an array such as ['localhost:7000'], got ${typeof addresses}`,
+    );
   }
   if (addresses.length === 0) {
-    throw new DecoraftError('InvalidArgument', 'connect needs the address of at least one node');
+    throw new DecoraftError(
+      'InvalidArgument',
+      'connect: addresses is empty; pass the address of at least one node',
+    );
   }
 }
 
 function checkSession(timeoutMs: unknown, onExpired: unknown): void {
   if (onExpired !== 'fail' && onExpired !== 'renew') {
-    const words = `onSessionExpired is 'fail' or 'renew', not ${String(onExpired)}`;
-    throw new DecoraftError('InvalidArgument', words);
+    const message = `onSessionExpired must be 'fail' or 'renew', got ${String(onExpired)}`;
+    throw new DecoraftError('InvalidArgument', message);
   }
   const isNumber = typeof timeoutMs === 'number';
   if (isNumber && timeoutMs >= MIN_SESSION_TIMEOUT_MS && timeoutMs <= MAX_SESSION_TIMEOUT_MS) return;
-  const range = `${MIN_SESSION_TIMEOUT_MS} to ${MAX_SESSION_TIMEOUT_MS}`;
-  const words = `sessionTimeoutMs is ${String(timeoutMs)}: a number of milliseconds from ${range}`;
-  throw new DecoraftError('InvalidArgument', words);
+  const range = `from ${MIN_SESSION_TIMEOUT_MS} to ${MAX_SESSION_TIMEOUT_MS}`;
+  const message = `sessionTimeoutMs must be a number of milliseconds ${range}, got ${String(timeoutMs)}`;
+  throw new DecoraftError('InvalidArgument', message);
 }
 
-/** What would be passed over in silence, or fail where nobody looks, is refused here by its name. */
-function checkParts({ clock, group, limits, logger, random, transport, window }: ConnectOptions): void {
+function checkOptionTypes({ clock, group, limits, logger, random, transport, window }: ConnectOptions): void {
   if (group !== undefined) checkGroupName(group);
-  refuse(window, 'window is no object', isObject);
-  refuse(limits, 'limits is no object', isObject);
-  refuse(logger, 'logger has no log()', (it) => has(it, 'log'));
-  refuse(clock, 'clock has no after()', (it) => has(it, 'after'));
-  refuse(random, 'random is no function', (it) => typeof it === 'function');
-  refuse(transport, 'transport has no dial()', (it) => has(it, 'dial'));
+  assertOption(window, 'window must be an object', isObject);
+  assertOption(limits, 'limits must be an object', isObject);
+  checkMaxMessageBytes(limits?.maxMessageBytes ?? defaultLimits.maxMessageBytes);
+  assertOption(logger, 'logger must have a log() method', (it) => hasMethod(it, 'log'));
+  assertOption(clock, 'clock must have an after() method', (it) => hasMethod(it, 'after'));
+  assertOption(random, 'random must be a function', (it) => typeof it === 'function');
+  assertOption(transport, 'transport must have a dial() method', (it) => hasMethod(it, 'dial'));
 }
 
-function refuse(option: unknown, words: string, isRight: (given: unknown) => boolean): void {
-  if (option !== undefined && !isRight(option)) throw new DecoraftError('InvalidArgument', words);
+function assertOption(option: unknown, message: string, isValid: (option: unknown) => boolean): void {
+  if (option !== undefined && !isValid(option)) throw new DecoraftError('InvalidArgument', message);
 }
 
 function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-function has(value: unknown, method: string): boolean {
+function hasMethod(value: unknown, method: string): boolean {
   return isObject(value) && typeof Reflect.get(value, method) === 'function';
 }
 
-/** Tries all addresses over and over until one answers; a wrong address fails at once. */
+/** Retries all addresses until one responds. Fails at once if an address is invalid. */
 async function reachAny(
   pool: ChannelPool,
   addresses: readonly string[],
@@ -196,28 +210,32 @@ async function reachAny(
   timeoutMs: number,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  const giveUp = new AbortController();
-  let reason: unknown;
+  const stopTrying = new AbortController();
+  let lastError: unknown;
   const reach = async (): Promise<void> => {
-    while (!giveUp.signal.aborted) {
+    while (!stopTrying.signal.aborted) {
       try {
-        await Promise.any(addresses.map((address) => pool.channel(address, { signal: giveUp.signal })));
+        await Promise.any(addresses.map((address) => pool.channel(address, { signal: stopTrying.signal })));
         return;
       } catch (thrown) {
-        reason = thrown instanceof AggregateError ? thrown.errors[0] : thrown;
-        if (DecoraftError.from(reason).code === 'InvalidArgument') throw DecoraftError.from(reason);
+        lastError = thrown instanceof AggregateError ? thrown.errors[0] : thrown;
+        if (DecoraftError.from(lastError).code === 'InvalidArgument') throw DecoraftError.from(lastError);
       }
     }
   };
-  const late = (): DecoraftError =>
-    new DecoraftError(
-      'Unavailable',
-      `none of ${addresses.join(', ')} answered within ${timeoutMs} ms: ${reason === undefined ? 'silence' : messageOf(reason)}`,
-      { cause: reason },
-    );
+  const createTimeoutError = (): DecoraftError => {
+    const detail = lastError === undefined ? 'no response' : getErrorMessage(lastError);
+    const message = `no node responded within ${timeoutMs} ms (tried ${addresses.join(', ')}): ${detail}`;
+    return new DecoraftError('Unavailable', message, { cause: lastError });
+  };
   try {
-    await limited({ clock }, signal ? { timeoutMs, signal } : { timeoutMs }, reach(), late);
+    await withTimeLimit(
+      { clock },
+      signal ? { timeoutMs, signal } : { timeoutMs },
+      reach(),
+      createTimeoutError,
+    );
   } finally {
-    giveUp.abort();
+    stopTrying.abort();
   }
 }

@@ -1,30 +1,35 @@
-import { onAbort } from '@decoraft/base';
-import type { DecoraftError } from '@decoraft/protocol';
+import { type Clock, createDeferred, onAbort } from '@decoraft/base';
+import { DecoraftError } from '@decoraft/protocol';
+import type { ChannelPool } from '@decoraft/rpc';
+import type { NodeRouter } from './nodes.js';
 
 /**
- * How a connection to a cluster is doing. `connected`: some node can be asked. `reconnecting`: none can, and all are tried
- * again and again; calls wait. `draining`: no new calls, those under way end. `closed`: for good.
+ * The status of a connection to a cluster.
+ *
+ * - `connected`: at least one node is connected.
+ * - `reconnecting`: no node is connected. The client keeps trying all of them; calls wait.
+ * - `draining`: new calls are rejected and pending ones complete.
+ * - `closed`: final.
  */
 export type ConnectionStatus = 'connected' | 'reconnecting' | 'draining' | 'closed';
 
-/** One step of a connection's status. */
 export interface StatusChange {
   readonly status: ConnectionStatus;
   readonly previous: ConnectionStatus;
-  /** Why the last connection to a node was lost, where the status is `reconnecting`. */
+  /** Why the last connection was lost, if `status` is `reconnecting`. */
   readonly reason?: DecoraftError;
 }
 
-/** Looks at a connection by this side are at most so many steps late; then they miss the oldest. */
+/** How many unread changes {@link ConnectionStatusTracker.changes} keeps; then it drops the oldest. */
 const BACKLOG_LIMIT = 64;
 
-/** The status of a connection, and those who look at it. */
-export class StatusBoard {
+/** Holds the status of a connection and notifies its readers. */
+export class ConnectionStatusTracker {
   readonly #onChange: (change: StatusChange) => void;
   readonly #readers = new Set<StatusReader>();
   #status: ConnectionStatus = 'connected';
 
-  /** @param onChange Called with each step. */
+  /** @param onChange Called with each change. */
   constructor(onChange: (change: StatusChange) => void) {
     this.#onChange = onChange;
   }
@@ -33,7 +38,9 @@ export class StatusBoard {
     return this.#status;
   }
 
-  /** Goes to this status, unless it is there, or was at one from which no way leads there. */
+  /**
+   * Changes the status if the transition is valid: only `closed` follows `draining`, and nothing follows `closed`.
+   */
   become(status: ConnectionStatus, reason?: DecoraftError): void {
     const previous = this.#status;
     if (status === previous || previous === 'closed') return;
@@ -43,12 +50,15 @@ export class StatusBoard {
     this.#onChange(reason ? { status, previous, reason } : { status, previous });
   }
 
-  /** The status now, and each one that follows; ends behind `closed`. Throws the signal's reason when it is aborted. */
+  /**
+   * Yields the current status and every later one, and ends after `closed`. Throws the signal's reason when it
+   * aborts.
+   */
   async *changes(signal?: AbortSignal): AsyncGenerator<ConnectionStatus, void, undefined> {
     signal?.throwIfAborted();
     const reader = new StatusReader(this.#status);
     this.#readers.add(reader);
-    const leave = onAbort(signal, () => reader.wake());
+    const removeListener = onAbort(signal, () => reader.wake());
     try {
       for (;;) {
         signal?.throwIfAborted();
@@ -58,35 +68,184 @@ export class StatusBoard {
         if (status === 'closed') return;
       }
     } finally {
-      leave();
+      removeListener();
       this.#readers.delete(reader);
     }
   }
 }
 
-/** What one reader has not seen yet. */
+/** The changes that one reader has not read yet. */
 class StatusReader {
-  readonly #unseen: ConnectionStatus[];
-  #onNews: (() => void) | undefined;
+  readonly #unread: ConnectionStatus[];
+  #onChange: (() => void) | undefined;
 
   constructor(status: ConnectionStatus) {
-    this.#unseen = [status];
+    this.#unread = [status];
   }
 
   push(status: ConnectionStatus): void {
-    this.#unseen.push(status);
-    if (this.#unseen.length > BACKLOG_LIMIT) this.#unseen.shift();
+    this.#unread.push(status);
+    if (this.#unread.length > BACKLOG_LIMIT) this.#unread.shift();
     this.wake();
   }
 
   wake(): void {
-    this.#onNews?.();
+    this.#onChange?.();
   }
 
-  /** The next one; waits for it. `undefined` when it was woken without one. */
+  /** Waits for the next status. Returns `undefined` after {@link wake}. */
   async next(): Promise<ConnectionStatus | undefined> {
-    if (this.#unseen.length === 0) await new Promise<void>((resolve) => (this.#onNews = resolve));
-    this.#onNews = undefined;
-    return this.#unseen.shift();
+    if (this.#unread.length === 0) await new Promise<void>((resolve) => (this.#onChange = resolve));
+    this.#onChange = undefined;
+    return this.#unread.shift();
   }
+}
+
+export interface ReconnectorOptions {
+  readonly pool: ChannelPool;
+  readonly nodes: NodeRouter;
+  readonly status: ConnectionStatusTracker;
+  /** Aborted when the cluster connection is closed. */
+  readonly closed: AbortSignal;
+}
+
+/**
+ * Keeps the status up to date and reconnects in the background, also while no call is pending: events and the next
+ * call need a connection.
+ */
+export class Reconnector {
+  readonly #options: ReconnectorOptions;
+  #isReconnecting = false;
+
+  constructor(options: ReconnectorOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    this.#options.pool.onChange((lost) => this.#update(lost && DecoraftError.from(lost)));
+  }
+
+  #update(reason: DecoraftError | undefined): void {
+    const { closed, nodes, status } = this.#options;
+    if (closed.aborted) return;
+    if (nodes.isConnected) return status.become('connected');
+    status.become('reconnecting', reason);
+    void this.#reconnect();
+  }
+
+  /** Retries without a delay of its own: the pool limits how often each address is dialled. */
+  async #reconnect(): Promise<void> {
+    if (this.#isReconnecting) return;
+    this.#isReconnecting = true;
+    const { closed, nodes } = this.#options;
+    while (!closed.aborted && !nodes.isConnected) await nodes.toAny(closed).catch(() => undefined);
+    this.#isReconnecting = false;
+  }
+}
+
+interface PendingCall {
+  /** `machine.method`; empty for calls that may take any length of time. */
+  readonly what: string;
+  readonly sinceMs: number;
+}
+
+/**
+ * Tracks the pending calls of a connection. Aborting a call's signal or closing the connection rejects the call at
+ * once, whatever it is waiting for; draining resolves when the last call settles.
+ */
+export class CallTracker {
+  readonly #clock: Clock;
+  readonly #pending = new Map<(reason: unknown) => void, PendingCall>();
+  readonly #idle = createDeferred<void>();
+  #phase: 'open' | 'draining' | 'closed' = 'open';
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** The named call that has been pending longest, and the number of pending named calls. */
+  get oldest(): (PendingCall & { readonly count: number }) | undefined {
+    const named = [...this.#pending.values()].filter(({ what }) => what !== '');
+    const [oldest] = named;
+    return oldest && { ...oldest, count: named.length };
+  }
+
+  /** Rejects new calls. Resolves when no call is pending. */
+  drain(): Promise<void> {
+    if (this.#phase === 'open') this.#phase = 'draining';
+    this.#resolveIfIdle();
+    return this.#idle.promise;
+  }
+
+  /** Rejects new and pending calls. */
+  close(): void {
+    if (this.#phase === 'closed') return;
+    this.#phase = 'closed';
+    const message = 'the connection to the cluster was closed before a response arrived';
+    for (const reject of this.#pending.keys()) reject(new DecoraftError('Cancelled', message));
+    this.#pending.clear();
+    this.#resolveIfIdle();
+  }
+
+  /**
+   * Runs `work` as a pending call and returns its result.
+   *
+   * @param what See {@link PendingCall.what}.
+   * @throws The signal's reason when it aborts; DecoraftError `Cancelled` when the connection drains or closes.
+   */
+  run<Result>(work: () => Promise<Result>, signal?: AbortSignal, what = ''): Promise<Result> {
+    if (this.#phase !== 'open') return Promise.reject(this.#createClosedError());
+    if (signal?.aborted) return Promise.reject(getReason(signal));
+    return new Promise<Result>((resolve, reject) => {
+      const call = { what, sinceMs: this.#clock.monotonicMs() };
+      const untrack = this.#track(reject, call, signal);
+      work().then(
+        // oxlint-disable-next-line promise/always-return -- nothing follows; `finally` would cost every call a turn.
+        (result) => {
+          untrack();
+          resolve(result);
+        },
+        (thrown: unknown) => {
+          untrack();
+          reject(thrown);
+        },
+      );
+    });
+  }
+
+  /** Returns a function that removes the call. */
+  #track(reject: (reason: unknown) => void, call: PendingCall, signal: AbortSignal | undefined): () => void {
+    this.#pending.set(reject, call);
+    // Most calls have no signal: skip the listener on this hot path.
+    if (!signal) return () => this.#remove(reject);
+    const removeListener = onAbort(signal, () => {
+      this.#remove(reject);
+      reject(getReason(signal));
+    });
+    return () => {
+      removeListener();
+      this.#remove(reject);
+    };
+  }
+
+  #remove(reject: (reason: unknown) => void): void {
+    this.#pending.delete(reject);
+    this.#resolveIfIdle();
+  }
+
+  #createClosedError(): DecoraftError {
+    const message =
+      this.#phase === 'draining'
+        ? 'the connection to the cluster is draining and accepts no new calls'
+        : 'the connection to the cluster is closed';
+    return new DecoraftError('Cancelled', message);
+  }
+
+  #resolveIfIdle(): void {
+    if (this.#phase !== 'open' && this.#pending.size === 0) this.#idle.resolve();
+  }
+}
+
+function getReason(signal: AbortSignal): Error {
+  return signal.reason as Error;
 }

@@ -1,87 +1,141 @@
+import { CodedError, stableHash } from '@decoraft/base';
 import {
   type ArgumentsEncoder,
-  callDifferences,
-  type ClientTable,
+  type CallAdapter,
+  createCallAdapter,
+  findCallDifferences,
+  checkArguments,
   type Contract,
+  createArgumentsEncoder,
   DecoraftError,
   describeDifference,
   describeOperation,
+  getContractHash,
+  type Operation,
+  parseTable,
+  prependContractHash,
   type SchemaDifference,
-  withContract,
+  type ServiceMethod,
 } from '@decoraft/protocol';
 import { encodeValue } from '@decoraft/rpc';
 
-/** What is called: where, by which contract, and with what. */
+/** A call with the contract that its caller was generated from. */
 export interface ContractedCall {
-  /** The name of the machine or service. */
+  /** The registered name of the machine or service. */
   readonly target: string;
-  /** What the caller was generated from; callers without one take what comes. */
+  /** Undefined for untyped callers, which accept any contract. */
   readonly contract: Contract | undefined;
-  /** What the generator emitted for the operation's arguments. */
+  /** Encodes the arguments by position. */
   readonly encode?: ArgumentsEncoder | undefined;
   readonly args: readonly unknown[];
 }
 
-/** The differences that a message names. */
-const NAMED_DIFFERENCES = 3;
+/** How many differences an error message lists. */
+const MAX_LISTED_DIFFERENCES = 3;
 
-const tables = new WeakMap<ClientTable, ReadonlyMap<number, Contract>>();
-
-/** What a client was generated from, by the ids of operations. */
-export function contractIn(table: ClientTable | undefined, operation: number): Contract | undefined {
-  if (!table) return undefined;
-  const known = tables.get(table) ?? contractsOf(table);
-  tables.set(table, known);
-  return known.get(operation);
+/** Describes one operation or method to a generated client. */
+export interface ClientOperation {
+  readonly id: number;
+  /** `undefined` for hand-written clients, which have no table. */
+  readonly contract: Contract | undefined;
+  readonly encode: ArgumentsEncoder | undefined;
 }
 
-function contractsOf({ operations, types }: ClientTable): ReadonlyMap<number, Contract> {
-  return new Map(
-    operations.map((operation) => [operation.id, { hash: operation.contract, operation, types }]),
-  );
+const operationsByTable = new Map<string, Map<string, ClientOperation>>();
+
+/**
+ * Finds an operation by its name. Its encoder is composed, and its contract hashed, when it is first called.
+ *
+ * @param table The text of the generated table.
+ */
+export function getClientOperation(table: string | undefined, name: string): ClientOperation {
+  if (table === undefined) return { id: stableHash(name), contract: undefined, encode: undefined };
+  const operations = operationsByTable.get(table) ?? new Map<string, ClientOperation>();
+  operationsByTable.set(table, operations);
+  const operation = operations.get(name) ?? createClientOperation(table, name);
+  operations.set(name, operation);
+  return operation;
+}
+
+function createClientOperation(text: string, name: string): ClientOperation {
+  const table = parseTable(text);
+  const { types } = table;
+  const operations: readonly (Operation | ServiceMethod)[] =
+    'service' in table ? table.methods : table.operations;
+  const operation = operations.find((each) => each.name === name);
+  if (!operation)
+    throw new DecoraftError('Internal', `the generated table has no ${name}; run \`decoraft generate\``);
+  const contract = { hash: getContractHash(operation, types), operation, types };
+  return { id: operation.id, contract, encode: createArgumentsEncoder(operation, types) };
+}
+
+/** The contract of a node, compared with the client's. */
+interface NodeContract {
+  readonly hash: number;
+  readonly adapt: CallAdapter;
 }
 
 /**
- * By which contracts the nodes are called. That is the caller's own, until a node refuses it with its own one: where
- * calls of the one fit the other, the caller goes over to that of the node, and else the call fails. A call is
- * never done by a contract that nobody has compared: whoever calls by one that a node does not have (any more) is
- * refused, before anything is logged, and compares again.
+ * Chooses the contract for each call. A call starts with the client's own contract. If a node rejects it because its
+ * contract differs, the client compares the two: if the call is compatible, it is repeated with the node's contract,
+ * otherwise it fails. Nodes reject unknown contracts before anything is logged, so no call runs under a contract that
+ * was not compared.
  */
-export class Contracts {
-  /** By the caller's own, and the name of what is called: those of nodes that fit. */
-  readonly #agreed = new WeakMap<Contract, Map<string, number>>();
+export class ContractNegotiator {
+  /** Latest contracts of nodes, by the client's contract and the target's name. */
+  readonly #agreed = new WeakMap<Contract, Map<string, NodeContract>>();
 
-  /** The arguments of a call, with the contract by which they are meant. */
-  encode({ args, contract, encode, target }: ContractedCall): Uint8Array {
+  /**
+   * Encodes the arguments of a call, prefixed with the hash of the chosen contract.
+   *
+   * @throws DecoraftError `InvalidArgument` if the arguments do not fit the client's contract; nothing is sent.
+   */
+  encode(
+    { args, contract, encode, target }: ContractedCall,
+    other = contract && this.#agreed.get(contract)?.get(target),
+  ): Uint8Array {
     if (!contract) return encode?.(args) ?? encodeValue(args);
-    const other = this.#agreed.get(contract)?.get(target);
-    // By the node's contract, positions may mean something else. What does not fit its types goes as MessagePack as well,
-    // for the node to say what is wrong with it.
-    const encoded = (other === undefined ? encode?.(args) : undefined) ?? encodeValue(args);
-    return withContract(other ?? contract.hash, encoded);
+    const { hash, operation, types } = contract;
+    const adapted = other?.hash === hash ? undefined : other?.adapt(args);
+    // Positions may have another meaning in the node's contract.
+    const positional = adapted ? undefined : encode?.(args);
+    if (!positional) checkArguments(operation, types, args, `${target}.${operation.name}`);
+    return prependContractHash(
+      other && adapted ? other.hash : hash,
+      positional ?? encodeValue(adapted ?? args),
+    );
   }
 
-  /** A call was refused. @returns Whether it fits what the node has: then it is to be encoded anew, and called again. */
-  learn({ contract, target }: ContractedCall, refusal: unknown): boolean {
-    const other = refusingContract(refusal);
-    if (!contract || !other || comparison(contract, other)?.differences.length !== 0) return false;
-    const agreed = this.#agreed.get(contract) ?? new Map<string, number>();
-    this.#agreed.set(contract, agreed.set(target, other.hash));
-    return true;
+  /**
+   * Handles a rejected call.
+   *
+   * @returns The arguments to repeat the call with; `undefined` if the call fits no contract of the node.
+   */
+  adopt(call: ContractedCall, error: unknown): Uint8Array | undefined {
+    const { args, contract, target } = call;
+    const { contract: current, next } = getNodeContracts(error);
+    for (const offered of [current, next]) {
+      if (!contract || !offered || !compareContracts(contract, offered)) break;
+      const other = { hash: offered.hash, adapt: createCallAdapter(contract, offered) };
+      const agreed = this.#agreed.get(contract) ?? new Map<string, NodeContract>();
+      if (offered === current) this.#agreed.set(contract, agreed.set(target, other));
+      if (other.adapt(args)) return this.encode(call, other);
+    }
+    return undefined;
   }
 }
 
-/** How often one call may go over to another contract: while nodes go from one version to the next, they may differ. */
-const ADAPTIONS_MAX = 3;
+/** How often one call may switch contracts: during a rolling upgrade, nodes may differ. */
+const MAX_ADAPTATIONS = 3;
 
-/** The arguments of one call, over all its tries. */
+/** The encoded arguments of one call, across its retries. */
 export class CallArguments {
-  readonly #contracts: Contracts;
+  readonly #contracts: ContractNegotiator;
   readonly #call: ContractedCall;
   #bytes: Uint8Array;
-  #adaptions = 0;
+  #adaptations = 0;
 
-  constructor(contracts: Contracts, call: ContractedCall) {
+  constructor(contracts: ContractNegotiator, call: ContractedCall) {
     this.#contracts = contracts;
     this.#call = call;
     this.#bytes = contracts.encode(call);
@@ -91,56 +145,69 @@ export class CallArguments {
     return this.#bytes;
   }
 
-  /** @returns Whether the call is to be made again with what the bytes are now. */
-  adapt(refusal: unknown): boolean {
-    if (this.#adaptions >= ADAPTIONS_MAX || !this.#contracts.learn(this.#call, refusal)) return false;
-    this.#adaptions++;
-    this.#bytes = this.#contracts.encode(this.#call);
+  /**
+   * Switches to the contract of the node that rejected the call.
+   *
+   * @returns True if the call should be repeated with the new {@link bytes}.
+   */
+  adapt(error: unknown): boolean {
+    const bytes = this.#adaptations < MAX_ADAPTATIONS && this.#contracts.adopt(this.#call, error);
+    if (!bytes) return false;
+    this.#adaptations++;
+    this.#bytes = bytes;
     return true;
   }
 }
 
-/** A refusal in the caller's words: both sides, and where they differ. Anything else stays as it is. */
-export function explained(
+/**
+ * Explains a contract mismatch: what the client expects, what the node has and how they differ. Returns other errors
+ * unchanged.
+ */
+export function explainContractMismatch(
   error: DecoraftError,
   { contract, target }: Omit<ContractedCall, 'args'>,
 ): DecoraftError {
-  const other = refusingContract(error);
-  const compared = contract && other && comparison(contract, other);
+  const other = getNodeContracts(error).contract;
+  const compared = contract && other && compareContracts(contract, other);
   if (!compared) return error;
   const { client, differences, node } = compared;
-  const words = `${target}.${contract.operation.name}: the client was generated from ${client}, the node has ${node}`;
-  return new DecoraftError('SchemaMismatch', `${words}: ${reasonOf(differences)}`, {
+  const message = `${target}.${contract.operation.name}: the client was generated from ${client}, but the node has ${node}`;
+  return new DecoraftError('SchemaMismatch', `${message}: ${describeDifferences(differences)}`, {
     cause: error,
     data: { client, node, differences },
   });
 }
 
-/** Both sides in words, and where they differ; `undefined` for what this build cannot read: then they do not fit. */
-function comparison(contract: Contract, other: Contract) {
+/**
+ * Describes and compares two contracts. Returns `undefined` if this version cannot read one of them, which counts as
+ * incompatible.
+ */
+function compareContracts(contract: Contract, other: Contract) {
   try {
     return {
       client: describeOperation(contract.operation),
       node: describeOperation(other.operation),
-      differences: callDifferences(contract, other),
+      differences: findCallDifferences(contract, other),
     };
   } catch {
     return undefined;
   }
 }
 
-function reasonOf(differences: readonly SchemaDifference[]): string {
-  if (differences.length === 0)
-    return 'these fit, which was not known when it was called; it was not done, call again';
-  const named = differences.slice(0, NAMED_DIFFERENCES).map(describeDifference);
-  const more = differences.length > named.length ? [`${differences.length - named.length} more`] : [];
-  return [...named, ...more].join('; ');
+function describeDifferences(differences: readonly SchemaDifference[]): string {
+  if (differences.length === 0) return 'they are compatible, so the call was not run but can be repeated';
+  const listed = differences.slice(0, MAX_LISTED_DIFFERENCES).map(describeDifference);
+  const more = differences.length > listed.length ? [`${differences.length - listed.length} more`] : [];
+  return [...listed, ...more].join('; ');
 }
 
-/** The contract of the node, where it says that the caller has another one. */
-function refusingContract(thrown: unknown): Contract | undefined {
-  if (!(thrown instanceof DecoraftError) || thrown.code !== 'SchemaMismatch') return undefined;
-  const { data } = thrown;
-  if (typeof data !== 'object' || data === null || !('contract' in data)) return undefined;
-  return data.contract as Contract;
+/**
+ * Returns the contracts in a `SchemaMismatch` error: the node's, and the `next` one if the leader's build has a contract
+ * that the group has not used yet.
+ */
+export function getNodeContracts(thrown: unknown): {
+  readonly contract?: Contract;
+  readonly next?: Contract;
+} {
+  return (thrown instanceof CodedError && thrown.code === 'SchemaMismatch' && thrown.data) || {};
 }

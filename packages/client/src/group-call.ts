@@ -1,112 +1,143 @@
-import { plainMessage } from '@decoraft/base';
+import { getErrorMessage, getErrorMessageWithoutCode } from '@decoraft/base';
 import {
   type ArgumentsEncoder,
   type Contract,
-  DecoraftError,
   decodeReply,
+  DecoraftError,
+  isOutOfService,
   machineId,
   type OperationId,
   type Outcome,
   type Reply,
 } from '@decoraft/protocol';
 import { decodeValue } from '@decoraft/rpc';
-import { type CallOptions, DEFAULT_TIMEOUT_MS } from './call-options.js';
-import { CallArguments, type Contracts, explained } from './contracts.js';
-import type { Nodes, Route } from './nodes.js';
-import { type Attempt, isBusy, isTransient, leaderHint, type RetryPorts } from './retry.js';
-import type { SeenIndex } from './seen-index.js';
+import { CallArguments, type ContractNegotiator, explainContractMismatch } from './contracts.js';
+import type { NodeRouter, Route } from './nodes.js';
+import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
+import {
+  ATTEMPT_TIMEOUT_MS,
+  getLeaderHint,
+  isOverloaded,
+  isTransient,
+  type RetryAttempt,
+  type RetryPorts,
+} from './retry.js';
+import type { LastSeenIndex } from './session.js';
 
-/** A call to an operation of a machine, as a generated client makes it. */
+/** A call of a machine's operation, as made by generated clients. */
 export interface MachineCall {
-  /** The name under which the machine is registered. */
+  /** The registered name of the machine. */
   readonly machine: string;
-  /** The operation's stable id, and its name for messages. */
+  /** The operation's stable ID. `name` is for messages only. */
   readonly operation: number;
   readonly name: string;
   readonly args: readonly unknown[];
-  /** What the caller was generated from. */
+  /** The contract that the caller was generated from. */
   readonly contract?: Contract | undefined;
-  /** What the generator emitted for the operation's arguments; without it they travel as MessagePack. */
+  /** The generated encoder of the arguments; without one they are sent as MessagePack. */
   readonly encode?: ArgumentsEncoder | undefined;
 }
 
-/** What commands, queries and events of one cluster connection share. */
-export interface GroupCaller {
-  readonly nodes: Nodes;
-  /** The RPC service of the group. */
+/** Shared by the commands, queries and events of one cluster connection. */
+export interface GroupCallContext {
+  readonly nodes: NodeRouter;
+  /** The ID of the group's RPC service. */
   readonly service: number;
   readonly ports: RetryPorts;
-  readonly seen: SeenIndex;
-  readonly contracts: Contracts;
+  readonly seen: LastSeenIndex;
+  readonly contracts: ContractNegotiator;
 }
 
-/** The arguments of a call, as it is made by this caller. */
-export function argumentsOf({ contracts }: GroupCaller, call: MachineCall): CallArguments {
+export function createCallArguments({ contracts }: GroupCallContext, call: MachineCall): CallArguments {
   const { args, contract, encode, machine: target } = call;
   return new CallArguments(contracts, { target, contract, encode, args });
 }
 
 /**
- * The way of what only the leader can do. Who cannot reach the one that it takes for the leader asks another one, now and
- * then, to pass it on.
+ * Returns a route for requests that only the leader can serve. Every fourth attempt goes to any node, which
+ * forwards the request: the leader may be unreachable from this client.
  *
- * @param failures How often the way to the leader has failed before.
+ * @param failures How often the route to the leader has failed before.
  */
-export async function routeOfProposal(nodes: Nodes, failures: number, signal?: AbortSignal): Promise<Route> {
+export async function routeToLeader(
+  nodes: NodeRouter,
+  failures: number,
+  signal?: AbortSignal,
+): Promise<Route> {
   if (failures % 4 === 3) return nodes.toAny(signal);
   return nodes.connectedLeader ?? nodes.toLeader(signal);
 }
 
-/** One call of the group's service on one node; what goes wrong is noted for the next route. */
+/** Calls the group's service on one node. Failures are recorded and influence the next route. */
 export async function callGroup(
-  { nodes, service }: GroupCaller,
+  { nodes, service }: GroupCallContext,
   route: Route,
   method: number,
   payload: Uint8Array,
-  { metadata, signal, timeoutMs }: Attempt,
+  { metadata, signal, timeoutMs }: RetryAttempt,
 ): Promise<Reply> {
   try {
     return decodeReply(await route.channel.call(service, method, payload, { timeoutMs, signal, metadata }));
   } catch (thrown) {
-    if (isAbsent(thrown)) throw notHosted(nodes, route.address, thrown);
-    if (isTransient(thrown) && !isBusy(thrown)) nodes.doubtLeader(route.address);
-    if (DecoraftError.from(thrown).code === 'DeadlineExceeded') nodes.noteSilent(route.address);
-    nodes.noteLeader(leaderHint(thrown));
+    nodes.noteError(route.address, getErrorMessage(thrown));
+    if (isServiceMissing(thrown)) throw createNotHostedError(nodes, route.address, thrown);
+    if (isOutOfService(thrown)) throw leaveNode(nodes, route.address, thrown);
+    if (isTransient(thrown) && !isOverloaded(thrown)) nodes.doubtLeader(route.address);
+    if (DecoraftError.from(thrown).code === 'DeadlineExceeded') {
+      nodes.noteSilent(route.address);
+      // The connection may be dead, which the keep-alive notices much later. The next call opens a new one.
+      if (timeoutMs >= ATTEMPT_TIMEOUT_MS) route.channel.closeWhenIdle();
+    }
+    nodes.noteLeader(getLeaderHint(thrown));
     throw thrown;
   }
 }
 
-/** Whether the one who was asked has no such service: groups need not be on every node. */
-export function isAbsent(thrown: unknown): boolean {
+/** Whether the node does not host the group: not every node hosts every group. */
+export function isServiceMissing(thrown: unknown): boolean {
   const { code, data } = DecoraftError.from(thrown);
   return code === 'Unimplemented' && typeof data === 'object' && data !== null && 'isAbsent' in data;
 }
 
-/** What is thrown where {@link isAbsent} holds: others are asked, and this node not again for a while. */
-export function notHosted(nodes: Nodes, address: string, cause: unknown): DecoraftError {
+/**
+ * Creates the error to throw if {@link isServiceMissing} is true. The retry goes to another node; this one is avoided
+ * for a while.
+ */
+export function createNotHostedError(nodes: NodeRouter, address: string, cause: unknown): DecoraftError {
   nodes.doubtLeader(address);
   nodes.noteSilent(address);
   const data = { appended: false };
   return new DecoraftError('Unavailable', `${address} does not host the group`, { cause, data });
 }
 
-/** The ids by which replicas know a call's machine and operation. */
-export function idsOf(call: MachineCall) {
+/**
+ * Creates the error to throw if `isOutOfService` is true. If another node is known, the error is transient and the
+ * retry goes there. Otherwise it is the node's own error, because no retry can succeed.
+ */
+export function leaveNode(nodes: NodeRouter, address: string, cause: unknown): DecoraftError {
+  const error = DecoraftError.from(cause);
+  if (!nodes.noteOutOfService(address, error)) return error;
+  return new DecoraftError('Unavailable', getErrorMessageWithoutCode(error), {
+    cause: error,
+    data: { appended: false },
+  });
+}
+
+export function getOperationIds(call: MachineCall) {
   return { machine: machineId(call.machine), operation: call.operation as OperationId };
 }
 
-/** The value of a reply, or the error that it carries. */
-export function resultOf({ index, outcome, term }: Reply): unknown {
+/** Returns the value of a reply, or throws its error. */
+export function getReplyValue({ index, outcome, term }: Reply): unknown {
   if (outcome.kind === 'value') return outcome.value.length === 0 ? undefined : decodeValue(outcome.value);
-  throw errorOf(outcome, index, term);
+  throw toError(outcome, index, term);
 }
 
-/** The error that a reply carries. */
-export function errorIn({ index, outcome, term }: Reply): DecoraftError | undefined {
-  return outcome.kind === 'error' ? errorOf(outcome, index, term) : undefined;
+export function getReplyError({ index, outcome, term }: Reply): DecoraftError | undefined {
+  return outcome.kind === 'error' ? toError(outcome, index, term) : undefined;
 }
 
-function errorOf(outcome: Outcome & { readonly kind: 'error' }, index: number, term: number): DecoraftError {
+function toError(outcome: Outcome & { readonly kind: 'error' }, index: number, term: number): DecoraftError {
   const details = outcome.data.length === 0 ? undefined : decodeValue(outcome.data);
   const data =
     typeof details === 'object' && details !== null ? { ...details, index, term } : { index, term };
@@ -114,27 +145,27 @@ function errorOf(outcome: Outcome & { readonly kind: 'error' }, index: number, t
 }
 
 /**
- * The same error, with the names of what was called: replicas that do not have it know its ids only. Where caller and
- * node have other contracts, it says what differs.
+ * Replaces IDs in an error message by names: replicas that lack a machine or operation only know its ID. For contract
+ * mismatches, explains the differences.
  */
-export function withNames(thrown: unknown, call: MachineCall): unknown {
+export function addOperationNames(thrown: unknown, call: MachineCall): unknown {
   if (!(thrown instanceof DecoraftError)) return thrown;
   const { contract, machine, name, operation } = call;
-  if (thrown.code === 'SchemaMismatch') return explained(thrown, { contract, target: machine });
-  const words = plainMessage(thrown);
-  const named = words
+  if (thrown.code === 'SchemaMismatch') return explainContractMismatch(thrown, { contract, target: machine });
+  const message = getErrorMessageWithoutCode(thrown);
+  const named = message
     .replace(`machine has id ${machineId(machine)} `, () => `machine has the name ${machine} `)
     .replace(new RegExp(` with id ${operation}$`), () => ` with the name ${name}`);
-  if (named === words) return thrown;
+  if (named === message) return thrown;
   return new DecoraftError(thrown.code, named, { cause: thrown.cause, data: thrown.data });
 }
 
-/** The limit of a call in words, for messages. */
-export function within({ timeoutMs = DEFAULT_TIMEOUT_MS }: CallOptions): string {
+/** For messages: `within 500 ms`. */
+export function describeTimeLimit({ timeoutMs = DEFAULT_TIMEOUT_MS }: CallOptions): string {
   return `within ${Math.round(timeoutMs)} ms`;
 }
 
-/** What the last try ended with, for the message of a call that went on until its time was up. */
-export function because(cause: DecoraftError | undefined): string {
-  return cause ? ` (${plainMessage(cause)})` : '';
+/** For messages: the error of the last attempt in parentheses, or nothing. */
+export function describeCause(cause: DecoraftError | undefined): string {
+  return cause ? ` (${getErrorMessageWithoutCode(cause)})` : '';
 }

@@ -1,37 +1,38 @@
 import { DecoraftError } from '@decoraft/protocol';
-import type { CallOptions } from './call-options.js';
+import type { CallOptions } from './options.js';
 
-/** A call of this client's user, on its way out: one, however often it is tried. */
+/** A call made by the user of this client, before it is sent. Retries belong to the same request. */
 export interface ClientRequest {
   /**
-   * `subscription` is its registration; `service` a call of a service beside the machines, `stream` one that is answered
-   * by a stream.
+   * `subscription` registers a subscription; `service` calls a service method; `stream` calls one that returns a
+   * stream.
    */
   readonly kind: 'command' | 'query' | 'subscription' | 'service' | 'stream';
-  /** The name under which the machine or service is registered. */
+  /** The registered name of the machine or service. */
   readonly target: string;
-  /** The method's name, or the event's. */
+  /** The name of the method or event. */
   readonly method: string;
-  /** Without the stream that the caller sends, where there is one: it is {@link source}. */
+  /** The arguments, except a stream sent by the caller: see {@link source}. */
   readonly args: readonly unknown[];
-  /** Of `service` and `stream`: what the caller sends item by item, where the method takes a stream. */
+  /** The stream sent by the caller, if a service method takes one. */
   readonly source?: AsyncIterable<unknown>;
   readonly options: CallOptions;
 }
 
 /**
- * Makes the call, and gives its result: `undefined` for a subscription, once the group has agreed on it; for a `stream` an
- * `AsyncIterable` of the items, which arrive while the caller reads them.
+ * Makes the call and returns its result. A `subscription` resolves to `undefined` once it is registered; a `stream`
+ * resolves to an `AsyncIterable` whose items arrive while the caller reads them.
  */
 export type ClientHandler = (request: ClientRequest) => Promise<unknown>;
 
 /**
- * Stands around every call of a connection: is given what comes next, and gives what is called in its place. It may call
- * what comes next never, once, or again; with other `args`, `source` and `options`; and give another result or error.
- * What it says of `kind`, `target` and `method` changes nothing. The first of a list is the outermost.
+ * Wraps every call of a connection, like middleware: receives the next handler and returns a replacement. The
+ * replacement may call `next` any number of times, change `args`, `source` and `options`, and return another result
+ * or throw another error. Changes to `kind`, `target` and `method` are ignored. The first interceptor of a list is
+ * the outermost.
  *
- * What the client asks by itself (its session, its beats, the stream of events) passes by; metadata for those is given to
- * `connect`.
+ * Requests that the client makes on its own (session, heartbeats, event stream) are not intercepted; set their
+ * metadata in `connect`.
  *
  * ```ts
  * const timed: Interceptor = (next) => async (request) => {
@@ -46,13 +47,17 @@ export type ClientHandler = (request: ClientRequest) => Promise<unknown>;
  */
 export type Interceptor = (next: ClientHandler) => ClientHandler;
 
-/** `innermost` with all interceptors around it. */
-export function intercept(interceptors: readonly Interceptor[], innermost: ClientHandler): ClientHandler {
-  return interceptors.reduceRight((next, interceptor) => interceptor(next), innermost);
+/** Returns `handler` wrapped in all interceptors. */
+export function applyInterceptors(
+  interceptors: readonly Interceptor[],
+  handler: ClientHandler,
+): ClientHandler {
+  return interceptors.reduceRight((next, interceptor) => interceptor(next), handler);
 }
 
-/** Throws `InvalidArgument` for what is no list of functions. */
+/** @throws DecoraftError `InvalidArgument` unless `interceptors` is an array of functions. */
 export function checkInterceptors(interceptors: unknown): void {
-  if (Array.isArray(interceptors) && interceptors.every((each) => typeof each === 'function')) return;
-  throw new DecoraftError('InvalidArgument', 'interceptors is no array of functions');
+  if (Array.isArray(interceptors) && interceptors.every((interceptor) => typeof interceptor === 'function'))
+    return;
+  throw new DecoraftError('InvalidArgument', 'interceptors must be an array of functions');
 }

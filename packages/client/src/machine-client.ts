@@ -1,88 +1,102 @@
-import {
-  type ArgumentsEncoder,
-  type ClientTable,
-  type Consistency,
-  isConsistency,
-  strongerOf,
-} from '@decoraft/protocol';
-import type { CallOptions } from './call-options.js';
+import { type Consistency, DecoraftError, getStrongerConsistency, isConsistency } from '@decoraft/protocol';
 import type { Cluster } from './cluster.js';
-import { contractIn } from './contracts.js';
+import { getClientOperation } from './contracts.js';
+import type { CallOptions } from './options.js';
 import type { Subscription, Unsubscribe } from './subscription.js';
 
-/** What every generated client extends: a machine's name, a cluster, and options for the calls. */
+/** The base class of generated clients. */
 export abstract class MachineClient {
+  /** The text of the generated table, which nodes compare with theirs. Hand-written clients have none. */
+  protected static readonly table: string | undefined = undefined;
+
   protected readonly cluster: Cluster;
   protected readonly machineName: string;
   protected readonly options: CallOptions;
-  readonly #table: ClientTable | undefined;
 
   /**
-   * @param cluster From `connect`.
+   * @param cluster The cluster to call, from `connect`.
    * @param machineName The name under which the machine is registered on the nodes.
    * @param options For every call made through this object.
-   * @param table What the client was generated from: nodes that have another one refuse what does not fit.
    */
-  protected constructor(
-    cluster: Cluster,
-    machineName: string,
-    options: CallOptions = {},
-    table?: ClientTable,
-  ) {
+  constructor(cluster: Cluster, machineName: string, options: CallOptions = {}) {
     this.cluster = cluster;
     this.machineName = machineName;
     this.options = options;
-    this.#table = table;
   }
 
-  protected command<Result>(
-    operation: number,
-    name: string,
-    args: readonly unknown[],
-    encode?: ArgumentsEncoder,
-  ): Promise<Result> {
-    return this.cluster.command(this.#call(operation, name, args, encode), this.options) as Promise<Result>;
+  /**
+   * Returns the same client with different call options. Omitted options are unchanged. A subclass whose constructor
+   * has other parameters must override this method.
+   */
+  with(options: CallOptions): this {
+    const Client = this.constructor as new (...args: ConstructorParameters<typeof MachineClient>) => this;
+    return new Client(this.cluster, this.machineName, { ...this.options, ...options });
   }
 
-  protected query<Result>(
-    operation: number,
-    name: string,
-    args: readonly unknown[],
-    declared?: Consistency,
-    encode?: ArgumentsEncoder,
-  ): Promise<Result> {
+  protected command<Result>(name: string, args: readonly unknown[]): Promise<Result> {
+    return this.cluster.command(this.#call(name, args), this.options) as Promise<Result>;
+  }
+
+  /** @param declared The weakest consistency that the operation allows. */
+  protected query<Result>(name: string, args: readonly unknown[], declared?: Consistency): Promise<Result> {
     const { consistency: wanted = declared ?? 'session' } = this.options;
-    // What is no level goes on as it is, and is refused like any other option.
+    // An unknown level is passed on, so that it is rejected like any other wrong option.
     const isKnown = declared !== undefined && isConsistency(wanted);
-    const consistency = isKnown ? strongerOf(declared, wanted) : wanted;
-    return this.cluster.query(this.#call(operation, name, args, encode), {
-      ...this.options,
-      consistency,
-    }) as Promise<Result>;
+    const consistency = isKnown ? getStrongerConsistency(declared, wanted) : wanted;
+    return this.cluster.query(this.#call(name, args), { ...this.options, consistency }) as Promise<Result>;
   }
 
-  protected subscribe<Value>(operation: number, name: string, args: readonly unknown[]): Subscription<Value>;
+  protected subscribe<Value>(name: string, args: readonly unknown[]): Subscription<Value>;
   protected subscribe<Value>(
-    operation: number,
     name: string,
     args: readonly unknown[],
     listener: ((value: Value) => void) | undefined,
-    encode?: ArgumentsEncoder,
   ): Subscription<Value> | Promise<Unsubscribe>;
   protected subscribe<Value>(
-    operation: number,
     name: string,
     args: readonly unknown[],
     listener?: (value: Value) => void,
-    encode?: ArgumentsEncoder,
   ): Subscription<Value> | Promise<Unsubscribe> {
-    const call = this.#call(operation, name, args, encode);
+    const call = this.#call(name, args);
     if (listener === undefined) return this.cluster.subscribe(call, this.options) as Subscription<Value>;
     return this.cluster.listen(call, this.options, listener as (value: unknown) => void);
   }
 
-  #call(operation: number, name: string, args: readonly unknown[], encode: ArgumentsEncoder | undefined) {
-    const contract = contractIn(this.#table, operation);
-    return { machine: this.machineName, operation, name, args, contract, encode };
+  #call(name: string, args: readonly unknown[]) {
+    const { table } = this.constructor as typeof MachineClient;
+    const { id, contract, encode } = getClientOperation(table, name);
+    return { machine: this.machineName, operation: id, name, args, contract, encode };
   }
+}
+
+/**
+ * An error of a machine or service, as the caller receives it: `data` contains the code and data of the original error.
+ */
+export type RejectedError<Declared> = DecoraftError & {
+  readonly code: 'CommandRejected';
+  readonly data: Declared & { readonly message: string };
+};
+
+/** Tells whether `error` is one that `method` declares with `@throws`, by its code. */
+export type ErrorGuard<Errors> = <Method extends keyof Errors>(
+  error: unknown,
+  method: Method,
+) => error is RejectedError<Errors[Method]>;
+
+/**
+ * Creates the error guard of a generated client.
+ *
+ * @param codes The error codes that each method declares with `@throws`.
+ */
+export function errorGuard<Errors extends object>(
+  codes: Readonly<Record<keyof Errors, readonly (string | number)[]>>,
+): ErrorGuard<Errors> {
+  return <Method extends keyof Errors>(
+    error: unknown,
+    method: Method,
+  ): error is RejectedError<Errors[Method]> => {
+    if (!(error instanceof DecoraftError) || error.code !== 'CommandRejected') return false;
+    const { code } = (error.data ?? {}) as { readonly code?: unknown };
+    return codes[method].some((declared) => declared === code);
+  };
 }

@@ -1,51 +1,60 @@
-import { type Clock, createDeferred } from '@decoraft/base';
+import { type Clock, createDeferred, type Random, type Timer } from '@decoraft/base';
 import { DecoraftError } from '@decoraft/protocol';
 import type { Channel, ChannelPool } from '@decoraft/rpc';
+import { withTimeLimit } from './retry.js';
 
-/** How long an address that the cluster named but that cannot be reached from here is left alone. */
+/** How long an unreachable address that was learned from the cluster is not tried again. */
 const UNREACHABLE_MS = 30_000;
-/** The same of one that was configured, which is tried again and again aside. */
+/** The same for configured addresses, which are also retried in the background. */
 const UNREACHABLE_CONFIGURED_MS = 2_000;
 
-/** How long a node that let a call wait for its whole time is passed over, as long as others can be asked. */
+/** How long a node that let a call time out is tried last. */
 const SILENT_MS = 5_000;
 
-/** How long the configured addresses are tried alone, before those that the cluster named are tried as well. */
+/** How long only configured addresses are tried before learned ones are tried as well. */
 const CONFIGURED_FIRST_MS = 500;
 
-/** Addresses that the cluster named are kept up to this number. */
+/** How long a removed node is not called. Not forever: another node may reuse its address. */
+const REMOVED_MS = 30_000;
+/** How long a stopped node is not called. Its process may be restarted. */
+const STOPPED_MS = 5_000;
+
+/** How many learned addresses are kept. */
 const LEARNED_LIMIT = 64;
 
 type OnLeader = (address: string, previous: string | undefined) => void;
 
-/** A node and the way to it. */
+/** A node and a channel to it. */
 export interface Route {
   readonly address: string;
   readonly channel: Channel;
-  /** The leader that is known and cannot be reached from here: this node is asked in its place, and passes on. */
+  /** The unreachable leader to which this node forwards requests. */
   readonly insteadOf?: string;
 }
 
 /**
- * The nodes that a client knows, who of them leads, and which can be reached. A client behind one address (a
- * browser, a load balancer) works as well: what it cannot reach itself, that one address passes on.
+ * Knows the nodes of a cluster, which of them leads and which are reachable. Also works if the client can only reach
+ * one address, such as a load balancer: nodes forward requests to the leader.
  */
-export class Nodes {
+export class NodeRouter {
   readonly #configured: readonly string[];
   readonly #pool: ChannelPool;
   readonly #clock: Clock;
   readonly #onLeader: OnLeader | undefined;
   readonly #unreachableSinceMs = new Map<string, number>();
-  /** Connected, but they did not answer: their processes may hang. */
+  /** Connected nodes that let a call time out: their processes may hang. */
   readonly #silentSinceMs = new Map<string, number>();
-  /** Members that the cluster named last: tried when none of the configured addresses answers any more. */
+  /** Connected nodes that were removed or have stopped and reject every call. Not called before the given time. */
+  readonly #outOfServiceUntilMs = new Map<string, number>();
+  /** Members learned from the cluster, used when no configured address responds. */
   #learned: ReadonlySet<string> = new Set();
   #leader: string | undefined;
-  /** The last one that was known, also when it is doubted by now. */
+  /** The last known leader, even if it is in doubt now. */
   #lastLeader: string | undefined;
+  #lastError = '';
   #turn = 0;
 
-  /** @param onLeader Called when an answer tells of another leader than the last one known. */
+  /** @param onLeader Called when a response names another leader than the last known one. */
   constructor(addresses: readonly string[], pool: ChannelPool, clock: Clock, onLeader?: OnLeader) {
     this.#configured = [...new Set(addresses)];
     this.#pool = pool;
@@ -53,17 +62,17 @@ export class Nodes {
     this.#onLeader = onLeader;
   }
 
-  /** Remembers who leads, as an answer told. */
+  /** Records the leader named by a response. */
   noteLeader(address: string | undefined): void {
-    if (address === undefined) return;
+    if (address === undefined || this.#isOutOfService(address)) return;
     this.#leader = address;
     if (address !== this.#lastLeader) this.#changeLeader(address);
-    // Every answer comes by here: what is known costs nothing.
+    // Hot path: called for every response.
     if (this.#configured.includes(address) || this.#learned.has(address)) return;
     this.noteMembers([...this.#learned, address]);
   }
 
-  /** Remembers the members, as one of them named them, for the time when all that were configured are gone. */
+  /** Records the current members, to be used when all configured addresses are gone. */
   noteMembers(addresses: readonly string[]): void {
     this.#learned = new Set(
       addresses.filter((address) => !this.#configured.includes(address)).slice(-LEARNED_LIMIT),
@@ -76,84 +85,159 @@ export class Nodes {
     this.#onLeader?.(address, previous);
   }
 
-  /** Forgets a leader that did not answer as one. */
+  /** Forgets the leader if it is `address`, which did not act as one. */
   doubtLeader(address: string): void {
     if (this.#leader === address) this.#leader = undefined;
   }
 
-  /** Passes over a node for a while that did not answer in time. */
+  /** Avoids a node that did not respond in time for a while. */
   noteSilent(address: string): void {
     this.#silentSinceMs.set(address, this.#clock.monotonicMs());
   }
 
-  /** Whether some node can be asked without waiting for a connection. */
+  /**
+   * Stops calling a removed or stopped node for a while.
+   *
+   * @returns Whether another node is known.
+   */
+  noteOutOfService(address: string, { code }: DecoraftError): boolean {
+    this.doubtLeader(address);
+    const durationMs = code === 'NotMember' ? REMOVED_MS : STOPPED_MS;
+    this.#outOfServiceUntilMs.set(address, this.#clock.monotonicMs() + durationMs);
+    return this.#known.some((other) => !this.#isOutOfService(other));
+  }
+
+  /** Whether any usable node is connected. */
   get isConnected(): boolean {
-    return [...this.#configured, ...this.#learned].some((address) => this.#openTo(address));
+    return this.#inService(this.#known).some((address) => this.#getConnected(address));
   }
 
-  /** The leader, when it is known and connected: the common case, without waiting. */
+  get #known(): readonly string[] {
+    return [...this.#configured, ...this.#learned];
+  }
+
+  /**
+   * Describes the connections, to explain slow calls: `no leader known; connected to a:1; b:1: connection refused`.
+   */
+  describe(): string {
+    const connected = this.#known.filter((address) => this.#getConnected(address));
+    const failed = this.#known.flatMap((address) => {
+      const error = this.#pool.lastError(address);
+      return error ? [`${address}: ${error.message}`] : [];
+    });
+    const parts = [
+      this.#leader === undefined ? 'no leader known' : `leader ${this.#leader}`,
+      connected.length === 0 ? 'not connected' : `connected to ${connected.join(', ')}`,
+      ...failed,
+      ...(this.#lastError === '' ? [] : [`last error: ${this.#lastError}`]),
+    ];
+    return parts.join('; ');
+  }
+
+  /** Records why a node rejected a call, for {@link describe}. */
+  noteError(address: string, reason: string): void {
+    this.#lastError = `${address}: ${reason}`;
+  }
+
+  /** The leader if it is known and connected: the common case, which needs no waiting. */
   get connectedLeader(): Route | undefined {
-    return this.#leader === undefined ? undefined : this.#openTo(this.#leader);
+    return this.#leader === undefined ? undefined : this.#getConnected(this.#leader);
   }
 
-  /** The leader when it is known and can be reached, else a node that passes on. */
+  /** Returns the leader if it is reachable, otherwise a node that forwards requests to it. */
   async toLeader(signal?: AbortSignal): Promise<Route> {
     const leader = this.#leader;
     if (leader === undefined) return this.toAny(signal);
-    if (this.#isUnreachable(leader)) return this.#insteadOf(leader, signal);
+    if (this.#isUnreachable(leader)) return this.#findOtherRoute(leader, signal);
     try {
       return await this.to(leader, signal);
     } catch {
       signal?.throwIfAborted();
       this.doubtLeader(leader);
       this.#unreachableSinceMs.set(leader, this.#clock.monotonicMs());
-      return this.#insteadOf(leader, signal);
+      return this.#findOtherRoute(leader, signal);
     }
   }
 
-  async #insteadOf(leader: string, signal: AbortSignal | undefined): Promise<Route> {
+  async #findOtherRoute(leader: string, signal: AbortSignal | undefined): Promise<Route> {
     return { ...(await this.toAny(signal)), insteadOf: leader };
   }
 
-  /** The next node in turn that is connected, or else the first that can be. */
+  /** Returns the next connected node in rotation, or the first to which a connection succeeds. */
   async toAny(signal?: AbortSignal): Promise<Route> {
-    const inTurn = this.#inTurn();
-    for (const address of inTurn) {
-      const open = this.#openTo(address);
+    const configured = this.#rotateConfigured();
+    for (const address of configured) {
+      const open = this.#getConnected(address);
       if (open) return open;
-      this.#connectAside(address);
+      this.#connectInBackground(address);
     }
-    const others = [...this.#learned];
+    const others = this.#inService([...this.#learned]);
     for (const address of others) {
-      const open = this.#openTo(address);
+      const open = this.#getConnected(address);
       if (open) return open;
     }
     try {
-      return await this.#anyOf(inTurn, others, signal);
+      return await this.#findAnyRoute(configured, others, signal);
     } catch (cause) {
       signal?.throwIfAborted();
-      throw new DecoraftError('Unavailable', `none of ${inTurn.join(', ')} can be reached`, {
-        cause: firstOf(cause),
-        data: { appended: false },
-      });
+      throw new DecoraftError(
+        'Unavailable',
+        `no node is reachable (tried ${[...configured, ...others].join(', ')})`,
+        {
+          cause: getFirstError(cause),
+          data: { appended: false },
+        },
+      );
     }
   }
 
-  /** The first that can be reached; the others are tried when that takes long, or when it was none. */
-  async #anyOf(
+  /**
+   * Returns the first node to which a connection succeeds. Tries `others` as well if the configured ones take long or
+   * fail.
+   */
+  async #findAnyRoute(
     configured: readonly string[],
     others: readonly string[],
     signal: AbortSignal | undefined,
   ): Promise<Route> {
     const reached = Promise.any(configured.map((address) => this.to(address, signal)));
     if (others.length === 0) return reached;
-    const patience = createDeferred<void>();
-    const timer = this.#clock.after(CONFIGURED_FIRST_MS, patience.resolve);
-    const soon = await Promise.race([reached.catch(() => undefined), patience.promise]);
+    const timeout = createDeferred<void>();
+    const timer = this.#clock.after(CONFIGURED_FIRST_MS, timeout.resolve);
+    const early = await Promise.race([reached.catch(() => undefined), timeout.promise]);
     timer.cancel();
-    if (soon) return soon;
+    if (early) return early;
     signal?.throwIfAborted();
     return Promise.any([reached, ...others.map((address) => this.to(address, signal))]);
+  }
+
+  /**
+   * Makes a call on one node after the other, while they refuse it: during a rolling update, only some can serve it.
+   *
+   * @param isRefusal Whether the call had no effect, and another node may accept it.
+   * @throws The error of the last node that was reached.
+   */
+  async tryInTurn<Result>(
+    first: Route,
+    call: (route: Route) => Promise<Result>,
+    isRefusal: (thrown: unknown) => boolean,
+    candidates?: readonly string[],
+  ): Promise<Result> {
+    try {
+      return await call(first);
+    } catch (thrown) {
+      if (!isRefusal(thrown)) throw thrown;
+      const others = (candidates ?? this.#known).filter((address) => address !== first.address);
+      const reached = Promise.any(others.map((address) => this.to(address)));
+      const next = await withTimeLimit(
+        { clock: this.#clock },
+        { timeoutMs: CONFIGURED_FIRST_MS },
+        reached,
+        () => DecoraftError.from(thrown),
+      ).catch(() => undefined);
+      if (!next) throw thrown;
+      return this.tryInTurn(next, call, isRefusal, others);
+    }
   }
 
   async to(address: string, signal?: AbortSignal): Promise<Route> {
@@ -162,8 +246,8 @@ export class Nodes {
     return { address, channel };
   }
 
-  /** The way to a node where no connection has to be waited for. */
-  #openTo(address: string): Route | undefined {
+  /** Returns a route if the node is already connected. */
+  #getConnected(address: string): Route | undefined {
     const channel = this.#pool.peek(address);
     return channel && { address, channel };
   }
@@ -175,14 +259,36 @@ export class Nodes {
     return this.#clock.monotonicMs() - sinceMs < limitMs;
   }
 
-  #inTurn(): readonly string[] {
+  #rotateConfigured(): readonly string[] {
     const start = this.#turn++ % this.#configured.length;
-    const inTurn = [...this.#configured.slice(start), ...this.#configured.slice(0, start)];
-    if (this.#silentSinceMs.size === 0) return inTurn;
+    const configured = this.#inService([
+      ...this.#configured.slice(start),
+      ...this.#configured.slice(0, start),
+    ]);
+    if (this.#silentSinceMs.size === 0) return configured;
     return [
-      ...inTurn.filter((address) => !this.#isSilent(address)),
-      ...inTurn.filter((address) => this.#isSilent(address)),
+      ...configured.filter((address) => !this.#isSilent(address)),
+      ...configured.filter((address) => this.#isSilent(address)),
     ];
+  }
+
+  /** Returns all addresses if every known node is out of service: the caller needs the error of one of them. */
+  #inService(addresses: readonly string[]): readonly string[] {
+    if (
+      this.#outOfServiceUntilMs.size === 0 ||
+      this.#known.every((address) => this.#isOutOfService(address))
+    ) {
+      return addresses;
+    }
+    return addresses.filter((address) => !this.#isOutOfService(address));
+  }
+
+  #isOutOfService(address: string): boolean {
+    const untilMs = this.#outOfServiceUntilMs.get(address);
+    if (untilMs === undefined) return false;
+    if (this.#clock.monotonicMs() < untilMs) return true;
+    this.#outOfServiceUntilMs.delete(address);
+    return false;
   }
 
   #isSilent(address: string): boolean {
@@ -193,12 +299,54 @@ export class Nodes {
     return false;
   }
 
-  #connectAside(address: string): void {
+  #connectInBackground(address: string): void {
     this.to(address).catch(() => undefined);
   }
 }
 
-/** Of several reasons, the first. */
-function firstOf(reason: unknown): unknown {
-  return reason instanceof AggregateError ? firstOf(reason.errors[0]) : reason;
+function getFirstError(reason: unknown): unknown {
+  return reason instanceof AggregateError ? getFirstError(reason.errors[0]) : reason;
+}
+
+/**
+ * Operators replace members one at a time, so this is often enough to learn of each new one while an old one is still
+ * there.
+ */
+const REFRESH_MS = 5_000;
+
+export interface MemberRefresherOptions {
+  readonly clock: Clock;
+  readonly random: Random;
+  /** Fetches the members from a connected node; does nothing if there is none. */
+  readonly refresh: () => Promise<void>;
+}
+
+/**
+ * Learns of new members before all known ones are gone: a long-running client outlives every address it was
+ * configured with. etcd clients call this auto-sync.
+ */
+export class MemberRefresher {
+  readonly #options: MemberRefresherOptions;
+  #timer: Timer | undefined;
+  #isStopped = false;
+
+  constructor(options: MemberRefresherOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    if (this.#isStopped) return;
+    const { refresh, clock, random } = this.#options;
+    // Random, so that clients that started together spread their requests.
+    this.#timer = clock.after(REFRESH_MS * (0.5 + random()), () => {
+      refresh()
+        .catch(() => undefined)
+        .finally(() => this.start());
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+  }
 }

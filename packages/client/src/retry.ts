@@ -1,38 +1,59 @@
-import type { Clock, Random } from '@decoraft/base';
-import { CodedError, onAbort, pause } from '@decoraft/base';
-import { DecoraftError, type ErrorCode } from '@decoraft/protocol';
-import { backoff } from '@decoraft/rpc';
-import { type CallOptions, DEFAULT_TIMEOUT_MS } from './call-options.js';
-import type { Metadata } from './metadata.js';
-import { overloadPauseMs, retryAfterMsOf } from './overload.js';
+import { backoff, type Clock, CodedError, onAbort, type Random, sleep } from '@decoraft/base';
+import { DecoraftError, type ErrorCode, isOutOfService } from '@decoraft/protocol';
+import { RpcError } from '@decoraft/rpc';
+import { type CallOptions, DEFAULT_TIMEOUT_MS, type Metadata } from './options.js';
 
-/** Where time and chance come from, and when it is all over. */
+/** Returns the delay requested by an overloaded server in milliseconds, if any. */
+export function getRetryAfterMs(thrown: unknown): number | undefined {
+  if (!(thrown instanceof CodedError)) return undefined;
+  const { cause, data } = thrown;
+  const hint: unknown =
+    typeof data === 'object' && data !== null && 'retryAfterMs' in data ? data.retryAfterMs : undefined;
+  // The RPC layer puts the hint on the error itself instead of into `data`; that error may also be the cause of this
+  // one.
+  const retryAfterMs = hint ?? [thrown, cause].find((error) => error instanceof RpcError)?.retryAfterMs;
+  return typeof retryAfterMs === 'number' && retryAfterMs >= 0 && Number.isFinite(retryAfterMs)
+    ? retryAfterMs
+    : undefined;
+}
+
+/**
+ * Returns the delay before retrying an overloaded server: 0.5 to 1.5 times its hint, so that clients rejected
+ * together do not return together, plus the growing backoff of the call.
+ *
+ * @param backoffMs The delay without a hint.
+ */
+export function getOverloadDelayMs(retryAfterMs: number, backoffMs: number, random: Random): number {
+  return retryAfterMs * (0.5 + random()) + backoffMs;
+}
+
+/** Clock, randomness and shutdown signal of a connection. */
 export interface RetryPorts {
   readonly clock: Clock;
   readonly random: Random;
-  /** Aborted when the connection to the cluster is closed: nothing is tried after that. */
+  /** Aborted when the connection is closed: no further attempts. */
   readonly closed: AbortSignal;
 }
 
-/** One try of a call: how long it may take, and what it should know of those before it. */
-export interface Attempt {
+/** One attempt of a call. */
+export interface RetryAttempt {
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
   readonly metadata?: Metadata | undefined;
-  /** 0 for the first try. */
+  /** 0 for the first attempt. */
   readonly number: number;
 }
 
-/** What to say when it ends without a result. */
+/** How a call without a result ended. */
 export type RetryOutcome =
-  /** Time is up. */
+  /** The deadline has passed. */
   | {
-      readonly kind: 'late';
+      readonly kind: 'timedOut';
       readonly mayHaveHappened: boolean;
       readonly lastError: DecoraftError | undefined;
     }
-  /** The last error is one that no retry mends. */
-  | { readonly kind: 'refused'; readonly mayHaveHappened: boolean; readonly lastError: DecoraftError };
+  /** The last error is permanent. */
+  | { readonly kind: 'failed'; readonly mayHaveHappened: boolean; readonly lastError: DecoraftError };
 
 const TRANSIENT: ReadonlySet<ErrorCode> = new Set([
   'NotLeader',
@@ -42,39 +63,45 @@ const TRANSIENT: ReadonlySet<ErrorCode> = new Set([
   'Overloaded',
   'DeadlineExceeded',
 ]);
-/** Whether another try, perhaps of another node, may do what this one did not. */
+/** Whether a retry, possibly on another node, may succeed. */
 export function isTransient(thrown: unknown): boolean {
   return TRANSIENT.has(DecoraftError.from(thrown).code);
 }
 
-/** Whether the one who was asked has too much to do, or was asked before the turn had come: who leads is not in doubt. */
-export function isBusy(thrown: unknown): boolean {
-  const { code, data } = DecoraftError.from(thrown);
-  if (code === 'Overloaded') return true;
+/** Whether the node was overloaded or received a command out of order. Neither casts doubt on who leads. */
+export function isOverloaded(thrown: unknown): boolean {
+  return DecoraftError.from(thrown).code === 'Overloaded' || isOutOfOrder(thrown);
+}
+
+/** Whether the leader rejected a command because it has not received the previous one. */
+export function isOutOfOrder(thrown: unknown): boolean {
+  const { data } = DecoraftError.from(thrown);
   return typeof data === 'object' && data !== null && 'outOfOrder' in data && data.outOfOrder === true;
 }
 
-/** One try takes no longer than this, so that a node that hangs does not cost the whole call. */
+/** Limit of one attempt, so that a node that hangs does not use up the whole call. */
 export const ATTEMPT_TIMEOUT_MS = 3_000;
-/** Two nodes, and the leader. */
+/** Timeouts of attempts shorter than this say nothing about the cause; the previous error is more useful. */
+const SHORT_ATTEMPT_MS = 500;
+/** How many nodes that lag behind are tried without a delay: two followers and the leader. */
 const BEHIND_TRIES = 3;
 const BACKOFF = { baseMs: 20, maxMs: 500 } as const;
 
 /**
- * Tries until it works, the error is one that no retry mends, or time is up.
+ * Retries until the call succeeds, fails permanently or reaches its deadline.
  *
- * @param attempt One try; transient errors lead to the next one, after a back-off with full jitter, or about when the
- *   one who refused it for want of room said. Where that is beyond the deadline, and nothing can have happened, the call
- *   ends at once.
- * @param endOf Makes the error to end with. A try before may have reached a log: then the end of a command is unknown,
- *   not failed, whatever the last try says.
- * @throws The signal's reason when it is aborted.
+ * @param attempt Makes one attempt. After a transient error, the next one follows after a backoff with full jitter,
+ *   or after the delay requested by an overloaded node. If that delay exceeds the deadline and the call certainly had
+ *   no effect, the call ends at once.
+ * @param createError Creates the error to throw. If an earlier attempt may have reached a log, a command's outcome is
+ *   unknown, whatever the last error says.
+ * @throws The signal's reason when it aborts.
  */
 export async function retry<Result>(
   ports: RetryPorts,
   options: CallOptions,
-  attempt: (attempt: Attempt) => Promise<Result>,
-  endOf: (outcome: RetryOutcome) => DecoraftError,
+  attempt: (attempt: RetryAttempt) => Promise<Result>,
+  createError: (outcome: RetryOutcome) => DecoraftError,
 ): Promise<Result> {
   const { metadata, timeoutMs = DEFAULT_TIMEOUT_MS, signal } = options;
   const deadlineMs = ports.clock.monotonicMs() + timeoutMs;
@@ -84,54 +111,71 @@ export async function retry<Result>(
     signal?.throwIfAborted();
     const leftMs = deadlineMs - ports.clock.monotonicMs();
     if (leftMs <= 0 || ports.closed.aborted) {
-      throw endOf({ kind: 'late', mayHaveHappened, lastError });
+      throw createError({ kind: 'timedOut', mayHaveHappened, lastError });
     }
     try {
-      // The first try takes all the time there is when nothing is known to be wrong yet, but no more than a share.
       return await attempt({ timeoutMs: Math.min(leftMs, ATTEMPT_TIMEOUT_MS), signal, metadata, number });
     } catch (thrown) {
       if (signal?.aborted) throw signal.reason;
-      lastError = DecoraftError.from(thrown);
-      if (!isTransient(lastError)) throw endOf({ kind: 'refused', mayHaveHappened, lastError });
+      const error = DecoraftError.from(thrown);
+      if (!isTransient(error)) throw createError({ kind: 'failed', mayHaveHappened, lastError: error });
+      lastError = chooseError(lastError, error, leftMs);
       mayHaveHappened ||= mayHaveReachedLog(thrown);
-      // There will be no room in time: better to hear that now. What may have happened is asked for to the end.
-      const hintMs = retryAfterMsOf(lastError) ?? 0;
+      // The node will still be overloaded at the deadline: fail now, unless the outcome of an earlier attempt must be
+      // found out.
+      const hintMs = getRetryAfterMs(error) ?? 0;
       if (!mayHaveHappened && hintMs >= deadlineMs - ports.clock.monotonicMs()) {
-        throw endOf({ kind: 'late', mayHaveHappened, lastError });
+        throw createError({ kind: 'timedOut', mayHaveHappened, lastError });
       }
-      const waitMs = Math.min(pauseMs(ports, lastError, number), deadlineMs - ports.clock.monotonicMs());
-      if (waitMs > 0) await pause(ports.clock, waitMs, signal);
+      const waitMs = Math.min(getRetryDelayMs(ports, error, number), deadlineMs - ports.clock.monotonicMs());
+      if (waitMs > 0) await sleep(ports.clock, waitMs, signal);
     }
   }
 }
 
-/** `work` that others share, waited for no longer than `options` allow; the work itself goes on. */
-export async function limited<Result>(
+/**
+ * Returns the more informative error: `error`, unless it is the timeout of a very short attempt.
+ *
+ * @param timeoutMs The time limit of the attempt that ended with `error`.
+ */
+function chooseError(
+  previous: DecoraftError | undefined,
+  error: DecoraftError,
+  timeoutMs: number,
+): DecoraftError {
+  return previous && error.code === 'DeadlineExceeded' && timeoutMs < SHORT_ATTEMPT_MS ? previous : error;
+}
+
+/** Waits for `work` up to the limits in `options`. Does not cancel `work`, which other callers may share. */
+export async function withTimeLimit<Result>(
   { clock }: Pick<RetryPorts, 'clock'>,
   { signal, timeoutMs = DEFAULT_TIMEOUT_MS }: CallOptions,
   work: Promise<Result>,
-  late: () => DecoraftError,
+  createTimeoutError: () => DecoraftError,
 ): Promise<Result> {
   signal?.throwIfAborted();
   return new Promise<Result>((resolve, reject) => {
-    // What the others wait for may take much longer: nothing of this waiter stays on its signal until then.
-    const leave = (): void => {
+    // `work` may outlive this caller: remove the listener from its signal now.
+    const cleanUp = (): void => {
       timer.cancel();
-      release();
+      removeListener();
     };
     const timer = clock.after(timeoutMs, () => {
-      leave();
-      reject(late());
+      cleanUp();
+      reject(createTimeoutError());
     });
-    const release = onAbort(signal, () => {
-      leave();
+    const removeListener = onAbort(signal, () => {
+      cleanUp();
       reject(signal?.reason);
     });
-    work.then(resolve, reject).finally(leave);
+    work.then(resolve, reject).finally(cleanUp);
   });
 }
 
-/** A server that knows says so in `data.appended`, a connection that never sent says so in `sent`. */
+/**
+ * Whether a failed request may have been appended to a log. False only if the server says so (`data.appended`) or the
+ * request was never sent (`sent`).
+ */
 export function mayHaveReachedLog(thrown: unknown): boolean {
   if (!(thrown instanceof CodedError)) return true;
   if ('sent' in thrown && thrown.sent === false) return false;
@@ -140,20 +184,28 @@ export function mayHaveReachedLog(thrown: unknown): boolean {
 }
 
 /**
- * How long to wait after `error` ended the try of this number. Whoever was told where the leader is goes there at once;
- * who was told when there may be room comes back then; everyone else waits a little.
+ * Returns the delay before the next attempt, in milliseconds: none if the error names the leader, the requested delay
+ * if the node was overloaded, a backoff otherwise.
+ *
+ * @param number The number of the attempt that ended with `error`.
  */
-export function pauseMs(ports: RetryPorts, error: DecoraftError, number: number): number {
-  // The next node is asked at once; when even the leader is behind, nobody knows yet what it has.
-  if (error.code === 'Behind' && number < BEHIND_TRIES) return 0;
-  if (number === 0 && leaderHint(error) !== undefined) return 0;
-  const growing = backoff(number, BACKOFF, ports.random);
-  const hintMs = retryAfterMsOf(error);
-  return hintMs === undefined ? growing : overloadPauseMs(hintMs, growing, ports.random);
+export function getRetryDelayMs(ports: RetryPorts, error: DecoraftError, number: number): number {
+  // Try another node at once, until even the leader lags behind.
+  const isNodeSpecific = error.code === 'Behind' || isNodeOutOfService(error);
+  if (isNodeSpecific && number < BEHIND_TRIES) return 0;
+  if (number === 0 && getLeaderHint(error) !== undefined) return 0;
+  const backoffMs = backoff(number, BACKOFF, ports.random);
+  const hintMs = getRetryAfterMs(error);
+  return hintMs === undefined ? backoffMs : getOverloadDelayMs(hintMs, backoffMs, ports.random);
 }
 
-/** The leader's address, where an error tells it. */
-export function leaderHint(error: unknown): string | undefined {
+/** Whether the node is out of service: another node can be tried at once. */
+function isNodeOutOfService({ cause }: DecoraftError): boolean {
+  return cause instanceof DecoraftError && isOutOfService(cause);
+}
+
+/** The leader's address, if the error contains it. */
+export function getLeaderHint(error: unknown): string | undefined {
   const data: unknown = error instanceof CodedError ? error.data : undefined;
   if (typeof data !== 'object' || data === null || !('leaderAddress' in data)) return undefined;
   return typeof data.leaderAddress === 'string' ? data.leaderAddress : undefined;

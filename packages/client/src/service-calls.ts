@@ -1,39 +1,226 @@
-import type { Clock } from '@decoraft/base';
-import { DecoraftError } from '@decoraft/protocol';
-import { type Channel, decodeValue } from '@decoraft/rpc';
-import { CallerSource } from './caller-source.js';
-import { type CallOptions, DEFAULT_TIMEOUT_MS } from './call-options.js';
-import { CallArguments, type Contracts } from './contracts.js';
-import { within } from './group-call.js';
+import { type Clock, CodedError, getErrorMessageWithoutCode, onAbort } from '@decoraft/base';
+import { type ArgumentsEncoder, type Contract, DecoraftError, isErrorCode } from '@decoraft/protocol';
+import { RpcError, decodeValue, encodeValue, methodId, serviceId } from '@decoraft/rpc';
+import {
+  CallArguments,
+  type ContractNegotiator,
+  explainContractMismatch,
+  getNodeContracts,
+  getClientOperation,
+} from './contracts.js';
+import { describeTimeLimit } from './group-call.js';
 import type { ClientHandler, ClientRequest } from './interceptors.js';
-import type { Nodes } from './nodes.js';
-import { limited } from './retry.js';
-import { failureOf, idsOf, nameOf, type ServiceCall } from './service-call.js';
-import { ServiceStream } from './service-stream.js';
+import type { NodeRouter, Route } from './nodes.js';
+import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
+import { withTimeLimit } from './retry.js';
 
-/** Where services are called: on whichever node of a cluster is connected, or on one node of it. */
-export interface ServiceHost {
-  /** The untyped form of what generated clients of services call. */
+/** The name under which a service is registered, with its ID if it has a custom one. */
+export type ServiceName = string | { readonly name: string; readonly id: number };
+
+/** A call of a service method, as made by generated clients. */
+export interface ServiceCall {
+  readonly service: ServiceName;
+  /** The method's stable ID. `name` is for messages only. */
+  readonly method: number;
+  readonly name: string;
+  readonly args: readonly unknown[];
+  /** The contract that the caller was generated from. */
+  readonly contract?: Contract | undefined;
+  /** The generated encoder of the arguments; without one they are sent as MessagePack. */
+  readonly encode?: ArgumentsEncoder | undefined;
+  /** The stream sent by the caller, if the method takes one. Iterated once per call. */
+  readonly source?: AsyncIterable<unknown>;
+}
+
+function getServiceName({ service }: ServiceCall): string {
+  return typeof service === 'string' ? service : String(Object(service).name);
+}
+
+/**
+ * Returns the wire IDs of the service and method.
+ *
+ * @throws DecoraftError `InvalidArgument` for an invalid service name or ID.
+ */
+function getServiceIds({ method, service }: ServiceCall): {
+  readonly service: number;
+  readonly method: number;
+} {
+  if (typeof service === 'string' && service !== '') return { service: serviceId(service), method };
+  const id: unknown = Object(service).id;
+  if (typeof id === 'number' && id >>> 0 === id) return { service: id, method };
+  const message = `invalid service ${JSON.stringify(service)}: pass the name under which it is registered, or { name, id }`;
+  throw new DecoraftError('InvalidArgument', message);
+}
+
+/**
+ * Converts an error of a call. Errors with a handler's own code stay unchanged; all others become a `DecoraftError`.
+ * Replaces IDs in messages by names, because a node without the service or method only knows its ID.
+ */
+function toServiceError(thrown: unknown, call: ServiceCall): CodedError {
+  if (thrown instanceof CodedError && !isErrorCode(thrown.code)) return thrown;
+  const error = DecoraftError.from(thrown);
+  const { contract } = call;
+  if (error.code === 'SchemaMismatch')
+    return explainContractMismatch(error, { contract, target: getServiceName(call) });
+  if (error.code !== 'Unimplemented') return error;
+  const message = getErrorMessageWithoutCode(error);
+  const { method, service } = getServiceIds(call);
+  const named = message
+    .replace(`service with the ID ${service}`, () => `service with the name ${getServiceName(call)}`)
+    .replace(`method with the ID ${method}`, () => `method with the name ${call.name}`);
+  if (named === message) return error;
+  return new DecoraftError('Unimplemented', named, { cause: error.cause, data: error.data });
+}
+
+/** Encodes a stream sent by the caller, and remembers the error if the stream itself throws. */
+class ArgumentStream {
+  readonly payloads: AsyncIterable<Uint8Array>;
+  readonly #call: ServiceCall;
+  #thrown: { readonly reason: unknown } | undefined;
+
+  /** @throws DecoraftError `InvalidArgument` unless `source` is an async iterable. */
+  constructor(call: ServiceCall, source: unknown) {
+    if (!isAsyncIterable(source)) {
+      throw new DecoraftError(
+        'InvalidArgument',
+        `${getServiceName(call)}.${call.name} takes a stream: pass an AsyncIterable, for example the result of an async generator function`,
+      );
+    }
+    this.#call = call;
+    this.payloads = this.#encode(source);
+  }
+
+  /** Returns the error for the caller: an error thrown by its own stream stays unchanged. */
+  toCallerError(thrown: unknown): unknown {
+    return this.#thrown ? this.#thrown.reason : toServiceError(thrown, this.#call);
+  }
+
+  async *#encode(source: AsyncIterable<unknown>): AsyncGenerator<Uint8Array, void> {
+    for await (const item of this.#recordErrors(source)) yield encodeValue(item);
+  }
+
+  async *#recordErrors(source: AsyncIterable<unknown>): AsyncGenerator<unknown, void> {
+    try {
+      yield* source;
+    } catch (reason) {
+      this.#thrown = { reason };
+      throw reason;
+    }
+  }
+}
+
+function isAsyncIterable(value: unknown): value is AsyncIterable<unknown> {
+  return typeof value === 'object' && value !== null && Symbol.asyncIterator in value;
+}
+
+interface ServiceStreamOptions {
+  readonly call: ServiceCall;
+  /** The user's signal. */
+  readonly signal: AbortSignal | undefined;
+  /** Aborted when the connection is closed. */
+  readonly closed: AbortSignal;
+  /** Makes the call and returns its items; aborting `ended` ends them. */
+  readonly begin: (ended: AbortSignal) => Promise<unknown>;
+}
+
+/** Iterates over the items of a service's stream. The call is made when the first item is requested. */
+class ServiceStream implements AsyncIterator<unknown, undefined> {
+  readonly #options: ServiceStreamOptions;
+  readonly #ended = new AbortController();
+  #items: Promise<AsyncIterator<unknown>> | undefined;
+  #hasEnded = false;
+  #removeListeners: readonly (() => void)[] = [];
+
+  constructor(options: ServiceStreamOptions) {
+    this.#options = options;
+  }
+
+  async next(): Promise<IteratorResult<unknown, undefined>> {
+    if (this.#hasEnded) return { done: true, value: undefined };
+    try {
+      const items = await (this.#items ??= this.#begin());
+      const result = await items.next();
+      if (!result.done) return { done: false, value: result.value };
+      this.#finish();
+      return { done: true, value: undefined };
+    } catch (thrown) {
+      // The loop has already ended.
+      if (this.#hasEnded) return { done: true, value: undefined };
+      this.#finish();
+      throw this.#toCallerError(thrown);
+    }
+  }
+
+  async return(): Promise<IteratorResult<unknown, undefined>> {
+    const items = this.#items;
+    this.#finish();
+    // Prevents a call that has not started yet.
+    this.#ended.abort();
+    await items?.then(
+      (iterator) => iterator.return?.(),
+      () => undefined,
+    );
+    return { done: true, value: undefined };
+  }
+
+  async #begin(): Promise<AsyncIterator<unknown>> {
+    const { begin, call, closed, signal } = this.#options;
+    signal?.throwIfAborted();
+    this.#removeListeners = [onAbort(closed, this.#end), onAbort(signal, this.#end)];
+    const items = await begin(this.#ended.signal);
+    if (isAsyncIterable(items)) return items[Symbol.asyncIterator]();
+    const message = `${getServiceName(call)}.${call.name}: an interceptor must return an AsyncIterable for a stream`;
+    throw new DecoraftError('InvalidArgument', message);
+  }
+
+  readonly #end = (): void => this.#ended.abort();
+
+  #finish(): void {
+    this.#hasEnded = true;
+    for (const removeListener of this.#removeListeners) removeListener();
+  }
+
+  #toCallerError(thrown: unknown): unknown {
+    const { closed, signal } = this.#options;
+    if (signal?.aborted) return signal.reason;
+    if (!closed.aborted) return thrown;
+    const message = 'the connection to the cluster was closed before the stream ended';
+    return new DecoraftError('Cancelled', message, { cause: thrown });
+  }
+}
+
+/** The target of service calls: any connected node of a cluster, or a specific one. */
+export interface ServiceTarget {
+  /** Untyped calls to services; generated service clients use it. */
   readonly services: ServiceCaller;
 }
 
-/** Calls of services, each made once on one node, and never again. */
+/**
+ * Calls service methods. Each call runs at most once. A call without streams moves on to another node if the first lacks
+ * the method or is shutting down.
+ */
 export interface ServiceCaller {
-  /** A call that sends a stream has no time limit without `timeoutMs`. */
+  /**
+   * Calls a method that returns a single result. A call that sends a stream has no time limit unless `timeoutMs` is
+   * set.
+   */
   call(call: ServiceCall, options?: CallOptions): Promise<unknown>;
-  /** One call for each loop over the result, made when the loop begins. Without `timeoutMs` it has no time limit. */
+  /**
+   * Calls a method that returns a stream. Each loop over the result makes its own call when it starts. There is no
+   * time limit unless `timeoutMs` is set.
+   */
   stream(call: ServiceCall, options?: CallOptions): AsyncIterable<unknown>;
 }
 
 export interface ServiceCallsOptions {
-  readonly nodes: Nodes;
+  readonly nodes: NodeRouter;
   readonly clock: Clock;
-  readonly contracts: Contracts;
-  /** Makes a call of the user's, through all interceptors. */
+  readonly contracts: ContractNegotiator;
+  /** Runs a user's call through all interceptors. */
   readonly run: (request: ClientRequest, work: ClientHandler) => Promise<unknown>;
   /** Aborted when the connection is closed. */
   readonly closed: AbortSignal;
-  /** The node; whichever is connected when left out. */
+  /** The node to call; by default any connected one. */
   readonly address?: string;
 }
 
@@ -44,22 +231,23 @@ export class ServiceCalls implements ServiceCaller {
     this.#options = options;
   }
 
-  /** The same on one node. */
+  /** Returns a caller for one specific node. */
   at(address: string): ServiceCalls {
     return new ServiceCalls({ ...this.#options, address });
   }
 
   call(call: ServiceCall, options: CallOptions = {}): Promise<unknown> {
-    return this.#options.run(requestOf('service', call, options), (request) => this.#call(call, request));
+    return this.#options.run(createRequest('service', call, options), (request) => this.#call(call, request));
   }
 
   stream(call: ServiceCall, options: CallOptions = {}): AsyncIterable<unknown> {
     const begin = (ended: AbortSignal): Promise<unknown> =>
-      this.#options.run(requestOf('stream', call, options), (request) => {
-        const { signal: given } = request.options;
-        // An interceptor may have set a signal of its own.
-        const either = given && given !== options.signal ? AbortSignal.any([ended, given]) : ended;
-        return this.#stream(call, request, either);
+      this.#options.run(createRequest('stream', call, options), (request) => {
+        const { signal: requestSignal } = request.options;
+        // An interceptor may have set another signal.
+        const combinedSignal =
+          requestSignal && requestSignal !== options.signal ? AbortSignal.any([ended, requestSignal]) : ended;
+        return this.#stream(call, request, combinedSignal);
       });
     const { closed } = this.#options;
     return {
@@ -69,79 +257,99 @@ export class ServiceCalls implements ServiceCaller {
 
   async #call(call: ServiceCall, request: ClientRequest): Promise<unknown> {
     const { metadata, signal, timeoutMs } = request.options;
-    const source = sourceOf(call, request);
-    // Whoever sends a stream takes the time that it takes, unless there is a limit.
+    const source = createSource(call, request);
+    // Sending a stream may take any length of time.
     const limitMs = timeoutMs ?? (source ? undefined : DEFAULT_TIMEOUT_MS);
     try {
-      const { args, channel, leftMs } = await this.#prepare(call, request, limitMs);
-      const { method, service } = idsOf(call);
-      const options = { timeoutMs: leftMs, signal, metadata };
-      const attempt = (): Promise<Uint8Array> =>
-        source
+      const { args, getLeftMs, route } = await this.#prepare(call, request, limitMs);
+      const { method, service } = getServiceIds(call);
+      const attempt = ({ channel }: Route): Promise<Uint8Array> => {
+        const options = { timeoutMs: getLeftMs(), signal, metadata };
+        return source
           ? channel.clientStream(service, method, args.bytes, source.payloads, options)
           : channel.call(service, method, args.bytes, options);
-      return decodeValue(await adapting(args, attempt, !source));
+      };
+      const { address, nodes } = this.#options;
+      return decodeValue(
+        await nodes.tryInTurn(
+          route,
+          (to) => callWithContract(args, () => attempt(to), !source),
+          (thrown) => !source && address === undefined && isRefusal(thrown),
+        ),
+      );
     } catch (thrown) {
       signal?.throwIfAborted();
-      throw source ? source.reasonOf(thrown) : failureOf(thrown, call);
+      throw source ? source.toCallerError(thrown) : toServiceError(thrown, call);
     }
   }
 
-  /** @param signal Ends the stream: the user's, with that of this connection's end. */
+  /** @param signal Ends the stream: aborted by the user's signal or when the connection is closed. */
   async #stream(
     call: ServiceCall,
     request: ClientRequest,
     signal: AbortSignal,
   ): Promise<AsyncIterable<unknown>> {
     const { metadata, timeoutMs } = request.options;
-    const source = sourceOf(call, request);
+    const source = createSource(call, request);
     try {
-      const { args, channel, leftMs } = await this.#prepare(call, request, timeoutMs);
-      const { method, service } = idsOf(call);
-      const options = { timeoutMs: leftMs, signal, metadata };
+      const { args, getLeftMs, route } = await this.#prepare(call, request, timeoutMs);
+      const { channel } = route;
+      const { method, service } = getServiceIds(call);
+      const options = { timeoutMs: getLeftMs(), signal, metadata };
       const open = (): AsyncIterable<Uint8Array> =>
         source
           ? channel.bidirectionalStream(service, method, args.bytes, source.payloads, options)
           : channel.stream(service, method, args.bytes, options);
-      const reasonOf = (thrown: unknown): unknown =>
-        source ? source.reasonOf(thrown) : failureOf(thrown, call);
-      return decoded(reopened(args, open, !source), reasonOf);
+      const toCallerError = (thrown: unknown): unknown =>
+        source ? source.toCallerError(thrown) : toServiceError(thrown, call);
+      return decodeItems(streamWithContract(args, open, !source), toCallerError);
     } catch (thrown) {
       request.options.signal?.throwIfAborted();
-      throw failureOf(thrown, call);
+      throw toServiceError(thrown, call);
     }
   }
 
-  /** @param limitMs Of the whole call; what finding a node took is no longer left. */
+  /**
+   * Encodes the arguments and finds a node.
+   *
+   * @param limitMs Limit of the whole call. `getLeftMs` returns the remaining time.
+   */
   async #prepare(call: ServiceCall, { args, options }: ClientRequest, limitMs: number | undefined) {
     const { clock } = this.#options;
     const startMs = clock.monotonicMs();
     const { contract, encode } = call;
-    const contracted = { target: nameOf(call), contract, encode, args };
+    const contracted = { target: getServiceName(call), contract, encode, args };
     const encoded = new CallArguments(this.#options.contracts, contracted);
-    const channel = await this.#channel(call, options);
-    const leftMs = limitMs === undefined ? undefined : limitMs - (clock.monotonicMs() - startMs);
-    return { args: encoded, channel, leftMs };
+    const route = await this.#findRoute(call, options);
+    const getLeftMs = (): number | undefined =>
+      limitMs === undefined ? undefined : limitMs - (clock.monotonicMs() - startMs);
+    return { args: encoded, route, getLeftMs };
   }
 
-  async #channel(call: ServiceCall, options: CallOptions): Promise<Channel> {
+  async #findRoute(call: ServiceCall, options: CallOptions): Promise<Route> {
     const { address, clock, nodes } = this.#options;
-    const late = (): DecoraftError =>
+    const createTimeoutError = (): DecoraftError =>
       new DecoraftError(
         'Unavailable',
-        `${nameOf(call)}.${call.name} found no node ${within(options)}; it was not called`,
+        `${getServiceName(call)}.${call.name}: no node reachable ${describeTimeLimit(options)}; the method was not called, safe to retry`,
       );
     const { signal } = options;
     const reached = address === undefined ? nodes.toAny(signal) : nodes.to(address, signal);
-    return (await limited({ clock }, options, reached, late)).channel;
+    return withTimeLimit({ clock }, options, reached, createTimeoutError);
   }
 }
 
-function requestOf(kind: 'service' | 'stream', call: ServiceCall, options: CallOptions): ClientRequest {
+/** Whether the method did not run because the node has another build or is shutting down. */
+function isRefusal(thrown: unknown): boolean {
+  if (getNodeContracts(thrown).contract) return true;
+  return thrown instanceof RpcError && !thrown.sent && ['Unimplemented', 'Unavailable'].includes(thrown.code);
+}
+
+function createRequest(kind: 'service' | 'stream', call: ServiceCall, options: CallOptions): ClientRequest {
   const { args, source } = call;
   return {
     kind,
-    target: nameOf(call),
+    target: getServiceName(call),
     method: call.name,
     args,
     ...('source' in call ? { source } : {}),
@@ -149,21 +357,22 @@ function requestOf(kind: 'service' | 'stream', call: ServiceCall, options: CallO
   };
 }
 
-/** The items that the caller sends, where the method takes any. */
-function sourceOf(call: ServiceCall, { source }: ClientRequest): CallerSource | undefined {
-  return 'source' in call ? new CallerSource(call, source) : undefined;
+function createSource(call: ServiceCall, { source }: ClientRequest): ArgumentStream | undefined {
+  return 'source' in call ? new ArgumentStream(call, source) : undefined;
 }
 
 /**
- * What was refused for its contract was not done: it is called again by that of the node, where it fits.
+ * Runs a call, and repeats it with the node's contract if the node rejected the client's: rejected calls have no
+ * effect.
  *
- * @param mayRepeat What the caller has sent item by item cannot be sent again: there it is the next call that fits.
+ * @param mayRepeat False if the caller sends a stream, which cannot be sent again. Then only later calls use the
+ *   node's contract.
  */
-async function adapting<Answer>(
+async function callWithContract<Response>(
   args: CallArguments,
-  attempt: () => Promise<Answer>,
+  attempt: () => Promise<Response>,
   mayRepeat: boolean,
-): Promise<Answer> {
+): Promise<Response> {
   for (;;) {
     try {
       return await attempt();
@@ -173,8 +382,8 @@ async function adapting<Answer>(
   }
 }
 
-/** {@link adapting} of a stream: a refusal comes before any item. */
-function reopened(
+/** Like {@link callWithContract}, for streams: a rejection arrives before any item. */
+function streamWithContract(
   args: CallArguments,
   open: () => AsyncIterable<Uint8Array>,
   mayRepeat: boolean,
@@ -197,13 +406,111 @@ function reopened(
   return reopen();
 }
 
-async function* decoded(
+async function* decodeItems(
   payloads: AsyncIterable<Uint8Array>,
-  reasonOf: (thrown: unknown) => unknown,
+  toCallerError: (thrown: unknown) => unknown,
 ): AsyncGenerator<unknown, void> {
   try {
     for await (const payload of payloads) yield decodeValue(payload);
   } catch (thrown) {
-    throw reasonOf(thrown);
+    throw toCallerError(thrown);
+  }
+}
+
+/** An untyped client of a service. */
+export interface RemoteService {
+  /**
+   * Calls a method that returns a single result. Never retried.
+   *
+   * @param method The name of the handler.
+   * @param args Its positional arguments.
+   * @param options `timeoutMs`, `signal` and `metadata`.
+   * @throws DecoraftError An error of the handler with one of our codes; `Unimplemented` if the service or method
+   *   does not exist; `Unavailable` or `DeadlineExceeded`.
+   * @throws CodedError An error of the handler with a code of its own.
+   */
+  call(method: string, args?: readonly unknown[], options?: CallOptions): Promise<unknown>;
+  /**
+   * Calls a method that returns a stream. Each loop over the result makes its own call when it starts, and leaving
+   * the loop cancels it. There is no time limit unless `timeoutMs` is set. Throws the same errors as {@link call},
+   * after the items that arrived before.
+   */
+  stream(method: string, args?: readonly unknown[], options?: CallOptions): AsyncIterable<unknown>;
+}
+
+/** @param name The name under which the service is registered, with its ID if it has a custom one. */
+export function remoteService(host: ServiceTarget, name: ServiceName): RemoteService {
+  const createCall = (method: string, args: readonly unknown[]): ServiceCall => ({
+    service: name,
+    method: methodId(method),
+    name: method,
+    args,
+  });
+  return {
+    call: (method, args = [], options = {}) => host.services.call(createCall(method, args), options),
+    stream: (method, args = [], options = {}) => host.services.stream(createCall(method, args), options),
+  };
+}
+
+/** The base class of generated clients of services. */
+export abstract class ServiceClient {
+  /** The text of the generated table, which nodes compare with theirs. Hand-written clients have none. */
+  protected static readonly table: string | undefined = undefined;
+
+  protected readonly host: ServiceTarget;
+  protected readonly serviceName: ServiceName;
+  protected readonly options: CallOptions;
+
+  /**
+   * @param host Where to call: any connected node of a cluster from `connect`, or one node, `cluster.node(address)`.
+   * @param serviceName The name under which the service is registered, and its ID if it was given one.
+   * @param options For every call made through this object. Streams have no time limit unless `timeoutMs` is given.
+   */
+  constructor(host: ServiceTarget, serviceName: ServiceName, options: CallOptions = {}) {
+    this.host = host;
+    this.serviceName = serviceName;
+    this.options = options;
+  }
+
+  /**
+   * Returns the same client with different call options. Omitted options are unchanged. A subclass whose constructor
+   * has other parameters must override this method.
+   */
+  with(options: CallOptions): this {
+    const Client = this.constructor as new (...args: ConstructorParameters<typeof ServiceClient>) => this;
+    return new Client(this.host, this.serviceName, { ...this.options, ...options });
+  }
+
+  protected unary<Result>(name: string, args: readonly unknown[]): Promise<Result> {
+    return this.host.services.call(this.#call(name, args), this.options) as Promise<Result>;
+  }
+
+  protected serverStream<Item>(name: string, args: readonly unknown[]): AsyncIterable<Item> {
+    return this.host.services.stream(this.#call(name, args), this.options) as AsyncIterable<Item>;
+  }
+
+  protected clientStream<Result>(
+    name: string,
+    args: readonly unknown[],
+    source: AsyncIterable<unknown>,
+  ): Promise<Result> {
+    return this.host.services.call({ ...this.#call(name, args), source }, this.options) as Promise<Result>;
+  }
+
+  protected bidirectionalStream<Item>(
+    name: string,
+    args: readonly unknown[],
+    source: AsyncIterable<unknown>,
+  ): AsyncIterable<Item> {
+    return this.host.services.stream(
+      { ...this.#call(name, args), source },
+      this.options,
+    ) as AsyncIterable<Item>;
+  }
+
+  #call(name: string, args: readonly unknown[]) {
+    const { table } = this.constructor as typeof ServiceClient;
+    const { id, contract, encode } = getClientOperation(table, name);
+    return { service: this.serviceName, method: id, name, args, contract, encode };
   }
 }

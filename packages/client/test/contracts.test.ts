@@ -1,76 +1,79 @@
 import {
-  type ClientTable,
   contractHash,
-  contractOf,
+  createContract,
   DecoraftError,
   type Operation,
   type Schema,
-  splitContract,
+  splitContractHash,
 } from '@decoraft/protocol';
 import { decodeValue } from '@decoraft/rpc';
 import { describe, expect, it } from 'vitest';
-import { CallArguments, contractIn, Contracts, explained } from '../src/contracts.js';
+import { CallArguments, ContractNegotiator, explainContractMismatch } from '../src/contracts.js';
 
 const number: Schema = { kind: 'number' };
-const operationOf = (result: Schema, optional = false): Operation => ({
+const createOperation = (result: Schema, optional = false): Operation => ({
   id: 7,
   name: 'add',
   kind: 'cmd',
   parameters: [{ name: 'amount', schema: number, optional }],
   result,
 });
-const own = operationOf(number);
-const table: ClientTable = { operations: [{ ...own, contract: contractHash(own, {}) }], types: {} };
-const contract = contractIn(table, 7);
+const own = createOperation(number);
+const contract = { hash: contractHash(own, {}), operation: own, types: {} };
 const call = { target: 'till', contract, args: [5] };
 
-const refusalOf = (data: unknown): DecoraftError => new DecoraftError('SchemaMismatch', 'another', { data });
-const refusedBy = (operation: Operation): DecoraftError => refusalOf({ contract: contractOf(operation, {}) });
+const mismatchWith = (data: unknown): DecoraftError =>
+  new DecoraftError('SchemaMismatch', 'another', { data });
+const mismatchFor = (operation: Operation): DecoraftError =>
+  mismatchWith({ contract: createContract(operation, {}) });
 
 describe('the contract of a call', () => {
-  it('is the own one, before arguments that describe themselves', () => {
-    const { args, hash } = splitContract(new Contracts().encode(call));
-    expect(hash).toBe(contract?.hash);
+  it("is the client's own at first, sent before the encoded arguments", () => {
+    const { args, hash } = splitContractHash(new ContractNegotiator().encode(call));
+    expect(hash).toBe(contract.hash);
     expect(decodeValue(args)).toEqual([5]);
-    expect(decodeValue(new Contracts().encode({ ...call, contract: undefined }))).toEqual([5]);
+    expect(decodeValue(new ContractNegotiator().encode({ ...call, contract: undefined }))).toEqual([5]);
   });
 
-  it('is that of the node once a refusal was compared, and for this target only', () => {
-    const contracts = new Contracts();
-    const other = operationOf(number, true);
+  it("switches to the node's after a compatible rejection, for this target only", () => {
+    const contracts = new ContractNegotiator();
+    const other = createOperation(number, true);
     const args = new CallArguments(contracts, call);
-    expect(args.adapt(refusedBy(other))).toBe(true);
+    expect(args.adapt(mismatchFor(other))).toBe(true);
     const hash = contractHash(other, {});
-    expect(splitContract(args.bytes).hash).toBe(hash);
-    expect(splitContract(contracts.encode(call)).hash).toBe(hash);
-    expect(splitContract(contracts.encode({ ...call, target: 'another' })).hash).toBe(contract?.hash);
+    expect(splitContractHash(args.bytes).hash).toBe(hash);
+    expect(splitContractHash(contracts.encode(call)).hash).toBe(hash);
+    expect(splitContractHash(contracts.encode({ ...call, target: 'another' })).hash).toBe(contract.hash);
   });
 
-  it('is followed a few times, and not for ever', () => {
-    const args = new CallArguments(new Contracts(), call);
+  it('switches a limited number of times', () => {
+    const args = new CallArguments(new ContractNegotiator(), call);
     const steps = Array.from({ length: 5 }, (_, at) =>
-      args.adapt(refusedBy(operationOf(number, at % 2 === 0))),
+      args.adapt(mismatchFor(createOperation(number, at % 2 === 0))),
     );
     expect(steps).toEqual([true, true, true, false, false]);
   });
 
   it.each<[string, DecoraftError]>([
-    ['what does not fit', refusedBy(operationOf({ kind: 'string' }))],
-    ['a refusal that says nothing', refusalOf(undefined)],
-    ['a contract that cannot be read', refusalOf({ contract: { hash: 1, operation: { kind: 'cmd' } } })],
-    ['another error', new DecoraftError('Unavailable', 'no', { data: { contract: contractOf(own, {}) } })],
-  ])('stays the own one for %s', (_, refusal) => {
-    const args = new CallArguments(new Contracts(), call);
+    ['an incompatible contract', mismatchFor(createOperation({ kind: 'string' }))],
+    ['a rejection without a contract', mismatchWith(undefined)],
+    ['an unreadable contract', mismatchWith({ contract: { hash: 1, operation: { kind: 'cmd' } } })],
+    [
+      'another error',
+      new DecoraftError('Unavailable', 'no', { data: { contract: createContract(own, {}) } }),
+    ],
+  ])("stays the client's own for %s", (_, refusal) => {
+    const args = new CallArguments(new ContractNegotiator(), call);
     expect(args.adapt(refusal)).toBe(false);
-    expect(splitContract(args.bytes).hash).toBe(contract?.hash);
+    expect(splitContractHash(args.bytes).hash).toBe(contract.hash);
   });
 
-  it('is named in the error with that of the node, and what cannot be read stays as it came', () => {
-    expect(explained(refusedBy(operationOf({ kind: 'string' })), call).message).toBe(
+  it("appears in the error next to the node's; unreadable errors stay unchanged", () => {
+    expect(explainContractMismatch(mismatchFor(createOperation({ kind: 'string' })), call).message).toBe(
       'SchemaMismatch: till.add: the client was generated from add(amount: number): number, ' +
-        'the node has add(amount: number): string: result: a string on the node, a number in the client',
+        'but the node has add(amount: number): string: result: a string on the node, a number in the client',
     );
-    const strange = refusalOf({ contract: { hash: 1 } });
-    expect(explained(strange, call)).toBe(strange);
+    const strange = mismatchWith({ contract: { hash: 1 } });
+    expect(explainContractMismatch(strange, call)).toBe(strange);
   });
 });

@@ -2,10 +2,10 @@ import type { Consistency } from '@decoraft/protocol';
 import { expect, it } from 'vitest';
 import type { Cluster } from '../src/cluster.js';
 import { MachineClient } from '../src/machine-client.js';
-import type { CallOptions } from '../src/call-options.js';
+import type { CallOptions } from '../src/options.js';
 
-/** The level at which a method that declares `declared` is asked when the caller says `wanted`. */
-function levelOf(declared: Consistency | undefined, wanted: Consistency | undefined): unknown {
+/** The consistency of a query whose method declares `declared` when the client is created with `wanted`. */
+function getLevel(declared: Consistency | undefined, wanted: Consistency | undefined): unknown {
   let level: unknown;
   const cluster = {
     query: (_call: unknown, { consistency }: CallOptions) => {
@@ -19,7 +19,7 @@ function levelOf(declared: Consistency | undefined, wanted: Consistency | undefi
     }
 
     read(): Promise<void> {
-      return this.query(1, 'read', [], declared);
+      return this.query('read', [], declared);
     }
   }
   void new Client().read();
@@ -39,19 +39,19 @@ it.each<[Consistency | 'nothing', Consistency | 'nothing', Consistency]>([
   ['linearizable', 'nothing', 'linearizable'],
   ['linearizable', 'local', 'linearizable'],
   ['linearizable', 'lease', 'linearizable'],
-])('a method that declares %s, called with %s, is answered at %s', (declared, wanted, level) => {
+])('a method that declares %s, called with %s, runs at %s', (declared, wanted, level) => {
   const given = (word: Consistency | 'nothing') => (word === 'nothing' ? undefined : word);
-  expect(levelOf(given(declared), given(wanted))).toBe(level);
+  expect(getLevel(given(declared), given(wanted))).toBe(level);
 });
 
 it.each<Consistency | undefined>([undefined, 'local', 'linearizable'])(
-  'what is no level is not passed over in silence where a method declares %s',
+  'an invalid level is passed on, not ignored, if a method declares %s',
   (declared) => {
-    expect(levelOf(declared, 'strong' as Consistency)).toBe('strong');
+    expect(getLevel(declared, 'strong' as Consistency)).toBe('strong');
   },
 );
 
-it('only a level that there is can be written in a call', () => {
+it('the compiler accepts only valid levels', () => {
   const options: CallOptions[] = [{ consistency: 'lease' }, { token: 'text' }];
   // @ts-expect-error There is no such level.
   options.push({ consistency: 'strong' });

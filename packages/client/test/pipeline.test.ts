@@ -2,17 +2,15 @@ import { seededRandom, VirtualClock } from '@decoraft/base';
 import { DecoraftError } from '@decoraft/protocol';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { CallOptions } from '../src/call-options.js';
-import { Commands } from '../src/commands.js';
-import { Contracts } from '../src/contracts.js';
-import { SeenIndex } from '../src/seen-index.js';
-import type { OnSessionExpired } from '../src/session-keeper.js';
-import { resolveWindow } from '../src/window.js';
+import { ContractNegotiator } from '../src/contracts.js';
+import { CommandExecutor, resolveWindow } from '../src/execute-command.js';
+import type { CallOptions } from '../src/options.js';
+import { LastSeenIndex, type OnSessionExpired } from '../src/session.js';
 import { LossyGroup } from './support/lossy-group.js';
 
 interface End {
   readonly name: string;
-  /** Its place among all that were applied, the code of its error, or `given up`. */
+  /** The position among all applied commands, an error code, or `cancelled`. */
   readonly end: number | string;
   readonly mayHaveHappened: boolean;
 }
@@ -20,21 +18,21 @@ interface End {
 let clock: VirtualClock;
 let closing: AbortController;
 let group: LossyGroup;
-let commands: Commands;
-const underWay = new Set<string>();
+let commands: CommandExecutor;
+const inFlight = new Set<string>();
 
 function prepare(seed: number, onSessionExpired: OnSessionExpired = 'fail'): void {
   const random = seededRandom(seed);
   clock = new VirtualClock();
   closing = new AbortController();
   group = new LossyGroup(clock, random);
-  underWay.clear();
-  commands = new Commands({
+  inFlight.clear();
+  commands = new CommandExecutor({
     nodes: group.nodes,
     service: 1,
     ports: { clock, random, closed: closing.signal },
-    seen: new SeenIndex(1),
-    contracts: new Contracts(),
+    seen: new LastSeenIndex(1),
+    contracts: new ContractNegotiator(),
     sessionTimeoutMs: 5_000,
     onSessionExpired,
     window: resolveWindow(),
@@ -44,11 +42,11 @@ function prepare(seed: number, onSessionExpired: OnSessionExpired = 'fail'): voi
 beforeEach(() => prepare(1));
 
 async function issue(name: string, options: CallOptions = { timeoutMs: 60_000 }): Promise<End> {
-  underWay.add(name);
+  inFlight.add(name);
   try {
     const call = { machine: 'm', operation: 1, name: 'add', args: [] };
     const args = new TextEncoder().encode(name);
-    const reply = await commands.ask(call, options, (origin) => ({
+    const reply = await commands.submit(call, options, (origin) => ({
       kind: 'command',
       origin,
       machine: 5 as never,
@@ -59,12 +57,12 @@ async function issue(name: string, options: CallOptions = { timeoutMs: 60_000 })
     if (outcome.kind === 'error') return { name, end: outcome.code, mayHaveHappened: false };
     return { name, end: group.applied.indexOf(name) + 1, mayHaveHappened: true };
   } catch (thrown) {
-    if (!(thrown instanceof DecoraftError)) return { name, end: 'given up', mayHaveHappened: true };
+    if (!(thrown instanceof DecoraftError)) return { name, end: 'cancelled', mayHaveHappened: true };
     const data = thrown.data as { mayHaveHappened?: boolean } | undefined;
     const mayHaveHappened = data?.mayHaveHappened ?? thrown.code === 'Indeterminate';
     return { name, end: thrown.code, mayHaveHappened };
   } finally {
-    underWay.delete(name);
+    inFlight.delete(name);
   }
 }
 
@@ -77,13 +75,13 @@ async function pass(durationMs: number, stepMs = 5): Promise<void> {
   }
 }
 
-async function allOf<Result>(work: readonly Promise<Result>[]): Promise<readonly Result[]> {
-  while (underWay.size > 0) await pass(50);
+async function collectAll<Result>(work: readonly Promise<Result>[]): Promise<readonly Result[]> {
+  while (inFlight.size > 0) await pass(50);
   return Promise.all(work);
 }
 
-/** What was applied is in the order of issue, once each, and as those who asked were told. */
-function judge(ends: readonly End[]): void {
+/** Checks that commands were applied in call order, at most once, and as their callers were informed. */
+function checkOutcomes(ends: readonly End[]): void {
   const order = group.applied.map(Number);
   expect(order).toEqual([...new Set(order)].toSorted((left, right) => left - right));
   for (const { end, mayHaveHappened, name } of ends) {
@@ -92,14 +90,14 @@ function judge(ends: readonly End[]): void {
   }
 }
 
-describe('commands that are under way together, whatever the network does', () => {
-  it('are applied in the order in which they were issued, once each, and end as they were told', async () => {
+describe('commands in flight together, whatever the network does', () => {
+  it('are applied in call order, exactly once, and match their reported outcomes', async () => {
     const world = { seed: fc.nat(), trouble: fc.constantFrom(0.1, 0.4, 0.8), expires: fc.boolean() };
     await fc.assert(
       fc.asyncProperty(fc.record(world), async ({ expires, seed, trouble }) => {
         prepare(seed, seed % 2 === 0 ? 'fail' : 'renew');
         const random = seededRandom(seed + 1);
-        group.trouble = trouble;
+        group.faultRate = trouble;
         const ends: Promise<End>[] = [];
         for (const name of names(60)) {
           const controller = new AbortController();
@@ -111,29 +109,29 @@ describe('commands that are under way together, whatever the network does', () =
           if (expires && random() < 0.03) group.expire();
         }
         await pass(2_000);
-        group.trouble = 0;
-        judge(await allOf(ends));
+        group.faultRate = 0;
+        checkOutcomes(await collectAll(ends));
       }),
       { numRuns: 60 },
     );
   }, 120_000);
 
-  it('are all answered when the trouble ends before their time', async () => {
+  it('all succeed if the network recovers before their deadlines', async () => {
     for (let seed = 0; seed < 8; seed++) {
       prepare(seed);
-      group.trouble = 0.5;
+      group.faultRate = 0.5;
       const ends = names(120).map((name) => issue(name, { timeoutMs: 600_000 }));
       await pass(5_000);
-      group.trouble = 0;
-      expect((await allOf(ends)).map(({ end }) => end)).toEqual(names(120).map((_, at) => at + 1));
+      group.faultRate = 0;
+      expect((await collectAll(ends)).map(({ end }) => end)).toEqual(names(120).map((_, at) => at + 1));
       expect(group.applied).toEqual(names(120));
     }
   }, 60_000);
 });
 
-describe('where nothing goes wrong', () => {
+describe('without network failures', () => {
   it('each command is sent once', async () => {
-    const ends = await allOf(names(3_000).map((name) => issue(name)));
+    const ends = await collectAll(names(3_000).map((name) => issue(name)));
     expect(ends.map(({ end }) => end)).toEqual(names(3_000).map((_, at) => at + 1));
     expect(group.received).toBe(3_000);
   });
@@ -141,44 +139,44 @@ describe('where nothing goes wrong', () => {
   it('no session is opened before the first command', async () => {
     await pass(10_000);
     expect(group.sessions.size).toBe(0);
-    await allOf([issue('0')]);
+    await collectAll([issue('0')]);
     expect(group.sessions.size).toBe(1);
   });
 });
 
-describe('a session that may leave only few answers unacknowledged', () => {
-  it('is asked for little more than it has room for', async () => {
+describe('a session with a low limit of unacknowledged replies', () => {
+  it('receives few more commands than it accepts', async () => {
     group.repliesLimit = 4;
-    const ends = await allOf(names(500).map((name) => issue(name)));
+    const ends = await collectAll(names(500).map((name) => issue(name)));
     expect(ends.map(({ end }) => end)).toEqual(names(500).map((_, at) => at + 1));
     expect(group.received).toBeLessThan(8 * 500);
   });
 });
 
-it('what stands behind one that was given up is not sent in vain while one before that is unanswered', async () => {
-  await allOf([issue('0')]);
+it('commands after a cancelled one are not resent in vain while an earlier one is unanswered', async () => {
+  await collectAll([issue('0')]);
   const controller = new AbortController();
-  group.toLose = 2;
+  group.requestsToLose = 2;
   const lost = issue('1');
   const given = issue('2', { timeoutMs: 60_000, signal: controller.signal });
-  const behind = names(50).map((name) => issue(`${3 + Number(name)}`));
+  const later = names(50).map((name) => issue(`${3 + Number(name)}`));
   controller.abort(new Error('enough'));
-  const ends = await allOf([lost, given, ...behind]);
-  judge(ends);
-  expect(ends.map(({ end }) => end)).toEqual([2, 'given up', ...names(50).map((_, at) => 3 + at)]);
+  const ends = await collectAll([lost, given, ...later]);
+  checkOutcomes(ends);
+  expect(ends.map(({ end }) => end)).toEqual([2, 'cancelled', ...names(50).map((_, at) => 3 + at)]);
   expect(group.received).toBeLessThan(5 * 50);
 });
 
 describe('when the connection to the cluster is closed', () => {
-  it('what waits ends at once, and so does what is asked later', async () => {
-    group.trouble = 1;
+  it('queued and later commands reject at once', async () => {
+    group.faultRate = 1;
     const ends = names(3).map((name) => issue(name));
     await pass(100);
     closing.abort();
     const late = issue('3');
     await pass(10_000);
-    expect(underWay.size).toBe(0);
-    judge(await Promise.all([...ends, late]));
+    expect(inFlight.size).toBe(0);
+    checkOutcomes(await Promise.all([...ends, late]));
     expect((await late).end).toBe('Unavailable');
   });
 });

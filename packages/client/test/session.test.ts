@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { Session } from '../src/session.js';
 
-it('a session acknowledges as far as every answer has arrived, in whatever order they came', () => {
+it('a session acknowledges up to the first missing reply, whatever order replies arrive in', () => {
   fc.assert(
     fc.property(fc.shuffledSubarray(Array.from({ length: 30 }, (_, at) => at)), (order) => {
       const session = new Session(1 as SessionId);
@@ -16,7 +16,7 @@ it('a session acknowledges as far as every answer has arrived, in whatever order
         settled.add(origin.sequence);
         let complete = 0;
         while (settled.has(complete + 1)) complete++;
-        // Looking takes a number itself; it is never settled, so it stays the last.
+        // next() takes a sequence number that is never settled, so it does not affect the result.
         expect(session.next().acknowledged).toBe(complete);
       }
     }),

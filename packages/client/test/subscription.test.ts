@@ -1,20 +1,20 @@
 import { DecoraftError, type EventPosition } from '@decoraft/protocol';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { SubscriptionStatus } from '../src/index.js';
-import { ClientSubscription, unsubscribeOf } from '../src/subscription.js';
+import { ClientSubscription, createUnsubscribe } from '../src/subscription.js';
 
 const at = (index: number, ordinal = 0): EventPosition => ({ index, ordinal });
 const nextTurn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
 const overflow = new DecoraftError('SubscriptionOverflow', 'too slow');
 
 let subscription: ClientSubscription;
-let heard: unknown[];
+let received: unknown[];
 let reported: unknown[];
 let resumed: number;
 let urgent: number;
 
 beforeEach(() => {
-  heard = [];
+  received = [];
   reported = [];
   resumed = 0;
   urgent = 0;
@@ -25,28 +25,28 @@ beforeEach(() => {
     consumed: (consumer, isMuch) => {
       if (!isMuch) return;
       urgent++;
-      consumer.told();
+      consumer.markAcknowledged();
     },
   });
-  subscription.registered(7 as never);
+  subscription.markRegistered(7 as never);
 });
 
 const push = (position: EventPosition, value: unknown, bytes = 1): void =>
   subscription.push({ position, bytes, value: () => value });
-const listen = (): void => void subscription.deliverTo((value) => heard.push(value));
+const listen = (): void => void subscription.deliverTo((value) => received.push(value));
 
-describe('a subscriber (C41)', () => {
-  it('is told each event once, however often a new leader sends it again', async () => {
+describe('a subscription (C41)', () => {
+  it('delivers each event once, however often a new leader sends it', async () => {
     listen();
     for (const position of [at(3), at(3, 1), at(3), at(3, 1), at(5), at(4)]) {
       push(position, `${position.index}.${position.ordinal}`);
     }
     await nextTurn();
-    expect(heard).toEqual(['3.0', '3.1', '5.0']);
+    expect(received).toEqual(['3.0', '3.1', '5.0']);
     expect([subscription.received, subscription.consumed]).toEqual([at(5), at(5)]);
   });
 
-  it('leaves with the cluster what it has no room for, without a gap, and asks for it again', async () => {
+  it('leaves events on the cluster when its queue is full, and fetches them later without a gap', async () => {
     const total = 5_000;
     const sendFrom = (first: number): void => {
       for (let index = first; index <= total; index++) push(at(index), index);
@@ -56,27 +56,27 @@ describe('a subscriber (C41)', () => {
     expect(kept).toBeLessThan(total);
     listen();
     await nextTurn();
-    expect(heard).toHaveLength(kept);
+    expect(received).toHaveLength(kept);
     expect(resumed).toBe(1);
     sendFrom(kept + 1);
     await nextTurn();
-    expect(heard).toEqual(Array.from({ length: total }, (_, number) => number + 1));
+    expect(received).toEqual(Array.from({ length: total }, (_, number) => number + 1));
   });
 
-  it('that was too slow hears what came before the end, and then why it is over', async () => {
+  it('that overflows delivers the events received before, then its error', async () => {
     push(at(1), 'a');
     push(at(2), 'b');
     subscription.end(overflow);
     push(at(3), 'after the end');
     const reading = (async () => {
-      for await (const value of subscription) heard.push(value);
+      for await (const value of subscription) received.push(value);
     })();
     await expect(reading).rejects.toBe(overflow);
-    expect(heard).toEqual(['a', 'b']);
+    expect(received).toEqual(['a', 'b']);
     expect(await subscription.ended).toBe(overflow);
   });
 
-  it('that is in no hurry is given one at a time, and has consumed what it came back from', async () => {
+  it('delivers one event at a time to a slow loop, and acknowledges it when the loop continues', async () => {
     for (let index = 1; index <= 3; index++) push(at(index), index);
     const loop = subscription[Symbol.asyncIterator]();
     expect((await loop.next()).value).toBe(1);
@@ -88,7 +88,7 @@ describe('a subscriber (C41)', () => {
     expect(subscription.status).toEqual({ kind: 'ended', reason: undefined });
   });
 
-  it('has the cluster hear at once when it has consumed much, in events or in bytes', async () => {
+  it('acknowledges at once after many events or many bytes', async () => {
     listen();
     for (let index = 1; index <= 255; index++) push(at(index), index);
     await nextTurn();
@@ -102,79 +102,81 @@ describe('a subscriber (C41)', () => {
   });
 });
 
-describe('what a callback throws', () => {
-  it('is reported, and disturbs no delivery', async () => {
+describe('an error thrown by a callback', () => {
+  it('is reported and does not interrupt delivery', async () => {
     const failures = [new Error('thrown'), new Error('rejected')];
     void subscription.deliverTo((value) => {
-      heard.push(value);
+      received.push(value);
       if (value === 1) throw failures[0];
       return value === 2 ? Promise.reject(failures[1]) : undefined;
     });
     for (let index = 1; index <= 4; index++) push(at(index), index);
     await nextTurn();
-    expect(heard).toEqual([1, 2, 3, 4]);
+    expect(received).toEqual([1, 2, 3, 4]);
     expect(reported).toEqual(failures);
     expect(subscription.consumed).toEqual(at(4));
   });
 });
 
 describe('the status of a subscription', () => {
-  const kinds = (told: readonly SubscriptionStatus[]): readonly string[] => told.map(({ kind }) => kind);
+  const kinds = (notifications: readonly SubscriptionStatus[]): readonly string[] =>
+    notifications.map(({ kind }) => kind);
 
-  it('says whether somebody sends, and at last why it has ended; in both forms', () => {
-    const stop = unsubscribeOf(subscription);
-    const told: SubscriptionStatus[] = [];
-    stop.onStatusChanged((status) => told.push(status));
+  it('shows whether a leader delivers and finally why it ended, for loops and callbacks', () => {
+    const stop = createUnsubscribe(subscription);
+    const notifications: SubscriptionStatus[] = [];
+    stop.onStatusChanged((status) => notifications.push(status));
     expect([subscription.status, stop.status]).toEqual([{ kind: 'resuming' }, { kind: 'resuming' }]);
-    for (const isLive of [true, true, false, false, true]) subscription.becomeLive(isLive);
+    for (const isLive of [true, true, false, false, true]) subscription.setLive(isLive);
     subscription.end(overflow);
-    subscription.becomeLive(true);
-    expect(kinds(told)).toEqual(['live', 'resuming', 'live', 'ended']);
+    subscription.setLive(true);
+    expect(kinds(notifications)).toEqual(['live', 'resuming', 'live', 'ended']);
     expect(stop.status).toEqual({ kind: 'ended', reason: overflow });
     expect(subscription.status).toBe(stop.status);
   });
 
-  it('is told to nobody who has left, and whoever throws disturbs nobody', () => {
-    const told: SubscriptionStatus[] = [];
+  it('reaches no removed listener; a listener that throws does not affect others', () => {
+    const notifications: SubscriptionStatus[] = [];
     const failure = new Error('a listener');
-    const leave = subscription.onStatusChanged((status) => told.push(status));
+    const leave = subscription.onStatusChanged((status) => notifications.push(status));
     subscription.onStatusChanged(() => {
       throw failure;
     });
-    subscription.becomeLive(true);
+    subscription.setLive(true);
     leave();
-    subscription.becomeLive(false);
-    expect(kinds(told)).toEqual(['live']);
+    subscription.setLive(false);
+    expect(kinds(notifications)).toEqual(['live']);
     expect(reported).toEqual([failure, failure]);
   });
 
-  it('is a loop that begins with what is, shows the last to who is late, and ends with the end', async () => {
-    const told: SubscriptionStatus[] = [];
+  it('is a loop that starts with the current status, skips to the latest and ends after ended', async () => {
+    const notifications: SubscriptionStatus[] = [];
     const reading = (async () => {
-      for await (const status of subscription.statusChanges()) told.push(status);
+      for await (const status of subscription.statusChanges()) notifications.push(status);
     })();
     await nextTurn();
-    subscription.becomeLive(true);
+    subscription.setLive(true);
     await nextTurn();
-    subscription.becomeLive(false);
-    subscription.becomeLive(true);
+    subscription.setLive(false);
+    subscription.setLive(true);
     await subscription.close();
     await reading;
-    expect(kinds(told)).toEqual(['resuming', 'live', 'ended']);
+    expect(kinds(notifications)).toEqual(['resuming', 'live', 'ended']);
   });
 
-  it('is a loop that a signal ends', async () => {
-    const giveUp = new AbortController();
+  it('is a loop that a signal can end', async () => {
+    const controller = new AbortController();
     const reading = (async () => {
-      for await (const _ of unsubscribeOf(subscription).statusChanges({ signal: giveUp.signal })) void _;
+      for await (const _ of createUnsubscribe(subscription).statusChanges({ signal: controller.signal }))
+        void _;
     })();
     await nextTurn();
-    giveUp.abort(new Error('enough'));
+    controller.abort(new Error('enough'));
     await expect(reading).rejects.toThrow('enough');
   });
 });
 
-it('two loops over one subscription share its events, and neither is left waiting', async () => {
+it('two loops over one subscription share its events, and both continue', async () => {
   const [one, two] = [subscription[Symbol.asyncIterator](), subscription[Symbol.asyncIterator]()];
   const nexts = [one.next(), two.next()];
   await nextTurn();

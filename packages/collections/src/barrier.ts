@@ -1,36 +1,49 @@
 import { type CallOptions, type Cluster, DecoraftError } from 'decoraft/client';
-import type { BarrierAnswer, BarrierNews, BarrierState } from './barriers.machine.js';
-import { BrokenBarrier } from './errors.js';
+import type { BarrierResponse, BarrierNotice, BarrierState } from './barriers.machine.js';
+import { BrokenBarrier } from './data.js';
 import { BarriersClient } from './generated/barriers.client.js';
-import { fulfil, type Fulfilled, type WaitOptions } from './patience.js';
-import { type Visit, type Visits, visitsOf } from './visit.js';
+import {
+  getWaiterSessions,
+  requestAndWait,
+  type WaiterSession,
+  type WaiterSessions,
+  type WaitOptions,
+  type WaitResult,
+} from './waiting.js';
 
-/** A party that is inside of a double barrier. */
-export interface Inside {
-  /** Greater than that of every generation before; the same for all who are inside together. */
+/** A party inside a double barrier. */
+export interface BarrierEntry {
+  /** The same for all parties that entered together, and greater than all earlier generations. */
   readonly generation: number;
-  /** Aborted when they are not together any more: with `BrokenBarrier` for another's session, or what ended one's own. */
+  /**
+   * Aborts when the parties are no longer complete. The reason is a `BrokenBarrier` if another party's session ended,
+   * or the error that ended this client's session.
+   */
   readonly signal: AbortSignal;
   /**
-   * Waits until all have left. What it waits for no longer, because of `waitMs` or `signal`, others see as having left.
+   * Leaves, and waits until all other parties have left. After `waitMs` or an abort, this party still counts as
+   * having left.
    *
-   * @throws BrokenBarrier when the session of another party ended before that party left. DecoraftError
-   *   `DeadlineExceeded` when `waitMs` was over first; `SessionExpired` when one's own session has ended.
+   * @throws BrokenBarrier if the session of another party ended before it left. DecoraftError `DeadlineExceeded`
+   *   after `waitMs`; `SessionExpired` if this client's session has ended.
    */
   leave(options?: WaitOptions): Promise<void>;
 }
 
-/** Options of a {@link Barrier}: those of its calls, and what it is. */
+/** Options of a {@link Barrier} and its calls. */
 export interface BarrierOptions extends CallOptions {
-  /** How many have to come: a whole number of 1 or more, the same for all. */
+  /** How many parties open the barrier: an integer of 1 or more, the same for all of them. */
   readonly parties: number;
 }
 
-type Entered = { readonly visit: Visit<BarrierNews> } & Fulfilled<BarrierNews, BarrierAnswer>;
+type Entered = { readonly session: WaiterSession<BarrierNotice> } & WaitResult<
+  BarrierNotice,
+  BarrierResponse
+>;
 
 /**
- * A place where parties wait for each other, again and again. Nodes need `machines: { barriers: new Barriers() }`. A
- * party is a call, not a client: one client may be several.
+ * A reusable distributed barrier: parties wait until all of them have arrived. Each call is one party, so a client
+ * may be several. Nodes need `machines: { barriers: new Barriers() }`.
  *
  * @example
  * ```ts
@@ -46,115 +59,119 @@ export class Barrier {
   readonly name: string;
   readonly #parties: number;
   readonly #barriers: BarriersClient;
-  readonly #visits: Visits<BarrierNews>;
+  readonly #sessions: WaiterSessions<BarrierNotice>;
 
   /**
    * @param cluster From `connect`.
    * @param machine The name under which `Barriers` is registered on the nodes.
-   * @param name Of the barrier: any text. It needs no preparation and leaves nothing behind.
-   * @param options How many parties there are, and options for every call.
+   * @param name Name of the barrier, any string. Barriers need not be created or deleted.
+   * @param options The number of parties, and defaults for every call.
    */
   constructor(cluster: Cluster, machine: string, name: string, { parties, ...options }: BarrierOptions) {
     this.name = name;
     this.#parties = parties;
     this.#barriers = new BarriersClient(cluster, machine, options);
-    this.#visits = visitsOf(cluster, `barriers ${machine}`, () => {
+    this.#sessions = getWaiterSessions(cluster, `barriers ${machine}`, () => {
       const barriers = new BarriersClient(cluster, machine);
       return {
-        attend: () => barriers.attend(),
-        depart: (visitor) => barriers.depart(visitor),
-        listen: (visitor, listener) => barriers.onTold(visitor, listener),
+        register: () => barriers.register(),
+        unregister: (waiter) => barriers.unregister(waiter),
+        listen: (waiter, listener) => barriers.onNotice(waiter, listener),
       };
     });
   }
 
   /**
-   * Waits until all parties have come.
+   * Waits until all parties have arrived.
    *
-   * @returns The generation: greater than every one before, and the same for all who waited together.
-   * @throws BrokenBarrier when the session of a party ended while it waited. DecoraftError `DeadlineExceeded` when
-   *   `waitMs` was over first: others wait on for another party; `InvalidArgument` when others wait for another number of
-   *   parties; `SessionExpired` when one's own session ended.
+   * @returns The generation: the same for all parties that waited together, and greater than all earlier ones.
+   * @throws BrokenBarrier if the session of another party ended while waiting. DecoraftError `DeadlineExceeded` after
+   *   `waitMs` (the other parties keep waiting for a replacement); `InvalidArgument` if the waiting parties expect
+   *   another number of parties; `SessionExpired` if this client's session ended.
    */
   async wait(options: WaitOptions = {}): Promise<number> {
-    const { answer } = await this.#enter(options, false);
-    return this.#generationOf(answer);
+    const { response } = await this.#enter(options, false);
+    return this.#getGeneration(response);
   }
 
   /**
-   * Waits until all parties have come, and is inside then, to {@link Inside.leave} together with them.
+   * Enters a double barrier: waits until all parties have arrived. Call {@link BarrierEntry.leave} to leave together.
    *
-   * @throws As {@link wait} does.
+   * @throws The same errors as {@link wait}.
    */
-  async enter(options: WaitOptions = {}): Promise<Inside> {
+  async enter(options: WaitOptions = {}): Promise<BarrierEntry> {
     const lost = new AbortController();
-    const onFurther = ({ generation, kind }: BarrierNews): void => {
+    const onLaterNotice = ({ generation, kind }: BarrierNotice): void => {
       if (kind === 'broken') lost.abort(new BrokenBarrier(this.name, generation));
     };
-    const { answer, request, stop, visit } = await this.#enter(options, true, onFurther);
-    const generation = this.#generationOf(answer);
-    const forgetEnd = visit.onEnd((reason) => lost.abort(reason));
+    const { response, requestId, stop, session } = await this.#enter(options, true, onLaterNotice);
+    const generation = this.#getGeneration(response);
+    const removeEndListener = session.onEnd((reason) => lost.abort(reason));
     const leave = async (waiting: WaitOptions = {}): Promise<void> => {
       lost.signal.throwIfAborted();
-      await this.#leave(visit, request, generation, waiting);
+      await this.#leave(session, requestId, generation, waiting);
       stop();
-      forgetEnd();
+      removeEndListener();
     };
     return { generation, signal: lost.signal, leave };
   }
 
-  /** How the barrier stands, as a query sees it; `undefined` when nobody is there. */
+  /** Returns the state of the barrier; `undefined` if no party is present. */
   state(): Promise<BarrierState | undefined> {
-    return this.#barriers.look(this.name);
+    return this.#barriers.inspect(this.name);
   }
 
   #enter(
     options: WaitOptions,
     isStaying: boolean,
-    onFurther?: (news: BarrierNews) => void,
+    onLaterNotice?: (notice: BarrierNotice) => void,
   ): Promise<Entered> {
     const barriers = this.#barriers;
     const parties = this.#parties;
-    return fulfil<BarrierNews, BarrierAnswer>(
-      this.#visits,
+    return requestAndWait<BarrierNotice, BarrierResponse>(
+      this.#sessions,
       {
-        what: `barrier ${this.name}`,
-        ask: ({ id: visitor }, request, call) =>
-          barriers.with(call).enter(this.name, { visitor, request, parties, isStaying }),
-        takeBack: ({ id }, request) => barriers.giveUp(id, request),
-        ...(onFurther && { onFurther }),
+        resource: `barrier ${this.name}`,
+        send: ({ id: waiter }, requestId, call) =>
+          barriers.with(call).enter(this.name, { waiter, requestId, parties, isStaying }),
+        withdraw: ({ id }, requestId) => barriers.withdraw(id, requestId),
+        ...(onLaterNotice && { onLaterNotice }),
       },
       options,
     );
   }
 
   async #leave(
-    entered: Visit<BarrierNews>,
-    request: number,
+    entered: WaiterSession<BarrierNotice>,
+    requestId: number,
     generation: number,
     options: WaitOptions,
   ): Promise<void> {
     const barriers = this.#barriers;
-    const { answer } = await fulfil<BarrierNews, BarrierAnswer>(
-      this.#visits,
+    const { response } = await requestAndWait<BarrierNotice, BarrierResponse>(
+      this.#sessions,
       {
-        what: `barrier ${this.name}`,
-        ask: (visit, number, call) => {
-          // Another visit is another session: with the one that has entered, all of it has ended.
-          if (visit !== entered) throw entered.reason ?? new DecoraftError('SessionExpired', 'it has ended');
-          return barriers.with(call).leave(this.name, visit.id, request, number);
+        resource: `barrier ${this.name}`,
+        send: (session, newId, call) => {
+          // A new waiter session means that the session that entered has ended.
+          if (session !== entered)
+            throw (
+              entered.reason ??
+              new DecoraftError('SessionExpired', `barrier ${this.name}: the client's session has ended`)
+            );
+          return barriers.with(call).leave(this.name, session.id, requestId, newId);
         },
-        // It has left; whether it waits for the others makes no difference to them.
-        takeBack: () => Promise.resolve(),
+        // The party has left already. Other parties do not depend on whether it waits for them.
+        withdraw: () => Promise.resolve(),
       },
       options,
     );
-    if (answer.kind === 'broken') throw new BrokenBarrier(this.name, generation);
+    if (response.kind === 'broken') throw new BrokenBarrier(this.name, generation);
   }
 
-  #generationOf(answer: BarrierAnswer | BarrierNews): number {
-    if (answer.kind === 'opened' || answer.kind === 'left') return answer.generation;
-    const generation = 'generation' in answer ? answer.generation : 0;
+  #getGeneration(response: BarrierResponse | BarrierNotice): number {
+    if (response.kind === 'opened' || response.kind === 'left') return response.generation;
+    const generation = 'generation' in response ? response.generation : 0;
     throw new BrokenBarrier(this.name, generation);
   }
 }

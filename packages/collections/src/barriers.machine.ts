@@ -1,133 +1,142 @@
 import { cmd, DecoraftError, event, qry, StateMachine, sub } from 'decoraft';
-import { checkWhole } from './check-number.js';
-import { forget, keyOf, knownVisitor, noVisitors, receive, visitorsOf } from './visitors.js';
+import { checkInteger } from './checks.js';
+import {
+  addWaiter,
+  createWaiters,
+  findWaiter,
+  getClaimKey,
+  getWaitersOfSession,
+  removeWaiter,
+} from './wait-line.js';
 
-/** What a party is told about one of its questions. */
-export interface BarrierNews {
-  /** The number that the visitor gave its question. */
-  readonly request: number;
-  /** `opened`: all have come; `left`: all have left; `broken`: the session of one of them has ended. */
+/** A notification about a waiting request. */
+export interface BarrierNotice {
+  /** ID of the request that waited. */
+  readonly requestId: number;
+  /** `opened`: all parties arrived. `left`: all parties left. `broken`: the session of a party ended. */
   readonly kind: 'opened' | 'left' | 'broken';
   readonly generation: number;
 }
 
-/** What becomes of the wish to enter or to leave. `unknown-visitor`: the session of that visitor has ended; attend again. */
-export type BarrierAnswer =
+/** Response to `enter` and `leave`. `unknown-waiter`: the waiter's session has ended; register again. */
+export type BarrierResponse =
   | { readonly kind: 'opened' | 'left' | 'broken'; readonly generation: number }
   | { readonly kind: 'waiting' }
-  | { readonly kind: 'unknown-visitor' };
+  | { readonly kind: 'unknown-waiter' };
 
-/** Somebody comes to a barrier. */
-export interface Arrival {
-  readonly visitor: number;
-  /** A number that this visitor uses for one question only. */
-  readonly request: number;
-  /** How many have to come, 1 or more: the same for all of a generation. */
+/** A party that enters a barrier. */
+export interface BarrierArrival {
+  readonly waiter: number;
+  /** Unique among the requests of this waiter. */
+  readonly requestId: number;
+  /** How many parties open the barrier, 1 or more. The same for all parties of a generation. */
   readonly parties: number;
-  /** Whether the party stays, to leave together with the others. */
+  /** Whether the party stays inside until all parties leave together (a double barrier). */
   readonly isStaying: boolean;
 }
 
-/** A barrier, as a query sees it. */
+/** The state of a barrier. */
 export interface BarrierState {
-  /** Of those who wait now. */
+  /** Generation of the waiting parties. */
   readonly generation: number;
   readonly parties: number;
-  /** How many have come and wait for others. */
   readonly waiting: number;
-  /** How many of the generations before have entered and not left. */
+  /** Parties of earlier generations that have entered and not left. */
   readonly inside: number;
 }
 
 interface Party {
-  readonly visitor: number;
-  readonly request: number;
+  readonly waiter: number;
+  readonly requestId: number;
   readonly isStaying: boolean;
 }
 
-/** Those for whom the barrier has opened. */
-interface Round {
+/** A generation that entered a double barrier. */
+interface OpenGeneration {
   readonly inside: Map<string, Party>;
-  /** They wait until nobody is inside. `request` is that of the leaving. */
+  /** Parties that wait until `inside` is empty. Their `requestId` is that of `leave`. */
   readonly leaving: Party[];
 }
 
-interface Gate {
+interface NamedBarrier {
   generation: number;
   parties: number;
-  /** In the order in which they came. */
+  /** In order of arrival. */
   readonly waiting: Map<string, Party>;
   /** By generation. */
-  readonly rounds: Map<number, Round>;
+  readonly opened: Map<number, OpenGeneration>;
 }
 
 /**
- * Any number of barriers, each under a name of its own; a name needs no preparation and leaves nothing behind. Parties
- * wait until so many of them have come, and go on together; as a double barrier, they also wait for each other before they
- * leave. Then the next generation may come.
+ * Any number of named barriers. Names need not be created or deleted. Parties wait until the given number has
+ * arrived, and continue together. In a double barrier, they also wait for each other before they leave. The next
+ * generation can then enter.
  *
- * When the session of a party ends while it waits for others or is inside, its generation is broken: the others are told
- * so, and do not wait for ever. A party that only gives up waiting leaves the others waiting for another one.
+ * If a party's session ends while it waits or is inside, its generation is broken, and the other parties are notified
+ * instead of waiting forever. If a party only withdraws, the others wait for a replacement.
  *
  * On the nodes: `machines: { barriers: new Barriers() }`. In a client:
  * `new Barrier(cluster, 'barriers', 'start', { parties: 3 })`.
  */
 export class Barriers extends StateMachine {
-  private readonly visitors = noVisitors();
-  private readonly gates = new Map<string, Gate>();
+  /** Every command checks its conditions before its first change. */
+  static override readonly transactional: boolean = false;
+
+  private readonly waiters = createWaiters();
+  private readonly barriers = new Map<string, NamedBarrier>();
   private lastGeneration = 0;
 
-  /** What became of a question of this visitor. */
-  @sub onTold = event<(visitor: number) => BarrierNews>();
+  /** Notifies a waiter of the outcome of a waiting request. */
+  @sub onNotice = event<(waiter: number) => BarrierNotice>();
 
-  /** Gives the number under which this client may come to barriers as long as its session lasts. */
-  @cmd attend(): number {
-    return receive(this.visitors, this.context.session);
+  /** Registers the client's session as a waiter, until the session ends. @returns The waiter's ID. */
+  @cmd register(): number {
+    return addWaiter(this.waiters, this.context.session);
   }
 
   /**
-   * Comes to a barrier.
+   * Arrives at a barrier.
    *
-   * @throws DecoraftError `InvalidArgument` for a number of parties that is not whole or below 1, or not that of
-   *   those who wait already.
+   * @throws DecoraftError `InvalidArgument` if `parties` is not an integer of at least 1, or differs from that of the
+   *   waiting parties.
    */
-  @cmd enter(name: string, arrival: Arrival): BarrierAnswer {
-    const { isStaying, parties, request, visitor } = arrival;
-    checkWhole('parties', parties, 1);
-    const known = knownVisitor(this.visitors, visitor, this.context.session);
-    if (!known) return { kind: 'unknown-visitor' };
-    const gate = this.gateOf(name, parties);
-    const key = keyOf(visitor, request);
-    if (gate.parties !== parties) {
-      const words = `barrier ${name} waits for ${gate.parties} parties, not for ${parties}`;
-      throw new DecoraftError('InvalidArgument', words);
+  @cmd enter(name: string, arrival: BarrierArrival): BarrierResponse {
+    const { isStaying, parties, requestId, waiter } = arrival;
+    checkInteger('parties', parties, 1);
+    const known = findWaiter(this.waiters, waiter, this.context.session);
+    if (!known) return { kind: 'unknown-waiter' };
+    const barrier = this.findOrCreate(name, parties);
+    const key = getClaimKey(waiter, requestId);
+    if (barrier.parties !== parties) {
+      const message = `barrier ${name}: the waiting parties expect ${barrier.parties} parties, got ${parties}`;
+      throw new DecoraftError('InvalidArgument', message);
     }
-    gate.waiting.set(key, { visitor, request, isStaying });
-    known.requests.set(request, name);
-    if (gate.waiting.size < parties) return { kind: 'waiting' };
-    const { generation } = gate;
-    this.open(name, gate, key);
+    barrier.waiting.set(key, { waiter, requestId, isStaying });
+    known.requests.set(requestId, name);
+    if (barrier.waiting.size < parties) return { kind: 'waiting' };
+    const { generation } = barrier;
+    this.open(name, barrier, key);
     return { kind: 'opened', generation };
   }
 
   /**
-   * Has done its work inside, and waits until all others have.
+   * Leaves a double barrier, and waits until all other parties have left.
    *
-   * @param entered The `request` with which it has entered.
-   * @param request A number that this visitor uses for this question only.
+   * @param enteredId The `requestId` of `enter`.
+   * @param requestId Unique among the requests of this waiter.
    */
-  @cmd leave(name: string, visitor: number, entered: number, request: number): BarrierAnswer {
-    const known = knownVisitor(this.visitors, visitor, this.context.session);
-    if (!known) return { kind: 'unknown-visitor' };
-    const gate = this.gates.get(name);
-    const key = keyOf(visitor, entered);
-    for (const [generation, round] of gate?.rounds ?? []) {
-      const party = round.inside.get(key);
+  @cmd leave(name: string, waiter: number, enteredId: number, requestId: number): BarrierResponse {
+    const known = findWaiter(this.waiters, waiter, this.context.session);
+    if (!known) return { kind: 'unknown-waiter' };
+    const barrier = this.barriers.get(name);
+    const key = getClaimKey(waiter, enteredId);
+    for (const [generation, opening] of barrier?.opened ?? []) {
+      const party = opening.inside.get(key);
       if (!party) continue;
-      round.inside.delete(key);
-      known.requests.delete(entered);
-      if (round.inside.size > 0) {
-        round.leaving.push({ visitor, request, isStaying: true });
+      opening.inside.delete(key);
+      known.requests.delete(enteredId);
+      if (opening.inside.size > 0) {
+        opening.leaving.push({ waiter, requestId, isStaying: true });
         return { kind: 'waiting' };
       }
       this.finish(name, generation, 'left');
@@ -136,49 +145,49 @@ export class Barriers extends StateMachine {
     return { kind: 'broken', generation: 0 };
   }
 
-  /** Waits no longer; one that is inside leaves and waits for nobody. @returns Whether it was one of these. */
-  @cmd giveUp(visitor: number, request: number): boolean {
-    const known = knownVisitor(this.visitors, visitor, this.context.session);
-    const name = known?.requests.get(request);
-    const gate = name === undefined ? undefined : this.gates.get(name);
-    if (!known || name === undefined || !gate) return false;
-    known.requests.delete(request);
-    const key = keyOf(visitor, request);
-    gate.waiting.delete(key);
-    for (const [generation, { inside }] of gate.rounds) {
+  /** Stops waiting. A party inside leaves without waiting for the others. @returns Whether the party was present. */
+  @cmd withdraw(waiter: number, requestId: number): boolean {
+    const known = findWaiter(this.waiters, waiter, this.context.session);
+    const name = known?.requests.get(requestId);
+    const barrier = name === undefined ? undefined : this.barriers.get(name);
+    if (!known || name === undefined || !barrier) return false;
+    known.requests.delete(requestId);
+    const key = getClaimKey(waiter, requestId);
+    barrier.waiting.delete(key);
+    for (const [generation, { inside }] of barrier.opened) {
       if (inside.delete(key) && inside.size === 0) this.finish(name, generation, 'left');
     }
-    this.tidy(name, gate);
+    this.deleteIfUnused(name, barrier);
     return true;
   }
 
-  /** Breaks what this visitor takes part in. Its number is unknown from then on. */
-  @cmd depart(visitor: number): void {
-    if (knownVisitor(this.visitors, visitor, this.context.session)) this.dismiss(visitor);
+  /** Removes this waiter, and breaks the generations that it takes part in. */
+  @cmd unregister(waiter: number): void {
+    if (findWaiter(this.waiters, waiter, this.context.session)) this.breakAll(waiter);
   }
 
-  /** How a barrier stands; `undefined` when nobody is there. */
-  @qry look(name: string): BarrierState | undefined {
-    const gate = this.gates.get(name);
-    if (!gate) return undefined;
-    const { generation, parties, rounds, waiting } = gate;
-    const inside = [...rounds.values()].reduce((sum, round) => sum + round.inside.size, 0);
+  /** Returns the state of a barrier; `undefined` if no party is present. */
+  @qry inspect(name: string): BarrierState | undefined {
+    const barrier = this.barriers.get(name);
+    if (!barrier) return undefined;
+    const { generation, parties, opened, waiting } = barrier;
+    const inside = [...opened.values()].reduce((sum, opening) => sum + opening.inside.size, 0);
     return { generation, parties, waiting: waiting.size, inside };
   }
 
   override sessionEnded(session: number): void {
-    for (const visitor of visitorsOf(this.visitors, session)) this.dismiss(visitor);
+    for (const waiter of getWaitersOfSession(this.waiters, session)) this.breakAll(waiter);
   }
 
-  /** Nobody who waits is in the way of a new number of parties. */
-  private gateOf(name: string, parties: number): Gate {
-    const known = this.gates.get(name);
+  /** The number of parties may change while no party waits. */
+  private findOrCreate(name: string, parties: number): NamedBarrier {
+    const known = this.barriers.get(name);
     if (known && known.waiting.size > 0) return known;
     const generation = this.nextGeneration();
     if (known) return Object.assign(known, { generation, parties });
-    const gate: Gate = { generation, parties, waiting: new Map(), rounds: new Map() };
-    this.gates.set(name, gate);
-    return gate;
+    const barrier: NamedBarrier = { generation, parties, waiting: new Map(), opened: new Map() };
+    this.barriers.set(name, barrier);
+    return barrier;
   }
 
   private nextGeneration(): number {
@@ -186,60 +195,61 @@ export class Barriers extends StateMachine {
     return this.lastGeneration;
   }
 
-  /** All have come: they are told, but for the last one, who is answered. */
-  private open(name: string, gate: Gate, last: string): void {
-    const { generation } = gate;
-    const round: Round = { inside: new Map(), leaving: [] };
-    for (const [key, party] of gate.waiting) {
-      if (party.isStaying) round.inside.set(key, party);
-      else this.visitors.byId.get(party.visitor)?.requests.delete(party.request);
-      if (key !== last) this.tell(party, 'opened', generation);
+  /** Notifies all waiting parties except the last one, which gets the result as its response. */
+  private open(name: string, barrier: NamedBarrier, last: string): void {
+    const { generation } = barrier;
+    const opening: OpenGeneration = { inside: new Map(), leaving: [] };
+    for (const [key, party] of barrier.waiting) {
+      if (party.isStaying) opening.inside.set(key, party);
+      else this.waiters.byId.get(party.waiter)?.requests.delete(party.requestId);
+      if (key !== last) this.notify(party, 'opened', generation);
     }
-    gate.waiting.clear();
-    if (round.inside.size > 0) gate.rounds.set(generation, round);
-    this.tidy(name, gate);
+    barrier.waiting.clear();
+    if (opening.inside.size > 0) barrier.opened.set(generation, opening);
+    this.deleteIfUnused(name, barrier);
   }
 
-  /** Those who wait to leave need not wait any more; those who are inside, if any, are not together any more. */
+  /** Ends a generation, and notifies the parties that are leaving or still inside. */
   private finish(name: string, generation: number, kind: 'left' | 'broken'): void {
-    const gate = this.gates.get(name);
-    const round = gate?.rounds.get(generation);
-    if (!gate || !round) return;
-    gate.rounds.delete(generation);
-    for (const party of [...round.leaving, ...round.inside.values()]) {
-      this.visitors.byId.get(party.visitor)?.requests.delete(party.request);
-      this.tell(party, kind, generation);
+    const barrier = this.barriers.get(name);
+    const opening = barrier?.opened.get(generation);
+    if (!barrier || !opening) return;
+    barrier.opened.delete(generation);
+    for (const party of [...opening.leaving, ...opening.inside.values()]) {
+      this.waiters.byId.get(party.waiter)?.requests.delete(party.requestId);
+      this.notify(party, kind, generation);
     }
-    this.tidy(name, gate);
+    this.deleteIfUnused(name, barrier);
   }
 
-  private dismiss(visitor: number): void {
-    const requests = this.visitors.byId.get(visitor)?.requests ?? new Map<number, string>();
-    forget(this.visitors, visitor);
-    for (const [request, name] of requests) {
-      const gate = this.gates.get(name);
-      if (gate) this.breakFor(name, gate, keyOf(visitor, request));
+  private breakAll(waiter: number): void {
+    const requests = this.waiters.byId.get(waiter)?.requests ?? new Map<number, string>();
+    removeWaiter(this.waiters, waiter);
+    for (const [requestId, name] of requests) {
+      const barrier = this.barriers.get(name);
+      if (barrier) this.breakGenerations(name, barrier, getClaimKey(waiter, requestId));
     }
   }
 
-  private breakFor(name: string, gate: Gate, key: string): void {
-    const { generation } = gate;
-    if (gate.waiting.delete(key)) {
-      for (const party of gate.waiting.values()) {
-        this.visitors.byId.get(party.visitor)?.requests.delete(party.request);
-        this.tell(party, 'broken', generation);
+  private breakGenerations(name: string, barrier: NamedBarrier, key: string): void {
+    const { generation } = barrier;
+    if (barrier.waiting.delete(key)) {
+      for (const party of barrier.waiting.values()) {
+        this.waiters.byId.get(party.waiter)?.requests.delete(party.requestId);
+        this.notify(party, 'broken', generation);
       }
-      gate.waiting.clear();
+      barrier.waiting.clear();
     }
-    for (const [at, { inside }] of gate.rounds) if (inside.delete(key)) this.finish(name, at, 'broken');
-    this.tidy(name, gate);
+    for (const [openGeneration, { inside }] of barrier.opened)
+      if (inside.delete(key)) this.finish(name, openGeneration, 'broken');
+    this.deleteIfUnused(name, barrier);
   }
 
-  private tell({ request, visitor }: Party, kind: BarrierNews['kind'], generation: number): void {
-    this.onTold(visitor).notify({ request, kind, generation });
+  private notify({ requestId, waiter }: Party, kind: BarrierNotice['kind'], generation: number): void {
+    this.onNotice(waiter).notify({ requestId, kind, generation });
   }
 
-  private tidy(name: string, { rounds, waiting }: Gate): void {
-    if (waiting.size === 0 && rounds.size === 0) this.gates.delete(name);
+  private deleteIfUnused(name: string, { opened, waiting }: NamedBarrier): void {
+    if (waiting.size === 0 && opened.size === 0) this.barriers.delete(name);
   }
 }

@@ -1,19 +1,19 @@
-/** # Collections for clients: the same in Node and in a browser. */
-export { Barrier, type BarrierOptions, type Inside } from './barrier.js';
+/** # Clients of the collections, for Node.js and browsers */
+export { Barrier, type BarrierOptions, type BarrierEntry } from './barrier.js';
 export type { BarrierState } from './barriers.machine.js';
-export type { ConsumeOptions } from './consume.js';
+export type { ConsumeOptions } from './queue.js';
 export type { Data } from './data.js';
-export type { Delivery, Handled, ReceiveOptions } from './delivery.js';
+export type { Delivery, HandledDelivery, ReceiveOptions } from './queue.js';
 export type { Leader, LeaderChange } from './elections.machine.js';
-export { BrokenBarrier, StaleReceipt } from './errors.js';
+export { BrokenBarrier, StaleReceipt } from './data.js';
 export { CounterClient } from './generated/counter.client.js';
 export { type CampaignOptions, LeaderElection, type Leadership } from './leader-election.js';
 export { type HeldLock, Lock } from './lock.js';
 export type { LockHolder } from './locks.machine.js';
-export type { KeyPage, RemovalReason, SetOptions } from './map-types.js';
-export type { PageOptions } from './pages.js';
-export type { WaitOptions } from './patience.js';
-export type { Enqueued, QueueCounts } from './queue-messages.js';
+export type { KeyPage, RemovalReason, SetOptions } from './map-index.js';
+export type { PageOptions } from './checks.js';
+export type { WaitOptions } from './waiting.js';
+export type { Enqueued, QueueCounts } from './queue-state.js';
 export type { QueueSettings } from './queue-state.js';
 export { type EnqueueOptions, Queue } from './queue.js';
 export { type ChangeOf, type EntryOf, type PageOf, ReplicatedMapClient } from './replicated-map.js';

@@ -1,80 +1,83 @@
 import { cmd, DecoraftError, event, qry, StateMachine, sub } from 'decoraft';
 
 /**
- * A whole number that many count: safe integers, from -(2^53 - 1) to 2^53 - 1. What would leave them is an error, and
- * changes nothing: no count is ever lost in silence.
+ * A shared counter. It holds a safe integer, from -(2^53 - 1) to 2^53 - 1; a command that would leave this range
+ * fails and changes nothing.
  */
 export class Counter extends StateMachine {
+  /** Every command checks its conditions before its first change. */
+  static override readonly transactional: boolean = false;
+
   private count = 0;
 
-  /** It is another number now. */
+  /** Notifies of the new count when it changes. */
   @sub onChanged = event<() => number>();
 
-  /** @returns The number. */
+  /** @returns The count. */
   @qry get(): number {
     return this.count;
   }
 
   /**
-   * Adds.
+   * Adds `by` to the count.
    *
-   * @param by A safe integer, which may be negative; 1 by default.
-   * @returns The number that it is now.
-   * @throws DecoraftError `CommandRejected`, with `data.code` `InvalidArgument` where `by` is no safe integer, and
-   * `Overloaded` where the sum is none: then nothing has changed.
+   * @param by A safe integer, may be negative; 1 by default.
+   * @returns The new count.
+   * @throws DecoraftError `CommandRejected`, with `data.code` `InvalidArgument` if `by` is not a safe integer, or
+   *   `Overloaded` if the sum is not. The count is then unchanged.
    */
   @cmd increment(by = 1): number {
     return this.add(by);
   }
 
   /**
-   * Takes away.
+   * Subtracts `by` from the count.
    *
-   * @param by A safe integer, which may be negative; 1 by default.
-   * @returns The number that it is now.
-   * @throws DecoraftError as `increment` does.
+   * @param by A safe integer, may be negative; 1 by default.
+   * @returns The new count.
+   * @throws DecoraftError The same errors as `increment`.
    */
   @cmd decrement(by = 1): number {
     return this.add(-by);
   }
 
   /**
-   * Begins anew.
+   * Sets the count.
    *
    * @param to A safe integer; 0 by default.
-   * @returns What it was before.
-   * @throws DecoraftError `CommandRejected`, with `data.code` `InvalidArgument` where `to` is no safe integer.
+   * @returns The previous count.
+   * @throws DecoraftError `CommandRejected`, with `data.code` `InvalidArgument` if `to` is not a safe integer.
    */
   @cmd reset(to = 0): number {
     const previous = this.count;
-    this.become(requireWhole(to));
+    this.change(requireInteger(to));
     return previous;
   }
 
   /**
-   * Sets the number if it is what is expected.
+   * Sets the count to `to` if it equals `expected`.
    *
-   * @returns Whether it was.
-   * @throws DecoraftError `CommandRejected`, with `data.code` `InvalidArgument` where `to` is no safe integer.
+   * @returns Whether it was set.
+   * @throws DecoraftError `CommandRejected`, with `data.code` `InvalidArgument` if `to` is not a safe integer.
    */
   @cmd compareAndSet(expected: number, to: number): boolean {
-    requireWhole(to);
+    requireInteger(to);
     if (this.count !== expected) return false;
-    this.become(to);
+    this.change(to);
     return true;
   }
 
   private add(by: number): number {
-    const sum = this.count + requireWhole(by);
+    const sum = this.count + requireInteger(by);
     if (!Number.isSafeInteger(sum)) {
-      throw new DecoraftError('Overloaded', `${this.count} and ${by} make no safe integer`);
+      throw new DecoraftError('Overloaded', `${this.count} + ${by} is not a safe integer`);
     }
-    this.become(sum);
+    this.change(sum);
     return sum;
   }
 
-  private become(next: number): void {
-    // There is no -0 to be told from 0.
+  private change(next: number): void {
+    // Turns -0 into 0.
     const count = next + 0;
     if (count === this.count) return;
     this.count = count;
@@ -82,7 +85,7 @@ export class Counter extends StateMachine {
   }
 }
 
-function requireWhole(given: number): number {
-  if (Number.isSafeInteger(given)) return given;
-  throw new DecoraftError('InvalidArgument', `${given} is no safe integer`);
+function requireInteger(value: number): number {
+  if (Number.isSafeInteger(value)) return value;
+  throw new DecoraftError('InvalidArgument', `must be a safe integer, got ${value}`);
 }

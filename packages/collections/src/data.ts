@@ -1,10 +1,12 @@
+import { DecoraftError } from 'decoraft/client';
+
 /**
- * What the collections hold: all that machines can be sent. Plain objects, arrays, Maps and Sets may be nested to 60
- * levels; instances of classes, functions and symbols are no data. A property that is `undefined` is as good as absent.
+ * The values that collections store: everything that can be sent to a machine. Plain objects, arrays, Maps and Sets
+ * may be nested up to 60 levels. Class instances, functions and symbols are rejected. A property that is `undefined`
+ * equals a missing one.
  *
- * A collection checks this much of what it is given, before anything is logged. That a value is of the type which a
- * client names, as in `new ValueClient<Settings>(…)`, the compiler checks and nobody else: a client of an older build
- * may have put something else there.
+ * Collections check this before a command is logged. They do not check type parameters, as in `new
+ * ValueClient<Settings>(…)`: a client of an older build may have stored another type.
  */
 export type Data =
   | null
@@ -18,3 +20,34 @@ export type Data =
   | { readonly [name: string]: Data | undefined }
   | ReadonlyMap<Data, Data>
   | ReadonlySet<Data>;
+
+/**
+ * The receipt of a queue delivery is no longer valid, because its visibility timeout or its receiver's session has
+ * ended. Another receiver may have the item. Code `NotFound`.
+ */
+export class StaleReceipt extends DecoraftError {
+  override name = 'StaleReceipt';
+  readonly receipt: number;
+
+  constructor(receipt: number, cause?: unknown) {
+    super('NotFound', `receipt ${receipt} is no longer valid: another receiver may have the item`, {
+      cause,
+    });
+    this.receipt = receipt;
+  }
+}
+
+/**
+ * The session of a party ended, so its generation of the barrier can never open, or never leave together. Later
+ * arrivals form a new generation. Code `Unavailable`.
+ */
+export class BrokenBarrier extends DecoraftError {
+  override name = 'BrokenBarrier';
+  readonly generation: number;
+
+  constructor(barrier: string, generation: number) {
+    const message = `barrier ${barrier}: the session of a party in generation ${generation} has ended`;
+    super('Unavailable', message, { data: { generation } });
+    this.generation = generation;
+  }
+}

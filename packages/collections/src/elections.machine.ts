@@ -1,172 +1,180 @@
 import { cmd, event, qry, StateMachine, sub } from 'decoraft';
 import {
-  admit,
-  type Holder,
-  holderOf,
-  isDeserted,
+  addClaim,
+  addWaiter,
+  createPermitQueues,
+  findHolder,
+  findWaiter,
+  getSessionEndedResult,
+  getPermitQueue,
+  getWaitersOfSession,
+  grantPermits,
   isFree,
-  join,
-  type Line,
-  lineOf,
-  newTurnstile,
-  takeOut,
-  takeOutAll,
-} from './turnstile.js';
-import { knownVisitor, receive, visitorsOf } from './visitors.js';
+  isUnusedQueue,
+  type PermitHolder,
+  type PermitQueue,
+  removeClaim,
+  removeClaims,
+} from './wait-line.js';
 
-/** A candidate who waited leads now. */
+/** A waiting candidate was elected. */
 export interface Election {
-  /** The number that the candidate gave its campaign. */
-  readonly request: number;
+  /** ID of the successful campaign. */
+  readonly requestId: number;
   readonly term: number;
 }
 
-/** What becomes of a campaign. `unknown-visitor`: the session of that visitor has ended; attend again. */
-export type CampaignAnswer =
+/** Response to `campaign`. `unknown-waiter`: the waiter's session has ended; register again. */
+export type CampaignResponse =
   | { readonly kind: 'elected'; readonly term: number }
   | { readonly kind: 'waiting' }
   | { readonly kind: 'busy' }
-  | { readonly kind: 'unknown-visitor' };
+  | { readonly kind: 'unknown-waiter' };
 
-/** Who leads. */
+/** The leader of an election. */
 export interface Leader {
-  /** Greater than that of every leader before: a fencing token. No two leaders share one. */
+  /** Fencing token: unique, and greater than the term of every earlier leader. */
   readonly term: number;
-  /** What the leader is known by: its address, or whatever others need to find it. */
+  /** The value that the leader publishes, such as its address. */
   readonly value: string;
-  /** The session of the client that leads. */
+  /** ID of the client session that leads. */
   readonly session: number;
-  /** Since when, in milliseconds since 1970, by the time of the log. */
+  /** When the leader was elected: log time, in milliseconds since 1970. */
   readonly sinceMs: number;
 }
 
-/** `led`: by another leader than before, or by the same under another value. `vacant`: by nobody, until one campaigns. */
+/**
+ * `led`: there is a new leader, or the leader has a new value. `vacant`: there is no leader until the next campaign.
+ */
 export type LeaderChange = { readonly kind: 'led'; readonly leader: Leader } | { readonly kind: 'vacant' };
 
-/** A campaign. */
 export interface Campaign {
-  readonly visitor: number;
-  /** A number that this visitor uses for one campaign only. */
-  readonly request: number;
-  /** What the candidate wants to be known by as a leader. */
+  readonly waiter: number;
+  /** Unique among the requests of this waiter. */
+  readonly requestId: number;
+  /** The value that the candidate publishes when it leads. */
   readonly value: string;
-  /** Whether to wait in the line while somebody else leads. */
-  readonly isPatient: boolean;
+  /** Whether to wait while another candidate leads. */
+  readonly shouldWait: boolean;
 }
 
 /**
- * Any number of elections, each under a name of its own; a name needs no preparation. The first candidate leads; when
- * it resigns, or its session ends, the next one does, in the order in which they came. Every leader has a term, greater
- * than that of every leader before.
+ * Any number of named elections. Names need not be created. The first candidate leads. When it resigns or its session
+ * ends, the next one leads, in order of arrival. Every leader has a term greater than all earlier ones.
  *
  * On the nodes: `machines: { elections: new Elections() }`. In a client:
  * `new LeaderElection(cluster, 'elections', 'scheduler')`.
  */
 export class Elections extends StateMachine {
-  private readonly turnstile = newTurnstile();
+  /** Every command checks its conditions before its first change. */
+  static override readonly transactional: boolean = false;
 
-  /** A candidate who waited leads now: told to this visitor only. */
-  @sub onElected = event<(visitor: number) => Election>();
+  private readonly queues = createPermitQueues();
 
-  /** Another one leads, under another value, or nobody. */
+  /** Notifies a waiter that one of its waiting candidates was elected. */
+  @sub onElected = event<(waiter: number) => Election>();
+
+  /** Notifies of a new leader, a new value of the same leader, or no leader. */
   @sub onLeaderChanged = event<(name: string) => LeaderChange>();
 
-  /** Gives the number under which this client may campaign, and lead, as long as its session lasts. */
-  @cmd attend(): number {
-    return receive(this.turnstile.visitors, this.context.session);
+  /** Registers the client's session as a waiter, until the session ends. @returns The waiter's ID. */
+  @cmd register(): number {
+    return addWaiter(this.queues.waiters, this.context.session);
   }
 
   /**
-   * Wants to lead.
+   * Becomes a candidate, and the leader if there is none.
    *
-   * @throws DecoraftError `Overloaded` when 10,000 candidates wait already.
+   * @throws DecoraftError `Overloaded` if 10,000 candidates wait already.
    */
-  @cmd campaign(name: string, campaign: Campaign): CampaignAnswer {
-    const { context, turnstile } = this;
-    const { isPatient, request, value, visitor } = campaign;
-    const known = knownVisitor(turnstile.visitors, visitor, context.session);
-    if (!known) return { kind: 'unknown-visitor' };
-    const line = lineOf(turnstile, name, 1);
-    const claim = { visitor, request, permits: 1, value };
-    if (!isPatient && !isFree(line, 1)) return { kind: 'busy' };
-    join(turnstile, name, line, known, claim);
-    if (admit(turnstile, line, context).length > 0) this.tellLeader(name, line);
-    const holder = holderOf(line, claim);
+  @cmd campaign(name: string, campaign: Campaign): CampaignResponse {
+    const { context, queues } = this;
+    const { shouldWait, requestId, value, waiter } = campaign;
+    const known = findWaiter(queues.waiters, waiter, context.session);
+    if (!known) return { kind: 'unknown-waiter' };
+    const queue = getPermitQueue(queues, name, 1);
+    const claim = { waiter, requestId, permits: 1, value };
+    if (!shouldWait && !isFree(queue, 1)) return { kind: 'busy' };
+    addClaim(queues, name, queue, known, claim);
+    if (grantPermits(queues, queue, context).length > 0) this.notifyLeader(name, queue);
+    const holder = findHolder(queue, claim);
     return holder ? { kind: 'elected', term: holder.token } : { kind: 'waiting' };
   }
 
-  /** Leads no longer, or is a candidate no longer. @returns Whether it was one of these. */
-  @cmd resign(visitor: number, request: number): boolean {
-    if (!knownVisitor(this.turnstile.visitors, visitor, this.context.session)) return false;
-    const name = takeOut(this.turnstile, visitor, request);
+  /** Resigns as leader, or withdraws a candidate. @returns Whether the campaign was known. */
+  @cmd resign(waiter: number, requestId: number): boolean {
+    if (!findWaiter(this.queues.waiters, waiter, this.context.session)) return false;
+    const name = removeClaim(this.queues, waiter, requestId);
     if (name === undefined) return false;
-    this.passOn(name);
+    this.grantNext(name);
     return true;
   }
 
-  /** The leader is known by another value from now on. @returns Whether it leads. */
-  @cmd proclaim(visitor: number, request: number, value: string): boolean {
-    const { turnstile } = this;
-    const name = knownVisitor(turnstile.visitors, visitor, this.context.session)?.requests.get(request);
-    const line = name === undefined ? undefined : turnstile.lines.get(name);
-    const [entry] = line?.holders ?? [];
-    if (name === undefined || !line || !entry) return false;
+  /** Publishes another value for the leader. @returns Whether the campaign leads. */
+  @cmd proclaim(waiter: number, requestId: number, value: string): boolean {
+    const { queues } = this;
+    const name = findWaiter(queues.waiters, waiter, this.context.session)?.requests.get(requestId);
+    const queue = name === undefined ? undefined : queues.byName.get(name);
+    const [entry] = queue?.holders ?? [];
+    if (name === undefined || !queue || !entry) return false;
     const [key, holder] = entry;
-    if (holder.visitor !== visitor || holder.request !== request) return false;
-    line.holders.set(key, { ...holder, value });
-    this.tellLeader(name, line);
+    if (holder.waiter !== waiter || holder.requestId !== requestId) return false;
+    queue.holders.set(key, { ...holder, value });
+    this.notifyLeader(name, queue);
     return true;
   }
 
-  /** Resigns wherever this visitor leads or is a candidate. Its number is unknown from then on. */
-  @cmd depart(visitor: number): void {
-    if (knownVisitor(this.turnstile.visitors, visitor, this.context.session)) this.dismiss([visitor]);
+  /** Resigns from all elections of this waiter, withdraws its candidates and removes it. */
+  @cmd unregister(waiter: number): void {
+    if (findWaiter(this.queues.waiters, waiter, this.context.session)) this.releaseAll([waiter]);
   }
 
-  /** Who leads; `undefined` when nobody does. */
+  /** Returns the leader; `undefined` if there is none. */
   @qry({ consistency: 'linearizable' }) leaderOf(name: string): Leader | undefined {
-    const holder = this.turnstile.lines.get(name)?.holders.values().next().value;
-    return holder && this.leaderFrom(holder);
+    const holder = this.queues.byName.get(name)?.holders.values().next().value;
+    return holder && this.toLeader(holder);
   }
 
-  /** How many candidates wait behind the leader. */
+  /** Returns the number of waiting candidates, without the leader. */
   @qry candidatesOf(name: string): number {
-    return this.turnstile.lines.get(name)?.waiting.size ?? 0;
+    return this.queues.byName.get(name)?.waiting.size ?? 0;
   }
 
-  override sessionEnded(session: number): void {
-    this.dismiss(visitorsOf(this.turnstile.visitors, session));
+  override sessionEnded(session: number, limit: number): 'more' | undefined {
+    const { waiters } = this.queues;
+    this.releaseAll(getWaitersOfSession(waiters, session), limit);
+    return getSessionEndedResult(waiters, session);
   }
 
-  private dismiss(visitors: readonly number[]): void {
-    for (const name of takeOutAll(this.turnstile, visitors)) this.passOn(name);
+  private releaseAll(waiters: readonly number[], limit?: number): void {
+    for (const name of removeClaims(this.queues, waiters, limit)) this.grantNext(name);
   }
 
-  private passOn(name: string): void {
-    const line = this.turnstile.lines.get(name);
-    if (!line) return;
-    // A candidate who has left the line changed nothing for those who watch.
-    if (line.holders.size === 0) {
-      for (const { request, token, visitor } of admit(this.turnstile, line, this.context)) {
-        this.onElected(visitor).notify({ request, term: token });
+  private grantNext(name: string): void {
+    const queue = this.queues.byName.get(name);
+    if (!queue) return;
+    // If there is a leader, a waiting candidate has withdrawn, and nothing changed for subscribers.
+    if (queue.holders.size === 0) {
+      for (const { requestId, token, waiter } of grantPermits(this.queues, queue, this.context)) {
+        this.onElected(waiter).notify({ requestId, term: token });
       }
-      this.tellLeader(name, line);
+      this.notifyLeader(name, queue);
     }
-    if (isDeserted(line)) this.turnstile.lines.delete(name);
+    if (isUnusedQueue(queue)) this.queues.byName.delete(name);
   }
 
-  private tellLeader(name: string, { holders }: Line): void {
+  private notifyLeader(name: string, { holders }: PermitQueue): void {
     const holder = holders.values().next().value;
     this.onLeaderChanged(name).notify(
-      holder ? { kind: 'led', leader: this.leaderFrom(holder) } : { kind: 'vacant' },
+      holder ? { kind: 'led', leader: this.toLeader(holder) } : { kind: 'vacant' },
     );
   }
 
-  private leaderFrom({ sinceMs, token, value = '', visitor }: Holder): Leader {
+  private toLeader({ sinceMs, token, value = '', waiter }: PermitHolder): Leader {
     return {
       term: token,
       value,
-      session: this.turnstile.visitors.byId.get(visitor)?.session ?? 0,
+      session: this.queues.waiters.byId.get(waiter)?.session ?? 0,
       sinceMs,
     };
   }

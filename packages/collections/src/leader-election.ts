@@ -5,49 +5,56 @@ import {
   type Subscription,
   type Unsubscribe,
 } from 'decoraft/client';
-import type { CampaignAnswer, Election, Leader, LeaderChange } from './elections.machine.js';
+import type { CampaignResponse, Election, Leader, LeaderChange } from './elections.machine.js';
 import { ElectionsClient } from './generated/elections.client.js';
-import { Hold } from './hold.js';
-import { fulfil, isTaken, type WaitOptions } from './patience.js';
-import { type Visits, visitsOf } from './visit.js';
+import {
+  createNotFreeError,
+  getWaiterSessions,
+  HeldResource,
+  requestAndWait,
+  type WaiterSessions,
+  type WaitOptions,
+} from './waiting.js';
 
-/** This client leads. */
+/** Leadership held by this client. */
 export interface Leadership {
   readonly name: string;
   /**
-   * Greater than that of every leader before: give it along with all that is done as the leader, and have what is
-   * led refuse a smaller one than it has seen.
+   * Fencing token, greater than the term of every earlier leader. Send it with every operation as the leader, and let
+   * the receiver reject terms smaller than the greatest it has seen.
    */
   readonly term: number;
-  /** Aborted when the leadership was lost because the client's session has ended, when this client hears of it. */
+  /**
+   * Aborts when the leadership is lost because the client's session ended. A disconnected client learns of the loss
+   * late.
+   */
   readonly signal: AbortSignal;
   /**
-   * Is known by another value from now on.
+   * Publishes another value for this leader.
    *
-   * @throws DecoraftError `SessionExpired` when it leads no longer, and as a command does.
+   * @throws DecoraftError `SessionExpired` if this client no longer leads, and the errors of commands.
    */
   proclaim(value: string): Promise<void>;
   /**
-   * Leads no longer: the next candidate does. May be called again; of no effect when the leadership was lost.
+   * Resigns, so that the next candidate leads. Can be called again; has no effect if the leadership was lost.
    *
-   * @returns Whether it has led until then: `false` when the leadership was lost before.
-   * @throws DecoraftError `Indeterminate` or `Unavailable` when the cluster has not answered in time: resigning goes on
-   *   in the background then.
+   * @returns Whether this client still led; `false` if the leadership was lost before.
+   * @throws DecoraftError `Indeterminate` or `Unavailable` if the cluster did not respond in time. Resigning is then
+   *   retried in the background.
    */
   resign(): Promise<boolean>;
   /** Resigns at the end of the block. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** Options of a campaign. */
 export interface CampaignOptions extends WaitOptions {
-  /** What the leader is known by: its address, or whatever others need to find it. Empty by default. */
+  /** The value that others see while this client leads, such as its address. Empty by default. */
   readonly value?: string;
 }
 
 /**
- * One leader among all candidates of a cluster; the next in the line leads when it resigns or its session ends. Nodes need
- * `machines: { elections: new Elections() }`.
+ * Elects one leader among all candidates of a cluster. When the leader resigns or its session ends, the next
+ * candidate in line leads. Nodes need `machines: { elections: new Elections() }`.
  *
  * @example
  * ```ts
@@ -59,73 +66,78 @@ export interface CampaignOptions extends WaitOptions {
 export class LeaderElection {
   readonly name: string;
   readonly #elections: ElectionsClient;
-  readonly #visits: Visits<Election>;
+  readonly #sessions: WaiterSessions<Election>;
 
   /**
    * @param cluster From `connect`.
    * @param machine The name under which `Elections` is registered on the nodes.
-   * @param name Of the election: any text. It needs no preparation.
-   * @param options For every call made through this object.
+   * @param name Name of the election, any string. Elections need not be created.
+   * @param options Defaults for every call made through this object.
    */
   constructor(cluster: Cluster, machine: string, name: string, options?: CallOptions) {
     this.name = name;
     this.#elections = new ElectionsClient(cluster, machine, options);
-    this.#visits = visitsOf(cluster, `elections ${machine}`, () => {
+    this.#sessions = getWaiterSessions(cluster, `elections ${machine}`, () => {
       const elections = new ElectionsClient(cluster, machine);
       return {
-        attend: () => elections.attend(),
-        depart: (visitor) => elections.depart(visitor),
-        listen: (visitor, listener) => elections.onElected(visitor, listener),
+        register: () => elections.register(),
+        unregister: (waiter) => elections.unregister(waiter),
+        listen: (waiter, listener) => elections.onElected(waiter, listener),
       };
     });
   }
 
   /**
-   * Waits for its turn, and leads then.
+   * Becomes a candidate, and waits until it leads.
    *
-   * @throws DecoraftError `DeadlineExceeded` when `waitMs` was over first; `Overloaded` when 10,000 candidates wait
-   *   already; `SessionExpired` when the client's session ended while it waited. Whatever it rejects with, it does not
-   *   lead, and is no candidate.
+   * @throws DecoraftError `DeadlineExceeded` after `waitMs`; `Overloaded` if 10,000 candidates wait already;
+   *   `SessionExpired` if the client's session ended while waiting. After an error, this client neither leads nor is
+   *   a candidate.
    */
   async campaign({ value = '', ...options }: CampaignOptions = {}): Promise<Leadership> {
     const elections = this.#elections;
-    const isPatient = options.waitMs !== 0;
-    const { answer, request, visit } = await fulfil<Election, CampaignAnswer>(
-      this.#visits,
+    const shouldWait = options.waitMs !== 0;
+    const { response, requestId, session } = await requestAndWait<Election, CampaignResponse>(
+      this.#sessions,
       {
-        what: `election ${this.name}`,
-        ask: ({ id: visitor }, number, call) =>
-          elections.with(call).campaign(this.name, { visitor, request: number, value, isPatient }),
-        takeBack: ({ id }, number) => elections.resign(id, number),
+        resource: `election ${this.name}`,
+        send: ({ id: waiter }, newId, call) =>
+          elections.with(call).campaign(this.name, { waiter, requestId: newId, value, shouldWait }),
+        withdraw: ({ id }, newId) => elections.resign(id, newId),
       },
       options,
     );
-    if (!('term' in answer)) throw isTaken(`election ${this.name}`);
-    const hold = new Hold(this.#visits.cluster, visit, () => elections.resign(visit.id, request));
+    if (!('term' in response)) throw createNotFreeError(`election ${this.name}`);
+    const held = new HeldResource(this.#sessions.cluster, session, () =>
+      elections.resign(session.id, requestId),
+    );
     return {
       name: this.name,
-      term: answer.term,
-      signal: hold.signal,
+      term: response.term,
+      signal: held.signal,
       proclaim: async (next) => {
-        if (await elections.proclaim(visit.id, request, next)) return;
-        throw new DecoraftError('SessionExpired', `election ${this.name}: term ${answer.term} is over`);
+        if (await elections.proclaim(session.id, requestId, next)) return;
+        throw new DecoraftError(
+          'SessionExpired',
+          `election ${this.name}: no longer the leader of term ${response.term}`,
+        );
       },
-      resign: () => hold.release(),
-      [Symbol.asyncDispose]: async () => void (await hold.release()),
+      resign: () => held.release(),
+      [Symbol.asyncDispose]: async () => void (await held.release()),
     };
   }
 
-  /** Who leads, behind all that was acknowledged to anyone (`linearizable`); `undefined` when nobody does. */
+  /** Returns the current leader (a linearizable read); `undefined` if there is none. */
   leader(): Promise<Leader | undefined> {
     return this.#elections.leaderOf(this.name);
   }
 
-  /** How many candidates wait behind the leader, as a query sees it. */
+  /** Returns the number of waiting candidates, without the leader. */
   candidates(): Promise<number> {
     return this.#elections.candidatesOf(this.name);
   }
 
-  /** Tells of every change from now on: a leader, the same one under another value, or none. */
+  /** Notifies of every change: a new leader, a new value of the same leader, or no leader. */
   onLeaderChanged(): Subscription<LeaderChange>;
   onLeaderChanged(listener: (change: LeaderChange) => void): Promise<Unsubscribe>;
   onLeaderChanged(

@@ -1,43 +1,48 @@
 import type { CallOptions, Cluster } from 'decoraft/client';
 import { LocksClient } from './generated/locks.client.js';
-import { Hold } from './hold.js';
-import type { LockAnswer, LockGrant, LockHolder } from './locks.machine.js';
-import { fulfil, isTaken, type WaitOptions } from './patience.js';
-import { type Visits, visitsOf } from './visit.js';
+import type { LockResponse, LockGrant, LockHolder } from './locks.machine.js';
+import {
+  createNotFreeError,
+  getWaiterSessions,
+  HeldResource,
+  requestAndWait,
+  type WaiterSessions,
+  type WaitOptions,
+} from './waiting.js';
 
-/** A lock that this client has. */
+/** A lock held by this client. */
 export interface HeldLock {
   readonly name: string;
   /**
-   * The fencing token: greater than that of whoever had a lock of this machine before. Give it along with all that is
-   * done under the lock, and have what is protected refuse a smaller one than it has seen.
+   * The fencing token, greater than that of every earlier lock of this machine. Send it with every operation under
+   * the lock, and let the protected resource reject tokens smaller than the greatest it has seen.
    */
   readonly token: number;
   /**
-   * Aborted when the lock was lost because the client's session has ended; its reason is a `DecoraftError`:
-   * `SessionExpired` when the cluster ended it, `Cancelled` when the client was closed. It comes when this client hears
-   * of it: one that is cut off, or whose process stood still, hears later than the next holder. Releasing aborts nothing.
+   * Aborts when the lock is lost because the client's session ended. The reason is a `DecoraftError`:
+   * `SessionExpired` if the cluster ended the session, `Cancelled` if the client was closed. A disconnected or paused
+   * client learns of the loss late, possibly after the next holder has the lock. Releasing does not abort the signal.
    */
   readonly signal: AbortSignal;
   /**
-   * Gives the lock to who waits for it. May be called again; of no effect when the lock was lost.
+   * Releases the lock to the next waiting client. Can be called again; has no effect if the lock was lost.
    *
-   * @returns Whether it was held until then: `false` when it was lost before.
-   * @throws DecoraftError `Indeterminate` or `Unavailable` when the cluster has not answered in time: releasing goes on
-   *   in the background then.
+   * @returns Whether the lock was still held; `false` if it was lost before.
+   * @throws DecoraftError `Indeterminate` or `Unavailable` if the cluster did not respond in time. The release is
+   *   then retried in the background.
    */
   release(): Promise<boolean>;
-  /** Releases at the end of the block: `await using held = await lock.acquire()`. */
+  /** Releases the lock at the end of the block: `await using held = await lock.acquire()`. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
 /**
- * One lock among all clients of a cluster, held by one of them at a time and given to those who wait in the order in
- * which they came. Nodes need `machines: { locks: new Locks() }`.
+ * A distributed lock. One client holds it at a time; waiting clients get it in order of arrival. Nodes need
+ * `machines: { locks: new Locks() }`.
  *
- * It is not re-entrant: a client that acquires what it has waits for itself. It is held by the client's session, not by
- * this object: when the client was not heard of for its `sessionTimeoutMs`, the next in the line has it, with a
- * greater token.
+ * The lock is not re-entrant: a client that acquires it twice waits for itself. It belongs to the client's session,
+ * not to this object. If the client sends no heartbeats for `sessionTimeoutMs`, the next client in line
+ * gets the lock, with a greater token.
  *
  * @example
  * ```ts
@@ -49,80 +54,83 @@ export interface HeldLock {
 export class Lock {
   readonly name: string;
   readonly #locks: LocksClient;
-  readonly #visits: Visits<LockGrant>;
+  readonly #sessions: WaiterSessions<LockGrant>;
 
   /**
    * @param cluster From `connect`.
    * @param machine The name under which `Locks` is registered on the nodes.
-   * @param name Of the lock: any text. It needs no preparation and leaves nothing behind.
-   * @param options For every call made through this object, among them `timeoutMs`: how long one call may take, which
-   *   is not how long the lock is waited for.
+   * @param name Name of the lock, any string. Locks need not be created or deleted.
+   * @param options Defaults for every call made through this object. `timeoutMs` limits one call, not the wait for
+   *   the lock.
    */
   constructor(cluster: Cluster, machine: string, name: string, options?: CallOptions) {
     this.name = name;
     this.#locks = new LocksClient(cluster, machine, options);
-    this.#visits = visitsOf(cluster, `locks ${machine}`, () => {
+    this.#sessions = getWaiterSessions(cluster, `locks ${machine}`, () => {
       const locks = new LocksClient(cluster, machine);
       return {
-        attend: () => locks.attend(),
-        depart: (visitor) => locks.depart(visitor),
-        listen: (visitor, listener) => locks.onGranted(visitor, listener),
+        register: () => locks.register(),
+        unregister: (waiter) => locks.unregister(waiter),
+        listen: (waiter, listener) => locks.onGranted(waiter, listener),
       };
     });
   }
 
   /**
-   * Waits for its turn, and has the lock then.
+   * Waits for the lock and acquires it.
    *
-   * @throws DecoraftError `DeadlineExceeded` when `waitMs` was over first; `Overloaded` when 10,000 wait for it already;
-   *   `SessionExpired` when the client's session ended while it waited; `NotFound` when the nodes have no such machine;
-   *   with `waitMs: 0` also what a command may end with. Whatever it rejects with, the lock is not held, nor waited for.
+   * @throws DecoraftError `DeadlineExceeded` after `waitMs`; `Overloaded` if 10,000 requests wait already;
+   *   `SessionExpired` if the client's session ended while waiting; `NotFound` if the nodes have no such machine;
+   *   with `waitMs: 0` also every error of a command. After an error, the lock is neither held nor waited for.
    */
   async acquire(options: WaitOptions = {}): Promise<HeldLock> {
     const held = await this.#acquire(options);
     if (held) return held;
-    throw isTaken(`lock ${this.name}`);
+    throw createNotFreeError(`lock ${this.name}`);
   }
 
   /**
-   * Has the lock at once, or not at all: `undefined` while somebody has it.
+   * Acquires the lock if it is free. Does not wait.
    *
-   * @throws DecoraftError as a command does.
+   * @returns `undefined` if the lock is taken.
+   * @throws DecoraftError The errors of commands.
    */
   tryAcquire(options: Pick<WaitOptions, 'signal'> = {}): Promise<HeldLock | undefined> {
     return this.#acquire({ ...options, waitMs: 0 });
   }
 
-  /** Who has the lock, behind all that was acknowledged to anyone (`linearizable`); `undefined` when it is free. */
+  /** Returns the current holder (a linearizable read); `undefined` if the lock is free. */
   holder(): Promise<LockHolder | undefined> {
     return this.#locks.holderOf(this.name);
   }
 
-  /** How many wait for the lock, as a query sees it. */
+  /** Returns the number of waiting requests. */
   waiting(): Promise<number> {
     return this.#locks.waitingFor(this.name);
   }
 
   async #acquire(options: WaitOptions): Promise<HeldLock | undefined> {
     const locks = this.#locks;
-    const isPatient = options.waitMs !== 0;
-    const { answer, request, visit } = await fulfil<LockGrant, LockAnswer>(
-      this.#visits,
+    const shouldWait = options.waitMs !== 0;
+    const { response, requestId, session } = await requestAndWait<LockGrant, LockResponse>(
+      this.#sessions,
       {
-        what: `lock ${this.name}`,
-        ask: ({ id }, number, call) => locks.with(call).acquire(this.name, id, number, isPatient),
-        takeBack: ({ id }, number) => locks.release(id, number),
+        resource: `lock ${this.name}`,
+        send: ({ id }, newId, call) => locks.with(call).acquire(this.name, id, newId, shouldWait),
+        withdraw: ({ id }, newId) => locks.release(id, newId),
       },
       options,
     );
-    if (!('token' in answer)) return undefined;
-    const hold = new Hold(this.#visits.cluster, visit, () => locks.release(visit.id, request));
+    if (!('token' in response)) return undefined;
+    const held = new HeldResource(this.#sessions.cluster, session, () =>
+      locks.release(session.id, requestId),
+    );
     return {
       name: this.name,
-      token: answer.token,
-      signal: hold.signal,
-      release: () => hold.release(),
-      [Symbol.asyncDispose]: async () => void (await hold.release()),
+      token: response.token,
+      signal: held.signal,
+      release: () => held.release(),
+      [Symbol.asyncDispose]: async () => void (await held.release()),
     };
   }
 }

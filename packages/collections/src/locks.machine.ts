@@ -1,126 +1,131 @@
 import { cmd, event, qry, StateMachine, sub } from 'decoraft';
 import {
-  admit,
-  holderOf,
-  isDeserted,
+  addClaim,
+  addWaiter,
+  createPermitQueues,
+  findHolder,
+  findWaiter,
+  getSessionEndedResult,
+  getPermitQueue,
+  getWaitersOfSession,
+  grantPermits,
   isFree,
-  join,
-  lineOf,
-  newTurnstile,
-  takeOut,
-  takeOutAll,
-} from './turnstile.js';
-import { knownVisitor, receive, visitorsOf } from './visitors.js';
+  isUnusedQueue,
+  removeClaim,
+  removeClaims,
+} from './wait-line.js';
 
-/** Somebody who waited has the lock now. */
+/** A waiting request got the lock. */
 export interface LockGrant {
-  /** The number that the visitor gave its question. */
-  readonly request: number;
-  /** The fencing token. */
+  /** ID of the granted request. */
+  readonly requestId: number;
   readonly token: number;
 }
 
-/** What becomes of the wish to have a lock. `unknown-visitor`: the session of that visitor has ended; attend again. */
-export type LockAnswer =
+/** Response to `acquire`. `unknown-waiter`: the waiter's session has ended; register again. */
+export type LockResponse =
   | { readonly kind: 'granted'; readonly token: number }
   | { readonly kind: 'waiting' }
   | { readonly kind: 'busy' }
-  | { readonly kind: 'unknown-visitor' };
+  | { readonly kind: 'unknown-waiter' };
 
-/** Who has a lock. */
+/** The holder of a lock. */
 export interface LockHolder {
-  /** The fencing token. */
   readonly token: number;
-  /** The session of the client that has it. */
+  /** ID of the client session that holds the lock. */
   readonly session: number;
-  /** Since when, in milliseconds since 1970, by the time of the log. */
+  /** When the lock was granted: log time, in milliseconds since 1970. */
   readonly sinceMs: number;
 }
 
 /**
- * Any number of locks, each under a name of its own; a name needs no preparation and leaves nothing behind. A lock
- * belongs to one client at a time and passes to those who wait in the order in which they came. It is held by the
- * client's session: when that ends, because the client has closed or was not heard of for its `sessionTimeoutMs`, the
- * lock passes on.
+ * Any number of named locks. Names need not be created or deleted. One client holds a lock at a time; waiting clients
+ * get it in order of arrival. A lock belongs to the client's session: it passes on when the client closes, or
+ * sends no heartbeats for its `sessionTimeoutMs`.
  *
- * Every grant has a fencing token, greater than that of every grant before. A client that was paused or cut off does not
- * know yet that it has lost a lock: have what the lock protects refuse work with a smaller token than it has seen.
+ * Every grant has a fencing token greater than all earlier ones. A paused or disconnected client may not know yet
+ * that it lost a lock, so the protected resource must reject tokens smaller than the greatest it has seen.
  *
- * On the nodes: `machines: { locks: new Locks() }`. In a client: `new Lock(cluster, 'locks', 'printer')`. What the
- * generated client has is what `Lock` is made of.
+ * On the nodes: `machines: { locks: new Locks() }`. In a client: `new Lock(cluster, 'locks', 'printer')`, which wraps
+ * the generated client.
  */
 export class Locks extends StateMachine {
-  private readonly turnstile = newTurnstile();
+  /** Every command checks its conditions before its first change. */
+  static override readonly transactional: boolean = false;
 
-  /** Somebody who waited has a lock now: told to this visitor only. */
-  @sub onGranted = event<(visitor: number) => LockGrant>();
+  private readonly queues = createPermitQueues();
 
-  /** Gives the number under which this client may wait for locks, and hold them, as long as its session lasts. */
-  @cmd attend(): number {
-    return receive(this.turnstile.visitors, this.context.session);
+  /** Notifies a waiter that one of its waiting requests got the lock. */
+  @sub onGranted = event<(waiter: number) => LockGrant>();
+
+  /** Registers the client's session as a waiter, until the session ends. @returns The waiter's ID. */
+  @cmd register(): number {
+    return addWaiter(this.queues.waiters, this.context.session);
   }
 
   /**
-   * Asks for a lock.
+   * Requests a lock.
    *
-   * @param visitor From {@link attend}.
-   * @param request A number that this visitor uses for one question only.
-   * @param isPatient Whether to wait in the line when somebody has it: {@link onGranted} tells the end of that.
-   * @throws DecoraftError `Overloaded` when 10,000 wait for it already.
+   * @param waiter ID from {@link register}.
+   * @param requestId Unique among the requests of this waiter.
+   * @param shouldWait Whether to wait if the lock is taken. {@link onGranted} notifies of the grant.
+   * @throws DecoraftError `Overloaded` if 10,000 requests wait already.
    */
-  @cmd acquire(name: string, visitor: number, request: number, isPatient: boolean): LockAnswer {
-    const { context, turnstile } = this;
-    const known = knownVisitor(turnstile.visitors, visitor, context.session);
-    if (!known) return { kind: 'unknown-visitor' };
-    const line = lineOf(turnstile, name, 1);
-    const claim = { visitor, request, permits: 1 };
-    if (!isPatient && !isFree(line, 1)) return { kind: 'busy' };
-    join(turnstile, name, line, known, claim);
-    admit(turnstile, line, context);
-    const holder = holderOf(line, claim);
+  @cmd acquire(name: string, waiter: number, requestId: number, shouldWait: boolean): LockResponse {
+    const { context, queues } = this;
+    const known = findWaiter(queues.waiters, waiter, context.session);
+    if (!known) return { kind: 'unknown-waiter' };
+    const queue = getPermitQueue(queues, name, 1);
+    const claim = { waiter, requestId, permits: 1 };
+    if (!shouldWait && !isFree(queue, 1)) return { kind: 'busy' };
+    addClaim(queues, name, queue, known, claim);
+    grantPermits(queues, queue, context);
+    const holder = findHolder(queue, claim);
     return holder ? { kind: 'granted', token: holder.token } : { kind: 'waiting' };
   }
 
-  /** Gives a lock back, or waits for it no longer. @returns Whether it was held or waited for. */
-  @cmd release(visitor: number, request: number): boolean {
-    if (!knownVisitor(this.turnstile.visitors, visitor, this.context.session)) return false;
-    const name = takeOut(this.turnstile, visitor, request);
+  /** Releases a lock, or withdraws a waiting request. @returns Whether the request was known. */
+  @cmd release(waiter: number, requestId: number): boolean {
+    if (!findWaiter(this.queues.waiters, waiter, this.context.session)) return false;
+    const name = removeClaim(this.queues, waiter, requestId);
     if (name === undefined) return false;
-    this.passOn(name);
+    this.grantNext(name);
     return true;
   }
 
-  /** Gives back all that this visitor has, and waits for. Its number is unknown from then on. */
-  @cmd depart(visitor: number): void {
-    if (knownVisitor(this.turnstile.visitors, visitor, this.context.session)) this.dismiss([visitor]);
+  /** Releases all locks of this waiter, withdraws its requests and removes it. */
+  @cmd unregister(waiter: number): void {
+    if (findWaiter(this.queues.waiters, waiter, this.context.session)) this.releaseAll([waiter]);
   }
 
-  /** Who has the lock; `undefined` when it is free. */
+  /** Returns the holder of a lock; `undefined` if it is free. */
   @qry({ consistency: 'linearizable' }) holderOf(name: string): LockHolder | undefined {
-    const holder = this.turnstile.lines.get(name)?.holders.values().next().value;
+    const holder = this.queues.byName.get(name)?.holders.values().next().value;
     if (!holder) return undefined;
-    const { sinceMs, token, visitor } = holder;
-    return { token, sinceMs, session: this.turnstile.visitors.byId.get(visitor)?.session ?? 0 };
+    const { sinceMs, token, waiter } = holder;
+    return { token, sinceMs, session: this.queues.waiters.byId.get(waiter)?.session ?? 0 };
   }
 
-  /** How many wait for the lock. */
+  /** Returns the number of requests that wait for a lock. */
   @qry waitingFor(name: string): number {
-    return this.turnstile.lines.get(name)?.waiting.size ?? 0;
+    return this.queues.byName.get(name)?.waiting.size ?? 0;
   }
 
-  override sessionEnded(session: number): void {
-    this.dismiss(visitorsOf(this.turnstile.visitors, session));
+  override sessionEnded(session: number, limit: number): 'more' | undefined {
+    const { waiters } = this.queues;
+    this.releaseAll(getWaitersOfSession(waiters, session), limit);
+    return getSessionEndedResult(waiters, session);
   }
 
-  private dismiss(visitors: readonly number[]): void {
-    for (const name of takeOutAll(this.turnstile, visitors)) this.passOn(name);
+  private releaseAll(waiters: readonly number[], limit?: number): void {
+    for (const name of removeClaims(this.queues, waiters, limit)) this.grantNext(name);
   }
 
-  private passOn(name: string): void {
-    const line = lineOf(this.turnstile, name, 1);
-    for (const { request, token, visitor } of admit(this.turnstile, line, this.context)) {
-      this.onGranted(visitor).notify({ request, token });
+  private grantNext(name: string): void {
+    const queue = getPermitQueue(this.queues, name, 1);
+    for (const { requestId, token, waiter } of grantPermits(this.queues, queue, this.context)) {
+      this.onGranted(waiter).notify({ requestId, token });
     }
-    if (isDeserted(line)) this.turnstile.lines.delete(name);
+    if (isUnusedQueue(queue)) this.queues.byName.delete(name);
   }
 }

@@ -1,306 +1,348 @@
 import { cmd, DecoraftError, event, qry, StateMachine, sub, type TimerId } from 'decoraft';
-import { checkTime, checkWhole } from './check-number.js';
-import { push, shift } from './fifo.js';
-import type {
-  Delivered,
-  DeliveredLater,
-  Enqueue,
-  Enqueued,
-  QueueCounts,
-  Receive,
-  ReceiveAnswer,
-} from './queue-messages.js';
+import { checkDuration, checkInteger } from './checks.js';
+import { countBytes, MAX_PAGE_BYTES } from './count-bytes.js';
 import {
-  duplicateOf,
+  createQueueState,
+  type Delivered,
+  type Enqueued,
+  type EnqueueRequest,
+  findDuplicate,
+  type InFlightItem,
   isUnused,
-  newQueue,
-  type Outstanding,
+  peek,
+  push,
+  type QueueCounts,
+  type QueueDeliveryNotice,
   type QueueItem,
   type QueueSettings,
   type QueueState,
+  type ReceiveResponse,
   type Receiver,
-  remember,
+  type ReceiveRequest,
+  rememberDeduplicationId,
+  shift,
 } from './queue-state.js';
-import { forget, keyOf, knownVisitor, noVisitors, receive, visitorsOf } from './visitors.js';
+import {
+  addWaiter,
+  createWaiters,
+  findWaiter,
+  getClaimKey,
+  getSessionEndedResult,
+  getWaitersOfSession,
+  removeWaiter,
+} from './wait-line.js';
 
-/** So many may wait for the items of one queue. */
+/** Maximum number of receivers that wait for the items of one queue. */
 const MAX_RECEIVERS = 10_000;
-/** So many items are delivered together at most. */
+/** Maximum number of items in one delivery. */
 const MAX_BATCH = 1_000;
 
 /**
- * Any number of queues, each under a name of its own; a name needs no preparation and, while it has no items, no receivers and
- * no settings of its own, leaves nothing behind. An item is given to one receiver at a time, which acknowledges it when it
- * is done; else others have it when its time is over, or the receiver's session has ended: every item is handled at least
- * once. Every delivery has a receipt, and only the last one's counts: a receiver that comes too late is refused. Items are
- * delivered in the order in which they came, or became visible again.
+ * Any number of named queues with at-least-once delivery. Names need not be created; a queue without items, receivers
+ * and settings takes no memory. Each item is delivered to one receiver at a time. If the receiver does not
+ * acknowledge it before the visibility timeout or the end of its session, the item is delivered again. Every delivery
+ * has a receipt, and only the latest one is valid, so late receivers are rejected. Items are delivered in the order
+ * in which they were enqueued or became visible again.
  *
  * On the nodes: `machines: { queues: new Queues() }`. In a client: `new Queue<Task>(cluster, 'queues', 'mail')`.
  */
 export class Queues extends StateMachine {
-  private readonly visitors = noVisitors();
+  /** Every command checks its conditions before its first change. */
+  static override readonly transactional: boolean = false;
+
+  private readonly waiters = createWaiters();
   private readonly queues = new Map<string, QueueState>();
-  /** Of each visitor: its receipts, and the queues that they are of. */
+  /** Queue names by receipt, for each waiter. */
   private readonly receipts = new Map<number, Map<number, string>>();
   private lastItem = 0;
   private lastReceipt = 0;
 
-  /** Who waited has items now: told to this visitor only. */
-  @sub onDelivered = event<(visitor: number) => DeliveredLater>();
+  /** Notifies a waiter that one of its waiting requests got items. */
+  @sub onDelivered = event<(waiter: number) => QueueDeliveryNotice>();
 
-  /** Gives the number under which this client may receive items, as long as its session lasts. */
-  @cmd attend(): number {
-    return receive(this.visitors, this.context.session);
+  /** Registers the client's session as a waiter, until the session ends. @returns The waiter's ID. */
+  @cmd register(): number {
+    return addWaiter(this.waiters, this.context.session);
   }
 
   /**
-   * Says how a queue behaves from now on. What is not named stays as it is.
+   * Changes settings of a queue. Omitted settings stay as they are.
    *
-   * @throws DecoraftError `InvalidArgument` for numbers that are not whole or below 0.
+   * @throws DecoraftError `InvalidArgument` for numbers that are not integers of at least 0.
    */
   @cmd configure(name: string, settings: Partial<QueueSettings>): void {
     const { deduplicationMs = 0, maxAttempts = 0, maxItems = 0 } = settings;
-    checkWhole('maxItems', maxItems);
-    checkWhole('maxAttempts', maxAttempts);
-    checkWhole('deduplicationMs', deduplicationMs);
-    const queue = this.queueOf(name);
+    checkInteger('maxItems', maxItems);
+    checkInteger('maxAttempts', maxAttempts);
+    checkInteger('deduplicationMs', deduplicationMs);
+    const queue = this.findOrCreateQueue(name);
     const named = Object.entries(settings).filter(([, value]) => value !== undefined);
     queue.settings = { ...queue.settings, ...Object.fromEntries(named) };
-    this.keep(name, queue);
+    this.save(name, queue);
   }
 
   /**
-   * Puts an item in.
+   * Appends an item.
    *
-   * @throws DecoraftError `Overloaded` when the queue holds as many as it may; `InvalidArgument`
+   * @throws DecoraftError `Overloaded` if the queue is full; `InvalidArgument`
    */
-  @cmd enqueue(name: string, wish: Enqueue): Enqueued {
-    const { body, deduplicationId, delayMs } = wish;
+  @cmd enqueue(name: string, request: EnqueueRequest): Enqueued {
+    const { body, deduplicationId, delayMs } = request;
     const { time } = this.context;
-    const queue = this.queueOf(name);
+    const queue = this.findOrCreateQueue(name);
     if (deduplicationId !== undefined) {
-      const before = duplicateOf(queue, deduplicationId, time);
+      const before = findDuplicate(queue, deduplicationId, time);
       if (before !== undefined) return { id: before, isDuplicate: true };
     }
     const { maxItems } = queue.settings;
     if (queue.items.size >= maxItems) {
-      throw new DecoraftError('Overloaded', `queue ${name} holds ${maxItems} items already`);
+      throw new DecoraftError(
+        'Overloaded',
+        `queue ${name} is full (${maxItems} items); retry later or raise maxItems`,
+      );
     }
     const id = this.lastItem + 1;
-    if (delayMs !== 0) this.schedule(delayMs, 'appear', name, id);
+    if (delayMs !== 0) this.schedule(delayMs, 'endDelay', name, id);
     this.lastItem = id;
     queue.items.set(id, { id, body, enqueuedAtMs: time, attempts: 0 });
-    this.keep(name, queue);
-    if (deduplicationId !== undefined) remember(queue, deduplicationId, id, time);
-    if (delayMs === 0) this.show(name, queue, id);
+    this.save(name, queue);
+    if (deduplicationId !== undefined) rememberDeduplicationId(queue, deduplicationId, id, time);
+    if (delayMs === 0) this.makeReady(name, queue, id);
     else queue.delayed.add(id);
     return { id, isDuplicate: false };
   }
 
   /**
-   * Asks for items.
+   * Receives items, or waits for them.
    *
-   * @throws DecoraftError `InvalidArgument` for a number of items or a time that cannot be; `Overloaded` when 10,000
-   *   receivers wait already, or the group holds too many timers.
+   * @throws DecoraftError `InvalidArgument` for an invalid number of items or visibility timeout; `Overloaded` if
+   *   10,000 receivers wait already, or the group has too many timers.
    */
-  @cmd receive(name: string, wish: Receive): ReceiveAnswer {
-    const { isPatient, max, request, visibilityMs, visitor } = wish;
+  @cmd receive(name: string, request: ReceiveRequest): ReceiveResponse {
+    const { shouldWait, max, requestId, visibilityMs, waiter } = request;
     if (!Number.isSafeInteger(max) || max < 1 || max > MAX_BATCH) {
-      throw new DecoraftError('InvalidArgument', `max is ${max}: a whole number from 1 to ${MAX_BATCH}`);
+      throw new DecoraftError('InvalidArgument', `max must be an integer from 1 to ${MAX_BATCH}, got ${max}`);
     }
-    checkTime('visibilityMs', visibilityMs);
-    const known = knownVisitor(this.visitors, visitor, this.context.session);
-    if (!known) return { kind: 'unknown-visitor' };
-    const queue = this.queueOf(name);
-    const receiver = { visitor, request, max, visibilityMs };
+    checkDuration('visibilityMs', visibilityMs);
+    const known = findWaiter(this.waiters, waiter, this.context.session);
+    if (!known) return { kind: 'unknown-waiter' };
+    const queue = this.findOrCreateQueue(name);
+    const receiver = { waiter, requestId, max, visibilityMs };
     const items = this.deliver(name, queue, receiver, true);
     if (items.length > 0) return { kind: 'delivered', items };
-    if (!isPatient) return { kind: 'empty' };
+    if (!shouldWait) return { kind: 'empty' };
     if (queue.receivers.size >= MAX_RECEIVERS) {
-      throw new DecoraftError('Overloaded', `${MAX_RECEIVERS} wait for items of ${name} already`);
+      throw new DecoraftError(
+        'Overloaded',
+        `queue ${name} has ${MAX_RECEIVERS} waiting receivers already; retry later`,
+      );
     }
-    queue.receivers.set(keyOf(visitor, request), receiver);
-    this.keep(name, queue);
-    known.requests.set(request, name);
+    queue.receivers.set(getClaimKey(waiter, requestId), receiver);
+    this.save(name, queue);
+    known.requests.set(requestId, name);
     return { kind: 'waiting' };
   }
 
-  /** Waits for items no longer; those that were delivered already are as if they never were. */
-  @cmd giveUp(name: string, visitor: number, request: number): void {
-    const known = knownVisitor(this.visitors, visitor, this.context.session);
+  /**
+   * Cancels a `receive` request. Items that it received already return to the queue, and the delivery does not count
+   * as an attempt.
+   */
+  @cmd withdraw(name: string, waiter: number, requestId: number): void {
+    const known = findWaiter(this.waiters, waiter, this.context.session);
     const queue = this.queues.get(name);
     if (!known || !queue) return;
-    known.requests.delete(request);
-    queue.receivers.delete(keyOf(visitor, request));
-    for (const receipt of this.receipts.get(visitor)?.keys() ?? []) {
-      if (queue.outstanding.get(receipt)?.request !== request) continue;
-      const { item } = this.settle(queue, receipt);
+    known.requests.delete(requestId);
+    queue.receivers.delete(getClaimKey(waiter, requestId));
+    for (const receipt of this.receipts.get(waiter)?.keys() ?? []) {
+      if (queue.inFlight.get(receipt)?.requestId !== requestId) continue;
+      const { item } = this.endDelivery(queue, receipt);
       item.attempts -= 1;
-      this.show(name, queue, item.id);
+      this.makeReady(name, queue, item.id);
     }
-    this.keep(name, queue);
+    this.save(name, queue);
   }
 
   /**
-   * The item is done: it is gone for good.
+   * Deletes an item after it was processed.
    *
-   * @throws DecoraftError `NotFound` when the receipt is not valid any more.
+   * @throws DecoraftError `NotFound` if the receipt is no longer valid.
    */
   @cmd acknowledge(name: string, receipt: number): void {
-    const queue = this.queueOf(name);
-    const { item } = this.settle(queue, receipt);
+    const queue = this.findOrCreateQueue(name);
+    const { item } = this.endDelivery(queue, receipt);
     queue.items.delete(item.id);
-    this.keep(name, queue);
+    this.save(name, queue);
   }
 
   /**
-   * Nobody else sees the item for so many milliseconds from now on, whatever was said before.
+   * Hides an item from other receivers for `visibilityMs` from now on. Replaces the earlier visibility timeout.
    *
-   * @throws DecoraftError `NotFound` when the receipt is not valid any more; `InvalidArgument`
+   * @throws DecoraftError `NotFound` if the receipt is no longer valid; `InvalidArgument`
    */
   @cmd extend(name: string, receipt: number, visibilityMs: number): void {
-    checkTime('visibilityMs', visibilityMs);
-    const delivery = this.outstanding(this.queueOf(name), receipt);
+    checkDuration('visibilityMs', visibilityMs);
+    const delivery = this.getDelivery(this.findOrCreateQueue(name), receipt);
     const timer = this.schedule(visibilityMs, 'expire', name, receipt);
     this.cancel(delivery.timer);
     delivery.timer = timer;
   }
 
   /**
-   * The item could not be handled: others may have it after so many milliseconds.
+   * Returns an item to the queue after `delayMs`, because it could not be processed.
    *
-   * @throws DecoraftError `NotFound` when the receipt is not valid any more; `InvalidArgument`
+   * @throws DecoraftError `NotFound` if the receipt is no longer valid; `InvalidArgument`
    */
   @cmd reject(name: string, receipt: number, delayMs: number): void {
-    checkTime('delayMs', delayMs);
-    const queue = this.queueOf(name);
-    const { item: id } = this.outstanding(queue, receipt);
-    // Before anything is changed: the group may have no room for a timer.
-    if (delayMs !== 0) this.schedule(delayMs, 'appear', name, id);
-    const { item } = this.settle(queue, receipt);
-    if (delayMs === 0 || this.isDead(queue, item)) return this.comeBack(name, queue, item);
+    checkDuration('delayMs', delayMs);
+    const queue = this.findOrCreateQueue(name);
+    const { item: id } = this.getDelivery(queue, receipt);
+    // Throws if the group has too many timers, so it must run before any change.
+    if (delayMs !== 0) this.schedule(delayMs, 'endDelay', name, id);
+    const { item } = this.endDelivery(queue, receipt);
+    if (delayMs === 0 || this.isDead(queue, item)) return this.redeliver(name, queue, item);
     queue.delayed.add(id);
   }
 
-  /** Run by a timer: the delay of an item is over. */
-  @cmd appear(name: string, id: number): void {
-    this.mustBeTimer();
+  /** Called by a timer when the delay of an item ends. */
+  @cmd endDelay(name: string, id: number): void {
+    this.assertCalledByTimer();
     const queue = this.queues.get(name);
-    if (queue?.delayed.delete(id)) this.show(name, queue, id);
+    if (queue?.delayed.delete(id)) this.makeReady(name, queue, id);
   }
 
-  /** Run by a timer: an item was not acknowledged in time. */
+  /** Called by a timer when an item was not acknowledged in time. */
   @cmd expire(name: string, receipt: number): void {
-    this.mustBeTimer();
+    this.assertCalledByTimer();
     const queue = this.queues.get(name);
-    if (queue?.outstanding.has(receipt)) this.comeBack(name, queue, this.settle(queue, receipt).item);
+    if (queue?.inFlight.has(receipt)) this.redeliver(name, queue, this.endDelivery(queue, receipt).item);
   }
 
-  /** Gives back all that this visitor has. Its number is unknown from then on. */
-  @cmd depart(visitor: number): void {
-    if (knownVisitor(this.visitors, visitor, this.context.session)) this.dismiss(visitor);
+  /** Returns all items of this waiter, cancels its requests and removes it. */
+  @cmd unregister(waiter: number): void {
+    if (findWaiter(this.waiters, waiter, this.context.session)) this.releaseAll(waiter);
   }
 
-  /** How many items and receivers there are. */
+  /** Returns the number of items and receivers. */
   @qry count(name: string): QueueCounts {
     const queue = this.queues.get(name);
     if (!queue) return { ready: 0, delayed: 0, delivered: 0, receivers: 0 };
-    const { delayed, outstanding, ready, receivers } = queue;
+    const { delayed, inFlight, ready, receivers } = queue;
     return {
-      ready: ready.places.size,
+      ready: ready.values.size,
       delayed: delayed.size,
-      delivered: outstanding.size,
+      delivered: inFlight.size,
       receivers: receivers.size,
     };
   }
 
-  /** How a queue behaves. */
-  @qry settingsOf(name: string): QueueSettings {
-    return this.queueOf(name).settings;
+  /** Returns the settings of a queue. */
+  @qry getSettings(name: string): QueueSettings {
+    return this.findOrCreateQueue(name).settings;
   }
 
-  override sessionEnded(session: number): void {
-    for (const visitor of visitorsOf(this.visitors, session)) this.dismiss(visitor);
+  override sessionEnded(session: number, limit: number): 'more' | undefined {
+    let left = limit;
+    for (const waiter of getWaitersOfSession(this.waiters, session)) {
+      left -= this.releaseAll(waiter, left);
+      if (left <= 0) break;
+    }
+    return getSessionEndedResult(this.waiters, session);
   }
 
-  /** The queue of this name, or a new one, which is no part of the state until it is kept. */
-  private queueOf(name: string): QueueState {
-    return this.queues.get(name) ?? newQueue(name);
+  /** Returns the queue, or a new one. `save` adds a new queue to the state. */
+  private findOrCreateQueue(name: string): QueueState {
+    return this.queues.get(name) ?? createQueueState(name);
   }
 
-  /** To be called after a change: a name that is not used, or not any more, leaves nothing behind. */
-  private keep(name: string, queue: QueueState): void {
+  /** Call after every change. Deletes a queue that is as good as new. */
+  private save(name: string, queue: QueueState): void {
     if (isUnused(name, queue)) this.queues.delete(name);
     else this.queues.set(name, queue);
   }
 
-  /** First nobody waits with this visitor any more, so that it is not given what it gives back. */
-  private dismiss(visitor: number): void {
-    for (const [request, name] of this.visitors.byId.get(visitor)?.requests ?? []) {
-      const queue = this.queueOf(name);
-      queue.receivers.delete(keyOf(visitor, request));
-      this.keep(name, queue);
+  /**
+   * Cancels a waiter's requests, then returns its items. In the other order, it would receive its own items again.
+   *
+   * @param limit Maximum number of requests and items. The waiter stays registered while any are left.
+   * @returns Their number, plus 1 for the waiter.
+   */
+  private releaseAll(waiter: number, limit = Infinity): number {
+    let count = 1;
+    const requests = this.waiters.byId.get(waiter)?.requests ?? new Map<number, string>();
+    for (const [requestId, name] of requests) {
+      if (count > limit) return count;
+      count += 1;
+      requests.delete(requestId);
+      const queue = this.findOrCreateQueue(name);
+      queue.receivers.delete(getClaimKey(waiter, requestId));
+      this.save(name, queue);
     }
-    forget(this.visitors, visitor);
-    const receipts = this.receipts.get(visitor) ?? new Map<number, string>();
-    this.receipts.delete(visitor);
+    const receipts = this.receipts.get(waiter) ?? new Map<number, string>();
     for (const [receipt, name] of receipts) {
+      if (count > limit) return count;
+      count += 1;
       const queue = this.queues.get(name);
-      if (queue?.settings.onSessionEnd !== 'redeliver') continue;
-      this.comeBack(name, queue, this.settle(queue, receipt).item);
+      if (queue?.settings.onSessionEnd !== 'redeliver') receipts.delete(receipt);
+      else this.redeliver(name, queue, this.endDelivery(queue, receipt).item);
     }
+    this.receipts.delete(waiter);
+    removeWaiter(this.waiters, waiter);
+    return count;
   }
 
   /**
-   * Takes what is ready out, up to what is wanted.
+   * Delivers ready items, as many as were requested and fit in one reply.
    *
-   * @param mustTell Whether there is somebody to hear of no room for a timer.
+   * @param mustThrow Whether to throw if the group has too many timers for the first item. Waiting receivers have no
+   *   pending call that could fail.
    */
   private deliver(
     name: string,
     queue: QueueState,
     receiver: Receiver,
-    mustTell: boolean,
+    mustThrow: boolean,
   ): readonly Delivered[] {
-    const { max, request, visibilityMs, visitor } = receiver;
+    const { max, requestId, visibilityMs, waiter } = receiver;
     const delivered: Delivered[] = [];
-    while (delivered.length < max && queue.ready.places.size > 0) {
+    let bytes = 0;
+    while (delivered.length < max && queue.ready.values.size > 0) {
+      bytes += countBytes(queue.items.get(peek(queue.ready) ?? 0)?.body);
+      if (delivered.length > 0 && bytes > MAX_PAGE_BYTES) break;
       const receipt = Math.max(this.lastReceipt + 1, this.context.index);
       let timer: TimerId;
       try {
         timer = this.schedule(visibilityMs, 'expire', name, receipt);
       } catch (thrown) {
-        if (mustTell && delivered.length === 0) throw thrown;
+        if (mustThrow && delivered.length === 0) throw thrown;
         break;
       }
       this.lastReceipt = receipt;
       const item = queue.items.get(shift(queue.ready) ?? 0);
-      if (!item) throw new DecoraftError('Internal', `queue ${name} has lost an item`);
+      if (!item) throw new DecoraftError('Internal', `queue ${name}: a ready item is missing`);
       item.attempts += 1;
-      queue.outstanding.set(receipt, { item: item.id, visitor, request, timer });
-      const receipts = this.receipts.get(visitor) ?? new Map<number, string>();
-      this.receipts.set(visitor, receipts.set(receipt, name));
+      queue.inFlight.set(receipt, { item: item.id, waiter, requestId, timer });
+      const receipts = this.receipts.get(waiter) ?? new Map<number, string>();
+      this.receipts.set(waiter, receipts.set(receipt, name));
       delivered.push({ ...item, receipt });
     }
     return delivered;
   }
 
-  private outstanding(queue: QueueState, receipt: number): Outstanding {
-    const delivery = queue.outstanding.get(receipt);
+  private getDelivery(queue: QueueState, receipt: number): InFlightItem {
+    const delivery = queue.inFlight.get(receipt);
     if (delivery) return delivery;
-    throw new DecoraftError('NotFound', `receipt ${receipt} is not valid any more`, { data: { receipt } });
+    throw new DecoraftError('NotFound', `receipt ${receipt} is no longer valid`, { data: { receipt } });
   }
 
-  /** Ends a delivery. */
-  private settle(queue: QueueState, receipt: number): { readonly item: QueueItem } {
-    const { item: id, timer, visitor } = this.outstanding(queue, receipt);
+  private endDelivery(queue: QueueState, receipt: number): { readonly item: QueueItem } {
+    const { item: id, timer, waiter } = this.getDelivery(queue, receipt);
     const item = queue.items.get(id);
-    if (!item) throw new DecoraftError('Internal', `the item of receipt ${receipt} is lost`);
+    if (!item) throw new DecoraftError('Internal', `the item of receipt ${receipt} is missing`);
     this.cancel(timer);
-    queue.outstanding.delete(receipt);
-    const receipts = this.receipts.get(visitor);
+    queue.inFlight.delete(receipt);
+    const receipts = this.receipts.get(waiter);
     receipts?.delete(receipt);
-    if (receipts?.size === 0) this.receipts.delete(visitor);
+    if (receipts?.size === 0) this.receipts.delete(waiter);
     return { item };
   }
 
@@ -308,34 +350,34 @@ export class Queues extends StateMachine {
     return settings.maxAttempts > 0 && attempts >= settings.maxAttempts;
   }
 
-  /** An item was delivered in vain: others may have it, or nobody of this queue any more. */
-  private comeBack(name: string, queue: QueueState, item: QueueItem): void {
+  /** Makes an item available again after a failed delivery, or moves it to the dead-letter queue. */
+  private redeliver(name: string, queue: QueueState, item: QueueItem): void {
     const { deadLetters } = queue.settings;
-    if (!this.isDead(queue, item) || deadLetters === name) return this.show(name, queue, item.id);
+    if (!this.isDead(queue, item) || deadLetters === name) return this.makeReady(name, queue, item.id);
     queue.items.delete(item.id);
-    this.keep(name, queue);
-    const dead = this.queueOf(deadLetters);
-    // However many there are: what nobody could handle is not lost for that.
+    this.save(name, queue);
+    const dead = this.findOrCreateQueue(deadLetters);
+    // Ignores `maxItems` of the dead-letter queue, so that no item is lost.
     dead.items.set(item.id, { ...item, attempts: 0, from: name });
-    this.keep(deadLetters, dead);
-    this.show(deadLetters, dead, item.id);
+    this.save(deadLetters, dead);
+    this.makeReady(deadLetters, dead, item.id);
   }
 
-  /** An item may be delivered: to whoever waits longest, or to whoever comes. */
-  private show(name: string, queue: QueueState, id: number): void {
+  /** Makes an item ready, and delivers it to the first waiting receiver, if any. */
+  private makeReady(name: string, queue: QueueState, id: number): void {
     push(queue.ready, id);
     for (const [key, receiver] of queue.receivers) {
       const items = this.deliver(name, queue, receiver, false);
       if (items.length === 0) return;
       queue.receivers.delete(key);
-      this.visitors.byId.get(receiver.visitor)?.requests.delete(receiver.request);
-      this.onDelivered(receiver.visitor).notify({ kind: 'delivered', request: receiver.request, items });
+      this.waiters.byId.get(receiver.waiter)?.requests.delete(receiver.requestId);
+      this.onDelivered(receiver.waiter).notify({ kind: 'delivered', requestId: receiver.requestId, items });
     }
   }
 
-  private mustBeTimer(): void {
+  private assertCalledByTimer(): void {
     if (this.context.session !== undefined) {
-      throw new DecoraftError('PermissionDenied', 'this is run by timers only');
+      throw new DecoraftError('PermissionDenied', 'only timers may call this command');
     }
   }
 }

@@ -9,8 +9,12 @@ import {
   sub,
   type TimerId,
 } from 'decoraft';
+import { getPageKeys, getPageLimit, isSameData, type PageOptions, takePage } from './checks.js';
 import type { Data } from './data.js';
+import { ExpiryIndex } from './entry-ends.js';
 import {
+  assertEntryLimit,
+  assertWatchLimit,
   checkKey,
   checkTtl,
   describeEntry,
@@ -18,92 +22,115 @@ import {
   type MapChange,
   type MapEntry,
   type MapPage,
-  refuseTooManyEntries,
+  MAX_ENTRIES,
+  type PrefixWatch,
   type RemovalReason,
   type SetOptions,
+  SortedKeys,
   type StoredEntry,
-  type StoredLife,
-} from './map-types.js';
-import { keysOfPage, limitOf, type PageOptions } from './pages.js';
-import { type PrefixWatch, refuseTooManyWatches, WatchedPrefixes } from './prefix-watches.js';
-import { isSameData } from './same-data.js';
-import { SortedKeys, sortKeys } from './sorted-keys.js';
+  type StoredExpiry,
+  WatchedPrefixes,
+} from './map-index.js';
+import { getFirst, REMOVAL_INTERVAL_MS, MAX_REMOVED_PER_COMMAND } from './removal.js';
 
 /**
- * A map from strings to data, in the order of its keys, whose entries may live for a time, or as long as the session of
- * the client that set them.
+ * A map from strings to data, sorted by key. Entries can expire after a time to live, or with the session of the
+ * client that set them.
  *
- * Called by `ReplicatedMapClient`. Keys have at most 1,024 characters (UTF-16 units), a map at most 1,000,000 entries;
- * a value is one argument of a command, so its size is limited by the node's (4 MiB, unless settings say otherwise).
- * Each entry with a time to live is one of the group's timers (100,000, unless the group agrees on another limit).
+ * Use it through `ReplicatedMapClient`. Keys have at most 1,024 characters (UTF-16 code units), and a map has at most
+ * 1,000,000 entries. A value may be as large as the arguments of a command (16 MiB less 64 KiB, see
+ * `limits.maxMessageBytes` of the node). Commands and queries no longer see an entry once it has expired or was
+ * cleared. If there are thousands of them, their removal and its notifications take some seconds.
  *
- * What a command refuses is `CommandRejected`, with `data.code` `InvalidArgument` for a key, a time to live or a limit that
- * cannot be, and `Overloaded` at one of the limits: then nothing has changed.
+ * Commands fail with `CommandRejected` and leave the map unchanged. `data.code` is `InvalidArgument` for an invalid
+ * key, time to live or page limit, and `Overloaded` if a limit of the map is reached.
  */
 export class ReplicatedMap extends StateMachine {
-  private readonly stored = new Map<string, StoredEntry>();
-  /** Of the last change. */
+  /** Every command checks its conditions before its first change. */
+  static override readonly transactional: boolean = false;
+
+  private stored = new Map<string, StoredEntry>();
+  /** Entries removed by `clear` whose notifications are still pending. */
+  private cleared = new Map<string, StoredEntry>();
+  /** Log time up to which expired entries are invisible. */
+  private nowMs = 0;
+  /** Log time before which no more entries are removed. */
+  private pausedUntilMs = 0;
+  /** The timer that calls `expire`; `undefined` while no entry has an expiry. */
+  private expiryTimer: { readonly dueMs: number; readonly timer: TimerId } | undefined;
+  /** Version of the latest change. */
   private version = 0;
-  /** By their numbers. */
+  /** By watch ID. */
   private readonly watches = new Map<number, PrefixWatch>();
   private lastWatch = 0;
 
   @derived private readonly sorted = new SortedKeys();
   @derived private readonly prefixes = new WatchedPrefixes();
-  /** The keys of those that belong to a session. */
-  @derived private readonly owned = new Map<SessionId, Set<string>>();
+  @derived private readonly expiries = new ExpiryIndex();
+  /** Keys of the ephemeral entries of each session. */
+  @derived private readonly owned = new Map<SessionId, SortedKeys>();
 
-  /** The entry of this key was set or removed. */
+  /** Notifies when the entry of this key is set or removed. */
   @sub onChanged = event<(key: string) => MapChange>();
 
   /**
-   * An entry whose key begins with this was set or removed. Only prefixes that are watched are notified, see `watch`:
-   * `ReplicatedMapClient.onPrefixChanged` does both.
+   * Notifies when an entry with this key prefix is set or removed. Only sent for prefixes with a `watch`.
+   * `ReplicatedMapClient.onPrefixChanged` subscribes and starts the watch.
    */
   @sub onPrefixChanged = event<(prefix: string) => MapChange>();
 
   override restored(): void {
     this.sorted.reset(this.stored.keys());
+    this.expiries.reset(
+      Array.from(this.stored).flatMap(([key, { expiry }]) => (expiry ? [[key, expiry.expiresAtMs]] : [])),
+    );
     this.prefixes.reset(this.watches.values());
     this.owned.clear();
-    for (const [key, { owner }] of this.stored) this.own(owner, key);
+    for (const [key, { owner }] of this.stored) this.addToOwner(owner, key);
   }
 
-  override sessionEnded(session: SessionId): void {
+  override sessionEnded(session: SessionId, limit: number): 'more' | undefined {
     for (const [id, watch] of this.watches) if (watch.session === session) this.endWatch(id, watch);
-    // Sorted: in which order they came is nothing that a restored replica knows.
-    const keys = sortKeys(this.owned.get(session) ?? []);
-    for (const key of keys) this.remove(key, 'session-ended');
+    for (const key of getFirst(this.owned.get(session)?.from('') ?? [], limit)) {
+      this.finishRemoval(key);
+      this.remove(key, 'session-ended');
+    }
+    return this.owned.has(session) ? 'more' : undefined;
   }
 
-  /** @returns The value; `undefined` where there is none. */
+  /** @returns The value; `undefined` if there is no entry. */
   @qry get(key: string): Data | undefined {
-    return this.stored.get(key)?.value;
+    return this.find(key)?.value;
   }
 
-  /** @returns The value with its version and how long it lives; `undefined` where there is none. */
+  /** @returns The value with its version and expiry; `undefined` if there is no entry. */
   @qry getEntry(key: string): MapEntry | undefined {
-    const entry = this.stored.get(key);
+    const entry = this.find(key);
     return entry && describeEntry(key, entry);
   }
 
   /** @returns Whether there is an entry. */
   @qry has(key: string): boolean {
-    return this.stored.has(key);
+    return this.find(key) !== undefined;
   }
 
-  /** @returns How many entries there are. */
+  /** @returns The number of entries. */
   @qry size(): number {
-    return this.stored.size;
+    let count = this.stored.size;
+    for (const _ of this.expiries.through(this.nowMs)) count -= 1;
+    return count;
   }
 
   /**
-   * @returns Entries in the order of their keys (by UTF-16 units), a page at a time. Over several pages, an entry that is
-   * there all the while is seen once; one that comes or goes meanwhile may be.
+   * Returns a page of entries, sorted by key (UTF-16 code units). Across several pages, an entry that exists
+   * throughout is seen exactly once. An entry that is added or removed meanwhile may be missed.
    */
   @qry entriesPage(options: PageOptions = {}): MapPage {
-    const keys = keysOfPage(this.sorted, options);
-    const shown = keys.slice(0, limitOf(options));
+    const keys = getPageKeys({ from: (key) => this.keysFrom(key) }, options);
+    const shown = takePage(keys.slice(0, getPageLimit(options)), (key) => [
+      key,
+      this.stored.get(key)?.value ?? null,
+    ]);
     const entries = shown.flatMap((key) => {
       const entry = this.stored.get(key);
       return entry ? [describeEntry(key, entry)] : [];
@@ -112,25 +139,25 @@ export class ReplicatedMap extends StateMachine {
     return keys.length > shown.length && next !== undefined ? { entries, next } : { entries };
   }
 
-  /** @returns The keys alone: see `entriesPage`. */
+  /** Like `entriesPage`, but only the keys. */
   @qry keysPage(options: PageOptions = {}): KeyPage {
-    const found = keysOfPage(this.sorted, options);
-    const keys = found.slice(0, limitOf(options));
+    const found = getPageKeys({ from: (key) => this.keysFrom(key) }, options);
+    const keys = takePage(found.slice(0, getPageLimit(options)), (key) => key);
     const next = keys.at(-1);
     return found.length > keys.length && next !== undefined ? { keys, next } : { keys };
   }
 
-  /** @returns What was there before; `undefined` where nothing was. */
+  /** @returns The previous value; `undefined` if there was no entry. */
   @cmd set(key: string, value: Data, options: SetOptions = {}): Data | undefined {
-    const previous = this.stored.get(key)?.value;
+    const previous = this.find(key)?.value;
     this.put(key, value, options);
     return previous;
   }
 
   /**
-   * Sets an entry if its value equals, as data, what is expected.
+   * Sets an entry if its current value equals `expected`, compared by structure.
    *
-   * @param expected `undefined`: that there is no entry.
+   * @param expected `undefined` to require that there is no entry.
    * @returns Whether it was set.
    */
   @cmd compareAndSet(
@@ -139,76 +166,89 @@ export class ReplicatedMap extends StateMachine {
     value: Data,
     options: SetOptions = {},
   ): boolean {
-    if (!isSameData(this.stored.get(key)?.value, expected)) return false;
+    if (!isSameData(this.find(key)?.value, expected)) return false;
     this.put(key, value, options);
     return true;
   }
 
   /**
-   * Sets an entry if nobody has set or removed it since `version`.
+   * Sets an entry if its version is still `version`.
    *
-   * @param version As `getEntry` or an event gave it; 0: that there is no entry.
-   * @returns The version that it has now; `undefined` where it was not set.
+   * @param version From `getEntry` or an event; 0 to require that there is no entry.
+   * @returns The new version; `undefined` if the entry was not set.
    */
   @cmd setIfVersion(key: string, version: number, value: Data, options: SetOptions = {}): number | undefined {
-    if ((this.stored.get(key)?.version ?? 0) !== version) return undefined;
+    if ((this.find(key)?.version ?? 0) !== version) return undefined;
     return this.put(key, value, options);
   }
 
-  /** @returns What was there; `undefined` where nothing was. */
+  /** @returns The deleted value; `undefined` if there was no entry. */
   @cmd delete(key: string): Data | undefined {
+    this.finishRemoval(key);
     const value = this.stored.get(key)?.value;
     this.remove(key, 'deleted');
     return value;
   }
 
-  /** Removes an entry if nobody has set it since `version`. @returns Whether it was removed. */
+  /** Removes an entry if its version is still `version`. @returns Whether it was removed. */
   @cmd deleteIfVersion(key: string, version: number): boolean {
-    if (this.stored.get(key)?.version !== version) return false;
+    if (this.find(key)?.version !== version) return false;
     return this.remove(key, 'deleted');
   }
 
   /**
-   * Has an entry live as long again as when it was set; that is no change of the entry, and nobody is notified.
+   * Restarts the time to live of an entry. This does not count as a change, and sends no notification.
    *
-   * @param ttlMs Milliseconds, above 0, from now on instead, which an entry without an end then has as well.
-   * @returns Whether there is such an entry, and it has an end.
+   * @param ttlMs New time to live in milliseconds, above 0. Also gives an expiry to an entry without one. By default,
+   *   the time to live of the last `set`.
+   * @returns Whether the entry exists and has an expiry.
    */
   @cmd touch(key: string, ttlMs?: number): boolean {
     checkTtl(ttlMs);
-    const entry = this.stored.get(key);
-    const duration = ttlMs ?? entry?.life?.ttlMs;
+    const entry = this.find(key);
+    const duration = ttlMs ?? entry?.expiry?.ttlMs;
     if (!entry || duration === undefined) return false;
-    this.stored.set(key, { ...entry, life: this.live(key, entry.life?.timer, duration) });
+    const expiry = this.createExpiry(duration);
+    this.store(key, { ...entry, expiry });
     return true;
   }
 
-  /** Removes all entries, and notifies of each. @returns How many there were. */
+  /** Removes all entries, with a notification for each. @returns The number of removed entries. */
   @cmd clear(): number {
-    const keys = [...this.sorted.from('')];
-    for (const key of keys) this.remove(key, 'deleted');
-    return keys.length;
+    const count = this.size();
+    // Throws if the group has too many timers, so it must run before any change. The timer removes what exceeds one
+    // batch.
+    if (this.stored.size >= MAX_REMOVED_PER_COMMAND)
+      this.ensureTimer(this.context.time + REMOVAL_INTERVAL_MS);
+    if (this.cleared.size === 0) this.cleared = this.stored;
+    else for (const [key, entry] of this.stored) this.cleared.set(key, entry);
+    this.stored = new Map();
+    this.sorted.reset([]);
+    this.expiries.reset([]);
+    this.owned.clear();
+    this.removeBatch();
+    return count;
   }
 
   /**
-   * Has `onPrefixChanged` notified for a prefix, as long as the session lives, or until `unwatch`. A change costs a look at
-   * every prefix that is watched, or at every prefix of its key, whichever are fewer, and an event for each that fits.
+   * Enables `onPrefixChanged` for a prefix, until `unwatch` or the end of the session. Every change then checks all
+   * watched prefixes or all prefixes of its key, whichever are fewer, and sends an event for each match.
    *
-   * @param prefix At most 1,024 characters; empty: every entry.
-   * @returns The number of the watch. At most 10,000 are held at once.
+   * @param prefix At most 1,024 characters; empty for all entries.
+   * @returns The ID of the watch. At most 10,000 watches exist at once.
    */
   @cmd watch(prefix: string): number {
     const { session } = this.context;
-    if (session === undefined) throw new DecoraftError('InvalidArgument', 'only a client watches');
+    if (session === undefined) throw new DecoraftError('InvalidArgument', 'watch requires a client session');
     checkKey(prefix);
-    refuseTooManyWatches(this.watches.size);
+    assertWatchLimit(this.watches.size);
     this.lastWatch += 1;
     this.watches.set(this.lastWatch, { prefix, session });
     this.prefixes.added(prefix);
     return this.lastWatch;
   }
 
-  /** @param watch Of the same session. @returns Whether it was held still. */
+  /** @param watch ID of a watch of the same session. @returns Whether the watch was active. */
   @cmd unwatch(watch: number): boolean {
     const held = this.watches.get(watch);
     if (!held || held.session !== this.context.session) return false;
@@ -216,58 +256,112 @@ export class ReplicatedMap extends StateMachine {
     return true;
   }
 
-  /** Run by the entry's own timer, and by nobody else. */
-  @cmd expire(key: string): void {
-    if (this.context.session !== undefined)
-      throw new DecoraftError('InvalidArgument', 'an entry expires by itself');
-    this.remove(key, 'expired');
+  /** Called by the map's own timer when an entry expires. */
+  @cmd expire(): void {
+    const { session, time } = this.context;
+    if (session !== undefined)
+      throw new DecoraftError('InvalidArgument', 'only the timer of the map may call expire');
+    this.expiryTimer = undefined;
+    this.nowMs = time;
+    this.removeBatch();
+    this.ensureTimer(this.expiries.after(time));
   }
 
   private put(key: string, value: Data, { ephemeral = false, ttlMs }: SetOptions): number {
     checkKey(key);
     checkTtl(ttlMs);
     const { session } = this.context;
-    const before = this.stored.get(key);
-    if (!before) refuseTooManyEntries(this.stored.size);
+    if (this.stored.size >= MAX_ENTRIES && !this.find(key)) assertEntryLimit(this.size());
     if (ephemeral && session === undefined) {
-      throw new DecoraftError('InvalidArgument', 'an ephemeral entry belongs to the session of a client');
+      throw new DecoraftError('InvalidArgument', 'an ephemeral entry requires a client session');
     }
-    // First what may be refused: from here on nothing is.
-    const life = ttlMs === undefined ? this.liveOn(before) : this.live(key, before?.life?.timer, ttlMs);
+    // Throws if the group has too many timers, so it must run before any change.
+    const expiry = ttlMs === undefined ? undefined : this.createExpiry(ttlMs);
     const owner = ephemeral ? session : undefined;
+    this.finishRemoval(key);
     const version = ++this.version;
-    this.stored.set(key, { value, version, life, owner });
-    if (!before) this.sorted.add(key);
-    this.disown(before?.owner, key);
-    this.own(owner, key);
-    this.tell({ kind: 'set', key, value, version });
+    this.store(key, { value, version, expiry, owner });
+    this.notify({ kind: 'set', key, value, version });
     return version;
   }
 
-  /** Without an end. */
-  private liveOn(before: StoredEntry | undefined): undefined {
-    if (before?.life) this.cancel(before.life.timer);
+  /** Returns the entry unless it has expired. */
+  private find(key: string): StoredEntry | undefined {
+    const entry = this.stored.get(key);
+    return entry?.expiry && entry.expiry.expiresAtMs <= this.nowMs ? undefined : entry;
   }
 
-  private live(key: string, timer: TimerId | undefined, ttlMs: number): StoredLife {
-    // Makes room for the new one, which is not refused then.
-    if (timer !== undefined) this.cancel(timer);
-    return { ttlMs, endsAtMs: this.context.time + ttlMs, timer: this.schedule(ttlMs, 'expire', key) };
+  private *keysFrom(first: string): Iterable<string> {
+    for (const key of this.sorted.from(first)) if (this.find(key)) yield key;
+  }
+
+  private store(key: string, entry: StoredEntry): void {
+    const before = this.stored.get(key);
+    this.stored.set(key, entry);
+    if (!before) this.sorted.add(key);
+    if (before?.expiry) this.expiries.delete(key, before.expiry.expiresAtMs);
+    if (entry.expiry) this.expiries.add(key, entry.expiry.expiresAtMs);
+    if (before?.owner === entry.owner) return;
+    this.removeFromOwner(before?.owner, key);
+    this.addToOwner(entry.owner, key);
+  }
+
+  /** @throws DecoraftError `Overloaded` if the group has too many timers. */
+  private createExpiry(ttlMs: number): StoredExpiry {
+    const expiresAtMs = Math.min(Math.ceil(this.context.time + ttlMs), Number.MAX_SAFE_INTEGER);
+    this.ensureTimer(expiresAtMs);
+    return { ttlMs, expiresAtMs };
+  }
+
+  /** Makes sure that `expire` runs at `dueMs` or earlier. */
+  private ensureTimer(dueMs: number): void {
+    if (dueMs === Infinity || (this.expiryTimer && this.expiryTimer.dueMs <= dueMs)) return;
+    // Cancels first: this frees a timer, so that `schedule` cannot fail for lack of one.
+    if (this.expiryTimer) this.cancel(this.expiryTimer.timer);
+    this.expiryTimer = undefined;
+    this.expiryTimer = { dueMs, timer: this.schedule(Math.max(0, dueMs - this.context.time), 'expire') };
+  }
+
+  /** Removes a batch of expired and cleared entries, with notifications. */
+  private removeBatch(): void {
+    const { time } = this.context;
+    if (time >= this.pausedUntilMs) {
+      let left = MAX_REMOVED_PER_COMMAND;
+      for (const keys of [this.cleared.keys(), this.expiries.through(this.nowMs)]) {
+        for (const key of getFirst(keys, left)) {
+          this.finishRemoval(key);
+          left -= 1;
+        }
+      }
+      if (left === 0) this.pausedUntilMs = time + REMOVAL_INTERVAL_MS;
+    }
+    const [expired] = this.expiries.through(this.nowMs);
+    if (this.cleared.size > 0 || expired !== undefined) this.ensureTimer(this.pausedUntilMs);
+  }
+
+  /** Notifies of a cleared or expired entry with this key. Must run before a new entry takes its place. */
+  private finishRemoval(key: string): void {
+    if (this.cleared.delete(key)) this.notifyRemoved(key, 'deleted');
+    if (!this.find(key)) this.remove(key, 'expired');
   }
 
   private remove(key: string, reason: RemovalReason): boolean {
     const entry = this.stored.get(key);
     if (!entry) return false;
-    if (entry.life) this.cancel(entry.life.timer);
+    if (entry.expiry) this.expiries.delete(key, entry.expiry.expiresAtMs);
     this.stored.delete(key);
     this.sorted.delete(key);
-    this.disown(entry.owner, key);
-    this.version += 1;
-    this.tell({ kind: 'removed', key, version: this.version, reason });
+    this.removeFromOwner(entry.owner, key);
+    this.notifyRemoved(key, reason);
     return true;
   }
 
-  private tell(change: MapChange): void {
+  private notifyRemoved(key: string, reason: RemovalReason): void {
+    this.version += 1;
+    this.notify({ kind: 'removed', key, version: this.version, reason });
+  }
+
+  private notify(change: MapChange): void {
     this.onChanged(change.key).notify(change);
     for (const prefix of this.prefixes.of(change.key)) this.onPrefixChanged(prefix).notify(change);
   }
@@ -277,17 +371,17 @@ export class ReplicatedMap extends StateMachine {
     this.prefixes.removed(prefix);
   }
 
-  private own(owner: SessionId | undefined, key: string): void {
+  private addToOwner(owner: SessionId | undefined, key: string): void {
     if (owner === undefined) return;
-    const keys = this.owned.get(owner);
-    if (keys) keys.add(key);
-    else this.owned.set(owner, new Set([key]));
+    const keys = this.owned.get(owner) ?? new SortedKeys();
+    keys.add(key);
+    this.owned.set(owner, keys);
   }
 
-  private disown(owner: SessionId | undefined, key: string): void {
+  private removeFromOwner(owner: SessionId | undefined, key: string): void {
     if (owner === undefined) return;
     const keys = this.owned.get(owner);
     keys?.delete(key);
-    if (keys?.size === 0) this.owned.delete(owner);
+    if (keys?.isEmpty) this.owned.delete(owner);
   }
 }

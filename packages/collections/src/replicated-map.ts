@@ -1,25 +1,129 @@
-import type { CallOptions, Cluster, Subscription, Unsubscribe } from 'decoraft/client';
+import type { CallOptions, Cluster, Subscription, SubscriptionStatus, Unsubscribe } from 'decoraft/client';
+import type { PageOptions } from './checks.js';
 import type { Data } from './data.js';
 import { ReplicatedMapClient as Calls } from './generated/replicated-map.client.js';
-import type { KeyPage, MapChange, MapEntry, MapPage, SetOptions } from './map-types.js';
-import type { PageOptions } from './pages.js';
-import { listenWatched, PrefixSubscription, type Watching } from './prefix-subscription.js';
+import type { KeyPage, MapChange, MapEntry, MapPage, SetOptions } from './map-index.js';
 
-/** An entry of a map of such values. */
+/** Starts and ends the watch of a prefix. */
+interface PrefixWatcher {
+  readonly watch: () => Promise<number>;
+  readonly unwatch: (watch: number) => Promise<unknown>;
+}
+
+/**
+ * A subscription to an event that the machine only sends for watched prefixes. Subscribes first and then starts the
+ * watch. So either both belong to the same session, or the subscription has ended with the previous one and reports
+ * it. In the other order, the subscription could outlive its watch and silently receive nothing.
+ */
+class PrefixSubscription<Value> implements Subscription<Value> {
+  readonly #events: Subscription<Value>;
+  readonly #watcher: PrefixWatcher;
+  readonly #watchId: Promise<number>;
+
+  constructor(events: Subscription<Value>, watcher: PrefixWatcher) {
+    this.#events = events;
+    this.#watcher = watcher;
+    this.#watchId = this.#start();
+    // Reported by `ready` and the iterator.
+    this.#watchId.catch(() => undefined);
+  }
+
+  get ready(): Promise<void> {
+    return this.#watchId.then(() => undefined);
+  }
+
+  get status(): SubscriptionStatus {
+    return this.#events.status;
+  }
+
+  statusChanges(options?: { readonly signal?: AbortSignal }): AsyncIterable<SubscriptionStatus> {
+    return this.#events.statusChanges(options);
+  }
+
+  onStatusChanged(listener: (status: SubscriptionStatus) => void): () => void {
+    return this.#events.onStatusChanged(listener);
+  }
+
+  async close(): Promise<void> {
+    await this.#events.close();
+    await this.release();
+  }
+
+  async *[Symbol.asyncIterator](): AsyncIterator<Value> {
+    await this.#watchId;
+    try {
+      yield* this.#events;
+    } finally {
+      await this.release();
+    }
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** Ends the watch only. If that fails, the watch ends with its session, and until then only costs some work. */
+  async release(): Promise<void> {
+    try {
+      await this.#watcher.unwatch(await this.#watchId);
+    } catch {
+      // The session has ended, or will end because the cluster is closed. The watch ends with it.
+    }
+  }
+
+  async #start(): Promise<number> {
+    await this.#events.ready;
+    try {
+      return await this.#watcher.watch();
+    } catch (thrown) {
+      this.#events.close().catch(() => undefined);
+      throw thrown;
+    }
+  }
+}
+
+/** Does the same as {@link PrefixSubscription} for a listener. */
+async function subscribeWatched(
+  subscribed: Promise<Unsubscribe>,
+  watcher: PrefixWatcher,
+): Promise<Unsubscribe> {
+  const stop = await subscribed;
+  let watch: number;
+  try {
+    watch = await watcher.watch();
+  } catch (thrown) {
+    stop().catch(() => undefined);
+    throw thrown;
+  }
+  const end = async (): Promise<void> => {
+    await stop();
+    // If this fails, the watch ends with its session.
+    await watcher.unwatch(watch).catch(() => undefined);
+  };
+  return Object.defineProperties(end, {
+    ended: { get: () => stop.ended },
+    status: { get: () => stop.status },
+    statusChanges: { value: stop.statusChanges.bind(stop) },
+    onStatusChanged: { value: stop.onStatusChanged.bind(stop) },
+    [Symbol.asyncDispose]: { value: end },
+  }) as Unsubscribe;
+}
+
+/** A {@link MapEntry} with a typed value. */
 export type EntryOf<Value> = Omit<MapEntry, 'value'> & { readonly value: Value };
 
-/** A page of a map of such values. */
+/** A {@link MapPage} with typed values. */
 export type PageOf<Value> = Omit<MapPage, 'entries'> & { readonly entries: readonly EntryOf<Value>[] };
 
-/** A change of a map of such values. */
+/** A {@link MapChange} with a typed value. */
 export type ChangeOf<Value> =
   | (Omit<Extract<MapChange, { kind: 'set' }>, 'value'> & { readonly value: Value })
   | Extract<MapChange, { kind: 'removed' }>;
 
 /**
- * Calls machines of the class `ReplicatedMap`: a map from strings to data, in the order of its keys.
+ * Client of a `ReplicatedMap` machine: a map from strings to data, sorted by key.
  *
- * @typeParam Value What the values are. The compiler holds it, and nobody else: see `Data`.
+ * @typeParam Value The type of the values. It is not checked at run time; see `Data`.
  *
  * @example
  * ```ts
@@ -30,31 +134,31 @@ export type ChangeOf<Value> =
  * ```
  */
 export class ReplicatedMapClient<Value = Data> {
-  readonly #place: readonly [cluster: Cluster, name: string, options: CallOptions | undefined];
+  readonly #arguments: readonly [cluster: Cluster, name: string, options: CallOptions | undefined];
   readonly #calls: Calls;
 
   /**
    * @param cluster The cluster to call, from `connect`.
    * @param name The name under which the machine is registered.
-   * @param options For every call made through this object.
+   * @param options Defaults for every call made through this object.
    */
   constructor(cluster: Cluster, name: string, options?: CallOptions) {
-    this.#place = [cluster, name, options];
+    this.#arguments = [cluster, name, options];
     this.#calls = new Calls(cluster, name, options);
   }
 
-  /** The same client with other options for its calls. */
+  /** Returns a client with additional options for its calls. */
   with(options: CallOptions): ReplicatedMapClient<Value> {
-    const [cluster, name, before] = this.#place;
+    const [cluster, name, before] = this.#arguments;
     return new ReplicatedMapClient(cluster, name, { ...before, ...options });
   }
 
-  /** @returns The value; `undefined` where there is none. */
+  /** @returns The value; `undefined` if there is no entry. */
   get(key: string): Promise<Value | undefined> {
     return this.#calls.get(key) as Promise<Value | undefined>;
   }
 
-  /** @returns The value with its version and how long it lives; `undefined` where there is none. */
+  /** @returns The value with its version and expiry; `undefined` if there is no entry. */
   getEntry(key: string): Promise<EntryOf<Value> | undefined> {
     return this.#calls.getEntry(key) as Promise<EntryOf<Value> | undefined>;
   }
@@ -64,16 +168,16 @@ export class ReplicatedMapClient<Value = Data> {
     return this.#calls.has(key);
   }
 
-  /** @returns How many entries there are. */
+  /** @returns The number of entries. */
   size(): Promise<number> {
     return this.#calls.size();
   }
 
   /**
-   * All entries in the order of their keys (by UTF-16 units), fetched a page at a time. An entry that is there all the
-   * while is seen once; one that comes or goes meanwhile may be.
+   * Iterates over all entries, sorted by key (UTF-16 code units), and fetches them page by page. An entry that exists
+   * throughout is seen exactly once. An entry that is added or removed during the iteration may be missed.
    *
-   * @param options Which, and how many at a time.
+   * @param options Which entries, and how many per page.
    */
   async *entries(options: PageOptions = {}): AsyncGenerator<EntryOf<Value>, void> {
     let after: PageOptions = {};
@@ -85,7 +189,7 @@ export class ReplicatedMapClient<Value = Data> {
     }
   }
 
-  /** The keys alone: see {@link entries}. */
+  /** Like {@link entries}, but only the keys. */
   async *keys(options: PageOptions = {}): AsyncGenerator<string, void> {
     let after: PageOptions = {};
     for (;;) {
@@ -96,12 +200,12 @@ export class ReplicatedMapClient<Value = Data> {
     }
   }
 
-  /** @returns One page of {@link entries}, and where the next one begins. */
+  /** @returns One page of {@link entries}, and where the next one starts. */
   entriesPage(options: PageOptions = {}): Promise<PageOf<Value>> {
     return this.#calls.entriesPage(options) as Promise<PageOf<Value>>;
   }
 
-  /** @returns One page of {@link keys}, and where the next one begins. */
+  /** @returns One page of {@link keys}, and where the next one starts. */
   keysPage(options: PageOptions = {}): Promise<KeyPage> {
     return this.#calls.keysPage(options);
   }
@@ -109,17 +213,17 @@ export class ReplicatedMapClient<Value = Data> {
   /**
    * Sets an entry.
    *
-   * @param options How long it lives; until it is deleted by default.
-   * @returns What was there before; `undefined` where nothing was.
+   * @param options How long the entry lives; until it is deleted by default.
+   * @returns The previous value; `undefined` if there was no entry.
    */
   set(key: string, value: Value, options: SetOptions = {}): Promise<Value | undefined> {
     return this.#calls.set(key, value as Data, options) as Promise<Value | undefined>;
   }
 
   /**
-   * Sets an entry if its value equals, as data, what is expected.
+   * Sets an entry if its current value equals `expected`, compared by structure.
    *
-   * @param expected `undefined`: that there is no entry.
+   * @param expected `undefined` to require that there is no entry.
    * @returns Whether it was set.
    */
   compareAndSet(
@@ -132,10 +236,10 @@ export class ReplicatedMapClient<Value = Data> {
   }
 
   /**
-   * Sets an entry if nobody has set or removed it since `version`.
+   * Sets an entry if its version is still `version`.
    *
-   * @param version As {@link getEntry} or an event gave it; 0: that there is no entry.
-   * @returns The version that it has now; `undefined` where it was not set.
+   * @param version From {@link getEntry} or an event; 0 to require that there is no entry.
+   * @returns The new version; `undefined` if the entry was not set.
    */
   setIfVersion(
     key: string,
@@ -146,32 +250,33 @@ export class ReplicatedMapClient<Value = Data> {
     return this.#calls.setIfVersion(key, version, value as Data, options);
   }
 
-  /** @returns What was there; `undefined` where nothing was. */
+  /** @returns The deleted value; `undefined` if there was no entry. */
   delete(key: string): Promise<Value | undefined> {
     return this.#calls.delete(key) as Promise<Value | undefined>;
   }
 
-  /** Removes an entry if nobody has set it since `version`. @returns Whether it was removed. */
+  /** Removes an entry if its version is still `version`. @returns Whether it was removed. */
   deleteIfVersion(key: string, version: number): Promise<boolean> {
     return this.#calls.deleteIfVersion(key, version);
   }
 
   /**
-   * Has an entry live as long again as when it was set; that is no change of the entry, and nobody is notified.
+   * Restarts the time to live of an entry. This does not count as a change, and sends no notification.
    *
-   * @param ttlMs Milliseconds, above 0, from now on instead, which an entry without an end then has as well.
-   * @returns Whether there is such an entry, and it has an end.
+   * @param ttlMs New time to live in milliseconds, above 0. Also gives an expiry to an entry without one. By default,
+   *   the time to live of the last `set`.
+   * @returns Whether the entry exists and has an expiry.
    */
   touch(key: string, ttlMs?: number): Promise<boolean> {
     return ttlMs === undefined ? this.#calls.touch(key) : this.#calls.touch(key, ttlMs);
   }
 
-  /** Removes all entries, and notifies of each. @returns How many there were. */
+  /** Removes all entries, with a notification for each. @returns The number of removed entries. */
   clear(): Promise<number> {
     return this.#calls.clear();
   }
 
-  /** The entry of a key was set or removed. */
+  /** Notifies when the entry of this key is set or removed. */
   onChanged(key: string): Subscription<ChangeOf<Value>>;
   onChanged(key: string, listener: (change: ChangeOf<Value>) => void): Promise<Unsubscribe>;
   onChanged(
@@ -183,11 +288,11 @@ export class ReplicatedMapClient<Value = Data> {
   }
 
   /**
-   * An entry whose key begins with `prefix` was set or removed: every such change behind the subscription, once and in
-   * order, as with any event. It costs one more command at the beginning, and one at the end.
+   * Notifies when an entry with this key prefix is set or removed: every change after the subscription, once and in
+   * order. Takes one additional command to subscribe and one to unsubscribe.
    *
-   * @param prefix At most 1,024 characters; empty: every entry. A map holds at most 10,000 such subscriptions; one more is
-   * `CommandRejected`, with `data.code` `Overloaded`.
+   * @param prefix At most 1,024 characters; empty for all entries. A map allows 10,000 such subscriptions; further
+   *   ones fail with `CommandRejected` and `data.code` `Overloaded`.
    */
   onPrefixChanged(prefix: string): Subscription<ChangeOf<Value>>;
   onPrefixChanged(prefix: string, listener: (change: ChangeOf<Value>) => void): Promise<Unsubscribe>;
@@ -195,15 +300,15 @@ export class ReplicatedMapClient<Value = Data> {
     prefix: string,
     listener?: (change: ChangeOf<Value>) => void,
   ): Subscription<ChangeOf<Value>> | Promise<Unsubscribe> {
-    const watching: Watching = {
+    const watcher: PrefixWatcher = {
       watch: () => this.#calls.watch(prefix),
       unwatch: (watch) => this.#calls.unwatch(watch),
     };
     if (listener) {
       const subscribed = this.#calls.onPrefixChanged(prefix, listener as (change: MapChange) => void);
-      return listenWatched(subscribed, watching);
+      return subscribeWatched(subscribed, watcher);
     }
     const events = this.#calls.onPrefixChanged(prefix) as Subscription<ChangeOf<Value>>;
-    return new PrefixSubscription(events, watching);
+    return new PrefixSubscription(events, watcher);
   }
 }

@@ -1,95 +1,140 @@
 import { canonicalKey, cmd, DecoraftError, derived, event, qry, StateMachine, sub } from 'decoraft';
+import { getPageKeys, getPageLimit, takePage } from './checks.js';
 import type { Data } from './data.js';
-import { keysOfPage, limitOf } from './pages.js';
-import { SortedKeys } from './sorted-keys.js';
+import { SortedKeys } from './map-index.js';
+import { getFirst, REMOVAL_INTERVAL_MS, MAX_REMOVED_PER_COMMAND } from './removal.js';
 
-/** How much of a set is asked for at once. */
+/** Selects a page of values. */
 export interface ValuePageOptions {
-  /** Only values behind this place: `next` of the page before. From the first by default. */
-  readonly after?: string;
-  /** At most so many, 1 to 1,000; 100 by default. Where values are large, fewer: a page is one answer. */
+  /**
+   * Only values after this one, in the order of the set: the last value of the previous page. All values by default.
+   */
+  readonly after?: Data;
+  /** Maximum number of values per page, 1 to 1,000; 100 by default. Pages of large values have fewer. */
   readonly limit?: number;
 }
 
-/** Some values of a set. */
+/** A page of a set's values. */
 export interface ValuePage {
   readonly values: readonly Data[];
-  /** The `after` of the next page, which means nothing else; absent on the last. */
-  readonly next?: string;
+  /** Whether there is a next page. Its `after` is the last value of this one. */
+  readonly hasMore: boolean;
 }
 
-/** How many a set holds. */
-const MOST_VALUES = 1_000_000;
+/** Maximum number of values in a set. */
+const MAX_VALUES = 1_000_000;
 
 /**
- * A set of any data: two values that are equal as data are one, whatever the order of their keys.
+ * A set of any data. Values are compared by structure, regardless of the order of their keys.
  *
- * Called by `ReplicatedSetClient`. At most 1,000,000 values; one more is refused with `CommandRejected` and `data.code`
- * `Overloaded`. Each value is kept twice, as it is and as the bytes that it is compared by, so this is for small ones.
+ * Use it through `ReplicatedSetClient`. Holds at most 1,000,000 values; further ones fail with `CommandRejected` and
+ * `data.code` `Overloaded`. Each value is stored twice, as data and as its comparison key, so the set is best for
+ * small values.
  */
 export class ReplicatedSet extends StateMachine {
-  /** By what they are compared by. */
-  private readonly byKey = new Map<string, Data>();
+  /** Every command checks its conditions before its first change. */
+  static override readonly transactional: boolean = false;
+
+  /** Values by their canonical key. */
+  private byKey = new Map<string, Data>();
+  /** Values removed by `clear` whose notifications are still pending. */
+  private cleared = new Map<string, Data>();
 
   @derived private readonly sorted = new SortedKeys();
 
-  /** A value that was not in it is now. */
+  /** Notifies of every added value. */
   @sub onAdded = event<() => Data>();
-  /** A value that was in it is no more. */
+  /** Notifies of every removed value. */
   @sub onRemoved = event<() => Data>();
 
   override restored(): void {
     this.sorted.reset(this.byKey.keys());
   }
 
-  /** @returns Whether it is in the set. */
+  /** @returns Whether the set contains the value. */
   @qry has(value: Data): boolean {
     return this.byKey.has(canonicalKey(value));
   }
 
-  /** @returns How many there are. */
+  /** @returns The number of values. */
   @qry size(): number {
     return this.byKey.size;
   }
 
   /**
-   * @returns Values a page at a time, in an order of their own that is always the same. Over several pages, a value that is
-   * there all the while is seen once; one that comes or goes meanwhile may be.
+   * Returns a page of values in a fixed order. Across several pages, a value that exists throughout is seen exactly
+   * once. A value that is added or removed meanwhile may be missed.
    */
   @qry valuesPage(options: ValuePageOptions = {}): ValuePage {
-    const found = keysOfPage(this.sorted, options);
-    const keys = found.slice(0, limitOf(options));
+    const { after, ...others } = options;
+    const found = getPageKeys(
+      this.sorted,
+      after === undefined ? others : { ...others, after: canonicalKey(after) },
+    );
+    const keys = takePage(found.slice(0, getPageLimit(options)), (key) => this.byKey.get(key) ?? null);
     const values = keys.flatMap((key) => {
       const value = this.byKey.get(key);
       return value === undefined ? [] : [value];
     });
-    const next = keys.at(-1);
-    return found.length > keys.length && next !== undefined ? { values, next } : { values };
+    return { values, hasMore: found.length > keys.length };
   }
 
-  /** @returns Whether it was not there. */
+  /** @returns Whether the value was added; `false` if it was present. */
   @cmd add(value: Data): boolean {
     const key = canonicalKey(value);
     if (this.byKey.has(key)) return false;
-    if (this.byKey.size >= MOST_VALUES) {
-      throw new DecoraftError('Overloaded', `the set holds ${MOST_VALUES} values already`);
+    if (this.byKey.size >= MAX_VALUES) {
+      throw new DecoraftError('Overloaded', `the set is full (${MAX_VALUES} values)`);
     }
+    this.notifyCleared(key);
     this.byKey.set(key, value);
     this.sorted.add(key);
     this.onAdded().notify(value);
     return true;
   }
 
-  /** @returns Whether it was there. */
+  /** @returns Whether the value was present. */
   @cmd delete(value: Data): boolean {
     return this.remove(canonicalKey(value));
   }
 
-  /** Removes all, and notifies of each. @returns How many there were. */
+  /**
+   * Removes all values, with a notification for each. The notifications of thousands of values take some seconds.
+   * @returns The number of removed values.
+   */
   @cmd clear(): number {
-    const keys = [...this.sorted.from('')];
-    for (const key of keys) this.remove(key);
-    return keys.length;
+    const { size } = this.byKey;
+    // Schedules before any change, because that throws if the group has too many timers. If notifications are
+    // pending, their timer is already set.
+    const isPending = this.cleared.size > 0;
+    if (!isPending && size > MAX_REMOVED_PER_COMMAND) this.schedule(REMOVAL_INTERVAL_MS, 'finishClear');
+    if (isPending) for (const [key, value] of this.byKey) this.cleared.set(key, value);
+    else this.cleared = this.byKey;
+    this.byKey = new Map();
+    this.sorted.reset([]);
+    if (!isPending) this.notifyBatch();
+    return size;
+  }
+
+  /** Called by a timer: sends more notifications of cleared values. */
+  @cmd finishClear(): void {
+    if (this.context.session !== undefined) {
+      throw new DecoraftError('InvalidArgument', 'only the timer of the set may call finishClear');
+    }
+    this.notifyBatch();
+    if (this.cleared.size > 0) this.schedule(REMOVAL_INTERVAL_MS, 'finishClear');
+  }
+
+  private notifyBatch(): void {
+    for (const key of getFirst(this.cleared.keys(), MAX_REMOVED_PER_COMMAND)) this.notifyCleared(key);
+  }
+
+  /** Notifies of a cleared value. Must run before an equal value is added again. */
+  private notifyCleared(key: string): void {
+    const value = this.cleared.get(key);
+    if (value === undefined) return;
+    this.cleared.delete(key);
+    this.onRemoved().notify(value);
   }
 
   private remove(key: string): boolean {

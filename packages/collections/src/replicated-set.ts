@@ -3,88 +3,88 @@ import type { Data } from './data.js';
 import { ReplicatedSetClient as Calls } from './generated/replicated-set.client.js';
 import type { ValuePage, ValuePageOptions } from './replicated-set.machine.js';
 
-/** A page of a set of such values. */
+/** A {@link ValuePage} with typed values. */
 export type ValuesOf<Value> = Omit<ValuePage, 'values'> & { readonly values: readonly Value[] };
 
 /**
- * Calls machines of the class `ReplicatedSet`: a set of any data, compared as data.
+ * Client of a `ReplicatedSet` machine: a set of any data, compared by structure.
  *
- * @typeParam Value What the values are. The compiler holds it, and nobody else: see `Data`.
+ * @typeParam Value The type of the values. It is not checked at run time; see `Data`.
  *
  * @example
  * ```ts
  * const tags = new ReplicatedSetClient<string>(cluster, 'tags');
- * if (await tags.add('new')) console.log('nobody had it');
+ * if (await tags.add('new')) console.log('added');
  * for await (const tag of tags.values()) console.log(tag);
  * ```
  */
 export class ReplicatedSetClient<Value = Data> {
-  readonly #place: readonly [cluster: Cluster, name: string, options: CallOptions | undefined];
+  readonly #arguments: readonly [cluster: Cluster, name: string, options: CallOptions | undefined];
   readonly #calls: Calls;
 
   /**
    * @param cluster The cluster to call, from `connect`.
    * @param name The name under which the machine is registered.
-   * @param options For every call made through this object.
+   * @param options Defaults for every call made through this object.
    */
   constructor(cluster: Cluster, name: string, options?: CallOptions) {
-    this.#place = [cluster, name, options];
+    this.#arguments = [cluster, name, options];
     this.#calls = new Calls(cluster, name, options);
   }
 
-  /** The same client with other options for its calls. */
+  /** Returns a client with additional options for its calls. */
   with(options: CallOptions): ReplicatedSetClient<Value> {
-    const [cluster, name, before] = this.#place;
+    const [cluster, name, before] = this.#arguments;
     return new ReplicatedSetClient(cluster, name, { ...before, ...options });
   }
 
-  /** @returns Whether it is in the set. */
+  /** @returns Whether the set contains the value. */
   has(value: Value): Promise<boolean> {
     return this.#calls.has(value as Data);
   }
 
-  /** @returns How many there are. */
+  /** @returns The number of values. */
   size(): Promise<number> {
     return this.#calls.size();
   }
 
   /**
-   * All values, in an order of their own that is always the same, fetched a page at a time. A value that is there all the
-   * while is seen once; one that comes or goes meanwhile may be.
+   * Iterates over all values in a fixed order, and fetches them page by page. A value that exists throughout is seen
+   * exactly once. A value that is added or removed during the iteration may be missed.
    *
-   * @param options How many at a time.
+   * @param options How many values per page.
    */
   async *values(options: ValuePageOptions = {}): AsyncGenerator<Value, void> {
     let after: ValuePageOptions = {};
     for (;;) {
-      const { next, values } = await this.valuesPage({ ...options, ...after });
+      const { hasMore, values } = await this.valuesPage({ ...options, ...after });
       yield* values;
-      if (next === undefined) return;
-      after = { after: next };
+      if (!hasMore) return;
+      after = { after: values.at(-1) as Data };
     }
   }
 
-  /** @returns One page of {@link values}, and where the next one begins. */
+  /** @returns One page of {@link values}, and whether there are more. */
   valuesPage(options: ValuePageOptions = {}): Promise<ValuesOf<Value>> {
     return this.#calls.valuesPage(options) as Promise<ValuesOf<Value>>;
   }
 
-  /** @returns Whether it was not there. */
+  /** @returns Whether the value was added; `false` if it was present. */
   add(value: Value): Promise<boolean> {
     return this.#calls.add(value as Data);
   }
 
-  /** @returns Whether it was there. */
+  /** @returns Whether the value was present. */
   delete(value: Value): Promise<boolean> {
     return this.#calls.delete(value as Data);
   }
 
-  /** Removes all, and notifies of each. @returns How many there were. */
+  /** Removes all values, with a notification for each. @returns The number of removed values. */
   clear(): Promise<number> {
     return this.#calls.clear();
   }
 
-  /** A value that was not in it is now. */
+  /** Notifies of every added value. */
   onAdded(): Subscription<Value>;
   onAdded(listener: (value: Value) => void): Promise<Unsubscribe>;
   onAdded(listener?: (value: Value) => void): Subscription<Value> | Promise<Unsubscribe> {
@@ -92,7 +92,7 @@ export class ReplicatedSetClient<Value = Data> {
     return this.#calls.onAdded() as Subscription<Value>;
   }
 
-  /** A value that was in it is no more. */
+  /** Notifies of every removed value. */
   onRemoved(): Subscription<Value>;
   onRemoved(listener: (value: Value) => void): Promise<Unsubscribe>;
   onRemoved(listener?: (value: Value) => void): Subscription<Value> | Promise<Unsubscribe> {

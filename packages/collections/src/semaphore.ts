@@ -1,51 +1,58 @@
 import type { CallOptions, Cluster } from 'decoraft/client';
 import { SemaphoresClient } from './generated/semaphores.client.js';
-import { Hold } from './hold.js';
-import { fulfil, isTaken, type WaitOptions } from './patience.js';
-import { unwrapped } from './persistence.js';
-import type { PermitAnswer, PermitGrant, SemaphoreState } from './semaphores.machine.js';
-import { type Visits, visitsOf } from './visit.js';
+import type { PermitResponse, PermitGrant, SemaphoreState } from './semaphores.machine.js';
+import {
+  createNotFreeError,
+  getWaiterSessions,
+  HeldResource,
+  requestAndWait,
+  unwrapRejection,
+  type WaiterSessions,
+  type WaitOptions,
+} from './waiting.js';
 
-/** Permits that this client has. */
+/** Permits held by this client. */
 export interface HeldPermits {
   readonly name: string;
-  /** How many. */
+  /** Number of permits. */
   readonly permits: number;
-  /** The fencing token: greater than that of every grant of this machine before. */
+  /** The fencing token, greater than all earlier ones of this machine. */
   readonly token: number;
-  /** Aborted when the permits were lost because the client's session has ended, when this client hears of it. */
+  /**
+   * Aborts when the permits are lost because the client's session ended. A disconnected client learns of the loss
+   * late.
+   */
   readonly signal: AbortSignal;
   /**
-   * Gives all of them back. May be called again; of no effect when they were lost.
+   * Releases all permits. Can be called again; has no effect if they were lost.
    *
-   * @returns Whether it was held until then: `false` when it was lost before.
-   * @throws DecoraftError `Indeterminate` or `Unavailable` when the cluster has not answered in time: releasing goes on
-   *   in the background then.
+   * @returns Whether the permits were still held; `false` if they were lost before.
+   * @throws DecoraftError `Indeterminate` or `Unavailable` if the cluster did not respond in time. The release is
+   *   then retried in the background.
    */
   release(): Promise<boolean>;
-  /** Releases at the end of the block. */
+  /** Releases the permits at the end of the block. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** Options of a {@link Semaphore}: those of its calls, and what it is. */
+/** Options of a {@link Semaphore} and its calls. */
 export interface SemaphoreOptions extends CallOptions {
   /**
-   * How many permits it has, if nobody has asked for it before: a whole number of 1 or more. What it has by then stays;
-   * see `setPermits`.
+   * Number of permits when the semaphore is first used, 1 or more. Ignored for an existing semaphore; see
+   * `setPermits`.
    */
   readonly permits: number;
 }
 
-/** How many permits, and how long to wait for them. */
+/** How many permits to acquire, and how long to wait for them. */
 export interface AcquireOptions extends WaitOptions {
-  /** How many, all of them together; 1 by default. */
+  /** Number of permits, acquired together; 1 by default. */
   readonly permits?: number;
 }
 
 /**
- * So many permits among all clients of a cluster, given in the order in which they were asked for. Nodes need
- * `machines: { semaphores: new Semaphores() }`. Permits are held by the client's session, and are free again when that
- * ends.
+ * A distributed semaphore. Permits are granted in order of arrival. They belong to the client's session and are
+ * released when it ends. Nodes need `machines: { semaphores: new Semaphores() }`.
  *
  * @example
  * ```ts
@@ -57,89 +64,95 @@ export class Semaphore {
   readonly name: string;
   readonly #initialPermits: number;
   readonly #semaphores: SemaphoresClient;
-  readonly #visits: Visits<PermitGrant>;
+  readonly #sessions: WaiterSessions<PermitGrant>;
 
   /**
    * @param cluster From `connect`.
    * @param machine The name under which `Semaphores` is registered on the nodes.
-   * @param name Of the semaphore: any text.
-   * @param options How many permits it begins with, and options for every call.
+   * @param name Name of the semaphore, any string.
+   * @param options The initial number of permits, and defaults for every call.
    */
   constructor(cluster: Cluster, machine: string, name: string, { permits, ...options }: SemaphoreOptions) {
     this.name = name;
     this.#initialPermits = permits;
     this.#semaphores = new SemaphoresClient(cluster, machine, options);
-    this.#visits = visitsOf(cluster, `semaphores ${machine}`, () => {
+    this.#sessions = getWaiterSessions(cluster, `semaphores ${machine}`, () => {
       const semaphores = new SemaphoresClient(cluster, machine);
       return {
-        attend: () => semaphores.attend(),
-        depart: (visitor) => semaphores.depart(visitor),
-        listen: (visitor, listener) => semaphores.onGranted(visitor, listener),
+        register: () => semaphores.register(),
+        unregister: (waiter) => semaphores.unregister(waiter),
+        listen: (waiter, listener) => semaphores.onGranted(waiter, listener),
       };
     });
   }
 
   /**
-   * Waits until there are as many permits, and has them then.
+   * Waits for permits and acquires them.
    *
-   * @throws DecoraftError `DeadlineExceeded` when `waitMs` was over first; `InvalidArgument` for more permits than there
-   *   are at all; `Overloaded` when 10,000 wait for it already; `SessionExpired` when the client's session ended while it
-   *   waited. Whatever it rejects with, no permit is held, nor waited for.
+   * @throws DecoraftError `DeadlineExceeded` after `waitMs`; `InvalidArgument` for more permits than the semaphore
+   *   has; `Overloaded` if 10,000 requests wait already; `SessionExpired` if the client's session ended while
+   *   waiting. After an error, no permits are held or waited for.
    */
   async acquire(options: AcquireOptions = {}): Promise<HeldPermits> {
     const held = await this.#acquire(options);
     if (held) return held;
-    throw isTaken(`semaphore ${this.name}`);
+    throw createNotFreeError(`semaphore ${this.name}`);
   }
 
-  /** Has the permits at once, or none: `undefined` where there are too few, or others wait for them. */
+  /**
+   * Acquires permits if they are free and no other request is waiting. Does not wait.
+   *
+   * @returns `undefined` if the permits are not available.
+   */
   tryAcquire(options: Omit<AcquireOptions, 'waitMs'> = {}): Promise<HeldPermits | undefined> {
     return this.#acquire({ ...options, waitMs: 0 });
   }
 
   /**
-   * Says how many permits there are from now on. Nobody loses any: where there are fewer than are held, nobody comes in
-   * until enough were given back.
+   * Changes the number of permits. Clients keep the permits they hold. If they hold more than the new number, nothing
+   * is granted until enough are released.
    *
-   * @param permits A whole number of 0 or more.
-   * @throws DecoraftError `InvalidArgument`, and as a command does.
+   * @param permits An integer of 0 or more.
+   * @throws DecoraftError `InvalidArgument`, and the errors of commands.
    */
   async setPermits(permits: number): Promise<void> {
     await this.#semaphores.setPermits(this.name, permits).catch((thrown: unknown) => {
-      throw unwrapped(thrown);
+      throw unwrapRejection(thrown);
     });
   }
 
-  /** How the semaphore stands, as a query sees it; `undefined` when nobody has asked for it yet. */
+  /** Returns the state of the semaphore; `undefined` if it was never used. */
   state(): Promise<SemaphoreState | undefined> {
-    return this.#semaphores.look(this.name);
+    return this.#semaphores.inspect(this.name);
   }
 
   async #acquire({ permits = 1, ...options }: AcquireOptions): Promise<HeldPermits | undefined> {
     const semaphores = this.#semaphores;
-    const isPatient = options.waitMs !== 0;
+    const shouldWait = options.waitMs !== 0;
     const initialPermits = this.#initialPermits;
-    const { answer, request, visit } = await fulfil<PermitGrant, PermitAnswer>(
-      this.#visits,
+    const { response, requestId, session } = await requestAndWait<PermitGrant, PermitResponse>(
+      this.#sessions,
       {
-        what: `semaphore ${this.name}`,
-        ask: ({ id: visitor }, number, call) =>
+        resource: `semaphore ${this.name}`,
+        send: ({ id: waiter }, newId, call) =>
           semaphores
             .with(call)
-            .acquire(this.name, { visitor, request: number, permits, isPatient, initialPermits }),
-        takeBack: ({ id }, number) => semaphores.release(id, number),
+            .acquire(this.name, { waiter, requestId: newId, permits, shouldWait, initialPermits }),
+        withdraw: ({ id }, newId) => semaphores.release(id, newId),
       },
       options,
     );
-    if (!('token' in answer)) return undefined;
-    const hold = new Hold(this.#visits.cluster, visit, () => semaphores.release(visit.id, request));
+    if (!('token' in response)) return undefined;
+    const held = new HeldResource(this.#sessions.cluster, session, () =>
+      semaphores.release(session.id, requestId),
+    );
     return {
       name: this.name,
       permits,
-      token: answer.token,
-      signal: hold.signal,
-      release: () => hold.release(),
-      [Symbol.asyncDispose]: async () => void (await hold.release()),
+      token: response.token,
+      signal: held.signal,
+      release: () => held.release(),
+      [Symbol.asyncDispose]: async () => void (await held.release()),
     };
   }
 }

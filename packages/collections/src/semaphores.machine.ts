@@ -1,157 +1,164 @@
 import { cmd, DecoraftError, event, qry, StateMachine, sub } from 'decoraft';
-import { checkWhole } from './check-number.js';
+import { checkInteger } from './checks.js';
 import {
-  admit,
-  holderOf,
-  isDeserted,
+  addClaim,
+  addWaiter,
+  createPermitQueues,
+  findHolder,
+  findWaiter,
+  getSessionEndedResult,
+  getPermitQueue,
+  getWaitersOfSession,
+  grantPermits,
   isFree,
-  join,
-  lineOf,
-  newTurnstile,
-  takeOut,
-  takeOutAll,
-} from './turnstile.js';
-import { knownVisitor, receive, visitorsOf } from './visitors.js';
+  isUnusedQueue,
+  removeClaim,
+  removeClaims,
+} from './wait-line.js';
 
-/** Somebody who waited has permits now. */
+/** A waiting request got its permits. */
 export interface PermitGrant {
-  /** The number that the visitor gave its question. */
-  readonly request: number;
-  /** The fencing token. */
+  /** ID of the granted request. */
+  readonly requestId: number;
   readonly token: number;
 }
 
-/** What becomes of the wish to have permits. `unknown-visitor`: the session of that visitor has ended; attend again. */
-export type PermitAnswer =
+/** Response to `acquire`. `unknown-waiter`: the waiter's session has ended; register again. */
+export type PermitResponse =
   | { readonly kind: 'granted'; readonly token: number }
   | { readonly kind: 'waiting' }
   | { readonly kind: 'busy' }
-  | { readonly kind: 'unknown-visitor' };
+  | { readonly kind: 'unknown-waiter' };
 
-/** What is asked of a semaphore. */
+/** A request for permits. */
 export interface PermitRequest {
-  readonly visitor: number;
-  /** A number that this visitor uses for one question only. */
-  readonly request: number;
-  /** How many permits are wanted together, 1 or more. */
+  readonly waiter: number;
+  /** Unique among the requests of this waiter. */
+  readonly requestId: number;
+  /** Number of permits, 1 or more. */
   readonly permits: number;
-  /** Whether to wait in the line when there are too few. */
-  readonly isPatient: boolean;
-  /** How many permits the semaphore has, if nobody has asked for it before. */
+  /** Whether to wait if too few permits are free. */
+  readonly shouldWait: boolean;
+  /** Number of permits if the semaphore is new. */
   readonly initialPermits: number;
 }
 
-/** A semaphore, as a query sees it. */
+/** The state of a semaphore. */
 export interface SemaphoreState {
-  /** How many there are. */
+  /** Total number of permits. */
   readonly permits: number;
-  /** How many of them are held. More than there are only where these were lowered meanwhile. */
+  /** Permits held. Exceeds `permits` only after `permits` was lowered. */
   readonly used: number;
-  /** How many clients wait. */
+  /** Number of waiting requests. */
   readonly waiting: number;
 }
 
 /**
- * Any number of semaphores, each under a name of its own and with so many permits. Permits are given in the order in which
- * they were asked for: who asks for many keeps those behind it waiting, so that nobody waits for ever. They are held by the
- * client's session, and free again when that ends.
+ * Any number of named semaphores. Permits are granted in order of arrival: later requests wait until the first one
+ * can be granted, so that large requests are not starved. Permits belong to the client's session and are released
+ * when it ends.
  *
- * On the nodes: `machines: { semaphores: new Semaphores() }`. In a client:
- * `new Semaphore(cluster, 'semaphores', 'downloads', { permits: 3 })`.
+ * On the nodes: `machines: { semaphores: new Semaphores() }`. In a client: `new Semaphore(cluster, 'semaphores',
+ * 'downloads', { permits: 3 })`.
  */
 export class Semaphores extends StateMachine {
-  private readonly turnstile = newTurnstile();
+  /** Every command checks its conditions before its first change. */
+  static override readonly transactional: boolean = false;
 
-  /** Somebody who waited has permits now: told to this visitor only. */
-  @sub onGranted = event<(visitor: number) => PermitGrant>();
+  private readonly queues = createPermitQueues();
 
-  /** Gives the number under which this client may wait for permits, and hold them, as long as its session lasts. */
-  @cmd attend(): number {
-    return receive(this.turnstile.visitors, this.context.session);
+  /** Notifies a waiter that one of its waiting requests got its permits. */
+  @sub onGranted = event<(waiter: number) => PermitGrant>();
+
+  /** Registers the client's session as a waiter, until the session ends. @returns The waiter's ID. */
+  @cmd register(): number {
+    return addWaiter(this.queues.waiters, this.context.session);
   }
 
   /**
-   * Asks for permits.
+   * Requests permits.
    *
-   * @throws DecoraftError `InvalidArgument` for numbers that are not whole or below 1, and for more permits than the
-   *   semaphore has; `Overloaded` when 10,000 wait for it already.
+   * @throws DecoraftError `InvalidArgument` if a number is not an integer of at least 1, or for more permits than the
+   *   semaphore has; `Overloaded` if 10,000 requests wait already.
    */
-  @cmd acquire(name: string, wish: PermitRequest): PermitAnswer {
-    const { context, turnstile } = this;
-    const { initialPermits, isPatient, permits, request, visitor } = wish;
-    checkWhole('permits', permits, 1);
-    checkWhole('initialPermits', initialPermits, 1);
-    const known = knownVisitor(turnstile.visitors, visitor, context.session);
-    if (!known) return { kind: 'unknown-visitor' };
-    const line = lineOf(turnstile, name, initialPermits);
-    if (permits > line.permits) {
-      const words = `semaphore ${name} has ${line.permits} permits, never ${permits}`;
-      throw new DecoraftError('InvalidArgument', words);
+  @cmd acquire(name: string, request: PermitRequest): PermitResponse {
+    const { context, queues } = this;
+    const { initialPermits, shouldWait, permits, requestId, waiter } = request;
+    checkInteger('permits', permits, 1);
+    checkInteger('initialPermits', initialPermits, 1);
+    const known = findWaiter(queues.waiters, waiter, context.session);
+    if (!known) return { kind: 'unknown-waiter' };
+    const queue = getPermitQueue(queues, name, initialPermits);
+    if (permits > queue.permits) {
+      const message = `semaphore ${name} has ${queue.permits} permits, cannot grant ${permits}`;
+      throw new DecoraftError('InvalidArgument', message);
     }
-    if (!isPatient && !isFree(line, permits)) return { kind: 'busy' };
-    const claim = { visitor, request, permits };
-    join(turnstile, name, line, known, claim);
-    admit(turnstile, line, context);
-    const holder = holderOf(line, claim);
+    if (!shouldWait && !isFree(queue, permits)) return { kind: 'busy' };
+    const claim = { waiter, requestId, permits };
+    addClaim(queues, name, queue, known, claim);
+    grantPermits(queues, queue, context);
+    const holder = findHolder(queue, claim);
     return holder ? { kind: 'granted', token: holder.token } : { kind: 'waiting' };
   }
 
-  /** Gives permits back, or waits for them no longer. @returns Whether they were held or waited for. */
-  @cmd release(visitor: number, request: number): boolean {
-    if (!knownVisitor(this.turnstile.visitors, visitor, this.context.session)) return false;
-    const name = takeOut(this.turnstile, visitor, request);
+  /** Releases permits, or withdraws a waiting request. @returns Whether the request was known. */
+  @cmd release(waiter: number, requestId: number): boolean {
+    if (!findWaiter(this.queues.waiters, waiter, this.context.session)) return false;
+    const name = removeClaim(this.queues, waiter, requestId);
     if (name === undefined) return false;
-    this.passOn(name);
+    this.grantNext(name);
     return true;
   }
 
-  /** Gives back all that this visitor has, and waits for. Its number is unknown from then on. */
-  @cmd depart(visitor: number): void {
-    if (knownVisitor(this.turnstile.visitors, visitor, this.context.session)) this.dismiss([visitor]);
+  /** Releases all permits of this waiter, withdraws its requests and removes it. */
+  @cmd unregister(waiter: number): void {
+    if (findWaiter(this.queues.waiters, waiter, this.context.session)) this.releaseAll([waiter]);
   }
 
   /**
-   * Says how many permits there are from now on. Nobody loses any: where there are fewer than are held, nobody comes in
-   * until enough were given back; who waits for more than there are waits until there are as many again.
+   * Changes the number of permits. Clients keep the permits they hold. If they hold more than the new number, nothing
+   * is granted until enough are released. Requests for more permits than there are wait until the number is raised.
    *
-   * @param permits A whole number of 0 or more; with 0, nobody comes in.
+   * @param permits An integer of 0 or more. With 0, nothing is granted.
    * @throws DecoraftError `InvalidArgument`
    */
   @cmd setPermits(name: string, permits: number): void {
-    checkWhole('permits', permits);
-    const line = lineOf(this.turnstile, name, permits);
-    line.permits = permits;
-    this.turnstile.lines.set(name, line);
-    this.passOn(name);
+    checkInteger('permits', permits);
+    const queue = getPermitQueue(this.queues, name, permits);
+    queue.permits = permits;
+    this.queues.byName.set(name, queue);
+    this.grantNext(name);
   }
 
-  /** Forgets a semaphore, and how many permits it has. @returns `false` where somebody holds or waits for its permits. */
+  /** Deletes a semaphore and its number of permits. @returns `false` if its permits are held or waited for. */
   @cmd remove(name: string): boolean {
-    const line = this.turnstile.lines.get(name);
-    if (line && !isDeserted(line)) return false;
-    this.turnstile.lines.delete(name);
+    const queue = this.queues.byName.get(name);
+    if (queue && !isUnusedQueue(queue)) return false;
+    this.queues.byName.delete(name);
     return true;
   }
 
-  /** How a semaphore stands; `undefined` when nobody has asked for it yet. */
-  @qry look(name: string): SemaphoreState | undefined {
-    const line = this.turnstile.lines.get(name);
-    return line && { permits: line.permits, used: line.used, waiting: line.waiting.size };
+  /** Returns the state of a semaphore; `undefined` if it was never used. */
+  @qry inspect(name: string): SemaphoreState | undefined {
+    const queue = this.queues.byName.get(name);
+    return queue && { permits: queue.permits, used: queue.used, waiting: queue.waiting.size };
   }
 
-  override sessionEnded(session: number): void {
-    this.dismiss(visitorsOf(this.turnstile.visitors, session));
+  override sessionEnded(session: number, limit: number): 'more' | undefined {
+    const { waiters } = this.queues;
+    this.releaseAll(getWaitersOfSession(waiters, session), limit);
+    return getSessionEndedResult(waiters, session);
   }
 
-  private dismiss(visitors: readonly number[]): void {
-    for (const name of takeOutAll(this.turnstile, visitors)) this.passOn(name);
+  private releaseAll(waiters: readonly number[], limit?: number): void {
+    for (const name of removeClaims(this.queues, waiters, limit)) this.grantNext(name);
   }
 
-  private passOn(name: string): void {
-    const line = this.turnstile.lines.get(name);
-    if (!line) return;
-    for (const { request, token, visitor } of admit(this.turnstile, line, this.context)) {
-      this.onGranted(visitor).notify({ request, token });
+  private grantNext(name: string): void {
+    const queue = this.queues.byName.get(name);
+    if (!queue) return;
+    for (const { requestId, token, waiter } of grantPermits(this.queues, queue, this.context)) {
+      this.onGranted(waiter).notify({ requestId, token });
     }
   }
 }

@@ -1,52 +1,59 @@
 import { cmd, event, qry, StateMachine, sub } from 'decoraft';
+import { isSameData } from './checks.js';
 import type { Data } from './data.js';
-import { isSameData } from './same-data.js';
 
-/** A value, and which of its versions it is. */
+/** A value with its version. */
 export interface VersionedValue {
-  /** `undefined` where there is none. */
+  /** `undefined` if no value is set. */
   readonly value: Data | undefined;
-  /** How many times it was changed: 0 before the first. Never goes back. */
+  /** The number of changes so far: 0 before the first. Never decreases. */
   readonly version: number;
 }
 
 /**
- * One value that all agree on, or none: settings, a pointer, a decision.
+ * One replicated value, such as settings, a pointer or a decision.
  *
- * Called by `ValueClient`. The value is one argument of a command, so its size is limited by the node's (4 MiB, unless
- * settings say otherwise).
+ * Use it through `ValueClient`. The value may be as large as the arguments of a command (16 MiB less 64 KiB, see
+ * `limits.maxMessageBytes` of the node).
  */
 export class Value extends StateMachine {
+  /** Every command checks its conditions before its first change. */
+  static override readonly transactional: boolean = false;
+
   private value: Data | undefined = undefined;
   private version = 0;
 
-  /** It was set, or cleared. Setting what was there already is a change as well. */
+  /** Notifies of the new value and version when the value is set or cleared, even if it is set to an equal value. */
   @sub onChanged = event<() => VersionedValue>();
 
-  /** @returns The value; `undefined` where there is none. */
+  /** @returns The value; `undefined` if none is set. */
   @qry get(): Data | undefined {
     return this.value;
   }
 
-  /** @returns The value and its version, as one. */
+  /** @returns The value and its version, read atomically. */
   @qry getVersioned(): VersionedValue {
     return { value: this.value, version: this.version };
   }
 
-  /** @returns What was there before; `undefined` where nothing was. */
+  /** @returns The previous value; `undefined` if none was set. */
   @cmd set(value: Data): Data | undefined {
     return this.change(value);
   }
 
-  /** @returns What was there before; `undefined` where nothing was: then nothing has changed. */
+  /**
+   * Removes the value. Does nothing if none is set.
+   *
+   * @returns The previous value; `undefined` if none was set.
+   */
   @cmd clear(): Data | undefined {
     return this.value === undefined ? undefined : this.change(undefined);
   }
 
   /**
-   * Sets the value if it equals, as data, what is expected.
+   * Sets the value if the current one equals `expected`, compared by structure.
    *
-   * @param expected `undefined`: that there is none.
+   * @param expected `undefined` to require that no value is set.
    * @returns Whether it was set.
    */
   @cmd compareAndSet(expected: Data | undefined, value: Data): boolean {
@@ -56,10 +63,10 @@ export class Value extends StateMachine {
   }
 
   /**
-   * Sets the value if nobody has changed it since `version`.
+   * Sets the value if its version is still `version`.
    *
-   * @param version As `getVersioned` gave it; 0: that it was never set.
-   * @returns The version that it has now; `undefined` where it was not set.
+   * @param version From `getVersioned`; 0 to require that it was never set.
+   * @returns The new version; `undefined` if the value was not set.
    */
   @cmd setIfVersion(version: number, value: Data): number | undefined {
     if (this.version !== version) return undefined;

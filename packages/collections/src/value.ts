@@ -2,18 +2,18 @@ import type { CallOptions, Cluster, Subscription, Unsubscribe } from 'decoraft/c
 import type { Data } from './data.js';
 import { ValueClient as Calls } from './generated/value.client.js';
 
-/** The value of a `Value`, and which of its versions it is. */
+/** The value of a `Value` machine with its version. */
 export interface ValueState<Content> {
-  /** `undefined` where there is none. */
+  /** `undefined` if no value is set. */
   readonly value: Content | undefined;
-  /** How many times it was changed: 0 before the first. Never goes back. */
+  /** The number of changes so far: 0 before the first. Never decreases. */
   readonly version: number;
 }
 
 /**
- * Calls machines of the class `Value`: one value that all agree on, or none.
+ * Client of a `Value` machine: one replicated value.
  *
- * @typeParam Content What the value is. The compiler holds it, and nobody else: see `Data`.
+ * @typeParam Content The type of the value. It is not checked at run time; see `Data`.
  *
  * @example
  * ```ts
@@ -23,49 +23,53 @@ export interface ValueState<Content> {
  * ```
  */
 export class ValueClient<Content = Data> {
-  readonly #place: readonly [cluster: Cluster, name: string, options: CallOptions | undefined];
+  readonly #arguments: readonly [cluster: Cluster, name: string, options: CallOptions | undefined];
   readonly #calls: Calls;
 
   /**
    * @param cluster The cluster to call, from `connect`.
    * @param name The name under which the machine is registered.
-   * @param options For every call made through this object.
+   * @param options Defaults for every call made through this object.
    */
   constructor(cluster: Cluster, name: string, options?: CallOptions) {
-    this.#place = [cluster, name, options];
+    this.#arguments = [cluster, name, options];
     this.#calls = new Calls(cluster, name, options);
   }
 
-  /** The same client with other options for its calls. */
+  /** Returns a client with additional options for its calls. */
   with(options: CallOptions): ValueClient<Content> {
-    const [cluster, name, before] = this.#place;
+    const [cluster, name, before] = this.#arguments;
     return new ValueClient(cluster, name, { ...before, ...options });
   }
 
-  /** @returns The value; `undefined` where there is none. */
+  /** @returns The value; `undefined` if none is set. */
   get(): Promise<Content | undefined> {
     return this.#calls.get() as Promise<Content | undefined>;
   }
 
-  /** @returns The value and its version, as one. */
+  /** @returns The value and its version, read atomically. */
   getVersioned(): Promise<ValueState<Content>> {
     return this.#calls.getVersioned() as Promise<ValueState<Content>>;
   }
 
-  /** @returns What was there before; `undefined` where nothing was. */
+  /** @returns The previous value; `undefined` if none was set. */
   set(value: Content): Promise<Content | undefined> {
     return this.#calls.set(value as Data) as Promise<Content | undefined>;
   }
 
-  /** @returns What was there before; `undefined` where nothing was: then nothing has changed. */
+  /**
+   * Removes the value. Does nothing if none is set.
+   *
+   * @returns The previous value; `undefined` if none was set.
+   */
   clear(): Promise<Content | undefined> {
     return this.#calls.clear() as Promise<Content | undefined>;
   }
 
   /**
-   * Sets the value if it equals, as data, what is expected.
+   * Sets the value if the current one equals `expected`, compared by structure.
    *
-   * @param expected `undefined`: that there is none.
+   * @param expected `undefined` to require that no value is set.
    * @returns Whether it was set.
    */
   compareAndSet(expected: Content | undefined, value: Content): Promise<boolean> {
@@ -73,16 +77,16 @@ export class ValueClient<Content = Data> {
   }
 
   /**
-   * Sets the value if nobody has changed it since `version`.
+   * Sets the value if its version is still `version`.
    *
-   * @param version As `getVersioned` gave it; 0: that it was never set.
-   * @returns The version that it has now; `undefined` where it was not set.
+   * @param version From `getVersioned`; 0 to require that it was never set.
+   * @returns The new version; `undefined` if the value was not set.
    */
   setIfVersion(version: number, value: Content): Promise<number | undefined> {
     return this.#calls.setIfVersion(version, value as Data);
   }
 
-  /** It was set, or cleared. Setting what was there already is a change as well. */
+  /** Notifies of the new value and version when the value is set or cleared, even if it is set to an equal value. */
   onChanged(): Subscription<ValueState<Content>>;
   onChanged(listener: (state: ValueState<Content>) => void): Promise<Unsubscribe>;
   onChanged(

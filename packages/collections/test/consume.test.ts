@@ -1,16 +1,20 @@
 import { expect, it } from 'vitest';
-import { consume } from '../src/consume.js';
+import { consume } from '../src/queue.js';
 
 it.each<[string, unknown, object]>([
-  ['consume needs a function', 'print', {}],
-  ['concurrency is 0', () => 0, { concurrency: 0 }],
-  ['concurrency is 1000000000', () => 0, { concurrency: 1e9 }],
-  ['visibilityMs is 0', () => 0, { visibilityMs: 0 }],
-  ['visibilityMs is 1000000000000000000', () => 0, { visibilityMs: 1e18 }],
-  ['visibilityMs is NaN', () => 0, { visibilityMs: Number.NaN }],
-  ['retryDelayMs is -1', () => 0, { retryDelayMs: -1 }],
-  ['retryDelayMs is NaN', () => 0, { retryDelayMs: Number.NaN }],
-])('a loop that cannot go on receives nothing: %s', async (words, handler, options) => {
+  ['handler must be a function, got string', 'print', {}],
+  ['concurrency must be an integer from 1 to 1000, got 0', () => 0, { concurrency: 0 }],
+  ['concurrency must be an integer from 1 to 1000, got 1000000000', () => 0, { concurrency: 1e9 }],
+  ['visibilityMs must be above 0 and at most 2147483647, got 0', () => 0, { visibilityMs: 0 }],
+  [
+    'visibilityMs must be above 0 and at most 2147483647, got 1000000000000000000',
+    () => 0,
+    { visibilityMs: 1e18 },
+  ],
+  ['visibilityMs must be above 0 and at most 2147483647, got NaN', () => 0, { visibilityMs: Number.NaN }],
+  ['retryDelayMs must be a number of at least 0, got -1', () => 0, { retryDelayMs: -1 }],
+  ['retryDelayMs must be a number of at least 0, got NaN', () => 0, { retryDelayMs: Number.NaN }],
+])('invalid options are rejected before items are received: %s', async (message, handler, options) => {
   let received = 0;
   const source = {
     receive: () => {
@@ -20,7 +24,7 @@ it.each<[string, unknown, object]>([
   };
   const signal = AbortSignal.timeout(5_000);
   await expect(consume(source, handler as () => void, { signal, ...options })).rejects.toThrow(
-    `InvalidArgument: ${words}`,
+    `InvalidArgument: ${message}`,
   );
   expect(received).toBe(0);
 });

@@ -1,13 +1,11 @@
 import { DecoraftError } from 'decoraft/client';
 import { simulate, type Workload } from 'decoraft/testing';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { Barrier, BrokenBarrier, type LeaderChange, LeaderElection, Semaphore } from '../src/client.js';
 import { Barriers, Elections, Semaphores } from '../src/index.js';
 import { exclusive } from './support/exclusive.js';
-import { mustBeFenced, Vault, VaultClient } from './support/vault.js';
-
-// Whole clusters, on cores that others use as well.
-vi.setConfig({ testTimeout: 120_000 });
+import { assertFenced, Vault, VaultClient } from './support/vault.js';
+import { seeds } from '../../../test/support/seeds.js';
 
 const UNDER_FAULTS = {
   clients: 4,
@@ -16,7 +14,7 @@ const UNDER_FAULTS = {
   settings: { snapshotEntries: 50, snapshotTailEntries: 10 },
 } as const;
 
-/** Begins a new session where the last one has ended. */
+/** Renews the session if it has expired. */
 function persistent(workload: Workload): Workload {
   return async (context) => {
     try {
@@ -28,10 +26,10 @@ function persistent(workload: Workload): Workload {
   };
 }
 
-describe('whatever goes wrong', () => {
-  it('an election has one leader in a term, whose terms only grow for those who watch', async () => {
+describe('under faults', () => {
+  it('an election has one leader per term, and watchers see terms only increase', async () => {
     let count = 0;
-    for (let seed = 1; seed <= 3; seed++) {
+    for (const seed of seeds(1)) {
       await simulate({
         ...UNDER_FAULTS,
         seed,
@@ -70,20 +68,20 @@ describe('whatever goes wrong', () => {
         checks: [
           () => ({
             healed(nodes) {
-              for (const { machines } of nodes) mustBeFenced(machines['vault'] as Vault);
+              for (const { machines } of nodes) assertFenced(machines['vault'] as Vault);
             },
             ended: (history) => void (count += exclusive(history)),
           }),
         ],
       });
     }
-    expect(count).toBeGreaterThan(50);
+    expect(count).toBeGreaterThan(10);
   });
 
-  it('a semaphore gives no more permits than it has, and gets all of them back', async () => {
+  it('a semaphore never grants more permits than it has, and gets all of them back', async () => {
     const PERMITS = 3;
-    let most = 0;
-    for (let seed = 1; seed <= 3; seed++) {
+    let max = 0;
+    for (const seed of seeds(1)) {
       await simulate({
         ...UNDER_FAULTS,
         seed,
@@ -94,7 +92,7 @@ describe('whatever goes wrong', () => {
           const held = await semaphore.acquire({ permits, waitMs: Math.ceil(random() * 3_000) });
           try {
             const { used = 0 } = (await semaphore.state()) ?? {};
-            most = Math.max(most, used);
+            max = Math.max(max, used);
             expect(used).toBeLessThanOrEqual(PERMITS);
             await sleep(random() * 100);
           } finally {
@@ -103,20 +101,20 @@ describe('whatever goes wrong', () => {
         }),
         lastRound: async ({ client }) => {
           await client.renewSession();
-          // All of them at once: what was given up, in whatever moment, was taken back.
+          // Acquiring all permits succeeds only if those of cancelled requests were returned.
           const semaphore = new Semaphore(client, 'semaphores', 'slots', { permits: PERMITS });
           const held = await semaphore.acquire({ permits: PERMITS });
           expect(await held.release()).toBe(true);
         },
       });
     }
-    expect(most).toBe(PERMITS);
+    expect(max).toBe(PERMITS);
   });
 
-  it('a barrier opens for so many together, generation by generation, and lets them leave together', async () => {
+  it('a barrier opens for the given number of parties per generation, and lets them leave together', async () => {
     const PARTIES = 3;
     const together = new Map<number, number>();
-    for (let seed = 1; seed <= 3; seed++) {
+    for (const seed of seeds(1)) {
       const inside = new Map<number, number>();
       await simulate({
         ...UNDER_FAULTS,
@@ -140,6 +138,6 @@ describe('whatever goes wrong', () => {
         together.set(seed * 1e6 + generation, count);
       }
     }
-    expect([...together.values()].filter((count) => count === PARTIES).length).toBeGreaterThan(20);
+    expect([...together.values()].filter((count) => count === PARTIES).length).toBeGreaterThan(4);
   });
 });

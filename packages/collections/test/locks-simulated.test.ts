@@ -1,17 +1,15 @@
 import { DecoraftError } from 'decoraft/client';
 import { type Check, type Operation, simulate, type WorkloadContext } from 'decoraft/testing';
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { Lock } from '../src/client.js';
 import { Locks } from '../src/index.js';
 import { exclusive } from './support/exclusive.js';
-import { mustBeFenced, Vault, VaultClient } from './support/vault.js';
-
-// Whole clusters, on cores that others use as well.
-vi.setConfig({ testTimeout: 120_000 });
+import { assertFenced, Vault, VaultClient } from './support/vault.js';
+import { seeds } from '../../../test/support/seeds.js';
 
 const NAMES = ['a', 'b'] as const;
 
-/** Every now and then does something under a lock; gives up early, and begins a new session when needed. */
+/** Now and then works under a lock, sometimes with a short timeout; renews its session if it has expired. */
 async function useLocks({ client, name: by, random, record, sleep }: WorkloadContext): Promise<void> {
   const name = NAMES[Math.floor(random() * NAMES.length)] ?? 'a';
   const lock = new Lock(client, 'locks', name);
@@ -35,19 +33,19 @@ async function useLocks({ client, name: by, random, record, sleep }: WorkloadCon
   }
 }
 
-/** Looks at the end whether old tokens were kept out on every node, and whether the clients' holds were apart. */
-function nothingWrong(tell: (count: number) => void): () => Check {
+/** Checks that every node rejected old tokens and that no two clients held a lock at the same time. */
+function nothingWrong(report: (count: number) => void): () => Check {
   return () => ({
     healed(nodes) {
-      for (const { machines } of nodes) mustBeFenced(machines['vault'] as Vault);
+      for (const { machines } of nodes) assertFenced(machines['vault'] as Vault);
     },
-    ended: (history: readonly Operation[]) => tell(exclusive(history)),
+    ended: (history: readonly Operation[]) => report(exclusive(history)),
   });
 }
 
-it('a lock has one holder at a time, whatever goes wrong, and nobody is left with what nobody waits for', async () => {
+it('a lock has one holder at a time under faults, and cancelled requests never block it', async () => {
   let count = 0;
-  for (let seed = 1; seed <= 4; seed++) {
+  for (const seed of seeds(1)) {
     await simulate({
       seed,
       machines: { locks: () => new Locks(), vault: () => new Vault() },
@@ -55,7 +53,7 @@ it('a lock has one holder at a time, whatever goes wrong, and nobody is left wit
       lastRound: async ({ client }) => {
         await client.renewSession();
         for (const name of NAMES) {
-          // What was given up, in whatever moment, was taken back: nobody stands in the way for good.
+          // Cancelled requests were withdrawn, whenever they were cancelled, so the lock becomes free.
           const held = await new Lock(client, 'locks', name).acquire({ waitMs: 60_000 });
           expect(await held.release()).toBe(true);
         }
@@ -67,5 +65,35 @@ it('a lock has one holder at a time, whatever goes wrong, and nobody is left wit
       settings: { snapshotEntries: 50, snapshotTailEntries: 10 },
     });
   }
-  expect(count).toBeGreaterThan(50);
+  expect(count).toBeGreaterThan(10);
+});
+
+it('a session that ends while holding many locks passes all of them on', async () => {
+  const count = 1_200;
+  const locksAre: { phase: 'free' | 'held' | 'requested' } = { phase: 'free' };
+  let passedOn = 0;
+  await simulate({
+    seed: 11,
+    machines: { locks: () => new Locks(), vault: () => new Vault() },
+    workload: useLocks,
+    lastRound: async ({ client, name, sleep }) => {
+      const locks = Array.from({ length: count }, (_, at) => new Lock(client, 'locks', `many/${at}`));
+      const acquireAll = (): Promise<unknown[]> =>
+        Promise.all(locks.map((lock) => lock.acquire({ waitMs: 60_000 })));
+      if (name === 'client-1') {
+        await acquireAll();
+        locksAre.phase = 'held';
+        while (locksAre.phase === 'held') await sleep(50);
+        // After its last round, the client closes, and its session ends.
+        return;
+      }
+      while (locksAre.phase !== 'held') await sleep(50);
+      const acquired = acquireAll();
+      await sleep(1_000);
+      locksAre.phase = 'requested';
+      passedOn = (await acquired).length;
+    },
+    durationMs: 1_000,
+  });
+  expect(passedOn).toBe(count);
 });

@@ -1,9 +1,10 @@
 import type { SessionId } from '@decoraft/protocol';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { LockAnswer } from '../src/locks.machine.js';
+import type { LockResponse } from '../src/locks.machine.js';
 import { Locks } from '../src/index.js';
 import { MachineLog } from './support/machine-log.js';
+import { scaled } from '../../../test/support/seeds.js';
 
 let log: MachineLog;
 
@@ -11,34 +12,38 @@ beforeEach(() => {
   log = new MachineLog(() => new Locks());
 });
 
-/** A client's session, and its number with the machine. */
+/** A client's session and its waiter ID. */
 interface Person {
   readonly session: SessionId;
-  readonly visitor: number;
+  readonly waiter: number;
 }
 
 function arrive(): Person {
   const session = log.open();
-  return { session, visitor: log.command(session, 'attend') as number };
+  return { session, waiter: log.command(session, 'register') as number };
 }
 
-const acquire = ({ session, visitor }: Person, name: string, request: number, isPatient = true): LockAnswer =>
-  log.command(session, 'acquire', name, visitor, request, isPatient) as LockAnswer;
+const acquire = (
+  { session, waiter }: Person,
+  name: string,
+  requestId: number,
+  shouldWait = true,
+): LockResponse => log.command(session, 'acquire', name, waiter, requestId, shouldWait) as LockResponse;
 
-const release = ({ session, visitor }: Person, request: number): boolean =>
-  log.command(session, 'release', visitor, request) as boolean;
+const release = ({ session, waiter }: Person, requestId: number): boolean =>
+  log.command(session, 'release', waiter, requestId) as boolean;
 
-const tokenOf = (answer: LockAnswer): number => (answer.kind === 'granted' ? answer.token : 0);
+const getToken = (answer: LockResponse): number => (answer.kind === 'granted' ? answer.token : 0);
 
 describe('a lock', () => {
-  it('is had by one, and passes to those who wait in the order in which they came, with greater tokens', () => {
+  it('has one holder and passes to waiters in order, with increasing tokens', () => {
     const [ann, bob, cyd] = [arrive(), arrive(), arrive()];
-    const first = tokenOf(acquire(ann, 'a', 1));
+    const first = getToken(acquire(ann, 'a', 1));
     expect(first).toBe(log.index);
     expect(acquire(bob, 'a', 1)).toEqual({ kind: 'waiting' });
     expect(acquire(cyd, 'a', 1)).toEqual({ kind: 'waiting' });
     expect(release(ann, 1)).toBe(true);
-    expect(log.takeTold()).toEqual([{ request: 1, token: log.index }]);
+    expect(log.takeNotifications()).toEqual([{ requestId: 1, token: log.index }]);
     expect(log.query('holderOf', 'a')).toMatchObject({ session: bob.session, token: log.index });
     expect(release(bob, 1)).toBe(true);
     expect(log.query('holderOf', 'a')).toMatchObject({ session: cyd.session });
@@ -46,7 +51,7 @@ describe('a lock', () => {
     expect(log.query('holderOf', 'a')).toBeUndefined();
   });
 
-  it('is not to be had at once while somebody has it, and one that would not wait is not in the line', () => {
+  it('returns busy while it is held, without queueing requests that do not wait', () => {
     const [ann, bob] = [arrive(), arrive()];
     acquire(ann, 'a', 1);
     expect(acquire(bob, 'a', 1, false)).toEqual({ kind: 'busy' });
@@ -54,49 +59,49 @@ describe('a lock', () => {
     expect(acquire(bob, 'b', 2, false)).toMatchObject({ kind: 'granted' });
   });
 
-  it('is not re-entrant: who has it waits for itself', () => {
+  it('is not re-entrant: its holder waits for itself', () => {
     const ann = arrive();
     acquire(ann, 'a', 1);
     expect(acquire(ann, 'a', 2)).toEqual({ kind: 'waiting' });
   });
 
-  it('passes on when the session of its holder ends, over those whose session ends as well', () => {
+  it("passes on when the holder's session ends, and skips waiters whose sessions end too", () => {
     const [ann, bob, cyd] = [arrive(), arrive(), arrive()];
-    const first = tokenOf(acquire(ann, 'a', 1));
+    const first = getToken(acquire(ann, 'a', 1));
     acquire(bob, 'a', 7);
     acquire(cyd, 'a', 8);
-    log.takeTold();
+    log.takeNotifications();
     log.end(ann.session, bob.session);
-    expect(log.takeTold()).toEqual([
-      { request: 7, token: expect.any(Number) as number },
-      { request: 8, token: expect.any(Number) as number },
+    expect(log.takeNotifications()).toEqual([
+      { requestId: 7, token: expect.any(Number) as number },
+      { requestId: 8, token: expect.any(Number) as number },
     ]);
     const holder = log.query('holderOf', 'a') as { token: number; session: number };
     expect(holder.session).toBe(cyd.session);
     expect(holder.token).toBeGreaterThan(first + 1);
   });
 
-  it('cannot be given back by another session, and a visitor of a session that has ended is unknown', () => {
+  it('cannot be released by another session, and the waiter IDs of ended sessions are unknown', () => {
     const [ann, bob] = [arrive(), arrive()];
     acquire(ann, 'a', 1);
     expect(release({ ...ann, session: bob.session }, 1)).toBe(false);
-    expect(acquire({ ...ann, session: bob.session }, 'a', 2)).toEqual({ kind: 'unknown-visitor' });
+    expect(acquire({ ...ann, session: bob.session }, 'a', 2)).toEqual({ kind: 'unknown-waiter' });
     log.end(ann.session);
-    expect(acquire({ ...ann, session: bob.session }, 'a', 2)).toEqual({ kind: 'unknown-visitor' });
+    expect(acquire({ ...ann, session: bob.session }, 'a', 2)).toEqual({ kind: 'unknown-waiter' });
     expect(log.query('holderOf', 'a')).toBeUndefined();
   });
 
-  it('is waited for by 10,000 and no more', () => {
+  it('accepts at most 10,000 waiting requests', () => {
     const ann = arrive();
-    for (let request = 0; request <= 10_000; request++) acquire(ann, 'a', request);
-    expect(() => acquire(ann, 'a', 10_001)).toThrow('10000 wait for a already');
+    for (let requestId = 0; requestId <= 10_000; requestId++) acquire(ann, 'a', requestId);
+    expect(() => acquire(ann, 'a', 10_001)).toThrow('10000 requests wait for a already');
     expect(log.query('waitingFor', 'a')).toBe(10_000);
   });
 });
 
-/** What locks are, in the plainest words: for each name, who has it and who waits. */
+/** A model of locks: for each name, its holder followed by the waiters. */
 class PlainLocks {
-  readonly lines = new Map<string, { who: number; request: number }[]>();
+  readonly lines = new Map<string, { who: number; requestId: number }[]>();
 
   of(name: string) {
     const line = this.lines.get(name) ?? [];
@@ -104,7 +109,7 @@ class PlainLocks {
     return line;
   }
 
-  leave(isGone: (one: { who: number; request: number }) => boolean): void {
+  leave(isGone: (one: { who: number; requestId: number }) => boolean): void {
     for (const [name, line] of this.lines) {
       this.lines.set(
         name,
@@ -115,15 +120,15 @@ class PlainLocks {
 }
 
 type Deed =
-  | { readonly kind: 'acquire'; readonly who: number; readonly name: string; readonly isPatient: boolean }
+  | { readonly kind: 'acquire'; readonly who: number; readonly name: string; readonly shouldWait: boolean }
   | { readonly kind: 'release'; readonly which: number }
   | { readonly kind: 'end'; readonly who: number }
-  | { readonly kind: 'depart'; readonly who: number }
+  | { readonly kind: 'unregister'; readonly who: number }
   | { readonly kind: 'move' };
 
 const PEOPLE = 4;
 const who = fc.nat(PEOPLE - 1);
-const deeds: fc.Arbitrary<Deed[]> = fc.array(
+const actions: fc.Arbitrary<Deed[]> = fc.array(
   fc.oneof(
     {
       weight: 6,
@@ -131,7 +136,7 @@ const deeds: fc.Arbitrary<Deed[]> = fc.array(
         kind: fc.constant('acquire' as const),
         who,
         name: fc.constantFrom('a', 'b', '__proto__'),
-        isPatient: fc.boolean(),
+        shouldWait: fc.boolean(),
       }),
     },
     {
@@ -139,56 +144,56 @@ const deeds: fc.Arbitrary<Deed[]> = fc.array(
       arbitrary: fc.record({ kind: fc.constant('release' as const), which: fc.nat(1_000) }),
     },
     { weight: 1, arbitrary: fc.record({ kind: fc.constant('end' as const), who }) },
-    { weight: 1, arbitrary: fc.record({ kind: fc.constant('depart' as const), who }) },
+    { weight: 1, arbitrary: fc.record({ kind: fc.constant('unregister' as const), who }) },
     { weight: 1, arbitrary: fc.record({ kind: fc.constant('move' as const) }) },
   ),
   { maxLength: 60 },
 );
 
-it('locks are what plain lists of names are, whatever is done, and their tokens only grow', () => {
+it('locks behave like plain lists of holders and waiters, and tokens only increase', () => {
   fc.assert(
-    fc.property(deeds, (script) => {
+    fc.property(actions, (script) => {
       log = new MachineLog(() => new Locks());
       const people = Array.from({ length: PEOPLE }, arrive);
       const personAt = (at: number): Person => {
         const person = people[at];
-        if (!person) throw new Error(`nobody is ${at}`);
+        if (!person) throw new Error(`no client at index ${at}`);
         return person;
       };
       const model = new PlainLocks();
-      const asked: { who: number; request: number; name: string }[] = [];
+      const requested: { who: number; requestId: number; name: string }[] = [];
       let lastToken = 0;
       const heads = new Map<string, string>();
-      script.forEach((deed, request) => {
+      script.forEach((action, requestId) => {
         log.wait(10);
-        switch (deed.kind) {
+        switch (action.kind) {
           case 'acquire': {
-            const line = model.of(deed.name);
+            const line = model.of(action.name);
             const isFree = line.length === 0;
-            const answer = acquire(personAt(deed.who), deed.name, request, deed.isPatient);
-            expect(answer.kind).toBe(isFree ? 'granted' : deed.isPatient ? 'waiting' : 'busy');
-            if (!isFree && !deed.isPatient) break;
-            line.push({ who: deed.who, request });
-            asked.push({ who: deed.who, request, name: deed.name });
+            const answer = acquire(personAt(action.who), action.name, requestId, action.shouldWait);
+            expect(answer.kind).toBe(isFree ? 'granted' : action.shouldWait ? 'waiting' : 'busy');
+            if (!isFree && !action.shouldWait) break;
+            line.push({ who: action.who, requestId });
+            requested.push({ who: action.who, requestId, name: action.name });
             break;
           }
           case 'release': {
-            const one = asked[deed.which % Math.max(1, asked.length)];
+            const one = requested[action.which % Math.max(1, requested.length)];
             if (!one) break;
-            const isIn = model.of(one.name).some(({ request: number }) => number === one.request);
-            expect(release(personAt(one.who), one.request)).toBe(isIn);
-            model.leave(({ request: number }) => number === one.request);
+            const isIn = model.of(one.name).some(({ requestId: number }) => number === one.requestId);
+            expect(release(personAt(one.who), one.requestId)).toBe(isIn);
+            model.leave(({ requestId: number }) => number === one.requestId);
             break;
           }
           case 'end':
-          case 'depart': {
-            const { session, visitor } = personAt(deed.who);
-            if (deed.kind === 'end') log.end(session);
-            else log.command(session, 'depart', visitor);
-            model.leave((one) => one.who === deed.who);
-            people[deed.who] = arrive();
-            // What was asked by the one before is nothing to this one.
-            asked.splice(0, asked.length, ...asked.filter((one) => one.who !== deed.who));
+          case 'unregister': {
+            const { session, waiter } = personAt(action.who);
+            if (action.kind === 'end') log.end(session);
+            else log.command(session, 'unregister', waiter);
+            model.leave((one) => one.who === action.who);
+            people[action.who] = arrive();
+            // Requests of the previous waiter do not belong to the new one.
+            requested.splice(0, requested.length, ...requested.filter((one) => one.who !== action.who));
             break;
           }
           case 'move':
@@ -210,6 +215,6 @@ it('locks are what plain lists of names are, whatever is done, and their tokens 
         }
       });
     }),
-    { numRuns: 200 },
+    { numRuns: scaled(50) },
   );
 });

@@ -1,11 +1,10 @@
-import { getEventListeners } from 'node:events';
 import type { Cluster, Unsubscribe } from 'decoraft/client';
+import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { consume } from '../src/consume.js';
-import { fulfil } from '../src/patience.js';
-import { type News, Visits } from '../src/visit.js';
+import { consume } from '../src/queue.js';
+import { requestAndWait, type WaiterNotice, WaiterSessions } from '../src/waiting.js';
 
-// Node warns of more than ten listeners.
+// Node warns about more than ten listeners.
 const MANY = 20;
 
 let controller: AbortController;
@@ -28,64 +27,65 @@ function listenerCount(signal: AbortSignal): number {
   return getEventListeners(signal, 'abort').length;
 }
 
-/** A machine that lets everybody wait. */
-function waitingRoom(): Visits<News> {
-  const cluster = { status: 'connected', on: () => undefined, off: () => undefined };
+/** A machine that never grants anything. */
+function createBusyMachine(): WaiterSessions<WaiterNotice> {
+  const trackWait = (_what: string, work: Promise<unknown>): Promise<unknown> => work;
+  const cluster = { status: 'connected', on: () => undefined, off: () => undefined, trackWait };
   const unsubscribe = { ended: new Promise(() => undefined) } as unknown as Unsubscribe;
-  return new Visits<News>(cluster as unknown as Cluster, {
-    attend: () => Promise.resolve(1),
-    depart: () => Promise.resolve(),
+  return new WaiterSessions<WaiterNotice>(cluster as unknown as Cluster, {
+    register: () => Promise.resolve(1),
+    unregister: () => Promise.resolve(),
     listen: () => Promise.resolve(unsubscribe),
   });
 }
 
-describe('many may wait with one signal, without a warning', () => {
-  it('for what others have, and all give up together', async () => {
-    const visits = waitingRoom();
-    let asked = 0;
-    let takenBack = 0;
-    const wish = {
-      what: 'lock printer',
-      ask: () => {
-        asked += 1;
+describe('one abort signal for many waits adds one listener', () => {
+  it('an abort rejects all waits and withdraws their requests', async () => {
+    const sessions = createBusyMachine();
+    let sent = 0;
+    let withdrawn = 0;
+    const request = {
+      resource: 'lock printer',
+      send: () => {
+        sent += 1;
         return Promise.resolve({ kind: 'waiting' });
       },
-      takeBack: () => Promise.resolve((takenBack += 1)),
+      withdraw: () => Promise.resolve((withdrawn += 1)),
     };
     const { signal } = controller;
-    const waits = Array.from({ length: MANY }, () => fulfil(visits, wish, { signal }));
+    const waits = Array.from({ length: MANY }, () => requestAndWait(sessions, request, { signal }));
     const ends = Promise.allSettled(waits);
-    await expect.poll(() => asked).toBe(MANY);
+    await expect.poll(() => sent).toBe(MANY);
     expect(listenerCount(signal)).toBe(1);
     const reason = new Error('enough');
     controller.abort(reason);
     expect(await ends).toEqual(waits.map(() => ({ status: 'rejected', reason })));
-    expect(takenBack).toBe(MANY);
+    expect(withdrawn).toBe(MANY);
   });
 
-  it('in loops that receive, each with many workers', async () => {
-    const visits = waitingRoom();
-    let asked = 0;
-    let most = 0;
-    const wish = {
-      what: 'queue mail',
-      ask: () => {
-        asked += 1;
+  it('consume loops with many workers', async () => {
+    const sessions = createBusyMachine();
+    let sent = 0;
+    let maxListeners = 0;
+    const request = {
+      resource: 'queue mail',
+      send: () => {
+        sent += 1;
         return Promise.resolve({ kind: 'waiting' });
       },
-      takeBack: () => Promise.resolve(),
+      withdraw: () => Promise.resolve(),
     };
     const receive = async ({ signal }: { readonly signal?: AbortSignal }): Promise<readonly never[]> => {
-      const waiting = fulfil(visits, wish, signal ? { signal } : {});
-      if (signal) most = Math.max(most, listenerCount(signal));
+      const waiting = requestAndWait(sessions, request, signal ? { signal } : {});
+      if (signal) maxListeners = Math.max(maxListeners, listenerCount(signal));
       await waiting;
       return [];
     };
     const { signal } = controller;
     const options = { signal, concurrency: MANY };
     const loops = Array.from({ length: MANY }, () => consume({ receive }, () => undefined, options));
-    await expect.poll(() => asked).toBe(MANY * MANY);
-    expect([most, listenerCount(signal)]).toEqual([1, 1]);
+    await expect.poll(() => sent).toBe(MANY * MANY);
+    expect([maxListeners, listenerCount(signal)]).toEqual([1, 1]);
     controller.abort();
     await Promise.all(loops);
   });

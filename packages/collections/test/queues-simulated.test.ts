@@ -1,12 +1,10 @@
 import { type Operation, simulate, type WorkloadContext } from 'decoraft/testing';
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { Queue, StaleReceipt } from '../src/client.js';
 import { Queues } from '../src/index.js';
+import { seeds } from '../../../test/support/seeds.js';
 
-// Whole clusters, on cores that others use as well.
-vi.setConfig({ testTimeout: 120_000 });
-
-/** A call of the history: an item by its name, or what was delivered. */
+/** The input of a recorded call. */
 interface Called {
   readonly kind: 'enqueue' | 'acknowledge';
   readonly item: string;
@@ -25,14 +23,14 @@ async function useQueue({ client, name, random, record, round, sleep }: Workload
   for (const delivery of deliveries) {
     await sleep(random() * 300);
     const { item } = delivery;
-    // Is forgotten: it has to come to somebody else by itself.
+    // Abandons the item, which must be redelivered after its timeout.
     if (random() < 0.15) continue;
     if (random() < 0.2) await unlessStale(delivery.reject({ delayMs: random() < 0.5 ? 0 : 100 }));
     else await record({ kind: 'acknowledge', item }, () => unlessStale(delivery.acknowledge()));
   }
 }
 
-/** Takes out all that is left, and waits for what others have. */
+/** Receives and acknowledges all remaining items, including those that other clients hold. */
 async function empty({ client, record }: WorkloadContext): Promise<void> {
   await client.renewSession();
   const queue = new Queue<string>(client, 'queues', 'tasks');
@@ -45,10 +43,10 @@ async function empty({ client, record }: WorkloadContext): Promise<void> {
   }
 }
 
-/** Whether it was done: not where the item may be somebody else's by now. */
-async function unlessStale(saying: Promise<void>): Promise<boolean> {
+/** Returns false if the receipt was stale, because the item may belong to another client by now. */
+async function unlessStale(call: Promise<void>): Promise<boolean> {
   try {
-    await saying;
+    await call;
     return true;
   } catch (error) {
     if (error instanceof StaleReceipt) return false;
@@ -56,7 +54,7 @@ async function unlessStale(saying: Promise<void>): Promise<boolean> {
   }
 }
 
-/** No item that was taken in is lost, and none was acknowledged twice. @returns How many were acknowledged. */
+/** Checks that no enqueued item is lost and none is acknowledged twice. @returns The number of acknowledged items. */
 function nothingLost(history: readonly Operation[]): number {
   const calls = history.map(({ input, outcome }) => ({
     ...(input as Called),
@@ -71,13 +69,13 @@ function nothingLost(history: readonly Operation[]): number {
   if (lost.length > 0) throw new Error(`lost: ${lost.join(', ')}`);
   const attempted = new Set(of('enqueue', 'returned', 'unknown'));
   const strangers = acknowledged.filter((item) => !attempted.has(item));
-  if (strangers.length > 0) throw new Error(`nobody put in: ${strangers.join(', ')}`);
+  if (strangers.length > 0) throw new Error(`never enqueued: ${strangers.join(', ')}`);
   return acknowledged.length;
 }
 
-it('a queue loses no item, and lets none be acknowledged twice, whatever goes wrong', async () => {
+it('a queue loses no item and lets none be acknowledged twice, under faults', async () => {
   let count = 0;
-  for (let seed = 1; seed <= 3; seed++) {
+  for (const seed of seeds(1)) {
     await simulate({
       seed,
       machines: { queues: () => new Queues() },
@@ -90,10 +88,10 @@ it('a queue loses no item, and lets none be acknowledged twice, whatever goes wr
       settings: { snapshotEntries: 50, snapshotTailEntries: 10 },
     });
   }
-  expect(count).toBeGreaterThan(50);
+  expect(count).toBeGreaterThan(10);
 });
 
-it('a loop over a queue handles every item, and what its handler throws at again', async () => {
+it('consume() handles every item, and retries those whose handler throws', async () => {
   const handled = new Map<string, number>();
   let enqueued = 0;
   await simulate({

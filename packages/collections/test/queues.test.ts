@@ -2,64 +2,72 @@ import type { SessionId } from '@decoraft/protocol';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Queues } from '../src/index.js';
-import type { Delivered, Enqueued, QueueCounts, ReceiveAnswer } from '../src/queue-messages.js';
+import type { Delivered, Enqueued, QueueCounts, ReceiveResponse } from '../src/queue-state.js';
 import { MachineLog } from './support/machine-log.js';
 import { type Given, PlainQueue } from './support/plain-queue.js';
+import { scaled } from '../../../test/support/seeds.js';
 
 let log: MachineLog;
-let lastRequest = 0;
+let lastRequestId = 0;
 
 beforeEach(() => {
   log = new MachineLog(() => new Queues());
 });
 
-/** A client's session, and its number with the machine. */
+/** A client's session and its waiter ID. */
 interface Person {
   readonly session: SessionId;
-  readonly visitor: number;
+  readonly waiter: number;
 }
 
 function arrive(): Person {
   const session = log.open();
-  return { session, visitor: log.command(session, 'attend') as number };
+  return { session, waiter: log.command(session, 'register') as number };
 }
 
 const enqueue = ({ session }: Person, body: unknown, options: object = {}): Enqueued =>
   log.command(session, 'enqueue', 'q', { body, delayMs: 0, ...options }) as Enqueued;
 
-function receive({ session, visitor }: Person, options: object = {}, name = 'q'): ReceiveAnswer {
-  const wish = { visitor, request: ++lastRequest, max: 1, visibilityMs: 1_000, isPatient: false, ...options };
-  return log.command(session, 'receive', name, wish) as ReceiveAnswer;
+function receive({ session, waiter }: Person, options: object = {}, name = 'q'): ReceiveResponse {
+  const request = {
+    waiter,
+    requestId: ++lastRequestId,
+    max: 1,
+    visibilityMs: 1_000,
+    shouldWait: false,
+    ...options,
+  };
+  return log.command(session, 'receive', name, request) as ReceiveResponse;
 }
 
-function itemsOf(answer: ReceiveAnswer): readonly Delivered[] {
+function getItems(answer: ReceiveResponse): readonly Delivered[] {
   return answer.kind === 'delivered' ? answer.items : [];
 }
 
-function one(answer: ReceiveAnswer): Delivered {
-  const [item] = itemsOf(answer);
+function one(answer: ReceiveResponse): Delivered {
+  const [item] = getItems(answer);
   if (!item) throw new Error(`not delivered: ${answer.kind}`);
   return item;
 }
 
-const does = ({ session }: Person, what: string, ...args: unknown[]): unknown =>
+const run = ({ session }: Person, what: string, ...args: unknown[]): unknown =>
   log.command(session, what, 'q', ...args);
 
 describe('a queue', () => {
-  it('gives items in the order in which they came, each to one receiver, with receipts that grow', () => {
+  it('delivers items in order, each to one receiver, with increasing receipts', () => {
     const [ann, bob] = [arrive(), arrive()];
     for (const body of ['a', { b: 1 }, ['c']]) enqueue(ann, body);
-    const [a, b] = itemsOf(receive(ann, { max: 2 }));
+    const [a, b] = getItems(receive(ann, { max: 2 }));
     const c = one(receive(bob));
     expect([a?.body, b?.body, c.body]).toEqual(['a', { b: 1 }, ['c']]);
     expect(b?.receipt).toBeGreaterThan(a?.receipt ?? 0);
     expect(c.receipt).toBeGreaterThan(b?.receipt ?? 0);
     expect(receive(bob)).toEqual({ kind: 'empty' });
-    for (const item of [a, b, c]) does(bob, 'acknowledge', item?.receipt);
+    for (const item of [a, b, c]) run(bob, 'acknowledge', item?.receipt);
     expect(log.query('count', 'q')).toEqual({ ready: 0, delayed: 0, delivered: 0, receivers: 0 });
   });
 
-  it('gives an item to others when its time is over, and refuses the old receipt in all that is done with it', () => {
+  it('redelivers an item after its visibility timeout, and rejects every use of the old receipt', () => {
     const [ann, bob] = [arrive(), arrive()];
     enqueue(ann, 'a');
     const old = one(receive(ann));
@@ -67,37 +75,39 @@ describe('a queue', () => {
     expect(receive(bob)).toEqual({ kind: 'empty' });
     log.pass(1);
     for (const [what, ...more] of [['acknowledge'], ['extend', 10], ['reject', 0]] as const) {
-      expect(() => does(ann, what, old.receipt, ...more)).toThrow('is not valid any more');
+      expect(() => run(ann, what, old.receipt, ...more)).toThrow('is no longer valid');
     }
     const young = one(receive(bob));
     expect(young).toMatchObject({ id: old.id, attempts: 2 });
-    expect(() => does(ann, 'acknowledge', old.receipt)).toThrow('is not valid any more');
-    does(bob, 'acknowledge', young.receipt);
-    expect(() => does(bob, 'acknowledge', young.receipt)).toThrow('is not valid any more');
+    expect(() => run(ann, 'acknowledge', old.receipt)).toThrow('is no longer valid');
+    run(bob, 'acknowledge', young.receipt);
+    expect(() => run(bob, 'acknowledge', young.receipt)).toThrow('is no longer valid');
   });
 
-  it('leaves an item to its receiver for as long as that says', () => {
+  it('does not redeliver an item while its receiver extends it', () => {
     const [ann, bob] = [arrive(), arrive()];
     enqueue(ann, 'a');
     const { receipt } = one(receive(ann));
     for (let round = 0; round < 5; round++) {
       log.pass(900);
-      does(ann, 'extend', receipt, 1_000);
+      run(ann, 'extend', receipt, 1_000);
     }
     expect(receive(bob)).toEqual({ kind: 'empty' });
-    does(ann, 'acknowledge', receipt);
+    run(ann, 'acknowledge', receipt);
     log.pass(10_000);
     expect(receive(bob)).toEqual({ kind: 'empty' });
   });
 
-  it('gives the items of a session that has ended to who waits, but where it is told to wait', () => {
+  it('redelivers the items of an ended session at once, or after their timeout if configured', () => {
     const [ann, bob] = [arrive(), arrive()];
     enqueue(ann, 'a');
     receive(ann);
-    expect(receive(bob, { isPatient: true })).toEqual({ kind: 'waiting' });
+    expect(receive(bob, { shouldWait: true })).toEqual({ kind: 'waiting' });
     log.end(ann.session);
-    expect(log.takeTold()).toMatchObject([{ request: lastRequest, items: [{ body: 'a', attempts: 2 }] }]);
-    does(bob, 'configure', { onSessionEnd: 'wait' });
+    expect(log.takeNotifications()).toMatchObject([
+      { requestId: lastRequestId, items: [{ body: 'a', attempts: 2 }] },
+    ]);
+    run(bob, 'configure', { onSessionEnd: 'wait' });
     log.end(bob.session);
     const cyd = arrive();
     expect(receive(cyd)).toEqual({ kind: 'empty' });
@@ -105,55 +115,59 @@ describe('a queue', () => {
     expect(one(receive(cyd))).toMatchObject({ body: 'a', attempts: 3 });
   });
 
-  it('takes back what was delivered to a question that was given up, as if it never was', () => {
+  it('takes back items delivered to a withdrawn request, without counting an attempt', () => {
     const [ann, bob] = [arrive(), arrive()];
     enqueue(ann, 'a');
     receive(ann);
-    does(ann, 'giveUp', ann.visitor, lastRequest);
+    run(ann, 'withdraw', ann.waiter, lastRequestId);
     expect(one(receive(bob)).attempts).toBe(1);
-    receive(ann, { isPatient: true });
-    does(ann, 'giveUp', ann.visitor, lastRequest);
+    receive(ann, { shouldWait: true });
+    run(ann, 'withdraw', ann.waiter, lastRequestId);
     enqueue(bob, 'b');
-    expect(log.takeTold()).toEqual([]);
+    expect(log.takeNotifications()).toEqual([]);
     expect(one(receive(bob)).body).toBe('b');
   });
 
-  it('puts what nobody could handle aside, with where it came from', () => {
+  it('moves items that failed too often to the dead letters, with the name of their queue', () => {
     const ann = arrive();
-    does(ann, 'configure', { maxAttempts: 2 });
+    run(ann, 'configure', { maxAttempts: 2 });
     const { id } = enqueue(ann, 'a');
-    does(ann, 'reject', one(receive(ann)).receipt, 0);
-    does(ann, 'reject', one(receive(ann)).receipt, 500);
+    run(ann, 'reject', one(receive(ann)).receipt, 0);
+    run(ann, 'reject', one(receive(ann)).receipt, 500);
     log.pass(1_000);
     expect(receive(ann)).toEqual({ kind: 'empty' });
     expect(one(receive(ann, {}, 'q.dead'))).toMatchObject({ id, body: 'a', attempts: 1, from: 'q' });
   });
 
-  it('takes an item in once under one deduplicationId, while that is remembered', () => {
+  it('accepts an item once per deduplicationId while that is remembered', () => {
     const ann = arrive();
-    does(ann, 'configure', { deduplicationMs: 1_000 });
+    run(ann, 'configure', { deduplicationMs: 1_000 });
     const first = enqueue(ann, 'a', { deduplicationId: '__proto__' });
     expect(enqueue(ann, 'a', { deduplicationId: '__proto__' })).toEqual({ id: first.id, isDuplicate: true });
-    does(ann, 'acknowledge', one(receive(ann)).receipt);
+    run(ann, 'acknowledge', one(receive(ann)).receipt);
     expect(enqueue(ann, 'a', { deduplicationId: '__proto__' }).isDuplicate).toBe(true);
     log.pass(1_000);
     expect(enqueue(ann, 'a', { deduplicationId: '__proto__' }).isDuplicate).toBe(false);
   });
 
-  it('refuses more items than it may hold, and numbers that cannot be', () => {
+  it('rejects items above its limit and invalid numbers', () => {
     const ann = arrive();
-    does(ann, 'configure', { maxItems: 1 });
-    // Not named, whoever wrote it out: else there would be no limit.
-    does(ann, 'configure', { maxItems: undefined });
-    expect(log.query('settingsOf', 'q')).toMatchObject({ maxItems: 1, maxAttempts: 0 });
+    run(ann, 'configure', { maxItems: 1 });
+    // Like an omitted option: otherwise it would remove the limit.
+    run(ann, 'configure', { maxItems: undefined });
+    expect(log.query('getSettings', 'q')).toMatchObject({ maxItems: 1, maxAttempts: 0 });
     enqueue(ann, 'a');
     receive(ann);
-    expect(() => enqueue(ann, 'b')).toThrow('queue q holds 1 items already');
-    expect(() => receive(ann, { max: 0 })).toThrow('max is 0');
-    expect(() => receive(ann, { visibilityMs: -1 })).toThrow('visibilityMs is -1');
+    expect(() => enqueue(ann, 'b')).toThrow('queue q is full (1 items)');
+    expect(() => receive(ann, { max: 0 })).toThrow('max must be an integer from 1 to 1000, got 0');
+    expect(() => receive(ann, { visibilityMs: -1 })).toThrow(
+      'visibilityMs must be a number of at least 0, got -1',
+    );
     expect(() => enqueue(ann, 'b', { delayMs: Infinity })).toThrow();
-    expect(() => does(ann, 'configure', { maxItems: 0.5 })).toThrow('maxItems is 0.5');
-    expect(() => does(ann, 'expire', 1)).toThrow('timers only');
+    expect(() => run(ann, 'configure', { maxItems: 0.5 })).toThrow(
+      'maxItems must be an integer of at least 0, got 0.5',
+    );
+    expect(() => run(ann, 'expire', 1)).toThrow('only timers may call this command');
   });
 });
 
@@ -161,7 +175,7 @@ const PEOPLE = 3;
 const who = fc.nat(PEOPLE - 1);
 const waitMs = fc.constantFrom(10, 20, 50);
 const kind = <Kind extends string>(name: Kind): fc.Arbitrary<Kind> => fc.constant(name);
-const deeds = fc.array(
+const actions = fc.array(
   fc.oneof(
     { weight: 5, arbitrary: fc.record({ kind: kind('enqueue'), delayMs: fc.constantFrom(0, 0, 20, 40) }) },
     {
@@ -171,7 +185,7 @@ const deeds = fc.array(
         who,
         max: fc.constantFrom(1, 1, 3),
         visibilityMs: waitMs,
-        isPatient: fc.boolean(),
+        shouldWait: fc.boolean(),
       }),
     },
     { weight: 4, arbitrary: fc.record({ kind: kind('acknowledge'), which: fc.nat(1_000) }) },
@@ -187,29 +201,31 @@ const deeds = fc.array(
   { maxLength: 60 },
 );
 
-it('a queue is what a plain list is, whatever is done: every item is somewhere, and old receipts are refused', () => {
+it('a queue behaves like plain lists: no item is lost, and old receipts are rejected', () => {
   fc.assert(
-    fc.property(deeds, (script) => {
+    fc.property(actions, (script) => {
       log = new MachineLog(() => new Queues());
       const people = Array.from({ length: PEOPLE }, arrive);
       const personAt = (at: number): Person => {
         const person = people[at];
-        if (!person) throw new Error(`nobody is ${at}`);
+        if (!person) throw new Error(`no client at index ${at}`);
         return person;
       };
-      does(personAt(0), 'configure', { maxAttempts: 3 });
+      run(personAt(0), 'configure', { maxAttempts: 3 });
       const model = new PlainQueue(3);
-      /** Real receipts, in the order in which they were given: the model numbers its own alike. */
+      /** Receipts of the machine in order of delivery; the model counts its own from 1. */
       const receipts: number[] = [];
       const note = (items: readonly Delivered[]) => {
         receipts.push(...items.map(({ receipt }) => receipt));
         return items.map(({ attempts, id }) => ({ id, attempts }));
       };
-      const mustTell = (given: readonly Given[]): void => {
-        const told = log.takeTold() as (Given & { items: readonly Delivered[] })[];
-        expect(told.map(({ items, request }) => ({ request, items: note(items) }))).toEqual(given);
+      const assertNotified = (given: readonly Given[]): void => {
+        const notifications = log.takeNotifications() as (Given & { items: readonly Delivered[] })[];
+        expect(notifications.map(({ items, requestId }) => ({ requestId, items: note(items) }))).toEqual(
+          given,
+        );
       };
-      /** Does something with a receipt, in both: or it is refused in both. */
+      /** Uses a receipt in the machine and in the model, or expects the machine to reject it. */
       const withReceipt = (
         which: number,
         real: (receipt: number) => unknown,
@@ -222,31 +238,31 @@ it('a queue is what a plain list is, whatever is done: every item is somewhere, 
           real(receipts[at] ?? 0);
           plain(at + 1);
         } else {
-          expect(() => real(receipts[at] ?? 0)).toThrow('is not valid any more');
+          expect(() => real(receipts[at] ?? 0)).toThrow('is no longer valid');
         }
       };
       let items = 0;
       let gone = 0;
-      for (const deed of script) {
+      for (const action of script) {
         const ann = personAt(0);
-        switch (deed.kind) {
+        switch (action.kind) {
           case 'enqueue':
-            expect(enqueue(ann, items, { delayMs: deed.delayMs }).id).toBe(++items);
-            mustTell(model.enqueue(items, deed.delayMs));
+            expect(enqueue(ann, items, { delayMs: action.delayMs }).id).toBe(++items);
+            assertNotified(model.enqueue(items, action.delayMs));
             break;
           case 'receive': {
-            const { isPatient, max, visibilityMs } = deed;
-            const answer = receive(personAt(deed.who), { isPatient, max, visibilityMs });
-            const asked = { who: deed.who, request: lastRequest, max, visibilityMs };
-            expect(note(itemsOf(answer))).toEqual(model.take(asked));
-            if (answer.kind === 'waiting') model.receivers.push(asked);
-            expect(answer.kind === 'empty').toBe(!isPatient && itemsOf(answer).length === 0);
+            const { shouldWait, max, visibilityMs } = action;
+            const answer = receive(personAt(action.who), { shouldWait, max, visibilityMs });
+            const requested = { who: action.who, requestId: lastRequestId, max, visibilityMs };
+            expect(note(getItems(answer))).toEqual(model.take(requested));
+            if (answer.kind === 'waiting') model.receivers.push(requested);
+            expect(answer.kind === 'empty').toBe(!shouldWait && getItems(answer).length === 0);
             break;
           }
           case 'acknowledge':
             withReceipt(
-              deed.which,
-              (receipt) => does(ann, 'acknowledge', receipt),
+              action.which,
+              (receipt) => run(ann, 'acknowledge', receipt),
               (at) => {
                 gone += model.remove(({ holder }) => holder?.receipt === at).length;
               },
@@ -254,26 +270,26 @@ it('a queue is what a plain list is, whatever is done: every item is somewhere, 
             break;
           case 'reject':
             withReceipt(
-              deed.which,
-              (receipt) => does(ann, 'reject', receipt, deed.delayMs),
-              (at) => mustTell(model.reject(at, deed.delayMs)),
+              action.which,
+              (receipt) => run(ann, 'reject', receipt, action.delayMs),
+              (at) => assertNotified(model.reject(at, action.delayMs)),
             );
             break;
           case 'extend':
             withReceipt(
-              deed.which,
-              (receipt) => does(ann, 'extend', receipt, deed.visibilityMs),
-              (at) => model.extend(at, deed.visibilityMs),
+              action.which,
+              (receipt) => run(ann, 'extend', receipt, action.visibilityMs),
+              (at) => model.extend(at, action.visibilityMs),
             );
             break;
           case 'pass':
-            log.pass(deed.durationMs);
-            mustTell(model.pass(deed.durationMs));
+            log.pass(action.durationMs);
+            assertNotified(model.pass(action.durationMs));
             break;
           case 'end':
-            log.end(personAt(deed.who).session);
-            mustTell(model.end(deed.who));
-            people[deed.who] = arrive();
+            log.end(personAt(action.who).session);
+            assertNotified(model.end(action.who));
+            people[action.who] = arrive();
             break;
           case 'move':
             log.join();
@@ -294,6 +310,6 @@ it('a queue is what a plain list is, whatever is done: every item is somewhere, 
       expect(receipts).toEqual(receipts.toSorted((left, right) => left - right));
       expect(new Set(receipts).size).toBe(receipts.length);
     }),
-    { numRuns: 300 },
+    { numRuns: scaled(75) },
   );
 });

@@ -1,8 +1,8 @@
 #!/usr/bin/env node
 /**
- * The command `decoraft`: that of `@decoraft/cli`, wherever it is. The façade does not depend on it, so that what is
- * installed in production has no compiler; it is looked for here, while running, and fetched where it is missing. So
- * `npx decoraft init` works in an empty folder.
+ * The `decoraft` command. Runs `@decoraft/cli` if it is installed, or downloads it with npx. This package does not
+ * depend on the command line tool, so production installations contain no compiler. `npx decoraft init` works in an
+ * empty folder.
  */
 import { spawn } from 'node:child_process';
 import { createRequire } from 'node:module';
@@ -13,7 +13,7 @@ const main = installed();
 if (main === undefined) fetched();
 else await import(pathToFileURL(main).href);
 
-/** Where it is for the project in the working directory, else beside this package. */
+/** Finds the CLI in the project of the working directory, or next to this package. */
 function installed(): string | undefined {
   for (const from of [join(process.cwd(), 'package.json'), import.meta.url]) {
     try {
@@ -26,12 +26,15 @@ function installed(): string | undefined {
   return undefined;
 }
 
-/** By npx, in the version of this package: they are released together. Ends as it ends. */
+/**
+ * Runs the CLI with npx, in the version of this package, because both are released together. Exits with the same
+ * code.
+ */
 function fetched(): void {
   const { version } = createRequire(import.meta.url)('../package.json') as { readonly version: string };
   const wanted = ['--yes', '--package', `@decoraft/cli@${version}`, '--', 'decoraft-cli'];
   const args = [...wanted, ...process.argv.slice(2)];
-  // Windows runs a `.cmd` through its shell only, which takes one line.
+  // Windows runs a `.cmd` file only through its shell, which takes a single command line.
   const isWindows = process.platform === 'win32';
   const child = isWindows
     ? spawn(['npx.cmd', ...args.map((arg) => `"${arg.replaceAll('"', '""')}"`)].join(' '), {
@@ -39,7 +42,7 @@ function fetched(): void {
         stdio: 'inherit',
       })
     : spawn('npx', args, { stdio: 'inherit' });
-  // A terminal's Ctrl+C reaches the child as well: what it then does is waited for.
+  // The terminal sends Ctrl+C to the child as well. Keep running until the child has exited.
   process.on('SIGINT', () => undefined);
   process.on('SIGTERM', () => child.kill('SIGTERM'));
   child.on('error', (error) => {

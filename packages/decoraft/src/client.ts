@@ -1,7 +1,10 @@
-/** # Decoraft for clients: the same in Node and in a browser. */
+/**
+ * # Decoraft for clients, in Node.js and browsers
+ *
+ */
 export * from '@decoraft/client';
 export * from '@decoraft/service/client';
-export { onAbort } from '@decoraft/base';
+export { type Logger, type LogLevel, onAbort } from '@decoraft/base';
 export {
   type Consistency,
   DecoraftError,

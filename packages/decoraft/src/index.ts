@@ -1,31 +1,30 @@
 /**
  * # Decoraft
  *
- * What machines and services are written with. `decoraft/server` runs it, `decoraft/client` calls it. A façade: no
- * logic here.
+ *
+ * Everything to define state machines and services. `decoraft/server` runs them, `decoraft/client` calls them. This
+ * package only re-exports.
  */
 export {
-  type Binding,
-  binding,
-  bindingsHere,
+  type ContextVariable,
+  contextVariable,
+  captureContext,
   CALL_METADATA,
   type ClockRelation,
   CURRENT_MEMBER,
   type EncodedClock,
   IS_LEADER,
+  type Logger,
+  type LogLevel,
   type VectorClock,
   vectorClock,
 } from '@decoraft/base';
 export {
-  argumentsDecoder,
   canonicalKey,
   DecoraftError,
-  defineDecoders,
   type ErrorCode,
   NEXT_STEP,
   type NextStep,
-  type PositionalReader,
-  read,
   type SessionId,
   type TimerId,
   type Unchecked,
@@ -43,7 +42,7 @@ export {
   type EventParameters,
   type EventSource,
   type EventValue,
-  type LastingOptions,
+  type OperationOptions,
   type Notifier,
   type QueryOptions,
   qry,

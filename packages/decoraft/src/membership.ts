@@ -1,2 +1,5 @@
-/** # Decoraft for members: who is there, in which groups, and who leads them; the same in Node and in a browser. */
+/**
+ * # Decoraft membership: the members of a cluster, their groups and leaders, in Node.js and browsers
+ *
+ */
 export * from '@decoraft/membership';

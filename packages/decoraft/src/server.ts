@@ -1,3 +1,6 @@
-/** # Decoraft for nodes: start one the short way, or put one together from its parts. */
+/**
+ * # Decoraft for nodes: start one with `startNode`, or assemble it from its parts
+ *
+ */
 export { DecoraftError, type ErrorCode, NEXT_STEP, type NextStep } from '@decoraft/protocol';
 export * from '@decoraft/server';

@@ -1,2 +1,5 @@
-/** # Decoraft for key spaces over many owners: rings, weights, and clients that route by key. */
+/**
+ * # Decoraft sharding: hash rings, weights, and clients that route by key
+ *
+ */
 export * from '@decoraft/sharding';

@@ -1,2 +1,5 @@
-/** # Decoraft for tests: your machines on whole clusters, in a simulated world that breaks on purpose. */
+/**
+ * # Decoraft for tests: runs your machines alone, or on simulated clusters with injected faults
+ *
+ */
 export * from '@decoraft/testing';

@@ -1,29 +1,40 @@
-import { createDeferred, type Deferred, unreachable } from '@decoraft/base';
+import { type Clock, createDeferred, type Deferred, unreachable } from '@decoraft/base';
+import type { MachineDefinition } from '@decoraft/protocol';
 import type { Configuration, Entry, LogStore, Raft, SnapshotMetadata } from '@decoraft/raft';
-import type { Effect, News } from '@decoraft/state-machine';
-import type { GroupState } from './group-state.js';
-import type { GiveWay } from './group-view.js';
-import type { Proposals } from './proposals.js';
-import type { Reads } from './reads.js';
+import type { DeliveryNotice, Effect } from '@decoraft/state-machine';
+import type { EventDelivery } from './event-delivery.js';
+import type { PendingProposals } from './execute-command.js';
+import type { LinearizableReads } from './execute-query.js';
+import type { GroupState, YieldToEventLoop } from './group-state.js';
+
+/**
+ * Maximum milliseconds of applying entries before the event loop may handle heartbeats, votes and requests. A replay
+ * at startup, or a backlog after a pause, may take many seconds. Far below an election timeout.
+ */
+const MAX_TURN_MS = 5;
+
+/** Notified by the apply loop, in the order of the log. */
+export interface ApplyListener {
+  configurationApplied(configuration: Configuration): void;
+  /** Handles the side effects of an entry, before any later entry is applied. */
+  handleEffects(effects: readonly Effect[]): void;
+  /** Entries with a total size of `bytes` have been applied. */
+  entriesApplied(bytes: number): void;
+  /** A snapshot from another server is about to be restored. When this resolves, no view of the state may be open. */
+  beforeRestore(): Promise<void>;
+  fail(error: unknown): void;
+}
 
 export interface ApplyLoopOptions {
-  readonly raft: Raft;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly raft: Pick<Raft, 'applied'>;
   readonly log: LogStore;
   readonly group: GroupState;
-  readonly proposals: Proposals;
-  readonly reads: Reads;
-  readonly giveWay: GiveWay;
-  /** What those who deliver events have to know, once for entries that were applied together. */
-  readonly announce: (news: readonly News[]) => void;
-  /** Another configuration is in effect. */
-  readonly onConfiguration: (configuration: Configuration) => void;
-  /** What an entry has every server do, when it was applied and nothing behind it. */
-  readonly onEffects: (effects: readonly Effect[]) => void;
-  /** Entries were applied, of so many bytes. */
-  readonly onApplied: (bytes: number) => void;
-  /** Called before a snapshot from another server is restored: nobody may read the state then. */
-  readonly beforeRestore: () => Promise<void>;
-  readonly onFatal: (error: unknown) => void;
+  readonly proposals: Pick<PendingProposals, 'coveredBySnapshot' | 'settle'>;
+  readonly reads: Pick<LinearizableReads, 'advance'>;
+  readonly events: Pick<EventDelivery, 'announce'>;
+  readonly listener: ApplyListener;
+  readonly yieldToEventLoop: YieldToEventLoop;
 }
 
 type Work =
@@ -31,14 +42,18 @@ type Work =
   | { readonly kind: 'snapshot'; readonly metadata: SnapshotMetadata };
 
 /**
- * Committed entries become state, each once and in order, whatever role this server has or had; whoever waits for one
- * is answered from here, and from nowhere else. Entries are applied at once, unless the state is being restored, or
- * has to be written out first for somebody who reads it as it was: then they wait, and the event loop does not.
+ * Applies committed entries to the state, each once and in order, whatever the role of this server. It is the only
+ * place that resolves pending proposals.
+ *
+ * Entries are applied synchronously, with two exceptions. During a restore, or while an open view must first be
+ * settled, they wait without blocking the event loop. After {@link MAX_TURN_MS}, the remaining entries are applied in
+ * another turn.
  */
 export class ApplyLoop {
   readonly #options: ApplyLoopOptions;
   readonly #queue: Work[] = [];
   #isBusy = false;
+  #turnEndsMs = 0;
   #isStopped = false;
   #restoring: Deferred<void> | undefined;
 
@@ -50,12 +65,15 @@ export class ApplyLoop {
     if (entries.length > 0) this.#add({ kind: 'entries', entries });
   }
 
-  /** The state of another server, which the log has installed, takes the place of this one's (§7). */
+  /** Replaces the state with a snapshot from another server that the log has installed (§7). */
   restore(metadata: SnapshotMetadata): void {
     this.#add({ kind: 'snapshot', metadata });
   }
 
-  /** While the state is being restored it is nobody's, and cannot be asked; `undefined` when it can be. */
+  /**
+   * Resolves when the restore has finished; `undefined` if none is in progress. The state must not be read until
+   * then.
+   */
   whenRestored(): Promise<void> | undefined {
     return this.#restoring && this.#untilRestored();
   }
@@ -64,7 +82,6 @@ export class ApplyLoop {
     while (this.#restoring) await this.#restoring.promise;
   }
 
-  /** Nothing is applied from now on. */
   stop(): void {
     this.#isStopped = true;
     this.#queue.length = 0;
@@ -72,34 +89,45 @@ export class ApplyLoop {
 
   #add(work: Work): void {
     this.#queue.push(work);
-    this.#proceed();
+    this.#applyQueued();
   }
 
-  #proceed(): void {
+  #applyQueued(): void {
+    this.#beginTurn();
     while (!this.#isBusy && !this.#isStopped) {
       const work = this.#queue.shift();
       if (!work) return;
-      const later = this.#perform(work);
-      if (later) void this.#proceedAfter(later);
+      const pending = this.#perform(work);
+      if (pending) void this.#continueAfter(pending);
+      else if (this.#queue.length > 0 && this.#hasTurnEnded)
+        void this.#continueAfter(this.#options.yieldToEventLoop());
     }
   }
 
-  async #proceedAfter(later: Promise<void>): Promise<void> {
+  #beginTurn(): void {
+    this.#turnEndsMs = this.#options.clock.monotonicMs() + MAX_TURN_MS;
+  }
+
+  get #hasTurnEnded(): boolean {
+    return this.#options.clock.monotonicMs() >= this.#turnEndsMs;
+  }
+
+  async #continueAfter(pending: Promise<void>): Promise<void> {
     this.#isBusy = true;
     try {
-      await later;
+      await pending;
       this.#isBusy = false;
-      this.#proceed();
+      this.#applyQueued();
     } catch (error) {
-      this.#options.onFatal(error);
+      this.#options.listener.fail(error);
     }
   }
 
   #perform(work: Work): Promise<void> | undefined {
-    const { giveWay, group } = this.#options;
+    const { group } = this.#options;
     switch (work.kind) {
       case 'entries':
-        if (group.hasOpenViews) return group.settleViews(giveWay).then(() => this.#apply(work.entries));
+        if (group.hasOpenViews) return this.#applySettled(work.entries);
         this.#apply(work.entries);
         return undefined;
       case 'snapshot':
@@ -109,9 +137,17 @@ export class ApplyLoop {
     }
   }
 
+  async #applySettled(entries: readonly Entry[]): Promise<void> {
+    const { yieldToEventLoop, group } = this.#options;
+    await group.settleViews(yieldToEventLoop);
+    this.#beginTurn();
+    this.#apply(entries);
+  }
+
+  /** Applies entries until the turn ends, but at least one, and puts the others back at the front of the queue. */
   #apply(entries: readonly Entry[]): void {
-    const { announce, group, onApplied, onConfiguration, onEffects, proposals, raft, reads } = this.#options;
-    const news: News[] = [];
+    const { events, group, listener, proposals, raft, reads } = this.#options;
+    const news: DeliveryNotice[] = [];
     let count = 0;
     let bytes = 0;
     for (const entry of entries) {
@@ -120,33 +156,34 @@ export class ApplyLoop {
       count += 1;
       bytes += entry.data.length;
       proposals.settle(entry.index, entry.term, applied);
-      if (applied.news) news.push(...applied.news);
-      if (applied.effects) onEffects(applied.effects);
-      // Somebody reads the state as it is now: what follows waits until that is written out.
-      if (applied.effects && group.hasOpenViews) break;
+      if (applied.notices) news.push(...applied.notices);
+      if (applied.effects) listener.handleEffects(applied.effects);
+      // A view of the state at this entry is open: settle it before applying the next entry.
+      if ((applied.effects && group.hasOpenViews) || this.#hasTurnEnded) break;
     }
     const last = entries[count - 1];
     if (!last || this.#isStopped) return;
     if (count < entries.length) this.#queue.unshift({ kind: 'entries', entries: entries.slice(count) });
-    // Configuration entries take effect in the core when it hears that they were applied.
+    // Makes applied configuration entries take effect in the core.
     raft.applied(last.index);
     const hasConfiguration = entries.slice(0, count).some(({ kind }) => kind === 'configuration');
-    if (hasConfiguration) onConfiguration(group.configuration);
+    if (hasConfiguration) listener.configurationApplied(group.configuration);
     reads.advance(last.index);
-    if (news.length > 0) announce(news);
-    onApplied(bytes);
+    if (news.length > 0) events.announce(news);
+    listener.entriesApplied(bytes);
   }
 
   async #restore({ index }: SnapshotMetadata): Promise<void> {
-    const { beforeRestore, group, log, onApplied, onConfiguration, proposals, raft, reads } = this.#options;
+    const { group, listener, log, proposals, raft, reads, yieldToEventLoop } = this.#options;
     this.#restoring = createDeferred();
     try {
-      await beforeRestore();
+      await listener.beforeRestore();
+      const before = group.replica.machines.agreement.all;
       const stored = await log.readSnapshot();
       try {
-        // A newer one was installed meanwhile: it comes next.
+        // A newer snapshot has been installed since; its restore is already in the queue.
         if (stored?.index !== index || this.#isStopped) return;
-        await group.restore(stored);
+        await group.restore(stored, yieldToEventLoop);
       } finally {
         await stored?.close();
       }
@@ -154,12 +191,26 @@ export class ApplyLoop {
       raft.applied(index);
       proposals.coveredBySnapshot(index);
       reads.advance(index);
-      onConfiguration(group.configuration);
-      onApplied(0);
+      listener.configurationApplied(group.configuration);
+      listener.handleEffects(findUpgrades(before, group.replica.machines.agreement.all, index));
+      listener.entriesApplied(0);
     } finally {
       const restored = this.#restoring;
       this.#restoring = undefined;
       restored.resolve();
     }
   }
+}
+
+/** Returns the upgrades whose entries the snapshot at `index` has replaced. */
+function findUpgrades(
+  before: readonly MachineDefinition[],
+  after: readonly MachineDefinition[],
+  index: number,
+): readonly Effect[] {
+  return after.flatMap(({ machine, name, table, version }): Effect[] => {
+    const old = before.find((other) => other.machine === machine);
+    if (old?.version === version && old.table === table) return [];
+    return [{ kind: 'machine-agreed', index, machine: name, from: old?.version, to: version }];
+  });
 }

@@ -1,58 +1,68 @@
 /**
  * # Host
  *
- * The joint: the one place that knows Raft, RPC and state machines, and drives the first with the other two. Read
- * `ready-loop.ts` to understand the whole: input → step → ready → { persist ∥ send } → advance → apply → reply.
- * Then `raft-node.ts` (what a server is asked), `group-state.ts`, `first-limits.ts` and
- * `machine-agreement.ts` with `next-versions.ts` and `machine-offers.ts` (what is agreed on),
- * `group-service.ts` and `membership-service.ts` (what a node can be asked), `relay.ts` (what it passes on to the leader),
- * `gate.ts` with `line.ts` and `pace.ts` (who is let in, and what the others are told), `turns.ts`, `proposals.ts`,
- * `reads.ts` and `event-streams.ts` with `event-stream.ts` and `acknowledgements.ts` (those who wait), `observers.ts`
- * (those who listen in this process), `peers.ts`, `beat-sender.ts` and `raft-wire.ts` (how servers talk),
- * `quiescence.ts` with `quiet-beats.ts`, `quiet-list.ts`, `quiet-neighbour.ts` and `quiet-wire.ts` (groups that rest),
- * `admission.ts`, `beginner.ts` and `bootstrap.ts` (how a cluster begins), `members.ts`, `address-hints.ts` and
- * `membership.ts` (how servers come and go), `state-keeping.ts` with `apply-loop.ts`, `snapshots.ts`,
- * `snapshot-sender.ts`, `snapshot-receiver.ts` (§7) and `state-checker.ts` (whether all have the same),
- * `forced-cluster.ts` (when the majority is lost for good), `ticker.ts` and `shared-ticker.ts` (time, and pauses of
- * the process), `log-clock.ts` and `time-keeper.ts` (the time of the log, and who lets it pass).
+ * Drives the Raft core with real time, disks and connections, and applies what it commits to state machines. In
+ * reading order:
  *
- * Time, disk, network and randomness come through `ports.ts`; nothing here opens a file or a socket.
+ * - `ready-loop.ts` is the main loop: input → step → ready → { persist ∥ send } → advance → apply → reply.
+ * - `raft-node.ts` is one Raft server of one group; `ports.ts` has its settings and its view of the outside world.
+ * - `group-service.ts` is a group's RPC service: `admission-controller.ts`, `execute-command.ts`, `execute-query.ts`,
+ *   `event-delivery.ts`.
+ * - `replica-manager.ts` runs `apply-loop.ts`, `snapshots.ts`, `snapshot-transfer.ts` and `divergence.ts` on
+ *   `group-state.ts`.
+ * - `peers.ts` sends messages: `peer-connections.ts`, `raft-messages.ts`, `large-appends.ts`; `quiescence.ts`
+ *   silences idle groups.
+ * - `bootstrap.ts`, `members.ts`, `change-members.ts`, `machine-versions.ts` and `removal.ts` change who runs what.
+ * - `disaster-recovery.ts` restores backups and survives the loss of a majority.
+ * - `ticker.ts` counts ticks; `log-clock.ts` keeps the time of entries.
  *
- * What is not here: a way back for a server whose state differs from that of the others. It is told apart, and taken out
- * of service where that is wanted; it comes back under a new id, with an empty disk.
+ * Not implemented: repairing a server whose state has diverged. Replace it with a new id and an empty disk.
  */
 export {
-  type Admission,
-  type AdmissionQuestion,
-  type AnswerOf,
-  decideAdmission,
-  decodeAdmissionAnswer,
-  encodeQuestion,
-  type FirstPromise,
-} from './admission.js';
-export type { Beginner } from './beginner.js';
-export { bootstrapLog, clusterIdOf } from './bootstrap.js';
-export { type ClusterOnDisk, clusterOnDisk } from './cluster-on-disk.js';
-export { type ForcedClusterPlan, forceNewCluster, planForcedCluster } from './forced-cluster.js';
+  type BootstrapDecision,
+  type BootstrapQuery,
+  type PeerBootstrapAnswer,
+  decideBootstrap,
+  decodeBootstrapAnswer,
+  encodeBootstrapQuery,
+  type InitialVote,
+} from './bootstrap.js';
+export type { BootstrappingNode } from './bootstrap.js';
+export { bootstrapLog, deriveClusterId } from './bootstrap.js';
+export { PeerWarnings } from './peers.js';
+export { type StoredCluster, readStoredCluster } from './disaster-recovery.js';
+export { type ForcedClusterPlan, forceNewCluster, planForcedCluster } from './disaster-recovery.js';
 export { GroupService } from './group-service.js';
-export type { ReadCounts } from './query-service.js';
+export type { ReadCounts } from './execute-query.js';
 export { GroupState } from './group-state.js';
-export { type Observed, type ObservedEvent, Observers, type SkippedEvents } from './observers.js';
-export { notLeader } from './proposals.js';
-export { fingerprintOf, idsOf, listMembers, Members, otherDisk } from './members.js';
-export { type Channels, DEFAULT_SETTINGS, type HostPorts, type HostSettings } from './ports.js';
-export type { NodeState, RaftNodeOptions, SharedParts } from './node-options.js';
-export { RaftNode } from './raft-node.js';
-export { restoredClusterId, restoredImage, restoredIndex, type RestoredGroup } from './restored-image.js';
-export { type AddressedMessage, decodeMessage, encodeMessage } from './raft-wire.js';
-export { resolveSettings } from './settings.js';
-export { BeatSender } from './beat-sender.js';
-export { QuietBeats } from './quiet-beats.js';
+export { type Observed, type ObservedEvent, LocalEventObservers, type SkippedEvents } from './observers.js';
+export { createNotLeaderError, type GroupHost } from './execute-command.js';
 export {
-  BEATS_METHOD,
+  getClusterFingerprint,
+  getMemberIds,
+  listMembers,
+  MemberDirectory,
+  createDiskMismatchError,
+} from './members.js';
+export { type Channels, DEFAULT_SETTINGS, type HostPorts, type HostSettings } from './ports.js';
+export type { NodeState, RaftNodeOptions, SharedServerParts } from './ports.js';
+export { PeerConnections } from './peer-connections.js';
+export { RaftNode } from './raft-node.js';
+export {
+  createRestoredClusterId,
+  createRestoredSnapshot,
+  chooseRestoredIndex,
+  type RestoredGroupIdentity,
+} from './disaster-recovery.js';
+export { type AddressedMessage, decodeMessage, encodeMessage } from './raft-messages.js';
+export { resolveSettings } from './ports.js';
+export { QuiescenceCoordinator } from './quiescence.js';
+export {
+  PEER_SERVICE_METHOD,
   decodeGroupMessages,
-  decodeQuietAnswer,
-  decodeQuietBeat,
-  SERVER_BEATS,
-} from './quiet-wire.js';
-export { SharedTicker } from './shared-ticker.js';
+  decodeQuiescenceAnswer,
+  decodeQuiescenceHeartbeat,
+  PEER_SERVICE_NAME,
+} from './raft-messages.js';
+export { SharedTicker } from './ticker.js';
+export type { ClockJump } from './log-clock.js';

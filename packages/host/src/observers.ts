@@ -1,27 +1,27 @@
-import { bindingsHere, IS_LEADER, type Logger, messageOf } from '@decoraft/base';
+import { captureContext, getErrorMessage, IS_LEADER, type Logger } from '@decoraft/base';
 import { DecoraftError, type EventPosition, type MachineId, type OperationId } from '@decoraft/protocol';
-import { type EventTap, eventPrefix, eventPrefixOf } from '@decoraft/state-machine';
-import { closedError } from './proposals.js';
+import { eventPrefix, getEventPrefix, type LocalEventListener } from '@decoraft/state-machine';
+import { createClosedError } from './execute-command.js';
 
-const OBSERVERS_LIMIT = 10_000;
+const MAX_OBSERVERS = 10_000;
 
-/** What somebody who listens in this process is told. */
+/** Notification for a local listener. */
 export type Observed<Value> = ObservedEvent<Value> | SkippedEvents;
 
 export interface ObservedEvent<Value> {
   readonly kind: 'event';
-  /** The log index of the command, and the event's number within it. */
+  /** Log index of the command, and the number of the event within it. */
   readonly position: EventPosition;
-  /** A copy of one's own. */
+  /** A copy for this listener. */
   readonly value: Value;
 }
 
-/** A snapshot took the place of entries that this node never applied: the events in them are missing here. */
+/** A snapshot replaced entries that this node never applied. Their events are missing. */
 export interface SkippedEvents {
   readonly kind: 'gap';
-  /** The last index that this node has applied itself. */
+  /** The last index that this node applied before the gap. */
   readonly after: number;
-  /** The last index that it skipped. */
+  /** The last skipped index. */
   readonly through: number;
 }
 
@@ -30,12 +30,12 @@ type Listener = (observed: Observed<unknown>) => unknown;
 interface Observer {
   readonly key: string;
   readonly listener: Listener;
-  /** Who listens is told with what was bound where it began to; what led to an event is no concern of it. */
-  readonly here: ReturnType<typeof bindingsHere>;
+  /** Runs the listener in the async context in which it was registered, not in that of the event's cause. */
+  readonly runInContext: ReturnType<typeof captureContext>;
 }
 
-/** What is told next, and to whom: those who listened when it was applied. */
-type Told =
+/** A queued notification for the observers that were registered when its entry was applied. */
+type Notification =
   | {
       readonly kind: 'event';
       readonly to: readonly Observer[];
@@ -44,7 +44,7 @@ type Told =
     }
   | { readonly kind: 'gap'; readonly to: readonly Observer[]; readonly gap: SkippedEvents };
 
-export interface ObserversOptions {
+export interface LocalEventObserversOptions {
   /** See `HostPorts.soon`. */
   readonly soon: (callback: () => void) => void;
   readonly logger: Logger;
@@ -53,62 +53,62 @@ export interface ObserversOptions {
 }
 
 /**
- * Those who listen in this process to what this node applies, on any role. While entries are applied, what concerns
- * them is only noted; they are told in a turn of its own.
+ * Notifies listeners in this process of events applied by this node, whatever its role. Events are only queued while
+ * entries are applied; listeners are called in a separate turn.
  */
-export class Observers implements EventTap {
-  readonly #options: ObserversOptions;
+export class LocalEventObservers implements LocalEventListener {
+  readonly #options: LocalEventObserversOptions;
   readonly #byKey = new Map<string, Set<Observer>>();
-  /** How many listen to an event, whatever the parameters. */
+  /** Number of listeners by event, for all parameters together. */
   readonly #countByEvent = new Map<string, number>();
   #count = 0;
-  #queue: Told[] = [];
-  #isDue = false;
+  #queue: Notification[] = [];
+  #isTurnScheduled = false;
   #isClosed = false;
 
-  constructor(options: ObserversOptions) {
+  constructor(options: LocalEventObserversOptions) {
     this.#options = options;
   }
 
   /**
-   * @param key Of an event with its parameters: see `subscriptionKey`.
-   * @returns Ends it.
-   * @throws DecoraftError `Overloaded`; `Unavailable` where nobody is told anything any more.
+   * @param key Event with its parameters: see `subscriptionKey`.
+   * @returns A function that removes the listener.
+   * @throws DecoraftError `Overloaded` above 10,000 listeners, `Unavailable` after {@link close}.
    */
   observe(key: string, listener: Listener): () => void {
-    if (this.#isClosed) throw closedError();
-    if (this.#count >= OBSERVERS_LIMIT) {
-      throw new DecoraftError('Overloaded', `${OBSERVERS_LIMIT} listen on this node already`);
+    if (this.#isClosed) throw createClosedError();
+    if (this.#count >= MAX_OBSERVERS) {
+      throw new DecoraftError('Overloaded', `this node already has ${MAX_OBSERVERS} listeners, the maximum`);
     }
-    const observer: Observer = { key, listener, here: bindingsHere() };
+    const observer: Observer = { key, listener, runInContext: captureContext() };
     const observers = this.#byKey.get(key) ?? new Set();
     this.#byKey.set(key, observers.add(observer));
-    this.#counted(key, 1);
+    this.#updateCount(key, 1);
     return () => this.#remove(observer);
   }
 
-  isHeard(machine: MachineId, operation: OperationId): boolean {
+  isObserved(machine: MachineId, operation: OperationId): boolean {
     return this.#count > 0 && this.#countByEvent.has(eventPrefix(machine, operation));
   }
 
   take(key: string, position: EventPosition, value: Uint8Array): void {
     const observers = this.#byKey.get(key);
-    if (observers) this.#tellSoon({ kind: 'event', to: [...observers], position, value });
+    if (observers) this.#enqueue({ kind: 'event', to: [...observers], position, value });
   }
 
   lost(machine: MachineId, operation: OperationId, thrown: unknown): void {
     const { logger } = this.#options;
-    const words = 'an event could not be told to those who listen in this process';
-    logger.log('error', words, { machine, operation, reason: messageOf(thrown) });
+    const message = 'could not notify local listeners of an event';
+    logger.log('error', message, { machine, operation, reason: getErrorMessage(thrown) });
   }
 
   skipped(after: number, through: number): void {
     const all = [...this.#byKey.values()].flatMap((observers) => [...observers]);
     if (all.length === 0 || through <= after) return;
-    this.#tellSoon({ kind: 'gap', to: all, gap: { kind: 'gap', after, through } });
+    this.#enqueue({ kind: 'gap', to: all, gap: { kind: 'gap', after, through } });
   }
 
-  /** Nobody is told anything from now on. */
+  /** Removes all listeners. No further ones are accepted. */
   close(): void {
     this.#isClosed = true;
     this.#queue = [];
@@ -122,44 +122,46 @@ export class Observers implements EventTap {
     const observers = this.#byKey.get(key);
     if (!observers?.delete(observer)) return;
     if (observers.size === 0) this.#byKey.delete(key);
-    this.#counted(key, -1);
+    this.#updateCount(key, -1);
   }
 
-  #counted(key: string, change: 1 | -1): void {
-    const event = eventPrefixOf(key);
+  #updateCount(key: string, change: 1 | -1): void {
+    const event = getEventPrefix(key);
     const count = (this.#countByEvent.get(event) ?? 0) + change;
     if (count > 0) this.#countByEvent.set(event, count);
     else this.#countByEvent.delete(event);
     this.#count += change;
   }
 
-  #tellSoon(told: Told): void {
-    this.#queue.push(told);
-    if (this.#isDue || this.#isClosed) return;
-    this.#isDue = true;
+  #enqueue(notification: Notification): void {
+    this.#queue.push(notification);
+    if (this.#isTurnScheduled || this.#isClosed) return;
+    this.#isTurnScheduled = true;
     this.#options.soon(() => {
-      this.#isDue = false;
+      this.#isTurnScheduled = false;
       const queue = this.#queue;
       this.#queue = [];
-      for (const one of queue) this.#tell(one);
+      for (const queued of queue) this.#notify(queued);
     });
   }
 
-  #tell(told: Told): void {
-    for (const observer of told.to) {
-      // It may have left since.
+  #notify(notification: Notification): void {
+    for (const observer of notification.to) {
+      // The listener may have been removed since.
       if (!this.#byKey.get(observer.key)?.has(observer)) continue;
-      this.#call(observer, () => (told.kind === 'gap' ? told.gap : this.#eventOf(told)));
+      this.#callListener(observer, () =>
+        notification.kind === 'gap' ? notification.gap : this.#toObservedEvent(notification),
+      );
     }
   }
 
-  #eventOf({ position, value }: Told & { readonly kind: 'event' }): ObservedEvent<unknown> {
+  #toObservedEvent({ position, value }: Notification & { readonly kind: 'event' }): ObservedEvent<unknown> {
     return { kind: 'event', position, value: this.#options.decode(value) };
   }
 
-  #call({ here, listener }: Observer, observed: () => Observed<unknown>): void {
+  #callListener({ runInContext, listener }: Observer, observed: () => Observed<unknown>): void {
     try {
-      const result = here(() => IS_LEADER.run(this.#options.isLeader(), () => listener(observed())));
+      const result = runInContext(() => IS_LEADER.run(this.#options.isLeader(), () => listener(observed())));
       if (result instanceof Promise) result.catch((thrown: unknown) => this.#logFailure(thrown));
     } catch (thrown) {
       this.#logFailure(thrown);
@@ -167,6 +169,6 @@ export class Observers implements EventTap {
   }
 
   #logFailure(thrown: unknown): void {
-    this.#options.logger.log('error', 'a listener failed', { reason: messageOf(thrown), thrown });
+    this.#options.logger.log('error', 'a listener failed', { reason: getErrorMessage(thrown), err: thrown });
   }
 }

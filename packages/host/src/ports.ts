@@ -1,91 +1,115 @@
-import type { Clock, Logger, Random } from '@decoraft/base';
+import { type Clock, createChildLogger, type Logger, type PendingWaits, type Random } from '@decoraft/base';
+import { DecoraftError, MIN_MESSAGE_BYTES } from '@decoraft/protocol';
+import type { Configuration, LogStore, NodeId, RaftOptions, SoftState } from '@decoraft/raft';
 import type { ChannelPool } from '@decoraft/rpc';
+import type { DivergenceFound, MachineUpgraded, MigrationFailed } from '@decoraft/state-machine';
+import type { LinearizableReadsOptions } from './execute-query.js';
+import type { GroupState } from './group-state.js';
+import type { PeerConnections } from './peer-connections.js';
+import type { QuiescenceCoordinator } from './quiescence.js';
+import type { SharedTicker } from './ticker.js';
 
-/** The connections of this server to the others: all of its groups share them. */
-export type Channels = Pick<ChannelPool, 'channel' | 'peek'>;
+/** Connections to other servers, shared by all groups of this server. */
+export type Channels = Pick<ChannelPool, 'channel' | 'lastError' | 'peek'>;
 
 /**
- * Everything that is not deterministic, in one place: production brings the machine's, tests and the simulator
- * bring their own.
+ * Everything nondeterministic that a node uses. Production passes the real clock, disk and network; tests and the
+ * simulator pass their own.
  */
 export interface HostPorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  /** Lists operations that take longer than usual. */
+  readonly waits: PendingWaits;
   /** Connections to the other servers. Messages may be lost, repeated and reordered. */
   readonly channels: Channels;
   /**
-   * Calls `callback` once, after the input that is at hand has been taken in and before new input is waited for:
-   * what becomes ready in one turn is handled together. Never calls it at once.
+   * Calls `callback` once, after the input available now has been processed and before waiting for new input. This
+   * batches the work of one turn. Must never call it synchronously.
    */
   readonly soon: (callback: () => void) => void;
 }
 
-/** Timing and limits of a node; the same on all nodes of a cluster. */
+/** Timing and limits of a node. Must be the same on all nodes of a cluster. */
 export interface HostSettings {
-  /** Milliseconds of one tick, the core's only unit of time. */
+  /** Length of one tick in milliseconds. The Raft core measures all time in ticks. */
   readonly tickMs: number;
-  /** Ticks without a leader after which a node campaigns; randomised up to twice that (§5.2). */
+  /** Ticks without a leader before a node campaigns; randomised up to twice this value (§5.2). */
   readonly electionTicks: number;
-  /** Ticks between two heartbeats of a leader. */
+  /** Ticks between heartbeats of the leader. */
   readonly heartbeatTicks: number;
   /**
-   * Proposals of all clients that may wait for commitment on this node, those that it passes on to the leader among
-   * them; beyond, `Overloaded`. No client (a connection) holds more than is left free, so that one finds room beside
-   * others that ask for everything.
+   * Maximum number of proposals pending on this node, including those it forwards to the leader. Above it, calls fail
+   * with `Overloaded`. One client (a connection) may hold at most as many as are still free, so a greedy client
+   * cannot lock out the others.
    */
   readonly maxPendingProposals: number;
   /**
-   * Bytes of them; while none waits, one of any size is taken. On the way to the disk and to the other nodes, a proposal
-   * costs a node about six times its size in memory.
+   * Maximum bytes of pending proposals. If none is pending, a proposal of any size is accepted. A proposal takes
+   * about six times its size in memory while it is written and replicated.
    */
   readonly maxPendingProposalBytes: number;
-  /** Those of one client. What another node passes on has the limits of the node only. */
+  /**
+   * Maximum pending proposals of one client. Proposals forwarded by another node count only towards the node's limit.
+   */
   readonly maxClientProposals: number;
-  /** Bytes of those of one client; while none of its own waits, one of any size is taken, as the node's limit allows. */
+  /**
+   * Maximum bytes of pending proposals of one client. If it has none pending, one of any size is accepted within the
+   * node's limit.
+   */
   readonly maxClientProposalBytes: number;
-  /** Reads that may wait on this node, for a proof of leadership or an index; beyond, `Overloaded`. Shared as above. */
+  /**
+   * Maximum number of reads pending on this node, waiting for a leadership proof or an index. Above it, reads fail
+   * with `Overloaded`. Shared between clients like proposals.
+   */
   readonly maxPendingReads: number;
-  /** Bytes of their arguments. */
+  /** Maximum bytes of the arguments of pending reads. */
   readonly maxPendingReadBytes: number;
-  /** How long a `session` read waits for this node to catch up before it answers `Behind`, in milliseconds. */
+  /** Milliseconds that a `session` read waits for this node to catch up before it fails with `Behind`. */
   readonly maxBehindMs: number;
-  /** Applied entries after which a node takes a snapshot and lets go of what it covers. */
+  /** Applied entries after which a node takes a snapshot and compacts its log. */
   readonly snapshotEntries: number;
   /**
-   * Bytes of applied entries after which it does so as well. The tail that stays is no longer than half of it, roughly.
+   * Bytes of applied entries after which a node takes a snapshot. The log tail kept after it is at most about half of
+   * this.
    */
   readonly snapshotBytes: number;
-  /** Entries behind a snapshot's index that stay, for followers that are only a little behind. */
+  /** Entries to keep in the log before a snapshot's index, for followers that lag only slightly. */
   readonly snapshotTailEntries: number;
-  /** Bytes of a snapshot that a node accepts from its leader. */
+  /** Maximum size in bytes of a snapshot accepted from the leader. */
   readonly maxSnapshotBytes: number;
   /**
-   * Entries after which the servers compare their states through the log; 0 never. The leader has them compared before
-   * its snapshots as well, which costs it nothing more. Otherwise a check costs every server as much work as a snapshot
-   * without the disk, some 20 to 60 ms for each megabyte of state, during which commands wait; and one small entry for
-   * each server. 1 is for development and for small states: after every command, or all of them that were applied
-   * together; the entries of a check ask for no other.
+   * Entries between comparisons of the servers' states through the log; 0 disables them. The leader also starts one
+   * before its own snapshots, which costs it nothing extra.
+   *
+   * A comparison costs each server one small entry and as much CPU as a snapshot: about 20 to 60 ms per megabyte of
+   * state, during which commands wait. A value of 1 compares after every batch of commands and suits development and
+   * small states. The entries of a comparison do not trigger another one.
    */
   readonly stateCheckEntries: number;
   /**
-   * What a server does that differs from the majority. All of them log it and raise an event in any case. `report`
-   * does no more: the majority may be wrong as well, when the cause is a command that is not deterministic, and only
-   * the operator can tell. `stop-minority` takes the server out of service rather than letting it answer.
+   * Reaction of a server whose state differs from the majority's. All servers log the divergence and emit an event in
+   * any case.
+   *
+   * - `report` does nothing more. If a nondeterministic command is the cause, the majority may be wrong too, and only
+   *   the operator can decide.
+   * - `stop-minority` stops the server, so that it cannot return wrong results.
    */
   readonly onDivergence: 'report' | 'stop-minority';
-  /** A learner that lacks no more entries than this of what is committed has caught up: it may become a voter. */
+  /** A learner is promoted to voter once it lacks at most this many committed entries and has applied the log. */
   readonly promotionLagEntries: number;
   /**
-   * Reads at the level `lease` trust the leader's lease instead of asking the others (thesis §6.4.1). Faster, and only
-   * as good as the clocks: no node's may run faster than another's by a tenth. Off by default: then they are
-   * `linearizable` ones. These never trust a lease.
+   * Lets reads with `lease` consistency rely on the leader's lease instead of a round of heartbeats (thesis §6.4.1).
+   * Faster, but only safe if no node's clock runs more than 10% faster than another's. Off by default: `lease` reads
+   * are then linearizable. `linearizable` reads never rely on a lease.
    */
   readonly leaseReads: boolean;
   /**
-   * A group that has had nothing to do for an election timeout rests, until something is asked of it: it costs no ticks
-   * and no messages but one beat between two servers for all their groups. A leader that dies meanwhile is replaced up to
-   * an election timeout later than otherwise. The same on all nodes. Off by default; on for the `groups` of a node.
+   * Lets a group become quiescent after an election timeout without work: it then costs no ticks and no messages
+   * except one heartbeat between two servers for all their groups. A leader that dies during quiescence is replaced
+   * up to one election timeout later than otherwise. Must be the same on all nodes. Off by default; on for the
+   * `groups` of a node.
    */
   readonly quiesceIdleGroups: boolean;
 }
@@ -111,3 +135,143 @@ export const DEFAULT_SETTINGS: HostSettings = {
   leaseReads: false,
   quiesceIdleGroups: false,
 };
+
+/** Minimum values other than 1. */
+const MIN_SETTINGS: Partial<Record<keyof HostSettings, number>> = {
+  maxBehindMs: 0,
+  promotionLagEntries: 0,
+  snapshotTailEntries: 0,
+  stateCheckEntries: 0,
+};
+
+/** Settings that accept fractions. All other numbers must be integers. */
+const FRACTIONAL: ReadonlySet<string> = new Set<keyof HostSettings>(['maxBehindMs', 'tickMs']);
+
+const ON_DIVERGENCE: readonly unknown[] = [
+  'report',
+  'stop-minority',
+] satisfies readonly HostSettings['onDivergence'][];
+
+/**
+ * Applies the given settings over the defaults.
+ *
+ * @throws DecoraftError `InvalidArgument`, naming the setting, if a setting is unknown or its value is invalid.
+ */
+export function resolveSettings(given: Partial<HostSettings> = {}): HostSettings {
+  const settings: HostSettings = { ...DEFAULT_SETTINGS };
+  for (const [name, value] of Object.entries(given)) {
+    if (value === undefined) continue;
+    if (!isSettingName(name)) {
+      const names = Object.keys(DEFAULT_SETTINGS).join(', ');
+      throw new DecoraftError('InvalidArgument', `unknown setting ${name}; the settings are ${names}`);
+    }
+    checkValue(name, value);
+    Object.assign(settings, { [name]: value });
+  }
+  const { electionTicks, heartbeatTicks } = settings;
+  if (electionTicks <= heartbeatTicks)
+    throw invalidSetting('electionTicks', `above heartbeatTicks, ${heartbeatTicks}`, electionTicks);
+  return settings;
+}
+
+function isSettingName(name: string): name is keyof HostSettings {
+  return Object.hasOwn(DEFAULT_SETTINGS, name);
+}
+
+function checkValue(name: keyof HostSettings, value: unknown): void {
+  const defaultValue = DEFAULT_SETTINGS[name];
+  if (name === 'onDivergence') {
+    if (!ON_DIVERGENCE.includes(value))
+      throw invalidSetting(name, `one of ${ON_DIVERGENCE.join(', ')}`, value);
+  } else if (typeof defaultValue === 'number') {
+    const minimum = MIN_SETTINGS[name] ?? (FRACTIONAL.has(name) ? Number.MIN_VALUE : 1);
+    const isNumber = FRACTIONAL.has(name) ? Number.isFinite(value) : Number.isSafeInteger(value);
+    if (typeof value === 'number' && isNumber && value >= minimum) return;
+    const type = FRACTIONAL.has(name) ? 'a number' : 'an integer';
+    const expected = minimum === Number.MIN_VALUE ? `${type} above 0` : `${type} of at least ${minimum}`;
+    throw invalidSetting(name, expected, value);
+  } else if (typeof value !== typeof defaultValue) {
+    throw invalidSetting(name, `a ${typeof defaultValue}`, value);
+  }
+}
+
+function invalidSetting(name: keyof HostSettings, expected: string, value: unknown): DecoraftError {
+  return new DecoraftError(
+    'InvalidArgument',
+    `the setting ${name} must be ${expected}, not ${String(value)}`,
+  );
+}
+
+/** Role, leader and term of a node. */
+export interface NodeState extends SoftState {
+  readonly term: number;
+}
+
+/** Objects shared by all groups of one server. */
+export interface SharedServerParts {
+  /** Ticks all groups with the same tick length. */
+  readonly ticker: SharedTicker;
+  readonly connections: PeerConnections;
+  /** `undefined` if the group never becomes quiescent. */
+  readonly quiet: QuiescenceCoordinator | undefined;
+}
+
+export interface RaftNodeOptions {
+  readonly id: NodeId;
+  /** Identifies the disk that holds `log` (checklist C45). */
+  readonly disk: number;
+  /** This node's address for its peers. Applied entries override it. */
+  readonly address: string;
+  /** Name of the cluster. An applied entry or snapshot overrides it. */
+  readonly clusterId: string;
+  /** ID of the group's RPC service, the same on all its servers. */
+  readonly service: number;
+  /** Already restored from the snapshot of `log`, if there is one. */
+  readonly group: GroupState;
+  readonly settings: HostSettings;
+  /** See `RaftOptions.priority`. */
+  readonly priority: number;
+  /** The node must be its only writer. */
+  readonly log: LogStore;
+  readonly ports: HostPorts;
+  readonly shared: SharedServerParts;
+  /** Called after role, leader or term has changed. */
+  readonly onState: (state: NodeState, previous: NodeState) => void;
+  /** Called after a new configuration has taken effect. */
+  readonly onConfiguration: (configuration: Configuration) => void;
+  /** Called on all servers when their states differ. */
+  readonly onDiverged: (found: DivergenceFound) => void;
+  /** Called on all servers when the group has switched to another version of a machine, or its migration failed. */
+  readonly onVersion: (change: MachineUpgraded | MigrationFailed) => void;
+  /** Called once, after a fatal error has stopped the node. */
+  readonly onFatal: (error: unknown) => void;
+}
+
+export function getRaftOptions(options: RaftNodeOptions): RaftOptions {
+  const { group, id, log, ports, priority, settings } = options;
+  return {
+    id,
+    log,
+    hardState: log.hardState(),
+    configuration: group.configuration,
+    applied: group.appliedIndex,
+    electionTicks: settings.electionTicks,
+    heartbeatTicks: settings.heartbeatTicks,
+    readOnlyOption: settings.leaseReads ? 'lease' : 'safe',
+    priority,
+    maxMessageBytes: MIN_MESSAGE_BYTES / 2,
+    random: ports.random,
+    logger: createChildLogger(ports.logger, { node: id }),
+  };
+}
+
+export function getReadsOptions({ ports, settings }: RaftNodeOptions): LinearizableReadsOptions {
+  const { electionTicks, heartbeatTicks, maxPendingReads } = settings;
+  return {
+    limit: maxPendingReads,
+    retryTicks: 2 * heartbeatTicks,
+    // Enough for two elections and the first commit of the new leader.
+    timeoutTicks: 5 * electionTicks,
+    firstContext: Math.floor(ports.random() * 2 ** 52),
+  };
+}

@@ -1,14 +1,17 @@
+import { type Clock, createDeferred, type Deferred, getErrorMessage } from '@decoraft/base';
 import {
   DecoraftError,
   encodeProposal,
-  type MembersUpdate,
+  encodeTimestampedProposal,
+  isOutOfService,
+  type MembershipUpdate,
   type Proposal,
-  stampProposal,
 } from '@decoraft/protocol';
 import {
   type Message,
-  NOBODY,
+  NO_NODE,
   type NodeId,
+  nodeId,
   Raft,
   type RaftStatus,
   type ReadProof,
@@ -16,38 +19,111 @@ import {
   type SingleChange,
 } from '@decoraft/raft';
 import type { Applied, Replica } from '@decoraft/state-machine';
-import { EventStreams } from './event-streams.js';
+import { encodeChangeContext, MembershipChanger } from './change-members.js';
+import { EventDelivery } from './event-delivery.js';
+import {
+  createClosedError,
+  createNotLeaderError,
+  PendingProposals,
+  toConfigurationError,
+} from './execute-command.js';
+import { LinearizableReads, type ReadCaller } from './execute-query.js';
 import type { GroupState } from './group-state.js';
-import { LeadershipTransfer } from './leadership-transfer.js';
 import { LogClock } from './log-clock.js';
-import { fingerprintOf, type Members } from './members.js';
-import { contextOf, Membership } from './membership.js';
-import { coreOptionsOf, type NodeState, type RaftNodeOptions, readsOptionsOf } from './node-options.js';
-import { Peers, type PeersOptions } from './peers.js';
-import { closedError, Proposals, refusalFor } from './proposals.js';
+import { queryMember } from './machine-versions.js';
+import { getClusterFingerprint, type MemberDirectory } from './members.js';
+import { PeerMessenger } from './peers.js';
+import { getRaftOptions, getReadsOptions, type NodeState, type RaftNodeOptions } from './ports.js';
 import { Quiescence } from './quiescence.js';
+import type { AddressedMessage } from './raft-messages.js';
 import { ReadyLoop } from './ready-loop.js';
-import { Reads } from './reads.js';
-import type { SnapshotChunk } from './snapshot-chunk.js';
-import { StateKeeping } from './state-keeping.js';
-import { TimeKeeper } from './time-keeper.js';
+import { ReplicaManager } from './replica-manager.js';
+import type { SnapshotChunk } from './snapshot-transfer.js';
+import { LogTimeAdvancer } from './ticker.js';
 
-/** One Raft server of one group: what it can be asked, and what it becomes. `ready-loop.ts` drives it. */
+/** Transfers leadership and tracks the callers waiting for it (thesis §3.10). */
+export class LeadershipTransfer {
+  readonly #raft: Raft;
+  readonly #clock: Clock;
+  readonly #limitMs: number;
+  readonly #waiting = new Set<Deferred<void>>();
+
+  /** @param limitMs Timeout; the core has cancelled a transfer that takes longer. */
+  constructor(raft: Raft, clock: Clock, limitMs: number) {
+    this.#raft = raft;
+    this.#clock = clock;
+    this.#limitMs = limitMs;
+  }
+
+  /**
+   * Transfers leadership to `to`, by default to the most up-to-date voter. Resolves when this node no longer leads.
+   *
+   * Rejects with `InvalidArgument` if the node cannot lead, and with `Unavailable` if it does not take over in time.
+   */
+  async begin(to: string | undefined): Promise<void> {
+    const { id, role } = this.#raft.status();
+    const transferee = to === undefined ? this.#findMostUpToDate(id) : nodeId(to);
+    if (transferee === undefined) {
+      throw new DecoraftError('InvalidArgument', 'cannot transfer leadership: there is no other voter');
+    }
+    const result = this.#raft.transferLeadership(transferee);
+    if (!result.ok) {
+      throw new DecoraftError('InvalidArgument', `${transferee} cannot be made leader: ${result.reason}`);
+    }
+    if (role === 'leader' && transferee !== id) await this.#untilResigned();
+  }
+
+  /** Must be called when this node has lost leadership. */
+  resigned(): void {
+    for (const { resolve } of this.#waiting) resolve();
+  }
+
+  async #untilResigned(): Promise<void> {
+    const ended = createDeferred<void>();
+    this.#waiting.add(ended);
+    const timer = this.#clock.after(this.#limitMs, () =>
+      ended.reject(
+        new DecoraftError('Unavailable', `leadership transfer timed out after ${this.#limitMs} ms; retry`),
+      ),
+    );
+    try {
+      await ended.promise;
+    } finally {
+      timer.cancel();
+      this.#waiting.delete(ended);
+    }
+  }
+
+  /** Returns the most up-to-date other voter, preferring recently active ones. */
+  #findMostUpToDate(self: NodeId): NodeId | undefined {
+    const { configuration, progress } = this.#raft.status();
+    const others = progress.filter(({ id }) => id !== self && configuration.voters.includes(id));
+    const active = others.filter(({ recentlyActive }) => recentlyActive);
+    const [mostUpToDate] = (active.length > 0 ? active : others).toSorted(
+      (left, right) => right.match - left.match,
+    );
+    return mostUpToDate?.id;
+  }
+}
+
+const NO_DATA = new Uint8Array(0);
+
+/** One Raft server of one group. `ready-loop.ts` drives its Raft core. */
 export class RaftNode {
   readonly id: NodeId;
   readonly disk: number;
-  readonly events: EventStreams;
-  readonly membership: Membership;
+  readonly events: EventDelivery;
+  readonly membership: MembershipChanger;
+  readonly logClock: LogClock;
   readonly #options: RaftNodeOptions;
   readonly #group: GroupState;
   readonly #raft: Raft;
-  readonly #peers: Peers;
-  readonly #proposals: Proposals;
-  readonly #reads: Reads;
-  readonly #keeping: StateKeeping;
+  readonly #peers: PeerMessenger;
+  readonly #proposals: PendingProposals;
+  readonly #reads: LinearizableReads;
+  readonly #replicas: ReplicaManager;
   readonly #loop: ReadyLoop;
-  readonly #logClock: LogClock;
-  readonly #timeKeeper: TimeKeeper;
+  readonly #timeAdvancer: LogTimeAdvancer;
   readonly #transfer: LeadershipTransfer;
   readonly #quiescence: Quiescence | undefined;
   #state: NodeState;
@@ -60,58 +136,42 @@ export class RaftNode {
     this.id = options.id;
     this.disk = options.disk;
     this.#group = group;
-    this.#state = { role: 'follower', leader: NOBODY, term: log.hardState().term };
-    this.events = new EventStreams(group.replica, ports.soon);
-    this.membership = new Membership(this, settings, ports.logger);
-    this.#proposals = new Proposals(settings);
-    this.#raft = new Raft(coreOptionsOf(options));
-    const reader = { raft: this.#raft, node: this, flushSoon: () => this.#loop.turnSoon() };
-    this.#reads = new Reads(readsOptionsOf(options), reader);
+    this.#state = { role: 'follower', leader: NO_NODE, term: log.hardState().term };
+    this.events = new EventDelivery(group.replica, ports.soon, ports.logger);
+    this.membership = new MembershipChanger(this, settings, ports.logger);
     const { channels, clock, logger } = ports;
-    const { quiet: beats, sender } = options.shared;
-    const electionMs = settings.electionTicks * settings.tickMs;
-    const link: PeersOptions = {
+    const { connections, quiet: coordinator } = options.shared;
+    const electionTimeoutMs = settings.electionTicks * settings.tickMs;
+    const raft = new Raft(getRaftOptions(options));
+    const proposals = new PendingProposals(settings);
+    const reads = new LinearizableReads(this, raft, getReadsOptions(options));
+    const peers = new PeerMessenger({
+      node: this,
       service,
       channels,
-      sender,
+      connections,
+      electionTimeoutMs,
       logger,
-      addressOf: (to) => this.members.addressOf(to),
-      address: (message) => {
-        const { cluster, disk, id, members } = this;
-        return { cluster, disk, reachedAt: members.addressOf(id) ?? options.address, message };
-      },
-    };
-    this.#peers = new Peers(link);
-    this.#keeping = new StateKeeping({
-      node: options,
-      server: this,
-      raft: this.#raft,
-      proposals: this.#proposals,
-      reads: this.#reads,
+    });
+    const replicas = new ReplicaManager(this, options, {
+      raft,
+      proposals,
+      reads,
       events: this.events,
-      link,
-      report: (to, outcome) => this.#loop.input(() => this.#raft.reportSnapshot(to, outcome)),
-      onApplied: () => this.#loop.turnSoon(),
-      onFatal: (error) => this.#fail(error),
+      peers,
     });
-    this.#logClock = new LogClock(clock, () => this.replica.time);
-    this.#timeKeeper = new TimeKeeper(this, this.#logClock, logger);
-    const input = (act: () => void): void => this.#loop.input(act);
-    this.#quiescence =
-      beats &&
-      new Quiescence({ service, address: options.address, node: this, raft: this.#raft, beats, input });
-    this.#loop = new ReadyLoop({
-      node: options,
-      quiescence: this.#quiescence,
-      raft: this.#raft,
-      peers: this.#peers,
-      proposals: this.#proposals,
-      reads: this.#reads,
-      keeping: this.#keeping,
-      noteState: (ready) => this.#noteState(ready),
-      onFatal: (error) => this.#fail(error),
-    });
-    this.#transfer = new LeadershipTransfer(this.#raft, clock, 2 * electionMs);
+    const quiescence =
+      coordinator && new Quiescence({ node: this, service, address: options.address, raft, coordinator });
+    this.#loop = new ReadyLoop(this, options, { raft, peers, proposals, reads, replicas, quiescence });
+    this.#raft = raft;
+    this.#proposals = proposals;
+    this.#reads = reads;
+    this.#peers = peers;
+    this.#replicas = replicas;
+    this.#quiescence = quiescence;
+    this.logClock = new LogClock(this, clock, logger);
+    this.#timeAdvancer = new LogTimeAdvancer(this, this.logClock, logger);
+    this.#transfer = new LeadershipTransfer(raft, clock, 2 * electionTimeoutMs);
   }
 
   get state(): NodeState {
@@ -122,27 +182,32 @@ export class RaftNode {
     return this.#group.replica;
   }
 
-  get members(): Members {
+  get members(): MemberDirectory {
     return this.#group.members;
+  }
+
+  /** The voters as of the applied index; during a joint configuration, the incoming ones. */
+  get voters(): readonly NodeId[] {
+    return this.#group.configuration.voters;
   }
 
   get isLeader(): boolean {
     return this.#state.role === 'leader';
   }
 
-  /** Whether the group rests here: it has nothing to do, and costs no message of its own. */
+  /** Whether the group is quiescent on this node: idle, and without messages of its own. */
   get isQuiet(): boolean {
     return this.#raft.isQuiet;
   }
 
-  /** The number that marks the messages of this cluster. */
+  /** Fingerprint that identifies messages of this cluster. */
   get cluster(): number {
-    return fingerprintOf(this.members.clusterId || this.#options.clusterId);
+    return getClusterFingerprint(this.members.clusterId || this.#options.clusterId);
   }
 
-  /** Where the leader is reached; `undefined` while none is known. */
+  /** Address of the leader; `undefined` if none is known. */
   get leaderAddress(): string | undefined {
-    return this.members.addressOf(this.#state.leader);
+    return this.members.findAddress(this.#state.leader);
   }
 
   status(): RaftStatus {
@@ -150,15 +215,27 @@ export class RaftNode {
   }
 
   start(): void {
+    this.#replicas.start();
     this.#quiescence?.start();
     this.#leaveTicker = this.#options.shared.ticker.join({
       tick: (count, at) => this.#tick(count, at),
       paused: (durationMs) => this.#paused(durationMs),
     });
+    this.maybeCampaign();
     this.#loop.turnSoon();
   }
 
-  /** Stops at once: what waits is told that the node is closed, or `why`. The log stays open; its owner closes it. */
+  /** Starts an election if this node is the only voter: there is no other leader to wait for. */
+  maybeCampaign(): void {
+    const { voters, votersOutgoing } = this.#group.configuration;
+    const isOnlyVoter = voters.length === 1 && voters[0] === this.id && votersOutgoing.length === 0;
+    if (isOnlyVoter && this.#state.role === 'follower') this.input(() => this.#raft.campaign());
+  }
+
+  /**
+   * Stops immediately. Rejects pending reads with `why`, or with `Unavailable` if it is omitted. The caller must
+   * close the log.
+   */
   stop(why?: DecoraftError): void {
     if (this.#stopped) return;
     this.#stopped = true;
@@ -166,118 +243,181 @@ export class RaftNode {
     this.#leaveTicker?.();
     this.#quiescence?.stop();
     this.#peers.close();
-    this.#keeping.stop();
+    this.#replicas.stop();
     const closed = new DecoraftError('Unavailable', 'the node was closed', { data: { appended: true } });
     this.#proposals.abandon(closed);
     this.#reads.close(why ?? closed);
-    this.#enter({ role: 'follower', leader: NOBODY, term: this.#state.term });
+    this.#enter({ role: 'follower', leader: NO_NODE, term: this.#state.term });
   }
 
+  /** Handles a message of another node. */
   step(message: Message): void {
-    this.#loop.input(() => this.#raft.step(message));
+    this.input(() => this.#raft.step(message));
+  }
+
+  /** See `TransferringNode.reportSnapshot`. */
+  reportSnapshot(to: NodeId, outcome: 'finished' | 'failed'): void {
+    this.input(() => this.#raft.reportSnapshot(to, outcome));
+  }
+
+  /** See {@link ReadyLoop.input}. */
+  input(act: () => void): void {
+    this.#loop.input(act);
+  }
+
+  /** See {@link ReadyLoop.turnSoon}. */
+  turnSoon(): void {
+    this.#loop.turnSoon();
+  }
+
+  /** See `SendingNode.addSender`. */
+  addSender<Sent extends Message>(message: Sent): AddressedMessage & { readonly message: Sent } {
+    const { cluster, disk, id, members } = this;
+    const senderAddress = members.findAddress(id) ?? this.#options.address;
+    return { cluster, disk, senderAddress, clocks: this.logClock.read(), message };
   }
 
   /**
-   * Appends an entry on the leader; resolves when it was applied here.
+   * Appends an entry on the leader; resolves when it has been applied on this node.
    *
    * Rejects with `NotLeader`, `Overloaded` or `Unavailable`; `data.appended` says whether the entry may be in a log.
    */
   propose(data: Uint8Array): Promise<Applied> {
-    if (this.#stopped) return Promise.reject(closedError());
+    if (this.#stopped) return Promise.reject(createClosedError());
     const applied = this.#proposals.add(data);
-    this.#loop.turnSoon();
+    this.turnSoon();
     return applied;
   }
 
-  /** {@link propose} of what a client asks for, at the time of {@link LogClock}. */
+  /** {@link propose} with the current time of {@link LogClock}. */
   proposeStamped(proposal: Uint8Array): Promise<Applied> {
-    return this.propose(stampProposal(this.#logClock.now(), proposal));
+    return this.propose(encodeTimestampedProposal(this.logClock.now(), proposal));
   }
 
-  /** {@link propose} of something that the leader sees to by itself. */
+  /** {@link proposeStamped} for a proposal made by the leader itself. */
   proposeOwn(proposal: Proposal): Promise<Applied> {
     return this.proposeStamped(encodeProposal(proposal));
   }
 
   /**
-   * Changes the configuration on the leader (§6); resolves when the change is in effect here, and when a joint
-   * configuration that it needed was left again. Rejects as {@link propose}; with `Overloaded` while another change is
-   * under way.
+   * Changes the configuration on the leader (§6). Resolves when the change is in effect here and a joint
+   * configuration, if it needed one, has been left again.
+   *
+   * Rejects like {@link propose}, and with `Overloaded` while another change is in progress. If the change removes
+   * this node, another voter takes over first and this rejects with `NotLeader`; repeat the change there.
    */
-  async change(changes: readonly SingleChange[], update: MembersUpdate): Promise<void> {
-    if (this.#stopped) throw closedError();
-    const change = { transition: 'auto', changes, context: contextOf(update) } as const;
+  async change(changes: readonly SingleChange[], update: MembershipUpdate): Promise<void> {
+    if (this.#stopped) throw createClosedError();
+    if (changes.some(({ id, kind }) => kind === 'remove' && id === this.id))
+      await this.#handOverBeforeRemoval();
+    const change = { transition: 'auto', changes, context: encodeChangeContext(update) } as const;
     const result = this.#raft.proposeConfigurationChange(change);
-    if (!result.ok) throw refusalFor(result.reason);
+    if (!result.ok) throw toConfigurationError(result.reason);
     this.#loop.turnSoon();
     await this.#proposals.wait(result.index, result.term);
     while (this.status().configuration.votersOutgoing.length > 0) await this.nextApplied();
   }
 
-  /** Hands leadership over, to the voter that is furthest when none is named; resolves when this node leads no more. */
+  /**
+   * Resolves when a majority has stored that the membership changes applied here are committed. Until then, restarted
+   * members may still need the vote of a removed server. One more entry is enough, because followers store each entry
+   * together with the leader's commit index.
+   */
+  async storeMembership(): Promise<void> {
+    await this.propose(NO_DATA);
+  }
+
+  /**
+   * Transfers leadership to `to`, by default to the most up-to-date voter. Resolves when this node no longer leads.
+   */
   async transferLeadership(to?: string): Promise<void> {
-    if (this.#stopped) throw closedError();
+    if (this.#stopped) throw createClosedError();
     const ended = this.#transfer.begin(to);
     this.#loop.turnSoon();
     await ended;
   }
 
-  /** Resolves when this node has applied all that was acknowledged to anyone before the call (thesis §6.4). */
-  linearize(proof: ReadProof = 'round'): Promise<void> {
-    return this.#reads.linearize(proof);
+  /**
+   * Avoids an election timeout without a leader after this node removes itself. If no voter takes over, the removal
+   * continues.
+   */
+  async #handOverBeforeRemoval(): Promise<void> {
+    try {
+      await this.transferLeadership();
+    } catch (thrown) {
+      const { logger } = this.#options.ports;
+      const reason = getErrorMessage(thrown);
+      logger.log('warn', 'leadership transfer failed; removing this node while it leads', { reason });
+      return;
+    }
+    throw createNotLeaderError(this);
   }
 
-  /** Resolves when `index` has been applied here. */
+  /** Resolves when this node has applied everything acknowledged to any client before the call (thesis §6.4). */
+  linearize(proof: ReadProof = 'round', caller?: ReadCaller): Promise<void> {
+    return this.#reads.linearize(proof, caller);
+  }
+
+  /** Resolves when this node has applied `index`. */
   waitApplied(index: number): Promise<void> {
     return this.#reads.waitApplied(index);
   }
 
-  /** Resolves when one entry more has been applied here. */
+  /** Resolves when this node has applied one more entry. */
   nextApplied(): Promise<void> {
     return this.waitApplied(this.replica.appliedIndex + 1);
   }
 
-  /** Takes a snapshot now. @returns Its index; 0 when nothing was applied yet. */
-  async takeSnapshot(): Promise<number> {
-    if (this.#stopped) throw closedError();
-    return this.#keeping.take();
+  /** See `MembershipChangerNode.queryAppliedIndex`. */
+  async queryAppliedIndex(id: string): Promise<number> {
+    return (await queryMember(this, id, this.#options))?.appliedIndex ?? 0;
   }
 
-  /** While the state is being replaced by a snapshot it cannot be asked; `undefined` when it can be. */
-  whenRestored(): Promise<void> | undefined {
-    return this.#keeping.whenRestored();
+  /** Takes a snapshot now. @returns Its index; 0 if nothing has been applied yet. */
+  async takeSnapshot(): Promise<number> {
+    if (this.#stopped) throw createClosedError();
+    return this.#replicas.take();
   }
 
   /**
-   * A piece of a snapshot from the leader. With the last one, the core is told.
-   *
-   * @returns How many bytes of it are here.
-   * @throws DecoraftError `NotLeader` for one of an earlier term, `InvalidArgument`, `Unavailable`, `DiskFull`
+   * Resolves when the restore of a snapshot has finished; `undefined` if none is in progress. The state must not be
+   * read until then.
    */
-  async receiveSnapshot(chunk: SnapshotChunk): Promise<number> {
-    if (this.#stopped) throw closedError();
-    return this.#keeping.receive(chunk);
+  whenRestored(): Promise<void> | undefined {
+    return this.#replicas.whenRestored();
   }
 
-  /** Only who leads makes up for lateness: its lease must not outlast the patience of the others. */
+  /**
+   * Stores a chunk of the leader's snapshot. After the last chunk, passes the snapshot to the Raft core.
+   *
+   * @returns The number of bytes stored so far.
+   * @throws DecoraftError `NotLeader` for a chunk from an earlier term, `InvalidArgument`, `Unavailable`, `DiskFull`
+   */
+  async receiveSnapshot(chunk: SnapshotChunk): Promise<number> {
+    if (this.#stopped) throw createClosedError();
+    return this.#replicas.receive(chunk);
+  }
+
+  /** Only a leader catches up on missed ticks: its lease must not outlast the election timeouts of its followers. */
   #tick(count: number, at: number | undefined): void {
-    // At rest ticks change nothing, but for those who wait here.
-    if (this.isQuiet && !this.#reads.isAsking) return this.#timeKeeper.maybeAdvance();
-    this.#loop.input(() => {
-      for (let left = this.isLeader ? count : 1; left > 0; left--) {
-        this.#raft.tick(at === undefined ? undefined : at - left + 1);
+    // A quiescent core ignores ticks, but pending reads still need them.
+    if (this.isQuiet && !this.#reads.isWaiting) return this.#timeAdvancer.maybeAdvance();
+    this.input(() => {
+      for (let remaining = this.isLeader ? count : 1; remaining > 0; remaining--) {
+        this.#raft.tick(at === undefined ? undefined : at - remaining + 1);
       }
       this.#reads.tick();
     });
-    this.#timeKeeper.maybeAdvance();
+    this.#timeAdvancer.maybeAdvance();
   }
 
   #paused(durationMs: number): void {
-    this.#options.ports.logger.log('warn', 'the process stood still', { durationMs: Math.round(durationMs) });
-    this.#loop.input(() => this.#raft.paused());
+    this.#options.ports.logger.log('warn', 'the process was paused', { durationMs: Math.round(durationMs) });
+    this.input(() => this.#raft.paused());
   }
 
-  #noteState({ hardState, softState }: Ready): void {
+  /** Updates role, leader and term from the core's output. */
+  updateState({ hardState, softState }: Ready): void {
     this.#enter({
       role: softState?.role ?? this.#state.role,
       leader: softState?.leader ?? this.#state.leader,
@@ -297,13 +437,16 @@ export class RaftNode {
 
   #resign(): void {
     this.#proposals.abandon();
-    this.#keeping.resign();
+    this.#replicas.resign();
     this.#transfer.resigned();
   }
 
-  #fail(error: unknown): void {
+  /** Stops this node after a fatal error. */
+  fail(error: unknown): void {
     if (this.#stopped) return;
-    this.stop(error instanceof DecoraftError && error.code === 'Corrupted' ? error : undefined);
-    this.#options.onFatal(error);
+    // Storage and the Raft core throw their own error classes.
+    const reason = isOutOfService(error) ? DecoraftError.from(error) : undefined;
+    this.stop(reason);
+    this.#options.onFatal(reason ?? error);
   }
 }

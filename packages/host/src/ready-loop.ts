@@ -1,41 +1,105 @@
-import type { Message, Raft, Ready } from '@decoraft/raft';
-import type { RaftNodeOptions } from './node-options.js';
-import type { Peers } from './peers.js';
-import type { Proposals } from './proposals.js';
+import { assertInvariant } from '@decoraft/base';
+import type { AppendBatch, LogStore, Message, Raft, Ready } from '@decoraft/raft';
+import type { PendingProposals } from './execute-command.js';
+import type { LinearizableReads } from './execute-query.js';
+import type { PeerMessenger } from './peers.js';
+import type { RaftNodeOptions } from './ports.js';
 import type { Quiescence } from './quiescence.js';
-import type { Reads } from './reads.js';
-import type { StateKeeping } from './state-keeping.js';
-import { type Write, WriteQueue } from './write-queue.js';
+import type { ReplicaManager } from './replica-manager.js';
 
-export interface ReadyLoopOptions {
-  readonly node: RaftNodeOptions;
-  readonly raft: Raft;
-  readonly peers: Peers;
-  readonly proposals: Proposals;
-  readonly reads: Reads;
-  readonly keeping: StateKeeping;
-  readonly quiescence: Quiescence | undefined;
-  /** Role, leader and term are as the ready says, before anything of it is applied. */
-  readonly noteState: (ready: Ready) => void;
-  readonly onFatal: (error: unknown) => void;
+/** A `Ready` being written to disk. */
+export interface PendingWrite {
+  readonly ready: Ready;
+  /** The part of `ready` to write. */
+  readonly batch: AppendBatch;
 }
 
 /**
- * What drives the core: input → step → ready → { persist ∥ send } → advance → apply → reply. This is the one place where
- * that order is written.
+ * Writes the core's output to disk, in order. A `Ready` with nothing to write still waits for earlier ones, because
+ * its responses may acknowledge their entries.
+ */
+export class WriteQueue {
+  readonly #log: LogStore;
+  readonly #durable: (write: PendingWrite) => void;
+  readonly #failed: (error: unknown) => void;
+  readonly #writing: PendingWrite[] = [];
+
+  /**
+   * @param durable Called in order for each `Ready`, including those with nothing to write. Must not throw.
+   * @param failed Called if the disk has failed. Writes in progress will not become durable.
+   */
+  constructor(log: LogStore, durable: (write: PendingWrite) => void, failed: (error: unknown) => void) {
+    this.#log = log;
+    this.#durable = durable;
+    this.#failed = failed;
+  }
+
+  add(write: PendingWrite): void {
+    this.#writing.push(write);
+    if (isEmpty(write)) {
+      if (this.#writing[0] === write) this.#advance(write);
+      return;
+    }
+    this.#log.append(write.batch).then(
+      () => this.#advance(write),
+      (error: unknown) => this.#failed(error),
+    );
+  }
+
+  /** Completes `written` and the following writes that have nothing to write. */
+  #advance(written: PendingWrite): void {
+    assertInvariant(
+      this.#writing[0] === written,
+      'writes become durable in the order in which they were made',
+    );
+    do {
+      const write = this.#writing.shift();
+      if (write) this.#durable(write);
+    } while (this.#writing[0] && isEmpty(this.#writing[0]));
+  }
+}
+
+function isEmpty({ batch }: PendingWrite): boolean {
+  return batch.entries.length === 0 && !batch.hardState && !batch.snapshot;
+}
+
+/** The node that the loop drives. */
+interface DrivenNode {
+  /** Updates role, leader and term. Called with every `Ready`, before its entries are applied. */
+  updateState(ready: Ready): void;
+  /** Stops the node after a fatal error. */
+  fail(error: unknown): void;
+}
+
+export interface ReadyLoopParts {
+  readonly raft: Raft;
+  readonly peers: PeerMessenger;
+  readonly proposals: PendingProposals;
+  readonly reads: LinearizableReads;
+  readonly replicas: ReplicaManager;
+  readonly quiescence: Quiescence | undefined;
+}
+
+/**
+ * Drives the Raft core: input → step → ready → { persist ∥ send } → advance → apply → reply. Only this class defines
+ * that order.
  */
 export class ReadyLoop {
-  readonly #options: ReadyLoopOptions;
+  readonly #node: DrivenNode;
+  readonly #options: RaftNodeOptions;
+  readonly #parts: ReadyLoopParts;
   readonly #writes: WriteQueue;
-  #turnIsDue = false;
+  #isTurnScheduled = false;
   #stopped = false;
 
-  constructor(options: ReadyLoopOptions) {
+  constructor(node: DrivenNode, options: RaftNodeOptions, parts: ReadyLoopParts) {
+    this.#node = node;
     this.#options = options;
+    this.#parts = parts;
     this.#writes = new WriteQueue(
-      options.node.log,
+      options.log,
       (write) => this.#guard(() => this.#durable(write)),
-      options.onFatal,
+      (error) => node.fail(error),
     );
   }
 
@@ -43,61 +107,62 @@ export class ReadyLoop {
     this.#stopped = true;
   }
 
-  /** Something for the core; what becomes of it is seen to in the next turn. */
+  /** Passes input to the Raft core and schedules a turn to process its output. */
   input(act: () => void): void {
     if (this.#stopped) return;
     this.#guard(act);
     this.turnSoon();
   }
 
-  /** There may be something to do. */
+  /** Schedules a turn, unless one is scheduled already. */
   turnSoon(): void {
-    if (this.#turnIsDue || this.#stopped) return;
-    this.#turnIsDue = true;
-    this.#options.node.ports.soon(() => {
-      this.#turnIsDue = false;
+    if (this.#isTurnScheduled || this.#stopped) return;
+    this.#isTurnScheduled = true;
+    this.#options.ports.soon(() => {
+      this.#isTurnScheduled = false;
       this.#guard(() => this.#turn());
     });
   }
 
-  /** One turn: what came in since the last one goes into the core together, what is ready leaves together. */
+  /** Passes all input since the last turn to the core together, and sends and persists its output together. */
   #turn(): void {
     if (this.#stopped) return;
-    const { keeping, node, noteState, proposals, raft, reads } = this.#options;
+    const { settings, shared } = this.#options;
+    const { proposals, quiescence, raft, reads, replicas } = this.#parts;
     if (proposals.hasQueued) proposals.flush(raft);
-    // A lease is worth what the ticks are worth: they are brought up to date before anything trusts it.
-    if (node.settings.leaseReads) node.shared.ticker.catchUp();
+    // Leases are measured in ticks, so count the elapsed ticks before any read relies on a lease.
+    if (settings.leaseReads) shared.ticker.catchUp();
     if (reads.hasQueued) reads.flush();
-    this.#options.quiescence?.look();
+    quiescence?.check();
     if (!raft.hasReady()) return;
     const ready = raft.ready();
     this.#send(ready.messages);
     this.#persist(ready);
-    noteState(ready);
-    keeping.apply(ready.committedEntries);
+    this.#node.updateState(ready);
+    replicas.apply(ready.committedEntries);
     reads.confirm(ready.readStates);
     this.turnSoon();
   }
 
   #send(messages: readonly Message[]): void {
-    const { keeping, peers } = this.#options;
+    const { peers, replicas } = this.#parts;
     for (const message of messages) {
-      if (message.kind === 'install-snapshot-request') keeping.send(message);
+      if (message.kind === 'install-snapshot-request') replicas.send(message);
       else peers.send(message);
     }
   }
 
   #persist(ready: Ready): void {
     const { entries, hardState } = ready;
-    const snapshot = this.#options.keeping.takeReceived(ready.snapshot);
+    const snapshot = this.#parts.replicas.takeReceived(ready.snapshot);
     const batch = { entries, ...(hardState && { hardState }), ...(snapshot && { snapshot }) };
     this.#writes.add({ ready, batch });
   }
 
-  #durable({ batch, ready }: Write): void {
+  #durable({ batch, ready }: PendingWrite): void {
     if (this.#stopped) return;
-    this.#options.raft.advance(ready);
-    if (batch.snapshot) this.#options.keeping.restore(batch.snapshot);
+    this.#parts.raft.advance(ready);
+    if (batch.snapshot) this.#parts.replicas.restore(batch.snapshot);
     this.#send(ready.responses);
     this.turnSoon();
   }
@@ -106,7 +171,7 @@ export class ReadyLoop {
     try {
       run();
     } catch (error) {
-      this.#options.onFatal(error);
+      this.#node.fail(error);
     }
   }
 }

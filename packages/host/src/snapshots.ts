@@ -1,82 +1,126 @@
-import { CodedError, type Logger, messageOf } from '@decoraft/base';
+import { CodedError, getErrorMessage, type Logger } from '@decoraft/base';
 import { DecoraftError } from '@decoraft/protocol';
 import type { Index, LogStore } from '@decoraft/raft';
-import { AppliedBytes } from './applied-bytes.js';
-import type { GiveWay, GroupView } from './group-view.js';
-import { idsOf } from './members.js';
+import type { DivergenceChecker } from './divergence.js';
+import type { GroupState, GroupStateView, YieldToEventLoop } from './group-state.js';
+import { getMemberIds } from './members.js';
 import type { HostSettings } from './ports.js';
+import type { SnapshotTransfers } from './snapshot-transfer.js';
 
-/** Failures after which log and state are as they were. */
-const PASSING: ReadonlySet<string> = new Set(['InvalidArgument', 'Internal', 'DiskFull', 'Cancelled']);
-/** So many places are remembered within `snapshotBytes`. */
-const MARKS = 64;
-/** Entries that a follower needs behind the snapshot that it is being sent stay until so many snapshots were due. */
-const PATIENCE = 4;
+interface Mark {
+  readonly index: number;
+  /** Total bytes of all entries applied up to `index`. */
+  readonly bytes: number;
+}
 
-export interface SnapshotsOptions {
+/** Tracks approximately how many bytes of entries were applied after a given index. */
+export class AppliedBytes {
+  readonly #granularity: number;
+  /** Sorted by index. */
+  #marks: Mark[] = [];
+  #bytes = 0;
+
+  /** @param granularity Minimum bytes between two marks. */
+  constructor(granularity: number) {
+    this.#granularity = granularity;
+  }
+
+  /** Records that entries up to `index` with a total size of `bytes` were applied. */
+  applied(index: number, bytes: number): void {
+    this.#bytes += bytes;
+    if (this.#bytes - (this.#marks.at(-1)?.bytes ?? 0) < this.#granularity) return;
+    this.#marks.push({ index, bytes: this.#bytes });
+  }
+
+  /** Returns approximately how many bytes were applied after `index`. */
+  since(index: number): number {
+    return this.#bytes - (this.#marks.findLast((mark) => mark.index <= index)?.bytes ?? 0);
+  }
+
+  /** Returns the lowest marked index with at most `bytes` between it and `index`. */
+  reachingBack(index: number, bytes: number): number {
+    const end = this.#marks.findLast((mark) => mark.index <= index)?.bytes ?? 0;
+    const first = this.#marks.find((mark) => end - mark.bytes <= bytes);
+    return end <= bytes || !first ? 0 : first.index;
+  }
+
+  /** Drops marks that are only needed for indexes below `index`. */
+  forget(index: number): void {
+    const last = this.#marks.findLast((mark) => mark.index <= index);
+    this.#marks = this.#marks.filter((mark) => mark === last || mark.index > index);
+  }
+}
+
+/** Errors that leave log and state unchanged. */
+const RECOVERABLE: ReadonlySet<string> = new Set(['InvalidArgument', 'Internal', 'DiskFull', 'Cancelled']);
+/** Number of marks within `snapshotBytes`. */
+const MARKS_PER_SNAPSHOT = 64;
+/** Number of further snapshots for which the entries after a snapshot in transfer are kept for its follower. */
+const MAX_DELAYED_SNAPSHOTS = 4;
+
+export interface SnapshotSchedulerOptions {
   readonly log: LogStore;
   readonly settings: HostSettings;
   readonly logger: Logger;
-  readonly giveWay: GiveWay;
-  readonly applied: () => number;
-  /** All that was applied, as it is now; `undefined` before the first entry. */
-  readonly view: () => GroupView | undefined;
-  /** Has the group compare its states first, where this node can: the view that was compared, or `undefined`. */
-  readonly checked: () => Promise<GroupView | undefined>;
-  /** The index of the oldest snapshot that is being sent to somebody. */
-  readonly oldestSent: () => number | undefined;
-  /** The disk failed. */
+  readonly yieldToEventLoop: YieldToEventLoop;
+  readonly group: Pick<GroupState, 'appliedIndex' | 'view'>;
+  readonly checker: Pick<DivergenceChecker, 'viewToCompare'>;
+  readonly transfers: Pick<SnapshotTransfers, 'oldestSent'>;
+  /** Called after a disk error. */
   readonly onFatal: (error: unknown) => void;
 }
 
 /**
- * Takes snapshots of what was applied, while more is applied, and lets go of the entries that they cover (§7). A tail of
- * entries stays, so that a follower that is only a little behind does not need the whole state.
+ * Takes snapshots of the applied state while further entries are applied, and compacts the log (§7). Keeps a tail of
+ * entries, so that a follower that lags slightly does not need the whole state.
  */
-export class Snapshots {
-  readonly #options: SnapshotsOptions;
+export class SnapshotScheduler {
+  readonly #options: SnapshotSchedulerOptions;
   readonly #bytes: AppliedBytes;
   #taking: Promise<number> | undefined;
-  /** Raised to stop what is under way. */
+  /** Number of cancellations. A change aborts the snapshot in progress. */
   #cancelled = 0;
   #members: readonly string[] = [];
-  /** A snapshot that could not be made is not tried again before this much was applied. */
+  /** Applied index before which a failed snapshot is not retried. */
   #notBefore = 0;
-  /** See {@link mustCover}. */
-  #mustCover = 0;
+  /** See {@link requireCoverage}. */
+  #requiredIndex = 0;
 
-  constructor(options: SnapshotsOptions) {
+  constructor(options: SnapshotSchedulerOptions) {
     this.#options = options;
-    this.#bytes = new AppliedBytes(Math.ceil(options.settings.snapshotBytes / MARKS));
+    this.#bytes = new AppliedBytes(Math.ceil(options.settings.snapshotBytes / MARKS_PER_SNAPSHOT));
   }
 
-  /** Who belongs to the group now. A server installs no snapshot that does not know it, so there has to be one. */
+  /**
+   * Sets the current members. A new member needs a snapshot that includes it, because servers do not install any
+   * other.
+   */
   setMembers(members: readonly string[]): void {
     this.#members = members;
   }
 
-  /** No start from now on is to begin before this entry. */
-  mustCover(index: number): void {
-    this.#mustCover = index;
+  /** Requires a snapshot at or after this entry, so that no restart replays the entries before it. */
+  requireCoverage(index: number): void {
+    this.#requiredIndex = index;
   }
 
-  /** To be called after entries were applied, of so many bytes: takes a snapshot where one is due. */
+  /** Must be called after entries with a total size of `bytes` have been applied. Takes a snapshot if one is due. */
   applied(bytes: number): void {
-    this.#bytes.applied(this.#options.applied(), bytes);
+    this.#bytes.applied(this.#options.group.appliedIndex, bytes);
     this.#maybeTake();
   }
 
   /**
-   * Takes one now; one that is under way is waited for instead. Resolves with its index when it is durable and the
-   * log begins behind the tail that is kept; 0 when nothing was applied yet. Rejects with `DiskFailed`, `DiskFull`, with
-   * `InvalidArgument` or `Internal` when the state cannot be kept, and with `Cancelled`.
+   * Takes a snapshot now, or joins the one in progress. Resolves with its index when it is durable and the log is
+   * compacted; 0 if nothing has been applied yet. Rejects with `DiskFailed` or `DiskFull`, with `InvalidArgument` or
+   * `Internal` if the state cannot be encoded, and with `Cancelled`.
    */
   take(): Promise<number> {
     this.#taking ??= this.#take().finally(() => (this.#taking = undefined));
     return this.#taking;
   }
 
-  /** Gives up the one that is under way; resolves when nobody reads the state for it any more. */
+  /** Cancels the snapshot in progress. Resolves when it no longer reads the state. */
   async cancel(): Promise<void> {
     this.#cancelled += 1;
     await this.#taking?.catch(() => undefined);
@@ -85,7 +129,7 @@ export class Snapshots {
   #maybeTake(): void {
     if (this.#taking || !this.#isDue) return;
     const cancelled = this.#cancelled;
-    // Meanwhile another may have become due.
+    // Another snapshot may have become due in the meantime.
     this.take().then(
       () => cancelled === this.#cancelled && this.#maybeTake(),
       (error: unknown) => this.#failed(error),
@@ -93,32 +137,36 @@ export class Snapshots {
   }
 
   get #isDue(): boolean {
-    const { applied, log, settings } = this.#options;
+    const { group, log, settings } = this.#options;
+    const { appliedIndex } = group;
     const newest = log.snapshot();
     const index = newest?.index ?? 0;
-    if (applied() < this.#notBefore || applied() <= index) return false;
-    if (index < this.#mustCover || applied() - index >= settings.snapshotEntries) return true;
+    if (appliedIndex < this.#notBefore || appliedIndex <= index) return false;
+    if (index < this.#requiredIndex || appliedIndex - index >= settings.snapshotEntries) return true;
     if (this.#bytes.since(index) >= settings.snapshotBytes) return true;
-    const known = newest && idsOf(newest.configuration);
+    const known = newest && getMemberIds(newest.configuration);
     return known !== undefined && this.#members.some((id) => !known.includes(id));
   }
 
   /**
-   * A machine that holds what is no data, or a disk without room for another snapshot, ends no node: the log is as it
-   * was, and goes on growing until there is one.
+   * Handles a failed snapshot. State that cannot be encoded, or a full disk, does not stop the node: the log stays
+   * valid, and grows until a snapshot succeeds.
    */
   #failed(error: unknown): void {
-    const { applied, logger, onFatal, settings } = this.#options;
-    if (!(error instanceof CodedError && PASSING.has(error.code))) return onFatal(error);
+    const { group, logger, onFatal, settings } = this.#options;
+    if (!(error instanceof CodedError && RECOVERABLE.has(error.code))) return onFatal(error);
     if (error.code === 'Cancelled') return;
-    this.#notBefore = applied() + settings.snapshotEntries;
-    logger.log('error', 'no snapshot could be taken: the log goes on growing', { reason: messageOf(error) });
+    this.#notBefore = group.appliedIndex + settings.snapshotEntries;
+    logger.log('error', 'could not take a snapshot; the log grows until one succeeds', {
+      reason: getErrorMessage(error),
+    });
   }
 
   async #take(): Promise<number> {
-    const { checked, log, view: viewNow } = this.#options;
+    const { checker, group, log } = this.#options;
     const cancelled = this.#cancelled;
-    const view = (await checked()) ?? (cancelled === this.#cancelled ? viewNow() : undefined);
+    const view =
+      (await checker.viewToCompare()) ?? (cancelled === this.#cancelled ? group.view() : undefined);
     if (!view) return 0;
     const { metadata } = view;
     try {
@@ -132,10 +180,13 @@ export class Snapshots {
     return metadata.index;
   }
 
-  async *#chunks(view: GroupView, cancelled: number): AsyncGenerator<Uint8Array> {
-    for await (const chunk of view.chunks(this.#options.giveWay)) {
+  async *#chunks(view: GroupStateView, cancelled: number): AsyncGenerator<Uint8Array> {
+    for await (const chunk of view.chunks(this.#options.yieldToEventLoop)) {
       if (cancelled !== this.#cancelled) {
-        throw new DecoraftError('Cancelled', 'the snapshot was given up: the state is replaced');
+        throw new DecoraftError(
+          'Cancelled',
+          'the snapshot was cancelled because the state is being replaced',
+        );
       }
       yield chunk;
     }
@@ -149,13 +200,13 @@ export class Snapshots {
     if (through >= log.firstIndex()) await log.compact(through as Index);
   }
 
-  /** Half of what makes a snapshot due may stay behind it, so that the log shrinks. */
+  /** Returns the last index to remove. Keeps at most half of `snapshotBytes`, so that the log shrinks. */
   #compactThrough(newest: number): number {
-    const { oldestSent, settings } = this.#options;
+    const { settings, transfers } = this.#options;
     const { snapshotBytes, snapshotEntries, snapshotTailEntries } = settings;
     const byBytes = this.#bytes.reachingBack(newest, snapshotBytes / 2);
     const through = Math.max(newest - snapshotTailEntries, byBytes);
-    const patience = newest - PATIENCE * snapshotEntries;
-    return Math.min(through, Math.max(oldestSent() ?? Infinity, patience));
+    const earliest = newest - MAX_DELAYED_SNAPSHOTS * snapshotEntries;
+    return Math.min(through, Math.max(transfers.oldestSent ?? Infinity, earliest));
   }
 }

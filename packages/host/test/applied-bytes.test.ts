@@ -1,10 +1,10 @@
 import { seededRandom } from '@decoraft/base';
 import { describe, expect, it } from 'vitest';
-import { AppliedBytes } from '../src/applied-bytes.js';
+import { AppliedBytes } from '../src/snapshots.js';
 
 const GRANULARITY = 100;
 
-/** The same, with every entry remembered. */
+/** Naive implementation that stores every entry. */
 class Twin {
   readonly entries: { readonly index: number; readonly bytes: number }[] = [];
 
@@ -25,7 +25,7 @@ class Twin {
 }
 
 describe('bytes of applied entries', () => {
-  it('are counted as a list of all entries would, to the granularity', () => {
+  it('match the naive implementation within the granularity', () => {
     for (let seed = 1; seed <= 50; seed++) {
       const random = seededRandom(seed);
       const [bytes, twin] = [new AppliedBytes(GRANULARITY), new Twin()];
@@ -35,20 +35,20 @@ describe('bytes of applied entries', () => {
         const more = Math.floor(random() * 60);
         bytes.applied(index, more);
         twin.entries.push({ index, bytes: more });
-        const asked = Math.floor(random() * (index + 1));
-        const since = bytes.since(asked);
-        expect(since).toBeGreaterThanOrEqual(twin.since(asked));
-        expect(since).toBeLessThan(twin.since(asked) + GRANULARITY + 60);
+        const requested = Math.floor(random() * (index + 1));
+        const since = bytes.since(requested);
+        expect(since).toBeGreaterThanOrEqual(twin.since(requested));
+        expect(since).toBeLessThan(twin.since(requested) + GRANULARITY + 60);
         const limit = 500;
-        const back = bytes.reachingBack(asked, limit);
-        expect(back).toBeLessThanOrEqual(Math.max(asked, twin.reachingBack(asked, limit) + 60));
-        const tail = twin.since(back) - twin.since(asked);
+        const back = bytes.reachingBack(requested, limit);
+        expect(back).toBeLessThanOrEqual(Math.max(requested, twin.reachingBack(requested, limit) + 60));
+        const tail = twin.since(back) - twin.since(requested);
         if (back > 0) expect(tail).toBeLessThanOrEqual(limit + 2 * (GRANULARITY + 60));
       }
     }
   });
 
-  it('are none before anything was applied, and all are when nothing is known of the place', () => {
+  it('are 0 before any entry, and the total for an unknown index', () => {
     const bytes = new AppliedBytes(GRANULARITY);
     expect([bytes.since(0), bytes.reachingBack(0, 10)]).toEqual([0, 0]);
     bytes.applied(5, 1_000);
@@ -56,7 +56,7 @@ describe('bytes of applied entries', () => {
     expect(bytes.since(5)).toBe(0);
   });
 
-  it('are forgotten up to a place, and counted on from there', () => {
+  it('are still counted correctly after older marks were dropped', () => {
     const bytes = new AppliedBytes(GRANULARITY);
     for (let index = 1; index <= 10; index++) bytes.applied(index, 200);
     bytes.forget(7);

@@ -1,7 +1,7 @@
-import { decodeMembersUpdate } from '@decoraft/protocol';
+import { decodeMembershipUpdate } from '@decoraft/protocol';
 import { decodeConfigurationChange, nodeId } from '@decoraft/raft';
 import { describe, expect, it } from 'vitest';
-import { bootstrapLog, clusterIdOf } from '../src/index.js';
+import { bootstrapLog, deriveClusterId } from '../src/index.js';
 import { EmptyLog } from './empty-log.js';
 
 const members = [
@@ -13,7 +13,7 @@ const changesIn = (log: EmptyLog) =>
   log.batches.flatMap(({ entries }) => entries.map(({ data }) => decodeConfigurationChange(data)));
 
 describe('bootstrap', () => {
-  it('writes the same entries on every node, whatever the order of the list: one for each member', async () => {
+  it('writes the same entries on every node, one for each member, whatever the order of the list', async () => {
     const [one, two] = [new EmptyLog(), new EmptyLog()];
     await bootstrapLog(one, members);
     await bootstrapLog(two, members.toReversed());
@@ -29,15 +29,15 @@ describe('bootstrap', () => {
     const log = new EmptyLog();
     await bootstrapLog(log, members);
     const [first] = changesIn(log);
-    const update = decodeMembersUpdate(first?.context ?? new Uint8Array());
-    expect(update.clusterId).toBe(clusterIdOf(members));
+    const update = decodeMembershipUpdate(first?.context ?? new Uint8Array());
+    expect(update.clusterId).toBe(deriveClusterId(members));
     expect(update.members.map(({ address, disk, id }) => [id, address, disk])).toEqual([
       ['a', 'h:1', 0],
       ['b', 'h:2', 0],
     ]);
   });
 
-  it('does nothing on a log that has begun: the disk beats the file', async () => {
+  it('has no effect on a log that has begun: the disk overrides the configuration', async () => {
     const log = new EmptyLog();
     await bootstrapLog(log, members);
     await bootstrapLog(log, [{ id: 'x', address: 'h:9' }]);
@@ -55,12 +55,12 @@ describe('bootstrap', () => {
       ],
       'same address',
     ],
-  ])('refuses %s', async (_, list, words) => {
-    await expect(bootstrapLog(new EmptyLog(), list)).rejects.toThrow(words);
+  ])('refuses %s', async (_, list, message) => {
+    await expect(bootstrapLog(new EmptyLog(), list)).rejects.toThrow(message);
   });
 
-  it('tells clusters of different members apart', () => {
-    expect(clusterIdOf(members)).toBe(clusterIdOf(members.toReversed()));
-    expect(clusterIdOf(members)).not.toBe(clusterIdOf([{ id: 'a', address: 'h:1' }]));
+  it('derives different ids for clusters with different members', () => {
+    expect(deriveClusterId(members)).toBe(deriveClusterId(members.toReversed()));
+    expect(deriveClusterId(members)).not.toBe(deriveClusterId([{ id: 'a', address: 'h:1' }]));
   });
 });

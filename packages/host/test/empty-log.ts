@@ -2,14 +2,14 @@ import {
   type AppendBatch,
   type Entry,
   type HardState,
-  index,
+  toIndex,
   type Index,
   type LogStore,
-  NOBODY,
-  term,
+  NO_NODE,
+  toTerm,
 } from '@decoraft/raft';
 
-/** A log that begins empty, and notes what was appended. */
+/** An initially empty log that records appended batches. */
 export class EmptyLog implements LogStore {
   readonly batches: AppendBatch[] = [];
 
@@ -18,15 +18,15 @@ export class EmptyLog implements LogStore {
   }
 
   firstIndex(): Index {
-    return index(1);
+    return toIndex(1);
   }
 
   lastIndex(): Index {
-    return index(this.#entries.length);
+    return toIndex(this.#entries.length);
   }
 
   term(at: Index) {
-    return at === 0 ? term(0) : this.#entries[at - 1]?.term;
+    return at === 0 ? toTerm(0) : this.#entries[at - 1]?.term;
   }
 
   entries(from: Index, to: Index): readonly Entry[] {
@@ -34,7 +34,7 @@ export class EmptyLog implements LogStore {
   }
 
   hardState(): HardState {
-    return this.batches.at(-1)?.hardState ?? { term: term(0), vote: NOBODY, commit: index(0) };
+    return this.batches.at(-1)?.hardState ?? { term: toTerm(0), vote: NO_NODE, commit: toIndex(0) };
   }
 
   append(batch: AppendBatch): Promise<void> {

@@ -1,63 +1,96 @@
 import { VirtualClock } from '@decoraft/base';
+import { type Message, nodeId, toTerm } from '@decoraft/raft';
 import { describe, expect, it } from 'vitest';
 import { LogClock } from '../src/log-clock.js';
 
-/** A machine whose wall clock somebody sets. */
-class SetClock extends VirtualClock {
-  offsetMs = 0;
+const HOUR_MS = 3_600_000;
+const START_MS = 100 * HOUR_MS;
+
+/** Node a in term 2, with a wall clock that can be set. Its last entry is ten minutes old. */
+class TestNode extends VirtualClock {
+  readonly id = 'a';
+  readonly state = { term: 2 };
+  readonly replica = { time: START_MS - 600_000 };
+  readonly warnings: string[] = [];
+  voters = ['a', 'b', 'c'];
+  isLeader = false;
+  errorMs = 0;
+  readonly logClock: LogClock = new LogClock(this, this, {
+    log: (_level, message) => void this.warnings.push(message),
+  });
 
   override now(): number {
-    return super.now() + this.offsetMs;
+    return START_MS + super.now() + this.errorMs;
+  }
+
+  /** Receives a message of b. Times are relative to the true time. */
+  receive(kind: Message['kind'], { logMs = 0, term = 0, wallMs = 0 }): void {
+    const trueMs = START_MS + this.monotonicMs();
+    const message = { kind, from: nodeId('b'), term: toTerm(kind === 'heartbeat' ? term : 2) };
+    this.logClock.receive(message, { logMs: trueMs + logMs, wallMs: trueMs + wallMs, term });
+  }
+
+  /** Leads for some time. Returns log time minus true time. */
+  lead(durationMs = 0): number {
+    this.isLeader = true;
+    this.logClock.now();
+    this.advance(durationMs);
+    this.logClock.maintain();
+    return this.logClock.now() - START_MS - this.monotonicMs();
   }
 }
 
-describe('the time of the log', () => {
-  it("is the wall clock's, as long as that is not behind", () => {
-    const clock = new SetClock(10_000);
-    const logClock = new LogClock(clock, () => 9_000);
-    expect(logClock.now()).toBe(10_000);
-    clock.advance(500);
-    expect(logClock.now()).toBe(10_500);
-    clock.offsetMs = 60_000;
-    expect(logClock.now()).toBe(70_500);
+describe('the log clock', () => {
+  it('never goes back when the wall clock does, nor ahead, even on a single node', () => {
+    const node = new TestNode();
+    node.voters = ['a'];
+    node.lead();
+    node.errorMs = HOUR_MS;
+    expect(node.lead(100_000)).toBe(0);
+    node.errorMs = -HOUR_MS;
+    expect(node.lead(100_000)).toBe(-1_000);
   });
 
-  it('never goes back when the wall clock does, and goes on at half the speed until that has caught up', () => {
-    const clock = new SetClock(10_000);
-    let applied = 0;
-    const logClock = new LogClock(clock, () => applied);
-    const times: number[] = [];
-    for (let at = 0; at < 200; at++) {
-      if (at === 10) clock.offsetMs = -5_000;
-      clock.advance(100);
-      applied = logClock.now();
-      times.push(applied);
-    }
-    expect(times).toEqual(times.toSorted((left, right) => left - right));
-    expect(times[9]).toBe(11_000);
-    // The first look at it is where the two are compared from.
-    expect(times[10]).toBe(11_000);
-    expect(times[30]).toBe(12_000);
-    expect(times.at(-1)).toBe(clock.now());
+  it.each([
+    [HOUR_MS, 0],
+    [-HOUR_MS, 0],
+    [0, HOUR_MS],
+    [0, -HOUR_MS],
+  ])('starts and stays right if the clocks of leader and elector are off by %d and %d ms', (own, wallMs) => {
+    const node = new TestNode();
+    node.errorMs = own;
+    node.receive('vote-response', { wallMs });
+    expect(node.lead(100_000)).toBe(0);
+    expect(node.warnings.some((line) => line.includes('differs from log time'))).toBe(own !== 0);
   });
 
-  it('goes on while nothing is applied, and on a leader that follows one whose clock was ahead', () => {
-    const clock = new SetClock(10_000);
-    const logClock = new LogClock(clock, () => 20_000);
-    expect(logClock.now()).toBe(20_000);
-    clock.advance(3_000);
-    expect(logClock.now()).toBe(21_500);
-    clock.advance(20_000);
-    expect(logClock.now()).toBe(33_000);
+  it('takes the latest time of candidate and electors', () => {
+    const node = new TestNode();
+    node.receive('heartbeat', { term: 1, logMs: -9_000 });
+    node.receive('vote-response', { term: 1, logMs: -5_000 });
+    node.receive('vote-response', { term: 1, logMs: -7_000 });
+    expect(node.lead()).toBe(-5_000);
   });
 
-  it('is at least that of the log, wherever this clock was when it was last behind', () => {
-    const clock = new SetClock(10_000);
-    let applied = 20_000;
-    const logClock = new LogClock(clock, () => applied);
-    logClock.now();
-    applied = 50_000;
-    clock.advance(2_000);
-    expect(logClock.now()).toBe(50_000);
+  it('ignores earlier leaders and late votes', () => {
+    const node = new TestNode();
+    node.lead();
+    node.receive('heartbeat', { term: 1, logMs: 5_000 });
+    node.receive('vote-response', { term: 2, logMs: 5_000 });
+    expect(node.lead()).toBe(0);
+  });
+
+  it('follows every heartbeat, and corrects drift slowly', () => {
+    const node = new TestNode();
+    node.receive('heartbeat', { term: 1 });
+    node.receive('heartbeat', { term: 1, logMs: -80 });
+    expect([node.lead(100_000), node.lead(100_000)]).toEqual([-30, 0]);
+  });
+
+  it('continues from a log that is ahead', () => {
+    const node = new TestNode();
+    node.lead();
+    node.replica.time = START_MS + HOUR_MS;
+    expect(node.lead(5_000)).toBe(HOUR_MS);
   });
 });

@@ -1,7 +1,7 @@
-import { decodeMembersImage, memberRecord } from '@decoraft/protocol';
-import { configurationOf, nodeId } from '@decoraft/raft';
+import { decodeMembershipSnapshot, memberRecord } from '@decoraft/protocol';
+import { createConfiguration, nodeId } from '@decoraft/raft';
 import { describe, expect, it } from 'vitest';
-import { listMembers, Members } from '../src/index.js';
+import { listMembers, MemberDirectory } from '../src/index.js';
 import { checkJoining } from '../src/members.js';
 
 const [a, b, c, d] = ['a', 'b', 'c', 'd'].map(nodeId) as [
@@ -11,31 +11,31 @@ const [a, b, c, d] = ['a', 'b', 'c', 'd'].map(nodeId) as [
   ReturnType<typeof nodeId>,
 ];
 
-function threeMembers(): Members {
-  const members = new Members();
+function threeMembers(): MemberDirectory {
+  const members = new MemberDirectory();
   const list = ['a', 'b', 'c'].map((id) => memberRecord({ id, address: `h:${id}` }));
   members.update({ clusterId: 'orders', members: list });
   return members;
 }
 
 describe('members', () => {
-  it('are forgotten when they leave the configuration, and their ids with them for ever', () => {
+  it('are removed when they leave the configuration, and their ids are never reused', () => {
     const members = threeMembers();
-    members.retire(configurationOf({ voters: [a, b, c] }), configurationOf({ voters: [a, b] }));
+    members.retire(createConfiguration({ voters: [a, b, c] }), createConfiguration({ voters: [a, b] }));
     expect(members.get('c')).toBeUndefined();
     expect(members.isRetired('c')).toBe(true);
     const joining = { ...memberRecord({ id: 'c', address: 'h:9' }), disk: 5 };
-    expect(() => checkJoining(members, joining)).toThrow('ids are never used again');
+    expect(() => checkJoining(members, joining)).toThrow('its id cannot be reused');
   });
 
-  it('stay while a joint configuration has them in one half', () => {
+  it('stay while either half of a joint configuration has them', () => {
     const members = threeMembers();
-    const before = configurationOf({ voters: [a, b, c] });
-    members.retire(before, { ...configurationOf({ voters: [a, b] }), votersOutgoing: [a, b, c] });
+    const before = createConfiguration({ voters: [a, b, c] });
+    members.retire(before, { ...createConfiguration({ voters: [a, b] }), votersOutgoing: [a, b, c] });
     expect(members.get('c')).toBeDefined();
   });
 
-  it('that come back with another disk are refused, and those of an unknown disk are not', () => {
+  it('that return with another disk are refused, unless their disk is not registered', () => {
     const members = threeMembers();
     expect(members.isOtherDisk('a', 7)).toBe(false);
     members.update({ members: [{ ...memberRecord({ id: 'a', address: 'h:a' }), disk: 7 }] });
@@ -45,57 +45,57 @@ describe('members', () => {
     expect(() => checkJoining(members, returning)).toThrow(/another disk.*new id/);
   });
 
-  it('may not take the address of another, unless they replace it', () => {
+  it('cannot use the address of another member unless they replace it', () => {
     const members = threeMembers();
     const joining = { ...memberRecord({ id: 'd', address: 'h:c' }), disk: 4 };
-    expect(() => checkJoining(members, joining)).toThrow('c has the address h:c already');
+    expect(() => checkJoining(members, joining)).toThrow('member c already has the address h:c');
     expect(() => checkJoining(members, { ...joining, replaces: 'c' })).not.toThrow();
   });
 
-  it('come back from a snapshot as they were', () => {
+  it('are restored from a snapshot unchanged', () => {
     const members = threeMembers();
-    members.retire(configurationOf({ voters: [a, b, c] }), configurationOf({ voters: [a, b] }));
-    const restored = new Members();
-    restored.restore(decodeMembersImage(members.encode()));
+    members.retire(createConfiguration({ voters: [a, b, c] }), createConfiguration({ voters: [a, b] }));
+    const restored = new MemberDirectory();
+    restored.restore(decodeMembershipSnapshot(members.encode()));
     expect(restored.encode()).toEqual(members.encode());
     expect(restored.clusterId).toBe('orders');
     expect(restored.isRetired('c')).toBe(true);
   });
 
-  it('are found by what the node was told until the log says more', () => {
-    const members = new Members(new Map([['a', 'h:0']]));
-    expect(members.addressOf('a')).toBe('h:0');
+  it('are found at their configured addresses until the log has newer ones', () => {
+    const members = new MemberDirectory(new Map([['a', 'h:0']]));
+    expect(members.findAddress('a')).toBe('h:0');
     members.update({ members: [memberRecord({ id: 'a', address: 'h:1' })] });
-    expect(members.addressOf('a')).toBe('h:1');
+    expect(members.findAddress('a')).toBe('h:1');
   });
 
-  it('that no entry names yet are found by what they said last, and by nothing once an entry says it', () => {
-    const members = new Members(new Map([['a', 'h:0']]));
-    members.heardOf('a', 'h:1');
-    expect(members.addressOf('a')).toBe('h:1');
+  it('that no entry names yet are found at the address in their last message', () => {
+    const members = new MemberDirectory(new Map([['a', 'h:0']]));
+    members.recordAddress('a', 'h:1');
+    expect(members.findAddress('a')).toBe('h:1');
     members.update({ members: [memberRecord({ id: 'a', address: 'h:2' })] });
-    members.heardOf('a', 'h:3');
-    expect(members.addressOf('a')).toBe('h:2');
+    members.recordAddress('a', 'h:3');
+    expect(members.findAddress('a')).toBe('h:2');
   });
 
-  it('that were removed are reached no more, whatever they say', () => {
-    const members = new Members(new Map([['c', 'h:0']]));
-    members.retire(configurationOf({ voters: [a, c] }), configurationOf({ voters: [a] }));
-    members.heardOf('c', 'h:1');
-    expect(members.addressOf('c')).toBeUndefined();
+  it('that were removed have no address, whatever their messages say', () => {
+    const members = new MemberDirectory(new Map([['c', 'h:0']]));
+    members.retire(createConfiguration({ voters: [a, c] }), createConfiguration({ voters: [a] }));
+    members.recordAddress('c', 'h:1');
+    expect(members.findAddress('c')).toBeUndefined();
   });
 
-  it('that no entry names are remembered in a bounded number: the silent ones are forgotten', () => {
-    const members = new Members();
-    members.heardOf('first', 'h:0');
-    members.heardOf('second', 'h:1');
-    members.heardOf('first', 'h:0');
-    for (let other = 0; other < 31; other++) members.heardOf(`other-${other}`, `h:${other}`);
-    expect(members.addressOf('first')).toBe('h:0');
-    expect(members.addressOf('second')).toBeUndefined();
+  it('that no entry names are limited in number: the longest silent are dropped', () => {
+    const members = new MemberDirectory();
+    members.recordAddress('first', 'h:0');
+    members.recordAddress('second', 'h:1');
+    members.recordAddress('first', 'h:0');
+    for (let other = 0; other < 31; other++) members.recordAddress(`other-${other}`, `h:${other}`);
+    expect(members.findAddress('first')).toBe('h:0');
+    expect(members.findAddress('second')).toBeUndefined();
   });
 
-  it('are listed with what they may do, in a joint configuration too', () => {
+  it('are listed with their roles, also in a joint configuration', () => {
     const configuration = {
       voters: [a, b],
       votersOutgoing: [a, c],

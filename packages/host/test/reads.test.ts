@@ -1,27 +1,27 @@
-import type { Raft, ReadProof } from '@decoraft/raft';
+import type { ReadProof } from '@decoraft/raft';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { Reads } from '../src/reads.js';
+import { LinearizableReads } from '../src/execute-query.js';
 
 const LIMIT = 100;
 const FIRST = 1_000;
 
-let asked: { readonly context: number; readonly proof: ReadProof }[];
+let requested: { readonly context: number; readonly proof: ReadProof }[];
 let isLeader: boolean;
 let knowsLeader: boolean;
 let applied: number;
-let reads: Reads;
+let reads: LinearizableReads;
 
 beforeEach(() => {
-  asked = [];
+  requested = [];
   isLeader = false;
   knowsLeader = true;
   applied = 10;
   const raft = {
     readIndex: (context: number, proof: ReadProof) => {
-      if (knowsLeader) asked.push({ context, proof });
+      if (knowsLeader) requested.push({ context, proof });
       return knowsLeader;
     },
-  } as unknown as Raft;
+  };
   const node = {
     get isLeader() {
       return isLeader;
@@ -31,78 +31,79 @@ beforeEach(() => {
         return applied;
       },
     },
+    turnSoon: () => undefined,
   };
-  const options = { limit: LIMIT, askAgainTicks: 4, patienceTicks: 50, firstContext: FIRST };
-  reads = new Reads(options, { raft, node, flushSoon: () => undefined });
+  const options = { limit: LIMIT, retryTicks: 4, timeoutTicks: 50, firstContext: FIRST };
+  reads = new LinearizableReads(node, raft, options);
 });
 
 const many = (count: number, proof: ReadProof = 'round'): Promise<unknown> =>
   Promise.all(Array.from({ length: count }, () => reads.linearize(proof)));
 
-const codeOf = (work: Promise<unknown>): Promise<unknown> =>
+const getErrorCode = (work: Promise<unknown>): Promise<unknown> =>
   work.then(
     () => 'read',
     (error: { code: string }) => error.code,
   );
 
 describe('reads of a follower', () => {
-  it('of one turn are one question', async () => {
+  it('of one turn share one request', async () => {
     const done = many(50);
     reads.flush();
-    expect(asked).toEqual([{ context: FIRST + 1, proof: 'round' }]);
+    expect(requested).toEqual([{ context: FIRST + 1, proof: 'round' }]);
     reads.confirm([{ context: FIRST + 1, index: 10 as never }]);
     await done;
   });
 
-  it('that come while a question is under way are the next one', async () => {
+  it('that arrive while a request is in flight share the next one', async () => {
     const first = many(3);
     reads.flush();
     const next = many(30);
     reads.flush();
     void many(30).catch(() => undefined);
     reads.flush();
-    expect(asked).toHaveLength(1);
+    expect(requested).toHaveLength(1);
     reads.confirm([{ context: FIRST + 1, index: 10 as never }]);
     await first;
     reads.flush();
-    expect(asked).toHaveLength(2);
+    expect(requested).toHaveLength(2);
     reads.confirm([{ context: FIRST + 2, index: 10 as never }]);
     await next;
   });
 
-  it('are asked again when no answer comes, and either answer counts', async () => {
+  it('repeat an unanswered request, and either response counts', async () => {
     const done = many(2);
     reads.flush();
     for (let tick = 0; tick < 8; tick++) reads.tick();
-    expect(asked.map(({ context }) => context)).toEqual([FIRST + 1, FIRST + 2, FIRST + 3]);
+    expect(requested.map(({ context }) => context)).toEqual([FIRST + 1, FIRST + 2, FIRST + 3]);
     reads.confirm([{ context: FIRST + 2, index: 10 as never }]);
     await done;
     for (let tick = 0; tick < 8; tick++) reads.tick();
-    expect(asked).toHaveLength(3);
+    expect(requested).toHaveLength(3);
   });
 
-  it('are refused at last, never forgotten', async () => {
-    const done = codeOf(many(1));
+  it('fail after a timeout', async () => {
+    const done = getErrorCode(many(1));
     reads.flush();
     for (let tick = 0; tick < 50; tick++) reads.tick();
     expect(await done).toBe('NoLeader');
   });
 
-  it('are refused at once where no leader is known', async () => {
+  it('fail immediately if no leader is known', async () => {
     knowsLeader = false;
-    const done = codeOf(many(1));
+    const done = getErrorCode(many(1));
     reads.flush();
     expect(await done).toBe('NoLeader');
   });
 
-  it('that trust a lease and those that do not are asked apart', () => {
+  it('with and without a lease use separate requests', () => {
     for (const proof of ['round', 'lease', 'round', 'lease'] as const) void reads.linearize(proof);
     reads.flush();
-    expect(asked.map(({ proof }) => proof)).toEqual(['round', 'lease']);
+    expect(requested.map(({ proof }) => proof)).toEqual(['round', 'lease']);
   });
 
-  it('are not answered by what an earlier life of the server asked', async () => {
-    const done = codeOf(many(1));
+  it('ignore responses to an earlier run of the server', async () => {
+    const done = getErrorCode(many(1));
     reads.flush();
     reads.confirm([{ context: 1, index: 3 as never }]);
     reads.close({ code: 'still waiting' } as never);
@@ -111,19 +112,19 @@ describe('reads of a follower', () => {
 });
 
 describe('reads of a leader', () => {
-  it('go to the core at once, which knows what round they share', () => {
+  it('go to the core immediately, which groups them into rounds', () => {
     isLeader = true;
     for (let turn = 0; turn < 3; turn++) {
       void many(10);
       reads.flush();
     }
     for (let tick = 0; tick < 8; tick++) reads.tick();
-    expect(asked).toHaveLength(3);
+    expect(requested).toHaveLength(3);
   });
 });
 
 describe('a confirmed read', () => {
-  it('waits until its index is applied', async () => {
+  it('waits until its index has been applied', async () => {
     let isDone = false;
     const done = reads.linearize('round').then(() => (isDone = true));
     reads.flush();
@@ -139,20 +140,20 @@ describe('a confirmed read', () => {
   });
 });
 
-describe('the number of reads that wait', () => {
-  it('has a limit, and room comes back however they end', async () => {
+describe('the number of pending reads', () => {
+  it('is limited, and falls however they end', async () => {
     for (let round = 0; round < 3; round++) {
-      const waiting = codeOf(many(LIMIT));
-      expect(await codeOf(reads.linearize('round'))).toBe('Overloaded');
+      const waiting = getErrorCode(many(LIMIT));
+      expect(await getErrorCode(reads.linearize('round'))).toBe('Overloaded');
       reads.flush();
       reads.abandon();
       expect(await waiting).toBe('NotLeader');
     }
   });
 
-  it('is none when the node is closed', async () => {
+  it('is 0 after the node was closed', async () => {
     reads.close({ code: 'Unavailable' } as never);
-    expect(await codeOf(reads.linearize('round'))).toBe('Unavailable');
-    expect(await codeOf(reads.waitApplied(99))).toBe('Unavailable');
+    expect(await getErrorCode(reads.linearize('round'))).toBe('Unavailable');
+    expect(await getErrorCode(reads.waitApplied(99))).toBe('Unavailable');
   });
 });

@@ -1,13 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { DEFAULT_SETTINGS, type HostSettings } from '../src/ports.js';
-import { resolveSettings } from '../src/settings.js';
+import { DEFAULT_SETTINGS, type HostSettings, resolveSettings } from '../src/ports.js';
 
 const NUMBERS = Object.entries(DEFAULT_SETTINGS).flatMap(([name, value]) =>
   typeof value === 'number' ? [name] : [],
 );
 
 describe('settings', () => {
-  it('are the defaults with what was given', () => {
+  it('override the defaults', () => {
     expect(resolveSettings()).toEqual(DEFAULT_SETTINGS);
     expect(resolveSettings({ tickMs: 0.5, leaseReads: true })).toEqual({
       ...DEFAULT_SETTINGS,
@@ -16,7 +15,7 @@ describe('settings', () => {
     });
   });
 
-  it.each(NUMBERS)('refuse numbers that cannot be for %s, and name it', (name) => {
+  it.each(NUMBERS)('reject invalid numbers for %s and name it', (name) => {
     for (const value of [NaN, -1, Infinity, '5', null, {}]) {
       expect(() => resolveSettings({ [name]: value })).toThrow(
         `InvalidArgument: the setting ${name} must be`,
@@ -31,13 +30,13 @@ describe('settings', () => {
     ['leaseReads', 'yes', 'a boolean, not yes'],
     ['onDivergence', 'ignore', 'one of report, stop-minority, not ignore'],
     ['electionTicks', 2, 'above heartbeatTicks, 2, not 2'],
-  ])('refuse %s = %s', (name, value, words) => {
-    expect(() => resolveSettings({ [name]: value })).toThrow(`the setting ${name} must be ${words}`);
+  ])('reject %s = %s', (name, value, message) => {
+    expect(() => resolveSettings({ [name]: value })).toThrow(`the setting ${name} must be ${message}`);
   });
 
-  it('refuse a name that is none', () => {
+  it('reject an unknown name', () => {
     expect(() => resolveSettings({ maxProposals: 5 } as Partial<HostSettings>)).toThrow(
-      'there is no setting maxProposals; there are tickMs',
+      'unknown setting maxProposals; the settings are tickMs',
     );
   });
 });

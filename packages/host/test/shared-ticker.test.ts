@@ -1,6 +1,6 @@
 import { VirtualClock } from '@decoraft/base';
 import { describe, expect, it } from 'vitest';
-import { SharedTicker } from '../src/shared-ticker.js';
+import { SharedTicker } from '../src/ticker.js';
 
 type Tick = readonly [name: string, count: number, at: number | undefined];
 
@@ -17,8 +17,8 @@ function start() {
   return { clock, join, paused, ticker, ticks };
 }
 
-describe('a ticker that several share', () => {
-  it('gives all of them the same ticks under the same numbers, and one who is alone none', () => {
+describe('a shared ticker', () => {
+  it('passes equal tick numbers to several listeners, and none to a single one', () => {
     const { clock, join, ticks } = start();
     join('a');
     clock.advance(50);
@@ -36,7 +36,7 @@ describe('a ticker that several share', () => {
     ]);
   });
 
-  it('stands still while nobody listens, and counts nothing of that for who comes then', () => {
+  it('stops without listeners, and does not count that time for the next one', () => {
     const { clock, join, paused, ticks } = start();
     join('a')();
     clock.advance(10_000);

@@ -2,7 +2,7 @@ import { VirtualClock } from '@decoraft/base';
 import { describe, expect, it } from 'vitest';
 import { Ticker } from '../src/ticker.js';
 
-/** A clock whose timers can be held back while time goes on, as a busy process does. */
+/** A clock whose timers can be delayed while time passes, as in a busy process. */
 class LateClock extends VirtualClock {
   lateMs = 0;
 
@@ -27,13 +27,13 @@ function start() {
 }
 
 describe('the ticker', () => {
-  it('ticks once in every tick', () => {
+  it('ticks once per interval', () => {
     const { clock, ticks } = start();
     clock.advance(500);
     expect(ticks).toEqual(Array.from({ length: 10 }, () => 1));
   });
 
-  it('makes up for timers that were late, so that ticks keep up with time', () => {
+  it('catches up after late timers', () => {
     const { clock, ticks } = start();
     clock.lateMs = 120;
     clock.advance(50);
@@ -42,7 +42,7 @@ describe('the ticker', () => {
     expect(ticks.reduce((sum, count) => sum + count, 0)).toBe(13);
   });
 
-  it('tells of a pause, and does not make up for it', () => {
+  it('reports a pause and drops its ticks', () => {
     const { clock, pauses, ticks } = start();
     clock.lateMs = 10_000;
     clock.advance(50);
@@ -52,7 +52,7 @@ describe('the ticker', () => {
     expect(ticks).toEqual([1]);
   });
 
-  it('counts when it is asked, before its timer fires', () => {
+  it('counts elapsed ticks on request, before its timer fires', () => {
     const { clock, pauses, ticker, ticks } = start();
     clock.lateMs = 100;
     ticker.catchUp();

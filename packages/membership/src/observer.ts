@@ -1,69 +1,204 @@
-import { createDeferred, type Deferred, Follower, onAbort } from '@decoraft/base';
-import type { Cluster } from '@decoraft/client';
+import { createDeferred, type Deferred, emitSafely, onAbort } from '@decoraft/base';
+import { type Cluster, ResumingWatcher } from '@decoraft/client';
 import { DecoraftError } from '@decoraft/protocol';
-import { ChangeLoop } from './change-loop.js';
-import { ChangeListeners, type Listener, type Stop } from './change-listeners.js';
-import { REGISTRY } from './names.js';
-import type {
-  GroupChange,
-  GroupLeaderChange,
-  GroupMemberChange,
-  GroupRecord,
-  MemberChange,
-  MemberRecord,
-  MembershipChange,
-  MembershipChanges,
-  MembershipView,
+import {
+  type GroupChange,
+  type GroupLeaderChange,
+  type GroupMemberChange,
+  type GroupRecord,
+  MEMBER_REGISTRY_NAME,
+  type MemberChange,
+  type MemberRecord,
+  type MembershipChange,
+  type MembershipChanges,
+  type MembershipView,
 } from './records.js';
 import { MemberRegistryClient } from './registry/generated/member-registry.client.js';
-import { applyChange, createState, resetState, viewOf } from './registry/state.js';
+import {
+  applyChange,
+  createState,
+  getMembershipView,
+  loadMembershipView,
+} from './registry/membership-state.js';
+
+/** Maximum number of changes buffered for one `for await` loop. */
+const MAX_BUFFERED_CHANGES = 10_000;
+
+/** Buffers changes for one `for await` loop. Yields all buffered changes before it ends or throws. */
+export class ChangeStream implements AsyncIterableIterator<MembershipChange> {
+  readonly #onEnd: () => void;
+  #buffer: MembershipChange[] = [];
+  #ended: { readonly error: DecoraftError | undefined } | undefined;
+  #waiting: Deferred<void> | undefined;
+
+  constructor(onEnd: () => void) {
+    this.#onEnd = onEnd;
+  }
+
+  push(change: MembershipChange): void {
+    if (this.#ended) return;
+    if (this.#buffer.length >= MAX_BUFFERED_CHANGES) {
+      const message = `the loop lags by ${MAX_BUFFERED_CHANGES} changes; start a new loop and read observer.view()`;
+      return this.fail(new DecoraftError('SubscriptionOverflow', message));
+    }
+    this.#buffer.push(change);
+    this.#notify();
+  }
+
+  end(): void {
+    this.#finish(undefined);
+  }
+
+  fail(error: DecoraftError): void {
+    this.#finish(error);
+  }
+
+  async next(): Promise<IteratorResult<MembershipChange, undefined>> {
+    for (;;) {
+      const change = this.#buffer.shift();
+      if (change) return { done: false, value: change };
+      if (this.#ended) {
+        const { error } = this.#ended;
+        this.#ended = { error: undefined };
+        if (error) throw error;
+        return { done: true, value: undefined };
+      }
+      this.#waiting ??= createDeferred<void>();
+      await this.#waiting.promise;
+    }
+  }
+
+  return(): Promise<IteratorResult<MembershipChange, undefined>> {
+    this.#buffer = [];
+    this.#finish(undefined);
+    return Promise.resolve({ done: true, value: undefined });
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  #finish(error: DecoraftError | undefined): void {
+    this.#ended ??= { error };
+    this.#onEnd();
+    this.#notify();
+  }
+
+  #notify(): void {
+    const waiting = this.#waiting;
+    this.#waiting = undefined;
+    waiting?.resolve();
+  }
+}
+
+export type Listener<Change extends MembershipChange> = (change: Change) => void;
+
+/** Removes a listener. */
+export type StopListening = () => void;
+
+interface MembershipReset {
+  /** Version before the missed changes. */
+  readonly from: number;
+  readonly view: MembershipView;
+}
+
+/** Listeners by kind of change and, for changes within a group, by group. */
+class ChangeListeners {
+  readonly #byKey = new Map<string, Set<(change: never) => void>>();
+  readonly #resetListeners = new Set<(reset: MembershipReset) => void>();
+
+  /** @param group Required for the `group-member-…` and `group-leader-changed` kinds, `undefined` for others. */
+  add<Change extends MembershipChange>(
+    kind: MembershipChange['kind'] | 'any',
+    group: string | undefined,
+    listener: Listener<Change>,
+  ): StopListening {
+    const key = getKey(kind, group);
+    const listeners = this.#byKey.get(key) ?? new Set();
+    this.#byKey.set(key, listeners);
+    // Wrapped, so that a function added twice is called twice and each call's result removes one of them.
+    const wrapped = (change: Change): void => listener(change);
+    listeners.add(wrapped);
+    return () => {
+      listeners.delete(wrapped);
+      if (listeners.size === 0 && this.#byKey.get(key) === listeners) this.#byKey.delete(key);
+    };
+  }
+
+  addReset(listener: (reset: MembershipReset) => void): StopListening {
+    const wrapped = (reset: MembershipReset): void => listener(reset);
+    this.#resetListeners.add(wrapped);
+    return () => void this.#resetListeners.delete(wrapped);
+  }
+
+  notify(change: MembershipChange): void {
+    for (const key of [getKey(change.kind, getSelectedGroup(change)), getKey('any', undefined)]) {
+      for (const listener of this.#byKey.get(key) ?? []) emitSafely(() => listener(change as never));
+    }
+  }
+
+  notifyReset(reset: MembershipReset): void {
+    for (const listener of this.#resetListeners) emitSafely(() => listener(reset));
+  }
+}
+
+/** Returns the group by which listeners select a change. Created and deleted groups are reported to all listeners. */
+function getSelectedGroup(change: MembershipChange): string | undefined {
+  if (change.kind === 'group-created' || change.kind === 'group-deleted') return undefined;
+  return 'group' in change ? change.group : undefined;
+}
+
+function getKey(kind: string, group: string | undefined): string {
+  return group === undefined ? kind : `${kind} ${group}`;
+}
 
 /**
- * The whole membership, kept up to date in this process. What it shows is always one version, behind some command and
- * never in the midst of one; listeners hear every change once, in the order of the versions. A listener may see a view
- * that is some changes further than the one it is told of. What a listener throws surfaces as an uncaught error.
+ * Keeps a copy of the whole membership up to date in this process. The copy always shows the state after a complete
+ * command. Listeners receive every change once, in order of version; the copy may already include later changes of the same
+ * command. Errors thrown by listeners surface as uncaught exceptions.
  */
 export class Observer {
   readonly #registry: MemberRegistryClient;
   readonly #state = createState();
   readonly #listeners = new ChangeListeners();
-  readonly #loops = new Set<ChangeLoop>();
-  #waiting: { readonly version: number; readonly deferred: Deferred<void> }[] = [];
-  #follower: Follower<MembershipChanges> | undefined;
+  readonly #streams = new Set<ChangeStream>();
+  #versionWaiters: { readonly version: number; readonly deferred: Deferred<void> }[] = [];
+  #watcher: ResumingWatcher<MembershipChanges> | undefined;
   #isClosed = false;
 
   private constructor(cluster: Cluster) {
-    this.#registry = new MemberRegistryClient(cluster, REGISTRY);
+    this.#registry = new MemberRegistryClient(cluster, MEMBER_REGISTRY_NAME);
   }
 
   /**
-   * Begins to follow the membership; what it shows is there when this resolves.
+   * Subscribes to the membership, and resolves once it is loaded.
    *
-   * @param cluster From `connect`; it has to stay open. The observer's subscription is one of its session's.
-   * @throws DecoraftError `NotFound` when the nodes keep no membership; what every query and subscription throws.
+   * @param cluster Client of the Raft group that keeps the membership; must stay open. The subscription counts towards the
+   *   limit of its session.
+   * @throws DecoraftError `NotFound` if the nodes keep no membership; and the errors of every query and subscription.
    */
   static async open(cluster: Cluster): Promise<Observer> {
     const observer = new Observer(cluster);
-    observer.#follower = await Follower.open({
+    observer.#watcher = await ResumingWatcher.open({
       subscribe: () => observer.#registry.onChanges(),
-      look: () => observer.#look(),
-      take: (changes) => observer.#take(changes),
-      cancelled: () => void observer.close(),
+      load: () => observer.#load(),
+      apply: (changes) => observer.#apply(changes),
+      onCancelled: () => void observer.close(),
     });
     return observer;
   }
 
-  /** That of the last change that it knows. */
+  /** Version of the last change received. */
   get version(): number {
     return this.#state.version;
   }
 
-  /** All of it at {@link version}. */
+  /** Returns the whole membership at {@link version}. */
   view(): MembershipView {
-    return viewOf(this.#state);
+    return getMembershipView(this.#state);
   }
 
-  /** All members, online or not, in the order of their ids. */
+  /** All members, online or not, sorted by ID. */
   get members(): readonly MemberRecord[] {
     return this.view().members;
   }
@@ -72,7 +207,7 @@ export class Observer {
     return this.#state.members.get(id);
   }
 
-  /** In the order of their names. */
+  /** All groups, sorted by name. */
   get groups(): readonly GroupRecord[] {
     return this.view().groups;
   }
@@ -81,156 +216,161 @@ export class Observer {
     return this.#state.groups.get(name);
   }
 
-  /** The members of a group, online or not, in the order in which they joined it. */
+  /** Returns the members of a group, online or not, in the order in which they joined it. */
   groupMembers(name: string): readonly MemberRecord[] {
     const { groups, members } = this.#state;
     return (groups.get(name)?.members ?? []).flatMap((id) => members.get(id) ?? []);
   }
 
-  /** Who leads a group; `undefined` while none of its members is online, or there is no such group. */
+  /** Returns the leader of a group; `undefined` if none of its members is online or the group does not exist. */
   groupLeader(name: string): MemberRecord | undefined {
     const { groups, members } = this.#state;
     return members.get(groups.get(name)?.leader ?? '');
   }
 
-  onAnyMemberJoined(listener: Listener<MemberChange>): Stop {
+  onAnyMemberJoined(listener: Listener<MemberChange>): StopListening {
     return this.#listeners.add('member-joined', undefined, listener);
   }
 
-  onAnyMemberLeft(listener: Listener<MemberChange>): Stop {
+  onAnyMemberLeft(listener: Listener<MemberChange>): StopListening {
     return this.#listeners.add('member-left', undefined, listener);
   }
 
-  onAnyMemberOnline(listener: Listener<MemberChange>): Stop {
+  onAnyMemberOnline(listener: Listener<MemberChange>): StopListening {
     return this.#listeners.add('member-online', undefined, listener);
   }
 
-  onAnyMemberOffline(listener: Listener<MemberChange>): Stop {
+  onAnyMemberOffline(listener: Listener<MemberChange>): StopListening {
     return this.#listeners.add('member-offline', undefined, listener);
   }
 
-  onGroupMemberJoined(group: string, listener: Listener<GroupMemberChange>): Stop {
+  onGroupMemberJoined(group: string, listener: Listener<GroupMemberChange>): StopListening {
     return this.#listeners.add('group-member-joined', group, listener);
   }
 
-  onGroupMemberLeft(group: string, listener: Listener<GroupMemberChange>): Stop {
+  onGroupMemberLeft(group: string, listener: Listener<GroupMemberChange>): StopListening {
     return this.#listeners.add('group-member-left', group, listener);
   }
 
-  onGroupMemberOnline(group: string, listener: Listener<GroupMemberChange>): Stop {
+  onGroupMemberOnline(group: string, listener: Listener<GroupMemberChange>): StopListening {
     return this.#listeners.add('group-member-online', group, listener);
   }
 
-  onGroupMemberOffline(group: string, listener: Listener<GroupMemberChange>): Stop {
+  onGroupMemberOffline(group: string, listener: Listener<GroupMemberChange>): StopListening {
     return this.#listeners.add('group-member-offline', group, listener);
   }
 
-  onGroupLeaderChanged(group: string, listener: Listener<GroupLeaderChange>): Stop {
+  onGroupLeaderChanged(group: string, listener: Listener<GroupLeaderChange>): StopListening {
     return this.#listeners.add('group-leader-changed', group, listener);
   }
 
-  onAnyGroupCreated(listener: Listener<GroupChange>): Stop {
+  onAnyGroupCreated(listener: Listener<GroupChange>): StopListening {
     return this.#listeners.add('group-created', undefined, listener);
   }
 
-  onAnyGroupDeleted(listener: Listener<GroupChange>): Stop {
+  onAnyGroupDeleted(listener: Listener<GroupChange>): StopListening {
     return this.#listeners.add('group-deleted', undefined, listener);
   }
 
-  /** Every change, of any kind. */
-  onChange(listener: Listener<MembershipChange>): Stop {
+  /** Adds a listener for changes of all kinds. */
+  onChange(listener: Listener<MembershipChange>): StopListening {
     return this.#listeners.add('any', undefined, listener);
   }
 
   /**
-   * The view has been fetched anew, because the cluster has ended the subscription: what happened since the version
-   * `from` was told to nobody. Happens to who falls too far behind, or is cut off until its session ends.
+   * Adds a listener that is called when changes were missed and the membership was loaded again. Listeners did not receive
+   * the changes between version `from` and the new view. Happens if the observer falls too far behind, or is disconnected
+   * until its session ends.
    */
-  onReset(listener: (reset: { readonly from: number; readonly view: MembershipView }) => void): Stop {
+  onReset(
+    listener: (reset: { readonly from: number; readonly view: MembershipView }) => void,
+  ): StopListening {
     return this.#listeners.addReset(listener);
   }
 
   /**
-   * Resolves when the view shows a version, such as that of an answer.
+   * Resolves once the observer has reached a version, such as that of a command's response.
    *
-   * @throws DecoraftError `Cancelled` when the observer is closed; the signal's reason.
+   * @throws DecoraftError `Cancelled` if the observer is closed; the signal's reason if the signal aborts.
    */
   reached(version: number, { signal }: { readonly signal?: AbortSignal } = {}): Promise<void> {
     if (this.version >= version) return Promise.resolve();
-    if (this.#isClosed) return Promise.reject(closedError());
+    if (this.#isClosed) return Promise.reject(createClosedError());
     const deferred = createDeferred<void>();
     const waiter = { version, deferred };
-    this.#waiting.push(waiter);
+    this.#versionWaiters.push(waiter);
     const release = onAbort(signal, () => {
-      this.#waiting = this.#waiting.filter((other) => other !== waiter);
+      this.#versionWaiters = this.#versionWaiters.filter((other) => other !== waiter);
       deferred.reject(signal?.reason);
     });
     return deferred.promise.finally(release);
   }
 
   /**
-   * The changes from now on, for a loop, each once and in order. Ends when the observer is closed; throws
-   * `SubscriptionOverflow` when the loop is more than 10,000 changes late, or the view was fetched anew.
+   * Iterates over all changes from now on, each once and in order. Ends when the observer is closed.
+   *
+   * @throws DecoraftError `SubscriptionOverflow` if the loop lags by more than 10,000 changes, or if the observer missed
+   *   changes; see {@link onReset}.
    */
   [Symbol.asyncIterator](): AsyncIterableIterator<MembershipChange> {
-    const loop = new ChangeLoop(() => this.#loops.delete(loop));
-    if (this.#isClosed) loop.end();
-    else this.#loops.add(loop);
-    return loop;
+    const stream = new ChangeStream(() => this.#streams.delete(stream));
+    if (this.#isClosed) stream.end();
+    else this.#streams.add(stream);
+    return stream;
   }
 
-  /** Follows no more; loops end. */
+  /** Ends the subscription and all loops. The last received view stays readable. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    for (const loop of this.#loops) loop.end();
-    for (const { deferred } of this.#waiting.splice(0)) deferred.reject(closedError());
-    await this.#follower?.close();
+    for (const stream of this.#streams) stream.end();
+    for (const { deferred } of this.#versionWaiters.splice(0)) deferred.reject(createClosedError());
+    await this.#watcher?.close();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
 
-  async #look(): Promise<void> {
+  async #load(): Promise<void> {
     const view = await this.#registry.view();
     const from = this.version;
-    resetState(this.#state, view);
-    if (from > 0) this.#reset(from, view);
-    this.#tellWaiting();
+    loadMembershipView(this.#state, view);
+    if (from > 0) this.#reportReset(from, view);
+    this.#resolveWaiters();
   }
 
-  #reset(from: number, view: MembershipView): void {
-    const words = `the changes from version ${from} to ${view.version} were missed`;
-    for (const loop of this.#loops) loop.fail(new DecoraftError('SubscriptionOverflow', words));
-    this.#listeners.tellReset({ from, view });
+  #reportReset(from: number, view: MembershipView): void {
+    const message = `missed changes between versions ${from} and ${view.version}; start a new loop and read observer.view()`;
+    for (const stream of this.#streams) stream.fail(new DecoraftError('SubscriptionOverflow', message));
+    this.#listeners.notifyReset({ from, view });
   }
 
-  #take({ changes }: MembershipChanges): void {
-    const news = changes.filter(({ version }) => version > this.version);
-    const [first] = news;
+  #apply({ changes }: MembershipChanges): void {
+    const newChanges = changes.filter(({ version }) => version > this.version);
+    const [first] = newChanges;
     if (!first) return;
     if (first.version !== this.version + 1) {
-      throw new DecoraftError('Internal', `version ${first.version} came behind ${this.version}`);
+      throw new DecoraftError('Internal', `expected change ${this.version + 1}, got ${first.version}`);
     }
-    for (const change of news) applyChange(this.#state, change);
-    for (const change of news) this.#tell(change);
-    this.#tellWaiting();
+    for (const change of newChanges) applyChange(this.#state, change);
+    for (const change of newChanges) this.#notify(change);
+    this.#resolveWaiters();
   }
 
-  #tell(change: MembershipChange): void {
-    for (const loop of this.#loops) loop.push(change);
-    this.#listeners.tell(change);
+  #notify(change: MembershipChange): void {
+    for (const stream of this.#streams) stream.push(change);
+    this.#listeners.notify(change);
   }
 
-  #tellWaiting(): void {
+  #resolveWaiters(): void {
     const { version } = this;
-    const reached = this.#waiting.filter((waiter) => waiter.version <= version);
-    this.#waiting = this.#waiting.filter((waiter) => waiter.version > version);
+    const reached = this.#versionWaiters.filter((waiter) => waiter.version <= version);
+    this.#versionWaiters = this.#versionWaiters.filter((waiter) => waiter.version > version);
     for (const { deferred } of reached) deferred.resolve();
   }
 }
 
-function closedError(): DecoraftError {
-  return new DecoraftError('Cancelled', 'the observer was closed');
+function createClosedError(): DecoraftError {
+  return new DecoraftError('Cancelled', 'the observer was closed; open a new one');
 }

@@ -1,91 +1,93 @@
-/** A member, as it is at one version of the membership. */
+import { DEFAULT_GROUP } from '@decoraft/protocol';
+
+/** A member at one version of the membership. */
 export interface MemberRecord {
   readonly id: string;
-  /** Where it is reached, as it said itself: nobody here connects to it. */
+  /** Address for other processes, in a format of the application's choice. Decoraft never connects to it. */
   readonly address: string;
-  /** What it says of itself. */
+  /** Application data about the member. */
   readonly metadata: Readonly<Record<string, string>>;
-  /** Whether it beats, as far as the log has heard. */
   readonly isOnline: boolean;
-  /** The groups that it has joined, in that order. */
+  /** Names of its groups, in the order in which it joined them. */
   readonly groups: readonly string[];
-  /** Of one life of the member: the log index at which it joined. Grows with each join under the same id. */
+  /** Log index of the latest join under this ID. Grows with each join. */
   readonly incarnation: number;
-  /** After so many milliseconds without a beat it is taken offline. */
+  /** The member is taken offline after this many milliseconds without a heartbeat. */
   readonly timeoutMs: number;
-  /** The version at which the id became a member's. */
+  /** Version at which this ID became a member. */
   readonly joinedVersion: number;
-  /** The version at which it came online the last time. */
+  /** Version at which the member last came online. */
   readonly onlineVersion: number;
-  /** The log time at which it came online, or went offline, the last time. */
+  /** Log time at which the member last came online or went offline. */
   readonly sinceMs: number;
 }
 
-/** A group, as it is at one version of the membership. */
+/** A group at one version of the membership. */
 export interface GroupRecord {
   readonly name: string;
-  /** The ids of its members, online or not, in the order in which they joined. */
+  /** IDs of its members, online or not, in the order in which they joined. */
   readonly members: readonly string[];
-  /** The id of its leader; missing while none of its members is online. */
+  /** ID of the leader; missing if no member is online. */
   readonly leader?: string;
-  /** The version at which it was created. */
+  /** Version at which the group was created. */
   readonly createdVersion: number;
 }
 
-/** What happened to a member: with its record as it is behind the change, or as it was where it has left. */
+/** A member joined, left, came online or went offline. */
 export interface MemberChange {
   readonly kind: 'member-joined' | 'member-left' | 'member-online' | 'member-offline';
   readonly version: number;
+  /** The member after the change; its last state if it left. */
   readonly member: MemberRecord;
 }
 
-/** The same, of a member in one of its groups. */
+/** A member joined or left a group, or came online or went offline in one of its groups. */
 export interface GroupMemberChange {
   readonly kind: 'group-member-joined' | 'group-member-left' | 'group-member-online' | 'group-member-offline';
   readonly version: number;
   readonly group: string;
+  /** The member after the change. */
   readonly member: MemberRecord;
 }
 
-/** Another member leads a group, or none does. */
+/** A group has another leader, or none. */
 export interface GroupLeaderChange {
   readonly kind: 'group-leader-changed';
   readonly version: number;
   readonly group: string;
-  /** The id of the member that leads now; missing where none does. */
+  /** ID of the new leader; missing if there is none. */
   readonly leader?: string;
-  /** The id of the one before; missing where none did. */
+  /** ID of the previous leader; missing if there was none. */
   readonly previous?: string;
 }
 
-/** A group came or went. */
+/** A group was created or deleted. */
 export interface GroupChange {
   readonly kind: 'group-created' | 'group-deleted';
   readonly version: number;
   readonly group: string;
 }
 
-/** Everything that can happen to a membership: eleven kinds, each with a version of its own, one more than the last. */
+/** One of eleven kinds of change. Each change increases the membership's version by one. */
 export type MembershipChange = MemberChange | GroupMemberChange | GroupLeaderChange | GroupChange;
 
-/** All changes of one command, in the order of their versions. */
+/** All changes of one command, ordered by version. */
 export interface MembershipChanges {
-  /** That of the last one. */
+  /** Version of the last change. */
   readonly version: number;
   readonly changes: readonly MembershipChange[];
 }
 
-/** How a command ended. */
-export interface MembershipAnswer {
-  /** The membership's version behind the command. */
+/** Result of a command. */
+export interface MembershipResponse {
+  /** Version of the membership after the command. */
   readonly version: number;
-  /** False where there was nothing to do. */
+  /** False if the command had no effect. */
   readonly changed: boolean;
 }
 
-/** What a process says that joins. */
 export interface JoinRequest {
-  /** One that nobody has is drawn where none is given. */
+  /** Defaults to a new, unique ID. */
   readonly id?: string;
   readonly address: string;
   readonly metadata: Readonly<Record<string, string>>;
@@ -93,31 +95,54 @@ export interface JoinRequest {
   readonly timeoutMs: number;
 }
 
-/** The new member. */
-export interface JoinAnswer {
+export interface JoinResponse {
   readonly version: number;
   readonly member: MemberRecord;
 }
 
-/** One life of a member. */
-export interface Life {
+/** Identifies a member from one join to the next under the same ID. */
+export interface MemberIncarnation {
   readonly id: string;
   readonly incarnation: number;
 }
 
-/** A member that the leader has not heard of for its whole timeout. */
-export interface Silence extends Life {
-  /** Since when it was online, as far as the leader knew: one that has come back meanwhile is another matter. */
+/** A member from which the leader received no heartbeat for the member's whole timeout. */
+export interface SilentMember extends MemberIncarnation {
+  /** The member's `onlineVersion` when the leader noticed the silence. If it differs now, the member has returned since. */
   readonly onlineVersion: number;
-  /** When it was heard of the last time, on the clock that stamps the log. */
+  /** Time of its last heartbeat, on the clock that stamps the log. */
   readonly lastSeenMs: number;
 }
 
 /** The whole membership at one version. */
 export interface MembershipView {
   readonly version: number;
-  /** In the order of their ids. */
+  /** Sorted by ID. */
   readonly members: readonly MemberRecord[];
-  /** In the order of their names. */
+  /** Sorted by name. */
   readonly groups: readonly GroupRecord[];
 }
+
+/** Name of the membership's state machine in its Raft group. */
+export const MEMBER_REGISTRY_NAME = 'membership';
+
+/** Returns the name of the service that receives heartbeats for the membership of a Raft group. */
+export function heartbeatServiceName(group: string): string {
+  return group === DEFAULT_GROUP ? 'membership' : `membership:${group}`;
+}
+
+/** The leader's response to a heartbeat. Its content was true at some time after the heartbeat was sent. */
+export type HeartbeatResponse =
+  /** Accepted: the member stays online at least until its timeout has passed since it sent the heartbeat. */
+  | {
+      readonly kind: 'heard';
+      readonly version: number;
+      /** Version at which the member last came online. If it is new to the member, the member was offline in between. */
+      readonly onlineVersion: number;
+      /** Address of the leading node. */
+      readonly leader: string;
+    }
+  /** Another process has joined under the same ID. */
+  | { readonly kind: 'replaced'; readonly version: number }
+  /** The ID does not belong to a member: it left or was removed. */
+  | { readonly kind: 'gone'; readonly version: number };

@@ -1,10 +1,9 @@
-import { type Clock, createDeferred, silentLogger, VirtualClock } from '@decoraft/base';
+import { type Clock, createDeferred, noopLogger, VirtualClock } from '@decoraft/base';
 import { DecoraftError } from '@decoraft/protocol';
 import { describe, expect, it } from 'vitest';
-import { Heartbeats } from '../src/heartbeats/heartbeats.service.js';
-import type { HostRaft } from '../src/heartbeats/hosts.js';
-import { Vigil } from '../src/heartbeats/vigil.js';
-import type { MemberRecord, Silence } from '../src/index.js';
+import { FailureDetector } from '../src/heartbeats/failure-detector.js';
+import { Heartbeats, type MembershipRaft } from '../src/heartbeats/heartbeats.service.js';
+import type { MemberRecord, SilentMember } from '../src/index.js';
 
 const TIMEOUT_MS = 1_000;
 const ADA: MemberRecord = {
@@ -19,28 +18,29 @@ const ADA: MemberRecord = {
   onlineVersion: 1,
   sinceMs: 0,
 };
-const LIFE = { id: 'ada', incarnation: 7 };
+const INCARNATION = { id: 'ada', incarnation: 7 };
 
-/** A clock whose process may stand still: then no timer fires, and the time is gone all at once. */
-class HaltingClock extends VirtualClock {
-  #lostMs = 0;
+/** A clock whose process can be paused: time passes, but no timer fires. */
+class PausableClock extends VirtualClock {
+  #pausedMs = 0;
 
   override monotonicMs(): number {
-    return super.monotonicMs() + this.#lostMs;
+    return super.monotonicMs() + this.#pausedMs;
   }
 
-  halt(durationMs: number): void {
-    this.#lostMs += durationMs;
+  pause(durationMs: number): void {
+    this.#pausedMs += durationMs;
   }
 }
 
-/** A node whose part in its group is set by hand, with one member. */
-class Stage {
-  readonly clock = new HaltingClock();
-  readonly raft: { -readonly [Name in keyof HostRaft]: HostRaft[Name] } = {
+/** A node with one member. Tests set its role, its term and the outcome of its proposals. */
+class TestNode {
+  readonly clock = new PausableClock();
+  readonly raft: { -readonly [Name in keyof MembershipRaft]: MembershipRaft[Name] } = {
     group: 'main',
     isLeader: true,
     term: 3,
+    logTimeMs: 0,
     leader: 'n1',
     members: [
       { id: 'n1', address: 'n1:1' },
@@ -50,11 +50,11 @@ class Stage {
     confirmLeadership: (): Promise<number> => Promise.resolve(this.raft.term),
   };
   ada: MemberRecord = ADA;
-  readonly reports: { readonly term: number; readonly silent: readonly Silence[] }[] = [];
-  /** How reports end. */
+  readonly reports: { readonly term: number; readonly silent: readonly SilentMember[] }[] = [];
+  /** Settles each report. */
   decide = (): Promise<void> => Promise.resolve();
-  readonly passedOn: string[] = [];
-  readonly vigil: Vigil;
+  readonly forwarded: string[] = [];
+  readonly failureDetector: FailureDetector;
   readonly heartbeats: Heartbeats;
 
   constructor() {
@@ -64,11 +64,13 @@ class Stage {
       online: () => (this.ada.isOnline ? [this.ada] : []),
     };
     const clock: Clock = this.clock;
-    this.vigil = new Vigil({
+    // Log time differs from the wall clock.
+    Object.defineProperty(this.raft, 'logTimeMs', { get: () => clock.now() + 70_000 });
+    this.failureDetector = new FailureDetector({
       raft: this.raft,
       registry,
       clock,
-      logger: silentLogger,
+      logger: noopLogger,
       report: (term, silent) => {
         this.reports.push({ term, silent });
         return this.decide();
@@ -77,128 +79,128 @@ class Stage {
     this.heartbeats = new Heartbeats({
       raft: this.raft,
       registry,
-      vigil: this.vigil,
-      bringBack: () => {
+      failureDetector: this.failureDetector,
+      markOnline: () => {
         this.ada = { ...this.ada, isOnline: true, onlineVersion: 12 };
         return Promise.resolve();
       },
-      passOn: (address) => {
-        this.passedOn.push(address);
+      forward: (address) => {
+        this.forwarded.push(address);
         return Promise.resolve({ kind: 'heard', version: 9, onlineVersion: 1, leader: address });
       },
     });
-    this.vigil.start();
+    this.failureDetector.start();
   }
 }
 
-describe('the watch over beats', () => {
-  it('reports who was silent for longer than its timeout, with when it was seen', () => {
-    const stage = new Stage();
-    stage.clock.advance(500);
-    void stage.vigil.heard(LIFE);
-    stage.clock.advance(TIMEOUT_MS);
-    expect(stage.reports).toEqual([]);
-    stage.clock.advance(200);
-    const silence = { ...LIFE, onlineVersion: 1, lastSeenMs: 500 };
-    expect(stage.reports).toEqual([{ term: 3, silent: [silence] }]);
+describe('the failure detector', () => {
+  it('reports members that exceed their timeout, with the time of their last heartbeat', () => {
+    const node = new TestNode();
+    node.clock.advance(500);
+    void node.failureDetector.recordHeartbeat(INCARNATION);
+    node.clock.advance(TIMEOUT_MS);
+    expect(node.reports).toEqual([]);
+    node.clock.advance(200);
+    const silent = { ...INCARNATION, onlineVersion: 1, lastSeenMs: 70_500 };
+    expect(node.reports).toEqual([{ term: 3, silent: [silent] }]);
   });
 
-  it('begins anew with a term of its own: what was heard in another one counts for nobody and against nobody', () => {
-    const stage = new Stage();
-    stage.clock.advance(TIMEOUT_MS);
-    stage.raft.term = 4;
-    stage.raft.isLeader = false;
-    stage.clock.advance(5 * TIMEOUT_MS);
-    stage.raft.isLeader = true;
-    stage.raft.term = 5;
-    stage.clock.advance(TIMEOUT_MS);
-    expect(stage.reports).toEqual([]);
-    stage.clock.advance(600);
-    expect(stage.reports).toMatchObject([{ term: 5 }]);
+  it('starts over in each term and allows every member a full timeout', () => {
+    const node = new TestNode();
+    node.clock.advance(TIMEOUT_MS);
+    node.raft.term = 4;
+    node.raft.isLeader = false;
+    node.clock.advance(5 * TIMEOUT_MS);
+    node.raft.isLeader = true;
+    node.raft.term = 5;
+    node.clock.advance(TIMEOUT_MS);
+    expect(node.reports).toEqual([]);
+    node.clock.advance(600);
+    expect(node.reports).toMatchObject([{ term: 5 }]);
   });
 
-  it('concludes nothing from a time in which this process stood still', () => {
-    const stage = new Stage();
-    stage.clock.advance(400);
-    stage.clock.halt(60_000);
-    stage.clock.advance(400);
-    expect(stage.reports).toEqual([]);
+  it('does not count time in which this process was paused', () => {
+    const node = new TestNode();
+    node.clock.advance(400);
+    node.clock.pause(60_000);
+    node.clock.advance(400);
+    expect(node.reports).toEqual([]);
   });
 
-  it('reports nobody twice at a time, and again when a report came to nothing', async () => {
-    const stage = new Stage();
+  it('reports a member once at a time, and again after a failed report', async () => {
+    const node = new TestNode();
     const decision = createDeferred<void>();
-    stage.decide = () => decision.promise;
-    stage.clock.advance(5 * TIMEOUT_MS);
-    expect(stage.reports.length).toBe(1);
+    node.decide = () => decision.promise;
+    node.clock.advance(5 * TIMEOUT_MS);
+    expect(node.reports.length).toBe(1);
     decision.reject(new DecoraftError('Unavailable', 'no session'));
-    await stage.vigil.heard({ id: 'ada', incarnation: 6 });
-    stage.clock.advance(200);
-    expect(stage.reports.length).toBe(2);
+    await node.failureDetector.recordHeartbeat({ id: 'ada', incarnation: 6 });
+    node.clock.advance(200);
+    expect(node.reports.length).toBe(2);
   });
 
-  it('takes no beat of an earlier life for one of this', () => {
-    const stage = new Stage();
+  it('ignores heartbeats of an earlier incarnation', () => {
+    const node = new TestNode();
     for (let ms = 0; ms < TIMEOUT_MS; ms += 100) {
-      stage.clock.advance(100);
-      void stage.vigil.heard({ id: 'ada', incarnation: 6 });
+      node.clock.advance(100);
+      void node.failureDetector.recordHeartbeat({ id: 'ada', incarnation: 6 });
     }
-    stage.clock.advance(400);
-    expect(stage.reports.length).toBe(1);
+    node.clock.advance(400);
+    expect(node.reports.length).toBe(1);
   });
 });
 
-describe('a beat', () => {
-  it('is heard by the leader, once its leadership was confirmed', async () => {
-    const { heartbeats } = new Stage();
-    const heard = { kind: 'heard', version: 9, onlineVersion: 1, leader: 'n1:1' };
-    expect(await heartbeats.beat(LIFE)).toEqual(heard);
+describe('a heartbeat', () => {
+  it('is acknowledged by the leader after it confirmed its leadership', async () => {
+    const { heartbeats } = new TestNode();
+    const acknowledged = { kind: 'heard', version: 9, onlineVersion: 1, leader: 'n1:1' };
+    expect(await heartbeats.beat(INCARNATION)).toEqual(acknowledged);
   });
 
-  it('is not heard by who cannot confirm that it leads: another one may count from earlier on', async () => {
-    const { heartbeats, raft } = new Stage();
-    raft.confirmLeadership = () => Promise.reject(new DecoraftError('NotLeader', 'no more'));
-    await expect(heartbeats.beatHere(LIFE)).rejects.toMatchObject({ code: 'NotLeader' });
+  it('is rejected by a node that cannot confirm its leadership', async () => {
+    const { heartbeats, raft } = new TestNode();
+    raft.confirmLeadership = () => Promise.reject(new DecoraftError('NotLeader', 'not the leader'));
+    await expect(heartbeats.beatHere(INCARNATION)).rejects.toMatchObject({ code: 'NotLeader' });
   });
 
-  it('is not heard when the term ends while something is decided about the member', async () => {
-    const stage = new Stage();
+  it('is rejected if the term ends while a report about the member is pending', async () => {
+    const node = new TestNode();
     const decision = createDeferred<void>();
-    stage.decide = () => decision.promise;
-    stage.clock.advance(2 * TIMEOUT_MS);
-    const answer = stage.heartbeats.beatHere(LIFE);
-    stage.raft.isLeader = false;
-    decision.reject(new DecoraftError('NotLeader', 'the term is over'));
-    await expect(answer).rejects.toMatchObject({ code: 'NotLeader', data: { leaderAddress: 'n1:1' } });
+    node.decide = () => decision.promise;
+    node.clock.advance(2 * TIMEOUT_MS);
+    const response = node.heartbeats.beatHere(INCARNATION);
+    node.raft.isLeader = false;
+    decision.reject(new DecoraftError('NotLeader', 'the term has ended'));
+    await expect(response).rejects.toMatchObject({ code: 'NotLeader', data: { leaderAddress: 'n1:1' } });
   });
 
-  it('of who is being taken offline is answered when that is decided, and brings it back', async () => {
-    const stage = new Stage();
+  it('waits for a pending report about the member, then brings it back online', async () => {
+    const node = new TestNode();
     const decision = createDeferred<void>();
-    stage.decide = () => decision.promise;
-    stage.clock.advance(2 * TIMEOUT_MS);
-    expect(stage.reports.length).toBe(1);
-    const answer = stage.heartbeats.beatHere(LIFE);
-    stage.ada = { ...ADA, isOnline: false };
+    node.decide = () => decision.promise;
+    node.clock.advance(2 * TIMEOUT_MS);
+    expect(node.reports.length).toBe(1);
+    const response = node.heartbeats.beatHere(INCARNATION);
+    node.ada = { ...ADA, isOnline: false };
     decision.resolve();
-    expect(await answer).toMatchObject({ kind: 'heard', onlineVersion: 12 });
+    expect(await response).toMatchObject({ kind: 'heard', onlineVersion: 12 });
   });
 
-  it('of a life that is over hears that it was replaced, and that of nobody that it is gone', async () => {
-    const { heartbeats } = new Stage();
+  it('reports replaced and unknown members', async () => {
+    const { heartbeats } = new TestNode();
     expect(await heartbeats.beat({ id: 'ada', incarnation: 6 })).toEqual({ kind: 'replaced', version: 9 });
     expect(await heartbeats.beat({ id: 'eve', incarnation: 6 })).toEqual({ kind: 'gone', version: 9 });
   });
 
-  it('that came to a follower is passed on to the leader, once', async () => {
-    const stage = new Stage();
-    stage.raft.isLeader = false;
-    stage.raft.leader = 'n2';
-    await stage.heartbeats.beat(LIFE);
-    expect(stage.passedOn).toEqual(['n2:1']);
-    const refused = { code: 'NotLeader', data: { leaderAddress: 'n2:1' } };
-    await expect(stage.heartbeats.beatHere(LIFE)).rejects.toMatchObject(refused);
-    stage.raft.leader = undefined;
-    await expect(stage.heartbeats.beat(LIFE)).rejects.toMatchObject({ code: 'NotLeader', data: {} });
+  it('is forwarded once from a follower to the leader', async () => {
+    const node = new TestNode();
+    node.raft.isLeader = false;
+    node.raft.leader = 'n2';
+    await node.heartbeats.beat(INCARNATION);
+    expect(node.forwarded).toEqual(['n2:1']);
+    const notLeader = { code: 'NotLeader', data: { leaderAddress: 'n2:1' } };
+    await expect(node.heartbeats.beatHere(INCARNATION)).rejects.toMatchObject(notLeader);
+    node.raft.leader = undefined;
+    await expect(node.heartbeats.beat(INCARNATION)).rejects.toMatchObject({ code: 'NotLeader', data: {} });
   });
 });

@@ -3,56 +3,56 @@ import { DecoraftError } from '@decoraft/protocol';
 import { expect, it } from 'vitest';
 import { type MembershipChanges, type MembershipView, Observer } from '../src/index.js';
 
-const created = (version: number, group: string): MembershipChanges => ({
+const groupCreated = (version: number, group: string): MembershipChanges => ({
   version,
   changes: [{ kind: 'group-created', version, group }],
 });
 
-const viewOf = (...names: readonly string[]): MembershipView => ({
+const createView = (...names: readonly string[]): MembershipView => ({
   version: names.length,
   members: [],
   groups: names.map((name, at) => ({ name, members: [], createdVersion: at + 1 })),
 });
 
-/** A cluster whose subscriptions bring what is written here, each with the view that is asked for behind it. */
-class Script {
+/** A cluster with scripted subscriptions. Each has its events, its end, and the view that queries return meanwhile. */
+class ScriptedCluster {
   readonly cluster: Cluster;
   #at = -1;
 
   constructor(
-    lives: readonly {
+    subscriptions: readonly {
       readonly view: MembershipView;
       readonly events: readonly MembershipChanges[];
       readonly end: DecoraftError | undefined;
     }[],
   ) {
     const subscribe = () => {
-      const life = lives[++this.#at];
+      const subscription = subscriptions[++this.#at];
       let close = (): void => undefined;
       const closed = new Promise<void>((resolve) => (close = resolve));
       return {
         ready: Promise.resolve(),
         close: () => Promise.resolve(close()),
         async *[Symbol.asyncIterator]() {
-          yield* life?.events ?? [];
-          if (life?.end) throw life.end;
+          yield* subscription?.events ?? [];
+          if (subscription?.end) throw subscription.end;
           await closed;
         },
       };
     };
-    const query = (): Promise<unknown> => Promise.resolve(lives[this.#at]?.view);
+    const query = (): Promise<unknown> => Promise.resolve(subscriptions[this.#at]?.view);
     this.cluster = { subscribe, query } as unknown as Cluster;
   }
 }
 
-it('what came before the view is not told again, and what comes behind it is', async () => {
-  const events = [created(1, 'a'), created(2, 'b'), created(3, 'c')];
-  const { cluster } = new Script([{ view: viewOf('a', 'b'), events, end: undefined }]);
+it('listeners only receive changes that are newer than the loaded view', async () => {
+  const events = [groupCreated(1, 'a'), groupCreated(2, 'b'), groupCreated(3, 'c')];
+  const { cluster } = new ScriptedCluster([{ view: createView('a', 'b'), events, end: undefined }]);
   const observer = await Observer.open(cluster);
-  const heard: number[] = [];
-  observer.onChange(({ version }) => heard.push(version));
+  const received: number[] = [];
+  observer.onChange(({ version }) => received.push(version));
   await observer.reached(3);
-  expect(heard).toEqual([3]);
+  expect(received).toEqual([3]);
   expect(observer.groups.map(({ name }) => name)).toEqual(['a', 'b', 'c']);
   await observer.close();
 });
@@ -60,21 +60,21 @@ it('what came before the view is not told again, and what comes behind it is', a
 it.each([
   [
     'the cluster ended the subscription',
-    [created(2, 'b')],
+    [groupCreated(2, 'b')],
     new DecoraftError('SubscriptionOverflow', 'too slow'),
   ],
-  ['a version is missing', [created(2, 'b'), created(4, 'd')], undefined],
+  ['a version is missing', [groupCreated(2, 'b'), groupCreated(4, 'd')], undefined],
 ])(
-  'when %s, the view is fetched anew: listeners are told of the gap, and loops end with it',
-  async (_what, events, end) => {
-    const after = viewOf('a', 'b', 'c', 'd', 'e');
-    const { cluster } = new Script([
-      { view: viewOf('a'), events, end },
-      { view: after, events: [created(6, 'f')], end: undefined },
+  'when %s, the view is loaded again, reset listeners are called and loops throw',
+  async (_title, events, end) => {
+    const after = createView('a', 'b', 'c', 'd', 'e');
+    const { cluster } = new ScriptedCluster([
+      { view: createView('a'), events, end },
+      { view: after, events: [groupCreated(6, 'f')], end: undefined },
     ]);
     const observer = await Observer.open(cluster);
-    const [heard, resets]: [number[], unknown[]] = [[], []];
-    observer.onChange(({ version }) => heard.push(version));
+    const [received, resets]: [number[], unknown[]] = [[], []];
+    observer.onChange(({ version }) => received.push(version));
     observer.onReset((reset) => resets.push(reset));
     const loop = (async () => {
       const seen: number[] = [];
@@ -88,7 +88,7 @@ it.each([
     await observer.reached(6);
     expect(await loop).toEqual({ seen: [2], code: 'SubscriptionOverflow' });
     expect(resets).toEqual([{ from: 2, view: after }]);
-    expect(heard).toEqual([2, 6]);
+    expect(received).toEqual([2, 6]);
     await observer.close();
   },
 );

@@ -1,9 +1,10 @@
 import type { SubscriptionId } from '@decoraft/protocol';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { JoinAnswer, MembershipChange, MembershipChanges, MembershipView } from '../src/index.js';
-import { applyChange, createState, viewOf } from '../src/registry/state.js';
+import type { JoinResponse, MembershipChange, MembershipChanges, MembershipView } from '../src/index.js';
+import { applyChange, createState, getMembershipView } from '../src/registry/membership-state.js';
 import { RegistryLog } from './support/registry-log.js';
+import { scaled } from '../../../test/support/seeds.js';
 
 interface ModelMember {
   isOnline: boolean;
@@ -11,24 +12,24 @@ interface ModelMember {
   groups: string[];
 }
 
-/** The membership as one would write it on paper: who is in a group is looked for, each time. */
+/** A naive membership: searches the list of joins for the members of a group. */
 class Model {
   readonly members = new Map<string, ModelMember>();
   readonly groups = new Set<string>();
   readonly leaders = new Map<string, string>();
-  /** The order of joining, over all groups. */
+  /** All memberships in groups, in the order of joining. */
   readonly joined: { readonly group: string; readonly id: string }[] = [];
 
-  inGroup(group: string): readonly string[] {
+  getMembers(group: string): readonly string[] {
     return this.joined.filter((one) => one.group === group).map(({ id }) => id);
   }
 
   joinGroup(id: string, group: string): void {
     this.groups.add(group);
-    if (this.inGroup(group).includes(id)) return;
+    if (this.getMembers(group).includes(id)) return;
     this.joined.push({ group, id });
     this.members.get(id)?.groups.push(group);
-    this.lead();
+    this.electLeaders();
   }
 
   leaveGroup(id: string, group: string): void {
@@ -37,19 +38,19 @@ class Model {
     this.joined.splice(at, 1);
     const member = this.members.get(id);
     if (member) member.groups = member.groups.filter((other) => other !== group);
-    this.lead();
+    this.electLeaders();
   }
 
   setOnline(id: string, isOnline: boolean): void {
     const member = this.members.get(id);
     if (member) member.isOnline = isOnline;
-    this.lead();
+    this.electLeaders();
   }
 
-  /** The first to join, then the online member with the smallest id. */
-  lead(): void {
+  /** Keeps leaders that are online; otherwise elects the online member with the smallest ID. */
+  electLeaders(): void {
     for (const group of this.groups) {
-      const online = this.inGroup(group).filter((id) => this.members.get(id)?.isOnline);
+      const online = this.getMembers(group).filter((id) => this.members.get(id)?.isOnline);
       const leader = this.leaders.get(group);
       if (leader !== undefined && online.includes(leader)) continue;
       const [smallest] = online.toSorted();
@@ -61,7 +62,7 @@ class Model {
   get shape(): unknown {
     const groups = [...this.groups].toSorted().map((name) => ({
       name,
-      members: this.inGroup(name),
+      members: this.getMembers(name),
       leader: this.leaders.get(name),
     }));
     const ids = [...this.members.keys()].toSorted();
@@ -69,7 +70,7 @@ class Model {
   }
 }
 
-function shapeOf({ groups, members }: MembershipView): unknown {
+function getShape({ groups, members }: MembershipView): unknown {
   return {
     members: members.map(({ groups: own, id, incarnation, isOnline }) => ({
       id,
@@ -87,23 +88,23 @@ const id = fc.constantFrom(...IDS);
 const group = fc.constantFrom(...GROUPS);
 const anyStep = fc.oneof(
   fc.record({ kind: fc.constant('join' as const), id, groups: fc.uniqueArray(group) }),
-  fc.record({ kind: fc.constantFrom('leave' as const, 'silent' as const, 'heard' as const), id }),
+  fc.record({ kind: fc.constantFrom('leave' as const, 'silent' as const, 'returned' as const), id }),
   fc.record({ kind: fc.constantFrom('joinGroup' as const, 'leaveGroup' as const), id, group }),
   fc.record({ kind: fc.constantFrom('createGroup' as const, 'deleteGroup' as const), group }),
-  // Another term, another replica.
+  // Starts a new term, or replaces a replica.
   fc.record({ kind: fc.constantFrom('term' as const, 'restart' as const) }),
 );
-type Step = typeof anyStep extends fc.Arbitrary<infer One> ? One : never;
+type Step = typeof anyStep extends fc.Arbitrary<infer Value> ? Value : never;
 
-/** One step, of the machine and of the model. */
-function take(step: Step, log: RegistryLog, model: Model): void {
+/** Performs one step on both the machine and the model. */
+function performStep(step: Step, log: RegistryLog, model: Model): void {
   const member = 'id' in step ? model.members.get(step.id) : undefined;
   switch (step.kind) {
     case 'join': {
       const groups: readonly string[] = step.groups;
       const request = { id: step.id, address: 'here:1', metadata: {}, groups, timeoutMs: 1_000 };
-      const answer = log.command('join', request) as JoinAnswer;
-      expect(answer.member).toMatchObject({ id: step.id, incarnation: log.index, isOnline: true });
+      const response = log.command('join', request) as JoinResponse;
+      expect(response.member).toMatchObject({ id: step.id, incarnation: log.index, isOnline: true });
       if (member) {
         model.setOnline(step.id, false);
         const left = member.groups.filter((old) => !groups.includes(old));
@@ -123,14 +124,14 @@ function take(step: Step, log: RegistryLog, model: Model): void {
       return;
     case 'silent': {
       if (!member) return;
-      const { member: record } = log.query('member', step.id) as JoinAnswer;
+      const { member: record } = log.query('member', step.id) as JoinResponse;
       const { incarnation, onlineVersion } = record;
       log.timeMs += 1_000;
-      const silence = { id: step.id, incarnation, onlineVersion, lastSeenMs: log.timeMs - 1_000 };
-      log.command('markOffline', log.term, [silence]);
+      const silent = { id: step.id, incarnation, onlineVersion, lastSeenMs: log.timeMs - 1_000 };
+      log.command('markOffline', log.term, [silent]);
       return model.setOnline(step.id, false);
     }
-    case 'heard':
+    case 'returned':
       if (!member) return;
       log.command('markOnline', log.term, [{ id: step.id, incarnation: member.incarnation }]);
       return model.setOnline(step.id, true);
@@ -145,7 +146,7 @@ function take(step: Step, log: RegistryLog, model: Model): void {
       return void model.groups.add(step.group);
     case 'deleteGroup':
       log.command('deleteGroup', step.group);
-      for (const one of model.inGroup(step.group)) model.leaveGroup(one, step.group);
+      for (const memberId of model.getMembers(step.group)) model.leaveGroup(memberId, step.group);
       model.leaders.delete(step.group);
       return void model.groups.delete(step.group);
     case 'term':
@@ -156,9 +157,9 @@ function take(step: Step, log: RegistryLog, model: Model): void {
   }
 }
 
-/** A subscription to each event, for each group where it is one of groups. */
+/** Subscribes to every event, and to those with a group once per group. */
 function subscribeToAll(log: RegistryLog): readonly SubscriptionId[] {
-  const any = [
+  const eventsForAll = [
     'onAnyMemberJoined',
     'onAnyMemberLeft',
     'onAnyMemberOnline',
@@ -166,7 +167,7 @@ function subscribeToAll(log: RegistryLog): readonly SubscriptionId[] {
     'onAnyGroupCreated',
     'onAnyGroupDeleted',
   ];
-  const ofGroup = [
+  const eventsByGroup = [
     'onGroupMemberJoined',
     'onGroupMemberLeft',
     'onGroupMemberOnline',
@@ -174,31 +175,33 @@ function subscribeToAll(log: RegistryLog): readonly SubscriptionId[] {
     'onGroupLeaderChanged',
   ];
   return [
-    ...any.map((name) => log.subscribe(name)),
-    ...ofGroup.flatMap((name) => GROUPS.map((selected) => log.subscribe(name, selected))),
+    ...eventsForAll.map((name) => log.subscribe(name)),
+    ...eventsByGroup.flatMap((name) => GROUPS.map((selected) => log.subscribe(name, selected))),
   ];
 }
 
-it('the registry is what its model is, whatever is asked of it, and its changes lead there', () => {
+it('random commands lead to the same state as the model, and so do the changes sent to observers', () => {
   fc.assert(
     fc.property(fc.array(anyStep, { maxLength: 40 }), (steps) => {
       const [log, model, follower] = [new RegistryLog(), new Model(), createState()];
       const all = log.subscribe('onChanges');
-      const each = subscribeToAll(log);
-      for (const one of steps) {
-        take(one, log, model);
+      const subscriptions = subscribeToAll(log);
+      for (const step of steps) {
+        performStep(step, log, model);
         const view = log.query('view') as MembershipView;
-        expect(shapeOf(view)).toEqual(model.shape);
+        expect(getShape(view)).toEqual(model.shape);
       }
-      const changes = (log.heard(all) as readonly MembershipChanges[]).flatMap((batch) => batch.changes);
+      const changes = (log.getEvents(all) as readonly MembershipChanges[]).flatMap((batch) => batch.changes);
       expect(changes.map(({ version }) => version)).toEqual(changes.map((_, at) => at + 1));
       for (const change of changes) applyChange(follower, change);
-      expect(viewOf(follower)).toEqual(log.query('view'));
-      // The eleven kinds of event tell the same, each to those who selected it.
-      const told = each.flatMap((one) => log.heard(one) as readonly MembershipChange[]);
-      expect(told.toSorted((left, right) => left.version - right.version)).toEqual(changes);
-      log.mustAgree();
+      expect(getMembershipView(follower)).toEqual(log.query('view'));
+      // The eleven specific events add up to the same changes.
+      const received = subscriptions.flatMap(
+        (subscription) => log.getEvents(subscription) as readonly MembershipChange[],
+      );
+      expect(received.toSorted((left, right) => left.version - right.version)).toEqual(changes);
+      log.assertReplicasAgree();
     }),
-    { numRuns: 150 },
+    { numRuns: scaled(37) },
   );
 });

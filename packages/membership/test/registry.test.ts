@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { JoinAnswer, MemberRecord, MembershipAnswer, Silence } from '../src/index.js';
+import type { JoinResponse, MemberRecord, MembershipResponse, SilentMember } from '../src/index.js';
 import { RegistryLog } from './support/registry-log.js';
 
 const TIMEOUT_MS = 1_000;
@@ -11,7 +11,7 @@ beforeEach(() => {
 
 function join(id?: string, ...groups: readonly string[]): MemberRecord {
   const request = { ...(id !== undefined && { id }), address: 'here:1', metadata: {}, groups };
-  return (log.command('join', { ...request, timeoutMs: TIMEOUT_MS }) as JoinAnswer).member;
+  return (log.command('join', { ...request, timeoutMs: TIMEOUT_MS }) as JoinResponse).member;
 }
 
 const member = (id: string): MemberRecord | undefined =>
@@ -20,66 +20,66 @@ const member = (id: string): MemberRecord | undefined =>
 const leader = (group: string): string | undefined =>
   (log.query('groupLeader', group) as { leader: MemberRecord | undefined }).leader?.id;
 
-/** What a leader proposes that has not heard of a member for its whole timeout. */
-function silenceOf({ id, incarnation, onlineVersion }: MemberRecord): Silence {
+/** Advances the log by the timeout and returns the leader's report about a member silent since. */
+function createSilentMember({ id, incarnation, onlineVersion }: MemberRecord): SilentMember {
   log.timeMs += TIMEOUT_MS;
   return { id, incarnation, onlineVersion, lastSeenMs: log.timeMs - TIMEOUT_MS };
 }
 
-describe('who is taken offline', () => {
-  const attempt = (term: number, silence: Silence): boolean =>
-    (log.command('markOffline', term, [silence]) as MembershipAnswer).changed;
+describe('taking members offline', () => {
+  const markOffline = (term: number, silent: SilentMember): boolean =>
+    (log.command('markOffline', term, [silent]) as MembershipResponse).changed;
 
-  it('is who was silent, in the term of the leader that missed it', () => {
+  it('takes a silent member offline in the term of the report', () => {
     const ada = join('ada');
-    expect(attempt(log.term, silenceOf(ada))).toBe(true);
+    expect(markOffline(log.term, createSilentMember(ada))).toBe(true);
     expect(member('ada')).toMatchObject({ isOnline: false, sinceMs: log.timeMs });
   });
 
-  it('is nobody whom the leader of an earlier term missed: the new one may have heard of it', () => {
-    const silence = silenceOf(join('ada'));
+  it('ignores reports of an earlier term', () => {
+    const silent = createSilentMember(join('ada'));
     log.term += 1;
-    expect(attempt(log.term - 1, silence)).toBe(false);
+    expect(markOffline(log.term - 1, silent)).toBe(false);
     expect(member('ada')?.isOnline).toBe(true);
   });
 
-  it('is nobody who has come back meanwhile', () => {
-    const silence = silenceOf(join('ada'));
-    log.command('markOffline', log.term, [silence]);
-    log.command('markOnline', log.term, [{ id: 'ada', incarnation: silence.incarnation }]);
-    expect(attempt(log.term, silence)).toBe(false);
+  it('skips a member that has returned since', () => {
+    const silent = createSilentMember(join('ada'));
+    log.command('markOffline', log.term, [silent]);
+    log.command('markOnline', log.term, [{ id: 'ada', incarnation: silent.incarnation }]);
+    expect(markOffline(log.term, silent)).toBe(false);
     expect(member('ada')?.isOnline).toBe(true);
   });
 
-  it('is nobody who has joined again meanwhile', () => {
-    const silence = silenceOf(join('ada'));
+  it('skips a member that has joined again since', () => {
+    const silent = createSilentMember(join('ada'));
     join('ada');
-    expect(attempt(log.term, silence)).toBe(false);
+    expect(markOffline(log.term, silent)).toBe(false);
   });
 
-  it('is nobody whose time is not up by the time of the log, whatever the leader says', () => {
-    const silence = silenceOf(join('ada'));
-    expect(attempt(log.term, { ...silence, lastSeenMs: silence.lastSeenMs + 1 })).toBe(false);
+  it('skips a member whose timeout has not passed in log time', () => {
+    const silent = createSilentMember(join('ada'));
+    expect(markOffline(log.term, { ...silent, lastSeenMs: silent.lastSeenMs + 1 })).toBe(false);
   });
 
-  it('is nobody who was never there', () => {
-    expect(attempt(log.term, { id: 'eve', incarnation: 1, onlineVersion: 1, lastSeenMs: 0 })).toBe(false);
+  it('skips unknown members', () => {
+    expect(markOffline(log.term, { id: 'eve', incarnation: 1, onlineVersion: 1, lastSeenMs: 0 })).toBe(false);
   });
 });
 
-describe('who comes back', () => {
-  it('is not brought back by the leader of an earlier term', () => {
-    const silence = silenceOf(join('ada'));
-    log.command('markOffline', log.term, [silence]);
-    const life = { id: 'ada', incarnation: silence.incarnation };
-    expect(log.command('markOnline', log.term - 1, [life])).toMatchObject({ changed: false });
-    expect(log.command('markOnline', log.term, [life])).toMatchObject({ changed: true });
+describe('bringing members back online', () => {
+  it('is ignored in an earlier term', () => {
+    const silent = createSilentMember(join('ada'));
+    log.command('markOffline', log.term, [silent]);
+    const ada = { id: 'ada', incarnation: silent.incarnation };
+    expect(log.command('markOnline', log.term - 1, [ada])).toMatchObject({ changed: false });
+    expect(log.command('markOnline', log.term, [ada])).toMatchObject({ changed: true });
   });
 
-  it('is not brought back by a beat of an earlier life', () => {
+  it('is ignored for an earlier incarnation', () => {
     const first = join('ada');
-    const again = join('ada');
-    log.command('markOffline', log.term, [silenceOf(again)]);
+    const second = join('ada');
+    log.command('markOffline', log.term, [createSilentMember(second)]);
     const { incarnation } = first;
     expect(log.command('markOnline', log.term, [{ id: 'ada', incarnation }])).toMatchObject({
       changed: false,
@@ -87,24 +87,24 @@ describe('who comes back', () => {
   });
 });
 
-describe('a life that is over', () => {
-  it('joins no group, leaves none, and has nobody else leave', () => {
+describe('a replaced member', () => {
+  it('cannot join or leave groups, or remove its successor', () => {
     const first = join('ada', 'g');
-    const life = { id: 'ada', incarnation: first.incarnation };
+    const ada = { id: 'ada', incarnation: first.incarnation };
     join('ada', 'g');
-    expect(() => log.command('joinGroup', life, 'h')).toThrow(/NotFound/);
-    expect(() => log.command('leaveGroup', life, 'g')).toThrow(/NotFound/);
+    expect(() => log.command('joinGroup', ada, 'h')).toThrow(/NotFound/);
+    expect(() => log.command('leaveGroup', ada, 'g')).toThrow(/NotFound/);
     expect(log.command('leave', 'ada', first.incarnation)).toMatchObject({ changed: false });
     expect(member('ada')?.groups).toEqual(['g']);
   });
 });
 
 describe('the leader of a group', () => {
-  it('is the first to join, then the online member with the smallest id, and stays that when others come back', () => {
+  it('is the first to join, then the online member with the smallest ID, and stays leader when others return', () => {
     const [zoe, bob, ada] = [join('zoe', 'g'), join('bob', 'g'), join('ada', 'g')];
     expect(leader('g')).toBe('zoe');
-    log.command('markOffline', log.term, [silenceOf(ada)]);
-    log.command('markOffline', log.term, [silenceOf(zoe)]);
+    log.command('markOffline', log.term, [createSilentMember(ada)]);
+    log.command('markOffline', log.term, [createSilentMember(zoe)]);
     expect(leader('g')).toBe('bob');
     log.command(
       'markOnline',
@@ -116,17 +116,17 @@ describe('the leader of a group', () => {
     expect(leader('g')).toBe('ada');
   });
 
-  it('is nobody while none of its members is online', () => {
+  it('is undefined while no member is online', () => {
     const ada = join('ada', 'g');
-    log.command('markOffline', log.term, [silenceOf(ada)]);
+    log.command('markOffline', log.term, [createSilentMember(ada)]);
     expect(leader('g')).toBeUndefined();
     join('bob', 'g');
     expect(leader('g')).toBe('bob');
   });
 });
 
-describe('what is asked', () => {
-  it('is answered with the version, which grows by one with each change and with nothing else', () => {
+describe('requests', () => {
+  it('return the version, which grows by one with each change', () => {
     expect(log.query('view')).toEqual({ version: 0, members: [], groups: [] });
     join('ada');
     expect(log.command('createGroup', 'g')).toEqual({ version: 2, changed: true });
@@ -143,9 +143,9 @@ describe('what is asked', () => {
     }
   });
 
-  it('an id that nobody has is drawn for who has none', () => {
-    const [one, other] = [join(), join()];
-    expect(one.id).not.toBe(other.id);
+  it('members without an ID get a unique one', () => {
+    const [first, second] = [join(), join()];
+    expect(first.id).not.toBe(second.id);
   });
 
   it.each([
@@ -154,16 +154,16 @@ describe('what is asked', () => {
     ['an empty address', { address: '' }],
     ['a group without a name', { groups: [''] }],
     ['too many groups', { groups: Array.from({ length: 257 }, (_, at) => `g${at}`) }],
-    ['much metadata', { metadata: { a: 'x'.repeat(4_096) } }],
-    ['a short timeout', { timeoutMs: 499 }],
-    ['no timeout', { timeoutMs: Number.NaN }],
-  ])('%s is refused, and leaves no trace', (_what, wrong) => {
-    const request = { address: 'here:1', metadata: {}, groups: ['g'], timeoutMs: TIMEOUT_MS, ...wrong };
+    ['too much metadata', { metadata: { a: 'x'.repeat(4_096) } }],
+    ['a timeout below the minimum', { timeoutMs: 499 }],
+    ['a timeout of NaN', { timeoutMs: Number.NaN }],
+  ])('%s is rejected without any change', (_title, invalid) => {
+    const request = { address: 'here:1', metadata: {}, groups: ['g'], timeoutMs: TIMEOUT_MS, ...invalid };
     expect(() => log.command('join', request)).toThrow(/InvalidArgument/);
     expect(log.query('view')).toEqual({ version: 0, members: [], groups: [] });
   });
 
-  it('keys such as __proto__ are data', () => {
+  it('accept keys and names such as __proto__', () => {
     const metadata = JSON.parse('{"__proto__":"x","constructor":"y"}') as Record<string, string>;
     const request = {
       id: '__proto__',

@@ -1,81 +1,103 @@
 import { stableHash } from '@decoraft/base';
-import type { CallShape, TypedOperation } from './call-difference.js';
-import type { Operation, Schema } from './schema.js';
-import { operationText, schemaText } from './schema-text.js';
-import type { ServiceMethod } from './service-table.js';
-import { resolveType, type Types } from './types.js';
+import { checkArguments } from './check-arguments.js';
+import {
+  type CallSignature,
+  findArgumentDifferences,
+  findCallDifferences,
+  type TypedOperation,
+} from './compatibility.js';
+import { DecoraftError } from './errors.js';
+import { createArgumentsEncoder } from './positional/arguments.js';
+import { describeOperation, operationText, schemaText } from './schema-text.js';
+import { getNamedType, type NamedTypes, type Operation, type Schema, type ServiceMethod } from './schema.js';
 
 /**
- * What caller and node must agree on about one operation: the shapes of its arguments and of its result. A generated
- * client sends the number of its contract with each call; a node that has another one refuses the call before anything is
- * logged, and says what it has. Where calls of the one fit the other (`callDifferences`), the client calls again
- * with the number of the node's: so a call is done only where somebody has seen that both sides understand it.
+ * The types of an operation's arguments and result, as one side knows them. Generated clients send the hash of their
+ * contract with each call. A node with another contract refuses the call before anything is logged and returns its own. If
+ * the call fits both ({@link createCallAdapter}), the client repeats the call with the node's hash. So a call only runs
+ * if both sides are known to understand it.
  */
-export interface Contract extends TypedOperation<CallShape & { readonly name: string }> {
+export interface Contract extends TypedOperation<CallSignature & { readonly name: string }> {
   /** See {@link contractHash}. */
   readonly hash: number;
 }
 
-/** What a client was generated from. Emitted by the generator. */
-export interface ClientTable {
-  readonly operations: readonly (CallShape & {
-    readonly id: number;
-    readonly name: string;
-    /** See {@link contractHash}. */
-    readonly contract: number;
-  })[];
-  /** Named types, where a schema refers to them. */
-  readonly types: Types;
-}
-
-/** 32 bits that stand for the shapes of what an operation takes and gives. */
-export function contractHash(shape: CallShape, types: Types): number {
+/** Hashes the types of an operation's arguments and result to 32 bits. */
+export function contractHash(shape: CallSignature, types: NamedTypes): number {
   const items = shape.source ? ` <= ${schemaText(shape.source.item, types)}` : '';
   return stableHash(operationText(shape, types) + items);
 }
 
-const known = new WeakMap<object, number>();
+const cachedHashes = new WeakMap<object, number>();
 
-/** {@link contractHash}, worked out once for each operation of a table. */
-export function contractHashOf(operation: Operation | ServiceMethod, types: Types): number {
-  const hash = known.get(operation) ?? contractHash(operation, types);
-  known.set(operation, hash);
+/** Returns the {@link contractHash} of an operation and caches it. */
+export function getContractHash(operation: Operation | ServiceMethod, types: NamedTypes): number {
+  const hash = cachedHashes.get(operation) ?? contractHash(operation, types);
+  cachedHashes.set(operation, hash);
   return hash;
 }
 
-/** An operation with its contract's number, and only the types that it refers to: small enough for an error. */
-export function contractOf(operation: Operation | ServiceMethod, types: Types): Contract {
+/** Creates the contract of an operation with only the types that it refers to: small enough to be sent in an error. */
+export function createContract(operation: Operation | ServiceMethod, types: NamedTypes): Contract {
   const used = new Map<string, Schema>();
-  gather(
+  collectTypes(
     [operation.parameters, operation.rest, operation.result, Reflect.get(operation, 'source')],
     types,
     used,
   );
-  return { hash: contractHashOf(operation, types), operation, types: Object.fromEntries(used) };
+  return { hash: getContractHash(operation, types), operation, types: Object.fromEntries(used) };
 }
 
-/** Walks through all that schemas are made of. */
-function gather(parts: readonly unknown[], types: Types, used: Map<string, Schema>): void {
+/** Collects all types that are referred to, directly or indirectly. */
+function collectTypes(parts: readonly unknown[], types: NamedTypes, used: Map<string, Schema>): void {
   for (const part of parts) {
     if (typeof part !== 'object' || part === null) continue;
     const { kind, name } = part as { readonly kind?: unknown; readonly name?: unknown };
     if (kind === 'reference' && typeof name === 'string') {
       if (used.has(name)) continue;
-      const schema = resolveType(types, name);
+      const schema = getNamedType(types, name);
       used.set(name, schema);
-      gather([schema], types, used);
+      collectTypes([schema], types, used);
     } else {
-      gather(Object.values(part), types, used);
+      collectTypes(Object.values(part), types, used);
     }
   }
 }
 
-/** No encoded arguments begin so: MessagePack has here an array. */
+/** Returns the arguments of a call as another contract takes them; `undefined` if the call does not fit that contract. */
+export type CallAdapter = (args: readonly unknown[]) => readonly unknown[] | undefined;
+
+/**
+ * Compares two contracts call by call: results by their types, arguments by their values. So only a call that carries a
+ * new argument needs a node that has the parameter. Clients and leaders use the same comparison.
+ */
+export function createCallAdapter(caller: TypedOperation, node: TypedOperation): CallAdapter {
+  const { operation, types } = node;
+  const { kind, parameters } = operation;
+  if (findCallDifferences(caller, node).length > findArgumentDifferences(caller, node).length)
+    return () => undefined;
+  // A newer replica would read a new optional property that an older one ignores. Encoders reject such properties.
+  const mayBeNewer = kind === 'cmd' && findArgumentDifferences(node, caller).length === 0;
+  const encodeOwn = mayBeNewer ? createArgumentsEncoder(caller.operation, caller.types) : undefined;
+  const encode = createArgumentsEncoder(operation, types);
+  return (given) => {
+    const args = [...given];
+    while (args.length > parameters.length && args.at(-1) === undefined && !operation.rest) args.pop();
+    try {
+      checkArguments(operation, types, args, '');
+    } catch {
+      return undefined;
+    }
+    return encode && !encode(args) && encodeOwn?.(given) ? undefined : args;
+  };
+}
+
+/** First byte of arguments with a contract hash. Encoded arguments never start with it: they are a MessagePack array. */
 const CONTRACT_MARK = 0x01;
 const HEADER_BYTES = 5;
 
-/** Encoded arguments, with the number of the contract by which they are meant before them. */
-export function withContract(hash: number, args: Uint8Array): Uint8Array {
+/** Adds the hash of the caller's contract to encoded arguments. */
+export function prependContractHash(hash: number, args: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(HEADER_BYTES + args.length);
   bytes[0] = CONTRACT_MARK;
   new DataView(bytes.buffer).setUint32(1, hash);
@@ -83,9 +105,29 @@ export function withContract(hash: number, args: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** The two again. Callers that know of no contract, and what was logged for them, have none. */
-export function splitContract(bytes: Uint8Array): { readonly hash?: number; readonly args: Uint8Array } {
+/** Splits the output of {@link prependContractHash}. Calls made without a contract have no hash. */
+export function splitContractHash(bytes: Uint8Array): { readonly hash?: number; readonly args: Uint8Array } {
   if (bytes[0] !== CONTRACT_MARK || bytes.length <= HEADER_BYTES) return { args: bytes };
   const hash = new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
   return { hash, args: bytes.subarray(HEADER_BYTES) };
+}
+
+/**
+ * Refuses a call whose contract differs from this node's.
+ *
+ * @param hash Sent with the call. If `undefined`, only the arguments are checked later.
+ * @param where Names the call in the message: `users.set`.
+ * @throws DecoraftError `SchemaMismatch`. Its `data.contract` is this node's {@link Contract}, for the caller to compare.
+ */
+export function checkContract(
+  hash: number | undefined,
+  operation: Operation | ServiceMethod,
+  types: NamedTypes,
+  where: string,
+): void {
+  if (hash === undefined || hash === getContractHash(operation, types)) return;
+  const message = `${where}: the client was generated from another version; this node has ${describeOperation(operation)}`;
+  throw new DecoraftError('SchemaMismatch', message, {
+    data: { contract: createContract(operation, types) },
+  });
 }

@@ -1,6 +1,6 @@
-import { CodedError, messageOf, plainMessage } from '@decoraft/base';
+import { CodedError, getErrorMessage, getErrorMessageWithoutCode } from '@decoraft/base';
 
-/** What the caller of a failed call does next; every code belongs to exactly one. */
+/** Next step for the caller of a failed call. Every code belongs to exactly one. */
 export type NextStep =
   | 'fix the call'
   | 'ask another node'
@@ -10,16 +10,18 @@ export type NextStep =
   | 'start over'
   | 'call an operator';
 
-/** All codes that can reach a user, sorted by what the caller does next. Codes are never renamed. */
+/** All error codes that users can receive. Codes are never renamed. */
 export const NEXT_STEP = {
   InvalidArgument: 'fix the call',
   NotFound: 'fix the call',
   Unimplemented: 'fix the call',
   SchemaMismatch: 'fix the call',
   CommandRejected: 'fix the call',
+  ResultTooLarge: 'fix the call',
   Cancelled: 'fix the call',
   NotLeader: 'ask another node',
   Behind: 'ask another node',
+  NotMember: 'ask another node',
   Overloaded: 'try later',
   Unavailable: 'try later',
   NoLeader: 'try later',
@@ -42,15 +44,23 @@ export function isErrorCode(code: string): code is ErrorCode {
   return Object.hasOwn(NEXT_STEP, code);
 }
 
-/** The error that a user of Decoraft sees: compare `code`, follow `nextStep`, read `message`. */
+/** Codes with which a removed or stopped node refuses all calls. Other nodes may serve the same call. */
+const OUT_OF_SERVICE: ReadonlySet<ErrorCode> = new Set(['NotMember', 'Corrupted', 'DiskFailed']);
+
+/** Whether the error means that the node has been removed or has stopped, so that it serves no calls at all. */
+export function isOutOfService(thrown: unknown): boolean {
+  return OUT_OF_SERVICE.has(DecoraftError.from(thrown).code);
+}
+
+/** The error that users of Decoraft receive: compare `code`, follow `nextStep`, read `message`. */
 export class DecoraftError extends CodedError {
   override name = 'DecoraftError';
   declare readonly code: ErrorCode;
 
   /**
-   * @param code One of the table {@link NEXT_STEP}.
-   * @param message What was wrong, where, and what to do next.
-   * @param options `cause` keeps what led here; `data` is for programs, its shape belongs to the code.
+   * @param code A key of {@link NEXT_STEP}.
+   * @param message Says what happened, why, and what to do next.
+   * @param options `cause` is the underlying error; `data` holds details for programs, in a format that depends on the code.
    */
   constructor(
     code: ErrorCode,
@@ -64,12 +74,15 @@ export class DecoraftError extends CodedError {
     return NEXT_STEP[this.code];
   }
 
-  /** Any thrown thing as a {@link DecoraftError}: known codes stay, everything else is `Internal`. */
+  /** Converts any thrown value: keeps known codes, and maps everything else to `Internal`. */
   static from(thrown: unknown): DecoraftError {
     if (thrown instanceof DecoraftError) return thrown;
     if (thrown instanceof CodedError && isErrorCode(thrown.code)) {
-      return new DecoraftError(thrown.code, plainMessage(thrown), { cause: thrown, data: thrown.data });
+      return new DecoraftError(thrown.code, getErrorMessageWithoutCode(thrown), {
+        cause: thrown,
+        data: thrown.data,
+      });
     }
-    return new DecoraftError('Internal', messageOf(thrown), { cause: thrown });
+    return new DecoraftError('Internal', getErrorMessage(thrown), { cause: thrown });
   }
 }

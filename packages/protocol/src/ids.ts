@@ -1,27 +1,28 @@
 import { type Brand, stableHash } from '@decoraft/base';
+import { DecoraftError } from './errors.js';
 
-/** A machine within its group: the stable hash of the name under which it is registered. */
+/** Identifies a machine within its group: the stable hash of the name used at registration. */
 export type MachineId = Brand<number, 'MachineId'>;
-/** A method or event within its machine: the stable hash of its name. */
+/** Identifies a method or event within its machine: the stable hash of its name. */
 export type OperationId = Brand<number, 'OperationId'>;
-/** A client's session: the log index of the entry that opened it. 0 is no session. */
+/** Identifies a client's session: the log index of the entry that opened it. 0 means no session. */
 export type SessionId = Brand<number, 'SessionId'>;
-/** A subscription: the log index of the entry that registered it. */
+/** Identifies a subscription: the log index of the entry that created it. */
 export type SubscriptionId = Brand<number, 'SubscriptionId'>;
-/** A timer of a machine: the how manieth that this machine has scheduled, from 1. Data: a machine keeps it in a field. */
+/** Identifies a timer of a machine. Timers are numbered from 1 in the order of scheduling. May be stored in a field. */
 export type TimerId = Brand<number, 'TimerId'>;
 
-/** The machine that hosts the others. */
+/** The machine that hosts all others. */
 export const MASTER_MACHINE = 0 as MachineId;
-/** The machine that knows members and subscriptions. */
+/** The machine that manages members, sessions and subscriptions. */
 export const CONFIGURATION_MACHINE = 1 as MachineId;
 
-/** Under which name a group tells which machines it hosts. */
+/** Name of the service that lists the machines of a group. */
 export const MASTER_NAME = 'decoraft.master';
-/** Under which name a group tells its members, sessions, subscriptions and limits. */
+/** Name of the service that reports members, sessions, subscriptions and limits of a group. */
 export const CONFIGURATION_NAME = 'decoraft.configuration';
 
-/** No machine of a user has one of these ids. */
+/** Whether the ID is reserved for one of the built-in machines. */
 export const isReservedMachine = (id: MachineId): boolean =>
   id === MASTER_MACHINE || id === CONFIGURATION_MACHINE;
 
@@ -31,8 +32,25 @@ export function machineId(name: string): MachineId {
 }
 export const operationId = (name: string): OperationId => stableHash(name) as OperationId;
 
-/** The RPC service of a Raft group is registered under this name. */
+/** Name of the RPC service of a Raft group. */
 export const groupServiceName = (group: string): string => `decoraft.group.${group}`;
 
-/** The group that a server hosts when nothing else is said. */
+/** The group that a server hosts by default. */
 export const DEFAULT_GROUP = 'main';
+
+/** Group names are used for directories. No capital letters, because some file systems ignore case. */
+const GROUP_NAME = /^[a-z0-9][a-z0-9_-]{0,63}$/;
+
+/**
+ * Checks the name of a Raft group and returns it.
+ *
+ * @throws DecoraftError `InvalidArgument` for an invalid name.
+ */
+export function checkGroupName(name: unknown): string {
+  if (typeof name === 'string' && GROUP_NAME.test(name)) return name;
+  throw new DecoraftError(
+    'InvalidArgument',
+    `the name of a group must have 1 to 64 lower-case letters, digits, dashes and underscores, and start with a letter or ` +
+      `digit; got ${JSON.stringify(name)}`,
+  );
+}

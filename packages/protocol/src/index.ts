@@ -1,109 +1,115 @@
 /**
  * # Protocol
  *
- * What two machines must agree on, and nothing that either of them does: codes, ids, schemas, and the bytes
- * of log entries and messages. Data only. Everything here is on disk or on the wire somewhere, so numbers and
- * names in it never change their meaning; new ones are added.
+ * Data formats that clients, nodes and logs share: error codes, IDs, schemas, log entries and messages. Everything here is
+ * stored or sent somewhere, so names and numbers never change their meaning; new ones are added.
  *
- * Read `errors.ts` first (what a caller can meet), then `schema.ts` and `check.ts` (what a value may be),
- * `schema-text.ts` with `operation-hash.ts` (which shapes are the same), `schema-difference.ts` with
- * `call-difference.ts` (which fit) and `contract.ts` (how caller and node find that out), `service-table.ts` (what a
- * service takes and gives), `positional/positional.ts` (how arguments travel whose types both sides know),
- * `proposal.ts`, `agreed-machines.ts`, `log-entry.ts` and `members.ts` (what stands in the log), `group-service.ts` and
- * `event-records.ts` (what goes over the wire), `consistency.ts` and `read-token.ts` (how fresh an answer is).
+ * 1. `errors.ts`, `ids.ts`: what callers handle.
+ * 2. `schema.ts`, `check-arguments.ts`: types as data, and checks of arguments against them.
+ * 3. `table-text.ts`: the tables in generated files. `schema-text.ts`, `compatibility.ts`, `contract.ts`: whether a client and a node of different versions fit.
+ * 4. `log-entries.ts`, `members.ts`, `group-settings.ts`: the contents of the log.
+ * 5. `group-api.ts`, `message-limits.ts`: requests, replies and events of a group, and their sizes.
+ * 6. `canonical-encoding.ts`, `positional/`: encodings of values and arguments.
  */
 export {
-  type AgreedMachine,
-  readAgreedMachine,
-  readTable,
-  tableText,
-  writeAgreedMachine,
-} from './agreed-machines.js';
-export { canonicalEncode, canonicalKey } from './canonical.js';
-export { checkArguments, checkValue, fits } from './check.js';
+  DecoraftError,
+  type ErrorCode,
+  isErrorCode,
+  isOutOfService,
+  NEXT_STEP,
+  type NextStep,
+} from './errors.js';
+export * from './ids.js';
+export type * from './schema.js';
+export { checkArguments, checkValue, matchesSchema } from './check-arguments.js';
 export {
-  argumentDifferences,
-  callDifferences,
-  type CallShape,
-  resultDifferences,
-  type TypedOperation,
-} from './call-difference.js';
-export { describeOperation, describeSchema } from './describe-schema.js';
-export { argumentsHash, resultHash } from './operation-hash.js';
-export { describeDifference, differencesOf, type TypedSchema } from './schema-difference.js';
-export type { SchemaDifference, Sides } from './shape-difference.js';
-export {
+  argumentsHash,
   argumentsSchema,
   argumentsText,
   canonicalOptions,
+  describeOperation,
+  describeSchema,
   operationText,
+  resultHash,
   resultText,
   schemaText,
 } from './schema-text.js';
-export { checkContract } from './check-contract.js';
 export {
-  type ClientTable,
+  type CallSignature,
+  type ComparisonLabels,
+  describeDifference,
+  findArgumentDifferences,
+  findCallDifferences,
+  findResultDifferences,
+  findSchemaDifferences,
+  type SchemaDifference,
+  type TypedOperation,
+  type TypedSchema,
+} from './compatibility.js';
+export {
+  checkContract,
+  type CallAdapter,
+  createCallAdapter,
   type Contract,
   contractHash,
-  contractHashOf,
-  contractOf,
-  splitContract,
-  withContract,
+  createContract,
+  getContractHash,
+  prependContractHash,
+  splitContractHash,
 } from './contract.js';
-export { type Consistency, CONSISTENCIES, isConsistency, strongerOf } from './consistency.js';
-export { DecoraftError, type ErrorCode, isErrorCode, NEXT_STEP, type NextStep } from './errors.js';
 export {
-  checkGroupLimits,
-  DEFAULT_GROUP_LIMITS,
-  type GroupLimits,
-  readGroupLimits,
-  writeGroupLimits,
-} from './group-limits.js';
-export { checkGroupName } from './group-name.js';
-export * from './event-records.js';
-export * from './group-service.js';
-export * from './ids.js';
-export { decodeStampedProposal, stampProposal, type StampedProposal } from './log-entry.js';
-export * from './members.js';
-export {
+  type AcknowledgedPosition,
   type AcknowledgeEventsProposal,
-  type AgreeMachinesProposal,
   BEFORE_ALL_EVENTS,
+  type ClientProposal,
   type CommandProposal,
   compareEventPositions,
-  type ConfigureProposal,
   decodeProposal,
+  decodeTimestampedProposal,
+  encodeClientProposal,
   encodeProposal,
+  encodeTimestampedProposal,
   type EventPosition,
-  type EventsSeenProposal,
   type MachineHash,
   type OpenSessionProposal,
-  type Origin,
   type Proposal,
-  type SeenPlace,
+  type RequestId,
+  type SetGroupLimitsProposal,
   type StateCheckProposal,
   type StateHashesProposal,
   type SubscribeProposal,
   type SubscriptionPosition,
+  type TimestampedProposal,
   type UnsubscribeProposal,
-} from './proposal.js';
+  type UpgradeMachinesProposal,
+} from './log-entries.js';
+export * from './members.js';
 export {
-  type ArgumentsDecoder,
-  argumentsDecoder,
+  checkGroupLimits,
+  decodeOperationTable,
+  DEFAULT_GROUP_LIMITS,
+  encodeOperationTable,
+  type GroupLimits,
+  type MachineDefinition,
+  readGroupLimits,
+  readMachineDefinition,
+  writeGroupLimits,
+  writeMachineDefinition,
+} from './group-settings.js';
+export * from './group-api.js';
+export {
+  checkMaxMessageBytes,
+  checkRequestBytes,
+  MAX_PART_BYTES,
+  MIN_MESSAGE_BYTES,
+  REQUEST_HEADROOM_BYTES,
+} from './message-limits.js';
+export { canonicalEncode, canonicalKey } from './canonical-encoding.js';
+export {
   type ArgumentsEncoder,
-  argumentsEncoder,
-  argumentsEncoderWithRest,
-} from './positional/codec.js';
-export { partsOfObject } from './positional/parts.js';
-export { defineDecoders } from './positional/decoders.js';
-export { type Positional, travelsByPosition } from './positional/layout.js';
-export { decodePositional, encodePositional } from './positional/positional.js';
-export { type Called, readArguments } from './positional/read-arguments.js';
-export * as read from './positional/read.js';
-export type { PositionalReader } from './positional/reader.js';
-export * as write from './positional/write.js';
-export type { PositionalWriter } from './positional/writer.js';
-export type * from './schema.js';
-export type * from './service-table.js';
-export type { Unchecked } from './unchecked.js';
-export { decodeToken, encodeToken, type ReadToken } from './read-token.js';
+  type CallTarget,
+  createArgumentsEncoder,
+  readArguments,
+  usesPositionalEncoding,
+} from './positional/arguments.js';
+export { formatTable, parseTable } from './table-text.js';

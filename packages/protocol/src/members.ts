@@ -1,63 +1,63 @@
 import { ByteReader, ByteWriter } from '@decoraft/base';
 import { DecoraftError } from './errors.js';
-import { readMany } from './proposal.js';
+import { readMany } from './log-entries.js';
 
 const MEMBERS_FORMAT = 2;
 
-/** A server of the group: where the others and the clients reach it. */
+/** A server of the group and the address where other servers and clients reach it. */
 export interface MemberAddress {
   readonly id: string;
   /** `host:port` */
   readonly address: string;
 }
 
-/** What a group remembers of a member. Who has a vote stands in the Raft configuration beside it. */
+/** A member as stored by the group. The Raft configuration stores whether it votes. */
 export interface MemberRecord extends MemberAddress {
   /**
-   * The disk that this member keeps its log on, as a number drawn when the disk was first used; 0 until the group
-   * has heard of it. A server that comes with another disk is another server (checklist C45).
+   * Identifies the disk that holds the member's log: a random number from the first start. 0 until the group knows it. A
+   * server with the same ID but another disk is treated as another server (checklist C45).
    */
   readonly disk: number;
-  /** A learner with this is made a voter as soon as it has caught up. */
+  /** Whether a learner becomes a voter as soon as it has caught up. */
   readonly promote: boolean;
-  /** The member that leaves when this one becomes a voter; empty for none. */
+  /** ID of the member that leaves when this one becomes a voter; empty for none. */
   readonly replaces: string;
 }
 
-/** What a configuration entry says beside who votes: members that are new, or of which something is new. */
-export interface MembersUpdate {
-  /** Given where a cluster begins: in its first entry, and where one survivor is made a new cluster. */
+/** Data of a Raft configuration entry, besides the voters: new or changed members. */
+export interface MembershipUpdate {
+  /** Only set in a cluster's first entry, and when a single survivor is turned into a new cluster. */
   readonly clusterId?: string;
   readonly members: readonly MemberRecord[];
 }
 
-/** All that a group remembers of its members, as it stands in a snapshot. */
-export interface MembersImage {
+/** All data about members in a snapshot. */
+export interface MembershipSnapshot {
   readonly clusterId: string;
   readonly members: readonly MemberRecord[];
-  /** Members that were removed. Their ids are never used again. */
+  /** IDs of removed members. They are never reused. */
   readonly retired: readonly string[];
 }
 
-/** A member that joins with nothing known but its address. */
+/** Creates the record of a new member. */
 export function memberRecord({ address, id }: MemberAddress): MemberRecord {
   return { id, address, disk: 0, promote: false, replaces: '' };
 }
 
-/** Members are sorted: the same list gives the same bytes on every node. */
-export function encodeMembersUpdate({ clusterId = '', members }: MembersUpdate): Uint8Array {
+/** Sorts members, so that equal lists have equal bytes on every node. */
+export function encodeMembershipUpdate({ clusterId = '', members }: MembershipUpdate): Uint8Array {
   return writeMembers(new ByteWriter().u8(MEMBERS_FORMAT).text(clusterId), members).finish();
 }
 
 /** @throws DecoraftError `Corrupted` for an unknown format. */
-export function decodeMembersUpdate(data: Uint8Array): MembersUpdate {
-  const reader = readerOf(data);
+export function decodeMembershipUpdate(data: Uint8Array): MembershipUpdate {
+  const reader = createReader(data);
   const clusterId = reader.text();
   const members = readMany(reader, () => readMember(reader));
   return clusterId === '' ? { members } : { clusterId, members };
 }
 
-export function encodeMembersImage({ clusterId, members, retired }: MembersImage): Uint8Array {
+export function encodeMembershipSnapshot({ clusterId, members, retired }: MembershipSnapshot): Uint8Array {
   const writer = writeMembers(new ByteWriter().u8(MEMBERS_FORMAT).text(clusterId), members);
   writer.u32(retired.length);
   for (const id of retired.toSorted()) writer.text(id);
@@ -65,8 +65,8 @@ export function encodeMembersImage({ clusterId, members, retired }: MembersImage
 }
 
 /** @throws DecoraftError `Corrupted` for an unknown format. */
-export function decodeMembersImage(data: Uint8Array): MembersImage {
-  const reader = readerOf(data);
+export function decodeMembershipSnapshot(data: Uint8Array): MembershipSnapshot {
+  const reader = createReader(data);
   return {
     clusterId: reader.text(),
     members: readMany(reader, () => readMember(reader)),
@@ -74,12 +74,12 @@ export function decodeMembersImage(data: Uint8Array): MembersImage {
   };
 }
 
-/** A server asks to be taken in as a learner. */
+/** Encodes the request of a server to join as a learner. */
 export function encodeMember(member: MemberRecord): Uint8Array {
   return writeMember(new ByteWriter(), member).finish();
 }
 
-/** @throws CodedError `InvalidArgument` for bytes that are no member. */
+/** @throws CodedError `InvalidArgument` for malformed bytes. */
 export function decodeMember(bytes: Uint8Array): MemberRecord {
   const reader = new ByteReader(bytes);
   const member = readMember(reader);
@@ -87,11 +87,11 @@ export function decodeMember(bytes: Uint8Array): MemberRecord {
   return member;
 }
 
-function readerOf(data: Uint8Array): ByteReader {
+function createReader(data: Uint8Array): ByteReader {
   const reader = new ByteReader(data);
   const format = reader.u8();
   if (format === MEMBERS_FORMAT) return reader;
-  throw new DecoraftError('Corrupted', `members format ${format} is not known to this build`);
+  throw new DecoraftError('Corrupted', `unknown members format ${format}; start a newer version of Decoraft`);
 }
 
 function writeMembers(writer: ByteWriter, members: readonly MemberRecord[]): ByteWriter {

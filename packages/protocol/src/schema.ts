@@ -1,10 +1,12 @@
+import { DecoraftError } from './errors.js';
+
 /**
- * The shape of a value that crosses the wire: what the generator reads from a type, as plain data. The server
- * checks arguments against it before anything reaches the log.
+ * The type of a value on the wire, as plain data. The generator creates it from a TypeScript type. Servers check arguments
+ * against it before anything is logged.
  */
 export type Schema =
   | { readonly kind: 'void' | 'null' | 'boolean' | 'number' | 'bigint' | 'string' | 'date' | 'bytes' }
-  /** Marked by the user as unchecked. Still only what the wire can carry. */
+  /** Explicitly unchecked by the user. Must still be supported by the encoding. */
   | { readonly kind: 'unknown' }
   | { readonly kind: 'literal'; readonly value: string | number | boolean | bigint }
   | { readonly kind: 'array'; readonly element: Schema }
@@ -14,7 +16,7 @@ export type Schema =
   | { readonly kind: 'set'; readonly element: Schema }
   | { readonly kind: 'object'; readonly properties: readonly PropertySchema[] }
   | { readonly kind: 'union'; readonly options: readonly Schema[] }
-  /** A named type in the table's `types`: how a recursive type ends. */
+  /** Refers to a type in the table's `types`. Required for recursive types. */
   | { readonly kind: 'reference'; readonly name: string };
 
 export interface TupleElement {
@@ -38,28 +40,157 @@ export type OperationKind = 'cmd' | 'qry' | 'sub';
 
 /** One method or event of a machine. Arguments are positional on the wire. */
 export interface Operation {
-  /** `stableHash` of the name that it had first: in logs for ever. */
+  /** `stableHash` of the original name. Stored in logs, so it never changes. */
   readonly id: number;
   readonly name: string;
   readonly kind: OperationKind;
-  /** Only there for what stands in old logs: nobody calls it any more. */
+  /** Only kept for old log entries. New calls are refused. */
   readonly retired?: true;
   readonly parameters: readonly ParameterSchema[];
-  /** What the arguments behind the last parameter must be, where there is a rest parameter. */
+  /** Type of each additional argument, if there is a rest parameter. */
   readonly rest?: ParameterSchema;
-  /** What a command or query returns, or the value of an event. */
+  /** Type of the result of a command or query, or of an event's value. */
   readonly result: Schema;
 }
 
-/** Everything a server needs to check calls to one machine class. Emitted by the generator. */
+/** Everything that a server needs to check calls to a machine. Emitted by the generator. */
 export interface OperationTable {
-  /** Raised when this shape itself changes. */
+  /** Incremented when this interface changes. */
   readonly format: 1;
-  /** The class's name. */
+  /** Name of the class. */
   readonly machine: string;
-  /** What its state means: a positive integer, 1 where none is given. */
+  /** Version of the machine's behavior: a positive integer, 1 by default. */
   readonly version?: number;
   readonly operations: readonly Operation[];
-  /** Named types, where a schema refers to them. */
+  /** Types that schemas refer to by name. */
   readonly types: Readonly<Record<string, Schema>>;
+  /**
+   * Names of the fields that make up the machine's state, sorted. Added at registration; absent if the machine has its own
+   * `snapshot()`.
+   */
+  readonly fields?: readonly string[];
+}
+
+/** Whether the caller and the method send a single value or a stream. */
+export type ServiceMethodKind = 'unary' | 'stream' | 'client-stream' | 'bidirectional-stream';
+
+/** A method of a service. Arguments are positional on the wire, except for a stream. */
+export interface ServiceMethod {
+  /** `stableHash(name)`. */
+  readonly id: number;
+  readonly name: string;
+  readonly kind: ServiceMethodKind;
+  /** All parameters except the stream. */
+  readonly parameters: readonly ParameterSchema[];
+  /** Type of each additional argument, if there is a rest parameter. */
+  readonly rest?: ParameterSchema;
+  /** The parameter that is a stream, if any. */
+  readonly source?: SourceSchema;
+  /** Type of the result, or of each item if the method returns a stream. */
+  readonly result: Schema;
+}
+
+/** A parameter that is a stream of items. */
+export interface SourceSchema {
+  readonly name: string;
+  /** Number of arguments before it. */
+  readonly at: number;
+  readonly item: Schema;
+}
+
+/** Everything that a server needs to check calls to a service. Emitted by the generator. */
+export interface ServiceTable {
+  /** Incremented when this interface changes. */
+  readonly format: 1;
+  /** Name of the class. */
+  readonly service: string;
+  readonly methods: readonly ServiceMethod[];
+  /** Types that schemas refer to by name. */
+  readonly types: Readonly<Record<string, Schema>>;
+}
+
+/** The named types of a table. */
+export type NamedTypes = Readonly<Record<string, Schema>>;
+
+/** @throws DecoraftError `Internal` if the table has no type with this name. */
+export function getNamedType(types: NamedTypes, name: string): Schema {
+  const schema = Object.hasOwn(types, name) ? types[name] : undefined;
+  if (!schema)
+    throw new DecoraftError('Internal', `the operation table has no type ${name}; run decoraft generate`);
+  return schema;
+}
+
+/** Follows references until the schema is not a reference. */
+export function resolveSchema(schema: Schema, types: NamedTypes): Schema {
+  const names = new Set<string>();
+  let found = schema;
+  while (found.kind === 'reference') {
+    if (names.has(found.name))
+      throw new DecoraftError('Internal', `type ${found.name} only refers to itself`);
+    names.add(found.name);
+    found = getNamedType(types, found.name);
+  }
+  return found;
+}
+
+/**
+ * Marks a type that the generator should not check: `@cmd put(key: string, document: Unchecked): void`. The compiler sees
+ * the type parameter. Servers accept any value that can be encoded, and once logged, all replicas must be able to handle it.
+ *
+ * Only recognized where it is written directly, not through a type parameter.
+ *
+ * @typeParam Shown The type that clients see.
+ */
+export type Unchecked<Shown = unknown> = Shown;
+
+/** Whether a value is a plain data object: not an array, Map, Date or Uint8Array. */
+export function isPlainObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  if (typeof value !== 'object' || value === null) return false;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === Object.prototype || prototype === null;
+}
+
+/** A schema that is neither a union nor a reference. */
+export type ConcreteSchema = Exclude<Schema, { readonly kind: 'union' | 'reference' }>;
+
+const BOOLEAN = { kind: 'boolean' } as const satisfies ConcreteSchema;
+const UNKNOWN = { kind: 'unknown' } as const satisfies ConcreteSchema;
+
+/**
+ * Returns the options of a union, including those of nested unions. Any other schema is its own only option. Redundant
+ * options are removed: literals if their primitive is present, everything if `unknown` is present. `true | false` becomes
+ * `boolean`. Objects with equal properties are not merged.
+ */
+export function getUnionOptions(schema: Schema, types: NamedTypes): readonly ConcreteSchema[] {
+  const found = new Set<ConcreteSchema>();
+  collectOptions(schema, types, found, new Set());
+  const kinds = new Set([...found].map(({ kind }) => kind));
+  if (kinds.has('unknown')) return [UNKNOWN];
+  if (isLiteral(found, true) && isLiteral(found, false) && !kinds.has('boolean')) {
+    kinds.add('boolean');
+    found.add(BOOLEAN);
+  }
+  return [...found].filter((shape) => shape.kind !== 'literal' || !kinds.has(getLiteralKind(shape)));
+}
+
+/** The primitive type of a literal. */
+export function getLiteralKind({ value }: Schema & { readonly kind: 'literal' }): ConcreteSchema['kind'] {
+  return typeof value as 'string' | 'number' | 'boolean' | 'bigint';
+}
+
+function collectOptions(
+  schema: Schema,
+  types: NamedTypes,
+  found: Set<ConcreteSchema>,
+  seen: Set<Schema>,
+): void {
+  const shape = resolveSchema(schema, types);
+  if (seen.has(shape)) return;
+  seen.add(shape);
+  if (shape.kind === 'union') for (const option of shape.options) collectOptions(option, types, found, seen);
+  else if (shape.kind !== 'reference') found.add(shape);
+}
+
+function isLiteral(shapes: ReadonlySet<ConcreteSchema>, value: boolean): boolean {
+  return [...shapes].some((shape) => shape.kind === 'literal' && shape.value === value);
 }

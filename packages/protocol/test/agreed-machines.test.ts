@@ -1,5 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { type OperationTable, readTable, type Schema, tableText } from '../src/index.js';
+import {
+  type OperationTable,
+  decodeOperationTable,
+  type Schema,
+  encodeOperationTable,
+} from '../src/index.js';
 
 const tableWith = (schema: Schema, types: OperationTable['types'] = {}): OperationTable => ({
   format: 1,
@@ -33,15 +38,15 @@ describe('the text of a table', () => {
     { kind: 'tuple', elements: [{ schema: { kind: 'date' }, optional: true }], rest: { kind: 'unknown' } },
     { kind: 'object', properties: [{ name: 'bigint', schema: { kind: 'string' }, optional: true }] },
     { kind: 'reference', name: 'bigint' },
-  ])('comes back as it was: $kind $value', (schema) => {
+  ])('survives a round trip: $kind $value', (schema) => {
     const table = tableWith(schema, {
       bigint: { kind: 'string' },
       number: { kind: 'array', element: schema },
     });
-    expect(readTable(tableText(table), 'ledger')).toEqual(table);
+    expect(decodeOperationTable(encodeOperationTable(table), 'ledger')).toEqual(table);
   });
 
-  test('is the same in whatever order its properties and operations were written down', () => {
+  test('does not depend on the order of properties and operations', () => {
     const { operations, types } = tableWith({ kind: 'string' });
     const second = { ...operations.at(0)!, id: 3, name: 'take' };
     const one: OperationTable = { format: 1, machine: 'Ledger', types, operations: [...operations, second] };
@@ -51,21 +56,23 @@ describe('the text of a table', () => {
       machine: 'Ledger',
       format: 1,
     };
-    expect(tableText(other)).toBe(tableText(one));
+    expect(encodeOperationTable(other)).toBe(encodeOperationTable(one));
   });
 
   test.each([
     ['no JSON', 'nonsense'],
-    ['a format that came later', JSON.stringify({ ...tableWith({ kind: 'null' }), format: 2 })],
+    ['a newer format', JSON.stringify({ ...tableWith({ kind: 'null' }), format: 2 })],
     [
-      'a schema that came later',
-      tableText(tableWith({ kind: 'set', element: { kind: 'decimal' } as never })),
+      'an unknown schema kind',
+      encodeOperationTable(tableWith({ kind: 'set', element: { kind: 'decimal' } as never })),
     ],
     [
-      'a named type that came later',
-      tableText(tableWith({ kind: 'null' }, { T: { kind: 'decimal' } as never })),
+      'a named type of an unknown kind',
+      encodeOperationTable(tableWith({ kind: 'null' }, { T: { kind: 'decimal' } as never })),
     ],
   ])('is refused: %s', (_what, text) => {
-    expect(() => readTable(text, 'ledger')).toThrow(expect.objectContaining({ code: 'SchemaMismatch' }));
+    expect(() => decodeOperationTable(text, 'ledger')).toThrow(
+      expect.objectContaining({ code: 'SchemaMismatch' }),
+    );
   });
 });

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { canonicalEncode, canonicalKey, DecoraftError } from '../src/index.js';
+import { scaled } from '../../../test/support/seeds.js';
 
 const same = (left: unknown, right: unknown): boolean =>
   Buffer.from(canonicalEncode(left)).equals(Buffer.from(canonicalEncode(right)));
@@ -64,12 +65,12 @@ describe('different values have different canonical bytes', () => {
   });
 });
 
-/** Equality as it is promised, worked out without any encoding. */
+/** Reference implementation of equality, without encoding. */
 function equal(left: unknown, right: unknown): boolean {
   if (typeof left !== 'object' || typeof right !== 'object' || left === null || right === null) {
     return left === right || (Number.isNaN(left) && Number.isNaN(right));
   }
-  if (kindOf(left) !== kindOf(right)) return false;
+  if (getKind(left) !== getKind(right)) return false;
   if (left instanceof Date && right instanceof Date) return equal(left.getTime(), right.getTime());
   if (left instanceof Map && right instanceof Map) return equalBags([...left], [...right]);
   if (left instanceof Set && right instanceof Set) return equalBags([...left], [...right]);
@@ -80,13 +81,13 @@ function equal(left: unknown, right: unknown): boolean {
   return equalBags(present(left), present(right));
 }
 
-const kindOf = (value: object): string =>
+const getKind = (value: object): string =>
   value instanceof Uint8Array ? 'bytes' : Object.prototype.toString.call(value);
 
 const present = (value: object): unknown[] =>
   Object.entries(value).filter(([, element]) => element !== undefined);
 
-/** Whether each of one has a partner in the other, in whatever order. */
+/** Whether both collections have equal items, in any order. */
 function equalBags(left: readonly unknown[], right: readonly unknown[]): boolean {
   const unmatched = [...right];
   for (const one of left) {
@@ -97,7 +98,7 @@ function equalBags(left: readonly unknown[], right: readonly unknown[]): boolean
   return unmatched.length === 0;
 }
 
-/** Letters that some systems take for one and the same, in their forms. */
+/** Letters in several Unicode normalisation forms. */
 const lookAlike = fc.constantFrom(
   'é',
   'e\u0301',
@@ -112,7 +113,7 @@ const lookAlike = fc.constantFrom(
   'i\u0307',
   '',
 );
-/** Few values, so that two at random are often equal, and the rest of what there is. */
+/** A small set of values, so that random pairs are often equal, plus arbitrary ones. */
 const leaf: fc.Arbitrary<unknown> = fc.oneof(
   fc.constantFrom<unknown>(0, -0, 1, NaN, 0n, 1n, -1n, 2n ** 80n, '', '0', '1', null, undefined, true, false),
   lookAlike,
@@ -147,7 +148,7 @@ const { value: anything } = fc.letrec<{ value: unknown }>((tie) => ({
   ),
 }));
 
-/** The same value, made in another order: its keys, entries and elements, and with zeros of the other sign. */
+/** An equal value with reordered keys, entries and elements, and with the sign of zeros flipped. */
 function remade(value: unknown): unknown {
   if (value === 0) return Object.is(value, 0) ? -0 : 0;
   if (typeof value !== 'object' || value === null) return value;
@@ -165,15 +166,15 @@ function remade(value: unknown): unknown {
   ]);
 }
 
-describe('whatever the values are, nested in whatever way', () => {
+describe('for arbitrary nested values', () => {
   it('their canonical bytes are equal exactly when they are', () => {
     fc.assert(
       fc.property(anything, anything, (left, right) => same(left, right) === equal(left, right)),
-      { numRuns: 20_000 },
+      { numRuns: scaled(5000) },
     );
   });
 
-  it('the same, in equal places of equal structures', () => {
+  it('this also holds inside equal structures', () => {
     const around = fc.constantFrom<(inner: unknown) => unknown>(
       (inner) => [inner],
       (inner) => ({ a: inner, b: 1 }),
@@ -187,18 +188,18 @@ describe('whatever the values are, nested in whatever way', () => {
           same(wrap(left), wrap(right)) === equal(left, right) || left === undefined || right === undefined
         );
       }),
-      { numRuns: 5_000 },
+      { numRuns: scaled(1250) },
     );
   });
 
-  it('the order in which they were made does not count', () => {
+  it('insertion order does not matter', () => {
     fc.assert(
       fc.property(anything, (value) => same(value, remade(value))),
-      { numRuns: 5_000 },
+      { numRuns: scaled(1250) },
     );
   });
 
-  it('no two normalisation forms are taken for one, alone, as keys, or in sets', () => {
+  it('normalisation forms stay distinct as values, as keys and in sets', () => {
     fc.assert(
       fc.property(
         fc.string({ unit: 'grapheme' }),
@@ -218,7 +219,7 @@ describe('whatever the values are, nested in whatever way', () => {
   });
 });
 
-it('a key has a character for each byte, however many there are', () => {
+it('a key has one character per byte, at any length', () => {
   for (const length of [0, 1, 4_090, 4_091, 4_092, 100_000]) {
     const value = Uint8Array.from({ length }, (_, at) => at);
     const key = canonicalKey(value);
@@ -226,7 +227,7 @@ it('a key has a character for each byte, however many there are', () => {
   }
 });
 
-describe('what is not data is refused', () => {
+describe('values that are not data are rejected', () => {
   it.each<[string, unknown]>([
     ['a function', () => 1],
     ['a symbol', Symbol('x')],
@@ -238,7 +239,7 @@ describe('what is not data is refused', () => {
   it('a cycle, by its depth', () => {
     const cycle: unknown[] = [];
     cycle.push(cycle);
-    expect(() => canonicalEncode(cycle)).toThrow('nested deeper');
+    expect(() => canonicalEncode(cycle)).toThrow('must have at most 64 levels');
   });
 });
 

@@ -14,7 +14,7 @@ const tree: Schema = {
 };
 const types = { Tree: tree };
 
-/** An object of one size, which is told apart from others where it has a `kind`. */
+/** An object with a size and, optionally, a discriminating `kind`. */
 function sized(size: 'number' | 'string', kind?: string): Schema {
   const tag = kind === undefined ? [] : [{ name: 'kind', schema: literal(kind), optional: false }];
   return { kind: 'object', properties: [...tag, { name: 'size', schema: { kind: size }, optional: false }] };
@@ -49,7 +49,8 @@ const shape: Schema = {
 describe('arguments fit their schema', () => {
   it.each<[string, Schema, unknown]>([
     ['a string', { kind: 'string' }, 'x'],
-    ['NaN as a number', { kind: 'number' }, Number.NaN],
+    ['Infinity as a number', { kind: 'number' }, Infinity],
+    ['-Infinity as a number', { kind: 'number' }, -Infinity],
     ['a bigint', { kind: 'bigint' }, 5n],
     ['a date', { kind: 'date' }, new Date(0)],
     ['bytes', { kind: 'bytes' }, new Uint8Array(2)],
@@ -91,10 +92,24 @@ describe('arguments fit their schema', () => {
   });
 });
 
-describe('a misfit is named by argument, path, expectation and kind, never by content', () => {
+describe('a mismatch reports argument, path, expected type and actual kind, but never the value', () => {
   it.each<[string, Schema, unknown, string]>([
     ['a wrong primitive', { kind: 'string' }, 5, '(p0) must be a string, got a number'],
     ['a missing argument', { kind: 'string' }, undefined, '(p0) must be a string, got nothing'],
+    ['NaN', { kind: 'number' }, Number.NaN, '(p0) must be a number, got NaN'],
+    ['an invalid Date', { kind: 'date' }, new Date('tomorrow'), '(p0) must be a Date, got an invalid Date'],
+    [
+      'an invalid Date in an array',
+      { kind: 'array', element: { kind: 'union', options: [{ kind: 'date' }, { kind: 'null' }] } },
+      [new Date(0), null, new Date(Number.NaN)],
+      '(p0[2]) must be a Date or null, got an invalid Date',
+    ],
+    [
+      'NaN deep inside',
+      { kind: 'reference', name: 'Tree' },
+      { value: 1, children: [{ value: Number.NaN }] },
+      '(p0.children[0].value) must be a number, got NaN',
+    ],
     ['a wrong literal', literal('on'), 'secret', '(p0) must be "on", got a string'],
     [
       'deep inside',
@@ -139,7 +154,7 @@ describe('a misfit is named by argument, path, expectation and kind, never by co
       '(p0) must be a tuple of at most 0, got an array of 1',
     ],
     [
-      'a property of the option that was meant',
+      'a property of the intended option',
       shapes,
       { kind: 'circle', size: 'x' },
       '(p0.size) must be a number, got a string',
@@ -152,7 +167,7 @@ describe('a misfit is named by argument, path, expectation and kind, never by co
       '(p0) must be { size: number } | { size: string }, got an object',
     ],
     [
-      'a union in what was meant',
+      'a union inside the intended option',
       {
         kind: 'array',
         element: { kind: 'union', options: [{ kind: 'null' }, { kind: 'reference', name: 'Tree' }] },
@@ -162,8 +177,8 @@ describe('a misfit is named by argument, path, expectation and kind, never by co
     ],
     ['an instance of a class', { kind: 'number' }, new Error('no'), '(p0) must be a number, got an Error'],
     ['no option of a union', shape, 1, '(p0) must be an object or null, got a number'],
-  ])('%s', (_, schema, value, words) => {
-    expect(problem(operation(schema), [value])).toContain(`users.set: argument 1 ${words}`);
+  ])('%s', (_, schema, value, message) => {
+    expect(problem(operation(schema), [value])).toContain(`users.set: argument 1 ${message}`);
   });
 
   it('too many arguments', () => {
@@ -172,7 +187,7 @@ describe('a misfit is named by argument, path, expectation and kind, never by co
     );
   });
 
-  it('arguments that are no array', () => {
+  it('arguments that are not an array', () => {
     expect(problem(operation(), { 0: 'a' })).toContain('arguments must be an array');
   });
 

@@ -4,7 +4,7 @@ import { decodeToken, encodeToken } from '../src/index.js';
 const TOKEN = { cluster: 0xdead_beef, service: 7, index: Number.MAX_SAFE_INTEGER } as const;
 
 describe('a read token', () => {
-  it('says what it was made of, in characters that no URL and no header minds', () => {
+  it('encodes its contents in characters that are safe in URLs and headers', () => {
     const text = encodeToken(TOKEN);
     expect(text).toMatch(/^[0-9a-f]+$/);
     expect(decodeToken(text)).toEqual(TOKEN);
@@ -14,10 +14,10 @@ describe('a read token', () => {
     const text = encodeToken(TOKEN);
     for (let at = 0; at < text.length; at++) {
       const other = text[at] === '0' ? '1' : '0';
-      expect(codeOf(text.slice(0, at) + other + text.slice(at + 1))).toBe('InvalidArgument');
-      expect(codeOf(text.slice(0, at))).toBe('InvalidArgument');
+      expect(getErrorCode(text.slice(0, at) + other + text.slice(at + 1))).toBe('InvalidArgument');
+      expect(getErrorCode(text.slice(0, at))).toBe('InvalidArgument');
     }
-    expect(codeOf(`${text}00`)).toBe('InvalidArgument');
+    expect(getErrorCode(`${text}00`)).toBe('InvalidArgument');
   });
 
   it.each([
@@ -25,9 +25,11 @@ describe('a read token', () => {
     ['of others', 'hello'],
     ['no text', 7],
     ['long', '00'.repeat(1e5)],
-  ])('is refused when it is %s', (_what, given) => expect(codeOf(given as string)).toBe('InvalidArgument'));
+  ])('is refused when it is %s', (_what, given) =>
+    expect(getErrorCode(given as string)).toBe('InvalidArgument'),
+  );
 
-  function codeOf(text: string): unknown {
+  function getErrorCode(text: string): unknown {
     try {
       return decodeToken(text);
     } catch (thrown) {

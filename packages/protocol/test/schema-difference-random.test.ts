@@ -1,10 +1,17 @@
 import { seededRandom } from '@decoraft/base';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { differencesOf, fits, type Schema, schemaText, type TypedSchema } from '../src/index.js';
-import type { Types } from '../src/types.js';
-import { array, literal, number, object, reference, string, tuple, union, VOID } from './support/schemas.js';
+import {
+  findSchemaDifferences,
+  matchesSchema,
+  type Schema,
+  schemaText,
+  type TypedSchema,
+} from '../src/index.js';
+import type { NamedTypes } from '../src/schema.js';
 import { NUMBERS, sample, STRINGS } from './support/sample.js';
+import { array, literal, number, object, reference, string, tuple, union, VOID } from './support/schemas.js';
+import { scaled } from '../../../test/support/seeds.js';
 
 const leaf: fc.Arbitrary<Schema> = fc.oneof(
   fc.constantFrom<Schema>(
@@ -57,7 +64,7 @@ function tuples(element: fc.Arbitrary<Schema>): fc.Arbitrary<Schema> {
     .map(({ elements, optionalFrom, rest }) => tuple(elements, { optionalFrom, ...(rest && { rest }) }));
 }
 
-const types: fc.Arbitrary<Types> = fc
+const types: fc.Arbitrary<NamedTypes> = fc
   .record({
     value: leaf.filter(({ kind }) => kind !== 'reference'),
     key: fc.constantFrom('next?', 'other?'),
@@ -71,7 +78,7 @@ const types: fc.Arbitrary<Types> = fc
 
 const typed: fc.Arbitrary<TypedSchema> = fc.record({ schema: schemas, types });
 
-/** Two that have much in common: the second is the first with one schema in it replaced, or both are anything. */
+/** Two schemas that either differ in one nested schema or are unrelated. */
 const pairs = fc.oneof(
   fc.record({ older: typed, newer: typed }),
   fc
@@ -82,7 +89,7 @@ const pairs = fc.oneof(
     })),
 );
 
-/** The schema with the one at some place replaced. */
+/** Returns the schema with one nested schema replaced. */
 function replaced(schema: Schema, counter: { at: number }, other: Schema): Schema {
   if (counter.at-- === 0) return other;
   const inside = (inner: Schema): Schema => replaced(inner, counter, other);
@@ -108,7 +115,7 @@ function replaced(schema: Schema, counter: { at: number }, other: Schema): Schem
   }
 }
 
-/** A value of the older that does not fit the newer. */
+/** Finds a value of the old schema that does not match the new one. */
 function witness(
   older: TypedSchema,
   newer: TypedSchema,
@@ -118,15 +125,15 @@ function witness(
   const random = seededRandom(seed);
   for (let at = 0; at < tries; at++) {
     const value = sample(older.schema, older.types, random);
-    expect(fits(older.schema, older.types, value)).toBe(true);
-    if (!fits(newer.schema, newer.types, value)) return { value };
+    expect(matchesSchema(older.schema, older.types, value)).toBe(true);
+    if (!matchesSchema(newer.schema, newer.types, value)) return { value };
   }
   return undefined;
 }
 
 /**
- * Whether a union has several options that are no leaves: then some values of one type may fit the one and some the
- * other, which is found for objects only. A difference that is none is allowed there; the other direction never.
+ * Whether a union has several composite options. The values of one type may then be spread over several options,
+ * which is detected only for objects. False positives are allowed in that case; false negatives never are.
  */
 function hasChoice(schema: Schema): boolean {
   switch (schema.kind) {
@@ -162,33 +169,33 @@ function isLeaf({ kind }: Schema): boolean {
   );
 }
 
-it('where no difference is found, every value of the older fits the newer', () => {
+it('if no difference is found, every value of the old schema matches the new one', () => {
   fc.assert(
     fc.property(pairs, fc.integer(), ({ older, newer }, seed) => {
-      if (differencesOf(older, newer).length > 0) return;
+      if (findSchemaDifferences(older, newer).length > 0) return;
       expect(witness(older, newer, seed, 50)).toBeUndefined();
     }),
-    { numRuns: 2_000 },
+    { numRuns: scaled(500) },
   );
 });
 
-it('where a difference is found, some value of the older does not fit the newer', () => {
+it('if a difference is found, some value of the old schema does not match the new one', () => {
   fc.assert(
     fc.property(pairs, fc.integer(), ({ older, newer }, seed) => {
-      if (differencesOf(older, newer).length === 0 || hasChoice(newer.schema)) return;
+      if (findSchemaDifferences(older, newer).length === 0 || hasChoice(newer.schema)) return;
       expect(witness(older, newer, seed, 3_000)).toBeDefined();
     }),
-    { numRuns: 2_000 },
+    { numRuns: scaled(500) },
   );
 });
 
-it('shapes of one text fit each other', () => {
+it('schemas with the same canonical text are compatible', () => {
   fc.assert(
     fc.property(pairs, ({ older, newer }) => {
       if (schemaText(older.schema, older.types) !== schemaText(newer.schema, newer.types)) return;
-      expect(differencesOf(older, newer)).toEqual([]);
-      expect(differencesOf(newer, older)).toEqual([]);
+      expect(findSchemaDifferences(older, newer)).toEqual([]);
+      expect(findSchemaDifferences(newer, older)).toEqual([]);
     }),
-    { numRuns: 2_000 },
+    { numRuns: scaled(500) },
   );
 });

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import {
-  callDifferences,
-  type CallShape,
+  findCallDifferences,
+  type CallSignature,
   describeDifference,
-  differencesOf,
+  findSchemaDifferences,
   type ParameterSchema,
   type Schema,
 } from '../src/index.js';
@@ -16,13 +16,15 @@ const map = (key: Schema, value: Schema): Schema => ({ kind: 'map', key, value }
 const colours = (...names: readonly string[]): Schema => union(...names.map(literal));
 
 function differences(older: Schema, newer: Schema): readonly string[] {
-  return differencesOf({ schema: older, types: {} }, { schema: newer, types: {} }).map(describeDifference);
+  return findSchemaDifferences({ schema: older, types: {} }, { schema: newer, types: {} }).map(
+    describeDifference,
+  );
 }
 
-describe('all values of the one fit the other', () => {
+describe('all values of one schema match the other', () => {
   it.each<[string, Schema, Schema]>([
     ['a literal as its primitive', literal('red'), string],
-    ['an option more', colours('red', 'blue'), colours('blue', 'green', 'red')],
+    ['an additional option', colours('red', 'blue'), colours('blue', 'green', 'red')],
     ['one of several', number, union(string, number)],
     ['a boolean as its two values', BOOLEAN, union(literal(true), literal(false), string)],
     ['both values as a boolean', union(literal(true), literal(false)), BOOLEAN],
@@ -39,7 +41,7 @@ describe('all values of the one fit the other', () => {
       tuple([number], { optionalFrom: 0, rest: number }),
     ],
     [
-      'a tuple with one more that may be left out',
+      'a tuple with an additional optional element',
       tuple([number]),
       tuple([number, string], { optionalFrom: 1 }),
     ],
@@ -55,7 +57,7 @@ describe('all values of the one fit the other', () => {
   });
 });
 
-describe('where values do not fit, path and words say why', () => {
+describe('a difference has a path and a message', () => {
   it.each<[Schema, Schema, readonly string[]]>([
     [number, string, ['a number before, a string now']],
     [string, colours('red', 'blue'), ['a string before, "red" or "blue" now']],
@@ -91,7 +93,7 @@ describe('where values do not fit, path and words say why', () => {
       { kind: 'set', element: string },
       ['[element]: a number before, a string now'],
     ],
-    [tuple([number, string]), tuple([number]), ['[1]: given before, not taken now']],
+    [tuple([number, string]), tuple([number]), ['[1]: present before, not accepted now']],
     [tuple([number]), tuple([number, string]), ['[1]: absent before, required now']],
     [array(number), tuple([number, number], { optionalFrom: 0 }), ['[]: any number before, at most 2 now']],
     [tuple([], { rest: number }), array(string), ['[]: a number before, a string now']],
@@ -101,8 +103,8 @@ describe('where values do not fit, path and words say why', () => {
       ['.radius: a number before, a string now', 'may be { kind: "point" } before, not now'],
     ],
     [union(array(number), VOID), union(array(string), VOID), ['[]: a number before, a string now']],
-  ])('%# %o → %o', (older, newer, words) => {
-    expect(differences(older, newer)).toEqual(words);
+  ])('%# %o → %o', (older, newer, message) => {
+    expect(differences(older, newer)).toEqual(message);
   });
 
   it('in recursive types, each difference once', () => {
@@ -112,9 +114,9 @@ describe('where values do not fit, path and words say why', () => {
       schema: reference('Node'),
       types: { Node: object({ value: number, children: array(reference('Node')) }) },
     };
-    expect(differencesOf(older, newer)).toEqual([]);
+    expect(findSchemaDifferences(older, newer)).toEqual([]);
     const other = { schema: reference('Tree'), types: { Tree: tree(string) } };
-    expect(differencesOf(older, other).map(describeDifference)).toEqual([
+    expect(findSchemaDifferences(older, other).map(describeDifference)).toEqual([
       '.value: a number before, a string now',
     ]);
   });
@@ -126,29 +128,33 @@ describe('a call fits when its arguments fit the node and the result fits the cl
     schema,
     optional,
   });
-  const set: CallShape = {
+  const set: CallSignature = {
     kind: 'cmd',
     parameters: [parameter('key', string), parameter('value', number)],
     result: union(string, VOID),
   };
-  const found = (caller: CallShape, server: CallShape): readonly string[] =>
-    callDifferences({ operation: caller, types: {} }, { operation: server, types: {} }).map(
+  const found = (caller: CallSignature, server: CallSignature): readonly string[] =>
+    findCallDifferences({ operation: caller, types: {} }, { operation: server, types: {} }).map(
       describeDifference,
     );
 
-  it.each<[string, Partial<CallShape>, readonly string[]]>([
+  it.each<[string, Partial<CallSignature>, readonly string[]]>([
     ['itself', {}, []],
     ['parameters of other names', { parameters: [parameter('k', string), parameter('v', number)] }, []],
-    ['an optional parameter more', { parameters: [...set.parameters, parameter('ttl', number, true)] }, []],
     [
-      'a required parameter more',
+      'an additional optional parameter',
+      { parameters: [...set.parameters, parameter('ttl', number, true)] },
+      [],
+    ],
+    [
+      'an additional required parameter',
       { parameters: [...set.parameters, parameter('ttl', number)] },
       ['argument 3 (ttl): absent in the client, required on the node'],
     ],
     [
-      'a parameter less',
+      'a removed parameter',
       { parameters: set.parameters.slice(0, 1) },
-      ['argument 2 (value): given in the client, not taken on the node'],
+      ['argument 2 (value): present in the client, not accepted on the node'],
     ],
     [
       'another type',
@@ -168,12 +174,12 @@ describe('a call fits when its arguments fit the node and the result fits the cl
       ['result: may be number on the node, not in the client'],
     ],
     ['another kind', { kind: 'qry' }, ['a command in the client, a query on the node']],
-  ])('%s on the node', (_, change, words) => {
-    expect(found(set, { ...set, ...change })).toEqual(words);
+  ])('%s on the node', (_, change, message) => {
+    expect(found(set, { ...set, ...change })).toEqual(message);
   });
 
   it('names properties inside arguments, the rest, and events', () => {
-    const one = (schema: Schema): CallShape => ({
+    const one = (schema: Schema): CallSignature => ({
       kind: 'sub',
       parameters: [parameter('wish', schema)],
       result: schema,
@@ -185,10 +191,10 @@ describe('a call fits when its arguments fit the node and the result fits the cl
       'event.ttl: optional on the node, required in the client',
     ]);
     expect(found({ ...set, rest: parameter('more', string) }, set)).toEqual([
-      'arguments behind the last (more): any number in the client, at most 2 on the node',
+      'additional arguments (more): any number in the client, at most 2 on the node',
     ]);
     expect(
       found({ ...set, rest: parameter('more', string) }, { ...set, rest: parameter('more', number) }),
-    ).toEqual(['arguments behind the last (more): a string in the client, a number on the node']);
+    ).toEqual(['additional arguments (more): a string in the client, a number on the node']);
   });
 });

@@ -24,8 +24,8 @@ const operation: Operation = {
   result: union(string, VOID),
 };
 
-describe('an operation is described for people', () => {
-  it('with its types by their names, what may be left out, and the rest', () => {
+describe('the readable description of an operation', () => {
+  it('shows type names, optional parameters and the rest parameter', () => {
     expect(describeOperation(operation)).toBe(
       'set(key: string, wish?: Wish, ...more: (number | string)[]): string | undefined',
     );
@@ -55,7 +55,7 @@ describe('the canonical text of a shape', () => {
   const types = {
     List: list,
     Other: object({ 'next?': reference('Other'), value: number }),
-    // Written out for two steps before it comes back to itself.
+    // The recursion is unrolled twice.
     Twice: object({ value: number, 'next?': object({ value: number, 'next?': reference('Twice') }) }),
     Even: object({ value: number, 'next?': reference('Odd') }),
     Odd: object({ value: number, 'next?': reference('Even') }),
@@ -73,7 +73,7 @@ describe('the canonical text of a shape', () => {
     ['an object twice', union(object({ a: number }), object({ a: number })), object({ a: number })],
     ['a union in a union', union(number, union(string, VOID)), union(VOID, string, number)],
     ['true or false', union(literal(true), literal(false)), { kind: 'boolean' }],
-    ['a literal beside its primitive', union(string, literal('x')), string],
+    ['a literal together with its primitive', union(string, literal('x')), string],
     ['a recursive type by another name', reference('List'), reference('Other')],
     ['a recursive type, once written out', list, reference('List')],
     ['a recursive type, twice written out', reference('Twice'), reference('List')],
@@ -94,7 +94,7 @@ describe('the canonical text of a shape', () => {
     ['another name of a property', object({ a: number }), object({ b: number })],
     ['a literal that is written as another kind', literal('1'), literal(1)],
     ['a bigint', literal(1n), literal(1)],
-    ['a literal that is called as a kind', literal('string'), string],
+    ['a literal named like a kind', literal('string'), string],
     ['a rest', tuple([number], { rest: number }), tuple([number, number])],
     ['an array', array(number), { kind: 'set', element: number }],
     [
@@ -104,15 +104,15 @@ describe('the canonical text of a shape', () => {
     ],
     ['a recursive type of another depth', reference('List'), object({ value: number, 'next?': number })],
     [
-      'a map turned round',
+      'a map with key and value swapped',
       { kind: 'map', key: string, value: number },
       { kind: 'map', key: number, value: string },
     ],
-  ])('is another: %s', (_, left, right) => {
+  ])('differs: %s', (_, left, right) => {
     expect(text(left)).not.toBe(text(right));
   });
 
-  it('is written down here, because it is hashed in logs and on the wire', () => {
+  it('never changes, because its hash is used in logs and on the wire', () => {
     const wish = object({ 'ttl?': number, kind: union(literal('b'), literal('a')), next: reference('List') });
     expect(operationText(operation, { ...types, Wish: wish })).toMatchInlineSnapshot(
       `"tuple(string,?object("kind":union("a","b"),"next":object("next"?:#3,"value":number),"ttl"?:number),...union(number,string)) => union(string,void)"`,
@@ -131,7 +131,7 @@ describe('the canonical text of a shape', () => {
 });
 
 describe('the options of a union in canonical order', () => {
-  it('are the same wherever the union stands', () => {
+  it('do not depend on the position of the union', () => {
     const options = [
       object({ kind: literal('b') }),
       object({ kind: literal('a') }),

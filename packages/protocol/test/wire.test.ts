@@ -5,31 +5,33 @@ import {
   CONSISTENCIES,
   decodeEventRecords,
   decodeMember,
-  decodeMembersImage,
-  decodeMembersUpdate,
+  decodeMembershipSnapshot,
+  decodeMembershipUpdate,
   decodeProposal,
   decodeQuery,
   decodeReply,
   decodeSessionPositions,
-  decodeStampedProposal,
+  decodeTimestampedProposal,
   DEFAULT_GROUP_LIMITS,
   encodeEventBody,
   encodeEventRecords,
   encodeMember,
-  encodeMembersImage,
-  encodeMembersUpdate,
+  encodeMembershipSnapshot,
+  encodeMembershipUpdate,
   memberRecord,
   encodeProposal,
   encodeQuery,
   encodeReply,
   encodeSessionPositions,
+  EventJoiner,
+  type EventPartRecord,
   type EventRecord,
   type MachineId,
   type OperationId,
   type Proposal,
   type Reply,
   type SessionId,
-  stampProposal,
+  encodeTimestampedProposal,
   type SubscriptionId,
 } from '../src/index.js';
 
@@ -46,10 +48,8 @@ const proposals: readonly Proposal[] = [
   { kind: 'subscribe', origin, machine, operation, args },
   { kind: 'unsubscribe', origin, subscription },
   { kind: 'open-session', timeoutMs: 30_000 },
-  { kind: 'open-session', timeoutMs: 30_000, isOrdered: true },
   { kind: 'close-session', session },
   { kind: 'expire-sessions', sessions: [session, 8 as SessionId] },
-  { kind: 'acknowledge-events', session, positions },
   {
     kind: 'events-seen',
     places: [
@@ -70,6 +70,7 @@ const proposals: readonly Proposal[] = [
   },
   { kind: 'state-hashes', node: 'a', index: 2 ** 50, hashes: [{ machine, hash: '0f'.repeat(16) }] },
   { kind: 'configure', onlyFirst: true, limits: {} },
+  { kind: 'hold-upgrades', isHeld: true },
   { kind: 'configure', onlyFirst: false, limits: { ...DEFAULT_GROUP_LIMITS, sessions: 0xffff_ffff } },
 ];
 
@@ -92,10 +93,11 @@ const replies: readonly Reply[] = [
 
 const records: readonly EventRecord[] = [
   { kind: 'event', subscription, position: { index: 4, ordinal: 1 }, value: args },
+  { kind: 'part', subscription, offset: 7, totalBytes: 10, part: args },
   { kind: 'ended', subscription, code: 'SubscriptionOverflow', message: 'too slow' },
 ];
 
-describe('what is written is read back', () => {
+describe('values survive a round trip', () => {
   it.each(proposals)('a proposal: $kind', (proposal) => {
     expect(decodeProposal(encodeProposal(proposal))).toEqual(proposal);
   });
@@ -103,8 +105,8 @@ describe('what is written is read back', () => {
   it('a stamped proposal with its time', () => {
     const [proposal] = proposals;
     if (!proposal) throw new Error('no proposal');
-    const data = stampProposal(1_234.5, encodeProposal(proposal));
-    expect(decodeStampedProposal(data)).toEqual({ time: 1_234.5, proposal });
+    const data = encodeTimestampedProposal(1_234.5, encodeProposal(proposal));
+    expect(decodeTimestampedProposal(data)).toEqual({ time: 1_234.5, proposal });
   });
 
   it.each(replies)('a reply', (reply) => {
@@ -127,43 +129,61 @@ describe('what is written is read back', () => {
     }
   });
 
-  it('members, in one order whatever the order given', () => {
+  it('an event in parts, which are joined in order only', () => {
+    const position = { index: 4, ordinal: 1 };
+    const body = encodeEventBody(position, args);
+    const part = (offset: number, end: number): EventPartRecord => {
+      return {
+        kind: 'part',
+        subscription,
+        offset,
+        totalBytes: body.length,
+        part: body.subarray(offset, end),
+      };
+    };
+    const joiner = new EventJoiner();
+    expect(joiner.add(part(0, 5))).toBeUndefined();
+    expect(joiner.add(part(5, body.length))).toEqual({ kind: 'event', subscription, position, value: args });
+    expect(() => joiner.add(part(5, body.length))).toThrow('a part of an event is missing before byte 5');
+  });
+
+  it('members, in canonical order', () => {
     const a = { id: 'a', address: 'h:1', disk: 7, promote: true, replaces: 'c' };
     const b = memberRecord({ id: 'b', address: 'h:2' });
     const update = { clusterId: 'orders', members: [a, b] };
-    expect(encodeMembersUpdate({ clusterId: 'orders', members: [b, a] })).toEqual(
-      encodeMembersUpdate(update),
+    expect(encodeMembershipUpdate({ clusterId: 'orders', members: [b, a] })).toEqual(
+      encodeMembershipUpdate(update),
     );
-    expect(decodeMembersUpdate(encodeMembersUpdate(update))).toEqual(update);
-    expect(decodeMembersUpdate(encodeMembersUpdate({ members: [b] }))).toEqual({ members: [b] });
+    expect(decodeMembershipUpdate(encodeMembershipUpdate(update))).toEqual(update);
+    expect(decodeMembershipUpdate(encodeMembershipUpdate({ members: [b] }))).toEqual({ members: [b] });
     expect(decodeMember(encodeMember(a))).toEqual(a);
   });
 
-  it('what a group remembers of its members', () => {
+  it('the member records of a group', () => {
     const image = {
       clusterId: 'orders',
       members: [memberRecord({ id: 'a', address: 'h:1' })],
       retired: ['x', 'y'],
     };
-    expect(decodeMembersImage(encodeMembersImage(image))).toEqual(image);
+    expect(decodeMembershipSnapshot(encodeMembershipSnapshot(image))).toEqual(image);
   });
 });
 
-describe('bytes that are not what they should be', () => {
+describe('malformed bytes', () => {
   const decoders = {
     decodeProposal,
     decodeReply,
     decodeQuery,
     decodeSessionPositions,
     decodeEventRecords,
-    decodeStampedProposal,
+    decodeStampedProposal: decodeTimestampedProposal,
     decodeMember,
-    decodeMembersImage,
-    decodeMembersUpdate,
+    decodeMembersImage: decodeMembershipSnapshot,
+    decodeMembersUpdate: decodeMembershipUpdate,
   };
 
   it.each(Object.entries(decoders))(
-    '%s throws a coded error or gives a value, for any bytes',
+    '%s throws a coded error or returns a value, for any bytes',
     (_, decode) => {
       fc.assert(
         fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
@@ -178,13 +198,20 @@ describe('bytes that are not what they should be', () => {
     },
   );
 
-  it('a count that declares four billion positions ends at the bytes that are there', () => {
+  it('a count of four billion positions fails at the end of the data', () => {
     const lie = encodeSessionPositions({ session, positions: [] });
     lie.fill(0xff, 8);
     expect(() => decodeSessionPositions(lie)).toThrow(MalformedBytes);
   });
 
   it('a log entry of a later format is refused by number', () => {
-    expect(() => decodeStampedProposal(Uint8Array.of(9, 0))).toThrow('format 9');
+    expect(() => decodeTimestampedProposal(Uint8Array.of(9, 0))).toThrow('format 9');
+  });
+
+  it('rejects the unused kind 7 and sessions that are not ordered', () => {
+    expect(() => decodeProposal(Uint8Array.of(7))).toThrow('unknown proposal kind 7');
+    const open = encodeProposal({ kind: 'open-session', timeoutMs: 9 });
+    expect([...open]).toEqual([2, 9, 0, 0, 0, 1]);
+    expect(() => decodeProposal(open.subarray(0, -1))).toThrow('sessions must be ordered');
   });
 });

@@ -1,10 +1,15 @@
-import { changeConfiguration, type ConfigurationChange, isJoint } from './configuration-change.js';
-import { decodeConfigurationChange, encodeConfigurationChange } from './configuration-codec.js';
-import type { Configuration, Entry } from './entry.js';
-import { type Index, index, NOBODY } from './ids.js';
+import {
+  changeConfiguration,
+  type ConfigurationChange,
+  decodeConfigurationChange,
+  encodeConfigurationChange,
+  isJoint,
+} from './configuration-change.js';
+import { campaignByTransfer } from './election.js';
+import { type Configuration, type Entry, type Index, toIndex, NO_NODE } from './entry.js';
 import { abortTransfer } from './leadership-transfer.js';
-import { appendOwn, forward, mayForward, refusalOf } from './proposals.js';
-import { releaseProvenReads } from './reads.js';
+import { appendAsLeader, getProposeRefusal } from './proposals.js';
+import { releaseConfirmedReads } from './reads.js';
 import { maybeCommit } from './replication.js';
 import { becomeFollower } from './roles.js';
 import type { RaftState } from './state.js';
@@ -17,27 +22,26 @@ const LEAVE_JOINT = encodeConfigurationChange({
 });
 
 /**
- * Appends a change of the members, where no other may be pending (thesis §4.1). It takes effect when it is applied,
- * as in etcd: every server changes over behind a commit, so of two configurations in effect at the same time one
- * follows the other, and their majorities overlap.
+ * Appends a configuration change, unless another one may be pending (thesis §4.1). It takes effect when it is applied,
+ * as in etcd: every server switches after the change is committed, so two configurations in effect at the same time are
+ * always consecutive and their majorities overlap.
  *
- * @throws CodedError `InvalidArgument` for a change that the configuration does not allow.
+ * @throws CodedError `InvalidArgument` if the current configuration does not allow the change.
  */
 export function proposeConfigurationChange(
   state: RaftState,
   change: ConfigurationChange,
 ): ConfigurationChangeResult {
   const data = encodeConfigurationChange(change);
-  if (mayForward(state)) return forward(state, [{ kind: 'configuration', data }]);
-  const reason = refusalOf(state, data.length) ?? changeRefusalOf(state, change);
+  const reason = getProposeRefusal(state, data.length) ?? findChangeRefusal(state, change);
   if (reason) return { ok: false, reason };
-  // What cannot be applied must never get into the log: it would stop every server.
+  // Validate the change first: an entry that cannot be applied would stop every server.
   changeConfiguration(state.tracker.configuration, change);
   return { ok: true, term: state.term, index: appendChange(state, data) };
 }
 
-/** Why a change cannot be taken now; of a leader. */
-function changeRefusalOf(
+/** The reason why a leader cannot accept a change now; `undefined` if it can. */
+function findChangeRefusal(
   { log, pendingConfigurationIndex, tracker }: RaftState,
   { changes }: ConfigurationChange,
 ): ConfigurationChangeRefusal | undefined {
@@ -49,53 +53,56 @@ function changeRefusalOf(
 }
 
 function appendChange(state: RaftState, data: Uint8Array): Index {
-  const at = appendOwn(state, [{ kind: 'configuration', data }]);
+  const at = appendAsLeader(state, [{ kind: 'configuration', data }]);
   state.pendingConfigurationIndex = at;
   return at;
 }
 
-/** All up to `at` has been applied: the changes among it are in effect from here on. */
-export function applied(state: RaftState, at: Index): void {
-  const { changesHandedOut, log } = state;
+/** Records that all entries up to `at` have been applied. Configuration changes among them take effect. */
+export function advanceApplied(state: RaftState, at: Index): void {
+  const { unappliedChanges, log } = state;
   log.appliedTo(at);
-  for (let entry = changesHandedOut[0]; entry && entry.index <= at; entry = changesHandedOut[0]) {
-    changesHandedOut.shift();
+  for (let entry = unappliedChanges[0]; entry && entry.index <= at; entry = unappliedChanges[0]) {
+    unappliedChanges.shift();
     const change = decodeConfigurationChange(entry.data);
-    switchTo(state, changeConfiguration(state.tracker.configuration, change));
+    switchToConfiguration(state, changeConfiguration(state.tracker.configuration, change));
   }
+  if (state.mustCampaign) campaignByTransfer(state);
   maybeLeaveJoint(state);
 }
 
 /**
- * The leader leaves a joint configuration that says so, as soon as it is in effect; a new leader, as soon as it has
- * applied the first entry of its own, does what its predecessor did not come to (§6).
+ * Leaves a joint configuration that has auto-leave, once it is in effect. A new leader first applies an entry of its
+ * own term (§6). Appends nothing during a leadership transfer, because the target could not catch up and would lose the
+ * election. Runs on every tick, so that the change continues after the transfer.
  */
-function maybeLeaveJoint(state: RaftState): void {
-  const { log, pendingConfigurationIndex, role, tracker } = state;
-  if (role !== 'leader' || !tracker.configuration.autoLeave || pendingConfigurationIndex > log.applied)
-    return;
+export function maybeLeaveJoint(state: RaftState): void {
+  const { leadTransferee, log, pendingConfigurationIndex, role, tracker } = state;
+  if (role !== 'leader' || !tracker.configuration.autoLeave || leadTransferee !== NO_NODE) return;
+  if (pendingConfigurationIndex > log.applied) return;
   appendChange(state, LEAVE_JOINT);
 }
 
-/** A configuration is in effect from here on (etcd: switchToConfig). */
-export function switchTo(state: RaftState, configuration: Configuration): void {
+/** Puts a configuration into effect (etcd: switchToConfig). */
+export function switchToConfiguration(state: RaftState, configuration: Configuration): void {
   const { id, log, settings, term, tracker } = state;
   tracker.configure(configuration);
-  state.logger.log('info', 'the configuration changed', { ...configuration });
+  state.logger.log('info', 'configuration changed', { ...configuration });
   if (state.role !== 'leader') return;
   if (!tracker.isVoter(id)) {
-    // It led until its removal was committed and applied, and its last readies told the others (thesis §4.2.2).
-    becomeFollower(state, term, NOBODY);
+    // The leader led until its removal was committed and applied; its latest readies informed the others (thesis
+    // §4.2.2).
+    becomeFollower(state, term, NO_NODE);
     return;
   }
   if (!tracker.isVoter(state.leadTransferee)) abortTransfer(state);
-  tracker.refreshProgress(index(Math.max(log.lastIndex, 1)), settings.inflightLimits);
-  // A smaller majority may have what the larger one lacked.
+  tracker.refreshProgress(toIndex(Math.max(log.lastIndex, 1)), settings.inflightLimits);
+  // The new majority may be smaller, which can commit more entries.
   maybeCommit(state);
-  releaseProvenReads(state);
+  releaseConfirmedReads(state);
 }
 
-/** Notes the changes among entries that leave to be applied. */
-export function noteChangesHandedOut(state: RaftState, entries: readonly Entry[]): void {
-  for (const entry of entries) if (entry.kind === 'configuration') state.changesHandedOut.push(entry);
+/** Remembers the configuration changes among entries that are handed out to apply. */
+export function trackConfigurationChanges(state: RaftState, entries: readonly Entry[]): void {
+  for (const entry of entries) if (entry.kind === 'configuration') state.unappliedChanges.push(entry);
 }

@@ -1,156 +1,175 @@
-import { commitHint, learnCommit } from './commit-hints.js';
-import { NOBODY, type NodeId, term } from './ids.js';
-import { tickSilence } from './lease.js';
+import { NO_NODE, type NodeId, toTerm } from './entry.js';
+import { tickVoteSuppression } from './lease.js';
 import type { PreVoteRequest, PreVoteResponse, VoteRequest, VoteResponse } from './message.js';
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from './roles.js';
-import { envelope, otherVoters, type RaftState } from './state.js';
-import { isInLease } from './terms.js';
+import { createEnvelope, otherVoters, type RaftState } from './state.js';
+import { applyCommitHint, commitHint, isInLease } from './terms.js';
 
-/** One tick of a server that does not lead: without a leader for too long, it wants to become one (§5.2). */
+/** Handles one tick of a server that is not the leader. Starts an election when the election timeout expires (§5.2). */
 export function tickElection(state: RaftState): void {
   state.electionElapsed++;
-  tickSilence(state);
-  // Who may not campaign waits on: beginning anew, it would protect a leader that is gone for ever.
+  tickVoteSuppression(state);
+  // A server that may not campaign keeps counting: a reset would make it protect a failed leader forever.
   if (state.electionElapsed < state.electionTimeout || !isPromotable(state)) return;
   state.electionElapsed = 0;
   campaign(state);
 }
 
-/** Somebody wants a campaign at once. Where reads trust leases, none begins while a leader may trust its own. */
+/** Starts an election on the driver's request. With lease reads, ignored while a leader may hold a lease. */
 export function campaignOnRequest(state: RaftState): void {
   if (state.settings.readOnlyOption !== 'lease' || !isInLease(state)) campaign(state);
 }
 
-/** Begins an election, or first asks whether one could be won. Without a vote of its own, it never does. */
+/** Starts an election, or a pre-vote if enabled. Does nothing on a leader or on a server that may not campaign. */
 function campaign(state: RaftState): void {
   if (state.role === 'leader' || !isPromotable(state)) return;
   if (state.settings.preVote) campaignForPreVotes(state);
   else campaignForVotes(state, false);
 }
 
-/** The leader wants it: nobody has to be asked first, and nobody protects that leader (thesis §3.10). */
+/**
+ * Starts an election on the leader's request. Needs no pre-vote, and voters ignore that leader's lease (thesis §3.10).
+ */
 export function campaignByTransfer(state: RaftState): void {
   if (isPromotable(state)) campaignForVotes(state, true);
 }
 
 /**
- * Whether this server may campaign: a voter that has applied every change that it knows to be committed. By a
- * configuration that is over, it could be elected while the rest elects another by the next one (etcd: hup).
+ * Whether this server may campaign: it must be a voter and must have applied every configuration change that it knows
+ * to be committed. With an outdated configuration, it could win while the other servers elect another leader under the
+ * new one (etcd: hup).
  */
-function isPromotable({ changesHandedOut, id, log, tracker }: RaftState): boolean {
+function isPromotable({ unappliedChanges, id, log, tracker }: RaftState): boolean {
   if (!tracker.isVoter(id) || log.isRestoring) return false;
-  return changesHandedOut.length === 0 && !log.hasCommittedChange;
+  return unappliedChanges.length === 0 && !log.hasCommittedChange;
 }
 
 function campaignForPreVotes(state: RaftState): void {
   becomePreCandidate(state);
   const { index: lastIndex, term: lastTerm } = state.log.last;
   for (const to of otherVoters(state)) {
-    const head = { from: state.id, to, term: term(state.term + 1) };
+    const envelope = { from: state.id, to, term: toTerm(state.term + 1) };
     state.messages.push({
       kind: 'pre-vote-request',
-      ...head,
+      ...envelope,
       lastIndex,
       lastTerm,
       priority: state.settings.priority,
     });
   }
-  // Nothing is promised by it, so nothing has to be durable before it counts.
+  // A pre-vote is not a promise, so it counts before anything is durable.
   countPreVote(state, state.id, true);
 }
 
 /**
- * The requests wait until term, own vote and log are durable, as a vote does. After a crash that lost them, the
- * server could campaign in the same term with a shorter log and count the votes that its longer one had earned.
+ * Sends vote requests only once term, own vote and log are durable, like votes. After a crash that lost them, the
+ * server could otherwise campaign in the same term with a shorter log, and count votes that its longer log had earned.
  */
 function campaignForVotes(state: RaftState, transfer: boolean): void {
   becomeCandidate(state);
   const { index: lastIndex, term: lastTerm } = state.log.last;
   for (const to of otherVoters(state)) {
-    const head = { ...envelope(state, to), priority: state.settings.priority };
-    state.responses.push({ kind: 'vote-request', ...head, lastIndex, lastTerm, transfer });
+    const envelope = { ...createEnvelope(state, to), priority: state.settings.priority };
+    state.responses.push({ kind: 'vote-request', ...envelope, lastIndex, lastTerm, transfer });
   }
 }
 
 export function handleVoteRequest(state: RaftState, request: VoteRequest): void {
-  const isSilent = state.silentTicks > 0 && !request.transfer && state.vote === NOBODY;
+  const isSuppressed = state.voteSuppressionTicks > 0 && !request.transfer && state.vote === NO_NODE;
   const granted =
-    !isSilent && isVoteFree(state, request.from) && isEligible(state, request, request.transfer);
+    !isSuppressed && isVoteFree(state, request.from) && isEligible(state, request, request.transfer);
   if (granted) {
     state.vote = request.from;
-    // Who helps to elect one waits with a campaign of its own.
+    // Granting a vote restarts the election timeout (§5.2).
     state.electionElapsed = 0;
   }
-  const head = { ...envelope(state, request.from), ...commitHint(state) };
-  state.responses.push({ kind: 'vote-response', ...head, granted });
+  const envelope = { ...createEnvelope(state, request.from), ...commitHint(state) };
+  const priority = !granted && shouldLeadInstead(state, request) ? state.settings.priority : 0;
+  state.responses.push({ kind: 'vote-response', ...envelope, granted, priority });
 }
 
 export function handlePreVoteRequest(state: RaftState, request: PreVoteRequest): void {
   const isFree = request.term > state.term || isVoteFree(state, request.from);
   const granted = isFree && isEligible(state, request, false);
-  // A grant is for the term that was asked for: the asker may be ahead. A refusal tells the own term.
-  const head = { ...envelope(state, request.from), ...commitHint(state) };
+  // A grant carries the requested term, which may be later than ours. A rejection carries our own term.
+  const envelope = { ...createEnvelope(state, request.from), ...commitHint(state) };
   const inTerm = granted ? request.term : state.term;
-  state.responses.push({ kind: 'pre-vote-response', ...head, term: inTerm, granted });
+  state.responses.push({ kind: 'pre-vote-response', ...envelope, term: inTerm, granted });
 }
 
-/** A refusal may tell of a change that is committed: then the votes so far are those of a configuration that is over. */
-function takeHint(state: RaftState, response: VoteResponse | PreVoteResponse): void {
-  learnCommit(state, response);
+/**
+ * Applies the commit index of a rejection. If it reveals a committed configuration change, the votes so far belong to
+ * an outdated configuration and the election ends.
+ */
+function handleCommitHint(state: RaftState, response: VoteResponse | PreVoteResponse): void {
+  applyCommitHint(state, response);
   const isCampaigning = state.role === 'candidate' || state.role === 'pre-candidate';
-  if (isCampaigning && !isPromotable(state)) becomeFollower(state, state.term, NOBODY);
+  if (isCampaigning && !isPromotable(state)) becomeFollower(state, state.term, NO_NODE);
 }
 
 export function handleVoteResponse(state: RaftState, response: VoteResponse): void {
-  const { from, granted } = response;
-  takeHint(state, response);
+  const { from, granted, priority } = response;
+  handleCommitHint(state, response);
+  if (priority > state.preferredLeader.priority) state.preferredLeader = { id: from, priority };
   if (state.role === 'candidate') countVote(state, from, granted);
 }
 
 export function handlePreVoteResponse(state: RaftState, response: PreVoteResponse): void {
-  takeHint(state, response);
+  handleCommitHint(state, response);
   if (state.role !== 'pre-candidate') return;
-  // A grant for another term belongs to a campaign that is over.
+  // Ignore grants of an earlier pre-vote.
   if (response.granted && response.term !== state.term + 1) return;
   countPreVote(state, response.from, response.granted);
 }
 
-/** Counts a vote, and decides the election when that decides it. */
+/** Counts a vote and ends the election once it is decided. */
 export function countVote(state: RaftState, from: NodeId, granted: boolean): void {
   const { tracker } = state;
-  tracker.noteVote(from, granted);
+  tracker.recordVote(from, granted);
   const result = tracker.voteResult;
   if (result === 'won') becomeLeader(state);
-  if (result === 'lost') becomeFollower(state, state.term, NOBODY);
+  if (result === 'lost') becomeFollower(state, state.term, NO_NODE);
 }
 
 function countPreVote(state: RaftState, from: NodeId, granted: boolean): void {
   const { tracker } = state;
-  tracker.noteVote(from, granted);
+  tracker.recordVote(from, granted);
   const result = tracker.voteResult;
   if (result === 'won') campaignForVotes(state, false);
-  if (result === 'lost') becomeFollower(state, state.term, NOBODY);
+  if (result === 'lost') becomeFollower(state, state.term, NO_NODE);
 }
 
-/** One vote a term, and the same answer to the same question; none against a leader that is known (§5.2). */
+/** Grants one vote per term, repeats it for the same candidate, and grants none if a leader is known (§5.2). */
 function isVoteFree({ leader, vote }: RaftState, candidate: NodeId): boolean {
-  return vote === candidate || (vote === NOBODY && leader === NOBODY);
+  return vote === candidate || (vote === NO_NODE && leader === NO_NODE);
 }
 
 /**
- * Nobody may lead whose log is older (§5.4.1); nor, among equal logs, who has a lower priority than the voter, unless
- * the leader chose it.
+ * Whether this voter should lead instead: it has a higher priority than the candidate and a log that is at least as
+ * up-to-date. Never during a leadership transfer.
+ */
+function shouldLeadInstead({ id, log, settings, tracker }: RaftState, candidate: VoteRequest): boolean {
+  if (candidate.transfer || settings.priority <= candidate.priority || !tracker.isVoter(id)) return false;
+  const { index: lastIndex, term: lastTerm } = log.last;
+  const { lastIndex: otherIndex, lastTerm: otherTerm } = candidate;
+  return lastTerm > otherTerm || (lastTerm === otherTerm && lastIndex >= otherIndex);
+}
+
+/**
+ * Whether a candidate is acceptable. Rejects candidates whose log is less up-to-date than ours (§5.4.1), and, except in
+ * a leadership transfer, candidates with an equal log and a lower priority.
  *
- * Some server can always win: of those in a majority that can talk, take the ones with the newest log, and of these
- * the one with the highest priority. For all older logs it is strictly newer, and no equal one has a higher priority.
+ * Some server can always win: among the reachable majority, take the servers with the newest log, and of these the one
+ * with the highest priority. Its log is strictly newer than all older logs, and no server with an equal log has a
+ * higher priority.
  */
 function isEligible(
   { log, settings }: RaftState,
   candidate: VoteRequest | PreVoteRequest,
-  isChosen: boolean,
+  isTransfer: boolean,
 ): boolean {
   const last = { index: candidate.lastIndex, term: candidate.lastTerm };
   if (!log.isUpToDate(last)) return false;
   const isEqual = log.last.index === last.index && log.last.term === last.term;
-  return isChosen || !isEqual || settings.priority <= candidate.priority;
+  return isTransfer || !isEqual || settings.priority <= candidate.priority;
 }

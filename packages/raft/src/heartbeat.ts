@@ -1,58 +1,75 @@
-import { index, NOBODY } from './ids.js';
+import { maybeLeaveJoint } from './configuration.js';
+import { hasAcknowledged } from './divergence.js';
+import { toIndex, NO_NODE, toTerm } from './entry.js';
+import { abortTransfer, handOverToPreferred } from './leadership-transfer.js';
+import { startLeaseRound, tickVoteSuppression } from './lease.js';
 import type { Heartbeat, HeartbeatResponse } from './message.js';
-import { abortTransfer } from './leadership-transfer.js';
-import { noteLeaseRound, tickSilence } from './lease.js';
-import { tickRest } from './quiescence.js';
+import { tickQuiescence } from './quiescence.js';
 import { becomeFollower } from './roles.js';
-import { envelope, type RaftState } from './state.js';
+import { createEnvelope, type RaftState } from './state.js';
 
-/** One tick of a leader: it checks that it still leads, then says so. */
+/** Handles one tick of a leader: checks the quorum, then schedules heartbeats. */
 export function tickHeartbeat(state: RaftState, at?: number): void {
   const { checkQuorum, electionTicks, heartbeatTicks } = state.settings;
   state.leaderTicks++;
-  tickSilence(state);
+  tickVoteSuppression(state);
   state.electionElapsed++;
   if (state.electionElapsed >= electionTicks) {
     state.electionElapsed = 0;
     if (checkQuorum) stepDownWithoutQuorum(state);
-    // Who was to lead has not campaigned within an election timeout (thesis §3.10).
+    // The transfer target did not win an election within the election timeout (thesis §3.10).
     abortTransfer(state);
   }
   if (state.role !== 'leader') return;
-  tickRest(state);
+  handOverToPreferred(state);
+  maybeLeaveJoint(state);
+  tickQuiescence(state);
   state.heartbeatElapsed++;
   if (at === undefined ? state.heartbeatElapsed < heartbeatTicks : at % heartbeatTicks !== 0) return;
   state.heartbeatElapsed = 0;
   state.heartbeatIsDue = true;
 }
 
-/** A leader that heard of no majority for an election timeout may be one of the past (thesis §6.2). */
+/**
+ * Steps down if no majority responded within an election timeout: another leader may have been elected (thesis §6.2).
+ */
 function stepDownWithoutQuorum(state: RaftState): void {
   if (state.tracker.takeQuorumActive(state.id)) return;
-  state.logger.log('warn', 'heard of no majority for an election timeout', { term: state.term });
-  becomeFollower(state, state.term, NOBODY);
+  state.logger.log('warn', 'stepping down: no response from a majority within an election timeout', {
+    term: state.term,
+  });
+  becomeFollower(state, state.term, NO_NODE);
 }
 
-/** Sent when a ready is taken: a tick and the reads of the same turn share one. */
+/** Runs when a ready is taken, so that a tick and the reads of the same turn share one round. */
 export function sendHeartbeats(state: RaftState): void {
   if (!state.heartbeatIsDue) return;
   state.heartbeatIsDue = false;
-  noteLeaseRound(state);
+  startLeaseRound(state);
   const readSequence = state.leaseRounds.at(-1)?.sequence ?? state.readRounds.at(-1)?.sequence ?? 0;
   for (const [to, { match }] of state.tracker.progress) {
     if (to === state.id) continue;
-    // Behind its match the peer may have other entries, which are not the committed ones.
-    const commit = index(Math.min(match, state.log.committed));
-    state.messages.push({ kind: 'heartbeat', ...envelope(state, to), commit, readSequence });
+    // Entries above `match` may differ from the committed ones.
+    const commit = toIndex(Math.min(match, state.log.committed));
+    const commitTerm = state.log.term(commit) ?? toTerm(0);
+    state.messages.push({
+      kind: 'heartbeat',
+      ...createEnvelope(state, to),
+      commit,
+      commitTerm,
+      readSequence,
+    });
   }
 }
 
-export function handleHeartbeat(state: RaftState, { commit, from, readSequence }: Heartbeat): void {
+export function handleHeartbeat(state: RaftState, heartbeat: Heartbeat): void {
+  if (!hasAcknowledged(state, heartbeat)) return;
+  const { commit, from, readSequence } = heartbeat;
   state.log.commitTo(commit);
-  state.messages.push({ kind: 'heartbeat-response', ...envelope(state, from), readSequence });
+  state.messages.push({ kind: 'heartbeat-response', ...createEnvelope(state, from), readSequence });
 }
 
-/** A peer that lives but lacks entries may have lost a request: it is asked once more (etcd #13951). */
+/** Resumes sending to a peer that responds but lacks entries: an earlier request may be lost (etcd #13951). */
 export function handleHeartbeatResponse(state: RaftState, { from, readSequence }: HeartbeatResponse): void {
   const progress = state.tracker.progress.get(from);
   if (!progress) return;

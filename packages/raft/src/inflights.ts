@@ -1,21 +1,21 @@
-/** How much may be under way at once. */
+/** Limits on the batches in flight. */
 export interface InflightLimits {
-  /** Batches, each of any number of entries. */
+  /** Maximum number of batches, each with any number of entries. */
   readonly maxMessages: number;
-  /** Bytes of entry data. The batch that reaches the limit is still let through. */
+  /** Maximum bytes of entry data. The batch that reaches the limit is still accepted. */
   readonly maxBytes: number;
 }
 
-/** Below this many freed places, moving the rest to the front costs more than it saves. */
+/** With fewer freed slots than this, compacting the array costs more than it saves. */
 const COMPACT_FROM = 64;
 
 /**
- * Batches of entries that are under way, oldest first, each known by its last index: AppendRequests to a peer
- * that it has not acknowledged, proposals that are not committed, committed entries that are not applied.
+ * Batches of entries in flight, oldest first, each identified by its last index: AppendRequests that a peer has not
+ * acknowledged, proposals that are not committed, or committed entries that are not applied.
  */
 export class Inflights {
   readonly #limits: InflightLimits;
-  /** Last index and bytes of each batch, alternating; those before `#head` are free. */
+  /** Last index and bytes of each batch, alternating. Slots before `#head` are free. */
   readonly #batches: number[] = [];
   #head = 0;
   #bytes = 0;
@@ -24,7 +24,7 @@ export class Inflights {
     this.#limits = limits;
   }
 
-  /** Bytes of all that is under way. */
+  /** Bytes of all batches in flight. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -37,13 +37,13 @@ export class Inflights {
     return this.count >= this.#limits.maxMessages || this.#bytes >= this.#limits.maxBytes;
   }
 
-  /** @param lastIndex Above that of the batch before. */
+  /** @param lastIndex Must be above that of the previous batch. */
   add(lastIndex: number, bytes: number): void {
     this.#batches.push(lastIndex, bytes);
     this.#bytes += bytes;
   }
 
-  /** Frees every batch that lies wholly at or below `index`. */
+  /** Frees every batch whose last index is at or below `index`. */
   freeUpTo(index: number): void {
     const batches = this.#batches;
     let head = this.#head;

@@ -1,79 +1,89 @@
-import { assertInvariant } from '@decoraft/base';
-import type { Entry } from './entry.js';
-import { type Index, index, type Term, term } from './ids.js';
+import { assertInvariant, CodedError } from '@decoraft/base';
+import { type Entry, type Index, toIndex, type Term, toTerm } from './entry.js';
 import { Inflights } from './inflights.js';
 import type { LogReader, SnapshotMetadata } from './log-store.js';
 
-/** An entry's place and term: together they name it, in all logs (§5.3, log matching). */
+/** Index and term of an entry, which together identify it in all logs (§5.3, log matching). */
 export interface LogPosition {
   readonly index: Index;
   readonly term: Term;
 }
 
 export interface LogStart {
-  /** The reading side of the store; all in it is durable at the start. */
+  /** Read access to the log store. Everything in it must be durable at the start. */
   readonly store: LogReader;
   readonly committed: Index;
   readonly applied: Index;
-  /** Committed entries that may be out to be applied at once. */
+  /** Maximum bytes of committed entries that are handed out and not applied yet. */
   readonly maxCommittedBytes: number;
 }
 
-/** What leaves for the disk together, the snapshot first. */
+/** One write to the log store. The snapshot takes effect before the entries. */
 export interface Write {
   readonly snapshot?: SnapshotMetadata;
   readonly entries: readonly Entry[];
 }
 
-/** A write under way. */
-interface Writing {
+/** A write that is not durable yet. */
+interface PendingWrite {
   readonly snapshot: SnapshotMetadata | undefined;
-  /** Up to where the log, as it is now, will be durable when the write is. */
+  /** The last index of the current log that this write makes durable. */
   durable: number;
 }
 
 const NO_ENTRIES: readonly Entry[] = [];
 
 /**
- * The log as the core sees it: the durable part, read from the store, and behind it the tail that is not known to
- * be durable yet. The front of the tail may be on its way to the disk already.
+ * The log as the core sees it: the durable part, read from the store, followed by an in-memory tail that is not known
+ * to be durable yet. The first entries of the tail may already be on their way to the disk.
  *
- * Invariant: applied ≤ handed out to apply ≤ committed ≤ last index; entries are durable before they are handed out.
+ * Invariant: applied ≤ handed out to apply ≤ committed ≤ last index. Entries are durable before they are handed out.
  */
 export class RaftLog {
   readonly #store: LogReader;
   readonly #maxCommittedBytes: number;
-  /** The entries from `#tailFrom` on, without a gap. */
+  /** Entries from `#tailFrom` on, without gaps. */
   #tail: Entry[] = [];
   #tailFrom: number;
-  /** The first index that no write has taken yet. */
+  /** The first index that is not part of any write yet. */
   #unwrittenFrom: number;
   /**
-   * Oldest first. A truncation lowers where they end, so that an acknowledgement of entries that were replaced in the
-   * meantime, even by equal ones, counts only up to where nothing changed (etcd's append ABA race).
+   * Writes in flight, oldest first. A truncation lowers their `durable`, so that the acknowledgement of an entry that
+   * was replaced meanwhile, even by an equal one, does not count for the new entry (etcd's append ABA race).
    */
-  readonly #writes: Writing[] = [];
-  /** From a leader, and not durable yet: until then it hides all that the store shows. */
+  readonly #writes: PendingWrite[] = [];
+  /** A snapshot from a leader that is not durable yet. Until it is, it hides the contents of the store. */
   #snapshot: SnapshotMetadata | undefined;
   #snapshotIsUnwritten = false;
-  /** The index of the latest snapshot from a leader: nothing is handed out before that has been applied. */
-  #restoredTo = 0;
+  /** The index of the latest snapshot from a leader. Nothing is handed out until it has been applied. */
+  #restoredIndex = 0;
   readonly #applying: Inflights;
-  #handedOut: number;
+  /** The last index handed out to apply. */
+  #applyingIndex: number;
   #committed: Index;
   #applied: Index;
 
   constructor({ store, committed, applied, maxCommittedBytes }: LogStart) {
     const lastIndex = store.lastIndex();
-    assertInvariant(committed <= lastIndex, `the log ends at ${lastIndex}, and ${committed} was committed`);
+    if (committed > lastIndex) {
+      throw new CodedError(
+        'Corrupted',
+        `entries up to ${committed} were committed, but the log ends at ${lastIndex}; ` +
+          'replace this node with one that has a new id and an empty directory',
+        { data: { committed, lastIndex } },
+      );
+    }
     const compacted = store.firstIndex() - 1;
-    assertInvariant(applied >= compacted, `the log begins behind ${compacted}, and ${applied} was applied`);
+    assertInvariant(
+      applied >= compacted,
+      `the log was compacted up to ${compacted}, but only entries up to ${applied} were applied`,
+    );
     this.#store = store;
     this.#maxCommittedBytes = maxCommittedBytes;
     this.#tailFrom = lastIndex + 1;
     this.#unwrittenFrom = this.#tailFrom;
     this.#applying = new Inflights({ maxMessages: Number.POSITIVE_INFINITY, maxBytes: maxCommittedBytes });
-    this.#handedOut = applied;
+    this.#applyingIndex = applied;
     this.#committed = committed;
     this.#applied = applied;
   }
@@ -86,36 +96,36 @@ export class RaftLog {
     return this.#applied;
   }
 
-  /** Behind what was compacted. */
+  /** The first index after the compacted part, even if the log is empty. */
   get firstIndex(): Index {
-    return this.#snapshot ? index(this.#snapshot.index + 1) : this.#store.firstIndex();
+    return this.#snapshot ? toIndex(this.#snapshot.index + 1) : this.#store.firstIndex();
   }
 
   get lastIndex(): Index {
-    return index(this.#tailFrom + this.#tail.length - 1);
+    return toIndex(this.#tailFrom + this.#tail.length - 1);
   }
 
-  /** The last entry; that of an empty log is (0, 0). */
+  /** The position of the last entry; (0, 0) for an empty log. */
   get last(): LogPosition {
-    return { index: this.lastIndex, term: this.term(this.lastIndex) ?? term(0) };
+    return { index: this.lastIndex, term: this.term(this.lastIndex) ?? toTerm(0) };
   }
 
-  /** The last index that is durable here; 0 while a snapshot from a leader is not. */
+  /** The last durable index; 0 while a snapshot from a leader is not durable. */
   get durableIndex(): Index {
-    return index(this.#snapshot ? 0 : this.#tailFrom - 1);
+    return toIndex(this.#snapshot ? 0 : this.#tailFrom - 1);
   }
 
-  /** The newest snapshot that is durable here. */
+  /** The newest durable snapshot. */
   get snapshot(): SnapshotMetadata | undefined {
     return this.#store.snapshot();
   }
 
-  /** Whether a snapshot from a leader has not been applied yet. */
+  /** Whether a snapshot from a leader is not applied yet. */
   get isRestoring(): boolean {
-    return this.#applied < this.#restoredTo;
+    return this.#applied < this.#restoredIndex;
   }
 
-  /** The term of the entry at `at`, also right before the first; 0 for index 0, `undefined` outside of the log. */
+  /** The term of the entry at `at`, including the last compacted one; 0 for index 0, `undefined` outside of the log. */
   term(at: Index): Term | undefined {
     if (at >= this.#tailFrom) return this.#tail[at - this.#tailFrom]?.term;
     const snapshot = this.#snapshot;
@@ -127,49 +137,62 @@ export class RaftLog {
     return this.term(position.index) === position.term;
   }
 
-  /** Whether a candidate's log is at least as new as this one: by last term, then by length (§5.4.1). */
+  /**
+   * Whether a log with an entry at `position` must lack an entry that is committed here. Without an entry to compare,
+   * this relies on terms never decreasing along a log.
+   */
+  contradictsCommitted(position: LogPosition): boolean {
+    if (position.index > this.#committed) return position.term < (this.term(this.#committed) ?? 0);
+    const own = this.term(position.index);
+    if (own !== undefined) return own !== position.term;
+    return position.term > (this.term(toIndex(this.firstIndex - 1)) ?? position.term);
+  }
+
+  /**
+   * Whether a candidate's log is at least as up-to-date as this one: compares the last terms, then the lengths
+   * (§5.4.1).
+   */
   isUpToDate(candidate: LogPosition): boolean {
     const last = this.last;
     return candidate.term > last.term || (candidate.term === last.term && candidate.index >= last.index);
   }
 
   /**
-   * The last position at or before `index` whose term is not above `term`: what comes behind it cannot match a log
-   * that has `term` at `index`. Skips a whole term at once (§5.3, last paragraph).
+   * The last position at or before `index` whose term is not above `term`. Later entries cannot match a log that has
+   * `term` at `index`. Skips a whole term at once (§5.3, last paragraph).
    */
   findConflictByTerm(position: LogPosition): LogPosition {
     let at: number = Math.min(position.index, this.lastIndex);
     for (; at > 0; at--) {
-      const found = this.term(index(at));
-      // An entry that is not in the log any more may match: nobody can say.
-      if (found === undefined) return { index: index(at), term: term(0) };
-      if (found <= position.term) return { index: index(at), term: found };
+      const found = this.term(toIndex(at));
+      // A compacted entry may match; its term is unknown.
+      if (found === undefined) return { index: toIndex(at), term: toTerm(0) };
+      if (found <= position.term) return { index: toIndex(at), term: found };
     }
-    return { index: index(0), term: term(0) };
+    return { index: toIndex(0), term: toTerm(0) };
   }
 
   /**
-   * The entries from `from` up to, not including, `to`: at least one where there is one, then as many as fit into
-   * `maxBytes` of data.
+   * The entries from `from` up to, not including, `to`. Returns at least one if there is any, and more while they fit
+   * into `maxBytes` of data.
    */
   entries(from: number, to: number, maxBytes: number): readonly Entry[] {
     if (from >= to) return NO_ENTRIES;
     const tailFrom = this.#tailFrom;
-    if (from >= tailFrom) return prefixOf(this.#tail, from - tailFrom, to - tailFrom, maxBytes, true);
-    const durable = this.#store.entries(index(from), index(Math.min(to, tailFrom)), maxBytes);
+    if (from >= tailFrom) return getPrefix(this.#tail, from - tailFrom, to - tailFrom, maxBytes, true);
+    const durable = this.#store.entries(toIndex(from), toIndex(Math.min(to, tailFrom)), maxBytes);
     if (to <= tailFrom || from + durable.length < tailFrom) return durable;
-    const more = prefixOf(this.#tail, 0, to - tailFrom, maxBytes - bytesOf(durable), false);
+    const more = getPrefix(this.#tail, 0, to - tailFrom, maxBytes - countEntryBytes(durable), false);
     return more.length === 0 ? durable : durable.concat(more);
   }
 
-  /** Adds one entry at the end. */
   append(entry: Entry): void {
     this.#tail.push(entry);
   }
 
   /**
-   * Takes in what a leader sent behind a position that matches. Replaces only from the first real conflict on, so
-   * that an old or repeated request never takes away what a newer one brought (§5.3).
+   * Adds a leader's entries that follow a matching position. Replaces entries only from the first conflict on, so that
+   * a delayed or repeated request never removes newer entries (§5.3).
    */
   merge(entries: readonly Entry[]): void {
     const conflict = entries.findIndex((entry) => !this.matches(entry));
@@ -191,26 +214,29 @@ export class RaftLog {
     this.#committed = at;
   }
 
-  /** A snapshot from a leader replaces all that is here; it is committed and, once installed, applied. */
+  /** Replaces the log with a snapshot from a leader. The snapshot is committed and, once installed, applied. */
   restore(snapshot: SnapshotMetadata): void {
-    assertInvariant(snapshot.index > this.#committed, `a snapshot of ${snapshot.index} brings nothing new`);
+    assertInvariant(
+      snapshot.index > this.#committed,
+      `the snapshot at ${snapshot.index} is already covered: the log is committed up to ${this.#committed}`,
+    );
     this.#snapshot = snapshot;
     this.#snapshotIsUnwritten = true;
     this.#tail = [];
     this.#tailFrom = snapshot.index + 1;
     this.#unwrittenFrom = this.#tailFrom;
-    // What is being written is replaced by it.
+    // The snapshot replaces the entries being written.
     for (const write of this.#writes) write.durable = 0;
     this.#committed = snapshot.index;
-    this.#handedOut = snapshot.index;
-    this.#restoredTo = snapshot.index;
+    this.#applyingIndex = snapshot.index;
+    this.#restoredIndex = snapshot.index;
   }
 
   get hasUnwritten(): boolean {
     return this.#snapshotIsUnwritten || this.#unwrittenFrom <= this.lastIndex;
   }
 
-  /** Begins a write: gives what no write before has taken. */
+  /** Starts a write and returns everything that is not part of an earlier one. */
   beginWrite(): Write {
     const lastIndex = this.lastIndex;
     const hasEntries = this.#unwrittenFrom <= lastIndex;
@@ -222,11 +248,11 @@ export class RaftLog {
     return snapshot ? { snapshot, entries } : { entries };
   }
 
-  /** The oldest write under way is durable. */
+  /** Marks the oldest write in flight as durable. */
   endWrite(): void {
     const write = this.#writes.shift();
-    assertInvariant(write !== undefined, 'a write has to begin before it ends');
-    // A later snapshot may have taken its place in the meantime.
+    assertInvariant(write !== undefined, 'endWrite was called without a write in flight');
+    // A later snapshot may have replaced it.
     if (write.snapshot !== undefined && write.snapshot === this.#snapshot) this.#snapshot = undefined;
     if (write.durable < this.#tailFrom) return;
     this.#tail.splice(0, write.durable + 1 - this.#tailFrom);
@@ -234,22 +260,25 @@ export class RaftLog {
   }
 
   get hasCommitted(): boolean {
-    return !this.isRestoring && this.#handedOut < this.#mayApplyTo && !this.#applying.isFull;
+    return !this.isRestoring && this.#applyingIndex < this.#applicableIndex && !this.#applying.isFull;
   }
 
-  /** What may be applied next, once and in order: committed, and durable here (etcd #14370). */
+  /**
+   * Hands out the next entries to apply, each once and in order. They are committed and durable on this server (etcd
+   * #14370).
+   */
   takeCommitted(): readonly Entry[] {
     if (!this.hasCommitted) return NO_ENTRIES;
     const room = this.#maxCommittedBytes - this.#applying.bytes;
-    const entries = this.entries(this.#handedOut + 1, this.#mayApplyTo + 1, room);
-    this.#handedOut += entries.length;
-    this.#applying.add(this.#handedOut, bytesOf(entries));
+    const entries = this.entries(this.#applyingIndex + 1, this.#applicableIndex + 1, room);
+    this.#applyingIndex += entries.length;
+    this.#applying.add(this.#applyingIndex, countEntryBytes(entries));
     return entries;
   }
 
-  /** Whether a change of the configuration is committed and was not handed out yet. Reads the log: ask seldom. */
+  /** Whether a committed configuration change has not been handed out yet. Reads the log, so call it rarely. */
   get hasCommittedChange(): boolean {
-    let from = this.#handedOut + 1;
+    let from = this.#applyingIndex + 1;
     while (from <= this.#committed) {
       const entries = this.entries(from, this.#committed + 1, this.#maxCommittedBytes);
       if (entries.some(({ kind }) => kind === 'configuration')) return true;
@@ -259,18 +288,24 @@ export class RaftLog {
   }
 
   appliedTo(at: Index): void {
-    assertInvariant(at <= this.#handedOut, `${at} was applied; ${this.#handedOut} was the last handed out`);
-    assertInvariant(at >= this.#applied, `${at} was applied after ${this.#applied}`);
+    assertInvariant(
+      at <= this.#applyingIndex,
+      `applied(${at}) was called, but entries were handed out only up to ${this.#applyingIndex}`,
+    );
+    assertInvariant(at >= this.#applied, `applied(${at}) was called after applied(${this.#applied})`);
     this.#applied = at;
     this.#applying.freeUpTo(at);
   }
 
-  get #mayApplyTo(): number {
+  get #applicableIndex(): number {
     return Math.min(this.#committed, this.durableIndex);
   }
 
   #truncateFrom(at: Index): void {
-    assertInvariant(at > this.#committed, `a leader replaces entry ${at}; ${this.#committed} is committed`);
+    assertInvariant(
+      at > this.#committed,
+      `a leader tried to replace entry ${at}, but entries up to ${this.#committed} are committed`,
+    );
     if (at < this.#tailFrom) {
       this.#tail = [];
       this.#tailFrom = at;
@@ -282,14 +317,14 @@ export class RaftLog {
   }
 }
 
-/** Bytes of data, which is what all limits count. */
-export function bytesOf(entries: readonly Entry[]): number {
+/** Counts bytes of data only, as all limits do. */
+export function countEntryBytes(entries: readonly Pick<Entry, 'data'>[]): number {
   let bytes = 0;
   for (const { data } of entries) bytes += data.length;
   return bytes;
 }
 
-function prefixOf(
+function getPrefix(
   entries: readonly Entry[],
   from: number,
   to: number,

@@ -1,9 +1,8 @@
-import type { Entry, EntryKind, HardState } from './entry.js';
-import type { Index, NodeId, Term } from './ids.js';
+import type { Entry, Index, NodeId, Term } from './entry.js';
 import type { SnapshotMetadata } from './log-store.js';
 import type { ReadProof } from './state.js';
 
-/** Fields of every message between servers. */
+/** Fields that all messages between servers have. */
 interface Envelope {
   readonly from: NodeId;
   readonly to: NodeId;
@@ -16,15 +15,15 @@ export interface VoteRequest extends Envelope {
   readonly kind: 'vote-request';
   readonly lastIndex: Index;
   readonly lastTerm: Term;
-  /** A leader asked for this election: the lease of the old leader does not protect it (thesis §3.10). */
+  /** The leader requested this election, so its lease does not block the vote (thesis §3.10). */
   readonly transfer: boolean;
-  /** The sender's; a voter of higher priority gives its vote to a strictly newer log only. From 0 to 255. */
+  /** The sender's priority, from 0 to 255. A voter with a higher priority votes only for a strictly newer log. */
   readonly priority: number;
 }
 
 /**
- * What the sender knows to be committed. Whoever has that entry may commit up to it: a candidate that is refused
- * learns by it that members were changed, and whom it has to ask instead.
+ * The last entry that the sender knows to be committed. A receiver that has the same entry may commit up to it. This
+ * way a rejected candidate learns that the configuration changed, and which voters to contact instead.
  */
 interface CommitHint {
   readonly commit: Index;
@@ -34,9 +33,11 @@ interface CommitHint {
 export interface VoteResponse extends Envelope, CommitHint {
   readonly kind: 'vote-response';
   readonly granted: boolean;
+  /** The voter's priority if it rejects the candidate and should lead instead; otherwise 0. */
+  readonly priority: number;
 }
 
-/** Would you vote for me? Changes nothing on either side (thesis §9.6). */
+/** Asks whether the receiver would grant a vote. Changes no state on either side (thesis §9.6). */
 export interface PreVoteRequest extends Envelope {
   readonly kind: 'pre-vote-request';
   readonly lastIndex: Index;
@@ -64,7 +65,7 @@ export type AppendResponse = AppendAccepted | AppendRejected;
 export interface AppendAccepted extends Envelope {
   readonly kind: 'append-response';
   readonly rejected: false;
-  /** The log matches the leader's up to here, durably. */
+  /** The follower's log matches the leader's up to this index, durably. */
   readonly matchIndex: Index;
 }
 
@@ -73,17 +74,19 @@ export interface AppendRejected extends Envelope {
   readonly rejected: true;
   /** The `previousIndex` that did not match. */
   readonly rejectedIndex: Index;
-  /** Where the leader should look next, with the term found there: skips whole terms (§5.3, last paragraph). */
+  /** The position to probe next, and the term found there. Skips whole terms (§5.3, last paragraph). */
   readonly hintIndex: Index;
   readonly hintTerm: Term;
 }
 
-/** An AppendEntries without entries that only keeps the peace, and carries the reads that wait (thesis §6.4). */
+/** An AppendEntries without entries. Maintains the leader's authority and confirms pending reads (thesis §6.4). */
 export interface Heartbeat extends Envelope {
   readonly kind: 'heartbeat';
-  /** Never above what the receiver is known to have. */
+  /** Never above the receiver's acknowledged index. */
   readonly commit: Index;
-  /** The newest read that waits for this round; 0 when none does. */
+  /** The term of the entry at `commit`; 0 if the leader has compacted that entry. */
+  readonly commitTerm: Term;
+  /** The newest read round or lease round that the response will confirm; 0 for none. */
   readonly readSequence: number;
 }
 
@@ -92,10 +95,10 @@ export interface HeartbeatResponse extends Envelope {
   readonly readSequence: number;
 }
 
-/** A follower asks its leader at which index a read is linearizable (thesis §6.4). */
+/** Sent by a follower to get the index at which a read is linearizable (thesis §6.4). */
 export interface ReadIndexRequest extends Envelope {
   readonly kind: 'read-index-request';
-  /** The follower's own number for it, given back as it is. */
+  /** The follower's id for the read, returned unchanged in the response. */
   readonly context: number;
   readonly proof: ReadProof;
 }
@@ -107,39 +110,27 @@ export interface ReadIndexResponse extends Envelope {
 }
 
 /**
- * InstallSnapshot RPC (§7): the receiver lacks entries that its leader's log has no more. Answered by an
- * {@link AppendResponse} once it is durable. The data travels beside the message, as the drivers see fit; whoever sends
- * it tells by `reportSnapshot` what became of it.
+ * InstallSnapshot RPC (§7), for a receiver that needs entries which the leader has compacted. The receiver responds
+ * with an {@link AppendResponse} once the snapshot is durable. The drivers transfer the data separately, and the
+ * sending driver calls `reportSnapshot` with the outcome.
  */
 export interface InstallSnapshotRequest extends Envelope {
   readonly kind: 'install-snapshot-request';
   readonly snapshot: SnapshotMetadata;
 }
 
-/** A leader that gives up its place asks the receiver to campaign at once (thesis §3.10). */
+/** Sent by a leader that transfers leadership: the receiver starts an election immediately (thesis §3.10). */
 export interface TimeoutNow extends Envelope {
   readonly kind: 'timeout-now';
 }
 
-/** A follower passes the wish on to its leader: `transferee` should lead (thesis §3.10). */
+/** Forwards a request to transfer leadership to `transferee` from a follower to its leader (thesis §3.10). */
 export interface TransferRequest extends Envelope {
   readonly kind: 'transfer-request';
   readonly transferee: NodeId;
 }
 
-/** An entry that has no place in a log yet. */
-export interface ProposedEntry {
-  readonly kind: EntryKind;
-  readonly data: Uint8Array;
-}
-
-/** A follower passes proposals on to its leader; only where `proposalForwarding` is on. Passed on once, never again. */
-export interface ProposeRequest extends Envelope {
-  readonly kind: 'propose-request';
-  readonly entries: readonly ProposedEntry[];
-}
-
-/** Between servers. */
+/** Any message between servers. */
 export type Message =
   | VoteRequest
   | VoteResponse
@@ -153,43 +144,4 @@ export type Message =
   | ReadIndexResponse
   | InstallSnapshotRequest
   | TimeoutNow
-  | TransferRequest
-  | ProposeRequest;
-
-/**
- * For the thread that writes, where `asyncStorageWrites` is on: what is to become durable, in the order of the
- * messages, then `responses` leave for the network and `reply` is stepped.
- */
-export interface StorageAppend {
-  readonly kind: 'storage-append';
-  /** As `AppendBatch.snapshot`, whose data the driver received beside the message. */
-  readonly snapshot?: SnapshotMetadata;
-  readonly entries: readonly Entry[];
-  readonly hardState?: HardState;
-  readonly responses: readonly Message[];
-  readonly reply: StorageAppendResponse;
-}
-
-/** That write is durable, and all before it. */
-export interface StorageAppendResponse {
-  readonly kind: 'storage-append-response';
-  /** The write's number. */
-  readonly sequence: number;
-}
-
-/** For the thread that applies: what is to be applied, in this order; then `reply` is stepped. Never empty. */
-export interface StorageApply {
-  readonly kind: 'storage-apply';
-  readonly entries: readonly Entry[];
-  readonly reply: StorageApplyResponse;
-}
-
-/** All up to `index` has been applied; also said of a snapshot's index when the state machine was restored from it. */
-export interface StorageApplyResponse {
-  readonly kind: 'storage-apply-response';
-  readonly index: Index;
-}
-
-/** Between the core and the threads of its own server; never on the wire. */
-export type StorageMessage = StorageAppend | StorageApply;
-export type StorageResponse = StorageAppendResponse | StorageApplyResponse;
+  | TransferRequest;

@@ -1,13 +1,12 @@
 import { assertInvariant } from '@decoraft/base';
-import { noteChangesHandedOut } from './configuration.js';
+import { trackConfigurationChanges } from './configuration.js';
 import { countVote } from './election.js';
-import type { HardState } from './entry.js';
+import { type Entry, type HardState, toTerm } from './entry.js';
 import { sendHeartbeats } from './heartbeat.js';
-import { term } from './ids.js';
-import type { Ready } from './ready.js';
 import { canServeReads, serveReads } from './reads.js';
-import { acknowledgeOwn, hasAppends, sendAppends } from './replication.js';
-import type { OutstandingReady, RaftState } from './state.js';
+import type { Ready } from './ready.js';
+import { acknowledgeSelf, hasAppends, sendAppends } from './replication.js';
+import type { RaftState } from './state.js';
 
 export function hasReady(state: RaftState): boolean {
   return (
@@ -25,16 +24,18 @@ export function hasReady(state: RaftState): boolean {
   );
 }
 
-/** Takes all that is ready. A leader writes its requests only now, so that one turn's work leaves together. */
-export function takeReady(state: RaftState): OutstandingReady {
+/**
+ * Takes all pending output. A leader creates its append requests only now, so that the work of one turn shares them.
+ */
+export function takeReady(state: RaftState): Ready {
   sendAppends(state);
   serveReads(state);
   sendHeartbeats(state);
   const { messages, readStates, responses } = state;
   const softState = softStateChanged(state) ? { role: state.role, leader: state.leader } : undefined;
-  const hardState = takeHardState(state);
   const committedEntries = state.log.takeCommitted();
-  noteChangesHandedOut(state, committedEntries);
+  const hardState = takeHardState(state, committedEntries);
+  trackConfigurationChanges(state, committedEntries);
   const ready: Ready = {
     ...(softState && { softState }),
     ...(hardState && { hardState }),
@@ -43,48 +44,52 @@ export function takeReady(state: RaftState): OutstandingReady {
     responses,
     committedEntries,
     readStates,
-    storage: [],
   };
-  const outstanding = { sequence: ++state.readySequence, ready, ownVote: state.ownVote };
-  state.outstanding.push(outstanding);
-  if (softState) state.toldSoftState = softState;
+  state.outstanding.push({ ready, ownVote: state.ownVote });
+  if (softState) state.reportedSoftState = softState;
   state.messages = [];
   state.responses = [];
   state.readStates = [];
-  state.ownVote = term(0);
-  return outstanding;
+  state.ownVote = toTerm(0);
+  return ready;
 }
 
 /**
- * The oldest ready is durable: what this server acknowledges to itself counts from here on. Its entries count as far
- * as they still stand; its vote counts in the term for which it was given.
+ * Marks the oldest outstanding ready as durable. Its entries now count towards this server's own acknowledgement,
+ * unless they were replaced, and its vote counts if the term is still the same.
  */
 export function advance(state: RaftState, ready: Ready): void {
   const oldest = state.outstanding.shift();
-  assertInvariant(oldest?.ready === ready, 'readies are advanced in the order in which they were taken');
+  assertInvariant(oldest?.ready === ready, 'advance must be called with the oldest outstanding ready');
   state.log.endWrite();
-  if (state.role === 'leader') acknowledgeOwn(state);
+  if (state.role === 'leader') acknowledgeSelf(state);
   if (state.role === 'candidate' && oldest.ownVote === state.term) countVote(state, state.id, true);
 }
 
 /**
- * A commit index alone is worth no write: it goes along with the next one, as a hint. With entries it must go, in the
- * same step: a leader sends a change of the members only once the one before it is applied, so whoever has the later
- * one on its disk knows there that the earlier one is committed, and after a crash is one configuration behind at most.
- * Majorities two apart need not overlap.
+ * Writes a new commit index together with entries, and when a membership change commits; otherwise it is not worth a
+ * write of its own.
+ *
+ * - With a membership change: a member that restarts with an older commit index uses the previous configuration, and
+ *   may need the vote of a server that was removed and never returns.
+ * - With entries, in the same write: a leader proposes a membership change only after it applied the previous one. A
+ *   log that has the later change then also has the commit index of the earlier one, so a restarted member lags by at
+ *   most one configuration. Majorities of configurations two apart need not overlap.
  */
-function takeHardState(state: RaftState): HardState | undefined {
+function takeHardState(state: RaftState, committedEntries: readonly Entry[]): HardState | undefined {
   const commit = state.log.committed;
-  const commitChanged = commit !== state.toldHardState.commit;
-  if (!termOrVoteChanged(state) && !(commitChanged && state.log.hasUnwritten)) return undefined;
-  state.toldHardState = { term: state.term, vote: state.vote, commit };
-  return state.toldHardState;
+  const isWorthWriting =
+    state.log.hasUnwritten || committedEntries.some(({ kind }) => kind === 'configuration');
+  if (!termOrVoteChanged(state) && !(commit !== state.reportedHardState.commit && isWorthWriting))
+    return undefined;
+  state.reportedHardState = { term: state.term, vote: state.vote, commit };
+  return state.reportedHardState;
 }
 
-function termOrVoteChanged({ term: current, toldHardState, vote }: RaftState): boolean {
-  return current !== toldHardState.term || vote !== toldHardState.vote;
+function termOrVoteChanged({ term: current, reportedHardState, vote }: RaftState): boolean {
+  return current !== reportedHardState.term || vote !== reportedHardState.vote;
 }
 
-function softStateChanged({ leader, role, toldSoftState }: RaftState): boolean {
-  return role !== toldSoftState.role || leader !== toldSoftState.leader;
+function softStateChanged({ leader, role, reportedSoftState }: RaftState): boolean {
+  return role !== reportedSoftState.role || leader !== reportedSoftState.leader;
 }

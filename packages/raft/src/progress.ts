@@ -1,30 +1,35 @@
-import { type Index, index } from './ids.js';
+import { type Index, toIndex } from './entry.js';
 import { type InflightLimits, Inflights } from './inflights.js';
 
 /**
- * How a peer is written to: in `probe` one request at a time looks for the place where the logs agree; in
- * `replicate` requests are streamed ahead of their answers, within a window; in `snapshot` nothing is sent until the
- * driver tells what became of the snapshot that is under way.
+ * How the leader sends entries to a peer:
+ *
+ * - `probe`: one request at a time, to find the position where the logs agree.
+ * - `replicate`: requests are pipelined within a window.
+ * - `snapshot`: nothing is sent until the driver reports the outcome of the snapshot transfer.
  */
 export type ProgressState = 'probe' | 'replicate' | 'snapshot';
 
-/** What a leader knows of one member's log, as etcd's tracker. Invariant: `match < next`. */
+/** A leader's view of one member's log, as in etcd's tracker. Invariant: `match < next`. */
 export class Progress {
   state: ProgressState = 'probe';
-  /** The peer's log is known to agree up to here, durably; 0 at first. */
-  match: Index = index(0);
-  /** The next entry to send: in `replicate` ahead of what has been acknowledged. */
+  /** The last index up to which the peer's log is known to match, durably. Starts at 0. */
+  match: Index = toIndex(0);
+  /** The index of the next entry to send. In `replicate` it runs ahead of the acknowledgements. */
   next: Index;
-  /** Heard of since the quorum was last checked (thesis §6.2); of the leader itself, always. */
+  /** Whether the peer has responded since the last quorum check (thesis §6.2). Always true for the leader itself. */
   recentlyActive = false;
-  /** A request leaves even if it has no entries: its answer is what matters. */
+  /** Whether to send a request even without entries, to get a response. */
   probeIsDue = false;
-  /** The newest heartbeat round that the peer answered. */
+  /** The newest heartbeat round that the peer has answered. */
   readSequence = 0;
   readonly inflights: Inflights;
-  /** In `snapshot`: the index of the one under way; else 0. */
-  pendingSnapshot: Index = index(0);
-  /** Nothing is sent until an answer comes; a heartbeat's will do, since requests are lost (etcd #13951). */
+  /** In `snapshot`: the index of the snapshot in transfer; otherwise 0. */
+  pendingSnapshot: Index = toIndex(0);
+  /**
+   * Whether to send nothing until the peer responds. A heartbeat response is enough, because requests may be lost (etcd
+   * #13951).
+   */
   #isPaused = false;
   /** The commit index of the last request. */
   #sentCommit = 0;
@@ -34,26 +39,24 @@ export class Progress {
     this.inflights = new Inflights(limits);
   }
 
-  /** Whether a request should leave for a log that ends at `lastIndex` and is committed up to `committed`. */
-  wantsAppend(lastIndex: Index, committed: Index): boolean {
+  /** Whether to send a request, given the leader's last and committed index. */
+  needsAppend(lastIndex: Index, committed: Index): boolean {
     if (this.isPaused) return false;
-    return (
-      this.probeIsDue || (this.next <= lastIndex && this.mayCarryEntries) || this.#lacksCommit(committed)
-    );
+    return this.probeIsDue || (this.next <= lastIndex && this.canSendEntries) || this.#lacksCommit(committed);
   }
 
-  /** Whether nothing but heartbeats is sent for now. */
+  /** Whether only heartbeats are sent for now. */
   get isPaused(): boolean {
     return this.#isPaused || this.state === 'snapshot';
   }
 
-  /** With a full window a request can still leave, empty, to find out what became of those before it. */
-  get mayCarryEntries(): boolean {
+  /** If false, the window is full. An empty request may still be sent to learn what the peer received. */
+  get canSendEntries(): boolean {
     return this.state === 'probe' || !this.inflights.isFull;
   }
 
-  /** Notes a request that left with `count` entries of `bytes` bytes from `next` on. */
-  sent(count: number, bytes: number, commit: Index): void {
+  /** Records a request that was sent with `count` entries of `bytes` bytes, starting at `next`. */
+  recordSent(count: number, bytes: number, commit: Index): void {
     this.probeIsDue = false;
     this.#sentCommit = commit;
     if (this.state === 'probe') {
@@ -61,24 +64,24 @@ export class Progress {
       return;
     }
     if (count > 0) {
-      this.next = index(this.next + count);
+      this.next = toIndex(this.next + count);
       this.inflights.add(this.next - 1, bytes);
     }
     this.#isPaused = this.inflights.isFull;
   }
 
   /**
-   * The peer's log agrees up to `matched`.
+   * Records that the peer's log matches up to `matched`.
    *
-   * @param firstIndex Where the leader's log begins: a peer that reaches it needs no snapshot any more, whatever became
-   *   of the one under way.
-   * @returns Whether that was news.
+   * @param firstIndex The first index of the leader's log. A peer that reaches it no longer needs a snapshot, whatever
+   *   the outcome of a transfer.
+   * @returns Whether `match` increased.
    */
   acknowledge(matched: Index, firstIndex: Index): boolean {
     const isNews = matched > this.match;
     if (isNews) {
       this.match = matched;
-      this.next = index(Math.max(this.next, matched + 1));
+      this.next = toIndex(Math.max(this.next, matched + 1));
       this.#isPaused = false;
     }
     if (this.state === 'replicate') this.inflights.freeUpTo(matched);
@@ -88,14 +91,15 @@ export class Progress {
   }
 
   /**
-   * The peer's log does not match at `rejected`.
+   * Records that the peer's log does not match at `rejected`.
    *
-   * @param hint Where it may match.
-   * @returns False for the answer to an old request, which says nothing any more.
+   * @param hint The position to probe next.
+   * @returns False for a delayed response, which must not trigger a new probe: if the peer lost acknowledged entries,
+   *   requests and rejections would otherwise repeat at network speed.
    */
   reject(rejected: Index, hint: Index): boolean {
+    if (rejected <= this.match) return false;
     if (this.state === 'replicate') {
-      if (rejected <= this.match) return false;
       this.becomeProbe();
       return true;
     }
@@ -106,23 +110,25 @@ export class Progress {
     return true;
   }
 
-  /** The peer lives: what is under way may have been lost, so one more request may ask. */
+  /** Allows another request, because the peer responds and earlier requests may be lost. */
   resume(): void {
     this.#isPaused = false;
   }
 
-  /** A request leaves at once, unless a snapshot is under way: its answer tells where the peer stands. */
-  ask(): void {
+  /**
+   * Sends a request immediately, unless a snapshot is in transfer. The response shows how far the peer's log matches.
+   */
+  probeNow(): void {
     this.#isPaused = false;
     this.probeIsDue = true;
   }
 
-  /** Nothing is sent until the peer is heard of. */
+  /** Sends nothing until the peer responds. */
   pause(): void {
     this.#isPaused = true;
   }
 
-  /** Where a snapshot was under way, it is taken to have arrived. A peer that lacks nothing is asked when it is heard. */
+  /** Starts probing. Assumes that a snapshot in transfer has arrived; see `abandonSnapshot`. */
   becomeProbe(): void {
     this.#enter('probe', Math.max(this.match, this.pendingSnapshot) + 1);
   }
@@ -137,26 +143,26 @@ export class Progress {
     this.#sentCommit = at;
   }
 
-  /** The snapshot under way did not arrive. */
+  /** Records that the snapshot in transfer did not arrive. */
   abandonSnapshot(): void {
-    this.pendingSnapshot = index(0);
+    this.pendingSnapshot = toIndex(0);
   }
 
   #enter(state: ProgressState, next: number): void {
     this.state = state;
     this.#isPaused = false;
     this.probeIsDue = false;
-    this.pendingSnapshot = index(0);
+    this.pendingSnapshot = toIndex(0);
     this.inflights.clear();
     this.#retreatTo(next);
   }
 
   #retreatTo(next: number): void {
-    this.next = index(next);
+    this.next = toIndex(next);
     this.#sentCommit = Math.min(this.#sentCommit, next - 1);
   }
 
-  /** Whether a request would raise the peer's commit index: not above the entries that were sent. */
+  /** Whether a request would raise the peer's commit index, which cannot exceed the entries already sent. */
   #lacksCommit(committed: Index): boolean {
     return committed > this.#sentCommit && this.#sentCommit < this.next - 1;
   }

@@ -1,43 +1,45 @@
-import { type Index, NOBODY, type NodeId, type Term } from './ids.js';
+import { type Index, NO_NODE, type NodeId, type Term } from './entry.js';
 import type { Message } from './message.js';
 import { drawElectionTimeout, type RaftState } from './state.js';
 
 /**
  * # Quiescence
  *
- * A group that has nothing to do need not beat (CockroachDB's quiescence, TiKV's hibernate regions). Its leader is at rest
- * when all have all entries and know them to be committed, and idle when it has been so for an election timeout. Then its
- * driver asks those of the others whether they agree, by whatever way it has; and when all do, ticks change nothing on any
- * of them until something stirs one: whatever is asked of it, or any message but a heartbeat of that leader.
+ * An idle group needs no heartbeats (CockroachDB's quiescence, TiKV's hibernate regions). A leader is idle if all
+ * members have all entries and know that they are committed. After an election timeout of this, its driver asks the
+ * drivers of the other members whether they agree. If all do, every member ignores ticks until the next activity: a
+ * request, or any message except a heartbeat of that leader.
  *
- * From then on it is the drivers who see to it that nobody rests beside a leader that is gone: they wake every follower
- * when they do not hear from the leader's driver for an election timeout, or hear that its group is not quiet, and the
- * leader when a follower's driver says so, or nothing.
+ * The drivers must then detect failures:
  *
- * Safety does not depend on it: no server forgets or grants anything when it rests. Leases (thesis §6.4.1) do depend on
- * ticks. So a leader at rest has none, and must hear a round of answers before it has one again; and a follower at rest
- * keeps its silence for no shorter time than one that ticks.
+ * - Wake every follower that received nothing from the leader's driver for an election timeout, or a report that the
+ *   leader is not quiescent.
+ * - Wake the leader if a follower's driver does not respond, or reports that the follower is not quiescent.
+ *
+ * Safety does not depend on quiescence: a quiescent server forgets and grants nothing. Leases (thesis §6.4.1) do depend
+ * on ticks. So a quiescent leader has no lease and needs a new round of responses to regain one, and a quiescent
+ * follower withholds its vote for at least as long as one that ticks.
  */
 
-/** What a leader and those who follow it have in common, when there is nothing to do. */
-export interface RestingPoint {
+/** The state that a leader and its followers share while the group is idle. */
+export interface QuiescentPoint {
   readonly leader: NodeId;
   readonly term: Term;
-  /** The end of the log, committed and applied. */
+  /** The last index of the log, committed and applied. */
   readonly lastIndex: Index;
 }
 
-/** Whether all that is in this server's log is durable, committed and applied. */
-function isDone({ changesHandedOut, log }: RaftState): boolean {
+/** Whether this server's whole log is durable, committed and applied. */
+function isFullyApplied({ unappliedChanges, log }: RaftState): boolean {
   const { lastIndex } = log;
   const isApplied = log.committed === lastIndex && log.applied === lastIndex;
-  return isApplied && log.durableIndex === lastIndex && changesHandedOut.length === 0;
+  return isApplied && log.durableIndex === lastIndex && unappliedChanges.length === 0;
 }
 
-function isAtRest(state: RaftState): boolean {
-  const { id, leadTransferee, log, ownFrom, readRounds, tracker, waitingReads } = state;
-  if (state.role !== 'leader' || leadTransferee !== NOBODY || !isDone(state)) return false;
-  if (log.committed < ownFrom || waitingReads.length > 0 || readRounds.length > 0) return false;
+function isIdle(state: RaftState): boolean {
+  const { id, leadTransferee, log, termStartIndex, readRounds, tracker, waitingReads } = state;
+  if (state.role !== 'leader' || leadTransferee !== NO_NODE || !isFullyApplied(state)) return false;
+  if (log.committed < termStartIndex || waitingReads.length > 0 || readRounds.length > 0) return false;
   if (tracker.configuration.votersOutgoing.length > 0) return false;
   for (const [peer, { match, state: progress }] of tracker.progress) {
     if (peer !== id && (progress !== 'replicate' || match !== log.lastIndex)) return false;
@@ -45,23 +47,32 @@ function isAtRest(state: RaftState): boolean {
   return true;
 }
 
-/** One tick of a leader. */
-export function tickRest(state: RaftState): void {
-  state.idleTicks = isAtRest(state) ? state.idleTicks + 1 : 0;
+/** Counts the ticks for which a leader has been idle. */
+export function tickQuiescence(state: RaftState): void {
+  state.idleTicks = isIdle(state) ? state.idleTicks + 1 : 0;
 }
 
-/** Where a leader has been at rest for an election timeout; `undefined` on any other server. */
-export function restingPointOf(state: RaftState): RestingPoint | undefined {
+/**
+ * The point at which this leader is quiescent or could become so, after an idle election timeout. `undefined` on any
+ * other server.
+ */
+export function getQuiescentPoint(state: RaftState): QuiescentPoint | undefined {
   const { id, idleTicks, log, settings, term } = state;
-  if (!state.isQuiet && (idleTicks < settings.electionTicks || !isAtRest(state))) return undefined;
+  if (!state.isQuiet && (idleTicks < settings.electionTicks || !isIdle(state))) return undefined;
   return state.role === 'leader' ? { leader: id, term, lastIndex: log.lastIndex } : undefined;
 }
 
-/** @returns Whether it is quiet now: a leader where it was idle, a follower where it is where its leader is. */
-export function quiesce(state: RaftState, at: RestingPoint): boolean {
+/**
+ * Makes this server quiescent, if it is at the given point: a leader after an idle election timeout, a follower if it
+ * matches its leader.
+ *
+ * @returns Whether this server is quiescent now.
+ */
+export function quiesce(state: RaftState, at: QuiescentPoint): boolean {
   const { leader, log, role, term } = state;
-  const isThere = leader === at.leader && term === at.term && log.lastIndex === at.lastIndex && isDone(state);
-  if (!isThere || (role === 'leader' ? !restingPointOf(state) : role !== 'follower')) return false;
+  const isThere =
+    leader === at.leader && term === at.term && log.lastIndex === at.lastIndex && isFullyApplied(state);
+  if (!isThere || (role === 'leader' ? !getQuiescentPoint(state) : role !== 'follower')) return false;
   if (state.isQuiet) return true;
   state.isQuiet = true;
   state.electionElapsed = 0;
@@ -70,21 +81,24 @@ export function quiesce(state: RaftState, at: RestingPoint): boolean {
   return true;
 }
 
-/** Something is asked of this server, or was heard: it counts ticks again, from the beginning. */
+/** Ends quiescence: this server counts ticks again, starting from 0. */
 export function wake(state: RaftState): void {
   state.idleTicks = 0;
   if (!state.isQuiet) return;
   state.isQuiet = false;
   state.electionElapsed = 0;
   if (state.role !== 'leader') return drawElectionTimeout(state);
-  // Whom it heard before it rested may be gone by now: its quorum is counted from here on.
+  // Peers may have failed during quiescence, so check-quorum starts over.
   for (const [peer, progress] of state.tracker.progress) progress.recentlyActive = peer === state.id;
   state.heartbeatElapsed = 0;
   state.heartbeatIsDue = true;
 }
 
-/** Whether a message is no reason to do more than to answer it: what was on its way while the others came to rest. */
-export function stirs({ log, term, leader }: RaftState, message: Message): boolean {
+/**
+ * Whether a message ends quiescence. Heartbeats without news and their responses do not: they may still arrive after
+ * the other members became quiescent.
+ */
+export function endsQuiescence({ log, term, leader }: RaftState, message: Message): boolean {
   if (message.term !== term) return true;
   if (message.kind === 'heartbeat') return message.from !== leader || message.commit > log.committed;
   return message.kind !== 'heartbeat-response';

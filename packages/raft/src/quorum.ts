@@ -1,26 +1,25 @@
-/** How many of `count` voters are a majority (§5.2). */
-export function majorityOf(count: number): number {
+/** The number of voters that form a majority of `count` (§5.2). */
+export function getMajority(count: number): number {
   return Math.floor(count / 2) + 1;
 }
 
 /**
- * The highest number that a majority of voters has reached: an index of the log (§5.3), or a heartbeat round.
+ * The highest value that a majority of voters has reached: a log index (§5.3) or a heartbeat round.
  *
- * @param reached What each voter has reached; 0 for one that was not heard of.
- * @returns 0 for no voters: nobody decides anything.
+ * @param reached The value of each voter; 0 for a voter that has not responded.
+ * @returns 0 if there are no voters.
  */
 export function majorityIndex(reached: readonly number[]): number {
   const sorted = reached.toSorted((left, right) => right - left);
-  return sorted[majorityOf(reached.length) - 1] ?? 0;
+  return sorted[getMajority(reached.length) - 1] ?? 0;
 }
 
 /**
- * The highest number that a majority of each half has reached (§6): what a joint configuration decides, both halves
- * must decide.
+ * The highest value that a majority of each half has reached (§6): a joint configuration needs both halves to agree.
  *
- * @param incoming What each voter of the incoming half has reached; all there is while not joint.
- * @param outgoing The same of the outgoing half. A half without voters decides nothing against the other.
- * @returns 0 when neither half has voters.
+ * @param incoming The values of the incoming voters, or of all voters unless joint.
+ * @param outgoing The values of the outgoing voters. An empty half is ignored.
+ * @returns 0 if neither half has voters.
  */
 export function jointCommitted(incoming: readonly number[], outgoing: readonly number[]): number {
   if (outgoing.length === 0) return majorityIndex(incoming);
@@ -31,10 +30,10 @@ export function jointCommitted(incoming: readonly number[], outgoing: readonly n
 export type VoteResult = 'won' | 'lost' | 'pending';
 
 /**
- * How an election stands.
+ * The result of an election so far.
  *
- * @param votes What each voter said; `undefined` for one that has not answered.
- * @returns `lost` as soon as the missing votes cannot win it any more, and for no voters.
+ * @param votes The vote of each voter; `undefined` if it has not responded.
+ * @returns `lost` once the outstanding votes cannot win the election, and if there are no voters.
  */
 export function voteResult(votes: readonly (boolean | undefined)[]): VoteResult {
   if (votes.length === 0) return 'lost';
@@ -44,14 +43,14 @@ export function voteResult(votes: readonly (boolean | undefined)[]): VoteResult 
     if (vote === true) granted++;
     if (vote === undefined) missing++;
   }
-  const needed = majorityOf(votes.length);
+  const needed = getMajority(votes.length);
   if (granted >= needed) return 'won';
   return granted + missing >= needed ? 'pending' : 'lost';
 }
 
 /**
- * How an election stands in which each half must be won (§6): lost as soon as one is. A half without voters decides
- * nothing against the other; without voters at all it is `lost`.
+ * The result so far of an election that must win both halves (§6). `lost` once either half is lost. An empty half is
+ * ignored; without any voters the election is `lost`.
  */
 export function jointVoteResult(
   incoming: readonly (boolean | undefined)[],

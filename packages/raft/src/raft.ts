@@ -1,7 +1,6 @@
-import { silentLogger, unreachable } from '@decoraft/base';
-import { handleAppendRequest } from './append-entries.js';
-import { applied, proposeConfigurationChange } from './configuration.js';
+import { noopLogger, unreachable } from '@decoraft/base';
 import type { ConfigurationChange } from './configuration-change.js';
+import { advanceApplied, proposeConfigurationChange } from './configuration.js';
 import {
   campaignOnRequest,
   handlePreVoteRequest,
@@ -10,76 +9,91 @@ import {
   handleVoteResponse,
   tickElection,
 } from './election.js';
-import { handleProposeRequest } from './forwarding.js';
+import { type Index, NO_NODE, type NodeId } from './entry.js';
+import { handleAppendRequest, handleInstallSnapshotRequest } from './follower.js';
 import { handleHeartbeat, handleHeartbeatResponse, tickHeartbeat } from './heartbeat.js';
-import type { Index, NodeId } from './ids.js';
-import { handleInstallSnapshotRequest } from './install-snapshot.js';
 import {
   forgetLeader,
   handleTimeoutNow,
   handleTransferRequest,
   transferLeadership,
 } from './leadership-transfer.js';
-import { beSilent } from './lease.js';
-import type { Message, StorageResponse } from './message.js';
-import { type RaftOptions, settingsOf } from './options.js';
+import { startVoteSuppression } from './lease.js';
+import type { Message } from './message.js';
+import { type RaftOptions, resolveRaftSettings } from './options.js';
 import { advance, hasReady, takeReady } from './outbox.js';
-import { quiesce, type RestingPoint, restingPointOf, stirs, wake } from './quiescence.js';
 import { propose } from './proposals.js';
+import { endsQuiescence, getQuiescentPoint, quiesce, type QuiescentPoint, wake } from './quiescence.js';
+import {
+  handleReadIndexRequest,
+  handleReadIndexResponse,
+  readIndex,
+  releaseConfirmedReads,
+} from './reads.js';
 import type { Ready } from './ready.js';
-import { handleReadIndexRequest, handleReadIndexResponse, readIndex, releaseProvenReads } from './reads.js';
 import { handleAppendResponse } from './replication.js';
-import { becomeFollower, paused } from './roles.js';
+import { becomeFollower, handlePause } from './roles.js';
 import { reportSnapshot, reportUnreachable } from './snapshots.js';
 import { createState, type RaftState, type ReadProof } from './state.js';
 import {
   type ConfigurationChangeResult,
+  getStatus,
   type ProposeResult,
   type RaftStatus,
-  statusOf,
   type TransferResult,
 } from './status.js';
-import {
-  handleStorageAppendResponse,
-  handleStorageApplyResponse,
-  throughThreads,
-} from './storage-threads.js';
-import { meetTerm } from './terms.js';
+import { observeTerm } from './terms.js';
 
 /**
- * One server of a Raft group as a deterministic object: inputs go in, a {@link Ready} says what is to be done. Here
- * it is only routed; what happens is in the files named after the paper's sections.
+ * One server of a Raft group as a deterministic object. Inputs go in; a {@link Ready} returns the resulting work. This
+ * class only routes: the logic is in files named after the paper's sections.
  *
- * Methods throw {@link InvariantViolation} when a fact of the algorithm does not hold: a leader asks to replace a
- * committed entry, the disk lost what it had, the driver breaks the order of {@link Ready}. Whoever sees it stops.
+ * Methods throw {@link InvariantViolation} if a fact that the algorithm relies on does not hold: a leader tries to
+ * replace a committed entry, the disk lost data, or the driver violates the order of {@link Ready}. The driver must
+ * then stop this server.
+ *
+ * Terms and behaviour follow etcd's raft, with these differences:
+ * - A new leader accepts a configuration change only after it has applied the first entry of its own term (raft-dev,
+ *   2015). An invalid change is rejected when proposed; etcd appends an empty entry instead, or panics when applying
+ *   it.
+ * - Entries are handed out to apply only once they are durable on this server, even if the driver waits for every
+ *   write.
+ * - Vote requests wait for the disk, as votes do; etcd sends them immediately.
+ * - A snapshot is sent only to members of its configuration, because other servers would ignore it every time.
+ * - A removed leader steps down when its removal is applied; in etcd this is optional.
+ * - Leases start when a round is sent, end with a leadership transfer for the rest of the term, and are protected by
+ *   servers that grant no votes right after their start (`lease.ts`); etcd relies on check-quorum alone.
+ * - A follower rejects proposals; forwarding them is left to the driver.
+ * - There are no messages to storage threads: several readies may be outstanding instead.
+ * - Candidates and heartbeats of an earlier term always receive a response, even without pre-vote and check-quorum
+ *   (figure 2). Rejected votes carry the commit index (`terms.ts`).
+ * - Append requests are created when a ready is taken, so that several inputs share one.
+ * - `paused` and priorities do not exist in etcd.
  */
 export class Raft {
   readonly #state: RaftState;
 
-  /** @throws CodedError `InvalidArgument` for options that no server can run with. */
+  /** @throws CodedError `InvalidArgument`, naming the invalid option. */
   constructor(options: RaftOptions) {
-    this.#state = createState(options, settingsOf(options), options.logger ?? silentLogger);
+    this.#state = createState(options, resolveRaftSettings(options), options.logger ?? noopLogger);
   }
 
   /**
-   * Takes a message in, from whoever sends it: a server that joins knows nobody yet, and who was removed elsewhere may
-   * still be asked for its vote here. One that is for another server changes nothing. Replies of storage threads
-   * are stepped, too.
+   * Handles a message from another server. Accepts any sender: a joining server does not know the members yet, and a
+   * removed server may still receive vote requests. Ignores messages addressed to other servers.
    */
-  step(message: Message | StorageResponse): void {
+  step(message: Message): void {
     const state = this.#state;
-    if (message.kind === 'storage-append-response') return handleStorageAppendResponse(state, message);
-    if (message.kind === 'storage-apply-response') return handleStorageApplyResponse(state, message);
     if (message.to !== state.id || message.from === state.id) return;
-    if (stirs(state, message)) wake(state);
-    if (meetTerm(state, message)) route(state, message);
+    if (endsQuiescence(state, message)) wake(state);
+    if (observeTerm(state, message)) route(state, message);
   }
 
   /**
-   * One unit of time has passed.
+   * Advances time by one tick.
    *
-   * @param at The driver's own count of ticks, where it drives several servers: their heartbeats leave at the same ones,
-   *   the multiples of `heartbeatTicks`. Without it, a leader counts from its last heartbeat.
+   * @param at The driver's own tick count, if it runs several servers: their heartbeats are then sent on the same
+   *   ticks, the multiples of `heartbeatTicks`. Without it, a leader counts from its last heartbeat.
    */
   tick(at?: number): void {
     if (this.#state.isQuiet) return;
@@ -88,10 +102,10 @@ export class Raft {
   }
 
   /**
-   * Appends entries on a leader, all or none; the driver takes proposals to the leader.
+   * Appends entries, all or none. Only the leader accepts proposals.
    *
-   * @param data At least one; each becomes an entry. Not copied: must not change afterwards.
-   * @throws CodedError `InvalidArgument` for none.
+   * @param data At least one item; each becomes an entry. Not copied: must not change afterwards.
+   * @throws CodedError `InvalidArgument` if `data` is empty.
    */
   propose(data: readonly Uint8Array[]): ProposeResult {
     wake(this.#state);
@@ -99,10 +113,10 @@ export class Raft {
   }
 
   /**
-   * Appends a change of the members on a leader, where none is pending. It takes effect on each server when it is
-   * applied there (`applied`), as in etcd.
+   * Appends a configuration change on the leader, if none is pending. It takes effect on each server when that server
+   * applies it (`applied`), as in etcd.
    *
-   * @throws CodedError `InvalidArgument` for a change that the configuration does not allow, naming why.
+   * @throws CodedError `InvalidArgument`, with the reason, if the current configuration does not allow the change.
    */
   proposeConfigurationChange(change: ConfigurationChange): ConfigurationChangeResult {
     wake(this.#state);
@@ -110,15 +124,15 @@ export class Raft {
   }
 
   /**
-   * Asks at which index a read is linearizable; the answer is a read state with this context, now and then twice.
-   * It may never come: messages are lost, and what waits is dropped with the role or the term. The caller has a
-   * limit and asks again with another context.
+   * Requests the index at which a read is linearizable. The result is a read state with the same `context`, in rare
+   * cases twice. It may never arrive, because messages can be lost and pending reads are dropped when role or term
+   * change. The caller needs a timeout and retries with a new context.
    *
-   * @param context The caller's own number, unlike all others that wait, also those of an earlier life of this server:
-   *   answers to its questions may still be on their way.
-   * @param proof `lease` takes the leader's lease for proof where there is one, which is only as good as the clocks,
-   *   and a round where there is none. Leases are a setting (`readOnlyOption`).
-   * @returns False when no leader is known, or when 4096 reads wait already.
+   * @param context The caller's id for this read. Must differ from those of all pending reads, including reads from
+   *   before a restart: their responses may still arrive.
+   * @param proof `lease` relies on the leader's lease, which is only as reliable as the clocks, and falls back to a
+   *   round of heartbeats. Leases must be enabled (`readOnlyOption`).
+   * @returns False if no leader is known, or if 4096 reads are already pending.
    */
   readIndex(context: number, proof: ReadProof = 'round'): boolean {
     wake(this.#state);
@@ -126,8 +140,8 @@ export class Raft {
   }
 
   /**
-   * Campaigns now, whatever the time. Without effect on a leader, on a server that has no vote or has changes of the
-   * configuration to apply, and, where reads trust leases, while a leader is heard.
+   * Starts an election immediately. Ignored on a leader, on a server that is not a voter or has unapplied configuration
+   * changes, and, with lease reads, within an election timeout of hearing from a leader.
    */
   campaign(): void {
     wake(this.#state);
@@ -135,102 +149,104 @@ export class Raft {
   }
 
   /**
-   * Hands leadership over to a voter, once it has caught up (thesis §3.10); a follower passes the wish on to its
-   * leader. Given up after an election timeout; until then proposals are refused as `TransferInProgress`.
+   * Transfers leadership to a voter once its log is complete (thesis §3.10). A follower forwards the request to its
+   * leader. Cancelled after an election timeout; until then proposals are rejected with `TransferInProgress`.
    */
   transferLeadership(transferee: NodeId): TransferResult {
     wake(this.#state);
     return transferLeadership(this.#state, transferee);
   }
 
-  /** A follower forgets its leader and may vote for another at once. Without effect elsewhere, and on lease reads. */
+  /**
+   * Makes a follower forget its leader, so that it may vote for another server immediately. Ignored in other roles and
+   * with lease reads.
+   */
   forgetLeader(): void {
     wake(this.#state);
     forgetLeader(this.#state);
   }
 
   /**
-   * The process stood still for longer than an election timeout: its ticks say less than has passed. A leader steps
-   * down, anybody else starts its wait anew.
+   * Reports that the process was suspended for longer than an election timeout, which its ticks do not reflect. A
+   * leader steps down; other servers restart their election timeout.
    */
   paused(): void {
     wake(this.#state);
-    paused(this.#state);
+    handlePause(this.#state);
   }
 
   /**
-   * Where this leader has had nothing to do for an election timeout, or is quiet; `undefined` on any other server. The
-   * driver may let the group rest there: see `quiescence.ts` for what it has to see to then.
+   * The point at which this leader is quiescent, or could become so after an idle election timeout; `undefined` on any
+   * other server. See `quiescence.ts` for what the driver must do then.
    */
-  get restingPoint(): RestingPoint | undefined {
-    return restingPointOf(this.#state);
+  get quiescentPoint(): QuiescentPoint | undefined {
+    return getQuiescentPoint(this.#state);
   }
 
-  /** Whether this server rests: ticks change nothing. */
+  /** Whether this server is quiescent: it ignores ticks. */
   get isQuiet(): boolean {
     return this.#state.isQuiet;
   }
 
   /**
-   * Rests until something stirs this server: a follower, once it was told by its leader's driver where that may rest; the
-   * leader, once all others do.
+   * Makes this server quiescent until the next activity. Call it on the followers first, with the leader's
+   * {@link quiescentPoint}, and on the leader once all of them agreed.
    *
-   * @returns Whether it rests. False where it has something to do, or is not at that point.
+   * @returns Whether this server is quiescent. False if it has pending work or is not at that point.
    */
-  quiesce(at: RestingPoint): boolean {
+  quiesce(at: QuiescentPoint): boolean {
     return quiesce(this.#state, at);
   }
 
-  /** Rests no more: its ticks count from now on, as if it had just heard of its leader, or become one. */
+  /** Ends quiescence. Ticks count from now on, as if this server had just received a heartbeat or become leader. */
   wake(): void {
     wake(this.#state);
   }
 
-  /** Messages to this peer are known to be lost: it is probed before anything is streamed to it again. */
+  /**
+   * Reports that messages to this peer were lost. The leader probes the peer's log before it pipelines requests again.
+   */
   reportUnreachable(peer: NodeId): void {
     wake(this.#state);
     reportUnreachable(this.#state, peer);
   }
 
-  /** What became of the snapshot that this peer was sent; without this report it is sent nothing else. */
+  /** Reports the outcome of a snapshot transfer to this peer. Required: until then the peer receives nothing else. */
   reportSnapshot(peer: NodeId, outcome: 'finished' | 'failed'): void {
     wake(this.#state);
     reportSnapshot(this.#state, peer, outcome);
   }
 
-  /** Whether {@link Raft.ready} has anything to say. */
+  /** Whether {@link Raft.ready} would return any work. */
   hasReady(): boolean {
     return hasReady(this.#state);
   }
 
-  /** Takes what is ready. Several may be out at once. */
+  /** Takes all pending work. Several readies may be outstanding at once. */
   ready(): Ready {
-    const outstanding = takeReady(this.#state);
-    return this.#state.settings.asyncStorageWrites
-      ? throughThreads(this.#state, outstanding)
-      : outstanding.ready;
+    return takeReady(this.#state);
   }
 
   /**
-   * The hard state and the entries of this ready are durable. Called once for each, in the order in which they were
-   * taken, also for those that had nothing to write.
+   * Reports that the hard state and entries of this ready are durable. Call it once for each ready, in the order in
+   * which they were taken, even if the ready had nothing to write.
    */
   advance(ready: Ready): void {
     advance(this.#state, ready);
   }
 
   /**
-   * All committed entries up to `index` have been applied, or the state machine was restored from a snapshot of it:
-   * room for further ones. The changes of the configuration among them take effect here.
+   * Reports that all committed entries up to `index` have been applied, or that the state machine was restored from a
+   * snapshot at `index`. Configuration changes among these entries take effect now.
    *
-   * @throws CodedError `Corrupted` for a configuration entry that this release cannot read.
+   * @throws CodedError `Corrupted` if this release cannot decode a configuration entry.
    */
   applied(index: Index): void {
-    applied(this.#state, index);
+    advanceApplied(this.#state, index);
   }
 
   status(): RaftStatus {
-    return statusOf(this.#state);
+    return getStatus(this.#state);
   }
 }
 
@@ -254,7 +270,7 @@ function route(state: RaftState, message: Message): void {
       return;
     case 'heartbeat-response':
       handleHeartbeatResponse(state, message);
-      return releaseProvenReads(state);
+      return releaseConfirmedReads(state);
     case 'read-index-request':
       return handleReadIndexRequest(state, message);
     case 'read-index-response':
@@ -266,22 +282,30 @@ function route(state: RaftState, message: Message): void {
       return handleTimeoutNow(state, message);
     case 'transfer-request':
       return handleTransferRequest(state, message);
-    case 'propose-request':
-      return handleProposeRequest(state, message);
     default:
       return unreachable(message);
   }
 }
 
-/** Who sends entries or heartbeats in the current term leads it: candidates give up, the wait begins anew (§5.2). */
+/**
+ * Follows the sender of entries or heartbeats in the current term: it is the leader. Ends any election and restarts the
+ * election timeout (§5.2).
+ */
 function follow(state: RaftState, leader: NodeId): boolean {
   if (state.role === 'leader') {
-    state.logger.log('error', 'another server leads in the same term', { term: state.term, leader });
+    // A voter lost its vote; see `divergence.ts`. Two leaders never follow each other, so only a new term resolves
+    // this.
+    state.logger.log('error', 'stepping down: another server leads in the same term', {
+      term: state.term,
+      leader,
+    });
+    becomeFollower(state, state.term, NO_NODE);
     return false;
   }
   if (state.role !== 'follower') becomeFollower(state, state.term, leader);
   state.leader = leader;
+  state.candidacies = 0;
   state.electionElapsed = 0;
-  beSilent(state);
+  startVoteSuppression(state);
   return true;
 }

@@ -1,30 +1,30 @@
-import { type Index, NOBODY } from './ids.js';
+import { type Index, NO_NODE } from './entry.js';
 import { hasLease } from './lease.js';
 import type { ReadIndexRequest, ReadIndexResponse } from './message.js';
-import { envelope, type PendingRead, type RaftState } from './state.js';
+import { createEnvelope, type PendingRead, type RaftState } from './state.js';
 
-/** Reads that a leader keeps at most, its own and its followers', until they are proven. */
+/** Maximum number of unconfirmed reads on a leader, its own and its followers'. */
 const MAX_PENDING_READS = 4096;
 
-/** What is asked for a read. */
-type ReadQuestion = Omit<PendingRead, 'from'>;
+type ReadRequest = Omit<PendingRead, 'from'>;
 
 /**
- * Asks at which index a read is linearizable (thesis §6.4): a leader keeps the question, a follower sends it on.
+ * Requests the index at which a read is linearizable (thesis §6.4). A leader queues the read; a follower sends it to
+ * its leader.
  *
- * @returns False when no leader is known, or when it keeps too many.
+ * @returns False if no leader is known, or if too many reads are pending.
  */
-export function readIndex(state: RaftState, question: ReadQuestion): boolean {
-  if (state.role === 'leader') return keepRead(state, { ...question, from: state.id });
-  if (state.leader === NOBODY) return false;
-  state.messages.push({ kind: 'read-index-request', ...envelope(state, state.leader), ...question });
+export function readIndex(state: RaftState, request: ReadRequest): boolean {
+  if (state.role === 'leader') return queueRead(state, { ...request, from: state.id });
+  if (state.leader === NO_NODE) return false;
+  state.messages.push({ kind: 'read-index-request', ...createEnvelope(state, state.leader), ...request });
   return true;
 }
 
 export function handleReadIndexRequest(state: RaftState, { context, from, proof }: ReadIndexRequest): void {
   if (state.role !== 'leader') return;
-  if (!keepRead(state, { context, from, proof })) {
-    state.logger.log('warn', 'too many reads wait; one of a follower was refused', { from });
+  if (!queueRead(state, { context, from, proof })) {
+    state.logger.log('warn', `rejected a follower's read: ${MAX_PENDING_READS} reads are pending`, { from });
   }
 }
 
@@ -32,7 +32,7 @@ export function handleReadIndexResponse(state: RaftState, { context, index }: Re
   state.readStates.push({ context, index });
 }
 
-function keepRead(state: RaftState, read: PendingRead): boolean {
+function queueRead(state: RaftState, read: PendingRead): boolean {
   const pending = state.readRounds.reduce((sum, { reads }) => sum + reads.length, state.waitingReads.length);
   if (pending >= MAX_PENDING_READS) return false;
   state.waitingReads.push(read);
@@ -40,33 +40,33 @@ function keepRead(state: RaftState, read: PendingRead): boolean {
 }
 
 /**
- * Whether reads wait that something can be done for now. Before an entry of its own term is committed, a leader does
- * not know how far its predecessors committed: until then they stay (§8; etcd #7331).
+ * Whether any queued read can make progress now. Until a leader has committed an entry of its own term, it does not
+ * know how far its predecessors committed, and reads stay queued (§8; etcd #7331).
  */
 export function canServeReads(state: RaftState): boolean {
-  const { log, ownFrom, role, waitingReads } = state;
-  if (role !== 'leader' || waitingReads.length === 0 || log.committed < ownFrom) return false;
-  return canBeginRound(state) || (hasLease(state) && waitingReads.some(trustsLease));
+  const { log, termStartIndex, role, waitingReads } = state;
+  if (role !== 'leader' || waitingReads.length === 0 || log.committed < termStartIndex) return false;
+  return canBeginRound(state) || (hasLease(state) && waitingReads.some(acceptsLease));
 }
 
 /**
- * One round is under way at a time: what comes meanwhile waits for the next one, which all of it shares. A heartbeat
- * that leaves anyway begins one as well, so that a round of which every message was lost holds nobody up.
+ * Only one round is in flight at a time; reads that arrive meanwhile share the next one. A scheduled heartbeat also
+ * starts a round, so that a round whose messages were all lost does not block reads.
  */
 function canBeginRound({ heartbeatIsDue, readRounds }: RaftState): boolean {
   return readRounds.length === 0 || heartbeatIsDue;
 }
 
-function trustsLease({ proof }: PendingRead): boolean {
+function acceptsLease({ proof }: PendingRead): boolean {
   return proof === 'lease';
 }
 
-/** Answers the reads that a lease is proof enough for, and begins a round of heartbeats for all others. */
+/** Releases reads that the lease confirms, and starts a round of heartbeats for all others. */
 export function serveReads(state: RaftState): void {
   if (!canServeReads(state)) return;
   if (hasLease(state)) {
-    const leased = state.waitingReads.filter(trustsLease);
-    state.waitingReads = state.waitingReads.filter((read) => !trustsLease(read));
+    const leased = state.waitingReads.filter(acceptsLease);
+    state.waitingReads = state.waitingReads.filter((read) => !acceptsLease(read));
     release(state, state.log.committed, leased);
   }
   if (state.waitingReads.length > 0 && canBeginRound(state)) beginRound(state);
@@ -81,12 +81,12 @@ function beginRound(state: RaftState): void {
   state.heartbeatIsDue = true;
   const own = state.tracker.progress.get(state.id);
   if (own) own.readSequence = sequence;
-  // Alone, a leader has its proof at once.
-  releaseProvenReads(state);
+  // A single-voter group needs no responses.
+  releaseConfirmedReads(state);
 }
 
-/** Answers the reads of every round that a majority has answered: nobody else led when it began. */
-export function releaseProvenReads(state: RaftState): void {
+/** Releases the reads of every round that a majority has answered: no other leader had been elected when it started. */
+export function releaseConfirmedReads(state: RaftState): void {
   const { readRounds, tracker } = state;
   if (readRounds.length === 0) return;
   const proven = tracker.provenReadSequence;
@@ -98,6 +98,6 @@ export function releaseProvenReads(state: RaftState): void {
 function release(state: RaftState, index: Index, reads: readonly PendingRead[]): void {
   for (const { context, from } of reads) {
     if (from === state.id) state.readStates.push({ context, index });
-    else state.messages.push({ kind: 'read-index-response', ...envelope(state, from), context, index });
+    else state.messages.push({ kind: 'read-index-response', ...createEnvelope(state, from), context, index });
   }
 }

@@ -1,54 +1,59 @@
-import type { Entry, HardState } from './entry.js';
-import type { Index, NodeId } from './ids.js';
+import type { Entry, HardState, Index, NodeId } from './entry.js';
 import type { SnapshotMetadata } from './log-store.js';
-import type { Message, StorageMessage } from './message.js';
+import type { Message } from './message.js';
 
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 
-/** What is true now and need not survive a restart. */
+/** Volatile state, which need not survive a restart. */
 export interface SoftState {
   readonly role: Role;
-  /** `NOBODY` while unknown. */
+  /** `NO_NODE` if unknown. */
   readonly leader: NodeId;
 }
 
-/** A read that may be served as soon as `index` has been applied. */
+/** A read that may run once `index` has been applied. */
 export interface ReadState {
-  /** What the caller gave to `readIndex`. */
+  /** The `context` passed to `readIndex`. */
   readonly context: number;
   readonly index: Index;
 }
 
 /**
- * Everything that the core wants done after a batch of inputs. The order of duties:
+ * The work that the core requests from its driver after a batch of inputs:
  *
- * 1. `messages` may leave at once, in parallel with the write (thesis §10.2.1).
- * 2. `snapshot`, `entries` and `hardState` go to the log store in one batch, in the order in which the readies were
- *    taken. The snapshot's data is what the driver received beside the message.
- * 3. Only when they are durable, and all readies before this one: call `advance(ready)` and send `responses`. That
- *    holds also for a ready that has nothing to write: its responses may speak for the writes before it.
- * 4. `committedEntries` are applied in order; then `applied(index)` is called. They are always durable here.
- * 5. Where there was a `snapshot`: after `advance(ready)` the state machine is restored from it, then
- *    `applied(snapshot.index)` is called. Nothing behind it is handed out before that.
+ * 1. Send `messages` immediately, in parallel with the write (thesis §10.2.1).
+ * 2. Write `snapshot`, `entries` and `hardState` to the log store in one batch, in the order in which the readies were
+ *    taken. The driver has received the snapshot's data separately.
+ * 3. Once this ready and all earlier ones are durable, call `advance(ready)` and send `responses`. This also applies if
+ *    the ready has nothing to write: its responses may depend on earlier writes.
+ * 4. Apply `committedEntries` in order, then call `applied(index)`. These entries are always durable on this server.
+ * 5. If there is a `snapshot`: after `advance(ready)`, restore the state machine from it, then call
+ *    `applied(snapshot.index)`. Later entries are handed out only after that.
  *
- * Several readies may be out at once; they are advanced in the order in which they were taken.
+ * Several readies may be outstanding at once. Advance them in the order in which they were taken.
  *
- * Where `asyncStorageWrites` is on, duties 2 to 5 come as `storage` messages for threads of the driver's own, and
- * their replies are stepped: no `advance`, no `applied`; the fields of those duties are empty then.
+ * The driver must also:
+ * - Never reuse a server's id, not even for the same server after it lost its disk. The leader's record of its log
+ *   would be wrong, and it could vote twice in a term.
+ * - Report the outcome of every snapshot transfer (`reportSnapshot`), and take a new snapshot if the newest one does
+ *   not list a current member.
+ * - Call `tick` at a steady rate, and `paused` after the process was suspended. With lease reads, deliver overdue ticks
+ *   before calling `readIndex`.
  */
 export interface Ready {
-  /** Only where it changed. */
+  /** Present if it changed. */
   readonly softState?: SoftState;
-  /** Only where term or vote changed, or entries are written: a new commit index alone is worth no write. */
+  /**
+   * Present if term or vote changed, or if the commit index changed and entries are written or a membership change
+   * commits.
+   */
   readonly hardState?: HardState;
-  /** From the leader, to install. */
+  /** A snapshot from the leader, to install. */
   readonly snapshot?: SnapshotMetadata;
   readonly entries: readonly Entry[];
   readonly messages: readonly Message[];
-  /** Answers to votes and appends, and requests for votes: they speak for what is written. */
+  /** Responses to vote and append requests, and the server's own vote requests. They depend on this write. */
   readonly responses: readonly Message[];
   readonly committedEntries: readonly Entry[];
   readonly readStates: readonly ReadState[];
-  /** Empty unless `asyncStorageWrites` is on. */
-  readonly storage: readonly StorageMessage[];
 }

@@ -1,30 +1,30 @@
-import type { Entry } from './entry.js';
-import { type Index, index, type NodeId } from './ids.js';
+import { assertNotBeyondLog } from './divergence.js';
+import { type Entry, type Index, toIndex, type NodeId } from './entry.js';
 import { maybeFinishTransfer } from './leadership-transfer.js';
-import { bytesOf } from './log.js';
+import { countEntryBytes } from './log.js';
 import type { AppendResponse } from './message.js';
 import type { Progress } from './progress.js';
 import { sendSnapshot } from './snapshots.js';
-import { envelope, type RaftState } from './state.js';
+import { createEnvelope, type RaftState } from './state.js';
 
-/** Whether some peer has not been told all that it may be told now. */
+/** Whether an AppendRequest can be sent to any peer now. */
 export function hasAppends(state: RaftState): boolean {
   for (const [peer, progress] of state.tracker.progress) {
-    if (peer !== state.id && wantsAppend(state, progress)) return true;
+    if (peer !== state.id && needsAppend(state, progress)) return true;
   }
   return false;
 }
 
 /**
- * Writes to every peer what it has not been told, up to its window. This happens when a ready is taken, so that all
- * that one turn of the event loop appended and committed leaves as one request to each.
+ * Sends each peer the entries and commit index that it lacks, within its window. Runs when a ready is taken, so that
+ * everything appended and committed in one turn of the event loop shares one request per peer.
  */
 export function sendAppends(state: RaftState): void {
-  // Peers that are equally far, as they mostly are, get the same entries: sliced and measured once.
+  // Peers at the same index, the usual case, share one batch: sliced and measured once.
   const batches = new Map<Index, Batch>();
   for (const [peer, progress] of state.tracker.progress) {
     if (peer === state.id) continue;
-    while (wantsAppend(state, progress)) sendAppend(state, peer, progress, batches);
+    while (needsAppend(state, progress)) sendAppend(state, peer, progress, batches);
   }
 }
 
@@ -35,30 +35,30 @@ interface Batch {
 
 const NO_BATCH: Batch = { entries: [], bytes: 0 };
 
-function wantsAppend({ log }: RaftState, progress: Progress): boolean {
-  return progress.wantsAppend(log.lastIndex, log.committed);
+function needsAppend({ log }: RaftState, progress: Progress): boolean {
+  return progress.needsAppend(log.lastIndex, log.committed);
 }
 
 function sendAppend(state: RaftState, to: NodeId, progress: Progress, batches: Map<Index, Batch>): void {
   const { log } = state;
-  const previousIndex = index(progress.next - 1);
+  const previousIndex = toIndex(progress.next - 1);
   const previousTerm = log.term(previousIndex);
   if (previousTerm === undefined) {
     sendSnapshot(state, to, progress);
     return;
   }
-  const { bytes, entries } = progress.mayCarryEntries ? batchFrom(state, progress.next, batches) : NO_BATCH;
+  const { bytes, entries } = progress.canSendEntries ? getBatch(state, progress.next, batches) : NO_BATCH;
   const commit = log.committed;
-  const head = envelope(state, to);
-  state.messages.push({ kind: 'append-request', ...head, previousIndex, previousTerm, entries, commit });
-  progress.sent(entries.length, bytes, commit);
+  const envelope = createEnvelope(state, to);
+  state.messages.push({ kind: 'append-request', ...envelope, previousIndex, previousTerm, entries, commit });
+  progress.recordSent(entries.length, bytes, commit);
 }
 
-function batchFrom({ log, settings }: RaftState, from: Index, batches: Map<Index, Batch>): Batch {
+function getBatch({ log, settings }: RaftState, from: Index, batches: Map<Index, Batch>): Batch {
   const known = batches.get(from);
   if (known) return known;
   const entries = log.entries(from, log.lastIndex + 1, settings.maxMessageBytes);
-  const batch = { entries, bytes: bytesOf(entries) };
+  const batch = { entries, bytes: countEntryBytes(entries) };
   batches.set(from, batch);
   return batch;
 }
@@ -69,36 +69,32 @@ export function handleAppendResponse(state: RaftState, response: AppendResponse)
   if (!progress) return;
   progress.recentlyActive = true;
   if (response.rejected) {
-    // The peer's hint skipped its terms that are too new; the leader now skips its own (§5.3).
+    // The peer's hint skipped its terms that are too new. Now skip the leader's own (§5.3).
     const hint = { index: response.hintIndex, term: response.hintTerm };
     const next = hint.term > 0 ? log.findConflictByTerm(hint).index : hint.index;
     progress.reject(response.rejectedIndex, next);
     return;
   }
-  if (response.matchIndex > log.lastIndex) {
-    const { from, matchIndex } = response;
-    state.logger.log('error', 'a peer acknowledged entries that were never sent', { from, matchIndex });
-    return;
-  }
+  assertNotBeyondLog(state, response);
   if (!progress.acknowledge(response.matchIndex, log.firstIndex)) return;
   maybeCommit(state);
   maybeFinishTransfer(state, response.from, progress);
 }
 
-/** Own entries became durable: only now does the leader count itself (thesis §10.2.1). */
-export function acknowledgeOwn(state: RaftState): void {
+/** Counts the leader's own entries towards the majority once they are durable (thesis §10.2.1). */
+export function acknowledgeSelf(state: RaftState): void {
   const { id, log, tracker } = state;
   if (tracker.progress.get(id)?.acknowledge(log.durableIndex, log.firstIndex)) maybeCommit(state);
 }
 
 /**
- * Counting commits entries of the leader's own term only; those before come along (§5.4.2). An older entry on a
- * majority can still be replaced (figure 8).
+ * Commits entries that a majority has. Only entries of the leader's own term are counted; earlier ones are committed
+ * with them (§5.4.2), because an older entry on a majority can still be replaced (figure 8).
  */
 export function maybeCommit(state: RaftState): void {
-  const { log, ownFrom, tracker, uncommitted } = state;
+  const { log, termStartIndex, tracker, uncommitted } = state;
   const committed = tracker.committed;
-  if (committed < ownFrom || committed <= log.committed) return;
+  if (committed < termStartIndex || committed <= log.committed) return;
   log.commitTo(committed);
   uncommitted.freeUpTo(committed);
 }

@@ -1,9 +1,9 @@
-import { index, NOBODY, type NodeId, type Term, term } from './ids.js';
-import { drawElectionTimeout, type RaftState } from './state.js';
+import { toIndex, NO_NODE, type NodeId, type Term, toTerm } from './entry.js';
+import { drawElectionTimeout, NO_PREFERENCE, type RaftState } from './state.js';
 
 const NO_DATA = new Uint8Array(0);
 
-/** Follows `leader`, or waits for one when it is `NOBODY`. */
+/** Follows `leader`, or waits for a leader if it is `NO_NODE`. */
 export function becomeFollower(state: RaftState, inTerm: Term, leader: NodeId): void {
   const wasLeader = state.role === 'leader';
   reset(state, inTerm);
@@ -12,16 +12,18 @@ export function becomeFollower(state: RaftState, inTerm: Term, leader: NodeId): 
   if (wasLeader) state.logger.log('info', 'stepped down', { term: inTerm, leader });
 }
 
-/** Changes neither term nor vote: a server that cannot win disturbs nobody (thesis §9.6). */
+/** Keeps term and vote, so that a server that cannot win does not disrupt the group (thesis §9.6). */
 export function becomePreCandidate(state: RaftState): void {
   reset(state, state.term);
   state.role = 'pre-candidate';
 }
 
-/** A new term, and a vote for itself in it (§5.2). */
+/** Starts a new term and votes for itself (§5.2). */
 export function becomeCandidate(state: RaftState): void {
-  reset(state, term(state.term + 1));
+  state.candidacies++;
+  reset(state, toTerm(state.term + 1));
   state.role = 'candidate';
+  state.preferredLeader = NO_PREFERENCE;
   state.vote = state.id;
   state.ownVote = state.term;
 }
@@ -31,32 +33,35 @@ export function becomeLeader(state: RaftState): void {
   reset(state, state.term);
   state.role = 'leader';
   state.leader = id;
-  state.ownFrom = index(log.lastIndex + 1);
-  state.pendingConfigurationIndex = state.ownFrom;
-  tracker.resetProgress(id, state.ownFrom, settings.inflightLimits);
+  state.candidacies = 0;
+  state.termStartIndex = toIndex(log.lastIndex + 1);
+  state.pendingConfigurationIndex = state.termStartIndex;
+  tracker.resetProgress(id, state.termStartIndex, settings.inflightLimits);
   tracker.progress.get(id)?.acknowledge(log.durableIndex, log.firstIndex);
-  // Committing an entry of its own term is how a leader learns what was committed before it (§5.4.2, §8).
-  log.append({ term: state.term, index: state.ownFrom, kind: 'normal', data: NO_DATA });
+  // Committing an entry of its own term tells a leader what its predecessors committed (§5.4.2, §8).
+  log.append({ term: state.term, index: state.termStartIndex, kind: 'normal', data: NO_DATA });
   state.logger.log('info', 'became leader', { term: state.term, lastIndex: log.lastIndex });
 }
 
-/** Forgets all that belongs to a role. Reads that waited are dropped: whoever asked has a limit and asks again. */
+/** Resets all role-specific state. Drops pending reads; callers retry within their deadline. */
 function reset(state: RaftState, inTerm: Term): void {
   if (state.term !== inTerm) {
     state.term = inTerm;
-    // Only a new term frees the vote: a second one in the same term could elect a second leader.
-    state.vote = NOBODY;
+    // Only a new term resets the vote: two votes in one term could elect two leaders.
+    state.vote = NO_NODE;
   }
-  state.leader = NOBODY;
+  state.leader = NO_NODE;
   state.electionElapsed = 0;
   drawElectionTimeout(state);
+  state.missingIndex = toIndex(0);
   state.heartbeatElapsed = 0;
   state.heartbeatIsDue = false;
   state.idleTicks = 0;
   state.isQuiet = false;
-  state.pendingConfigurationIndex = index(0);
-  state.leadTransferee = NOBODY;
-  state.leaseIsOver = false;
+  state.pendingConfigurationIndex = toIndex(0);
+  state.leadTransferee = NO_NODE;
+  state.mustCampaign = false;
+  state.leaseRevoked = false;
   state.leaderTicks = 0;
   state.leaseRounds = [];
   state.uncommitted.clear();
@@ -67,11 +72,12 @@ function reset(state: RaftState, inTerm: Term): void {
 }
 
 /**
- * The process stood still for longer than its ticks say. A leader may have been replaced and cannot vouch for any
- * lease; for the others, what they heard last is older than they think, or about to be heard (checklist C10, C37).
+ * Handles a pause of the process that its ticks do not reflect. A leader steps down, because another one may have been
+ * elected and its lease may have expired. Other servers restart the election timeout, because heartbeats that arrived
+ * during the pause are still unprocessed (checklist C10, C37).
  */
-export function paused(state: RaftState): void {
-  if (state.role === 'leader') becomeFollower(state, state.term, NOBODY);
+export function handlePause(state: RaftState): void {
+  if (state.role === 'leader') becomeFollower(state, state.term, NO_NODE);
   state.electionElapsed = 0;
   drawElectionTimeout(state);
 }

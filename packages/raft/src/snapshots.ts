@@ -1,41 +1,42 @@
-import type { NodeId } from './ids.js';
+import type { NodeId } from './entry.js';
 import type { SnapshotMetadata } from './log-store.js';
 import type { Progress } from './progress.js';
-import { envelope, type RaftState } from './state.js';
-import { membersOf } from './tracker.js';
+import { createEnvelope, type RaftState } from './state.js';
+import { getMembers } from './tracker.js';
 
 /**
- * On the leader: a peer needs entries that were compacted away, so it gets the newest snapshot instead (§7). It gets
- * nothing else until an answer shows that it has caught up with the log, or the driver tells what became of it.
+ * Sends the newest snapshot to a peer that needs compacted entries (§7). Nothing else is sent until a response shows
+ * that the peer has caught up with the log, or the driver reports the outcome.
  */
 export function sendSnapshot(state: RaftState, to: NodeId, progress: Progress): void {
   const { snapshot } = state.log;
-  const obstacle = obstacleOf(snapshot, to, progress);
+  const obstacle = findSnapshotObstacle(snapshot, to, progress);
   if (!snapshot || obstacle !== undefined) {
-    // A heartbeat's answer ends the pause: then it is tried again.
+    // Retried after the next heartbeat response.
     progress.pause();
-    if (obstacle !== undefined) state.logger.log('warn', `a peer is sent no snapshot: ${obstacle}`, { to });
+    if (obstacle !== undefined) state.logger.log('warn', `cannot send a snapshot: ${obstacle}`, { to });
     return;
   }
   const { index, term } = snapshot;
   progress.becomeSnapshot(index);
-  state.messages.push({ kind: 'install-snapshot-request', ...envelope(state, to), snapshot });
-  state.logger.log('info', 'a peer is sent a snapshot', { to, index, term, match: progress.match });
+  state.messages.push({ kind: 'install-snapshot-request', ...createEnvelope(state, to), snapshot });
+  state.logger.log('info', 'sending a snapshot', { to, index, term, match: progress.match });
 }
 
-function obstacleOf(
+function findSnapshotObstacle(
   snapshot: SnapshotMetadata | undefined,
   to: NodeId,
   { recentlyActive }: Progress,
 ): string | undefined {
-  if (!recentlyActive) return 'it was not heard of lately';
-  if (!snapshot) return 'there is none, though the log was compacted';
-  // It would ignore it, again and again: whoever drives this takes a newer snapshot after every change of members.
-  if (!membersOf(snapshot.configuration).has(to)) return 'the newest one does not know it yet';
+  if (!recentlyActive) return 'the peer has not responded recently';
+  if (!snapshot) return 'none exists although the log was compacted';
+  // The peer would ignore it every time. The driver takes a new snapshot after each membership change.
+  if (!getMembers(snapshot.configuration).has(to))
+    return "the newest snapshot's configuration does not include the peer yet";
   return undefined;
 }
 
-/** What became of a snapshot that was sent. Either way the peer is left alone until it answers to something. */
+/** Handles the outcome of a snapshot transfer. Either way, sends nothing until the peer responds. */
 export function reportSnapshot(state: RaftState, peer: NodeId, outcome: 'finished' | 'failed'): void {
   const progress = state.tracker.progress.get(peer);
   if (progress?.state !== 'snapshot') return;
@@ -44,7 +45,7 @@ export function reportSnapshot(state: RaftState, peer: NodeId, outcome: 'finishe
   progress.pause();
 }
 
-/** What was streamed to the peer is lost: where its log ends has to be asked again. */
+/** Pipelined requests to the peer are lost, so its log must be probed again. */
 export function reportUnreachable(state: RaftState, peer: NodeId): void {
   const progress = state.tracker.progress.get(peer);
   if (progress?.state === 'replicate') progress.becomeProbe();

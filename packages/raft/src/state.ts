@@ -1,136 +1,165 @@
 import type { Logger, Random } from '@decoraft/base';
-import type { Entry, HardState } from './entry.js';
-import { type Index, index, NOBODY, type NodeId, type Term, term } from './ids.js';
+import {
+  type Entry,
+  type HardState,
+  type Index,
+  toIndex,
+  NO_NODE,
+  type NodeId,
+  type Term,
+  toTerm,
+} from './entry.js';
 import { Inflights } from './inflights.js';
 import { RaftLog } from './log.js';
 import type { Message } from './message.js';
-import type { RaftOptions, Settings } from './options.js';
+import type { RaftOptions, RaftSettings } from './options.js';
 import type { ReadState, Ready, Role, SoftState } from './ready.js';
 import { Tracker } from './tracker.js';
 
 /**
- * What a read takes for proof that nobody else leads: a `round` of heartbeats that began after it was asked, or the
- * leader's `lease` where there is one, and a round where there is none.
+ * How a read confirms that this leader has not been replaced. `round`: a round of heartbeats sent after the read
+ * arrived. `lease`: the leader's lease, or a round if there is no lease.
  */
 export type ReadProof = 'round' | 'lease';
 
-/** A read whose index is not known to be linearizable yet. */
+/** A read that is not confirmed yet. */
 export interface PendingRead {
-  /** The number of the one who asked, given back as it is. */
+  /** The caller's id for the read, returned unchanged. */
   readonly context: number;
-  /** This server itself, or a follower. */
+  /** This server or a follower. */
   readonly from: NodeId;
   readonly proof: ReadProof;
 }
 
-/** Reads that are proven together by one round of heartbeats (thesis §6.4). */
-export interface ReadRound {
-  /** Rises with every round of this server. */
+/** Reads that one round of heartbeats confirms together (thesis §6.4). */
+interface ReadRound {
+  /** Increases with every round of this server. */
   readonly sequence: number;
-  /** The commit index when the round began: at least that of each of its reads' arrival. */
+  /** The commit index when the round started, which covers every write committed before these reads arrived. */
   readonly index: Index;
   readonly reads: readonly PendingRead[];
 }
 
-/** A round of heartbeats, as far as a lease begins with it. */
-export interface LeaseRound {
+/** A round of heartbeats that may extend the lease. */
+interface LeaseRound {
   readonly sequence: number;
-  /** In `leaderTicks`. */
+  /** When it was sent, in `leaderTicks`. */
   readonly sentAt: number;
 }
 
 /** A ready that was taken and is not durable yet. */
-export interface OutstandingReady {
-  /** Rises with every ready. */
-  readonly sequence: number;
+interface OutstandingReady {
   readonly ready: Ready;
-  /** The term in which this server votes for itself by it; 0 when it does not. */
+  /** The term of the server's vote for itself in this ready; 0 for none. */
   readonly ownVote: Term;
 }
 
-/** All that a server knows. Handlers take it and change it. */
+/** The complete state of one server. Handlers receive and modify it. */
 export interface RaftState {
   readonly id: NodeId;
-  readonly settings: Settings;
+  readonly settings: RaftSettings;
   readonly log: RaftLog;
   readonly tracker: Tracker;
   readonly random: Random;
   readonly logger: Logger;
 
-  /** The latest term that this server has seen (§5.1); never decreases. */
+  /** The latest term that this server has seen (§5.1). Never decreases. */
   term: Term;
-  /** For whom it voted in `term`; `NOBODY` while for none. Within a term it changes only from nobody. */
+  /**
+   * The candidate that received this server's vote in `term`; `NO_NODE` for none. A vote never changes within a term.
+   */
   vote: NodeId;
   role: Role;
-  /** `NOBODY` while unknown. */
+  /** `NO_NODE` if unknown. */
   leader: NodeId;
-  /** Ticks since it heard from the leader, granted a vote or began a campaign; on a leader, since it checked its quorum. */
+  /**
+   * Ticks since the last message from the leader, or since this server granted a vote or started an election. On a
+   * leader: ticks since the last quorum check.
+   */
   electionElapsed: number;
-  /** The end of the wait: drawn anew from [electionTicks, 2 × electionTicks) whenever role or term change (§5.2). */
+  /** The election timeout in ticks, redrawn on every change of role or term (§5.2); see {@link drawElectionTimeout}. */
   electionTimeout: number;
+  /** Elections in which this server was a candidate since it last followed a leader. */
+  candidacies: number;
 
+  /** The commit index of the last heartbeat if this log lacks that entry; otherwise 0. See `divergence.ts`. */
+  missingIndex: Index;
   /** On a leader: ticks since its last heartbeat. */
   heartbeatElapsed: number;
-  /** On a leader: a heartbeat to everybody leaves with the next ready. */
+  /** On a leader: whether the next ready sends a round of heartbeats. */
   heartbeatIsDue: boolean;
-  /** On a leader: ticks for which there was nothing to do. */
+  /** On a leader: consecutive ticks without pending work. */
   idleTicks: number;
-  /** Ticks change nothing until something stirs this server; see `quiescence.ts`. */
+  /** Whether ticks are ignored until the next activity; see `quiescence.ts`. */
   isQuiet: boolean;
-  /** On a leader: its first entry; what is at or behind it has the leader's own term. */
-  ownFrom: Index;
+  /** On a leader: the index of its first entry. Entries from here on belong to its term. */
+  termStartIndex: Index;
   /**
-   * On a leader: no change of the configuration is taken before this index is applied. It is the first entry of its
-   * term, then its latest change: what lies before may be a change of a predecessor (raft-dev 2015, thesis §4.1).
+   * On a leader: rejects configuration changes until this index is applied. At first the first entry of its term,
+   * because earlier entries may contain a predecessor's change (raft-dev 2015, thesis §4.1); later its latest change.
    */
   pendingConfigurationIndex: Index;
-  /** Changes that left to be applied and are not in effect yet, oldest first. */
-  readonly changesHandedOut: Entry[];
-  /** On a leader: who is to lead next; `NOBODY` while nobody is. */
+  /** Committed configuration changes that were handed out and are not applied yet, oldest first. */
+  readonly unappliedChanges: Entry[];
+  /** On a leader: the target of a leadership transfer in progress; `NO_NODE` for none. */
   leadTransferee: NodeId;
-  /** On a leader: somebody was asked to campaign in this term, so that leases are worth nothing in it. */
-  leaseIsOver: boolean;
-  /** On a leader: ticks since it was elected. */
+  /**
+   * On a follower: the leader requested an election. It starts once all committed configuration changes are applied.
+   */
+  mustCampaign: boolean;
+  /** On a leader: it sent a `timeout-now` in this term, so its leases are void for the rest of the term. */
+  leaseRevoked: boolean;
+  /**
+   * On a candidate or leader: the highest-priority voter that rejected it because of priority. `NO_PREFERENCE` if there
+   * is none, or once leadership was transferred to it.
+   */
+  preferredLeader: PreferredLeader;
+  /** On a leader: ticks since its election. */
   leaderTicks: number;
-  /** On a leader that reads by leases: rounds of heartbeats, oldest first, that may still be worth one. */
+  /** On a leader with lease reads: recent rounds of heartbeats that may still carry a lease, oldest first. */
   leaseRounds: LeaseRound[];
   /**
-   * Where reads trust leases: ticks in which this server votes for nobody, unless a leader chose the candidate. It may
-   * have answered a leader, right before its start even, who trusts that.
+   * With lease reads: remaining ticks in which this server grants no votes, except during a leadership transfer. A
+   * leader may rely on this server's latest heartbeat response, even one sent just before a restart.
    */
-  silentTicks: number;
-  /** On a leader: its proposals that are not committed. */
+  voteSuppressionTicks: number;
+  /** On a leader: its uncommitted proposals. */
   readonly uncommitted: Inflights;
-  /** On a leader: reads that no round has taken yet. */
+  /** On a leader: reads that are not assigned to a round yet. */
   waitingReads: PendingRead[];
   /** On a leader: rounds that no majority has answered yet, oldest first. */
   readRounds: ReadRound[];
-  /** The newest round; it goes on from term to term. */
+  /** Sequence number of the newest round. Continues across terms. */
   readSequence: number;
-  /** Rounds that began for reads since this server was made. */
+  /** Rounds started for reads since this server was created. */
   readRoundsBegun: number;
 
-  /** For the next ready: may leave at once. */
+  /** For the next ready: messages to send immediately. */
   messages: Message[];
-  /** For the next ready: leave when it is durable. */
+  /** For the next ready: messages to send once it is durable. */
   responses: Message[];
   readStates: ReadState[];
-  /** For the next ready: the term of a vote for itself, which counts when it is durable; 0 for none. */
+  /** For the next ready: the term of this server's vote for itself, which counts once durable; 0 for none. */
   ownVote: Term;
-  /** What the readies so far have told. */
-  toldSoftState: SoftState;
-  toldHardState: HardState;
-  /** How many readies were taken. */
-  readySequence: number;
+  /** State as reported by the latest readies, to detect changes. */
+  reportedSoftState: SoftState;
+  reportedHardState: HardState;
   /** Oldest first. */
   readonly outstanding: OutstandingReady[];
 }
 
-export function createState(options: RaftOptions, settings: Settings, logger: Logger): RaftState {
+interface PreferredLeader {
+  readonly id: NodeId;
+  readonly priority: number;
+}
+
+export const NO_PREFERENCE: PreferredLeader = { id: NO_NODE, priority: 0 };
+
+export function createState(options: RaftOptions, settings: RaftSettings, logger: Logger): RaftState {
   const { configuration, hardState, id, random } = options;
-  const applied = options.applied ?? index(options.log.firstIndex() - 1);
-  // The commit index on disk is only a hint; what has been applied was committed.
-  const committed = index(Math.max(hardState.commit, applied));
+  const applied = options.applied ?? toIndex(options.log.firstIndex() - 1);
+  // The commit index on disk is only a hint; applied entries were committed.
+  const committed = toIndex(Math.max(hardState.commit, applied));
   const { maxCommittedBytes } = settings;
   const unbounded = { maxMessages: Number.POSITIVE_INFINITY, maxBytes: Number.POSITIVE_INFINITY };
   const state: RaftState = {
@@ -143,21 +172,25 @@ export function createState(options: RaftOptions, settings: Settings, logger: Lo
     term: hardState.term,
     vote: hardState.vote,
     role: 'follower',
-    leader: NOBODY,
+    leader: NO_NODE,
     electionElapsed: 0,
     electionTimeout: 0,
+    candidacies: 0,
+    missingIndex: toIndex(0),
     heartbeatElapsed: 0,
     heartbeatIsDue: false,
     idleTicks: 0,
     isQuiet: false,
-    ownFrom: index(0),
-    pendingConfigurationIndex: index(0),
-    changesHandedOut: [],
-    leadTransferee: NOBODY,
-    leaseIsOver: false,
+    termStartIndex: toIndex(0),
+    pendingConfigurationIndex: toIndex(0),
+    unappliedChanges: [],
+    leadTransferee: NO_NODE,
+    mustCampaign: false,
+    leaseRevoked: false,
+    preferredLeader: NO_PREFERENCE,
     leaderTicks: 0,
     leaseRounds: [],
-    silentTicks: settings.readOnlyOption === 'lease' ? settings.electionTicks : 0,
+    voteSuppressionTicks: settings.readOnlyOption === 'lease' ? settings.electionTicks : 0,
     uncommitted: new Inflights(unbounded),
     waitingReads: [],
     readRounds: [],
@@ -166,30 +199,35 @@ export function createState(options: RaftOptions, settings: Settings, logger: Lo
     messages: [],
     responses: [],
     readStates: [],
-    ownVote: term(0),
-    toldSoftState: { role: 'follower', leader: NOBODY },
-    toldHardState: hardState,
-    readySequence: 0,
+    ownVote: toTerm(0),
+    reportedSoftState: { role: 'follower', leader: NO_NODE },
+    reportedHardState: hardState,
     outstanding: [],
   };
   drawElectionTimeout(state);
   return state;
 }
 
+/**
+ * Draws a timeout from [electionTicks, 2 × electionTicks). Each further election without a winner doubles both limits,
+ * up to four times the original. Otherwise, if messages take about as long as an election timeout, as on machines with
+ * too little CPU, servers would start new elections before the votes of the previous one arrive.
+ */
 export function drawElectionTimeout(state: RaftState): void {
-  const { electionTicks } = state.settings;
-  state.electionTimeout = electionTicks + Math.floor(state.random() * electionTicks);
+  const { candidacies, random, settings } = state;
+  const ticks = settings.electionTicks * 2 ** Math.min(Math.max(candidacies - 1, 0), 2);
+  state.electionTimeout = ticks + Math.floor(random() * ticks);
 }
 
-/** From, to and term of a message of this server, in its own term. */
-export function envelope(
+/** The common fields of a message from this server, in its current term. */
+export function createEnvelope(
   state: RaftState,
   to: NodeId,
 ): { readonly from: NodeId; readonly to: NodeId; readonly term: Term } {
   return { from: state.id, to, term: state.term };
 }
 
-/** The voters of either half that are not this server. */
+/** All other voters. While joint, those of both halves. */
 export function otherVoters({ id, tracker }: RaftState): readonly NodeId[] {
   return [...tracker.voters].filter((voter) => voter !== id);
 }

@@ -1,24 +1,28 @@
-import type { Configuration, HardState } from './entry.js';
-import type { Index, NodeId, Term } from './ids.js';
+import type { Configuration, HardState, Index, NodeId, Term } from './entry.js';
 import type { Progress, ProgressState } from './progress.js';
 import type { SoftState } from './ready.js';
 import type { RaftState } from './state.js';
 
 /**
- * Where proposals were appended, in this order from `firstIndex` on, in `term`; they are committed when an entry of
- * that index and term is handed out. Or why they were not: `NotLeader`, ask the leader; `Overloaded`, try later;
- * `TransferInProgress`, ask the next leader. `Forwarded`: not appended here, but sent to the leader, who may append
- * them, once or never (only where `proposalForwarding` is on).
+ * On success, the proposals have consecutive indexes from `firstIndex` on. They are committed once entries with these
+ * indexes and this term are handed out to apply. Otherwise, the reason for the rejection:
+ *
+ * - `NotLeader`: propose to the leader.
+ * - `Overloaded`: retry later.
+ * - `TransferInProgress`: propose to the next leader.
  */
 export type ProposeResult =
   | { readonly ok: true; readonly term: Term; readonly firstIndex: Index }
   | { readonly ok: false; readonly reason: ProposeRefusal };
 
-export type ProposeRefusal = 'NotLeader' | 'Overloaded' | 'TransferInProgress' | 'Forwarded';
+export type ProposeRefusal = 'NotLeader' | 'Overloaded' | 'TransferInProgress';
 
 /**
- * As {@link ProposeResult}. Further reasons: `ConfigurationChangePending`, one may be in the log that is not applied
- * yet, so try later; `Joint`, only leaving is possible; `NotJoint`, there is nothing to leave.
+ * As {@link ProposeResult}, with more reasons:
+ *
+ * - `ConfigurationChangePending`: another change may be in the log and not applied yet; retry later.
+ * - `Joint`: the configuration is joint and can only be left.
+ * - `NotJoint`: the configuration is not joint, so it cannot be left.
  */
 export type ConfigurationChangeResult =
   | { readonly ok: true; readonly term: Term; readonly index: Index }
@@ -27,28 +31,32 @@ export type ConfigurationChangeResult =
 export type ConfigurationChangeRefusal = ProposeRefusal | 'ConfigurationChangePending' | 'Joint' | 'NotJoint';
 
 /**
- * Whether a transfer of leadership began, or was passed on to the leader. `NotLeader`: no leader is known here;
- * `NotVoter`: only a voter can be the next one. Of the leader itself: ok, and a transfer under way ends.
+ * Whether a leadership transfer started, or was forwarded to the leader. Transferring to the leader itself succeeds and
+ * cancels a transfer in progress.
+ *
+ * - `NotLeader`: this server does not know a leader.
+ * - `NotVoter`: only a voter can become leader.
  */
 export type TransferResult =
-  { readonly ok: true } | { readonly ok: false; readonly reason: 'NotLeader' | 'NotVoter' };
+  | { readonly ok: true }
+  | { readonly ok: false; readonly reason: 'NotLeader' | 'NotVoter' };
 
-/** What a leader knows of a member; of itself, too. */
+/** A leader's view of one member. The leader itself has one, too. */
 export interface PeerStatus {
   readonly id: NodeId;
   readonly state: ProgressState;
-  /** Its log agrees up to here, durably. */
+  /** The last index up to which its log matches the leader's, durably. */
   readonly match: Index;
-  /** The next entry that it will be sent. */
+  /** The index of the next entry to send. */
   readonly next: Index;
   readonly isLearner: boolean;
-  /** Nothing but heartbeats is sent to it until it answers. */
+  /** Only heartbeats are sent until it responds. */
   readonly isPaused: boolean;
-  /** Heard of since the quorum was last checked; of the leader itself, always. */
+  /** Whether it has responded since the last quorum check. Always true for the leader itself. */
   readonly recentlyActive: boolean;
   readonly inflightMessages: number;
   readonly inflightBytes: number;
-  /** The index of the snapshot that it is being sent; 0 for none. */
+  /** The index of the snapshot being sent; 0 for none. */
   readonly pendingSnapshot: Index;
 }
 
@@ -57,17 +65,17 @@ export interface RaftStatus extends SoftState, HardState {
   readonly applied: Index;
   readonly firstIndex: Index;
   readonly lastIndex: Index;
-  /** As of `applied`, or of a snapshot from the leader that is not applied yet. */
+  /** The configuration as of `applied`, or of a snapshot from the leader that is not applied yet. */
   readonly configuration: Configuration;
-  /** On a leader: who is to lead next; `NOBODY` while nobody is. */
+  /** On a leader: the target of a leadership transfer in progress; `NO_NODE` for none. */
   readonly leadTransferee: NodeId;
-  /** Rounds of heartbeats that this server began for reads, as a leader, since it was made. */
+  /** Heartbeat rounds that this server has started for reads since it was created. */
   readonly readRounds: number;
-  /** Empty on a server that does not lead. */
+  /** Empty unless this server is the leader. */
   readonly progress: readonly PeerStatus[];
 }
 
-export function statusOf(state: RaftState): RaftStatus {
+export function getStatus(state: RaftState): RaftStatus {
   const { id, leader, log, role, term, tracker, vote } = state;
   return {
     id,

@@ -1,27 +1,29 @@
-import type { Configuration } from './entry.js';
-import { type Index, index, type NodeId } from './ids.js';
+import { type Configuration, type Index, toIndex, type NodeId } from './entry.js';
 import type { InflightLimits } from './inflights.js';
 import { Progress } from './progress.js';
 import { jointCommitted, jointVoteResult, type VoteResult } from './quorum.js';
 
-/** Who decides, what they voted, and what a leader knows of each. While joint, every decision takes both halves. */
+/**
+ * The current configuration, the votes of an election, and a leader's view of each member. While joint, every decision
+ * needs a majority of both halves.
+ */
 export class Tracker {
   #configuration: Configuration;
   #voters: ReadonlySet<NodeId>;
-  /** Of every member, this server among them. Empty on a server that does not lead. */
+  /** The progress of every member, including this server. Empty unless this server is the leader. */
   readonly progress = new Map<NodeId, Progress>();
   readonly #votes = new Map<NodeId, boolean>();
 
   constructor(configuration: Configuration) {
     this.#configuration = configuration;
-    this.#voters = votersOf(configuration);
+    this.#voters = getVoters(configuration);
   }
 
   get configuration(): Configuration {
     return this.#configuration;
   }
 
-  /** Of either half, each once. */
+  /** All voters. While joint, those of both halves. */
   get voters(): ReadonlySet<NodeId> {
     return this.#voters;
   }
@@ -30,19 +32,18 @@ export class Tracker {
     return this.#voters.has(id);
   }
 
-  /** Takes on another configuration. What a leader knows of those who stay, it still knows. */
+  /** Replaces the configuration. Keeps the progress of remaining members. */
   configure(configuration: Configuration): void {
     this.#configuration = configuration;
-    this.#voters = votersOf(configuration);
+    this.#voters = getVoters(configuration);
   }
 
-  /** The votes of a campaign begin, or are forgotten. */
   resetVotes(): void {
     this.#votes.clear();
   }
 
-  /** Notes an answer. The first one of a voter counts, and once, however often it arrives. */
-  noteVote(from: NodeId, granted: boolean): void {
+  /** Records a vote. Only the first response of each voter counts. */
+  recordVote(from: NodeId, granted: boolean): void {
     if (this.isVoter(from) && !this.#votes.has(from)) this.#votes.set(from, granted);
   }
 
@@ -50,10 +51,12 @@ export class Tracker {
     return this.#voteResult((id) => this.#votes.get(id));
   }
 
-  /** `self` begins to lead, knowing nothing of the others. `next` is the optimistic guess: that they have it all. */
+  /**
+   * Starts tracking all members when `self` becomes leader. Assumes at first that every log is complete up to `next`.
+   */
   resetProgress(self: NodeId, next: Index, limits: InflightLimits): void {
     this.progress.clear();
-    for (const id of membersOf(this.#configuration)) {
+    for (const id of getMembers(this.#configuration)) {
       const progress = new Progress(next, limits);
       progress.recentlyActive = id === self;
       this.progress.set(id, progress);
@@ -61,13 +64,13 @@ export class Tracker {
   }
 
   /**
-   * On a leader whose configuration changed: who left is forgotten, who came is probed. A newcomer counts as heard of,
-   * so that the leader does not step down before it had time to answer.
+   * Updates the tracked members after a configuration change: drops removed ones and probes new ones. A new member
+   * counts as recently active, so that the leader does not step down before it can respond.
    *
-   * @param next Where a newcomer is probed: at the end of the log, where an answer tells how far it is behind.
+   * @param next Where to probe a new member: the end of the log, so that the response shows how far it lags.
    */
   refreshProgress(next: Index, limits: InflightLimits): void {
-    const members = membersOf(this.#configuration);
+    const members = getMembers(this.#configuration);
     for (const id of this.progress.keys()) if (!members.has(id)) this.progress.delete(id);
     for (const id of members) {
       if (this.progress.has(id)) continue;
@@ -77,17 +80,17 @@ export class Tracker {
     }
   }
 
-  /** What a majority of each half has, durably (§5.3, §6). */
+  /** The highest index that a majority of each half has, durably (§5.3, §6). */
   get committed(): Index {
-    return index(this.#reached((id) => this.progress.get(id)?.match ?? 0));
+    return toIndex(this.#reached((id) => this.progress.get(id)?.match ?? 0));
   }
 
-  /** The newest heartbeat round that a majority of each half answered (thesis §6.4). */
+  /** The newest heartbeat round that a majority of each half has answered (thesis §6.4). */
   get provenReadSequence(): number {
     return this.#reached((id) => this.progress.get(id)?.readSequence ?? 0);
   }
 
-  /** Whether a majority of each half was heard of since the last call (thesis §6.2). */
+  /** Whether a majority of each half has responded since the last call (thesis §6.2). */
   takeQuorumActive(self: NodeId): boolean {
     const result = this.#voteResult((id) => this.progress.get(id)?.recentlyActive === true);
     for (const [id, progress] of this.progress) progress.recentlyActive = id === self;
@@ -105,12 +108,12 @@ export class Tracker {
   }
 }
 
-function votersOf({ voters, votersOutgoing }: Configuration): ReadonlySet<NodeId> {
+function getVoters({ voters, votersOutgoing }: Configuration): ReadonlySet<NodeId> {
   return new Set([...voters, ...votersOutgoing]);
 }
 
-/** Whoever gets entries. Those that become learners later are voters of the outgoing half until then. */
-export function membersOf(configuration: Configuration): ReadonlySet<NodeId> {
+/** All members that receive entries. `learnersNext` is not added, because it is a subset of the outgoing voters. */
+export function getMembers(configuration: Configuration): ReadonlySet<NodeId> {
   const { learners, voters, votersOutgoing } = configuration;
   return new Set([...voters, ...votersOutgoing, ...learners]);
 }

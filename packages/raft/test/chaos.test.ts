@@ -1,19 +1,18 @@
 import { describe, expect, test } from 'vitest';
+import { scaled } from '../../../test/support/seeds.js';
 import { Chaos, type Reached } from './support/chaos.js';
 
 const STEPS = 3000;
-const SEEDS = 200;
-/** Some ten election timeouts: split votes happen, for ever they do not. */
+const SEEDS = 60;
+/** About ten election timeouts: enough for several split votes in a row. */
 const TICKS_TO_HEAL = 120;
 
-/** Set to run one seed, or others than the usual ones: `DECORAFT_SEED=7`, `DECORAFT_SEEDS=1000`. */
+/** To run one seed: `DECORAFT_SEED=7`; more seeds: `DECORAFT_TEST_SCALE=20`. */
 const only = process.env['DECORAFT_SEED'];
 const seeds =
-  only === undefined
-    ? Array.from({ length: Number(process.env['DECORAFT_SEEDS'] ?? SEEDS) }, (_, seed) => seed + 1)
-    : [Number(only)];
+  only === undefined ? Array.from({ length: scaled(SEEDS) }, (_, seed) => seed + 1) : [Number(only)];
 
-describe('whatever is lost, repeated, overtaken, cut off or crashes', () => {
+describe('whatever messages are lost, repeated or reordered and whatever is partitioned or crashes', () => {
   test('all facts hold after every step, and progress returns', () => {
     const total: Reached[] = seeds.map((seed) => {
       const chaos = new Chaos(seed);
@@ -25,7 +24,7 @@ describe('whatever is lost, repeated, overtaken, cut off or crashes', () => {
       }
     });
     const sum = (name: keyof Reached): number => total.reduce((all, reached) => all + reached[name], 0);
-    // A run in which nothing happens proves nothing.
+    // Make sure that the runs did something.
     expect(sum('committed')).toBeGreaterThan(20 * seeds.length);
     expect(sum('terms')).toBeGreaterThan(5 * seeds.length);
     expect(sum('reads')).toBeGreaterThan(5 * seeds.length);

@@ -1,17 +1,17 @@
 import { CodedError } from '@decoraft/base';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { changeConfiguration, configurationOf, isJoint } from '../src/configuration-change.js';
+import { changeConfiguration, createConfiguration, isJoint } from '../src/configuration-change.js';
 import { type Configuration, type ConfigurationChange, type NodeId, nodeId } from '../src/index.js';
-import { changeFrom, configurationFrom, configurationWords } from './support/configuration-words.js';
+import { changeFrom, configurationFrom, formatConfiguration } from './support/configuration-text.js';
 
 function after(from: string, ...changes: readonly string[]): string {
   let configuration = configurationFrom(from);
   for (const change of changes) configuration = changeConfiguration(configuration, changeFrom(change));
-  return configurationWords(configuration);
+  return formatConfiguration(configuration);
 }
 
-describe('one voter at most changes in one step', () => {
+describe('a change of at most one voter takes one step', () => {
   test.each([
     // From                          Change                                        To
     ['a', 'add-voter b', 'a b'],
@@ -36,7 +36,7 @@ describe('one voter at most changes in one step', () => {
   });
 });
 
-describe('more than one, or what is asked for, goes through a joint configuration', () => {
+describe('a change of several voters, or an explicit request, uses a joint configuration', () => {
   test.each([
     ['a b c', 'add-voter d remove a', 'b c d & a b c auto-leave'],
     ['a b c', 'add-voter d add-voter e', 'a b c d e & a b c auto-leave'],
@@ -47,7 +47,7 @@ describe('more than one, or what is asked for, goes through a joint configuratio
     ['a b c', 'joint-explicit add-learner d', 'a b c & a b c learners d'],
     ['a b c', 'joint-explicit remove d', 'a b c & a b c'],
     ['a b c learners d', 'joint-explicit add-voter d', 'a b c d & a b c'],
-    // Who still votes in the outgoing half becomes a learner only when it is left.
+    // A voter of the outgoing half becomes a learner only when that half is left.
     ['a b c', 'joint-explicit add-learner c', 'a b & a b c next c'],
     ['a b c', 'joint-explicit remove c add-learner c', 'a b & a b c next c'],
     ['a b c', 'joint-explicit add-learner c remove c', 'a b & a b c'],
@@ -64,12 +64,12 @@ describe('more than one, or what is asked for, goes through a joint configuratio
     ['a b & a b c next c', 'a b learners c'],
     ['a b d & a b c learners e next c auto-leave', 'a b d learners e c'],
     ['a & a b c', 'a'],
-  ])('%s is left for %s', (from, to) => {
+  ])('leaving %s results in %s', (from, to) => {
     expect(after(from, 'leave')).toBe(to);
   });
 });
 
-describe('a change is refused', () => {
+describe('a change is rejected', () => {
   const whyNot = (from: string, change: string): unknown => {
     try {
       return after(from, change);
@@ -116,14 +116,14 @@ const anyChange: fc.Arbitrary<ConfigurationChange> = fc.record({
 const anyChanges = fc.array(anyChange, { maxLength: 12 });
 const anyBeginning = fc
   .subarray(ids, { minLength: 1 })
-  .chain((voters) => fc.record({ voters: fc.constant(voters), learners: learnersBeside(voters) }))
-  .map(configurationOf);
+  .chain((voters) => fc.record({ voters: fc.constant(voters), learners: learnersExcept(voters) }))
+  .map(createConfiguration);
 
-function learnersBeside(voters: readonly NodeId[]): fc.Arbitrary<NodeId[]> {
+function learnersExcept(voters: readonly NodeId[]): fc.Arbitrary<NodeId[]> {
   return fc.subarray(ids.filter((id) => !voters.includes(id)));
 }
 
-/** The change's result, or what it was where the change is refused. */
+/** The result of the change, or the old configuration if the change is rejected. */
 function attempt(configuration: Configuration, change: ConfigurationChange): Configuration {
   try {
     return changeConfiguration(configuration, change);
@@ -147,20 +147,20 @@ function forAllSteps(check: (before: Configuration, next: Configuration) => void
   );
 }
 
-/** Every set of servers that decides in a configuration. */
-function quorumsOf({ voters, votersOutgoing }: Configuration): readonly (readonly NodeId[])[] {
+/** Every set of servers that forms a quorum in a configuration. */
+function listQuorums({ voters, votersOutgoing }: Configuration): readonly (readonly NodeId[])[] {
   const half = (members: readonly NodeId[], chosen: readonly NodeId[]): boolean =>
     members.length === 0 || members.filter((id) => chosen.includes(id)).length > members.length / 2;
-  return subsetsOf(ids).filter((chosen) => half(voters, chosen) && half(votersOutgoing, chosen));
+  return listSubsets(ids).filter((chosen) => half(voters, chosen) && half(votersOutgoing, chosen));
 }
 
-function subsetsOf(members: readonly NodeId[]): readonly (readonly NodeId[])[] {
+function listSubsets(members: readonly NodeId[]): readonly (readonly NodeId[])[] {
   return Array.from({ length: 2 ** members.length }, (_, bits) =>
     members.filter((_member, at) => (bits >> at) % 2 === 1),
   );
 }
 
-describe('whatever sequence of changes', () => {
+describe('after any sequence of changes', () => {
   const unique = (list: readonly NodeId[]): boolean => new Set(list).size === list.length;
   const disjoint = (left: readonly NodeId[], right: readonly NodeId[]): boolean =>
     left.every((id) => !right.includes(id));
@@ -177,16 +177,16 @@ describe('whatever sequence of changes', () => {
     });
   });
 
-  test('neighbouring configurations have no majorities apart from each other', () => {
+  test('consecutive configurations have no disjoint majorities', () => {
     forAllSteps((before, next) => {
       if (before === next) return;
-      const later = quorumsOf(next);
-      const apart = quorumsOf(before).find((one) => later.some((other) => disjoint(one, other)));
+      const later = listQuorums(next);
+      const apart = listQuorums(before).find((one) => later.some((other) => disjoint(one, other)));
       expect(apart).toBe(undefined);
     });
   });
 
-  test('a step that is not joint changes one voter at most', () => {
+  test('a step that is not joint changes at most one voter', () => {
     forAllSteps((before, next) => {
       if (isJoint(before) || isJoint(next)) return;
       const changed = ids.filter((id) => before.voters.includes(id) !== next.voters.includes(id));
@@ -194,14 +194,14 @@ describe('whatever sequence of changes', () => {
     });
   });
 
-  test('a joint step keeps who decided, and leaving it keeps who decides', () => {
+  test('a joint step keeps the old voters, and leaving it keeps the new ones', () => {
     forAllSteps((before, next) => {
       if (!isJoint(before) && isJoint(next)) expect(next.votersOutgoing).toEqual(before.voters);
       if (isJoint(before) && !isJoint(next)) expect(next.voters).toEqual(before.voters);
     });
   });
 
-  test('nothing that it was given is changed', () => {
+  test('the arguments are not modified', () => {
     fc.assert(
       fc.property(anyBeginning, anyChange, (beginning, change) => {
         const copy = structuredClone({ beginning, change });
@@ -212,7 +212,7 @@ describe('whatever sequence of changes', () => {
   });
 });
 
-/** What each server is in the end: the last word about it counts. */
+/** The final role of each server: the last change counts. */
 function naive(beginning: Configuration, change: ConfigurationChange): Map<NodeId, string> {
   const roles = new Map<NodeId, string>();
   for (const id of beginning.voters) roles.set(id, 'add-voter');
@@ -223,7 +223,7 @@ function naive(beginning: Configuration, change: ConfigurationChange): Map<NodeI
 }
 
 describe('entering and leaving a joint configuration', () => {
-  test('gives what the changes say, one after the other', () => {
+  test('has the same result as applying the changes one by one', () => {
     fc.assert(
       fc.property(anyBeginning, anyChange, (beginning, change) => {
         const expected = naive(beginning, change);

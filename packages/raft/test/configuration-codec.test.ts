@@ -27,7 +27,7 @@ const example: ConfigurationChange = {
   context: Uint8Array.of(7, 8),
 };
 
-function codeOf(data: Uint8Array): string {
+function getCode(data: Uint8Array): string {
   try {
     decodeConfigurationChange(data);
     return 'read';
@@ -36,8 +36,8 @@ function codeOf(data: Uint8Array): string {
   }
 }
 
-describe('the bytes of a configuration change', () => {
-  test('are those that are on disks', () => {
+describe('an encoded configuration change', () => {
+  test('has the format of existing logs', () => {
     const header = [2, 2, 2, 0, 0, 0];
     const addVoterD = [0, 1, 0, 0, 0, 0x64];
     const removeNe = [2, 3, 0, 0, 0, 0x6e, 0xc3, 0xa9];
@@ -46,7 +46,7 @@ describe('the bytes of a configuration change', () => {
     expect([...encodeConfigurationChange(example)]).toEqual(bytes);
   });
 
-  test('give back what was written', () => {
+  test('decodes to the original', () => {
     fc.assert(
       fc.property(anyChange, (change) => {
         expect(decodeConfigurationChange(encodeConfigurationChange(change))).toEqual(change);
@@ -54,12 +54,12 @@ describe('the bytes of a configuration change', () => {
     );
   });
 
-  test('are refused when cut off anywhere, and when more follows', () => {
+  test('is rejected if truncated anywhere or followed by more bytes', () => {
     const whole = encodeConfigurationChange(example);
     for (let length = 0; length < whole.length; length++) {
-      expect(codeOf(whole.subarray(0, length))).toBe('Corrupted');
+      expect(getCode(whole.subarray(0, length))).toBe('Corrupted');
     }
-    expect(codeOf(Uint8Array.of(...whole, 0))).toBe('Corrupted');
+    expect(getCode(Uint8Array.of(...whole, 0))).toBe('Corrupted');
   });
 
   test.each([
@@ -72,24 +72,24 @@ describe('the bytes of a configuration change', () => {
     ['an id of four billion bytes', [2, 0, 1, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x61]],
     ['a context of four billion bytes', [2, 0, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff]],
     ['a later version', [3, 0, 0, 0, 0, 0, 0, 0, 0, 0]],
-  ])('with %s are refused', (_what, bytes) => {
-    expect(codeOf(Uint8Array.from(bytes))).toBe('Corrupted');
+  ])('with %s is rejected', (_what, bytes) => {
+    expect(getCode(Uint8Array.from(bytes))).toBe('Corrupted');
   });
 
-  test('of anybody are read or refused as corrupted, nothing else', () => {
+  test('of random bytes is decoded or rejected as corrupted, nothing else', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
-        expect(['read', 'Corrupted']).toContain(codeOf(bytes));
+        expect(['read', 'Corrupted']).toContain(getCode(bytes));
       }),
     );
   });
 
-  test('damaged in one place are read or refused as corrupted, nothing else', () => {
+  test('with one damaged byte is decoded or rejected as corrupted, nothing else', () => {
     fc.assert(
       fc.property(anyChange, fc.nat(), fc.nat(255), (change, at, value) => {
         const bytes = encodeConfigurationChange(change).slice();
         bytes[at % bytes.length] = value;
-        expect(['read', 'Corrupted']).toContain(codeOf(bytes));
+        expect(['read', 'Corrupted']).toContain(getCode(bytes));
       }),
     );
   });

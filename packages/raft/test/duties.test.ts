@@ -1,19 +1,28 @@
 import { InvariantViolation, seededRandom } from '@decoraft/base';
 import { describe, expect, test } from 'vitest';
-import { configurationOf, index, NOBODY, nodeId, Raft, type RaftOptions, term } from '../src/index.js';
+import {
+  createConfiguration,
+  toIndex,
+  NO_NODE,
+  nodeId,
+  Raft,
+  type RaftOptions,
+  toTerm,
+} from '../src/index.js';
 import { bytes, Cluster, to } from './support/cluster.js';
+import { changeFrom } from './support/configuration-text.js';
 import { EMPTY_DISK, MemoryLog } from './support/memory-log.js';
-import { messageOf } from './support/message-words.js';
+import { parseMessage } from './support/message-text.js';
 
 describe('a ready', () => {
-  test('is not offered while there is nothing to do', () => {
+  test('is not offered if there is nothing to do', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     for (const { raft } of cluster.servers) expect(raft.hasReady()).toBe(false);
     cluster.elect('a');
     for (const { raft } of cluster.servers) expect(raft.hasReady()).toBe(false);
   });
 
-  test('gives everything once', () => {
+  test('returns everything once', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     const { raft } = cluster.elect('a');
     raft.propose([bytes('x')]);
@@ -25,11 +34,10 @@ describe('a ready', () => {
       responses: [],
       committedEntries: [],
       readStates: [],
-      storage: [],
     });
   });
 
-  test('is advanced in its turn', () => {
+  test('is advanced in order', () => {
     const { raft } = new Cluster(['a', 'b', 'c']).elect('a');
     raft.propose([bytes('x')]);
     raft.ready();
@@ -45,25 +53,27 @@ describe('a ready', () => {
     expect(() => raft.advance(ready)).toThrow(InvariantViolation);
   });
 
-  test('keeps its lists when the core goes on', () => {
+  test('keeps its lists while the core continues', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     const { raft } = cluster.elect('a');
     raft.propose([bytes('x')]);
     const ready = raft.ready();
     const copy = structuredClone(ready);
     raft.propose([bytes('y')]);
-    raft.step(messageOf('b->a', ['append-request', 'term=2', 'previous=1/1', 'entries=2/2:z', 'commit=2']));
+    raft.step(
+      parseMessage('b->a', ['append-request', 'term=2', 'previous=1/1', 'entries=2/2:z', 'commit=2']),
+    );
     raft.ready();
     expect(ready).toEqual(copy);
   });
 
-  test('has a hard state where term or vote changed, or entries are written; a commit index alone writes nothing', () => {
+  test('has a hard state if term or vote changed, or with entries; a commit index alone writes nothing', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     const leader = cluster.elect('a');
     leader.raft.propose([bytes('x')]);
     expect(leader.take().hardState).toEqual({ term: 1, vote: 'a', commit: 1 });
     leader.finishWrite();
-    leader.raft.step(messageOf('b->a', ['append-response', 'term=1', 'match=2']));
+    leader.raft.step(parseMessage('b->a', ['append-response', 'term=1', 'match=2']));
     const committing = leader.take();
     expect(committing.committedEntries).toHaveLength(1);
     expect(committing.hardState).toBeUndefined();
@@ -73,33 +83,45 @@ describe('a ready', () => {
     expect(leader.take().hardState).toBeUndefined();
   });
 
-  test('tells role and leader when they change', () => {
+  test('has a hard state when a membership change commits, with nothing else to write', () => {
+    const cluster = new Cluster(['a', 'b', 'c']);
+    const leader = cluster.elect('a');
+    leader.raft.proposeConfigurationChange(changeFrom('remove c'));
+    leader.take();
+    leader.finishWrite();
+    leader.raft.step(parseMessage('b->a', ['append-response', 'term=1', 'match=2']));
+    const { committedEntries, entries, hardState } = leader.take();
+    expect([committedEntries.length, entries.length]).toEqual([1, 0]);
+    expect(hardState).toEqual({ term: 1, vote: 'a', commit: 2 });
+  });
+
+  test('reports role and leader when they change', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     const b = cluster.server('b');
-    b.raft.step(messageOf('a->b', ['heartbeat', 'term=1']));
+    b.raft.step(parseMessage('a->b', ['heartbeat', 'term=1']));
     expect(b.take().softState).toEqual({ role: 'follower', leader: 'a' });
-    b.raft.step(messageOf('a->b', ['heartbeat', 'term=1']));
+    b.raft.step(parseMessage('a->b', ['heartbeat', 'term=1']));
     expect(b.take().softState).toBeUndefined();
   });
 
   test('a new term travels with the vote in it, as one hard state (C1)', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     const b = cluster.server('b');
-    b.raft.step(messageOf('a->b', ['vote-request', 'term=4', 'last=0/0']));
+    b.raft.step(parseMessage('a->b', ['vote-request', 'term=4', 'last=0/0']));
     const { hardState, messages, responses } = b.take();
     expect(hardState).toEqual({ term: 4, vote: 'a', commit: 0 });
     expect(messages).toEqual([]);
     expect(responses).toMatchObject([{ kind: 'vote-response', granted: true }]);
   });
 
-  test('a vote and entries keep their order: answers speak for all that was written before (C16)', () => {
+  test('a vote and entries keep their order: responses depend on all earlier writes (C16)', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     const b = cluster.server('b');
     const request = ['append-request', 'term=1', 'entries=1/1:x'];
-    b.raft.step(messageOf('a->b', request));
+    b.raft.step(parseMessage('a->b', request));
     b.take();
-    // The same again has nothing to write; its answer waits in its own ready, behind the write.
-    b.raft.step(messageOf('a->b', request));
+    // A repeated request needs no write. Its response waits in its own ready, after the earlier write.
+    b.raft.step(parseMessage('a->b', request));
     const repeated = b.take();
     expect(repeated.entries).toEqual([]);
     expect(repeated.responses).toMatchObject([{ matchIndex: 1 }]);
@@ -110,7 +132,7 @@ describe('a ready', () => {
 describe('limits', () => {
   const big = (size: number): Uint8Array => new Uint8Array(size);
 
-  test('of uncommitted bytes: a proposal beyond is refused, and taken when those before are committed', () => {
+  test('of uncommitted bytes: a proposal above it is rejected, and accepted once earlier ones are committed', () => {
     const cluster = new Cluster(['a', 'b', 'c'], { maxUncommittedBytes: 100 });
     const { raft } = cluster.elect('a');
     expect(raft.propose([big(60)]).ok).toBe(true);
@@ -122,26 +144,26 @@ describe('limits', () => {
     expect(raft.propose([big(100)]).ok).toBe(true);
   });
 
-  test('of uncommitted bytes: while none waits, one of any size is taken', () => {
+  test('of uncommitted bytes: a proposal of any size is accepted if there are no others', () => {
     const cluster = new Cluster(['a', 'b', 'c'], { maxUncommittedBytes: 100 });
     const { raft } = cluster.elect('a');
     expect(raft.propose([big(1000)]).ok).toBe(true);
     expect(raft.propose([big(1)])).toEqual({ ok: false, reason: 'Overloaded' });
   });
 
-  test('of uncommitted bytes: a new leadership begins at zero, and old entries do not count against it (C18)', () => {
+  test('of uncommitted bytes: a new leader starts at zero, and old entries do not count against it (C18)', () => {
     const cluster = new Cluster(['a', 'b', 'c'], { maxUncommittedBytes: 100, checkQuorum: false });
     const a = cluster.elect('a');
     a.raft.propose([big(90)]);
-    // Nobody hears of it; then b leads, and a again, with the entry of its first term still uncommitted.
+    // No server receives it. Then b leads, and a again, with the entry of its first term still uncommitted.
     cluster.work('a');
     cluster.drop();
-    a.raft.step(messageOf('b->a', ['heartbeat', 'term=2']));
+    a.raft.step(parseMessage('b->a', ['heartbeat', 'term=2']));
     cluster.settle(['b', 'c']);
     a.raft.campaign();
     cluster.settle();
     expect(a.status).toMatchObject({ role: 'leader', commit: 3 });
-    // What was committed of the old term must not have made room twice.
+    // Committing entries of the old term must not free space twice.
     expect(a.raft.propose([big(60)]).ok).toBe(true);
     expect(a.raft.propose([big(60)])).toEqual({ ok: false, reason: 'Overloaded' });
     cluster.settle();
@@ -149,7 +171,7 @@ describe('limits', () => {
     expect(a.raft.propose([big(60)])).toEqual({ ok: false, reason: 'Overloaded' });
   });
 
-  test('of uncommitted bytes: what a lost leadership left behind does not count against the next (C18)', () => {
+  test('of uncommitted bytes: entries of a lost leadership do not count against the next (C18)', () => {
     const cluster = new Cluster(['a', 'b', 'c'], {
       maxUncommittedBytes: 100,
       checkQuorum: false,
@@ -157,17 +179,17 @@ describe('limits', () => {
     });
     const a = cluster.elect('a');
     a.raft.propose([big(90)]);
-    a.raft.step(messageOf('b->a', ['heartbeat', 'term=2']));
+    a.raft.step(parseMessage('b->a', ['heartbeat', 'term=2']));
     a.raft.campaign();
     cluster.work('a');
     cluster.drop();
-    a.raft.step(messageOf('b->a', ['vote-response', 'term=3', 'granted']));
+    a.raft.step(parseMessage('b->a', ['vote-response', 'term=3', 'granted']));
     expect(a.status).toMatchObject({ role: 'leader', commit: 1, lastIndex: 3 });
     expect(a.raft.propose([big(60)]).ok).toBe(true);
     expect(a.raft.propose([big(60)])).toEqual({ ok: false, reason: 'Overloaded' });
   });
 
-  test('of uncommitted bytes: they are free when they are committed, not when the peers have them', () => {
+  test('of uncommitted bytes: they are freed when committed, not when the peers have them', () => {
     const cluster = new Cluster(['a', 'b', 'c'], { maxUncommittedBytes: 10 });
     const leader = cluster.elect('a');
     leader.raft.propose([big(10)]);
@@ -180,7 +202,7 @@ describe('limits', () => {
     expect(leader.raft.propose([big(1)]).ok).toBe(true);
   });
 
-  test('of committed bytes: the rest waits for what is applied', () => {
+  test('of committed bytes: the rest waits until entries are applied', () => {
     const cluster = new Cluster(['a'], { maxCommittedBytes: 10 });
     const { log, raft } = cluster.elect('a');
     raft.propose(Array.from({ length: 5 }, () => big(5)));
@@ -190,7 +212,7 @@ describe('limits', () => {
     const indexes = (): readonly number[] => raft.ready().committedEntries.map(({ index: at }) => at);
     expect(indexes()).toEqual([2, 3]);
     expect(raft.hasReady()).toBe(false);
-    raft.applied(index(3));
+    raft.applied(toIndex(3));
     expect(raft.hasReady()).toBe(true);
     expect(indexes()).toEqual([4, 5]);
   });
@@ -202,46 +224,49 @@ describe('options', () => {
     id: nodeId('a'),
     log,
     hardState: EMPTY_DISK.hardState,
-    configuration: configurationOf({ voters: [nodeId('a')] }),
+    configuration: createConfiguration({ voters: [nodeId('a')] }),
     electionTicks: 10,
     heartbeatTicks: 1,
     random: seededRandom(1),
   };
 
   test.each<[string, Partial<RaftOptions>]>([
-    ['id', { id: NOBODY }],
-    ['voters', { configuration: configurationOf({ voters: [nodeId('a'), nodeId('a')] }) }],
-    ['voters', { configuration: configurationOf({ voters: [NOBODY] }) }],
+    ['id', { id: NO_NODE }],
+    ['voters', { configuration: createConfiguration({ voters: [nodeId('a'), nodeId('a')] }) }],
+    ['voters', { configuration: createConfiguration({ voters: [NO_NODE] }) }],
     ['electionTicks', { electionTicks: 1 }],
     ['electionTicks', { electionTicks: 2.5 }],
     ['heartbeatTicks', { heartbeatTicks: 0 }],
     ['maxMessageBytes', { maxMessageBytes: 0 }],
     ['maxInflightMessages', { maxInflightMessages: -1 }],
     ['maxCommittedBytes', { maxCommittedBytes: Number.NaN }],
-  ])('name what is wrong: %s in %j', (name, wrong) => {
+  ])('are validated: %s in %j', (name, wrong) => {
     expect(() => new Raft({ ...valid, ...wrong })).toThrow(
       expect.objectContaining({ code: 'InvalidArgument', message: expect.stringContaining(name) as string }),
     );
   });
 
-  test('what was applied was committed, whatever the disk remembers of that', () => {
+  test('applied entries count as committed, whatever commit index the disk has', () => {
     const entries = [1, 2, 3].map((at) => ({
-      term: term(1),
-      index: index(at),
+      term: toTerm(1),
+      index: toIndex(at),
       kind: 'normal' as const,
       data: bytes('x'),
     }));
-    const disk = new MemoryLog({ entries, hardState: { term: term(1), vote: NOBODY, commit: index(1) } });
-    const raft = new Raft({ ...valid, log: disk, hardState: disk.disk.hardState, applied: index(2) });
+    const disk = new MemoryLog({
+      entries,
+      hardState: { term: toTerm(1), vote: NO_NODE, commit: toIndex(1) },
+    });
+    const raft = new Raft({ ...valid, log: disk, hardState: disk.disk.hardState, applied: toIndex(2) });
     expect(raft.status()).toMatchObject({ commit: 2, applied: 2, lastIndex: 3 });
     expect(raft.ready().committedEntries).toEqual([]);
   });
 
   test('a configuration entry is replicated and handed out like any other', () => {
-    const first = { term: term(1), index: index(1), kind: 'configuration' as const, data: bytes('a') };
+    const first = { term: toTerm(1), index: toIndex(1), kind: 'configuration' as const, data: bytes('a') };
     const disk = new MemoryLog({
       entries: [first],
-      hardState: { term: term(1), vote: NOBODY, commit: index(1) },
+      hardState: { term: toTerm(1), vote: NO_NODE, commit: toIndex(1) },
     });
     const raft = new Raft({ ...valid, log: disk, hardState: disk.disk.hardState });
     expect(raft.ready().committedEntries).toEqual([first]);

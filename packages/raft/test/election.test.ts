@@ -1,31 +1,31 @@
 import { seededRandom } from '@decoraft/base';
 import { describe, expect, test } from 'vitest';
-import { configurationOf, index, type Message, NOBODY, nodeId, term } from '../src/index.js';
+import { createConfiguration, toIndex, type Message, NO_NODE, nodeId, toTerm } from '../src/index.js';
 import { Cluster, type ClusterOptions } from './support/cluster.js';
-import { messageOf } from './support/message-words.js';
+import { parseMessage } from './support/message-text.js';
 import type { Disk } from './support/memory-log.js';
 import { Server } from './support/server.js';
 
 const THREE = ['a', 'b', 'c'];
 
-function serverOf(options: ClusterOptions = {}, names = THREE, disks: Record<string, Disk> = {}): Server {
+function getServer(options: ClusterOptions = {}, names = THREE, disks: Record<string, Disk> = {}): Server {
   return new Cluster(names, options, disks).server('a');
 }
 
-/** Server a, where only others are voters. */
-function outsiderOf(...voters: readonly string[]): Server {
+/** Server a, which is not a voter. */
+function createOutsider(...voters: readonly string[]): Server {
   return new Server(nodeId('a'), {
     electionTicks: 10,
     heartbeatTicks: 1,
-    // Its waits are as short as waits can be.
+    // Its election timeouts are as short as possible.
     random: () => 0,
-    configuration: configurationOf({ voters: voters.map(nodeId) }),
+    configuration: createConfiguration({ voters: voters.map(nodeId) }),
   });
 }
 
-/** Steps a message written as in a script, and gives all that the server says to it once it is durable. */
-function say(server: Server, arrow: string, ...words: readonly string[]): readonly Message[] {
-  server.raft.step(messageOf(arrow, words));
+/** Steps a message in script notation, and returns all responses once they are durable. */
+function say(server: Server, arrow: string, ...message: readonly string[]): readonly Message[] {
+  server.raft.step(parseMessage(arrow, message));
   return work(server);
 }
 
@@ -36,7 +36,7 @@ function work(server: Server): readonly Message[] {
   return said;
 }
 
-/** Ticks until the server campaigns. */
+/** Ticks until the server starts an election. */
 function ticksToCampaign(server: Server, limit: number): number {
   for (let tick = 1; tick <= limit; tick++) {
     server.raft.tick();
@@ -54,7 +54,7 @@ describe('terms (§5.1)', () => {
     ['heartbeat-response'],
   ])('every role enters the later term of a %s as a follower', (kind) => {
     for (const role of ['follower', 'candidate', 'leader']) {
-      const server = serverOf({ preVote: false, checkQuorum: false });
+      const server = getServer({ preVote: false, checkQuorum: false });
       if (role !== 'follower') {
         server.raft.campaign();
         work(server);
@@ -66,18 +66,27 @@ describe('terms (§5.1)', () => {
     }
   });
 
-  test('a candidate that hears a leader of its own term follows it and keeps its vote', () => {
-    const server = serverOf({ preVote: false });
+  test('a candidate that receives a message from a leader of its own term follows it and keeps its vote', () => {
+    const server = getServer({ preVote: false });
     server.raft.campaign();
     say(server, 'b->a', 'heartbeat', 'term=1');
     expect(server.status).toMatchObject({ role: 'follower', term: 1, leader: 'b', vote: 'a' });
   });
 
-  test('a candidate of an earlier term is told the later one; it does not change anything', () => {
-    const disk: Disk = { entries: [], hardState: { term: term(3), vote: NOBODY, commit: index(0) } };
-    const server = serverOf({}, THREE, { a: disk });
+  test('a candidate of an earlier term learns the later one, without changing anything', () => {
+    const disk: Disk = { entries: [], hardState: { term: toTerm(3), vote: NO_NODE, commit: toIndex(0) } };
+    const server = getServer({}, THREE, { a: disk });
     expect(say(server, 'b->a', 'vote-request', 'term=2', 'last=9/9')).toEqual([
-      { kind: 'vote-response', from: 'a', to: 'b', term: 3, granted: false, commit: 0, commitTerm: 0 },
+      {
+        kind: 'vote-response',
+        from: 'a',
+        to: 'b',
+        term: 3,
+        granted: false,
+        commit: 0,
+        commitTerm: 0,
+        priority: 0,
+      },
     ]);
     expect(server.status).toMatchObject({ term: 3, vote: '' });
   });
@@ -87,13 +96,34 @@ describe('election timeouts (§5.2, C10)', () => {
   test('are drawn from [electionTicks, 2 × electionTicks), all of it', () => {
     const seen = new Set<number>();
     for (let seed = 1; seed <= 200; seed++) {
-      seen.add(ticksToCampaign(serverOf({ random: seededRandom(seed) }), 40));
+      seen.add(ticksToCampaign(getServer({ random: seededRandom(seed) }), 40));
     }
     expect([...seen].toSorted((one, other) => one - other)).toEqual([10, 11, 12, 13, 14, 15, 16, 17, 18, 19]);
   });
 
-  test('are drawn anew for every campaign', () => {
-    const server = serverOf({ preVote: false });
+  test('grow while elections fail: slow servers that start together elect a leader', () => {
+    const names = ['a', 'b', 'c', 'd', 'e'];
+    for (let seed = 1; seed <= 40; seed++) {
+      const random = seededRandom(seed);
+      const cluster = new Cluster(names, { random });
+      const arrivals = new Map<Message, number>();
+      let ticks = 0;
+      for (; !cluster.leader; ticks++) {
+        for (const name of names) cluster.tick(name);
+        for (const name of names) cluster.work(name);
+        // Each message takes up to 1.6 election timeouts.
+        for (const message of cluster.inFlight) {
+          if (!arrivals.has(message)) arrivals.set(message, ticks + Math.floor(random() * 16));
+        }
+        cluster.deliver((message) => (arrivals.get(message) ?? 0) <= ticks);
+        // With a fixed timeout, several of these groups need 500 ticks and more.
+        expect(ticks).toBeLessThan(300);
+      }
+    }
+  });
+
+  test('are redrawn for every election', () => {
+    const server = getServer({ preVote: false });
     const seen = new Set<number>();
     for (let campaign = 0; campaign < 50; campaign++) {
       const before = server.status.term;
@@ -104,9 +134,9 @@ describe('election timeouts (§5.2, C10)', () => {
     expect(seen.size).toBeGreaterThan(5);
   });
 
-  test('begin anew when a vote is granted', () => {
-    const server = serverOf({ preVote: false, random: () => 0 });
-    // The new term alone begins it anew as well; so it is entered before.
+  test('restart when a vote is granted', () => {
+    const server = getServer({ preVote: false, random: () => 0 });
+    // Enter the term first, because a new term alone restarts the timeout, too.
     say(server, 'c->a', 'heartbeat-response', 'term=1');
     for (let tick = 0; tick < 9; tick++) server.raft.tick();
     say(server, 'b->a', 'vote-request', 'term=1', 'last=0/0');
@@ -114,16 +144,16 @@ describe('election timeouts (§5.2, C10)', () => {
     expect(ticksToCampaign(server, 20)).toBe(10);
   });
 
-  test('go on when a vote is refused', () => {
-    const server = serverOf({ preVote: false, random: () => 0 });
+  test('continue when a vote is rejected', () => {
+    const server = getServer({ preVote: false, random: () => 0 });
     say(server, 'b->a', 'vote-request', 'term=1', 'last=0/0');
     for (let tick = 0; tick < 9; tick++) server.raft.tick();
     say(server, 'c->a', 'vote-request', 'term=1', 'last=0/0');
     expect(ticksToCampaign(server, 20)).toBe(1);
   });
 
-  test('begin anew with every word of the leader', () => {
-    const server = serverOf({ random: () => 0 });
+  test('restart with every message from the leader', () => {
+    const server = getServer({ random: () => 0 });
     for (const kind of ['heartbeat', 'append-request']) {
       for (let tick = 0; tick < 9; tick++) server.raft.tick();
       say(server, 'b->a', kind, 'term=1');
@@ -131,7 +161,7 @@ describe('election timeouts (§5.2, C10)', () => {
     expect(ticksToCampaign(server, 20)).toBe(10);
   });
 
-  test('split votes end: from any beginning somebody leads before long', () => {
+  test('split votes end: from any initial state, a leader is soon elected', () => {
     for (let seed = 1; seed <= 50; seed++) {
       const cluster = new Cluster(['a', 'b', 'c', 'd'], {
         random: seededRandom(seed),
@@ -147,25 +177,25 @@ describe('election timeouts (§5.2, C10)', () => {
 });
 
 describe('votes (§5.2, §5.4.1)', () => {
-  test('are given first come, first served, and again to the same one (C4)', () => {
-    const server = serverOf();
-    const ask = (name: string): unknown =>
+  test('are granted first come, first served, and again to the same candidate (C4)', () => {
+    const server = getServer();
+    const requestVote = (name: string): unknown =>
       say(server, `${name}->a`, 'vote-request', 'term=1', 'last=0/0').map(
         (one) => 'granted' in one && one.granted,
       );
-    expect(ask('b')).toEqual([true]);
-    expect(ask('c')).toEqual([false]);
-    expect(ask('b')).toEqual([true]);
+    expect(requestVote('b')).toEqual([true]);
+    expect(requestVote('c')).toEqual([false]);
+    expect(requestVote('b')).toEqual([true]);
   });
 
-  test('are not given against a leader of the same term', () => {
-    const server = serverOf();
+  test('are not granted against a leader of the same term', () => {
+    const server = getServer();
     say(server, 'b->a', 'heartbeat', 'term=1');
     expect(say(server, 'c->a', 'vote-request', 'term=1', 'last=9/9')).toMatchObject([{ granted: false }]);
   });
 
-  test('for oneself count only when they are durable (C1)', () => {
-    const server = serverOf({ preVote: false }, ['a']);
+  test('for oneself count only once durable (C1)', () => {
+    const server = getServer({ preVote: false }, ['a']);
     server.raft.campaign();
     const ready = server.take();
     expect(ready.hardState).toEqual({ term: 1, vote: 'a', commit: 0 });
@@ -174,12 +204,12 @@ describe('votes (§5.2, §5.4.1)', () => {
     expect(server.status.role).toBe('leader');
   });
 
-  test('for oneself count for the term in which they were given', () => {
-    const server = serverOf({ preVote: false, checkQuorum: false }, ['a', 'b']);
+  test('for oneself count only in their own term', () => {
+    const server = getServer({ preVote: false, checkQuorum: false }, ['a', 'b']);
     server.raft.campaign();
     server.take();
     server.raft.campaign();
-    server.raft.step(messageOf('b->a', ['vote-response', 'term=2', 'granted']));
+    server.raft.step(parseMessage('b->a', ['vote-response', 'term=2', 'granted']));
     server.finishWrite();
     expect(server.status).toMatchObject({ role: 'candidate', term: 2 });
     work(server);
@@ -193,9 +223,9 @@ describe('votes (§5.2, §5.4.1)', () => {
     [4, ['b', 'c']],
     [5, ['b', 'c']],
     [7, ['b', 'c', 'd']],
-  ])('of a majority of %i elect: its own and those of %j, no fewer', (size, needed) => {
+  ])('of a majority of %i elect: its own and those of %j, but no fewer', (size, needed) => {
     const names = ['a', 'b', 'c', 'd', 'e', 'f', 'g'].slice(0, size);
-    const server = serverOf({ preVote: false }, names);
+    const server = getServer({ preVote: false }, names);
     server.raft.campaign();
     work(server);
     for (const [at, name] of needed.entries()) {
@@ -205,15 +235,15 @@ describe('votes (§5.2, §5.4.1)', () => {
     expect(server.status.role).toBe('leader');
   });
 
-  test('refused by a majority end the campaign at once', () => {
-    const server = serverOf({ preVote: false }, ['a', 'b', 'c', 'd', 'e']);
+  test('rejected by a majority end the election immediately', () => {
+    const server = getServer({ preVote: false }, ['a', 'b', 'c', 'd', 'e']);
     server.raft.campaign();
     work(server);
     for (const name of ['b', 'c']) {
       say(server, `${name}->a`, 'vote-response', 'term=1');
       expect(server.status.role).toBe('candidate');
     }
-    // A second word of the same voter is none.
+    // A second vote of the same voter does not count.
     say(server, 'b->a', 'vote-response', 'term=1', 'granted');
     say(server, 'c->a', 'vote-response', 'term=1', 'granted');
     expect(server.status.role).toBe('candidate');
@@ -221,8 +251,8 @@ describe('votes (§5.2, §5.4.1)', () => {
     expect(server.status).toMatchObject({ role: 'follower', term: 1, vote: 'a' });
   });
 
-  test('of an earlier campaign do not count', () => {
-    const server = serverOf({ preVote: false });
+  test('of an earlier election do not count', () => {
+    const server = getServer({ preVote: false });
     server.raft.campaign();
     work(server);
     server.raft.campaign();
@@ -231,14 +261,14 @@ describe('votes (§5.2, §5.4.1)', () => {
     expect(server.status).toMatchObject({ role: 'candidate', term: 2 });
   });
 
-  test('are given by whoever is asked, also where it is no voter itself (C8)', () => {
-    const outsider = outsiderOf('b', 'c');
+  test('are granted by any server, even one that is not a voter itself (C8)', () => {
+    const outsider = createOutsider('b', 'c');
     expect(say(outsider, 'c->a', 'vote-request', 'term=1', 'last=0/0')).toMatchObject([{ granted: true }]);
   });
 });
 
 describe('pre-votes (thesis §9.6, C5)', () => {
-  test('neither raise a term nor record a vote, on either side', () => {
+  test('neither increase a term nor record a vote, on either side', () => {
     const cluster = new Cluster(THREE);
     cluster.server('a').raft.campaign();
     const ready = cluster.server('a').take();
@@ -252,8 +282,8 @@ describe('pre-votes (thesis §9.6, C5)', () => {
     }
   });
 
-  test('are refused while the leader is heard of, without an answer', () => {
-    const server = serverOf();
+  test('are ignored while the leader is active', () => {
+    const server = getServer();
     say(server, 'b->a', 'heartbeat', 'term=1');
     expect(say(server, 'c->a', 'pre-vote-request', 'term=2', 'last=9/9')).toEqual([]);
     for (let tick = 0; tick < 10; tick++) server.raft.tick();
@@ -261,16 +291,16 @@ describe('pre-votes (thesis §9.6, C5)', () => {
     expect(say(server, 'c->a', 'pre-vote-request', 'term=2', 'last=9/9')).toMatchObject([{ granted: true }]);
   });
 
-  test('a refusal of a later term is entered', () => {
-    const server = serverOf();
+  test('a rejection with a later term makes the candidate enter that term', () => {
+    const server = getServer();
     server.raft.campaign();
     work(server);
     say(server, 'b->a', 'pre-vote-response', 'term=7');
     expect(server.status).toMatchObject({ role: 'follower', term: 7, vote: '' });
   });
 
-  test('lost ones leave everything as it was', () => {
-    const server = serverOf();
+  test('change nothing if they are lost', () => {
+    const server = getServer();
     server.raft.campaign();
     say(server, 'b->a', 'pre-vote-response', 'term=0');
     say(server, 'c->a', 'pre-vote-response', 'term=0');
@@ -279,8 +309,8 @@ describe('pre-votes (thesis §9.6, C5)', () => {
 });
 
 describe('the lease of a leader (thesis §4.2.3, §6.2)', () => {
-  test('does not protect it from a transfer that it began itself', () => {
-    const server = serverOf();
+  test('does not block a transfer that the leader started itself', () => {
+    const server = getServer();
     say(server, 'b->a', 'heartbeat', 'term=1');
     expect(say(server, 'c->a', 'vote-request', 'term=2', 'last=9/9')).toEqual([]);
     expect(server.status.term).toBe(1);
@@ -289,7 +319,7 @@ describe('the lease of a leader (thesis §4.2.3, §6.2)', () => {
     ]);
   });
 
-  test('ends when it lost its majority: it steps down within two election timeouts', () => {
+  test('ends without a majority: the leader steps down within two election timeouts', () => {
     const cluster = new Cluster(['a', 'b', 'c', 'd', 'e']);
     const leader = cluster.elect('a');
     for (let tick = 0; tick < 20; tick++) {
@@ -300,8 +330,8 @@ describe('the lease of a leader (thesis §4.2.3, §6.2)', () => {
     expect(leader.status).toMatchObject({ role: 'follower', term: 1, leader: '' });
   });
 
-  test('ends also on a server that may not campaign (chaos, seed 843)', () => {
-    const outsider = outsiderOf('b', 'c');
+  test('also ends on a server that may not campaign (chaos, seed 843)', () => {
+    const outsider = createOutsider('b', 'c');
     say(outsider, 'b->a', 'heartbeat', 'term=1');
     for (let tick = 0; tick < 10; tick++) outsider.raft.tick();
     for (let tick = 0; tick < 50; tick++) {
@@ -311,7 +341,7 @@ describe('the lease of a leader (thesis §4.2.3, §6.2)', () => {
     }
   });
 
-  test('goes on with the majority alone', () => {
+  test('continues with only a majority', () => {
     const cluster = new Cluster(['a', 'b', 'c', 'd', 'e']);
     const leader = cluster.elect('a');
     for (let tick = 0; tick < 40; tick++) {
@@ -322,23 +352,23 @@ describe('the lease of a leader (thesis §4.2.3, §6.2)', () => {
   });
 });
 
-describe('who is not in the configuration (C9)', () => {
-  test('is helped by nobody who hears a leader', () => {
+describe('a server outside the configuration (C9)', () => {
+  test('receives no votes from servers with an active leader', () => {
     const cluster = new Cluster(THREE);
     const { raft } = cluster.elect('a');
-    raft.step(messageOf('d->a', ['vote-request', 'term=9', 'last=9/9']));
-    raft.step(messageOf('d->a', ['pre-vote-request', 'term=9', 'last=9/9']));
+    raft.step(parseMessage('d->a', ['vote-request', 'term=9', 'last=9/9']));
+    raft.step(parseMessage('d->a', ['pre-vote-request', 'term=9', 'last=9/9']));
     expect(raft.hasReady()).toBe(false);
   });
 
-  test('elects nobody', () => {
-    const server = serverOf({ preVote: false });
+  test('has no effect with its votes', () => {
+    const server = getServer({ preVote: false });
     server.raft.campaign();
     for (const name of ['d', 'e', 'f']) say(server, `${name}->a`, 'vote-response', 'term=1', 'granted');
     expect(server.status.role).toBe('candidate');
   });
 
-  test('may ask a server that knows nobody yet, and be its leader (C8)', () => {
+  test('can become leader of a server that does not know any member yet (C8)', () => {
     const server = new Cluster([]).join('a');
     expect(say(server, 'b->a', 'vote-request', 'term=1', 'last=1/1')).toMatchObject([{ granted: true }]);
     say(server, 'b->a', 'append-request', 'term=1', 'entries=1/1:x', 'commit=1');
@@ -346,23 +376,23 @@ describe('who is not in the configuration (C9)', () => {
     expect(server.status).toMatchObject({ leader: 'b', applied: 1 });
   });
 
-  test('is not listened to when it speaks to another', () => {
-    const server = serverOf();
-    for (const arrow of ['b->c', 'a->a']) server.raft.step(messageOf(arrow, ['heartbeat', 'term=9']));
+  test('is ignored if its message is addressed to another server', () => {
+    const server = getServer();
+    for (const arrow of ['b->c', 'a->a']) server.raft.step(parseMessage(arrow, ['heartbeat', 'term=9']));
     expect(server.raft.hasReady()).toBe(false);
     expect(server.status).toMatchObject({ term: 0, leader: '' });
   });
 
   test.each([[[]], [['b', 'c']]])('of %j never campaigns, however long it waits', (voters) => {
-    const outsider = outsiderOf(...voters);
+    const outsider = createOutsider(...voters);
     for (let tick = 0; tick < 100; tick++) outsider.raft.tick();
     outsider.raft.campaign();
     expect(outsider.raft.hasReady()).toBe(false);
     expect(outsider.status).toMatchObject({ role: 'follower', term: 0 });
   });
 
-  test('still takes what the leader sends', () => {
-    const outsider = outsiderOf('b', 'c');
+  test('still accepts entries from the leader', () => {
+    const outsider = createOutsider('b', 'c');
     expect(say(outsider, 'b->a', 'append-request', 'term=1', 'entries=1/1:x', 'commit=1')).toMatchObject([
       { matchIndex: 1 },
     ]);

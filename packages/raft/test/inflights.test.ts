@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Inflights } from '../src/inflights.js';
 
-test('what is under way is what a plain list says, however it is added and freed', () => {
+test('the contents always match a plain list, however batches are added and freed', () => {
   const step = fc.oneof(
     fc.record({
       kind: fc.constant('add' as const),
@@ -35,7 +35,7 @@ test('what is under way is what a plain list says, however it is added and freed
   );
 });
 
-test('a batch is freed as a whole, not by its first entries', () => {
+test('a batch is freed completely, not by its first entries', () => {
   const inflights = new Inflights({ maxMessages: 10, maxBytes: 100 });
   inflights.add(10, 40);
   inflights.freeUpTo(9);
@@ -44,7 +44,7 @@ test('a batch is freed as a whole, not by its first entries', () => {
   expect(inflights.bytes).toBe(0);
 });
 
-test('a long life does not gather freed batches', () => {
+test('freed batches do not accumulate over time', () => {
   const inflights = new Inflights({ maxMessages: 1000, maxBytes: 1e9 });
   for (let at = 1; at <= 100_000; at++) {
     inflights.add(at, 1);

@@ -2,19 +2,21 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { Interaction } from './support/interaction.js';
-import { comparable, endOf, type Said } from './support/interaction-comparison.js';
+import { comparable, getFinalState, type Said } from './support/interaction-comparison.js';
 import { KNOWN_DIFFERENCES, type KnownDifference } from './support/interaction-differences.js';
 import { readBlocks } from './support/interaction-script.js';
 
 /**
- * # Against etcd's core
+ * # Comparison with etcd's core
  *
- * An adapter (`support/interaction.ts`) drives our core with the commands of etcd's interaction scripts. Compared are
- * messages with their kinds, terms and indexes, hard states, roles, commits, configurations, logs, and what a leader
- * knows of every peer; `support/interaction-comparison.ts` says what is not, `support/interaction-differences.ts` where
- * a published script differs and why, and the chapter comment of `src/index.ts` what is otherwise on purpose.
+ * An adapter (`support/interaction.ts`) drives our core with the commands of etcd's interaction scripts. The test
+ * compares messages with their kinds, terms and indexes, hard states, roles, commit indexes, configurations, logs, and
+ * the leader's view of every peer. `support/interaction-comparison.ts` lists what is not compared,
+ * `support/interaction-differences.ts` where a published script differs and why, and the comment on the `Raft` class
+ * the intended differences.
  *
- * The scripts in `interaction/` are ours, in that vocabulary. With a checkout of github.com/etcd-io/raft:
+ * The scripts in `interaction/` are ours, in that notation. To run etcd's own, with a checkout of
+ * github.com/etcd-io/raft:
  *
  *     DECORAFT_INTERACTION=../raft/testdata npx vitest run packages/raft/test/interaction.test.ts
  */
@@ -22,21 +24,21 @@ const published = process.env['DECORAFT_INTERACTION'];
 
 const own = new URL('./interaction/', import.meta.url);
 
-describe('our core, driven with the commands of the interaction scripts of etcd, says the same', () => {
+describe("our core behaves like etcd's in interaction scripts", () => {
   for (const file of scriptsIn(own)) {
     test(file.replace(/\.txt$/, '').replaceAll('_', ' '), () => compare(new URL(file, own)));
   }
 });
 
-// They are no part of this repository: without a folder of them there is no such test.
+// etcd's scripts are not part of this repository: without the folder, these tests do not exist.
 if (published !== undefined) {
-  const folder = folderOf(published);
-  describe('in the scripts that etcd has published', () => {
-    test('which are there', () => expect(scriptsIn(folder)).not.toEqual([]));
+  const folder = getFolder(published);
+  describe('in the scripts published by etcd', () => {
+    test('which exist', () => expect(scriptsIn(folder)).not.toEqual([]));
 
     for (const file of scriptsIn(folder)) {
       const known = KNOWN_DIFFERENCES[file];
-      // What cannot be run at all says so where the differences are listed.
+      // Scripts that cannot run at all are listed with the differences.
       if (known && !known.commands) continue;
       const name = known ? `${file}, but ${known.because}` : file;
       test(name, () => compare(new URL(file, folder), known));
@@ -44,7 +46,7 @@ if (published !== undefined) {
   });
 }
 
-function folderOf(path: string): URL {
+function getFolder(path: string): URL {
   return new URL(`${pathToFileURL(path).href.replace(/\/$/, '')}/`);
 }
 
@@ -54,7 +56,7 @@ function scriptsIn(folder: URL): readonly string[] {
     .toSorted();
 }
 
-/** All that is said, block by block; where a difference is known, what is left behind in the end. */
+/** Compares the output block by block. If a difference is known, compares only the final state. */
 function compare(script: URL, known?: KnownDifference): void {
   const interaction = new Interaction();
   const actual: Said[] = [];
@@ -65,5 +67,5 @@ function compare(script: URL, known?: KnownDifference): void {
   }
   const isCompared = ({ commands }: Said): boolean => !known?.commands?.includes(commands.at(-1) ?? '');
   expect(actual.filter((said) => isCompared(said))).toEqual(expected.filter((said) => isCompared(said)));
-  expect(endOf(actual)).toEqual(endOf(expected));
+  expect(getFinalState(actual)).toEqual(getFinalState(expected));
 }

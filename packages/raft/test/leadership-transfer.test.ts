@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { nodeId } from '../src/index.js';
 import { bytes, Cluster, to } from './support/cluster.js';
-import { changeFrom, configurationFrom } from './support/configuration-words.js';
-import { messageOf } from './support/message-words.js';
+import { changeFrom, configurationFrom } from './support/configuration-text.js';
+import { parseMessage } from './support/message-text.js';
 import type { Server } from './support/server.js';
 
 const b = nodeId('b');
@@ -15,7 +15,7 @@ function elected(options = {}): { readonly cluster: Cluster; readonly leader: Se
 }
 
 describe('a transfer of leadership (thesis §3.10)', () => {
-  test('makes a voter that has the whole log leader, without waiting', () => {
+  test('makes a voter with the complete log leader, without waiting', () => {
     const { cluster, leader } = elected();
     expect(leader.raft.transferLeadership(b)).toEqual({ ok: true });
     cluster.settle();
@@ -24,7 +24,7 @@ describe('a transfer of leadership (thesis §3.10)', () => {
       expect(status).toMatchObject({ leader: 'b', leadTransferee: '' });
   });
 
-  test('lets it catch up first', () => {
+  test('waits until the voter has caught up', () => {
     const { cluster, leader } = elected();
     leader.raft.propose([bytes('x')]);
     cluster.settle(['b']);
@@ -36,7 +36,7 @@ describe('a transfer of leadership (thesis §3.10)', () => {
     expect(cluster.server('b').status).toMatchObject({ role: 'leader', lastIndex: 3 });
   });
 
-  test('asks at once one that has nothing under way', () => {
+  test('probes immediately if nothing is in flight', () => {
     const { cluster, leader } = elected();
     leader.raft.propose([bytes('x')]);
     cluster.settle(['b']);
@@ -47,7 +47,7 @@ describe('a transfer of leadership (thesis §3.10)', () => {
     expect(cluster.server('b').status.role).toBe('leader');
   });
 
-  test('is asked for by a follower, of its leader', () => {
+  test('is forwarded by a follower to its leader', () => {
     const { cluster } = elected();
     expect(cluster.server('c').raft.transferLeadership(b)).toEqual({ ok: true });
     cluster.settle();
@@ -65,7 +65,7 @@ describe('a transfer of leadership (thesis §3.10)', () => {
     expect(leader.status.lastIndex).toBe(1);
   });
 
-  test('is given up after an election timeout, and the leader goes on', () => {
+  test('is cancelled after an election timeout, and the leader continues', () => {
     const { cluster, leader } = elected();
     leader.raft.transferLeadership(b);
     for (let tick = 0; tick < 10; tick++) {
@@ -77,7 +77,7 @@ describe('a transfer of leadership (thesis §3.10)', () => {
     expect(leader.raft.propose([bytes('x')])).toMatchObject({ ok: true });
   });
 
-  test('has a whole election timeout, whenever it begins', () => {
+  test('has a full election timeout, whenever it starts', () => {
     const { cluster, leader } = elected();
     cluster.tick('a', 9);
     leader.raft.transferLeadership(b);
@@ -85,7 +85,7 @@ describe('a transfer of leadership (thesis §3.10)', () => {
     expect(leader.status.leadTransferee).toBe('b');
   });
 
-  test('to another takes its place; to the leader itself, it ends', () => {
+  test('to another server replaces it; to the leader itself cancels it', () => {
     const { leader } = elected();
     leader.raft.transferLeadership(b);
     leader.raft.transferLeadership(nodeId('c'));
@@ -94,7 +94,7 @@ describe('a transfer of leadership (thesis §3.10)', () => {
     expect(leader.status.leadTransferee).toBe('');
   });
 
-  test('asked for again begins nothing anew', () => {
+  test('changes nothing if requested again', () => {
     const { cluster, leader } = elected();
     leader.raft.transferLeadership(b);
     cluster.tick('a', 9);
@@ -103,20 +103,20 @@ describe('a transfer of leadership (thesis §3.10)', () => {
     expect(leader.status.leadTransferee).toBe('');
   });
 
-  test.each([['d'], ['e']])('is refused for %s, who cannot lead', (name) => {
+  test.each([['d'], ['e']])('is rejected for %s, which cannot lead', (name) => {
     const configuration = configurationFrom('a b c learners d');
     const leader = new Cluster(['a', 'b', 'c', 'd'], { configuration }).elect('a');
     expect(leader.raft.transferLeadership(nodeId(name))).toEqual({ ok: false, reason: 'NotVoter' });
-    leader.raft.step(messageOf(`b->a`, ['transfer-request', 'term=1', `transferee=${name}`]));
+    leader.raft.step(parseMessage(`b->a`, ['transfer-request', 'term=1', `transferee=${name}`]));
     expect(leader.status.leadTransferee).toBe('');
   });
 
-  test('is refused where no leader is known', () => {
+  test('is rejected if no leader is known', () => {
     const { raft } = new Cluster(['a', 'b', 'c']).server('a');
     expect(raft.transferLeadership(b)).toEqual({ ok: false, reason: 'NotLeader' });
   });
 
-  test('ends when the one who was to lead is removed', () => {
+  test('ends if its target is removed', () => {
     const { cluster, leader } = elected();
     leader.raft.proposeConfigurationChange(changeFrom('remove b'));
     leader.raft.transferLeadership(b);
@@ -129,29 +129,29 @@ describe('a transfer of leadership (thesis §3.10)', () => {
     const cluster = new Cluster(['a', 'b'], { configuration: configurationFrom('a learners b') });
     cluster.elect('a');
     const { raft } = cluster.server('b');
-    raft.step(messageOf('a->b', ['timeout-now', 'term=1']));
+    raft.step(parseMessage('a->b', ['timeout-now', 'term=1']));
     expect(raft.status()).toMatchObject({ role: 'follower', term: 1 });
   });
 
   test('does not make a leader campaign', () => {
     const { leader } = elected();
-    leader.raft.step(messageOf('b->a', ['timeout-now', 'term=1']));
+    leader.raft.step(parseMessage('b->a', ['timeout-now', 'term=1']));
     expect(leader.status).toMatchObject({ role: 'leader', term: 1 });
   });
 
-  test('of an earlier term is not heard', () => {
+  test('of an earlier term is ignored', () => {
     const { cluster } = elected();
     const { raft } = cluster.server('b');
-    raft.step(messageOf('c->b', ['timeout-now', 'term=0']));
+    raft.step(parseMessage('c->b', ['timeout-now', 'term=0']));
     expect(raft.status()).toMatchObject({ role: 'follower', term: 1 });
   });
 });
 
-describe('a forgotten leader', () => {
-  test('is not protected any more', () => {
+describe('forgetting the leader', () => {
+  test('ends its protection', () => {
     const { cluster } = elected();
     const follower = cluster.server('b');
-    const request = messageOf('c->b', ['vote-request', 'term=2', 'last=1/1']);
+    const request = parseMessage('c->b', ['vote-request', 'term=2', 'last=1/1']);
     follower.raft.step(request);
     expect(follower.status.term).toBe(1);
     follower.raft.forgetLeader();
@@ -160,7 +160,7 @@ describe('a forgotten leader', () => {
     expect(follower.status).toMatchObject({ term: 2, vote: 'c' });
   });
 
-  test('is remembered at its next heartbeat', () => {
+  test('lasts until its next heartbeat', () => {
     const { cluster } = elected();
     const follower = cluster.server('b');
     follower.raft.forgetLeader();
@@ -169,30 +169,70 @@ describe('a forgotten leader', () => {
     expect(follower.status.leader).toBe('a');
   });
 
-  test('is not the leader itself, and none where reads trust leases (C38)', () => {
+  test('has no effect on the leader itself, or with lease reads (C38)', () => {
     const { leader } = elected();
     leader.raft.forgetLeader();
     expect(leader.status).toMatchObject({ role: 'leader', leader: 'a' });
     const leased = new Cluster(['a', 'b', 'c'], { readOnlyOption: 'lease' }).server('b');
-    leased.raft.step(messageOf('a->b', ['heartbeat', 'term=1']));
+    leased.raft.step(parseMessage('a->b', ['heartbeat', 'term=1']));
     leased.raft.forgetLeader();
     expect(leased.status.leader).toBe('a');
   });
 });
 
-describe('a process that stood still (C10, C37)', () => {
-  test('does not lead any more', () => {
+describe('a process that was suspended (C10, C37)', () => {
+  test('is no longer the leader', () => {
     const { leader } = elected();
     leader.raft.paused();
     expect(leader.status).toMatchObject({ role: 'follower', leader: '', term: 1 });
   });
 
-  test('waits a whole election timeout before it campaigns', () => {
+  test('waits a full election timeout before it campaigns', () => {
     const { cluster } = elected();
     const follower = cluster.server('b');
     cluster.tick('b', 9);
     follower.raft.paused();
     cluster.tick('b', 9);
     expect(follower.status).toMatchObject({ role: 'follower', leader: 'a' });
+  });
+});
+
+describe('a transfer during a membership change', () => {
+  test.each(['add-voter d remove c', 'remove c'])(
+    'succeeds without waiting, at any point of: %s',
+    (change) => {
+      for (let steps = 0; steps < 24; steps++) {
+        const cluster = new Cluster(['a', 'b', 'c'], {}, {}, { spares: ['d'] });
+        const leader = cluster.elect('a');
+        leader.raft.proposeConfigurationChange(changeFrom(change));
+        for (let step = 0; step < steps; step++) {
+          if (step % 2 === 1) cluster.deliver();
+          else for (const { id } of cluster.servers) cluster.work(id);
+        }
+        leader.raft.transferLeadership(b);
+        cluster.settle();
+        expect(cluster.server('b').status).toMatchObject({ role: 'leader', term: 2 });
+        // The new leader completes the change.
+        cluster.tick('b');
+        cluster.settle();
+        expect(cluster.server('b').configuration.votersOutgoing).toEqual([]);
+      }
+    },
+  );
+
+  test('delays the end of a joint configuration, also if the transfer fails', () => {
+    const cluster = new Cluster(['a', 'b', 'c'], {}, {}, { spares: ['d'] });
+    const leader = cluster.elect('a');
+    leader.raft.proposeConfigurationChange(changeFrom('add-voter d remove c'));
+    leader.raft.transferLeadership(b);
+    const { lastIndex } = leader.status;
+    cluster.settle(['b']);
+    expect(leader.status).toMatchObject({ lastIndex, leadTransferee: 'b' });
+    cluster.tick('a', 10);
+    cluster.settle();
+    cluster.tick('a');
+    cluster.settle();
+    expect(leader.status).toMatchObject({ role: 'leader', leadTransferee: '' });
+    expect(leader.configuration).toMatchObject({ voters: ['a', 'b', 'd'], votersOutgoing: [] });
   });
 });

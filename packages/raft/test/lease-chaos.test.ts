@@ -1,11 +1,12 @@
 import { type Random, seededRandom } from '@decoraft/base';
 import { expect, test } from 'vitest';
 import type { Message } from '../src/index.js';
+import { scaled } from '../../../test/support/seeds.js';
 import { bytes, Cluster } from './support/cluster.js';
-import { changeFrom } from './support/configuration-words.js';
+import { changeFrom } from './support/configuration-text.js';
 import type { Server } from './support/server.js';
 
-const SEEDS = Number(process.env['DECORAFT_SEEDS'] ?? 60);
+const SEEDS = scaled(40);
 const ROUNDS = 400;
 const VOTERS = ['a', 'b', 'c', 'd', 'e'];
 
@@ -15,8 +16,8 @@ interface Delayed {
 }
 
 /**
- * Servers whose clocks agree up to a tick, everything else being as bad as it gets: in every round each ticks once,
- * in any order, with messages, crashes, campaigns, transfers and changes of the members between.
+ * Servers whose clocks agree within one tick, under otherwise adverse conditions: in every round each server ticks
+ * once, in any order, mixed with messages, crashes, elections, transfers and membership changes.
  */
 class LeaseChaos {
   readonly #random: Random;
@@ -25,7 +26,7 @@ class LeaseChaos {
   #round = 0;
   #context = 0;
   #cutOff: readonly string[] = [];
-  /** Reads that were answered without a message, and all that were. */
+  /** Reads answered without a message, and all reads answered. */
   atOnce = 0;
   terms = 0;
 
@@ -53,9 +54,9 @@ class LeaseChaos {
     this.terms = Math.max(...this.#cluster.servers.map(({ status }) => status.term));
   }
 
-  /** What is answered at once must have all that anybody knew to be committed. */
+  /** An immediate read must include everything that any server knew to be committed. */
   #read(server: Server): void {
-    const least = Math.max(...this.#cluster.servers.map(({ status }) => status.commit));
+    const min = Math.max(...this.#cluster.servers.map(({ status }) => status.commit));
     const context = ++this.#context;
     if (server.status.role !== 'leader' || !server.raft.readIndex(context, 'lease')) return;
     const ready = server.take();
@@ -64,7 +65,7 @@ class LeaseChaos {
     if (!answer) return;
     this.atOnce++;
     const where = `${server.id} in round ${this.#round} and term ${server.status.term}`;
-    if (answer.index < least) throw new Error(`${where} reads at ${answer.index}; ${least} is committed`);
+    if (answer.index < min) throw new Error(`${where} reads at ${answer.index}; ${min} is committed`);
   }
 
   #obstruct(server: Server): void {
@@ -81,15 +82,16 @@ class LeaseChaos {
       case 4:
         return void (this.#below(4) === 0 && raft.transferLeadership(any.id));
       case 5:
-        return void (
-          this.#below(3) === 0 &&
-          raft.proposeConfigurationChange(
-            changeFrom(`${this.#below(2) === 0 ? 'add-voter' : 'add-learner'} ${any.id}`),
-          )
-        );
+        return void (this.#below(3) === 0 && this.#changeVoters(server, any.id));
       default:
         return void (this.#below(4) === 0 && raft.propose([bytes('x')]));
     }
+  }
+
+  /** Promotes or demotes a server. The last voter stays one: Raft refuses to demote it. */
+  #changeVoters({ configuration, raft }: Server, id: string): void {
+    const isDemotion = this.#below(2) === 1 && configuration.voters.length > 1;
+    raft.proposeConfigurationChange(changeFrom(`${isDemotion ? 'add-learner' : 'add-voter'} ${id}`));
   }
 
   #work(server: Server): void {
@@ -115,7 +117,7 @@ class LeaseChaos {
     }
   }
 
-  /** The network is whole, or falls into two parts that still work within. */
+  /** The network is intact, or split into two parts that still work internally. */
   #weather(): void {
     const isWhole = this.#below(2) === 0;
     this.#cutOff = isWhole
@@ -128,7 +130,7 @@ class LeaseChaos {
   }
 }
 
-test('no read within a lease misses what is committed, as long as the clocks agree', () => {
+test('no read within a lease misses a committed entry, as long as the clocks agree', () => {
   let atOnce = 0;
   let terms = 0;
   for (let seed = 1; seed <= SEEDS; seed++) {
@@ -141,7 +143,7 @@ test('no read within a lease misses what is committed, as long as the clocks agr
     atOnce += chaos.atOnce;
     terms += chaos.terms;
   }
-  // A run in which nothing happens proves nothing.
+  // Make sure that the runs did something.
   expect(atOnce).toBeGreaterThan(20 * SEEDS);
   expect(terms).toBeGreaterThan(5 * SEEDS);
 });

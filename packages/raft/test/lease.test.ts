@@ -1,15 +1,15 @@
 import { describe, expect, test } from 'vitest';
 import { nodeId } from '../src/index.js';
-import { leaseTicksOf } from '../src/lease.js';
+import { getLeaseTicks } from '../src/lease.js';
 import { Cluster } from './support/cluster.js';
-import { changeFrom } from './support/configuration-words.js';
-import { messageOf } from './support/message-words.js';
+import { changeFrom } from './support/configuration-text.js';
+import { parseMessage } from './support/message-text.js';
 import type { Server } from './support/server.js';
 
-/** Ten ticks to an election: a lease of seven. */
+/** An election timeout of ten ticks gives a lease of seven. */
 const TICKS = 10;
 
-/** A leader of three whose last heartbeat was answered right now. */
+/** A leader of three whose latest heartbeat has just been answered. */
 function leased(): { readonly cluster: Cluster; readonly leader: Server } {
   const cluster = new Cluster(['a', 'b', 'c'], { readOnlyOption: 'lease' });
   for (const name of ['a', 'b', 'c']) cluster.tick(name, TICKS);
@@ -26,7 +26,7 @@ function beat(cluster: Cluster): void {
 }
 
 let context = 0;
-/** Whether a read is answered without asking anybody. */
+/** Whether a read is answered without any message. */
 function readsAtOnce(server: Server): boolean {
   server.raft.readIndex(++context, 'lease');
   server.take();
@@ -34,7 +34,7 @@ function readsAtOnce(server: Server): boolean {
 }
 
 describe('a read within a lease (thesis §6.4.1)', () => {
-  test('is answered at once, at the commit index', () => {
+  test('is answered immediately, at the commit index', () => {
     const { leader } = leased();
     leader.raft.readIndex(1, 'lease');
     expect(leader.take()).toMatchObject({ readStates: [{ context: 1, index: 1 }], messages: [] });
@@ -49,15 +49,15 @@ describe('a read within a lease (thesis §6.4.1)', () => {
     expect(cluster.inFlight).toMatchObject([{ kind: 'read-index-response', context: 5, index: 1 }]);
   });
 
-  test('is counted from when the round was sent, not from its answers (C37)', () => {
+  test('is counted from when the round was sent, not from its responses (C37)', () => {
     const { cluster, leader } = leased();
     cluster.tick('a');
     cluster.work('a');
     const round = cluster.pick();
-    cluster.tick('a', leaseTicksOf(TICKS));
+    cluster.tick('a', getLeaseTicks(TICKS));
     cluster.work('a');
     cluster.drop();
-    // The answers to the old round come in now: its lease has just not run out.
+    // The responses to the old round arrive now, when its lease has just expired.
     cluster.inFlight.push(...round);
     cluster.settle();
     expect(readsAtOnce(leader)).toBe(true);
@@ -65,9 +65,9 @@ describe('a read within a lease (thesis §6.4.1)', () => {
     expect(readsAtOnce(leader)).toBe(false);
   });
 
-  test('falls back to a round when the lease has run out', () => {
+  test('uses a round if the lease has expired', () => {
     const { cluster, leader } = leased();
-    cluster.tick('a', leaseTicksOf(TICKS));
+    cluster.tick('a', getLeaseTicks(TICKS));
     expect(readsAtOnce(leader)).toBe(true);
     cluster.tick('a');
     leader.raft.readIndex(77, 'lease');
@@ -75,9 +75,9 @@ describe('a read within a lease (thesis §6.4.1)', () => {
     expect(leader.reads.at(-1)).toEqual({ context: 77, index: 1 });
   });
 
-  test('takes a majority of answers', () => {
+  test('needs responses from a majority', () => {
     const { cluster, leader } = leased();
-    cluster.tick('a', leaseTicksOf(TICKS) + 1);
+    cluster.tick('a', getLeaseTicks(TICKS) + 1);
     cluster.settle(['b', 'c']);
     expect(readsAtOnce(leader)).toBe(false);
     cluster.tick('a');
@@ -91,7 +91,7 @@ describe('a read within a lease (thesis §6.4.1)', () => {
     [3, 0],
     [2, -1],
   ])('of %d election ticks lasts %d', (electionTicks, ticks) => {
-    expect(leaseTicksOf(electionTicks)).toBe(ticks);
+    expect(getLeaseTicks(electionTicks)).toBe(ticks);
   });
 
   test('waits for the first commit of the term like any other', () => {
@@ -100,7 +100,7 @@ describe('a read within a lease (thesis §6.4.1)', () => {
     const { raft } = cluster.server('a');
     raft.campaign();
     for (let round = 0; raft.status().role !== 'leader'; round++) {
-      if (round > 10) throw new Error('nobody was elected');
+      if (round > 10) throw new Error('no leader was elected');
       for (const { id } of cluster.servers) cluster.work(id);
       cluster.deliver();
     }
@@ -117,11 +117,11 @@ describe('a lease ends', () => {
     leader.raft.transferLeadership(nodeId('a'));
     cluster.drop();
     beat(cluster);
-    // Whoever was asked may still campaign.
+    // The target may still start an election.
     expect(readsAtOnce(leader)).toBe(false);
   });
 
-  test('not with a transfer that was given up before anybody was asked to campaign', () => {
+  test('but not with a transfer cancelled before an election was requested', () => {
     const { cluster, leader } = leased();
     leader.raft.propose([new Uint8Array(1)]);
     leader.raft.transferLeadership(nodeId('b'));
@@ -132,14 +132,14 @@ describe('a lease ends', () => {
     expect(readsAtOnce(leader)).toBe(true);
   });
 
-  test('when the process stood still', () => {
+  test('when the process was suspended', () => {
     const { leader } = leased();
     leader.raft.paused();
     leader.raft.readIndex(9, 'lease');
     expect(leader.take().readStates).toEqual([]);
   });
 
-  test('when a larger configuration has no majority of answers', () => {
+  test('when a larger configuration has no majority of responses', () => {
     const { cluster, leader } = leased();
     leader.raft.proposeConfigurationChange(
       changeFrom('joint-explicit add-voter d add-voter e remove b remove c'),
@@ -149,12 +149,12 @@ describe('a lease ends', () => {
   });
 });
 
-describe('nobody is elected within a lease', () => {
-  test('by a server that has just started: it may have answered the leader before', () => {
+describe('no other leader is elected during a lease', () => {
+  test('by a server that has just started: it may have responded to the leader before', () => {
     const { cluster } = leased();
     const restarted = cluster.server('b');
     restarted.crash();
-    const request = messageOf('c->b', ['vote-request', 'term=2', 'last=9/9']);
+    const request = parseMessage('c->b', ['vote-request', 'term=2', 'last=9/9']);
     restarted.raft.step(request);
     restarted.raft.campaign();
     expect(restarted.status).toMatchObject({ role: 'follower', term: 1 });
@@ -166,28 +166,28 @@ describe('nobody is elected within a lease', () => {
   test('by a follower that has entered a later term since', () => {
     const { cluster } = leased();
     const follower = cluster.server('b');
-    // The answer to something that it sent when it led, long ago, of a server that campaigned in the meantime.
-    follower.raft.step(messageOf('c->b', ['heartbeat-response', 'term=5']));
+    // A response to a message that a sent when it was leader, from a server that campaigned meanwhile.
+    follower.raft.step(parseMessage('c->b', ['heartbeat-response', 'term=5']));
     expect(follower.status).toMatchObject({ term: 5, leader: '' });
     for (const term of [5, 6])
-      follower.raft.step(messageOf('c->b', ['vote-request', `term=${term}`, 'last=9/9']));
+      follower.raft.step(parseMessage('c->b', ['vote-request', `term=${term}`, 'last=9/9']));
     expect(follower.status).toMatchObject({ term: 5, vote: '' });
     cluster.tick('b', TICKS - 1);
-    follower.raft.step(messageOf('c->b', ['vote-request', 'term=6', 'last=9/9']));
+    follower.raft.step(parseMessage('c->b', ['vote-request', 'term=6', 'last=9/9']));
     expect(follower.status.vote).toBe('');
     cluster.tick('b');
-    follower.raft.step(messageOf('c->b', ['vote-request', 'term=6', 'last=9/9']));
+    follower.raft.step(parseMessage('c->b', ['vote-request', 'term=6', 'last=9/9']));
     expect(follower.status).toMatchObject({ term: 6, vote: 'c' });
   });
 
-  test('unless the leader chose who is to be', () => {
+  test('unless the leader transfers leadership', () => {
     const { cluster, leader } = leased();
     leader.raft.transferLeadership(nodeId('b'));
     cluster.settle();
     expect(cluster.server('b').status.role).toBe('leader');
   });
 
-  test('by a follower that is told to campaign', () => {
+  test('by a follower whose driver requests an election', () => {
     const { cluster } = leased();
     const { raft } = cluster.server('b');
     raft.campaign();
@@ -204,6 +204,6 @@ describe('nobody is elected within a lease', () => {
 describe('leases', () => {
   test('need a leader that steps down without its majority', () => {
     const start = (): Cluster => new Cluster(['a'], { readOnlyOption: 'lease', checkQuorum: false });
-    expect(start).toThrow('readOnlyOption is lease; it requires checkQuorum');
+    expect(start).toThrow("readOnlyOption 'lease' requires checkQuorum; enable it or use 'safe'");
   });
 });

@@ -1,19 +1,19 @@
 import { describe, expect, test } from 'vitest';
 import {
   type ConfigurationChange,
-  configurationOf,
+  createConfiguration,
   encodeConfigurationChange,
-  index,
+  toIndex,
   type Message,
   nodeId,
 } from '../src/index.js';
 import { bytes, Cluster } from './support/cluster.js';
-import { changeFrom, configurationFrom, configurationWords } from './support/configuration-words.js';
+import { changeFrom, configurationFrom, formatConfiguration } from './support/configuration-text.js';
 import type { Server } from './support/server.js';
 
-const words = ({ configuration }: Server): string => configurationWords(configuration);
+const describeServer = ({ configuration }: Server): string => formatConfiguration(configuration);
 
-/** Proposes a change, and lets it be done everywhere. */
+/** Proposes a change and applies it on every server. */
 function change(cluster: Cluster, leader: Server, what: string, cutOff: readonly string[] = []): void {
   const result = leader.raft.proposeConfigurationChange(changeFrom(what));
   if (!result.ok) throw new Error(result.reason);
@@ -29,13 +29,13 @@ describe('a change of one member (thesis §4.1)', () => {
       term: 1,
       index: 2,
     });
-    expect(words(leader)).toBe('a b c');
+    expect(describeServer(leader)).toBe('a b c');
     cluster.settle();
-    for (const server of cluster.servers) expect(words(server)).toBe('a b');
+    for (const server of cluster.servers) expect(describeServer(server)).toBe('a b');
     expect(leader.status.progress.map(({ id }) => id)).toEqual(['a', 'b']);
   });
 
-  test('brings in a server that knew nobody, and gives it the whole log', () => {
+  test('adds a server with an empty configuration, and sends it the whole log', () => {
     const cluster = new Cluster(['a']);
     const leader = cluster.elect('a');
     leader.raft.propose(['x', 'y'].map(bytes));
@@ -43,14 +43,14 @@ describe('a change of one member (thesis §4.1)', () => {
     const joined = cluster.join('b');
     change(cluster, leader, 'add-voter b');
     expect(joined.log.shown).toEqual(leader.log.shown);
-    expect(words(joined)).toBe('a b');
-    // From here on, neither decides alone.
+    expect(describeServer(joined)).toBe('a b');
+    // From here on, neither forms a majority alone.
     leader.raft.propose([bytes('z')]);
     cluster.settle(['b']);
     expect(leader.status).toMatchObject({ lastIndex: 5, commit: 4 });
   });
 
-  test('gives a newcomer an election timeout before the leader misses it', () => {
+  test('gives a new member an election timeout to respond', () => {
     const cluster = new Cluster(['a']);
     const leader = cluster.elect('a');
     change(cluster, leader, 'add-voter b', ['b']);
@@ -61,10 +61,10 @@ describe('a change of one member (thesis §4.1)', () => {
     expect(leader.status.role).toBe('follower');
   });
 
-  test('commits what the smaller majority has already', () => {
+  test('commits entries that the smaller majority already has', () => {
     const cluster = new Cluster(['a', 'b', 'c', 'd']);
     const leader = cluster.elect('a');
-    // b and c acknowledge the change alone: what comes behind it has not reached c yet.
+    // b and c acknowledge only the change: later entries have not reached c yet.
     leader.raft.proposeConfigurationChange(changeFrom('remove d'));
     cluster.work('a');
     leader.raft.propose([bytes('x')]);
@@ -79,12 +79,12 @@ describe('a change of one member (thesis §4.1)', () => {
       cluster.deliver();
       for (const { id } of cluster.servers) cluster.work(id);
     }
-    expect(words(leader)).toBe('a b c');
+    expect(describeServer(leader)).toBe('a b c');
     expect(leader.status).toMatchObject({ lastIndex: 3, commit: 3 });
     expect(leader.reads).toHaveLength(1);
   });
 
-  test('carries the bytes of whoever drives it', () => {
+  test("carries the driver's data", () => {
     const cluster = new Cluster(['a']);
     const leader = cluster.elect('a');
     const proposed: ConfigurationChange = { ...changeFrom('add-learner b'), context: bytes('b:7000') };
@@ -94,8 +94,8 @@ describe('a change of one member (thesis §4.1)', () => {
   });
 });
 
-describe('only one change is under way (C22)', () => {
-  test('a second one is refused until the first is applied', () => {
+describe('only one change is pending', () => {
+  test('a second one is rejected until the first is applied', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     const leader = cluster.elect('a');
     leader.raft.proposeConfigurationChange(changeFrom('remove c'));
@@ -105,12 +105,12 @@ describe('only one change is under way (C22)', () => {
     expect(leader.raft.proposeConfigurationChange(changeFrom('remove b'))).toMatchObject({ ok: true });
   });
 
-  test('a new leader takes none before its first entry is applied (C21)', () => {
+  test('a new leader accepts none before its first entry is applied (C21)', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     const leader = cluster.server('a');
     leader.raft.campaign();
     for (let round = 0; leader.status.role !== 'leader'; round++) {
-      if (round > 10) throw new Error('nobody was elected');
+      if (round > 10) throw new Error('no leader was elected');
       for (const { id } of cluster.servers) cluster.work(id);
       cluster.deliver();
     }
@@ -120,7 +120,7 @@ describe('only one change is under way (C22)', () => {
     expect(leader.raft.proposeConfigurationChange(changeFrom('remove c'))).toMatchObject({ ok: true });
   });
 
-  test('one that was lost with its leader never takes effect', () => {
+  test('one lost with its leader never takes effect', () => {
     const cluster = new Cluster(['a', 'b', 'c'], { checkQuorum: false });
     const old = cluster.elect('a');
     old.raft.proposeConfigurationChange(changeFrom('remove c'));
@@ -131,14 +131,14 @@ describe('only one change is under way (C22)', () => {
     expect(cluster.server('b').status.role).toBe('leader');
     cluster.tick('b');
     cluster.settle();
-    for (const server of cluster.servers) expect(words(server)).toBe('a b c');
+    for (const server of cluster.servers) expect(describeServer(server)).toBe('a b c');
     expect(old.status.lastIndex).toBe(2);
     expect(cluster.server('b').raft.proposeConfigurationChange(changeFrom('remove c'))).toMatchObject({
       ok: true,
     });
   });
 
-  test('a follower refuses, and a change that is none is told at once', () => {
+  test('a follower rejects, and an invalid change fails immediately', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     const leader = cluster.elect('a');
     const atFollower = cluster.server('b').raft.proposeConfigurationChange(changeFrom('remove c'));
@@ -153,8 +153,8 @@ describe('only one change is under way (C22)', () => {
   });
 });
 
-describe('after a crash a server is one change behind at most', () => {
-  test('since a change becomes durable together with the commit of the one before', () => {
+describe('after a crash, a server lags by at most one change', () => {
+  test('because a change becomes durable together with the commit index of the previous one', () => {
     const cluster = new Cluster(['a', 'b', 'c', 'd']);
     const leader = cluster.elect('a');
     change(cluster, leader, 'remove d');
@@ -168,7 +168,7 @@ describe('after a crash a server is one change behind at most', () => {
     follower.raft.campaign();
     expect(follower.status.role).toBe('follower');
     follower.take();
-    expect(words(follower)).toBe('a b c');
+    expect(describeServer(follower)).toBe('a b c');
   });
 });
 
@@ -193,7 +193,7 @@ describe('a joint configuration (§6)', () => {
     [['c', 'e'], true],
     [['d', 'e'], false],
     [['b', 'c'], false],
-  ])('without %j commits and proves reads: %s', (cutOff, decides) => {
+  ])('without %j commits and confirms reads: %s', (cutOff, decides) => {
     const cluster = joint();
     const leader = cluster.elect('a');
     leader.raft.propose([bytes('x')]);
@@ -217,12 +217,12 @@ describe('a joint configuration (§6)', () => {
     expect(leader.status.role).toBe(role);
   });
 
-  test('is entered and left by itself when two voters change at once', () => {
+  test('is entered and left automatically if two voters change at once', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     const leader = cluster.elect('a');
     for (const name of ['d', 'e']) cluster.join(name);
     change(cluster, leader, 'add-voter d add-voter e remove b remove c');
-    for (const name of ['a', 'd', 'e']) expect(words(cluster.server(name))).toBe('a d e');
+    for (const name of ['a', 'd', 'e']) expect(describeServer(cluster.server(name))).toBe('a d e');
     expect(leader.status).toMatchObject({ lastIndex: 3, commit: 3, applied: 3 });
   });
 
@@ -234,47 +234,47 @@ describe('a joint configuration (§6)', () => {
     log.append({ entries: [], ...(vote.hardState && { hardState: vote.hardState }) });
     raft.advance(vote);
     expect(raft.status()).toMatchObject({ role: 'leader', lastIndex: 1 });
-    // The driver says again how far it is: nothing of this term is applied.
-    raft.applied(index(0));
+    // The driver reports the same applied index again: nothing of this term is applied.
+    raft.applied(toIndex(0));
     expect(raft.status().lastIndex).toBe(1);
   });
 
-  test('stays until it is told to leave, and takes nothing else meanwhile', () => {
+  test('stays until an explicit change leaves it, and accepts no other change', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     const leader = cluster.elect('a');
     change(cluster, leader, 'joint-explicit remove c');
-    expect(words(leader)).toBe('a b & a b c');
+    expect(describeServer(leader)).toBe('a b & a b c');
     const other = leader.raft.proposeConfigurationChange(changeFrom('remove b'));
     expect(other).toEqual({ ok: false, reason: 'Joint' });
     change(cluster, leader, 'leave');
-    for (const server of cluster.servers.slice(0, 2)) expect(words(server)).toBe('a b');
+    for (const server of cluster.servers.slice(0, 2)) expect(describeServer(server)).toBe('a b');
   });
 
-  test('is left by the next leader when its leader did not come to it (C23)', () => {
+  test('is left by the next leader if its own could not (C23)', () => {
     const cluster = joint(true);
     cluster.elect('a');
-    for (const name of ['a', 'b', 'c']) expect(words(cluster.server(name))).toBe('a b c');
+    for (const name of ['a', 'b', 'c']) expect(describeServer(cluster.server(name))).toBe('a b c');
     expect(cluster.server('a').status.lastIndex).toBe(2);
   });
 
-  test('keeps a demoted voter deciding until it is left, as a learner afterwards', () => {
+  test('keeps the vote of a demoted voter until it is left, and then makes it a learner', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     const leader = cluster.elect('a');
     change(cluster, leader, 'joint-explicit add-learner c');
-    expect(words(leader)).toBe('a b & a b c next c');
+    expect(describeServer(leader)).toBe('a b & a b c next c');
     expect(leader.status.progress.map(({ id, isLearner }) => [id, isLearner])).toEqual([
       ['a', false],
       ['b', false],
       ['c', false],
     ]);
     change(cluster, leader, 'leave');
-    expect(words(cluster.server('c'))).toBe('a b learners c');
+    expect(describeServer(cluster.server('c'))).toBe('a b learners c');
     expect(leader.status.progress[2]).toMatchObject({ id: 'c', isLearner: true, match: 3 });
   });
 });
 
 describe('a leader that is removed (thesis §4.2.2, C24)', () => {
-  test('leads until its removal is applied, tells the others, and steps down', () => {
+  test('leads until its removal is applied, informs the others, and steps down', () => {
     const cluster = new Cluster(['a', 'b', 'c'], { checkQuorum: false });
     const leader = cluster.elect('a');
     leader.raft.proposeConfigurationChange(changeFrom('remove a'));
@@ -282,12 +282,12 @@ describe('a leader that is removed (thesis §4.2.2, C24)', () => {
     expect(leader.status.role).toBe('leader');
     cluster.settle();
     expect(leader.status).toMatchObject({ role: 'follower', commit: 2 });
-    for (const name of ['b', 'c']) expect(words(cluster.server(name))).toBe('b c');
+    for (const name of ['b', 'c']) expect(describeServer(cluster.server(name))).toBe('b c');
     cluster.elect('b');
     expect(leader.status.lastIndex).toBe(2);
   });
 
-  test('does not campaign any more', () => {
+  test('no longer campaigns', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     const leader = cluster.elect('a');
     change(cluster, leader, 'remove a');
@@ -296,11 +296,11 @@ describe('a leader that is removed (thesis §4.2.2, C24)', () => {
     expect(leader.status.role).toBe('follower');
   });
 
-  test('counts itself in the outgoing half only while it is joint', () => {
+  test('counts itself only in the outgoing half while joint', () => {
     const cluster = new Cluster(['a', 'b', 'c', 'd'], { configuration: configurationFrom('b c d & a b c') });
     const leader = cluster.elect('a');
     leader.raft.propose([bytes('x')]);
-    // Two of the outgoing half have it, one of the incoming.
+    // Two servers of the outgoing half have the entry, but only one of the incoming.
     cluster.settle(['c', 'd']);
     expect(leader.status.commit).toBe(1);
     cluster.tick('a');
@@ -309,7 +309,7 @@ describe('a leader that is removed (thesis §4.2.2, C24)', () => {
   });
 });
 
-describe('a change that is committed and not applied', () => {
+describe('a change that is committed but not applied', () => {
   test('keeps a server from campaigning', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     cluster.elect('a').raft.proposeConfigurationChange(changeFrom('remove c'));
@@ -327,7 +327,7 @@ describe('a change that is committed and not applied', () => {
     expect(committedEntries.map(({ kind }) => kind)).toEqual(['configuration']);
     raft.campaign();
     expect(raft.status().role).toBe('follower');
-    raft.applied(index(2));
+    raft.applied(toIndex(2));
     raft.campaign();
     expect(raft.status().role).toBe('pre-candidate');
   });
@@ -336,10 +336,10 @@ describe('a change that is committed and not applied', () => {
 describe('learners (thesis §4.2.1)', () => {
   const withLearner = (): Cluster =>
     new Cluster(['a', 'b', 'c', 'd'], {
-      configuration: configurationOf({ voters: ['a', 'b', 'c'].map(nodeId), learners: [nodeId('d')] }),
+      configuration: createConfiguration({ voters: ['a', 'b', 'c'].map(nodeId), learners: [nodeId('d')] }),
     });
 
-  test('get all entries and commit nothing', () => {
+  test('receive all entries but do not count for commits', () => {
     const cluster = withLearner();
     const leader = cluster.elect('a');
     leader.raft.propose([bytes('x')]);
@@ -348,14 +348,14 @@ describe('learners (thesis §4.2.1)', () => {
     expect(leader.status.commit).toBe(1);
   });
 
-  test('do not campaign, however long they hear nothing', () => {
+  test('do not campaign, however long they receive nothing', () => {
     const learner = withLearner().server('d');
     for (let tick = 0; tick < 100; tick++) learner.raft.tick();
     learner.raft.campaign();
     expect(learner.raft.hasReady()).toBe(false);
   });
 
-  test('vote when they are asked: they may be voters without knowing it (C8)', () => {
+  test('grant votes: they may be voters without knowing it (C8)', () => {
     const cluster = withLearner();
     const learner = cluster.server('d');
     learner.raft.step({
@@ -363,7 +363,7 @@ describe('learners (thesis §4.2.1)', () => {
       from: nodeId('a'),
       to: nodeId('d'),
       term: cluster.server('a').status.term,
-      lastIndex: index(9),
+      lastIndex: toIndex(9),
       lastTerm: learner.status.term,
       transfer: false,
       priority: 0,
@@ -372,7 +372,7 @@ describe('learners (thesis §4.2.1)', () => {
     expect(cluster.inFlight).toMatchObject([{ kind: 'vote-response', granted: true }]);
   });
 
-  test('do not keep a leader in office', () => {
+  test("do not count for the leader's quorum", () => {
     const cluster = withLearner();
     const leader = cluster.elect('a');
     for (let tick = 0; tick < 20; tick++) {
@@ -382,7 +382,7 @@ describe('learners (thesis §4.2.1)', () => {
     expect(leader.status.role).toBe('follower');
   });
 
-  test('decide as soon as they are promoted', () => {
+  test('vote as soon as they are promoted', () => {
     const cluster = withLearner();
     const leader = cluster.elect('a');
     change(cluster, leader, 'add-voter d');

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { jointCommitted, jointVoteResult, majorityIndex, majorityOf, voteResult } from '../src/quorum.js';
+import { jointCommitted, jointVoteResult, majorityIndex, getMajority, voteResult } from '../src/quorum.js';
 
 describe('a majority', () => {
   test.each([
@@ -12,11 +12,11 @@ describe('a majority', () => {
     [6, 4],
     [7, 4],
   ])('of %i is %i', (count, majority) => {
-    expect(majorityOf(count)).toBe(majority);
+    expect(getMajority(count)).toBe(majority);
   });
 
-  test('of any number overlaps with any other of it', () => {
-    for (let count = 1; count <= 100; count++) expect(2 * majorityOf(count)).toBeGreaterThan(count);
+  test('overlaps with every other majority', () => {
+    for (let count = 1; count <= 100; count++) expect(2 * getMajority(count)).toBeGreaterThan(count);
   });
 });
 
@@ -37,7 +37,7 @@ describe('the index of a majority', () => {
     expect(majorityIndex(reached)).toBe(expected);
   });
 
-  test('is the highest that so many have reached, in whatever order they stand', () => {
+  test('is the highest that a majority has reached, in any order', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(20), { minLength: 1, maxLength: 9 }), (reached) => {
         const hasMajority = (at: number): boolean =>
@@ -49,7 +49,7 @@ describe('the index of a majority', () => {
     );
   });
 
-  test('leaves what it was given as it was', () => {
+  test('does not modify its argument', () => {
     const reached = [1, 3, 2];
     majorityIndex(reached);
     expect(reached).toEqual([1, 3, 2]);
@@ -110,7 +110,7 @@ describe('the index of both majorities', () => {
     expect(jointCommitted(incoming, outgoing)).toBe(expected);
   });
 
-  test('is the highest that both have reached', () => {
+  test('is the highest that both majorities have reached', () => {
     const half = fc.array(fc.nat(12), { maxLength: 6 });
     fc.assert(
       fc.property(half, half, (incoming, outgoing) => {
@@ -124,7 +124,7 @@ describe('the index of both majorities', () => {
     );
   });
 
-  test('of a half twice is that of the half', () => {
+  test('of the same half twice equals that of the half', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(12)), (reached) => {
         expect(jointCommitted(reached, reached)).toBe(majorityIndex(reached));
@@ -133,7 +133,7 @@ describe('the index of both majorities', () => {
   });
 });
 
-describe('an election in two halves', () => {
+describe('an election with two halves', () => {
   const [yes, no, none] = [true, false, undefined];
   test.each([
     [[], [], 'lost'],
@@ -146,7 +146,7 @@ describe('an election in two halves', () => {
     [[none], [yes], 'pending'],
     [[yes], [no], 'lost'],
     [[no], [yes], 'lost'],
-    // One half that is lost decides, whatever is missing in the other.
+    // A lost half decides the election, whatever votes are missing in the other.
     [[none, none, none], [no, no, none], 'lost'],
     [[yes, yes, none], [yes, no, none], 'pending'],
     [[yes, yes, no], [yes, yes, no], 'won'],
@@ -156,7 +156,7 @@ describe('an election in two halves', () => {
   });
 
   test('is decided when no missing vote can change it, and only then', () => {
-    // Who votes in both halves votes once: a server has a place in the one, the other or both.
+    // A server in both halves votes once: it may be in one half, the other or both.
     const server = fc.record({
       vote: fc.option(fc.boolean(), { nil: undefined }),
       halves: fc.constantFrom('incoming', 'outgoing', 'both'),
@@ -174,9 +174,9 @@ describe('an election in two halves', () => {
           const votes = servers.map(({ vote }) => vote ?? (bits >> at++) % 2 === 1);
           outcomes.add(wins(votes, 'incoming') && wins(votes, 'outgoing') ? 'won' : 'lost');
         }
-        const votesOf = (other: string): (boolean | undefined)[] =>
+        const getVotes = (other: string): (boolean | undefined)[] =>
           servers.filter(({ halves }) => halves !== other).map(({ vote }) => vote);
-        const result = jointVoteResult(votesOf('outgoing'), votesOf('incoming'));
+        const result = jointVoteResult(getVotes('outgoing'), getVotes('incoming'));
         if (result === 'pending') expect(outcomes.size).toBe(2);
         else expect(outcomes).toEqual(new Set([result]));
       }),

@@ -1,21 +1,21 @@
 import { describe, expect, test } from 'vitest';
 import { type Message } from '../src/index.js';
 import { Cluster, to } from './support/cluster.js';
-import { messageOf } from './support/message-words.js';
+import { parseMessage } from './support/message-text.js';
 
-const kindsOf = (messages: readonly Message[]): readonly string[] =>
+const getKinds = (messages: readonly Message[]): readonly string[] =>
   messages.map(({ kind, to: receiver }) => `${kind} ${receiver}`);
 
 describe('reads (thesis §6.4)', () => {
-  test('of one turn share one round of heartbeats, also with that of a tick', () => {
+  test("of one turn share one round of heartbeats, also with a tick's", () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     const { raft } = cluster.elect('a');
     for (let context = 1; context <= 100; context++) raft.readIndex(context);
     raft.tick();
-    expect(kindsOf(cluster.server('a').take().messages)).toEqual(['heartbeat b', 'heartbeat c']);
+    expect(getKinds(cluster.server('a').take().messages)).toEqual(['heartbeat b', 'heartbeat c']);
   });
 
-  test('are proven by a majority, no fewer', () => {
+  test('are confirmed by a majority, and no fewer', () => {
     const cluster = new Cluster(['a', 'b', 'c', 'd', 'e']);
     const leader = cluster.elect('a');
     leader.raft.readIndex(1);
@@ -26,7 +26,7 @@ describe('reads (thesis §6.4)', () => {
     expect(leader.reads).toEqual([{ context: 1, index: 1 }]);
   });
 
-  test('a lost round is made up for by the next heartbeat', () => {
+  test('a lost round is replaced by the next heartbeat', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     const leader = cluster.elect('a');
     leader.raft.readIndex(1);
@@ -37,17 +37,17 @@ describe('reads (thesis §6.4)', () => {
     expect(leader.reads).toEqual([{ context: 1, index: 1 }]);
   });
 
-  test('answers of an earlier term prove nothing', () => {
+  test('responses of an earlier term confirm nothing', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     cluster.elect('a');
     const leader = cluster.server('a');
     leader.raft.readIndex(1);
     leader.take();
-    leader.raft.step(messageOf('b->a', ['heartbeat-response', 'term=0', 'read=9']));
+    leader.raft.step(parseMessage('b->a', ['heartbeat-response', 'term=0', 'read=9']));
     expect(leader.raft.hasReady()).toBe(false);
   });
 
-  test('wait for the first commit of a term, and none is forgotten (C35)', () => {
+  test('wait for the first commit of a term, and none is lost (C35)', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     const leader = cluster.server('a');
     leader.raft.campaign();
@@ -61,7 +61,7 @@ describe('reads (thesis §6.4)', () => {
     cluster.drop();
     expect(leader.status).toMatchObject({ role: 'leader', commit: 0 });
     leader.raft.readIndex(1);
-    cluster.server('b').raft.step(messageOf('a->b', ['heartbeat', 'term=1']));
+    cluster.server('b').raft.step(parseMessage('a->b', ['heartbeat', 'term=1']));
     cluster.server('b').raft.readIndex(2);
     cluster.work('b');
     cluster.deliver(to('a'));
@@ -72,14 +72,14 @@ describe('reads (thesis §6.4)', () => {
     expect(cluster.server('b').reads).toEqual([{ context: 2, index: 1 }]);
   });
 
-  test('of a single server are answered at once, up to what is committed (C36)', () => {
+  test('of a single server are answered immediately, up to the commit index (C36)', () => {
     const cluster = new Cluster(['a']);
     const leader = cluster.server('a');
     leader.raft.campaign();
     leader.take();
     leader.finishWrite();
     expect(leader.status).toMatchObject({ role: 'leader', commit: 0 });
-    // Its first entry is not durable, so it is not committed: even alone, a leader does not know yet.
+    // Its first entry is not durable and so not committed. Even alone, a leader does not know the commit index yet.
     leader.raft.readIndex(1);
     expect(leader.take().readStates).toEqual([]);
     leader.finishWrite();
@@ -89,7 +89,7 @@ describe('reads (thesis §6.4)', () => {
     expect(leader.take().readStates).toEqual([{ context: 2, index: 1 }]);
   });
 
-  test('of a single server right after its restart wait for what it had committed (C36)', () => {
+  test('of a single server right after its restart wait until its earlier entries are committed (C36)', () => {
     const cluster = new Cluster(['a']);
     const leader = cluster.elect('a');
     for (let at = 0; at < 5; at++) leader.raft.propose([new Uint8Array([at])]);
@@ -104,7 +104,7 @@ describe('reads (thesis §6.4)', () => {
     expect(leader.status.applied).toBe(7);
   });
 
-  test('that wait are at most 4096; the next is refused, and room comes back', () => {
+  test('are limited to 4096 pending ones; the next is rejected until others finish', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     const leader = cluster.elect('a');
     for (let context = 1; context <= 4096; context++) {
@@ -118,12 +118,12 @@ describe('reads (thesis §6.4)', () => {
     expect(leader.raft.readIndex(5000)).toBe(true);
   });
 
-  test('are dropped with the leadership: the readies tell of it, and later ones start anew', () => {
+  test('are dropped when the leader steps down: the readies report it, and later reads start over', () => {
     const cluster = new Cluster(['a', 'b', 'c'], { checkQuorum: false });
     const leader = cluster.elect('a');
     leader.raft.readIndex(1);
     leader.take();
-    leader.raft.step(messageOf('b->a', ['heartbeat', 'term=2']));
+    leader.raft.step(parseMessage('b->a', ['heartbeat', 'term=2']));
     const { hardState, softState } = leader.take();
     expect(softState).toEqual({ role: 'follower', leader: 'b' });
     expect(hardState?.term).toBe(2);

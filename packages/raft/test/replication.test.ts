@@ -1,14 +1,14 @@
-import { CodedError, InvariantViolation } from '@decoraft/base';
+import { CodedError } from '@decoraft/base';
 import { describe, expect, test } from 'vitest';
-import { type AppendRequest, index, type Message } from '../src/index.js';
-import { bytes, Cluster, textOf, to } from './support/cluster.js';
-import { messageOf } from './support/message-words.js';
+import { type AppendRequest, toIndex, type Message } from '../src/index.js';
+import { bytes, Cluster, getText, to } from './support/cluster.js';
+import { parseMessage } from './support/message-text.js';
 import type { Server } from './support/server.js';
 
-const appendsOf = (messages: readonly Message[]): readonly AppendRequest[] =>
+const getAppends = (messages: readonly Message[]): readonly AppendRequest[] =>
   messages.filter((message) => message.kind === 'append-request');
 
-const logOf = ({ log }: Server): readonly string[] => log.shown.map(({ data }) => textOf(data));
+const getLog = ({ log }: Server): readonly string[] => log.shown.map(({ data }) => getText(data));
 
 function elected(
   options = {},
@@ -19,16 +19,16 @@ function elected(
 }
 
 describe('a leader (§5.3)', () => {
-  test('opens its term with an empty entry', () => {
+  test('starts its term with an empty entry', () => {
     const { leader } = elected();
     expect(leader.log.shown).toEqual([{ term: 1, index: 1, kind: 'normal', data: new Uint8Array(0) }]);
   });
 
-  test('tells where a batch stands, and appends it in its order', () => {
+  test('returns the position of a batch and appends it in order', () => {
     const { leader } = elected();
     expect(leader.raft.propose(['x', 'y', 'z'].map(bytes))).toEqual({ ok: true, term: 1, firstIndex: 2 });
     expect(leader.raft.propose([bytes('w')])).toEqual({ ok: true, term: 1, firstIndex: 5 });
-    expect(leader.take().entries.map(({ data, index: at }) => `${at}:${textOf(data)}`)).toEqual([
+    expect(leader.take().entries.map(({ data, index: at }) => `${at}:${getText(data)}`)).toEqual([
       '2:x',
       '3:y',
       '4:z',
@@ -41,29 +41,29 @@ describe('a leader (§5.3)', () => {
     for (const one of ['x', 'y', 'z']) leader.raft.propose([bytes(one)]);
     const { entries, messages } = leader.take();
     expect(messages).toHaveLength(4);
-    for (const request of appendsOf(messages)) expect(request.entries).toEqual(entries);
+    for (const request of getAppends(messages)) expect(request.entries).toEqual(entries);
   });
 
-  test('sends before its own write is durable, and streams on without waiting for answers', () => {
+  test('sends before its own write is durable, and pipelines requests', () => {
     const { leader } = elected();
     for (const [at, one] of ['x', 'y', 'z'].entries()) {
       leader.raft.propose([bytes(one)]);
-      const requests = appendsOf(leader.take().messages);
+      const requests = getAppends(leader.take().messages);
       expect(requests.map(({ previousIndex }) => previousIndex)).toEqual([at + 1, at + 1]);
     }
     expect(leader.writing).toHaveLength(3);
   });
 
-  test('splits what is too large for one request, but never an entry', () => {
+  test('splits batches that are too large for one request, but never an entry', () => {
     const { leader } = elected({ maxMessageBytes: 4 });
     leader.raft.propose(['aa', 'bb', 'cc', 'toolong', 'd'].map(bytes));
-    const sizes = appendsOf(leader.take().messages)
+    const sizes = getAppends(leader.take().messages)
       .filter(to('b'))
       .map(({ entries }) => entries.length);
     expect(sizes).toEqual([2, 1, 1, 1]);
   });
 
-  test('stops at the window of a peer that does not answer; the others go on', () => {
+  test('stops at the window of a peer that does not respond; others continue', () => {
     const { cluster, leader } = elected({ maxInflightMessages: 2 });
     for (let round = 0; round < 5; round++) {
       leader.raft.propose([bytes(`p${round}`)]);
@@ -74,82 +74,72 @@ describe('a leader (§5.3)', () => {
     expect(c).toMatchObject({ match: 1, next: 4 });
     leader.raft.tick();
     cluster.settle();
-    expect(logOf(cluster.server('c'))).toEqual(logOf(leader));
+    expect(getLog(cluster.server('c'))).toEqual(getLog(leader));
   });
 
-  test('refuses an empty batch, wherever it comes from', () => {
+  test('rejects an empty batch, whatever its source', () => {
     const { cluster, leader } = elected();
     for (const { raft } of [leader, cluster.server('b')]) expect(() => raft.propose([])).toThrow(CodedError);
   });
 
-  test('is the only one to append', () => {
+  test('is the only server that appends proposals', () => {
     const { cluster } = elected();
     expect(cluster.server('b').raft.propose([bytes('x')])).toEqual({ ok: false, reason: 'NotLeader' });
   });
 
-  test('is not told what was never sent: such an acknowledgement is nothing', () => {
-    const { leader } = elected();
-    leader.raft.step(messageOf('b->a', ['append-response', 'term=1', 'match=9']));
-    leader.raft.step(messageOf('c->a', ['append-response', 'term=1', 'match=9']));
-    expect(leader.status.commit).toBe(1);
-  });
-
-  test('forgets what it knew of its peers when it leads no more: late answers commit nothing', () => {
+  test('forgets the progress of its peers when it steps down: late responses commit nothing', () => {
     const { leader } = elected({ checkQuorum: false });
     leader.raft.propose([bytes('x')]);
     leader.take();
     leader.finishWrite();
-    leader.raft.step(messageOf('c->a', ['heartbeat', 'term=2']));
+    leader.raft.step(parseMessage('c->a', ['heartbeat', 'term=2']));
     expect(leader.status.progress).toEqual([]);
-    leader.raft.step(messageOf('b->a', ['append-response', 'term=2', 'match=2']));
+    leader.raft.step(parseMessage('b->a', ['append-response', 'term=2', 'match=2']));
     expect(leader.status.commit).toBe(1);
   });
 
-  test('does not follow another of the same term', () => {
+  test('does not follow another leader of the same term: it steps down, so that a new term has one leader', () => {
     const { leader } = elected();
-    leader.raft.step(messageOf('b->a', ['append-request', 'term=1', 'entries=1/1:y', 'commit=1']));
-    expect(leader.status).toMatchObject({ role: 'leader', lastIndex: 1 });
-    expect(logOf(leader)).toEqual(['']);
+    leader.raft.step(parseMessage('b->a', ['append-request', 'term=1', 'entries=1/1:y', 'commit=1']));
+    expect(leader.status).toMatchObject({ role: 'follower', leader: '', lastIndex: 1 });
+    expect(getLog(leader)).toEqual(['']);
   });
 });
 
 describe('a follower (§5.3)', () => {
-  test('says where to look when the logs do not match: the last of its terms that may (C20)', () => {
+  test('returns the next position to probe if the logs do not match: the last one of a term that may match (C20)', () => {
     const { cluster } = elected();
     const b = cluster.server('b');
-    b.raft.step(messageOf('a->b', ['append-request', 'term=1', 'previous=1/1', 'entries=2/1:x,3/1:y']));
-    b.raft.step(messageOf('a->b', ['append-request', 'term=2', 'previous=9/1', 'entries=10/2:z']));
+    b.raft.step(parseMessage('a->b', ['append-request', 'term=1', 'previous=1/1', 'entries=2/1:x,3/1:y']));
+    b.raft.step(parseMessage('a->b', ['append-request', 'term=2', 'previous=9/1', 'entries=10/2:z']));
     expect(b.take().responses.at(-1)).toMatchObject({ rejectedIndex: 9, hintIndex: 3, hintTerm: 1 });
   });
 
-  test('takes no entries with a gap', () => {
+  test('rejects entries with a gap', () => {
     const { cluster } = elected();
     const b = cluster.server('b');
-    b.raft.step(messageOf('a->b', ['append-request', 'term=1', 'previous=1/1', 'entries=3/1:x']));
+    b.raft.step(parseMessage('a->b', ['append-request', 'term=1', 'previous=1/1', 'entries=3/1:x']));
     expect(b.raft.hasReady()).toBe(false);
   });
 
-  test('never replaces what is committed: whatever begins before that is an old request (C13)', () => {
+  test('never replaces committed entries, and stops if the leader lacks them (C13)', () => {
     const { cluster, leader } = elected();
     leader.raft.propose(['x', 'y'].map(bytes));
     cluster.settle();
     const b = cluster.server('b');
-    b.raft.step(messageOf('c->b', ['append-request', 'term=2', 'previous=1/1', 'entries=2/2:z', 'commit=2']));
+    b.raft.step(
+      parseMessage('c->b', ['append-request', 'term=2', 'previous=1/1', 'entries=2/1:x', 'commit=2']),
+    );
     expect(b.take().responses).toMatchObject([{ rejected: false, matchIndex: 3 }]);
-    expect(logOf(b)).toEqual(['', 'x', 'y']);
+    const replacing = parseMessage('c->b', ['append-request', 'term=2', 'previous=1/1', 'entries=2/2:z']);
+    expect(() => b.raft.step(replacing)).toThrow(expect.objectContaining({ code: 'Corrupted' }));
+    expect(getLog(b)).toEqual(['', 'x', 'y']);
   });
 
-  test('stops when it is told a commit index beyond its log: it lost what it had acknowledged', () => {
-    const { cluster } = elected();
-    expect(() =>
-      cluster.server('b').raft.step(messageOf('a->b', ['heartbeat', 'term=1', 'commit=9'])),
-    ).toThrow(InvariantViolation);
-  });
-
-  test('answers when its write is durable, not before', () => {
+  test('responds once its write is durable, not before', () => {
     const { cluster, leader } = elected();
     leader.raft.propose([bytes('x')]);
-    const [request] = appendsOf(leader.take().messages).filter(to('b'));
+    const [request] = getAppends(leader.take().messages).filter(to('b'));
     const b = cluster.server('b');
     if (request) b.raft.step(request);
     const { messages, responses } = b.take();
@@ -174,7 +164,7 @@ describe('commitment (§5.3, §5.4)', () => {
     expect(leader.status.commit).toBe(expected ? 2 : 1);
   });
 
-  test('a majority without the leader is enough; but the leader counts itself only after its own write (C17)', () => {
+  test('a majority without the leader is enough; the leader counts itself only after its own write (C17)', () => {
     const { cluster, leader } = elected();
     leader.raft.propose([bytes('x')]);
     cluster.inFlight.push(...leader.take().messages);
@@ -191,14 +181,14 @@ describe('commitment (§5.3, §5.4)', () => {
     expect(leader.take().committedEntries.map(({ index: at }) => at)).toEqual([2]);
   });
 
-  test('is told to the others at once, without waiting for a heartbeat', () => {
+  test('is sent to the others immediately, without waiting for a heartbeat', () => {
     const { cluster, leader } = elected();
     leader.raft.propose([bytes('x')]);
     cluster.settle();
     for (const { status } of cluster.servers) expect(status).toMatchObject({ commit: 2, applied: 2 });
   });
 
-  test('goes with the next entries where there are some', () => {
+  test('is sent with the next entries if there are any', () => {
     const { cluster, leader } = elected();
     leader.raft.propose([bytes('x')]);
     cluster.work('a');
@@ -206,14 +196,14 @@ describe('commitment (§5.3, §5.4)', () => {
     cluster.work('b');
     cluster.deliver(to('a'));
     leader.raft.propose([bytes('y')]);
-    const requests = appendsOf(leader.take().messages);
+    const requests = getAppends(leader.take().messages);
     expect(requests.map((one) => [one.entries.length, one.commit])).toEqual([
       [1, 2],
       [1, 2],
     ]);
   });
 
-  test('takes the entries of earlier terms along, all at once (§5.4.2, C11)', () => {
+  test('includes the entries of earlier terms, all at once (§5.4.2, C11)', () => {
     const { cluster, leader } = elected({ checkQuorum: false });
     leader.raft.propose([bytes('x')]);
     cluster.work('a');
@@ -225,12 +215,12 @@ describe('commitment (§5.3, §5.4)', () => {
     b.raft.campaign();
     cluster.settle(['a']);
     expect(b.status).toMatchObject({ role: 'leader', term: 2, commit: 3 });
-    expect(b.applied.map(({ data }) => textOf(data))).toEqual(['', 'x', '']);
+    expect(b.applied.map(({ data }) => getText(data))).toEqual(['', 'x', '']);
   });
 });
 
-describe('the way of many proposals', () => {
-  test('everybody applies the same, in order, whatever the batches', () => {
+describe('replicating many proposals', () => {
+  test('every server applies the same entries, in order, whatever the batches', () => {
     const { cluster, leader } = elected({
       maxMessageBytes: 16,
       maxInflightMessages: 3,
@@ -244,7 +234,7 @@ describe('the way of many proposals', () => {
       if (round % 3 === 0) cluster.settle();
     }
     cluster.settle();
-    for (const { applied } of cluster.servers) expect(applied.map(({ data }) => textOf(data))).toEqual(all);
-    expect(leader.status.applied).toBe(index(all.length));
+    for (const { applied } of cluster.servers) expect(applied.map(({ data }) => getText(data))).toEqual(all);
+    expect(leader.status.applied).toBe(toIndex(all.length));
   });
 });

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { runScript } from './support/script.js';
 
 const folder = new URL('./scripts/', import.meta.url);
-/** Set to write the traces as they are; what changed is for the reader of the diff to judge. */
+/** Set this to write the current traces to the scripts, and review the changes in the diff. */
 const isUpdating = process.env['DECORAFT_UPDATE_SCRIPTS'] === '1';
 
 for (const file of readdirSync(folder).toSorted()) {

@@ -3,25 +3,25 @@ import { describe, expect, test } from 'vitest';
 import {
   encodeConfigurationChange,
   type Entry,
-  index,
+  toIndex,
   type InstallSnapshotRequest,
   type Message,
-  NOBODY,
+  NO_NODE,
   nodeId,
   Raft,
   type Ready,
-  term,
+  toTerm,
 } from '../src/index.js';
-import { bytes, Cluster, textOf, to } from './support/cluster.js';
-import { changeFrom, configurationFrom, configurationWords } from './support/configuration-words.js';
+import { bytes, Cluster, getText, to } from './support/cluster.js';
+import { changeFrom, configurationFrom, formatConfiguration } from './support/configuration-text.js';
 import type { Image } from './support/machine.js';
 import { MemoryLog, type Snapshot } from './support/memory-log.js';
-import { messageOf } from './support/message-words.js';
+import { parseMessage } from './support/message-text.js';
 import { Server, type Snapshots } from './support/server.js';
 
-const textsOf = ({ applied }: Server): readonly string[] => applied.map(({ data }) => textOf(data));
+const getTexts = ({ applied }: Server): readonly string[] => applied.map(({ data }) => getText(data));
 
-/** A cluster whose c missed the entries 2 to 6, which the leader has no more. */
+/** A cluster in which c missed entries 2 to 6, which the leader has compacted. */
 function behind(options = {}): { readonly cluster: Cluster; readonly leader: Server; readonly slow: Server } {
   const cluster = new Cluster(['a', 'b', 'c'], options);
   const leader = cluster.elect('a');
@@ -31,26 +31,30 @@ function behind(options = {}): { readonly cluster: Cluster; readonly leader: Ser
   return { cluster, leader, slow: cluster.server('c') };
 }
 
-/** All snapshots that anybody offered: their data. */
+/** The data of all snapshots that any server sent. */
 const offered: Snapshots = new Map<string, Image>();
 
-/** A snapshot as a leader b of `inTerm` would send it to a. */
+/** A snapshot as leader b of term `inTerm` would send it to a. */
 function offer(at: number, inTerm: number, configuration = 'a b c'): InstallSnapshotRequest {
-  const entries = Array.from({ length: at }, (_, place) => entryOf(place + 1, inTerm, 's'));
-  const metadata = { index: index(at), term: term(inTerm), configuration: configurationFrom(configuration) };
+  const entries = Array.from({ length: at }, (_, place) => createEntry(place + 1, inTerm, 's'));
+  const metadata = {
+    index: toIndex(at),
+    term: toTerm(inTerm),
+    configuration: configurationFrom(configuration),
+  };
   offered.set(`${at}/${inTerm}`, { ...metadata, data: bytes('0'), entries });
-  const head = { from: nodeId('b'), to: nodeId('a'), term: term(inTerm) };
+  const head = { from: nodeId('b'), to: nodeId('a'), term: toTerm(inTerm) };
   return { kind: 'install-snapshot-request', ...head, snapshot: metadata };
 }
 
-function entryOf(at: number, inTerm: number, prefix: string): Entry {
-  return { index: index(at), term: term(inTerm), kind: 'normal', data: bytes(`${prefix}${at}`) };
+function createEntry(at: number, inTerm: number, prefix: string): Entry {
+  return { index: toIndex(at), term: toTerm(inTerm), kind: 'normal', data: bytes(`${prefix}${at}`) };
 }
 
 /** Server a with a log of these terms. */
 function holding(terms: readonly number[], commit = 0): Server {
-  const entries = terms.map((inTerm, place) => entryOf(place + 1, inTerm, 'e'));
-  const hardState = { term: term(terms.at(-1) ?? 0), vote: NOBODY, commit: index(commit) };
+  const entries = terms.map((inTerm, place) => createEntry(place + 1, inTerm, 'e'));
+  const hardState = { term: toTerm(terms.at(-1) ?? 0), vote: NO_NODE, commit: toIndex(commit) };
   const options = { electionTicks: 10, heartbeatTicks: 1, random: seededRandom(1) };
   const configuration = configurationFrom('a b c');
   const server = new Server(nodeId('a'), { ...options, configuration }, { entries, hardState }, offered);
@@ -58,7 +62,7 @@ function holding(terms: readonly number[], commit = 0): Server {
   return server;
 }
 
-function snapshotOf({ snapshot }: Ready): Snapshot {
+function getSnapshot({ snapshot }: Ready): Snapshot {
   if (!snapshot) throw new Error('there is no snapshot to install');
   return { ...snapshot, data: bytes('0') };
 }
@@ -70,19 +74,19 @@ function work(server: Server): readonly Message[] {
   return said;
 }
 
-describe('a peer that needs entries which the leader has no more (§7)', () => {
-  test('gets the snapshot, and then what comes behind it', () => {
+describe('a peer that needs compacted entries (§7)', () => {
+  test('receives the snapshot, and then the later entries', () => {
     const { cluster, leader, slow } = behind();
     leader.raft.propose([bytes('6')]);
     cluster.settle(['c']);
     cluster.tick('a');
     cluster.settle();
     expect(slow.log.firstIndex()).toBe(7);
-    expect(textsOf(slow)).toEqual(['', '1', '2', '3', '4', '5', '6']);
+    expect(getTexts(slow)).toEqual(['', '1', '2', '3', '4', '5', '6']);
     expect(leader.status.progress[2]).toMatchObject({ state: 'replicate', match: 7, pendingSnapshot: 0 });
   });
 
-  test('that was not heard of lately is not sent a snapshot', () => {
+  test('that has not responded recently is not sent a snapshot', () => {
     const { cluster, leader } = behind();
     for (let tick = 0; tick < 20; tick++) {
       cluster.tick('a');
@@ -94,8 +98,8 @@ describe('a peer that needs entries which the leader has no more (§7)', () => {
   });
 });
 
-describe('a snapshot under way', () => {
-  /** The leader has just sent it. */
+describe('a snapshot in transfer', () => {
+  /** The leader has just sent the snapshot. */
   function sending(): ReturnType<typeof behind> & { readonly sent: () => readonly string[] } {
     const { cluster, leader, slow } = behind();
     cluster.tick('a');
@@ -118,7 +122,7 @@ describe('a snapshot under way', () => {
   }
 
   const beat = (server: Server): void =>
-    server.raft.step(messageOf('c->a', ['heartbeat-response', 'term=1']));
+    server.raft.step(parseMessage('c->a', ['heartbeat-response', 'term=1']));
 
   test('stops everything but heartbeats', () => {
     const { cluster, leader, sent } = sending();
@@ -130,7 +134,7 @@ describe('a snapshot under way', () => {
     expect(sent()).toEqual([]);
   });
 
-  test('that failed is sent again when the peer is heard of', () => {
+  test('that failed is sent again when the peer responds', () => {
     const { leader, sent } = sending();
     leader.raft.reportSnapshot(nodeId('c'), 'failed');
     expect(leader.status.progress[2]).toMatchObject({ state: 'probe', next: 2, isPaused: true });
@@ -139,7 +143,7 @@ describe('a snapshot under way', () => {
     expect(sent()).toEqual(['install-snapshot-request']);
   });
 
-  test('that arrived is followed by a probe behind it', () => {
+  test('that arrived is followed by a probe after it', () => {
     const { leader, sent } = sending();
     leader.raft.reportSnapshot(nodeId('c'), 'finished');
     expect(leader.status.progress[2]).toMatchObject({ state: 'probe', next: 7, isPaused: true });
@@ -148,11 +152,11 @@ describe('a snapshot under way', () => {
     expect(sent()).toEqual(['append-request']);
   });
 
-  test('is over when the peer has reached the log by another way', () => {
+  test('ends if the peer has caught up in another way', () => {
     const { leader } = sending();
-    leader.raft.step(messageOf('c->a', ['append-response', 'term=1', 'match=3']));
+    leader.raft.step(parseMessage('c->a', ['append-response', 'term=1', 'match=3']));
     expect(leader.status.progress[2]).toMatchObject({ state: 'snapshot', match: 3 });
-    leader.raft.step(messageOf('c->a', ['append-response', 'term=1', 'match=6']));
+    leader.raft.step(parseMessage('c->a', ['append-response', 'term=1', 'match=6']));
     expect(leader.status.progress[2]).toMatchObject({ state: 'replicate', match: 6, next: 7 });
     leader.raft.reportSnapshot(nodeId('c'), 'failed');
     expect(leader.status.progress[2]?.state).toBe('replicate');
@@ -160,13 +164,13 @@ describe('a snapshot under way', () => {
 
   test('is not ended by an old rejection', () => {
     const { leader } = sending();
-    leader.raft.step(messageOf('c->a', ['append-response', 'term=1', 'rejected=6', 'hint=1/1']));
+    leader.raft.step(parseMessage('c->a', ['append-response', 'term=1', 'rejected=6', 'hint=1/1']));
     expect(leader.status.progress[2]).toMatchObject({ state: 'snapshot', next: 7 });
   });
 });
 
 describe('a leader does not send a snapshot', () => {
-  test('that does not know the receiver: a newer one is needed', () => {
+  test('whose configuration lacks the receiver: a newer one is needed', () => {
     const { cluster, leader } = behind();
     const joined = cluster.join('d');
     leader.raft.proposeConfigurationChange(changeFrom('add-learner d'));
@@ -180,17 +184,17 @@ describe('a leader does not send a snapshot', () => {
     leader.compact();
     cluster.tick('a');
     cluster.settle();
-    expect(textsOf(joined).slice(0, 6)).toEqual(['', '1', '2', '3', '4', '5']);
-    expect(configurationWords(joined.configuration)).toBe('a b c learners d');
+    expect(getTexts(joined).slice(0, 6)).toEqual(['', '1', '2', '3', '4', '5']);
+    expect(formatConfiguration(joined.configuration)).toBe('a b c learners d');
   });
 });
 
-describe('whoever receives a snapshot', () => {
-  test('hands out nothing behind it before it was applied, and writes all in one', () => {
+describe('the receiver of a snapshot', () => {
+  test('hands out no later entries before it is applied, and writes all at once', () => {
     const server = holding([1]);
     server.raft.step(offer(5, 2));
     server.raft.step(
-      messageOf('b->a', ['append-request', 'term=2', 'previous=5/2', 'entries=6/2:x', 'commit=6']),
+      parseMessage('b->a', ['append-request', 'term=2', 'previous=5/2', 'entries=6/2:x', 'commit=6']),
     );
     const { raft, log } = server;
     const ready = raft.ready();
@@ -200,15 +204,15 @@ describe('whoever receives a snapshot', () => {
       committedEntries: [],
     });
     expect(ready.entries.map(({ index: at }) => at)).toEqual([6]);
-    log.append({ entries: ready.entries, snapshot: snapshotOf(ready) });
+    log.append({ entries: ready.entries, snapshot: getSnapshot(ready) });
     log.flush();
     raft.advance(ready);
     expect(raft.ready().committedEntries).toEqual([]);
-    raft.applied(index(5));
+    raft.applied(toIndex(5));
     expect(raft.ready().committedEntries.map(({ index: at }) => at)).toEqual([6]);
   });
 
-  test('answers when it is durable, and not before', () => {
+  test('responds once it is durable, and not before', () => {
     const server = holding([1]);
     server.raft.step(offer(5, 2));
     expect(server.take().messages).toEqual([]);
@@ -226,45 +230,45 @@ describe('whoever receives a snapshot', () => {
     expect(server.log.shown).toHaveLength(3);
   });
 
-  test('only commits, when its log has all of it', () => {
+  test('only commits if its log has all entries', () => {
     const server = holding([1, 1, 2, 2]);
     server.raft.step(offer(3, 2, 'a b'));
     const { snapshot } = server.take();
     expect(snapshot).toBeUndefined();
     expect(work(server)).toMatchObject([{ kind: 'append-response', matchIndex: 3 }]);
-    expect(textsOf(server)).toEqual(['e1', 'e2', 'e3']);
-    expect(configurationWords(server.configuration)).toBe('a b c');
+    expect(getTexts(server)).toEqual(['e1', 'e2', 'e3']);
+    expect(formatConfiguration(server.configuration)).toBe('a b c');
   });
 
-  test('ignores one that does not know it', () => {
+  test('ignores one whose configuration lacks it', () => {
     const server = holding([1]);
     server.raft.step(offer(5, 2, 'b c'));
     expect(work(server)).toMatchObject([{ kind: 'append-response', matchIndex: 0 }]);
     expect(server.status).toMatchObject({ lastIndex: 1, commit: 0 });
   });
 
-  test('drops all of a log that it contradicts, also behind it (C29)', () => {
+  test('drops a conflicting log completely, including later entries (C29)', () => {
     const server = holding([1, 1, 1, 1, 1, 1]);
     server.raft.step(offer(4, 2));
     work(server);
     expect(server.log.shown).toEqual([]);
-    expect(textsOf(server)).toEqual(['s1', 's2', 's3', 's4']);
+    expect(getTexts(server)).toEqual(['s1', 's2', 's3', 's4']);
   });
 
-  test('takes its configuration, whatever was in effect or in the log (C25)', () => {
+  test('adopts its configuration, whatever was in effect or in the log (C25)', () => {
     const server = holding([1]);
     server.raft.step(offer(5, 2, 'b & b c learners a'));
     work(server);
-    expect(configurationWords(server.configuration)).toBe('b & b c learners a');
-    // A learner by the snapshot: it does not campaign.
+    expect(formatConfiguration(server.configuration)).toBe('b & b c learners a');
+    // The snapshot makes it a learner, so it does not campaign.
     server.raft.campaign();
     expect(server.status.role).toBe('follower');
   });
 
-  test('does not count an older write that becomes durable after it arrived', () => {
+  test('does not acknowledge an older write that becomes durable after it arrived', () => {
     const server = holding([]);
     const entries = 'entries=1/1:x,2/1:y,3/1:z';
-    server.raft.step(messageOf('b->a', ['append-request', 'term=1', entries, 'commit=0']));
+    server.raft.step(parseMessage('b->a', ['append-request', 'term=1', entries, 'commit=0']));
     server.take();
     server.raft.step(offer(2, 2));
     server.take();
@@ -272,7 +276,7 @@ describe('whoever receives a snapshot', () => {
     expect(server.applied).toEqual([]);
     expect(server.status.lastIndex).toBe(2);
     server.finishWrite();
-    expect(textsOf(server)).toEqual(['s1', 's2']);
+    expect(getTexts(server)).toEqual(['s1', 's2']);
   });
 
   test('lets the second of two in quick succession win (C33)', () => {
@@ -288,7 +292,7 @@ describe('whoever receives a snapshot', () => {
     expect(server.applied).toHaveLength(6);
   });
 
-  test('enters the term of its sender, and tells an earlier one of its own', () => {
+  test('enters the term of its sender, and reports a later one to it', () => {
     const server = holding([1]);
     server.raft.step(offer(5, 3));
     expect(server.status).toMatchObject({ term: 3, leader: 'b', lastIndex: 5 });
@@ -298,10 +302,10 @@ describe('whoever receives a snapshot', () => {
     expect(server.status).toMatchObject({ leader: 'b', lastIndex: 5 });
   });
 
-  test('does not apply a change again that the snapshot has', () => {
+  test('does not repeat a change that the snapshot includes', () => {
     const server = holding([1]);
     const data = encodeConfigurationChange(changeFrom('remove c'));
-    const request = messageOf('b->a', [
+    const request = parseMessage('b->a', [
       'append-request',
       'term=1',
       'previous=1/1',
@@ -317,20 +321,20 @@ describe('whoever receives a snapshot', () => {
     raft.advance(written);
     expect(raft.ready().committedEntries).toHaveLength(1);
     raft.step(offer(5, 2, 'a c'));
-    raft.applied(index(2));
-    expect(configurationWords(raft.status().configuration)).toBe('a c');
+    raft.applied(toIndex(2));
+    expect(formatConfiguration(raft.status().configuration)).toBe('a c');
   });
 
-  test('may still finish applying what came before it', () => {
+  test('may still finish applying earlier entries', () => {
     const server = holding([1, 1]);
     const { raft } = server;
-    raft.step(messageOf('b->a', ['heartbeat', 'term=1', 'commit=2']));
+    raft.step(parseMessage('b->a', ['heartbeat', 'term=1', 'commit=2']));
     const before = raft.ready();
     expect(before.committedEntries).toHaveLength(2);
     raft.step(offer(5, 2));
-    raft.applied(index(1));
+    raft.applied(toIndex(1));
     expect(raft.status()).toMatchObject({ applied: 1, commit: 5 });
-    raft.applied(index(2));
+    raft.applied(toIndex(2));
     expect(raft.status().applied).toBe(2);
   });
 
@@ -340,15 +344,15 @@ describe('whoever receives a snapshot', () => {
     const ready = server.raft.ready();
     for (let tick = 0; tick < 50; tick++) server.raft.tick();
     expect(server.status.role).toBe('follower');
-    server.log.append({ entries: [], snapshot: snapshotOf(ready) });
+    server.log.append({ entries: [], snapshot: getSnapshot(ready) });
     server.log.flush();
     server.raft.advance(ready);
-    server.raft.applied(index(5));
+    server.raft.applied(toIndex(5));
     server.raft.campaign();
     expect(server.status.role).toBe('pre-candidate');
   });
 
-  test('begins there after a crash, or where it was before when it was not durable', () => {
+  test('starts from it after a crash, or from the old state if it was not durable', () => {
     const server = holding([1]);
     server.raft.step(offer(5, 2));
     server.take();
@@ -358,12 +362,12 @@ describe('whoever receives a snapshot', () => {
     server.take();
     server.crash(1);
     expect(server.status).toMatchObject({ firstIndex: 6, lastIndex: 5, commit: 5, applied: 5 });
-    expect(configurationWords(server.configuration)).toBe('a b');
+    expect(formatConfiguration(server.configuration)).toBe('a b');
   });
 });
 
 describe('a compacted log', () => {
-  test('is elected, replicated and read as a whole one', () => {
+  test('works like a complete one in elections, replication and reads', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     cluster.elect('a').raft.propose(['1', '2'].map(bytes));
     cluster.settle();
@@ -377,11 +381,11 @@ describe('a compacted log', () => {
     cluster.settle();
     for (const server of cluster.servers)
       expect(server.status).toMatchObject({ firstIndex: 4, lastIndex: 5 });
-    expect(textsOf(leader)).toEqual(['', '1', '2', '', '3']);
+    expect(getTexts(leader)).toEqual(['', '1', '2', '', '3']);
     expect(leader.reads).toEqual([{ context: 1, index: 4 }]);
   });
 
-  test('needs what it was compacted through to have been applied', () => {
+  test('requires that the compacted entries were applied', () => {
     const { leader } = behind();
     const start = (applied?: number): Raft =>
       new Raft({
@@ -392,9 +396,9 @@ describe('a compacted log', () => {
         electionTicks: 10,
         heartbeatTicks: 1,
         random: seededRandom(1),
-        ...(applied !== undefined && { applied: index(applied) }),
+        ...(applied !== undefined && { applied: toIndex(applied) }),
       });
     expect(start().status()).toMatchObject({ applied: 6, commit: 6, firstIndex: 7 });
-    expect(() => start(5)).toThrow('the log begins behind 6');
+    expect(() => start(5)).toThrow('the log was compacted up to 6');
   });
 });

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { nodeId } from '../src/index.js';
 import { bytes, Cluster } from './support/cluster.js';
-import { configurationFrom } from './support/configuration-words.js';
+import { configurationFrom } from './support/configuration-text.js';
 
-describe('what a server tells about itself', () => {
-  test('on a leader has every member, with what is under way to it', () => {
+describe('the status of a server', () => {
+  test('on a leader includes every member, with its requests in flight', () => {
     const configuration = configurationFrom('a b c learners d');
     const cluster = new Cluster(['a', 'b', 'c', 'd'], { configuration, maxInflightMessages: 2 });
     const leader = cluster.elect('a');
@@ -31,15 +31,15 @@ describe('what a server tells about itself', () => {
     ]);
   });
 
-  test('on a leader counts itself as heard of, also when the quorum has just been checked', () => {
+  test('on a leader shows itself as active, even right after a quorum check', () => {
     const cluster = new Cluster(['a', 'b', 'c'], { electionTicks: 3 });
     const leader = cluster.elect('a');
     for (let tick = 0; tick < 3; tick++) leader.raft.tick();
-    const heardOf = leader.status.progress.filter(({ recentlyActive }) => recentlyActive);
-    expect(heardOf.map(({ id }) => id)).toEqual(['a']);
+    const activePeers = leader.status.progress.filter(({ recentlyActive }) => recentlyActive);
+    expect(activePeers.map(({ id }) => id)).toEqual(['a']);
   });
 
-  test('on others has no progress', () => {
+  test('on other servers has no progress', () => {
     const cluster = new Cluster(['a', 'b']);
     cluster.elect('a');
     expect(cluster.server('b').status).toMatchObject({ id: nodeId('b'), leader: 'a', progress: [] });

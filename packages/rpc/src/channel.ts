@@ -1,33 +1,67 @@
-import type { Clock } from '@decoraft/base';
+import { ByteReader, ByteWriter, type Clock } from '@decoraft/base';
+import type { Dialer } from './connection.js';
 import type { RpcError } from './errors.js';
 import type { RpcLimits } from './limits.js';
-import type { Metadata } from './metadata.js';
-import type { Dialer } from './transport.js';
+
+export { NO_METADATA } from '@decoraft/base';
+
+export type Metadata = Readonly<Record<string, string>>;
+
+/** Merges the metadata of a channel with that of one call, which takes precedence. */
+export function mergeMetadata(
+  common: Metadata | (() => Metadata) | undefined,
+  metadata: Metadata | undefined,
+): Metadata | undefined {
+  const defaults = typeof common === 'function' ? common() : common;
+  return defaults && metadata ? { ...defaults, ...metadata } : (metadata ?? defaults);
+}
+
+/** Encodes metadata; `undefined` if it is empty. */
+export function encodeMetadata(metadata: Metadata | undefined): Uint8Array | undefined {
+  if (metadata === undefined) return undefined;
+  const entries = Object.entries(metadata);
+  if (entries.length === 0) return undefined;
+  const writer = new ByteWriter().u16(entries.length);
+  for (const [key, value] of entries) writer.text(key).text(value);
+  return writer.finish();
+}
+
+/** Throws MalformedBytes. The result has no prototype, so keys like `constructor` are plain keys. */
+export function decodeMetadata(bytes: Uint8Array): Metadata {
+  const reader = new ByteReader(bytes);
+  const metadata: Record<string, string> = Object.create(null);
+  for (let left = reader.u16(); left > 0; left--) {
+    const key = reader.text();
+    metadata[key] = reader.text();
+  }
+  reader.end();
+  return metadata;
+}
 
 export interface CallOptions {
-  /** Milliseconds from now until the call fails with `DeadlineExceeded`, on both sides. None when left out. */
+  /** Milliseconds until the call fails with `DeadlineExceeded`, on both sides. No limit by default. */
   readonly timeoutMs?: number | undefined;
-  /** Aborting it fails the call with `Cancelled` and tells the server. */
+  /** Aborting fails the call with `Cancelled` and aborts the handler's signal. */
   readonly signal?: AbortSignal | undefined;
-  /** Travels beside the payload. */
+  /** Sent along with the payload. */
   readonly metadata?: Metadata | undefined;
 }
 
-/** One open connection to one server, with many calls on it at once. */
+/** An open connection to one server that carries many concurrent calls. */
 export interface Channel {
   /**
    * Calls a unary method.
    *
-   * @returns What the handler returned, a view of the received message.
-   * @throws RemoteError What the handler threw.
+   * @returns The handler's result, as a view of the received message.
+   * @throws RemoteError The handler's error.
    * @throws RpcError `Unavailable` (the connection closed; `sent` tells whether the handler may have run),
    *   `DeadlineExceeded`, `Cancelled`, `Overloaded` (too many calls or unsent bytes), `Unimplemented`,
    *   `InvalidArgument` (payload or metadata too large).
    */
   call(service: number, method: number, payload: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
   /**
-   * Calls a stream method, once for each loop over the result and not before it. Leaving the loop cancels. Fails as
-   * {@link call} does, after the items that came before.
+   * Calls a stream method once per loop over the result, when the loop starts. Leaving the loop cancels the call. Fails
+   * as {@link call} does, after all items received before.
    */
   stream(
     service: number,
@@ -38,11 +72,11 @@ export interface Channel {
   /**
    * Calls a client-stream method: sends the payload, then the items, no faster than the handler reads them.
    *
-   * @param payloads Looped over once. When the call ends before they do, for whatever reason, `return` is called on them.
-   * @returns As {@link call} does.
-   * @throws RpcError As {@link call} does; `Cancelled` with what the items threw as its cause and in its words;
-   *   `InvalidArgument` for an item that is too large; `Unimplemented` too when the server is of a build that knows no
-   *   such calls; `Overloaded` too when it has no room for the items.
+   * @param payloads Iterated once. If the call ends early for any reason, `return` is called on the iterator.
+   * @returns The handler's result, as in {@link call}.
+   * @throws RpcError As in {@link call}. Also `Cancelled` if `payloads` throws, with its error as the cause;
+   *   `InvalidArgument` for an item that is too large; `Unimplemented` if the server's version does not support request
+   *   streams; `Overloaded` if the server has no room for the items.
    */
   clientStream(
     service: number,
@@ -52,8 +86,8 @@ export interface Channel {
     options?: CallOptions,
   ): Promise<Uint8Array>;
   /**
-   * Calls a bidirectional-stream method: a call of its own, with a loop of its own over `payloads`, for each loop over the
-   * result. As {@link clientStream} in what it sends, as {@link stream} in what it gives.
+   * Calls a bidirectional-stream method once per loop over the result, and iterates `payloads` once per call. Sends like
+   * {@link clientStream} and receives like {@link stream}.
    */
   bidirectionalStream(
     service: number,
@@ -63,33 +97,36 @@ export interface Channel {
     options?: CallOptions,
   ): AsyncIterable<Uint8Array>;
   /**
-   * Calls a one-way method: at most once, no answer.
+   * Calls a one-way method: delivered at most once, without a reply.
    *
-   * @returns false when it was dropped, because the channel is closed, too much is unsent, or it is too large.
+   * @returns False if the message was dropped: the channel is closed, has too many unsent bytes, or the message is too
+   *   large.
    */
   send(service: number, method: number, payload: Uint8Array): boolean;
-  /** Bytes that have not left yet. */
+  /** Unsent bytes. */
   readonly bufferedBytes: number;
-  /** Whether a call made now would be sent: false once closed, and while the server drains. */
+  /** Whether new calls would be sent. False once the channel is closed or the server is shutting down. */
   readonly isOpen: boolean;
-  /** Resolves, never rejects, with the reason when the connection has ended. */
+  /** Resolves with the reason when the connection has ended. Never rejects. */
   readonly closed: Promise<RpcError>;
-  /** Fails what is pending with `Unavailable` and closes the connection. */
+  /** Fails all pending requests with `Unavailable` and closes the connection. */
   close(reason?: string): void;
+  /** Refuses new requests with `Unavailable`, and closes the connection once no request is pending. */
+  closeWhenIdle(): void;
 }
 
 export interface ChannelOptions {
-  /** `webSocketDialer()` when left out: WebSockets, and none for a server of this process. */
+  /** By default `webSocketDialer()`: WebSockets, or a direct connection to a server in the same process. */
   readonly transport?: Dialer | undefined;
-  /** Milliseconds for the connection and the hello exchange together; 5,000 when left out. */
+  /** Time limit in milliseconds for connecting and the hello exchange together. Default: 5,000. */
   readonly connectTimeoutMs?: number | undefined;
   readonly limits?: Partial<RpcLimits> | undefined;
   /**
-   * Travels with every call and stream, under what that says itself. A function is asked for each of them: for a token
-   * that changes.
+   * Sent with every call and stream. Metadata of the call itself takes precedence. A function is called for each request,
+   * e.g. for a token that changes.
    */
   readonly metadata?: Metadata | (() => Metadata) | undefined;
   readonly clock?: Clock | undefined;
-  /** Gives up the attempt with `Cancelled`; means nothing once the channel is open. */
+  /** Aborting cancels the connection attempt with `Cancelled`. Ignored once the channel is open. */
   readonly signal?: AbortSignal | undefined;
 }

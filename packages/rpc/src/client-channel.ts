@@ -1,27 +1,138 @@
-import { type Clock, type CodedError, createDeferred, MalformedBytes, plainMessage } from '@decoraft/base';
-import { agreeOn, cancelled, type ChannelLimits, type ChannelLoad, refusalOf } from './admission.js';
-import type { CallOptions, Channel, ChannelOptions } from './channel.js';
-import type { ClientRequest } from './client-request.js';
-import { CallerItems } from './caller-items.js';
-import { ClientStream } from './client-stream.js';
-import { CloseCode } from './close-codes.js';
-import { DeadlineTimer } from './deadline-timer.js';
-import { decodeFailure, decodeRefusal } from './error-codec.js';
+import {
+  type Clock,
+  type CodedError,
+  createDeferred,
+  DeadlineTimer,
+  getErrorMessageWithoutCode,
+  MalformedBytes,
+  onAbort,
+  systemClock,
+} from '@decoraft/base';
+import {
+  type CallOptions,
+  type Channel,
+  type ChannelOptions,
+  encodeMetadata,
+  mergeMetadata,
+} from './channel.js';
+import {
+  type PendingRequest,
+  PendingRequests,
+  RequestStream,
+  StreamRequest,
+  UnaryRequest,
+} from './client-requests.js';
+import {
+  type Connection,
+  type ConnectionEvents,
+  FrameBatcher,
+  KeepAlive,
+  WriteBackpressure,
+} from './connection.js';
 import { RpcError } from './errors.js';
-import { type Frame, readFrames, type RequestFrame, writeBare, writeCredit, writeRequest } from './frames.js';
-import type { Hello } from './hello.js';
-import { KeepAlive } from './keep-alive.js';
-import type { RpcLimits } from './limits.js';
-import { encodeMetadata, mergeMetadata } from './metadata.js';
-import { Outbox } from './outbox.js';
-import { PendingCall } from './pending-call.js';
-import { RequestTable } from './request-table.js';
-import type { Connection } from './transport.js';
-import { WritableGate } from './writable-gate.js';
+import {
+  CloseCode,
+  decodeFailure,
+  decodeRefusal,
+  type Frame,
+  FRAME_OVERHEAD_BYTES,
+  type Hello,
+  readFrames,
+  readHello,
+  type RequestFrame,
+  writeBare,
+  writeCredit,
+  writeHello,
+  writeRequest,
+} from './frames.js';
+import { resolveLimits, type RpcLimits } from './limits.js';
+import { webSocketDialer } from './websocket-dialer.js';
 
-export interface ClientChannelOptions {
+/** Current load of a channel. */
+interface ChannelLoad {
+  readonly callCount: number;
+  readonly streamCount: number;
+  readonly bufferedBytes: number;
+}
+
+/** Limits of a channel: the stricter ones of both sides. */
+type ChannelLimits = Pick<
+  RpcLimits,
+  'maxInFlightCalls' | 'maxStreams' | 'maxMessageBytes' | 'maxMetadataBytes' | 'maxBufferedBytes'
+> & { readonly acceptsItems: boolean };
+
+function negotiateLimits(limits: RpcLimits, hello: Hello): ChannelLimits {
+  return {
+    maxInFlightCalls: Math.min(limits.maxInFlightCalls, hello.maxInFlightCalls),
+    maxStreams: Math.min(limits.maxStreams, hello.maxStreams),
+    maxMessageBytes: hello.maxMessageBytes,
+    maxMetadataBytes: limits.maxMetadataBytes,
+    maxBufferedBytes: limits.maxBufferedBytes,
+    acceptsItems: hello.acceptsItems,
+  };
+}
+
+/** Returns an error if the request cannot be sent now. In this case it was never sent. */
+function getRequestRefusal(
+  { kind, payload, metadata, remainingMs }: RequestFrame,
+  load: ChannelLoad,
+  limits: ChannelLimits,
+): RpcError | undefined {
+  if (remainingMs !== undefined && !(remainingMs > 0)) {
+    return new RpcError('DeadlineExceeded', `timeoutMs must be above 0, got ${remainingMs}`);
+  }
+  const metadataBytes = metadata?.length ?? 0;
+  if (metadataBytes > limits.maxMetadataBytes) {
+    return createTooLargeError('metadata', metadataBytes, 'maxMetadataBytes', limits.maxMetadataBytes);
+  }
+  const messageBytes = payload.length + metadataBytes + FRAME_OVERHEAD_BYTES;
+  if (messageBytes > limits.maxMessageBytes) {
+    return createTooLargeError('message', messageBytes, 'maxMessageBytes', limits.maxMessageBytes);
+  }
+  if ((kind === 'gather' || kind === 'converse') && !limits.acceptsItems) {
+    return new RpcError('Unimplemented', 'the server does not support request streams; upgrade it');
+  }
+  if (kind === 'call' && load.callCount >= limits.maxInFlightCalls) {
+    return new RpcError(
+      'Overloaded',
+      `${load.callCount} calls are already in flight on this channel; retry later`,
+    );
+  }
+  if (kind !== 'call' && kind !== 'send' && load.streamCount >= limits.maxStreams) {
+    return new RpcError(
+      'Overloaded',
+      `${load.streamCount} streams are already open on this channel; retry later`,
+    );
+  }
+  if (load.bufferedBytes > limits.maxBufferedBytes) {
+    return new RpcError(
+      'Overloaded',
+      `${load.bufferedBytes} bytes are still unsent on this channel; retry later`,
+    );
+  }
+  return undefined;
+}
+
+/** @param sent See {@link RpcError.sent}. */
+export function createCancelledError(signal: AbortSignal, sent = false): RpcError {
+  return new RpcError('Cancelled', 'the caller cancelled', { cause: signal.reason, sent });
+}
+
+function createTooLargeError(
+  what: string,
+  bytes: number,
+  limit: keyof RpcLimits,
+  maxBytes: number,
+): RpcError {
+  return new RpcError(
+    'InvalidArgument',
+    `the ${what} of ${bytes} bytes exceeds the limit of ${maxBytes} bytes; send less, or raise limits.${limit}`,
+  );
+}
+
+interface ClientChannelOptions {
   readonly connection: Connection;
-  /** What the server has said about itself. */
+  /** The server's hello. */
   readonly hello: Hello;
   readonly limits: RpcLimits;
   readonly clock: Clock;
@@ -29,46 +140,49 @@ export interface ClientChannelOptions {
   readonly metadata?: ChannelOptions['metadata'];
 }
 
-/** The client half of a connection: numbers requests, matches what comes back, and ends all of it once. */
-export class ClientChannel implements Channel, ChannelLoad {
+/** The client side of a connection: assigns request IDs, matches responses, and fails all requests when it ends. */
+class ClientChannel implements Channel, ChannelLoad {
   readonly #connection: Connection;
   readonly #limits: ChannelLimits;
   readonly #metadata: ChannelOptions['metadata'];
   readonly #streamWindowBytes: number;
   readonly #clock: Clock;
-  readonly #outbox: Outbox;
+  readonly #batcher: FrameBatcher;
   readonly #deadlines: DeadlineTimer;
   readonly #keepAlive: KeepAlive;
-  readonly #requests = new RequestTable();
+  readonly #requests = new PendingRequests();
   readonly #closed = createDeferred<RpcError>();
   #streamCount = 0;
-  readonly #gate: WritableGate;
-  /** The server takes no new requests. */
+  readonly #backpressure: WriteBackpressure;
+  /** Whether the server accepts no new requests. */
   #isDraining = false;
-  /** Why the connection has ended; set once. */
+  #closesWhenIdle = false;
+  /** The reason why the connection has ended. */
   #end: RpcError | undefined;
 
   constructor({ connection, hello, limits, clock, metadata }: ClientChannelOptions) {
     this.#connection = connection;
-    this.#limits = agreeOn(limits, hello);
+    this.#limits = negotiateLimits(limits, hello);
     this.#streamWindowBytes = limits.streamWindowBytes;
     this.#clock = clock;
     this.#metadata = metadata;
-    this.#outbox = new Outbox(connection, () => this.drained());
-    this.#gate = new WritableGate(() => !this.#end && this.bufferedBytes > limits.highWaterBytes);
-    this.#outbox.limitTo(hello.maxMessageBytes);
+    this.#batcher = new FrameBatcher(connection, () => this.drained());
+    this.#backpressure = new WriteBackpressure(
+      () => !this.#end && this.bufferedBytes > limits.highWaterBytes,
+    );
+    this.#batcher.limitTo(hello.maxMessageBytes);
     this.#deadlines = new DeadlineTimer(clock, (nowMs) => this.#expire(nowMs));
     this.#keepAlive = new KeepAlive({
       clock,
       intervalMs: limits.keepAliveIntervalMs,
       timeoutMs: limits.keepAliveTimeoutMs,
-      ping: () => writeBare(this.#outbox, 'ping'),
-      dead: (silentMs) => this.#fail(CloseCode.policyViolation, `the server was silent for ${silentMs} ms`),
+      ping: () => writeBare(this.#batcher, 'ping'),
+      onDead: (silentMs) => this.#fail(CloseCode.policyViolation, `the server was silent for ${silentMs} ms`),
     });
   }
 
   get bufferedBytes(): number {
-    return this.#outbox.bufferedBytes;
+    return this.#batcher.bufferedBytes;
   }
 
   get isOpen(): boolean {
@@ -89,10 +203,10 @@ export class ClientChannel implements Channel, ChannelLoad {
 
   call(service: number, method: number, payload: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
-      const request = this.#request('call', service, method, payload, options);
-      const refusal = this.#refusal(request, options);
+      const request = this.#createRequest('call', service, method, payload, options);
+      const refusal = this.#findRefusal(request, options);
       if (refusal) reject(refusal);
-      else this.#begin(request, options, new PendingCall(this.#deadline(request), resolve, reject));
+      else this.#start(request, options, new UnaryRequest(this.#deadline(request), resolve, reject));
     });
   }
 
@@ -104,7 +218,7 @@ export class ClientChannel implements Channel, ChannelLoad {
   ): AsyncIterable<Uint8Array> {
     return {
       [Symbol.asyncIterator]: () =>
-        this.#openStream(this.#request('open', service, method, payload, options), options),
+        this.#openStream(this.#createRequest('open', service, method, payload, options), options),
     };
   }
 
@@ -116,10 +230,11 @@ export class ClientChannel implements Channel, ChannelLoad {
     options: CallOptions = {},
   ): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
-      const request = this.#request('gather', service, method, payload, options);
-      const refusal = this.#refusal(request, options);
+      const request = this.#createRequest('gather', service, method, payload, options);
+      const refusal = this.#findRefusal(request, options);
       if (refusal) reject(refusal);
-      else this.#begin(request, options, new PendingCall(this.#deadline(request), resolve, reject), payloads);
+      else
+        this.#start(request, options, new UnaryRequest(this.#deadline(request), resolve, reject), payloads);
     });
   }
 
@@ -132,48 +247,61 @@ export class ClientChannel implements Channel, ChannelLoad {
   ): AsyncIterable<Uint8Array> {
     return {
       [Symbol.asyncIterator]: () =>
-        this.#openStream(this.#request('converse', service, method, payload, options), options, payloads),
+        this.#openStream(
+          this.#createRequest('converse', service, method, payload, options),
+          options,
+          payloads,
+        ),
     };
   }
 
   send(service: number, method: number, payload: Uint8Array): boolean {
-    const request = this.#request('send', service, method, payload, {});
-    if (this.#refusal(request, {})) return false;
-    writeRequest(this.#outbox, request);
+    const request = this.#createRequest('send', service, method, payload, {});
+    if (this.#findRefusal(request, {})) return false;
+    writeRequest(this.#batcher, request);
     return true;
   }
 
   close(reason = 'closed by this side'): void {
     if (this.#end) return;
-    this.#outbox.flush();
+    this.#batcher.flush();
     this.#fail(CloseCode.normal, reason);
   }
 
-  /** A message has come from the server. */
+  closeWhenIdle(): void {
+    this.#isDraining = true;
+    this.#closesWhenIdle = true;
+    if (this.#requests.size === 0) this.close();
+  }
+
+  /** Handles a message from the server. */
   receive(message: Uint8Array): void {
     if (this.#end) return;
-    this.#keepAlive.heard();
+    this.#keepAlive.recordActivity();
     try {
       readFrames(message, (frame) => {
         this.#handle(frame);
         return !this.#end;
       });
     } catch (thrown) {
-      this.#fail(CloseCode.protocolError, `the server broke the protocol: ${plainMessage(thrown)}`);
+      this.#fail(
+        CloseCode.protocolError,
+        `the server broke the protocol: ${getErrorMessageWithoutCode(thrown)}`,
+      );
     }
   }
 
-  /** Something has left. */
+  /** Call when bytes have been sent. */
   drained(): void {
-    this.#gate.drained();
+    this.#backpressure.drained();
   }
 
-  /** The connection has closed. */
+  /** Call when the connection has closed. */
   disconnected(code: number, reason: string): void {
     this.#finish(`the connection closed with ${code}${reason === '' ? '' : `: ${reason}`}`);
   }
 
-  #request(
+  #createRequest(
     kind: RequestFrame['kind'],
     service: number,
     method: number,
@@ -192,11 +320,13 @@ export class ClientChannel implements Channel, ChannelLoad {
     };
   }
 
-  #refusal(request: RequestFrame, { signal }: CallOptions): RpcError | undefined {
-    if (this.#end) return new RpcError('Unavailable', `the channel is closed: ${plainMessage(this.#end)}`);
-    if (this.#isDraining) return new RpcError('Unavailable', 'the server is closing: ask another one');
-    if (signal?.aborted) return cancelled(signal);
-    return refusalOf(request, this, this.#limits);
+  #findRefusal(request: RequestFrame, { signal }: CallOptions): RpcError | undefined {
+    if (this.#end)
+      return new RpcError('Unavailable', `the channel is closed: ${getErrorMessageWithoutCode(this.#end)}`);
+    if (this.#isDraining)
+      return new RpcError('Unavailable', 'the server is shutting down; retry on another one');
+    if (signal?.aborted) return createCancelledError(signal);
+    return getRequestRefusal(request, this, this.#limits);
   }
 
   #deadline({ remainingMs }: RequestFrame): number {
@@ -209,46 +339,46 @@ export class ClientChannel implements Channel, ChannelLoad {
     payloads?: AsyncIterable<Uint8Array>,
   ): AsyncIterator<Uint8Array, undefined> {
     const { requestId } = request;
-    const stream = new ClientStream(this.#deadline(request), this.#streamWindowBytes, {
-      grant: (bytes) => writeCredit(this.#outbox, requestId, bytes),
-      leave: () => {
-        if (this.#take(requestId)) writeBare(this.#outbox, 'cancel', requestId);
+    const stream = new StreamRequest(this.#deadline(request), this.#streamWindowBytes, {
+      grant: (bytes) => writeCredit(this.#batcher, requestId, bytes),
+      cancel: () => {
+        if (this.#take(requestId)) writeBare(this.#batcher, 'cancel', requestId);
       },
     });
-    const refusal = this.#refusal(request, options);
+    const refusal = this.#findRefusal(request, options);
     if (refusal) {
       stream.fail(refusal);
     } else {
-      this.#begin(request, options, stream, payloads);
+      this.#start(request, options, stream, payloads);
     }
-    return stream.inbox;
+    return stream.receiver;
   }
 
-  #begin(
+  #start(
     request: RequestFrame,
     { signal }: CallOptions,
-    waiting: ClientRequest,
+    pending: PendingRequest,
     payloads?: AsyncIterable<Uint8Array>,
   ): void {
     const { requestId } = request;
     if (request.kind !== 'call') this.#streamCount += 1;
-    if (payloads) waiting.items = this.#itemsOf(requestId, payloads);
-    this.#requests.add(requestId, waiting);
-    this.#deadlines.note(waiting.deadlineMs);
-    if (signal) waiting.watch(signal, () => this.#abandon(requestId, cancelled(signal, true)));
-    writeRequest(this.#outbox, request);
-    waiting.writtenAt = this.#outbox.flushCount;
-    void waiting.items?.run();
+    if (payloads) pending.items = this.#createItems(requestId, payloads);
+    this.#requests.add(requestId, pending);
+    this.#deadlines.note(pending.deadlineMs);
+    if (signal) pending.watch(signal, () => this.#abandon(requestId, createCancelledError(signal, true)));
+    writeRequest(this.#batcher, request);
+    pending.writtenAt = this.#batcher.flushCount;
+    void pending.items?.run();
   }
 
-  #itemsOf(requestId: number, payloads: AsyncIterable<Uint8Array>): CallerItems {
-    return new CallerItems({
+  #createItems(requestId: number, payloads: AsyncIterable<Uint8Array>): RequestStream {
+    return new RequestStream({
       payloads,
       requestId,
-      sink: this.#outbox,
+      sink: this.#batcher,
       maxMessageBytes: this.#limits.maxMessageBytes,
-      whenWritable: () => this.#gate.whenWritable(),
-      failed: (error) => this.#abandon(requestId, error),
+      whenWritable: () => this.#backpressure.whenWritable(),
+      onError: (error) => this.#abandon(requestId, error),
     });
   }
 
@@ -269,7 +399,7 @@ export class ClientChannel implements Channel, ChannelLoad {
       case 'refuse':
         return this.#reject(frame.requestId, decodeRefusal(frame.payload));
       case 'ping':
-        return writeBare(this.#outbox, 'pong');
+        return writeBare(this.#batcher, 'pong');
       case 'pong':
         return;
       case 'goodbye':
@@ -282,45 +412,50 @@ export class ClientChannel implements Channel, ChannelLoad {
       case 'gather':
       case 'converse':
       case 'cancel':
-        throw new MalformedBytes(`${frame.kind} is not for a server to send`);
+        throw new MalformedBytes(`a server must not send ${frame.kind}`);
     }
   }
 
-  /** A late answer finds no request and is dropped; one of the wrong kind ends the connection. */
+  /** Ignores late responses to unknown requests. A response of the wrong kind closes the connection. */
   #expect(kind: Frame['kind'], isExpected: boolean | undefined): void {
-    if (isExpected === false) throw new MalformedBytes(`${kind} was not what the request waits for`);
+    if (isExpected === false) throw new MalformedBytes(`unexpected ${kind} for this kind of request`);
   }
 
   #reject(requestId: number, error: CodedError): void {
     this.#settle(requestId)?.fail(error);
   }
 
-  /** The server has ended it: tells it that no more items come, where it does not know. */
-  #settle(requestId: number): ClientRequest | undefined {
+  /** Removes a request that the server has ended. Cancels its remaining items, which the server still expects. */
+  #settle(requestId: number): PendingRequest | undefined {
     const request = this.#take(requestId);
-    if (request?.items?.isOpen) writeBare(this.#outbox, 'cancel', requestId);
+    if (request?.items?.isOpen) writeBare(this.#batcher, 'cancel', requestId);
     return request;
   }
 
-  #take(requestId: number): ClientRequest | undefined {
+  #take(requestId: number): PendingRequest | undefined {
     const request = this.#requests.take(requestId);
     if (request?.isStream) this.#streamCount -= 1;
+    // Closes later, because the caller of this method may still send a frame for the request.
+    if (this.#closesWhenIdle && this.#requests.size === 0) queueMicrotask(() => this.close());
     return request;
   }
 
   #expire(nowMs: number): number {
     const { requestIds, nextDeadlineMs } = this.#requests.due(nowMs);
     for (const requestId of requestIds) {
-      this.#abandon(requestId, new RpcError('DeadlineExceeded', 'no answer came in time', { sent: true }));
+      this.#abandon(
+        requestId,
+        new RpcError('DeadlineExceeded', 'no response before the deadline', { sent: true }),
+      );
     }
     return nextDeadlineMs;
   }
 
-  /** The caller waits no longer: tells the server, which may spare itself the work. */
+  /** Fails a request and sends `cancel`, so that the server can stop working on it. */
   #abandon(requestId: number, error: CodedError): void {
     const request = this.#take(requestId);
     if (!request) return;
-    writeBare(this.#outbox, 'cancel', requestId);
+    writeBare(this.#batcher, 'cancel', requestId);
     request.fail(error);
   }
 
@@ -333,8 +468,8 @@ export class ClientChannel implements Channel, ChannelLoad {
     if (this.#end) return;
     const end = new RpcError('Unavailable', reason);
     this.#end = end;
-    const { flushCount } = this.#outbox;
-    this.#outbox.close();
+    const { flushCount } = this.#batcher;
+    this.#batcher.close();
     this.#deadlines.stop();
     this.#keepAlive.stop();
     for (const request of this.#requests.takeAll()) {
@@ -342,5 +477,81 @@ export class ClientChannel implements Channel, ChannelLoad {
     }
     this.drained();
     this.#closed.resolve(end);
+  }
+}
+
+const DEFAULT_CONNECT_TIMEOUT_MS = 5_000;
+
+/**
+ * Opens a channel; resolves after the hello exchange.
+ *
+ * @param address `host:port`, `[::1]:port`, or a `ws:` or `wss:` URL.
+ * @throws RpcError `Unavailable` if the server does not respond in time or uses another protocol or version;
+ *   `Cancelled` if the signal aborts; `InvalidArgument` for an invalid address.
+ */
+export async function openChannel(address: string, options: ChannelOptions = {}): Promise<Channel> {
+  const { transport = webSocketDialer(), clock = systemClock, signal } = options;
+  const { connectTimeoutMs = DEFAULT_CONNECT_TIMEOUT_MS } = options;
+  const limits = resolveLimits(options.limits);
+  if (signal?.aborted) throw createCancelledError(signal);
+
+  const opened = createDeferred<ClientChannel>();
+  const dialing = new AbortController();
+  let connection: Connection | undefined;
+  let channel: ClientChannel | undefined;
+  let isCancelled = false;
+
+  const cancel = (error: RpcError) => {
+    isCancelled = true;
+    opened.reject(error);
+    dialing.abort();
+    connection?.close(CloseCode.normal, error.message);
+  };
+  const handleHello = (message: Uint8Array) => {
+    try {
+      if (!connection) throw new RpcError('Unavailable', 'it sent a message before the client');
+      channel = new ClientChannel({
+        connection,
+        hello: readHello(message),
+        limits,
+        clock,
+        metadata: options.metadata,
+      });
+      opened.resolve(channel);
+    } catch (cause) {
+      const refusal = `${address} does not speak this protocol: ${getErrorMessageWithoutCode(cause)}`;
+      cancel(new RpcError('Unavailable', refusal, { cause }));
+    }
+  };
+  const events: ConnectionEvents = {
+    message: (message) => (channel ? channel.receive(message) : handleHello(message)),
+    drained: () => channel?.drained(),
+    closed(code, reason) {
+      if (channel) channel.disconnected(code, reason);
+      else cancel(new RpcError('Unavailable', `${address} closed the connection with ${code}: ${reason}`));
+    },
+  };
+
+  const release = onAbort(signal, () => signal && cancel(createCancelledError(signal)));
+  const timer = clock.after(connectTimeoutMs, () =>
+    cancel(new RpcError('Unavailable', `${address} did not respond within ${connectTimeoutMs} ms`)),
+  );
+  const dial = async () => {
+    try {
+      connection = await transport.dial(address, events, { limits, signal: dialing.signal });
+      if (isCancelled) return connection.close(CloseCode.normal, 'cancelled');
+      const batcher = new FrameBatcher(connection);
+      writeHello(batcher, limits);
+      batcher.flush();
+    } catch (error) {
+      cancel(RpcError.from(error));
+    }
+  };
+  try {
+    void dial();
+    return await opened.promise;
+  } finally {
+    timer.cancel();
+    release();
   }
 }

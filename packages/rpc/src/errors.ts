@@ -1,14 +1,20 @@
-import { CodedError, messageOf, plainMessage } from '@decoraft/base';
+import { CodedError, getErrorMessage, getErrorMessageWithoutCode } from '@decoraft/base';
 
 /**
- * What went wrong, by what the caller does next: fix the call (`InvalidArgument`, `NotFound`, `Unimplemented`),
- * try later (`Overloaded`, `Unavailable`), give it more time (`DeadlineExceeded`), nothing, since it asked for it
- * (`Cancelled`), sign in (`Unauthenticated`, `PermissionDenied`), read the server's log (`Internal`).
+ * Sorted by what the caller should do next:
+ *
+ * - fix the call: `InvalidArgument`, `NotFound`, `Unimplemented`, `ResultTooLarge`
+ * - retry later: `Overloaded`, `Unavailable`
+ * - allow more time: `DeadlineExceeded`
+ * - sign in: `Unauthenticated`, `PermissionDenied`
+ * - read the server's log: `Internal`
+ * - nothing, because the caller cancelled: `Cancelled`
  */
 export type RpcErrorCode =
   | 'InvalidArgument'
   | 'NotFound'
   | 'Unimplemented'
+  | 'ResultTooLarge'
   | 'Overloaded'
   | 'Unavailable'
   | 'DeadlineExceeded'
@@ -17,10 +23,11 @@ export type RpcErrorCode =
   | 'PermissionDenied'
   | 'Internal';
 
-const codes: ReadonlySet<string> = new Set<RpcErrorCode>([
+const RPC_ERROR_CODES: ReadonlySet<string> = new Set<RpcErrorCode>([
   'InvalidArgument',
   'NotFound',
   'Unimplemented',
+  'ResultTooLarge',
   'Overloaded',
   'Unavailable',
   'DeadlineExceeded',
@@ -33,24 +40,24 @@ const codes: ReadonlySet<string> = new Set<RpcErrorCode>([
 export interface RpcErrorOptions {
   readonly cause?: unknown;
   readonly data?: unknown;
-  /** See {@link RpcError.sent}; false when left out. */
+  /** See {@link RpcError.sent}; false by default. */
   readonly sent?: boolean;
   /** See {@link RpcError.retryAfterMs}. */
   readonly retryAfterMs?: number | undefined;
 }
 
-/** What the RPC layer itself has to say. What a handler has to say arrives as a {@link RemoteError}. */
+/** An error of the RPC layer itself. Errors of handlers arrive as a {@link RemoteError}. */
 export class RpcError extends CodedError {
   override name = 'RpcError';
   declare readonly code: RpcErrorCode;
 
   /**
-   * Whether the other side's handler may have seen the request. `false` is certain: the request never left, or
-   * the server refused it before its handler. `true` leaves it open, and whoever must not act twice has to ask.
+   * Whether the remote handler may have seen the request. `false` is certain: the request was never sent, or the server
+   * refused it before its handler. `true` leaves it open: callers that must not act twice have to check.
    */
   readonly sent: boolean;
 
-  /** How long to wait before the next attempt, when the one who refused knows. */
+  /** Suggested delay before the next attempt, if the sender of the error provides one. */
   readonly retryAfterMs: number | undefined;
 
   constructor(code: RpcErrorCode, message: string, options: RpcErrorOptions = {}) {
@@ -59,22 +66,25 @@ export class RpcError extends CodedError {
     this.retryAfterMs = options.retryAfterMs;
   }
 
-  /** Anything thrown as an error of this layer: its own kind stays, a known code is kept, the rest is `Internal`. */
+  /** Converts any thrown value: keeps an RpcError, keeps known codes, and maps everything else to `Internal`. */
   static from(thrown: unknown): RpcError {
     if (thrown instanceof RpcError) return thrown;
     if (thrown instanceof CodedError && isRpcErrorCode(thrown.code)) {
-      return new RpcError(thrown.code, plainMessage(thrown), { cause: thrown, data: thrown.data });
+      return new RpcError(thrown.code, getErrorMessageWithoutCode(thrown), {
+        cause: thrown,
+        data: thrown.data,
+      });
     }
-    return new RpcError('Internal', messageOf(thrown), { cause: thrown });
+    return new RpcError('Internal', getErrorMessage(thrown), { cause: thrown });
   }
 }
 
-/** What the handler on the other side threw: the same code, the same words, and its data if they could travel. */
+/** An error thrown by the remote handler: same code, same message, and its data if it can be encoded. */
 export class RemoteError extends CodedError {
   override name = 'RemoteError';
 }
 
-/** Whether `code` is one that the RPC layer itself uses. */
+/** Whether the RPC layer itself uses `code`. */
 export function isRpcErrorCode(code: string): code is RpcErrorCode {
-  return codes.has(code);
+  return RPC_ERROR_CODES.has(code);
 }

@@ -1,73 +1,83 @@
-import { ByteReader, type ByteWriter, MalformedBytes, unreachable } from '@decoraft/base';
-import { MAX_BATCH_BYTES } from './limits.js';
+import {
+  ByteReader,
+  ByteWriter,
+  type CodedError,
+  getErrorMessageWithoutCode,
+  MalformedBytes,
+  toWellFormed,
+  unreachable,
+} from '@decoraft/base';
+import { isRpcErrorCode, RemoteError, RpcError } from './errors.js';
+import { MAX_BATCH_BYTES, type RpcLimits } from './limits.js';
+import { decodeValue, encodeValue } from './values.js';
 
 /**
- * A message holds one or more frames, one after the other. Little-endian:
+ * A message contains one or more frames. All numbers are little-endian:
  *
- *     frame    length u32 (of what follows) · kind u8 · request u32 · body
- *     hello    magic u32 · version u16 · what this version says: see hello.ts
+ *     frame    length u32 (of everything after it) · kind u8 · request ID u32 · body
+ *     hello    magic u32 · version u16 · limits: see {@link writeHello}
  *     call, open, send, gather, converse
  *              flags u8 · service u32 · method u32 · [remaining milliseconds u32] · [metadata] · [credit u32] · payload
  *     reply, item, fail, refuse
  *              payload
  *     credit   bytes u32
  *     end, cancel, ping, pong, goodbye
- *              nothing
+ *              empty
  *
- * A client sends the requests and cancel; a server reply, fail, refuse and goodbye; both hello, item, end, credit,
- * ping and pong. The client numbers its requests. In place of that number, a hello carries what its side understands
- * beyond the first builds of this version, which wrote 0 there and do not look: see hello.ts.
+ * Clients send requests and `cancel`. Servers send `reply`, `fail`, `refuse` and `goodbye`. Both send `hello`, `item`,
+ * `end`, `credit`, `ping` and `pong`. The client assigns request IDs. A hello has no request ID; the field contains
+ * feature bits instead.
  *
- * Into a gather or converse, the client sends items as the server grants credit for them, none before, and closes its
- * half by end or cancel, also when the server has answered meanwhile. Until then the server drops what still comes.
+ * The client sends the items of a `gather` or `converse` only as the server grants credit. It finishes them with `end` or
+ * `cancel`, even if the server has already replied; until then, the server drops further items.
  */
 export type Frame = HelloFrame | RequestFrame | PayloadFrame | CreditFrame | BareFrame;
 
-export interface HelloFrame {
+interface HelloFrame {
   readonly kind: 'hello';
-  /** A set of bits. */
+  /** Feature bits, see {@link ACCEPTS_ITEMS}. */
   readonly features: number;
   readonly body: Uint8Array;
 }
 
 /**
- * `call` wants one reply, `open` a stream of items, `send` nothing; `gather` wants one reply to items of the caller,
- * `converse` a stream of items.
+ * `call` expects one reply, `open` a stream of items, `send` nothing. The caller sends a stream of items after `gather`,
+ * which expects one reply, and after `converse`, which expects a stream.
  */
 export interface RequestFrame {
   readonly kind: 'call' | 'open' | 'send' | 'gather' | 'converse';
   readonly requestId: number;
   readonly service: number;
   readonly method: number;
-  /** Milliseconds left until the caller's deadline, when it set one. */
+  /** Milliseconds until the caller's deadline; `undefined` without one. */
   readonly remainingMs: number | undefined;
-  /** Encoded; undefined for none. */
+  /** Encoded metadata; `undefined` if there is none. */
   readonly metadata: Uint8Array | undefined;
-  /** For `open` and `converse`: how many bytes of items the caller has room for. */
+  /** Initial credit for response items, in bytes. Only for `open` and `converse`. */
   readonly creditBytes: number;
   readonly payload: Uint8Array;
 }
 
-/** `fail` is what the handler threw; `refuse` what the RPC layer said before any handler saw the request. */
+/** `fail` contains an error thrown by the handler; `refuse` an error of the RPC layer before the handler was called. */
 export interface PayloadFrame {
   readonly kind: 'reply' | 'item' | 'fail' | 'refuse';
   readonly requestId: number;
   readonly payload: Uint8Array;
 }
 
-export interface CreditFrame {
+interface CreditFrame {
   readonly kind: 'credit';
   readonly requestId: number;
   readonly bytes: number;
 }
 
-/** `goodbye`: this server takes no new requests on this connection. */
+/** `goodbye`: the server accepts no new requests on this connection. */
 export interface BareFrame {
   readonly kind: 'end' | 'cancel' | 'ping' | 'pong' | 'goodbye';
   readonly requestId: number;
 }
 
-/** A kind travels as its place in this list, counted from 1. */
+/** A kind is encoded as its position in this list, counted from 1. */
 const KINDS = [
   'hello',
   'call',
@@ -93,16 +103,17 @@ const HAS_DEADLINE = 1;
 const HAS_METADATA = 2;
 const MAX_U32 = 0xffff_ffff;
 
-/** More than any frame adds to its payload and metadata. */
+/** Upper bound of the bytes that a frame adds to its payload and metadata. */
 export const FRAME_OVERHEAD_BYTES = 32;
 
-/** Where frames are put: gives a writer with `bytes` of room in the message that leaves next. */
+/** Destination of frames. */
 export interface FrameSink {
+  /** Returns a writer with room for `bytes` in the next message. */
   reserve(bytes: number): ByteWriter;
 }
 
 export function writeBare(sink: FrameSink, kind: BareFrame['kind'], requestId = 0): void {
-  header(sink, kind, requestId, 0);
+  writeHeader(sink, kind, requestId, 0);
 }
 
 export function writePayload(
@@ -111,11 +122,11 @@ export function writePayload(
   requestId: number,
   payload: Uint8Array,
 ): void {
-  header(sink, kind, requestId, payload.length).raw(payload);
+  writeHeader(sink, kind, requestId, payload.length).raw(payload);
 }
 
 export function writeCredit(sink: FrameSink, requestId: number, bytes: number): void {
-  header(sink, 'credit', requestId, 4).u32(bytes);
+  writeHeader(sink, 'credit', requestId, 4).u32(bytes);
 }
 
 export function writeRequest(sink: FrameSink, request: RequestFrame): void {
@@ -124,7 +135,7 @@ export function writeRequest(sink: FrameSink, request: RequestFrame): void {
   if (remainingMs !== undefined) bodyBytes += 4;
   if (metadata) bodyBytes += 4 + metadata.length;
   if (hasCredit(kind)) bodyBytes += 4;
-  const writer = header(sink, kind, request.requestId, bodyBytes);
+  const writer = writeHeader(sink, kind, request.requestId, bodyBytes);
   writer.u8((remainingMs === undefined ? 0 : HAS_DEADLINE) | (metadata ? HAS_METADATA : 0));
   writer.u32(request.service).u32(request.method);
   if (remainingMs !== undefined) writer.u32(Math.min(Math.ceil(remainingMs), MAX_U32));
@@ -137,7 +148,7 @@ function hasCredit(kind: RequestFrame['kind']): boolean {
   return kind === 'open' || kind === 'converse';
 }
 
-function header(sink: FrameSink, kind: Frame['kind'], requestId: number, bodyBytes: number): ByteWriter {
+function writeHeader(sink: FrameSink, kind: Frame['kind'], requestId: number, bodyBytes: number): ByteWriter {
   const writer = sink.reserve(LENGTH_BYTES + HEADER_BYTES + bodyBytes);
   return writer
     .u32(HEADER_BYTES + bodyBytes)
@@ -146,8 +157,8 @@ function header(sink: FrameSink, kind: Frame['kind'], requestId: number, bodyByt
 }
 
 /**
- * Gives the frames of a message to `handle`, one by one, until it returns false. Payloads are views of the
- * message. Throws MalformedBytes at the first frame that is none, and for a large message of many frames.
+ * Passes the frames of a message to `handle` until it returns false. Payloads are views of the message. Throws
+ * MalformedBytes for an invalid frame, and for a message above {@link MAX_BATCH_BYTES} with several frames.
  */
 export function readFrames(message: Uint8Array, handle: (frame: Frame) => boolean): void {
   const reader = new ByteReader(message);
@@ -158,14 +169,14 @@ export function readFrames(message: Uint8Array, handle: (frame: Frame) => boolea
   }
 }
 
-/** One frame of a message as it travels. */
+/** An undecoded frame. */
 export interface RawFrame {
   readonly kind: Frame['kind'];
-  /** A view of the message, its length first. */
+  /** A view of the message, including the frame's length. */
   readonly bytes: Uint8Array;
 }
 
-/** The frames of a message, not read any further: for those who carry them. Throws MalformedBytes. */
+/** Splits a message into frames without decoding them, for proxies. Throws MalformedBytes. */
 export function splitFrames(message: Uint8Array): readonly RawFrame[] {
   const reader = new ByteReader(message);
   const frames: RawFrame[] = [];
@@ -173,7 +184,7 @@ export function splitFrames(message: Uint8Array): readonly RawFrame[] {
     const start = reader.offset;
     const length = reader.u32();
     const kind = KINDS[reader.u8() - 1];
-    if (kind === undefined || length === 0) throw new MalformedBytes('a frame of no known kind');
+    if (kind === undefined || length === 0) throw new MalformedBytes('unknown frame kind');
     reader.raw(length - 1);
     frames.push({ kind, bytes: message.subarray(start, reader.offset) });
   }
@@ -189,7 +200,7 @@ export function readFrame(reader: ByteReader): Frame {
   }
   const kindByte = reader.u8();
   const kind = KINDS[kindByte - 1];
-  if (kind === undefined) throw new MalformedBytes(`frame kind ${kindByte} is not known`);
+  if (kind === undefined) throw new MalformedBytes(`unknown frame kind ${kindByte}`);
   const requestId = reader.u32();
   switch (kind) {
     case 'call':
@@ -205,7 +216,7 @@ export function readFrame(reader: ByteReader): Frame {
       return { kind, requestId, payload: readRest(reader, end) };
     case 'credit': {
       const bytes = reader.u32();
-      readNothing(reader, end);
+      readEnd(reader, end);
       return { kind, requestId, bytes };
     }
     case 'end':
@@ -213,7 +224,7 @@ export function readFrame(reader: ByteReader): Frame {
     case 'ping':
     case 'pong':
     case 'goodbye':
-      readNothing(reader, end);
+      readEnd(reader, end);
       return { kind, requestId };
     case 'hello':
       return { kind, features: requestId, body: readRest(reader, end) };
@@ -224,7 +235,7 @@ export function readFrame(reader: ByteReader): Frame {
 
 function readRequest(reader: ByteReader, kind: RequestFrame['kind'], requestId: number, end: number): Frame {
   const flags = reader.u8();
-  if (flags > (HAS_DEADLINE | HAS_METADATA)) throw new MalformedBytes(`request flags ${flags} are not known`);
+  if (flags > (HAS_DEADLINE | HAS_METADATA)) throw new MalformedBytes(`unknown request flags ${flags}`);
   return {
     kind,
     requestId,
@@ -239,10 +250,134 @@ function readRequest(reader: ByteReader, kind: RequestFrame['kind'], requestId: 
 
 function readRest(reader: ByteReader, end: number): Uint8Array {
   const count = end - reader.offset;
-  if (count < 0) throw new MalformedBytes(`a frame is ${-count} bytes shorter than its fields`);
+  if (count < 0) throw new MalformedBytes(`frame is ${-count} bytes too short for its fields`);
   return reader.raw(count);
 }
 
-function readNothing(reader: ByteReader, end: number): void {
-  if (reader.offset !== end) throw new MalformedBytes('a frame is not as long as its fields');
+function readEnd(reader: ByteReader, end: number): void {
+  if (reader.offset !== end) throw new MalformedBytes('frame length does not match its fields');
+}
+
+/** "DRPC" as a little-endian number. */
+const MAGIC = 0x43_50_52_44;
+
+/** Incremented with every incompatible change of the frame format. */
+const PROTOCOL_VERSION = 1;
+
+/**
+ * Feature bit: supports request streams. Unknown bits are ignored, and features are only used if the other side announces
+ * them, so a new feature needs no new protocol version.
+ */
+const ACCEPTS_ITEMS = 1;
+
+/** Limits and features that each side announces in its first message. */
+export interface Hello {
+  readonly maxMessageBytes: number;
+  readonly maxInFlightCalls: number;
+  readonly maxStreams: number;
+  /** Whether this side supports request streams: `gather` and `converse`. */
+  readonly acceptsItems: boolean;
+}
+
+export function writeHello(sink: FrameSink, limits: RpcLimits): void {
+  const body = new ByteWriter()
+    .u32(MAGIC)
+    .u16(PROTOCOL_VERSION)
+    .u32(limits.maxMessageBytes)
+    .u32(limits.maxInFlightCalls)
+    .u32(limits.maxStreams);
+  writePayload(sink, 'hello', ACCEPTS_ITEMS, body.finish());
+}
+
+/** Reads a message that must contain a hello and nothing else. Throws MalformedBytes otherwise. */
+export function readHello(message: Uint8Array): Hello {
+  const outer = new ByteReader(message);
+  const frame = readFrame(outer);
+  if (frame.kind !== 'hello') throw new MalformedBytes(`the first frame must be hello, got ${frame.kind}`);
+  outer.end();
+  const reader = new ByteReader(frame.body);
+  if (reader.u32() !== MAGIC) throw new MalformedBytes('the first frame belongs to another protocol');
+  const version = reader.u16();
+  if (version !== PROTOCOL_VERSION) {
+    throw new MalformedBytes(
+      `unsupported protocol version ${version}, expected ${PROTOCOL_VERSION}; upgrade the older side`,
+    );
+  }
+  const hello = {
+    maxMessageBytes: reader.u32(),
+    maxInFlightCalls: reader.u32(),
+    maxStreams: reader.u32(),
+    acceptsItems: (frame.features & ACCEPTS_ITEMS) !== 0,
+  };
+  reader.end();
+  return hello;
+}
+
+/** WebSocket close codes (RFC 6455 §7.4.1). */
+export const CloseCode = {
+  normal: 1000,
+  goingAway: 1001,
+  protocolError: 1002,
+  unsupportedData: 1003,
+  policyViolation: 1008,
+  internalError: 1011,
+  tryAgainLater: 1013,
+} as const;
+
+const MAX_REASON_BYTES = 120;
+const encoder = new TextEncoder();
+
+/** Truncates a reason to the size of a close frame (123 bytes), without splitting characters. */
+export function truncateCloseReason(reason: string): string {
+  if (reason.length * 3 <= MAX_REASON_BYTES) return reason;
+  return reason.slice(0, encoder.encodeInto(reason, new Uint8Array(MAX_REASON_BYTES)).read);
+}
+
+const MAX_CODE_CHARACTERS = 64;
+const MAX_MESSAGE_CHARACTERS = 4_096;
+
+/**
+ * Encodes an error for a `fail` or `refuse` frame: its code, its message truncated to 4,096 characters, and its data if it
+ * can be encoded and fits into `maxBytes`. Never includes the stack or the cause.
+ */
+export function encodeError(error: CodedError, maxBytes: number): Uint8Array {
+  const code = toWellFormed(error.code.slice(0, MAX_CODE_CHARACTERS));
+  const message = toWellFormed(getErrorMessageWithoutCode(error).slice(0, MAX_MESSAGE_CHARACTERS));
+  const retryAfterMs = error instanceof RpcError ? error.retryAfterMs : undefined;
+  try {
+    const encoded = encodeValue([code, message, retryAfterMs, error.data]);
+    if (encoded.length <= maxBytes) return encoded;
+  } catch {
+    // The data cannot be encoded; send the rest.
+  }
+  return encodeValue([code, message, retryAfterMs]);
+}
+
+/** Decodes the handler's error from a `fail` frame. */
+export function decodeFailure(payload: Uint8Array): RemoteError {
+  const { code, message, data } = readError(payload);
+  return new RemoteError(code, message, { data });
+}
+
+/** Decodes the error of the server's RPC layer from a `refuse` frame. */
+export function decodeRefusal(payload: Uint8Array): RpcError {
+  const { code, message, data, retryAfterMs } = readError(payload);
+  return new RpcError(isRpcErrorCode(code) ? code : 'Internal', message, { data, retryAfterMs });
+}
+
+interface ErrorFields {
+  readonly code: string;
+  readonly message: string;
+  readonly retryAfterMs: number | undefined;
+  readonly data: unknown;
+}
+
+function readError(payload: Uint8Array): ErrorFields {
+  const fields = decodeValue(payload);
+  if (!Array.isArray(fields)) throw new RpcError('InvalidArgument', 'an encoded error must be an array');
+  const [code, message, retryAfterMs, data] = fields as readonly unknown[];
+  if (typeof code !== 'string' || typeof message !== 'string') {
+    throw new RpcError('InvalidArgument', 'an encoded error must have a code and a message');
+  }
+  return { code, message, retryAfterMs: typeof retryAfterMs === 'number' ? retryAfterMs : undefined, data };
 }

@@ -1,49 +1,58 @@
 import { RpcError } from './errors.js';
 
-/**
- * Where each connection, and a server as a whole, ends what it takes, so that no peer decides how much memory or time
- * it costs us.
- */
+/** Limits of each connection and of a server as a whole, so that no peer decides how much memory or time it costs. */
 export interface RpcLimits {
-  /** Bytes of one message on the wire; a payload and its frame must fit. A larger one closes the connection. */
+  /**
+   * Largest message in bytes, including payload and frame. A larger one closes the connection. All other size limits
+   * derive from it: see `message-limits.ts` of `@decoraft/protocol`.
+   */
   readonly maxMessageBytes: number;
-  /** Bytes of one call's metadata, encoded. */
+  /** Encoded metadata of one call, in bytes. */
   readonly maxMetadataBytes: number;
-  /** Unary calls that may run at once on one connection; one more is refused with `Overloaded`. */
+  /** Concurrent unary calls of one connection. More are refused with `Overloaded`. */
   readonly maxInFlightCalls: number;
-  /** Bytes of the requests that run on one connection; while none runs, one of any size is taken. `Overloaded` as well. */
+  /**
+   * Payload bytes of all running requests of one connection. More are refused with `Overloaded`, except that a single
+   * request may have any size.
+   */
   readonly maxInFlightBytes: number;
-  /** Streams, of all kinds, that may be open at once on one connection; one more is refused with `Overloaded`. */
+  /** Concurrent streams of one connection, of all kinds. More are refused with `Overloaded`. */
   readonly maxStreams: number;
-  /** Bytes of one stream that may be on the way or unread: the credit its reader grants. */
+  /** Bytes of one response stream that may be in flight or unread: the credit that its reader grants. */
   readonly streamWindowBytes: number;
   /**
-   * Bytes of one caller's items that may be on the way or unread: the credit that a server grants. They count among the
-   * bytes of the requests that run from the start, whether anything has come or not.
+   * Bytes of one request stream that may be in flight or unread: the credit that a server grants. They count towards the
+   * in-flight bytes from the start of the request, even if nothing arrives.
    */
   readonly callerWindowBytes: number;
-  /** Unsent bytes above which a server reads no more from that connection, and above which streams wait, of either side. */
+  /** Unsent bytes above which streams of both sides pause, and a server stops reading from the connection. */
   readonly highWaterBytes: number;
-  /** Unsent bytes above which a call is `Overloaded`, `send` drops, and a server ends the connection. */
+  /**
+   * Unsent bytes above which calls fail with `Overloaded`, one-way messages are dropped, and a server closes the
+   * connection. By default at least twice `maxMessageBytes`.
+   */
   readonly maxBufferedBytes: number;
   /**
-   * Requests that may run at once on a whole server; one more is refused with `Overloaded`. No connection holds more than
-   * is left free, see `room.ts`.
+   * Concurrent requests of a whole server. More are rejected with `Overloaded`. A connection never holds more than the
+   * free capacity; see `FairLimiter` in `@decoraft/base`.
    */
   readonly maxServerCalls: number;
-  /** Bytes of them; while none runs, one of any size is taken. */
+  /** Payload bytes of all running requests of a server. A single request may have any size. */
   readonly maxServerCallBytes: number;
-  /** Unsent bytes of all connections of a server, above which it ends the one that has most of them. */
+  /**
+   * Unsent bytes of all connections of a server, above which it closes the connection with the most unsent bytes. By
+   * default at least four times `maxMessageBytes`.
+   */
   readonly maxServerBufferedBytes: number;
-  /** Connections that a server holds at once; one more is closed as it comes. */
+  /** Open connections of a server. More are closed at once. */
   readonly maxConnections: number;
-  /** How long a server waits for the opening handshake and for the hello after it. */
+  /** Time limit of the WebSocket handshake, and of the hello exchange after it. */
   readonly helloTimeoutMs: number;
-  /** Silence after which a ping leaves. */
+  /** A ping is sent after this time without messages. */
   readonly keepAliveIntervalMs: number;
-  /** Silence after which the connection counts as dead. */
+  /** The connection is considered dead after this time without messages. */
   readonly keepAliveTimeoutMs: number;
-  /** How long the closing handshake may take before the socket is destroyed. */
+  /** Time limit of the closing handshake; then the socket is destroyed. */
   readonly closeTimeoutMs: number;
 }
 
@@ -70,23 +79,41 @@ export const defaultLimits: RpcLimits = {
 };
 
 /**
- * A message that holds more than one frame is never larger than this: what one message can make its receiver do
- * is bounded, however small its frames are.
+ * A message with more than one frame is never larger than this. It bounds the work that one message can cause, however
+ * small its frames are.
  */
 export const MAX_BATCH_BYTES = 262_144;
 
 const MAX_LIMIT = 0x7fff_ffff;
 
-/** The defaults with what `given` says; throws `InvalidArgument` for what is no positive 31-bit integer. */
-export function resolveLimits(given: Partial<RpcLimits> = {}): RpcLimits {
-  const limits = { ...defaultLimits, ...given };
+/** Applies the defaults. Throws `InvalidArgument` unless every limit is a positive 31-bit integer. */
+export function resolveLimits(overrides: Partial<RpcLimits> = {}): RpcLimits {
+  const { maxMessageBytes = defaultLimits.maxMessageBytes } = overrides;
+  const atLeast = (name: 'maxBufferedBytes' | 'maxServerBufferedBytes', bytes: number): number =>
+    Math.min(MAX_LIMIT, Math.max(defaultLimits[name], bytes));
+  const limits = {
+    ...defaultLimits,
+    // The largest message must fit, even while another one is being sent.
+    maxBufferedBytes: atLeast('maxBufferedBytes', 2 * maxMessageBytes),
+    maxServerBufferedBytes: atLeast('maxServerBufferedBytes', 4 * maxMessageBytes),
+    ...overrides,
+  };
   for (const [name, value] of Object.entries(limits)) {
     if (!Number.isInteger(value) || value < 1 || value > MAX_LIMIT) {
       throw new RpcError(
         'InvalidArgument',
-        `limit ${name} must be an integer from 1 to ${MAX_LIMIT}, not ${value}`,
+        `limit ${name} must be an integer from 1 to ${MAX_LIMIT}, got ${value}`,
       );
     }
   }
   return limits;
 }
+
+/** Nesting depth of arrays, objects, maps and sets. */
+export const MAX_VALUE_DEPTH = 64;
+
+/** Values in one message, including nested ones and the keys of objects. */
+export const MAX_VALUE_ITEMS = 1_000_000;
+
+/** Size of a bigint in two's complement, about 2,460 decimal digits. Larger ones cost more to read than to send. */
+export const MAX_BIGINT_BYTES = 1_024;

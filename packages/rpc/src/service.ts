@@ -1,51 +1,56 @@
 import { stableHash } from '@decoraft/base';
+import type { CallOptions, Channel } from './channel.js';
+import { RpcError } from './errors.js';
+import { decodeValue, encodeValue } from './values.js';
 
-/** What a handler knows of the call beside its payload. */
+/** Context of a call, besides its payload. */
 export interface CallContext {
-  /** Aborts when the caller cancels or goes, when the deadline passes, and when the server closes. */
+  /** Aborts when the caller cancels or disconnects, when the deadline passes, and when the server closes. */
   readonly signal: AbortSignal;
   /**
-   * Whether the caller still waits, as far as this side knows: it has not cancelled, its connection is there, and its
-   * deadline has not passed. Costs less than {@link signal}: for a handler that looks before it begins with something.
+   * False once the caller has cancelled or disconnected or its deadline has passed, as far as this server knows. Cheaper
+   * than {@link signal}: use it to check before starting expensive work.
    */
   readonly isAwaited: boolean;
-  /** Milliseconds until the caller's deadline, never below 0; undefined when it set none. */
+  /** Milliseconds until the caller's deadline, at least 0; `undefined` without a deadline. */
   readonly remainingMs: number | undefined;
-  /** What the caller sent beside the payload; its object has no prototype. */
+  /** Metadata sent by the caller. The object has no prototype. */
   readonly metadata: Readonly<Record<string, string>>;
   readonly connection: ConnectionInfo;
 }
 
 export interface ConnectionInfo {
-  /** Counts up from 1 within one server. */
+  /** Unique within one server, counted from 1. */
   readonly id: number;
   readonly remoteAddress: string;
+  /** Largest result or stream item that the caller accepts, in bytes. */
+  readonly maxResultBytes: number;
 }
 
 interface MethodBase {
   readonly name: string;
-  /** 32 bits, unsigned; {@link methodId} of the name when left out. */
+  /** Unsigned, 32 bits. By default the {@link methodId} of the name. */
   readonly id?: number | undefined;
-  /** Whatever those who list services are to learn of it; this package does not look at it. */
+  /** Any data for reflection. Not used by this package. */
   readonly description?: unknown;
 }
 
-/** One payload in, one payload out. The payload is a view of the received message: copy what you keep. */
+/** One payload in, one payload out. The payload is a view of the received message: copy it to keep it. */
 export interface UnaryMethod extends MethodBase {
   readonly kind: 'unary';
   handle(payload: Uint8Array, context: CallContext): Uint8Array | Promise<Uint8Array>;
 }
 
-/** One payload in, many out; the next one is asked for only when the caller has granted credit for it. */
+/** One payload in, many out. The next item is requested only when the caller has granted credit for it. */
 export interface StreamMethod extends MethodBase {
   readonly kind: 'stream';
   handle(payload: Uint8Array, context: CallContext): AsyncIterable<Uint8Array>;
 }
 
 /**
- * One payload in and then items, one payload out. The caller sends its items no faster than they are read, and learns by
- * their `return` when the handler gives its answer before their end. They throw when the caller cancels or goes, and when
- * the deadline passes; who leaves the loop early gets no more of them.
+ * One payload and then items in, one payload out. The caller sends no faster than the handler reads; if the handler
+ * returns early, the caller's iterator is closed by its `return`. Iterating throws if the caller cancels or disconnects
+ * and when the deadline passes. After leaving the loop early, remaining items are dropped.
  */
 export interface ClientStreamMethod extends MethodBase {
   readonly kind: 'client-stream';
@@ -56,7 +61,7 @@ export interface ClientStreamMethod extends MethodBase {
   ): Uint8Array | Promise<Uint8Array>;
 }
 
-/** One payload in, then items in and out, either side at its own pace: both of the above at once. */
+/** One payload and then items in, items out, each side at its own pace. */
 export interface BidirectionalStreamMethod extends MethodBase {
   readonly kind: 'bidirectional-stream';
   handle(
@@ -66,30 +71,34 @@ export interface BidirectionalStreamMethod extends MethodBase {
   ): AsyncIterable<Uint8Array>;
 }
 
-/** One payload in, nothing out, not even an error: what is thrown is logged. */
+/** One payload in, nothing out. Errors are logged but never sent to the caller. */
 export interface OneWayMethod extends MethodBase {
   readonly kind: 'one-way';
   handle(payload: Uint8Array, context: CallContext): void;
 }
 
 export type Method =
-  UnaryMethod | StreamMethod | ClientStreamMethod | BidirectionalStreamMethod | OneWayMethod;
+  | UnaryMethod
+  | StreamMethod
+  | ClientStreamMethod
+  | BidirectionalStreamMethod
+  | OneWayMethod;
 
-/** Methods that are reached under one name. */
+/** Methods registered under one name. */
 export interface Service {
   readonly methods: readonly Method[];
   /**
-   * Its handlers read no bindings, and are called without any unless interceptors stand around them: for services whose
-   * calls are so many that this counts.
+   * If true, the handlers read no context variables, so the server does not set any for them (unless there are
+   * interceptors). An optimization for services with very many calls.
    */
-  readonly readsNoBindings?: boolean | undefined;
+  readonly ignoresContext?: boolean | undefined;
 }
 
-/** Names are constants of a program; the bound only guards against someone who makes them up. */
+/** Names are usually constants of the program; the limit guards against names made up by a caller. */
 const MAX_CACHED_IDS = 4_096;
 const ids = new Map<string, number>();
 
-function idOf(name: string): number {
+function toId(name: string): number {
   let id = ids.get(name);
   if (id === undefined) {
     if (ids.size >= MAX_CACHED_IDS) ids.clear();
@@ -99,12 +108,86 @@ function idOf(name: string): number {
   return id;
 }
 
-/** The ID under which a method of this name travels. */
+/** The ID that represents a method's name on the wire. */
 export function methodId(name: string): number {
-  return idOf(name);
+  return toId(name);
 }
 
-/** The ID under which a service of this name travels, unless it was registered with another one. */
+/** The ID that represents a service's name on the wire, unless the service was registered with another ID. */
 export function serviceId(name: string): number {
-  return idOf(name);
+  return toId(name);
+}
+
+/** Functions by name. Arguments and results are encoded by {@link encodeValue}. See also {@link withContext}. */
+export type FunctionHandlers = Readonly<Record<string, (...args: never[]) => unknown>>;
+
+const contextHandlers = new WeakSet<object>();
+
+/**
+ * Wraps a handler of {@link createFunctionService} that receives the {@link CallContext} as its first argument, before the
+ * caller's arguments. A caller cannot forge it.
+ *
+ * ```ts
+ * createFunctionService({
+ *   greet: withContext((call, name: string) => `hello ${name} of ${call.metadata['tenant']}`),
+ * });
+ * ```
+ */
+export function withContext<Args extends readonly unknown[], Result>(
+  handler: (context: CallContext, ...args: Args) => Result,
+): (...args: Args) => Result {
+  // The type hides the context parameter: `createFunctionService` adds it for functions marked here.
+  const marked = (...args: Args): Result => Reflect.apply(handler, undefined, args);
+  contextHandlers.add(marked);
+  return marked;
+}
+
+/**
+ * Creates a service of unary methods from plain functions. Arguments are positional, promises are awaited, and arguments
+ * and results must be supported by {@link encodeValue}. Argument types are not checked: validate them in the handler.
+ */
+export function createFunctionService(handlers: FunctionHandlers): Service {
+  return {
+    methods: Object.entries(handlers).map(([name, handler]) => ({
+      kind: 'unary',
+      name,
+      handle(payload, context) {
+        const args = decodeArguments(name, payload);
+        const all: readonly unknown[] = contextHandlers.has(handler) ? [context, ...args] : args;
+        const result: unknown = Reflect.apply(handler, handlers, all);
+        return result instanceof Promise ? result.then(encodeValue) : encodeValue(result);
+      },
+    })),
+  };
+}
+
+function decodeArguments(name: string, payload: Uint8Array): readonly unknown[] {
+  const args: unknown = isEncodedArray(payload) ? decodeValue(payload) : undefined;
+  if (Array.isArray(args)) return args;
+  throw new RpcError(
+    'InvalidArgument',
+    `arguments of ${name} must be an array of values; call plain functions by name, not through a generated client`,
+  );
+}
+
+/** Whether the bytes start with the header of a MessagePack array. */
+function isEncodedArray([first = 0]: Uint8Array): boolean {
+  return (first >= 0x90 && first <= 0x9f) || first === 0xdc || first === 0xdd;
+}
+
+/** Calls a method of a {@link createFunctionService} by name. Throws what {@link Channel.call} throws. */
+export function callFunction(
+  channel: Channel,
+  service: string,
+  method: string,
+  args: readonly unknown[],
+  options?: CallOptions,
+): Promise<unknown> {
+  let payload: Uint8Array;
+  try {
+    payload = encodeValue(args);
+  } catch (cause) {
+    return Promise.reject(RpcError.from(cause));
+  }
+  return channel.call(serviceId(service), methodId(method), payload, options).then(decodeValue);
 }

@@ -1,79 +1,506 @@
-import { messageOf } from '@decoraft/base';
+import { getErrorMessage, isWellFormed } from '@decoraft/base';
 import { addExtension, Packr, REUSE_BUFFER_MODE, Unpackr } from 'msgpackr';
 import { RpcError } from './errors.js';
-import { TAGGED_VALUE_EXTENSION, TaggedValue, untag } from './tagged-value.js';
-import { prepareValue } from './value-preparation.js';
-import { scanValue } from './value-scanner.js';
+import { MAX_BIGINT_BYTES, MAX_VALUE_DEPTH, MAX_VALUE_ITEMS } from './limits.js';
 
-addExtension({
-  Class: TaggedValue,
-  type: TAGGED_VALUE_EXTENSION,
-  write: (tagged: TaggedValue) => tagged.items,
-  read: untag,
-});
+/**
+ * Encodes plain data: undefined, null, booleans, numbers, bigints of up to 1,024 bytes, well-formed strings, Date,
+ * Uint8Array, arrays (holes become undefined), Map, Set, and plain objects with any string keys. At most 64 levels deep
+ * and 1,000,000 items in total.
+ *
+ * @throws RpcError `InvalidArgument` with the path of an unsupported value: a function, symbol or class instance, a lone
+ *   surrogate, or anything above these limits.
+ */
+export function encodeValue(value: unknown): Uint8Array {
+  const prepared = toWireValue(value);
+  try {
+    // In this mode, msgpackr returns its own buffer with the range of the result, and never writes to that range again.
+    const { buffer, byteOffset, start, end }: Packed = Object(packr.pack(prepared, REUSE_BUFFER_MODE));
+    return new Uint8Array(buffer, byteOffset + start, end - start);
+  } catch (cause) {
+    throw new RpcError('InvalidArgument', `value cannot be encoded: ${getErrorMessage(cause)}`, { cause });
+  }
+}
+
+/**
+ * Decodes the output of {@link encodeValue} from an untrusted source. The result contains no views of `bytes`.
+ *
+ * @throws RpcError `InvalidArgument` with the offset of the first byte that is malformed or above the limits.
+ */
+export function decodeValue(bytes: Uint8Array): unknown {
+  validateEncodedValue(bytes);
+  try {
+    if (bytes.length > scratch.length) return unpackr.unpack(toView(bytes));
+    scratch.set(bytes);
+    return unpackr.unpack(scratch, bytes.length);
+  } catch (cause) {
+    throw new RpcError('InvalidArgument', `encoded value: ${getErrorMessage(cause)}`, { cause });
+  }
+}
 
 const options = {
-  // Records are faster to read only with shared structures, and compile code from what a peer sent.
+  // Records are only faster with shared structures, and make the decoder compile code from a peer's data.
   useRecords: false,
   mapsAsObjects: true,
-  // Without it an object of more than 65,535 keys cannot be written.
+  // Required for objects with more than 65,535 keys.
   variableMapSize: true,
-  // References make decoded values that no longer encode.
+  // References would allow decoded values that cannot be encoded again.
   structuredClone: false,
-  // Otherwise the data `{ toJSON: 1 }` is called.
+  // Otherwise msgpackr calls the `toJSON` of plain data.
   useToJSON: false,
   useBigIntExtension: true,
-  // Otherwise decoded bytes are views of the receive buffer.
+  // Otherwise decoded byte arrays are views of the receive buffer.
   copyBuffers: true,
 };
-/** What `pack` gives back in this mode: no view of the result but the whole buffer. */
+
+/** Result of `pack` in {@link REUSE_BUFFER_MODE}: the whole buffer and the range of the encoded value. */
 type Packed = Uint8Array & { readonly start: number; readonly end: number };
 
 const packr = new Packr({ ...options });
 const unpackr = new Unpackr({ ...options });
 
 /**
- * Where small values are read from. msgpackr leaves a view and a property on every array that it reads from, which
- * cost more than reading a small value does: measured, half the time.
+ * Small values are copied here before decoding. msgpackr adds a view and a property to every array that it decodes from,
+ * which takes half of the time for small values.
  */
 const scratch = new Uint8Array(4_096);
 
-/** An array of its own on the same bytes. */
-function viewOf(bytes: Uint8Array): Uint8Array {
+/** Creates a new array over the same bytes, because msgpackr modifies the object. */
+function toView(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
-
 /**
- * A value as bytes: undefined, null, booleans, every number, bigints of up to 1,024 bytes, well-formed strings,
- * Date, Uint8Array, arrays (a hole becomes undefined), Map, Set, and plain objects with any string keys, at most
- * 64 levels deep and 1,000,000 items in all.
- *
- * @throws RpcError `InvalidArgument` naming the path of what cannot be carried: functions, symbols, instances of
- *   classes, lone surrogates, and what is beyond these limits.
+ * Types that MessagePack lacks are encoded as an array in a single extension. The class is private to this package,
+ * because msgpackr's extensions are global: registering `Map` itself would change how all other users of msgpackr in the
+ * process encode maps.
  */
-export function encodeValue(value: unknown): Uint8Array {
-  const prepared = prepareValue(value);
-  try {
-    // msgpackr's own buffer with the place in it, which it will not write to again: spares a view.
-    const { buffer, byteOffset, start, end }: Packed = Object(packr.pack(prepared, REUSE_BUFFER_MODE));
-    return new Uint8Array(buffer, byteOffset + start, end - start);
-  } catch (cause) {
-    throw new RpcError('InvalidArgument', `value cannot be carried: ${messageOf(cause)}`, { cause });
+class TaggedValue {
+  /** The tag, followed by its values. */
+  readonly items: readonly unknown[];
+
+  constructor(tag: ValueTag, items: readonly unknown[]) {
+    this.items = [tag, ...items];
   }
 }
 
 /**
- * What {@link encodeValue} encoded, from bytes that nobody has vouched for. The result holds no view of `bytes`.
- *
- * @throws RpcError `InvalidArgument` naming the byte at which they are no such encoding or beyond the limits.
+ * Map: keys and values in turn. Set: its items. Object with a key `__proto__`: keys and values in turn. Also the number
+ * -0, which msgpackr would write as 0.
  */
-export function decodeValue(bytes: Uint8Array): unknown {
-  scanValue(bytes);
-  try {
-    if (bytes.length > scratch.length) return unpackr.unpack(viewOf(bytes));
-    scratch.set(bytes);
-    return unpackr.unpack(scratch, bytes.length);
-  } catch (cause) {
-    throw new RpcError('InvalidArgument', `encoded value: ${messageOf(cause)}`, { cause });
+const VALUE_TAGS = { map: 'm', set: 's', object: 'o', negativeZero: '0' } as const;
+
+type ValueTag = (typeof VALUE_TAGS)[keyof typeof VALUE_TAGS];
+
+/** Extension type, not used by msgpackr itself. */
+const TAGGED_VALUE_EXTENSION = 0x44;
+
+/** Decodes the items of a tagged value that the validator has accepted. */
+function fromTaggedValue(items: readonly unknown[]): unknown {
+  switch (items[0]) {
+    case VALUE_TAGS.map:
+      return new Map(pairs(items));
+    case VALUE_TAGS.set:
+      return new Set(items.slice(1));
+    case VALUE_TAGS.object:
+      // fromEntries defines properties instead of assigning them, so `__proto__` becomes an ordinary key.
+      return Object.fromEntries(pairs(items).map(([key, item]) => [String(key), item]));
+    default:
+      return -0;
   }
 }
+
+function pairs(items: readonly unknown[]): (readonly [unknown, unknown])[] {
+  const found: (readonly [unknown, unknown])[] = [];
+  for (let at = 1; at < items.length; at += 2) found.push([items[at], items[at + 1]]);
+  return found;
+}
+
+/** State of the current traversal. Encoding is synchronous, so there is only one at a time. */
+const traversal = {
+  /** Items visited, counted as the receiver counts them. */
+  items: 0,
+  /** Current key or index at each depth. Entries below the current depth are stale. */
+  path: Array.from<string | number>({ length: MAX_VALUE_DEPTH }),
+};
+
+const BIGINT_END = 1n << BigInt(MAX_BIGINT_BYTES * 8 - 1);
+const NEGATIVE_ZERO = new TaggedValue(VALUE_TAGS.negativeZero, []);
+const IDENTIFIER = /^[\p{ID_Start}$_][\p{ID_Continue}$]*$/u;
+
+/**
+ * Replaces maps, sets, -0 and objects with a key `__proto__` by their tagged form. Returns the same object if it contains
+ * none of them.
+ *
+ * @throws RpcError `InvalidArgument` with the path of an unsupported value.
+ */
+function toWireValue(value: unknown): unknown {
+  traversal.items = 0;
+  return prepare(value, 0);
+}
+
+function prepare(value: unknown, depth: number): unknown {
+  if (++traversal.items > MAX_VALUE_ITEMS) throwUnsupportedValue(`more than ${MAX_VALUE_ITEMS} items`, depth);
+  switch (typeof value) {
+    case 'string':
+      if (!isWellFormed(value)) throwUnsupportedValue('a string with a lone surrogate', depth);
+      return value;
+    case 'number':
+      if (value !== 0 || !Object.is(value, -0)) return value;
+      traversal.items += 1;
+      return NEGATIVE_ZERO;
+    case 'bigint':
+      if (value < BIGINT_END && value >= -BIGINT_END) return value;
+      return throwUnsupportedValue(`a bigint of more than ${MAX_BIGINT_BYTES} bytes`, depth);
+    case 'boolean':
+    case 'undefined':
+      return value;
+    case 'object':
+      return value === null ? null : prepareObject(value, depth);
+    case 'function':
+    case 'symbol':
+      break;
+  }
+  return throwUnsupportedValue(`a ${typeof value}`, depth);
+}
+
+function prepareObject(value: object, depth: number): unknown {
+  if (value instanceof Uint8Array) return value;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if (prototype === Date.prototype) return value;
+  if (depth === MAX_VALUE_DEPTH) throwUnsupportedValue(`more than ${MAX_VALUE_DEPTH} levels deep`, depth);
+  if (Array.isArray(value)) return prepareArray(value, depth);
+  if (isPlain(value, prototype)) return prepareRecord(value, depth);
+  if (value instanceof Map && prototype === Map.prototype) return prepareMap(value, depth);
+  if (value instanceof Set && prototype === Set.prototype) return prepareSet(value, depth);
+  return throwUnsupportedValue(`an instance of ${value.constructor.name}`, depth);
+}
+
+function prepareArray(array: readonly unknown[], depth: number): unknown {
+  let copy: unknown[] | undefined;
+  for (let index = 0; index < array.length; index++) {
+    const item = array[index];
+    traversal.path[depth] = index;
+    const prepared = prepare(item, depth + 1);
+    if (!Object.is(prepared, item)) (copy ??= [...array])[index] = prepared;
+  }
+  return copy ?? array;
+}
+
+function prepareRecord(record: Readonly<Record<string, unknown>>, depth: number): unknown {
+  let copy: Record<string, unknown> | undefined;
+  let hasProto = false;
+  if (Object.getOwnPropertySymbols(record).length > 0) throwUnsupportedValue('a symbol as a key', depth);
+  for (const key of Object.keys(record)) {
+    const item = record[key];
+    traversal.items += 1;
+    traversal.path[depth] = key;
+    if (!isWellFormed(key)) throwUnsupportedValue('a key with a lone surrogate', depth + 1);
+    if (key === '__proto__') hasProto = true;
+    const prepared = prepare(item, depth + 1);
+    if (Object.is(prepared, item)) continue;
+    Object.defineProperty((copy ??= { ...record }), key, { value: prepared });
+  }
+  if (!hasProto) return copy ?? record;
+  traversal.items += 1;
+  return new TaggedValue(VALUE_TAGS.object, Object.entries(copy ?? record).flat(1));
+}
+
+function prepareMap(map: ReadonlyMap<unknown, unknown>, depth: number): TaggedValue {
+  const items: unknown[] = [];
+  traversal.items += 1;
+  for (const [key, item] of map) {
+    traversal.path[depth] = items.length / 2;
+    items.push(prepare(key, depth + 1), prepare(item, depth + 1));
+  }
+  return new TaggedValue(VALUE_TAGS.map, items);
+}
+
+function prepareSet(set: ReadonlySet<unknown>, depth: number): TaggedValue {
+  const items: unknown[] = [];
+  traversal.items += 1;
+  for (const item of set) {
+    traversal.path[depth] = items.length;
+    items.push(prepare(item, depth + 1));
+  }
+  return new TaggedValue(VALUE_TAGS.set, items);
+}
+
+/** Also true for plain objects of another realm and for objects without a prototype. */
+function isPlain(_value: object, prototype: unknown): _value is Record<string, unknown> {
+  return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null;
+}
+
+function throwUnsupportedValue(what: string, depth: number): never {
+  const path = traversal.path.slice(0, depth).map(pathStep).join('');
+  throw new RpcError('InvalidArgument', `value${path} cannot be encoded: ${what}`);
+}
+
+function pathStep(key: string | number): string {
+  if (typeof key === 'number') return `[${key}]`;
+  return IDENTIFIER.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`;
+}
+
+/**
+ * Whether the bytes are valid UTF-8 as defined by RFC 3629: shortest forms only, no surrogates, nothing above U+10FFFF.
+ * Decoders treat invalid input differently, and replicas must not diverge.
+ */
+export function isUtf8(bytes: Uint8Array, start: number, end: number): boolean {
+  let at = start;
+  while (at < end) {
+    const first = bytes[at++]!;
+    if (first < 0x80) continue;
+    const length = countFollowingBytes(first);
+    if (length === 0 || at + length > end || !isValidSecondByte(bytes[at]!, first)) return false;
+    for (let index = 1; index < length; index++) {
+      if ((bytes[at + index]! & 0xc0) !== 0x80) return false;
+    }
+    at += length;
+  }
+  return true;
+}
+
+/** Number of bytes that follow this first byte; 0 if it cannot be a first byte. */
+function countFollowingBytes(first: number): number {
+  if (first < 0xc2) return 0;
+  if (first < 0xe0) return 1;
+  if (first < 0xf0) return 2;
+  return first < 0xf5 ? 3 : 0;
+}
+
+/** The range of the second byte is narrower where it excludes overlong forms, surrogates and too large code points. */
+function isValidSecondByte(second: number, first: number): boolean {
+  switch (first) {
+    case 0xe0:
+      return second >= 0xa0 && second < 0xc0;
+    case 0xed:
+      return second >= 0x80 && second < 0xa0;
+    case 0xf0:
+      return second >= 0x90 && second < 0xc0;
+    case 0xf4:
+      return second >= 0x80 && second < 0x90;
+    default:
+      return second >= 0x80 && second < 0xc0;
+  }
+}
+
+const UNDEFINED_EXTENSION = 0x00;
+const BIGINT_EXTENSION = 0x42;
+const DATE_EXTENSION = 0xff;
+const PROTO_BYTES = new TextEncoder().encode('__proto__');
+
+/**
+ * Validates untrusted MessagePack without decoding it. Rejects everything that the decoder must not process: too much
+ * depth, too many items, lengths beyond the input, extensions that `encodeValue` never writes (records compile code,
+ * references create cycles, regular expressions backtrack), `__proto__` as a plain key, invalid UTF-8, and trailing bytes.
+ * Takes time and memory proportional to the input.
+ *
+ * @throws RpcError `InvalidArgument` with the offset of the byte.
+ */
+function validateEncodedValue(bytes: Uint8Array): void {
+  new ValueScanner(bytes).scan();
+}
+
+class ValueScanner {
+  readonly #bytes: Uint8Array;
+  #at = 0;
+  #items = 0;
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes;
+  }
+
+  scan(): void {
+    this.#value(0);
+    if (this.#at < this.#bytes.length) this.#reject(`${this.#bytes.length - this.#at} bytes too many`);
+  }
+
+  #value(depth: number): void {
+    if (++this.#items > MAX_VALUE_ITEMS) this.#reject(`more than ${MAX_VALUE_ITEMS} items`);
+    const token = this.#byte();
+    if (token < 0x80 || token >= 0xe0) return;
+    if (token < 0x90) return this.#map(token & 0x0f, depth);
+    if (token < 0xa0) return this.#array(token & 0x0f, depth);
+    if (token < 0xc0) return this.#text(token & 0x1f);
+    return this.#longForm(token, depth);
+  }
+
+  #longForm(token: number, depth: number): void {
+    switch (token) {
+      case 0xc0: // nil
+      case 0xc2: // false
+      case 0xc3: // true
+        return;
+      case 0xd9: // str 8
+        return this.#text(this.#byte());
+      case 0xc4: // bin 8, 16, 32
+      case 0xc5:
+      case 0xc6:
+        return this.#skip(this.#unsigned(1 << (token - 0xc4)));
+      case 0xc7: // ext 8, 16, 32
+      case 0xc8:
+      case 0xc9:
+        return this.#extension(this.#unsigned(1 << (token - 0xc7)));
+      case 0xca: // float 32
+      case 0xce: // uint 32
+      case 0xd2: // int 32
+        return this.#skip(4);
+      case 0xcb: // float 64
+      case 0xcf: // uint 64
+      case 0xd3: // int 64
+        return this.#skip(8);
+      case 0xcc: // uint 8
+      case 0xd0: // int 8
+        return this.#skip(1);
+      case 0xcd: // uint 16
+      case 0xd1: // int 16
+        return this.#skip(2);
+      case 0xd4: // fixext 1
+        return this.#shortExtension(depth);
+      case 0xd5: // fixext 2, 4, 8, 16
+      case 0xd6:
+      case 0xd7:
+      case 0xd8:
+        return this.#extension(1 << (token - 0xd4));
+      case 0xda: // str 16, 32
+      case 0xdb:
+        return this.#text(this.#unsigned(2 << (token - 0xda)));
+      case 0xdc: // array 16, 32
+      case 0xdd:
+        return this.#array(this.#unsigned(2 << (token - 0xdc)), depth);
+      case 0xde: // map 16, 32
+      case 0xdf:
+        return this.#map(this.#unsigned(2 << (token - 0xde)), depth);
+      default:
+        return this.#reject(`unknown type 0x${token.toString(16)}`);
+    }
+  }
+
+  #array(count: number, depth: number): void {
+    this.#enter(count, depth);
+    for (let index = 0; index < count; index++) this.#value(depth + 1);
+  }
+
+  #map(count: number, depth: number): void {
+    this.#enter(count * 2, depth);
+    for (let index = 0; index < count; index++) {
+      const start = this.#key();
+      if (this.#isProto(start)) this.#reject('__proto__ as a plain key');
+      this.#value(depth + 1);
+    }
+  }
+
+  /** Every item takes at least one byte, so a higher count is invalid. */
+  #enter(count: number, depth: number): void {
+    if (depth === MAX_VALUE_DEPTH) this.#reject(`more than ${MAX_VALUE_DEPTH} levels deep`);
+    const left = this.#bytes.length - this.#at;
+    if (count > left) this.#reject(`${count} items declared, ${left} bytes left`);
+  }
+
+  /** Reads a key and returns the offset of its first character. It ends at the current position. */
+  #key(): number {
+    const token = this.#bytes[this.#at] ?? 0;
+    if (!((token >= 0xa0 && token < 0xc0) || (token >= 0xd9 && token < 0xdc))) {
+      this.#reject('a key must be a string');
+    }
+    const headerBytes = token < 0xc0 ? 1 : 1 + (1 << (token - 0xd9));
+    const start = this.#at + headerBytes;
+    this.#value(MAX_VALUE_DEPTH);
+    return start;
+  }
+
+  #isProto(start: number): boolean {
+    if (this.#at - start !== PROTO_BYTES.length || this.#bytes[start] !== PROTO_BYTES[0]) return false;
+    return PROTO_BYTES.every((byte, index) => byte === this.#bytes[start + index]);
+  }
+
+  #shortExtension(depth: number): void {
+    const type = this.#byte();
+    switch (type) {
+      case TAGGED_VALUE_EXTENSION:
+        this.#skip(1);
+        return this.#tagged(depth);
+      case UNDEFINED_EXTENSION:
+      case BIGINT_EXTENSION:
+      case DATE_EXTENSION:
+        return this.#skip(1);
+      default:
+        return this.#rejectExtension(type);
+    }
+  }
+
+  #extension(length: number): void {
+    const type = this.#byte();
+    if (type === BIGINT_EXTENSION) {
+      if (length < 1 || length > MAX_BIGINT_BYTES) this.#reject(`a bigint of ${length} bytes`);
+    } else if (type === DATE_EXTENSION) {
+      if (length !== 4 && length !== 8 && length !== 12) this.#reject(`a date of ${length} bytes`);
+    } else {
+      this.#rejectExtension(type);
+    }
+    this.#skip(length);
+  }
+
+  /** Validates the array of a {@link TaggedValue}. */
+  #tagged(depth: number): void {
+    this.#items += 1;
+    const count = this.#arrayCount();
+    this.#enter(count, depth);
+    if (count === 0 || this.#byte() !== 0xa1) this.#reject('a tagged value without a tag');
+    const tag = String.fromCharCode(this.#byte());
+    const isPaired = tag === VALUE_TAGS.map || tag === VALUE_TAGS.object;
+    const isKnown = isPaired || tag === VALUE_TAGS.set || (tag === VALUE_TAGS.negativeZero && count === 1);
+    if (!isKnown || (isPaired && count % 2 === 0))
+      this.#reject(`a tagged value '${tag}' of ${count - 1} items`);
+    for (let index = 1; index < count; index++) {
+      if (tag === VALUE_TAGS.object && index % 2 === 1) this.#key();
+      else this.#value(depth + 1);
+    }
+  }
+
+  #arrayCount(): number {
+    const token = this.#byte();
+    if (token >= 0x90 && token < 0xa0) return token & 0x0f;
+    if (token === 0xdc || token === 0xdd) return this.#unsigned(2 << (token - 0xdc));
+    return this.#reject('a tagged value must be an array');
+  }
+
+  #text(length: number): void {
+    const start = this.#at;
+    this.#skip(length);
+    if (!isUtf8(this.#bytes, start, this.#at)) this.#reject('a string that is not UTF-8', start);
+  }
+
+  #skip(length: number): void {
+    const left = this.#bytes.length - this.#at;
+    if (length > left) this.#reject(`${length} bytes declared, ${left} left`);
+    this.#at += length;
+  }
+
+  #byte(): number {
+    return this.#bytes[this.#at++] ?? this.#reject('1 bytes declared, 0 left', this.#bytes.length);
+  }
+
+  /** A big-endian number of 1, 2 or 4 bytes. */
+  #unsigned(length: number): number {
+    const start = this.#at;
+    this.#skip(length);
+    let value = 0;
+    for (let at = start; at < this.#at; at++) value = value * 256 + this.#bytes[at]!;
+    return value;
+  }
+
+  #rejectExtension(type: number): never {
+    return this.#reject(`extension 0x${type.toString(16)} is not supported`);
+  }
+
+  #reject(what: string, at = this.#at): never {
+    throw new RpcError('InvalidArgument', `encoded value, byte ${at}: ${what}`);
+  }
+}
+
+addExtension({
+  Class: TaggedValue,
+  type: TAGGED_VALUE_EXTENSION,
+  write: (tagged: TaggedValue) => tagged.items,
+  read: fromTaggedValue,
+});

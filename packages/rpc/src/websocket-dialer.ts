@@ -1,48 +1,105 @@
 import { PlatformWebSocket } from '#websocket';
-import { messageOf } from '@decoraft/base';
-import { formatAddress, parseAddress } from './address.js';
-import { CloseCode, cutReason } from './close-codes.js';
+import { getErrorMessage } from '@decoraft/base';
+import {
+  type Connection,
+  type ConnectionEvents,
+  type Dialer,
+  type DialOptions,
+  formatAddress,
+  parseAddress,
+} from './connection.js';
 import { RpcError } from './errors.js';
-import { nearServer } from './shortcut.js';
-import type { Connection, ConnectionEvents, Dialer, DialOptions } from './transport.js';
-import type { WebSocketConstructor, WebSocketEventLike, WebSocketLike } from './websocket-like.js';
-import { webSocketOptions } from './websocket-limits.js';
+import { CloseCode, truncateCloseReason } from './frames.js';
+import type { RpcLimits } from './limits.js';
+import { findLocalServer } from './memory-transport.js';
 
-/** A browser lets a page close with 1000 or 3000 to 4999 only, so this side sends its other codes 3,000 higher. */
+/** The part of the WebSocket API used here. Browsers have it built in; on Node it comes from `ws`. */
+export interface WebSocketLike {
+  /** Always `arraybuffer`. */
+  binaryType: string;
+  readonly bufferedAmount: number;
+  send(data: Uint8Array): void;
+  close(code?: number, reason?: string): void;
+  addEventListener(
+    type: 'open' | 'message' | 'error' | 'close',
+    listener: (event: WebSocketEventLike) => void,
+  ): void;
+}
+
+/** Fields of all events; each event has only its own. */
+export interface WebSocketEventLike {
+  readonly type: string;
+  readonly data?: unknown;
+  readonly code?: number;
+  readonly reason?: string;
+  readonly message?: string;
+}
+
+/** Options of `ws`. Browsers ignore them and have limits of their own. */
+export interface WebSocketOptions {
+  readonly perMessageDeflate: boolean;
+  readonly maxPayload: number;
+  readonly maxFragments: number;
+  readonly maxBufferedChunks: number;
+  readonly closeTimeout: number;
+}
+
+export type WebSocketConstructor = new (
+  url: string,
+  protocols: string[],
+  options: WebSocketOptions,
+) => WebSocketLike;
+
+/**
+ * Sets all limits of `ws` explicitly: by default it accepts 100 MB, 16,384 fragments of one byte, and compressed frames
+ * that expand to the limit.
+ */
+export function webSocketOptions(limits: RpcLimits): WebSocketOptions {
+  return {
+    perMessageDeflate: false,
+    maxPayload: limits.maxMessageBytes,
+    maxFragments: 64,
+    maxBufferedChunks: 1_024,
+    closeTimeout: limits.closeTimeoutMs,
+  };
+}
+
+/** Browsers only allow the close codes 1000 and 3000 to 4999, so the client adds 3,000 to all others. */
 const CLIENT_CODE_OFFSET = 3_000;
 
-/** A browser never says that something has left: who has too much to send looks this often. */
-const LOOK_INTERVAL_MS = 10;
+/** Browsers have no event for sent bytes, so the unsent bytes are polled at this interval while there are too many. */
+const POLL_INTERVAL_MS = 10;
 
 export interface WebSocketDialerOptions {
   /** The constructor to use in place of the platform's. */
   readonly WebSocket?: WebSocketConstructor | undefined;
   /**
-   * Whether a server that listens in this process on exactly the address, which no URL is, is reached without a socket; true
-   * when left out, unless a `WebSocket` is given. Frames, limits and copies are the same. The server may switch it off as
-   * well.
+   * Connects without a socket if a server in this process listens on exactly this address (not a URL). Frames, limits and
+   * copies are the same. True by default, unless `WebSocket` is given. The server can disable it as well.
    */
   readonly shortcut?: boolean | undefined;
 }
 
 /**
- * Connects to a server of this process without a socket, see {@link WebSocketDialerOptions.shortcut}; to any other over
- * WebSockets: `ws:` to an address, or whatever a `ws:` or `wss:` URL says.
+ * Connects over WebSockets, to `ws://address` or to any `ws:` or `wss:` URL. Servers in this process are reached without a
+ * socket: see {@link WebSocketDialerOptions.shortcut}.
  */
 export function webSocketDialer(options: WebSocketDialerOptions = {}): Dialer {
   const { shortcut = options.WebSocket === undefined, WebSocket: Constructor = PlatformWebSocket } = options;
   return {
     async dial(address, events, dialOptions) {
-      if (shortcut && nearServer(address)) {
-        // A task later, as a network would: whoever closes meanwhile is reached no more.
+      if (shortcut && findLocalServer(address)) {
+        // Asynchronous, like a real network. The server may close meanwhile.
         await Promise.resolve();
-        if (dialOptions.signal.aborted) throw new RpcError('Unavailable', `gave up to connect to ${address}`);
-        const near = nearServer(address);
-        if (near) return near.connect(events);
+        if (dialOptions.signal.aborted) {
+          throw new RpcError('Unavailable', `connection attempt to ${address} was cancelled`);
+        }
+        const server = findLocalServer(address);
+        if (server) return server.connect(events);
       }
       if (!Constructor)
-        throw new RpcError('Unavailable', 'this platform has no WebSocket: give one to the dialer');
-      const url = urlOf(address);
+        throw new RpcError('Unavailable', 'this platform has no WebSocket; pass one to webSocketDialer()');
+      const url = toUrl(address);
       try {
         return await open(
           new Constructor(url, [], webSocketOptions(dialOptions.limits)),
@@ -50,13 +107,15 @@ export function webSocketDialer(options: WebSocketDialerOptions = {}): Dialer {
           dialOptions,
         );
       } catch (cause) {
-        throw new RpcError('Unavailable', `cannot connect to ${address}: ${messageOf(cause)}`, { cause });
+        throw new RpcError('Unavailable', `cannot connect to ${address}: ${getErrorMessage(cause)}`, {
+          cause,
+        });
       }
     },
   };
 }
 
-function urlOf(address: string): string {
+function toUrl(address: string): string {
   return /^wss?:\/\//.test(address) ? address : `ws://${formatAddress(parseAddress(address))}`;
 }
 
@@ -67,20 +126,20 @@ function open(
 ): Promise<Connection> {
   socket.binaryType = 'arraybuffer';
   return new Promise((resolve, reject) => {
-    let words = refusedWords();
+    let message = describeRefusedConnection();
     let connection: WebSocketConnection | undefined;
-    const giveUp = () => socket.close();
-    signal.addEventListener('abort', giveUp);
+    const cancel = () => socket.close();
+    signal.addEventListener('abort', cancel);
     socket.addEventListener('open', () => {
       connection = new WebSocketConnection(socket, limits.highWaterBytes, () => events.drained());
-      signal.removeEventListener('abort', giveUp);
+      signal.removeEventListener('abort', cancel);
       resolve(connection);
     });
-    // Its details come first, then a close event without them.
-    socket.addEventListener('error', (event) => void (words = event.message || words));
+    // The error event has the details; the close event after it has none.
+    socket.addEventListener('error', (event) => void (message = event.message || message));
     socket.addEventListener('close', ({ code = 1_006, reason = '' }) => {
-      signal.removeEventListener('abort', giveUp);
-      if (!connection) return reject(new Error(words));
+      signal.removeEventListener('abort', cancel);
+      if (!connection) return reject(new Error(message));
       connection.stop();
       events.closed(code, reason);
     });
@@ -88,24 +147,24 @@ function open(
   });
 }
 
-/** A browser hides from its page why there is no connection; the most likely reason beside a node that is down. */
-function refusedWords(): string {
+/** Browsers hide the reason from the page. Suggests the most likely one, apart from a server that is down. */
+function describeRefusedConnection(): string {
   const { location } = globalThis as { readonly location?: { readonly origin?: string } };
   if (location?.origin === undefined) return 'the connection was refused';
-  return `the connection was refused; if the node runs, does it list ${location.origin} among its \`origins\`?`;
+  return `the connection was refused; if the server is running, add ${location.origin} to its \`origins\``;
 }
 
 function receive(socket: WebSocketLike, events: ConnectionEvents, { data }: WebSocketEventLike): void {
   if (data instanceof ArrayBuffer) events.message(new Uint8Array(data));
-  else socket.close(CloseCode.unsupportedData + CLIENT_CODE_OFFSET, 'text is not of this protocol');
+  else socket.close(CloseCode.unsupportedData + CLIENT_CODE_OFFSET, 'text messages are not supported');
 }
 
 class WebSocketConnection implements Connection {
   readonly #socket: WebSocketLike;
   readonly #highWaterBytes: number;
   readonly #onDrained: () => void;
-  #isLooking = false;
-  #hasStopped = false;
+  #isPolling = false;
+  #isStopped = false;
 
   constructor(socket: WebSocketLike, highWaterBytes: number, onDrained: () => void) {
     this.#socket = socket;
@@ -119,28 +178,28 @@ class WebSocketConnection implements Connection {
 
   send(message: Uint8Array): void {
     this.#socket.send(message);
-    this.#look();
+    this.#poll();
   }
 
   close(code: number, reason: string): void {
     const allowed = code === CloseCode.normal ? code : code + CLIENT_CODE_OFFSET;
-    this.#socket.close(allowed, cutReason(reason));
+    this.#socket.close(allowed, truncateCloseReason(reason));
     this.stop();
   }
 
-  /** Looks no more at what has left. */
+  /** Stops polling. */
   stop(): void {
-    this.#hasStopped = true;
+    this.#isStopped = true;
   }
 
-  #look(): void {
-    if (this.#isLooking || this.#hasStopped || this.bufferedBytes <= this.#highWaterBytes) return;
-    this.#isLooking = true;
+  #poll(): void {
+    if (this.#isPolling || this.#isStopped || this.bufferedBytes <= this.#highWaterBytes) return;
+    this.#isPolling = true;
     setTimeout(() => {
-      this.#isLooking = false;
-      if (this.#hasStopped) return;
+      this.#isPolling = false;
+      if (this.#isStopped) return;
       if (this.bufferedBytes <= this.#highWaterBytes) this.#onDrained();
-      else this.#look();
-    }, LOOK_INTERVAL_MS);
+      else this.#poll();
+    }, POLL_INTERVAL_MS);
   }
 }

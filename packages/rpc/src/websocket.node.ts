@@ -1,12 +1,11 @@
 import { WebSocket } from 'ws';
-import type { WebSocketConstructor, WebSocketOptions } from './websocket-like.js';
+import type { WebSocketConstructor, WebSocketOptions } from './websocket-dialer.js';
 
 /**
- * The WebSocket of `ws`: Node 20 has none, and Node 22's takes no limits.
+ * The WebSocket of `ws`: Node 20 has none, and Node 22's supports no limits.
  *
- * Its frames carry the mask of zeros, which changes no byte and so costs nothing on either side. A mask that cannot
- * be guessed keeps a page's script from choosing the bytes that a proxy sees (RFC 6455, section 10.3); a program
- * that opens sockets of its own can choose them anyway.
+ * Masks frames with zeros, which costs nothing on either side. Unpredictable masks keep scripts of a web page from
+ * choosing the bytes that a proxy sees (RFC 6455, section 10.3); a Node program can open sockets and choose them anyway.
  */
 class UnmaskedWebSocket extends WebSocket {
   constructor(url: string, protocols: string[], options: WebSocketOptions) {

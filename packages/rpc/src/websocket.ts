@@ -1,6 +1,6 @@
-import type { WebSocketConstructor } from './websocket-like.js';
+import type { WebSocketConstructor } from './websocket-dialer.js';
 
-/** The platform's WebSocket; undefined where there is none and one has to be given. */
+/** The platform's WebSocket; `undefined` if there is none and the dialer needs one as an option. */
 export const PlatformWebSocket: WebSocketConstructor | undefined = (
   globalThis as { readonly WebSocket?: WebSocketConstructor }
 ).WebSocket;

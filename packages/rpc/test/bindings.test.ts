@@ -1,19 +1,26 @@
-import { binding, CALL_METADATA, withoutBindings } from '@decoraft/base';
+import { contextVariable, CALL_METADATA, forbidContext } from '@decoraft/base';
 import { expect, onTestFinished, test } from 'vitest';
-import { callValue, memoryNetwork, methodId, openChannel, serviceId, valueService } from '../src/index.js';
+import {
+  callFunction,
+  memoryNetwork,
+  methodId,
+  openChannel,
+  serviceId,
+  createFunctionService,
+} from '../src/index.js';
 import { RpcServer, type ServerInterceptor } from '../src/server/index.js';
 import { bytes, oneWay, Rig, stream, turn, unary, until } from './support/rig.js';
 
 const tenant = (): string | undefined => CALL_METADATA.get()['tenant'];
 
-async function rigOf(...methods: Parameters<typeof Rig.start>[0]): Promise<Rig> {
+async function createRig(...methods: Parameters<typeof Rig.start>[0]): Promise<Rig> {
   const network = memoryNetwork();
   return Rig.start(methods, { transport: { dialer: network, listener: network } });
 }
 
-test('the metadata of its caller is bound for a handler and for all that it awaits', async () => {
+test("a handler, and everything it awaits, can read the caller's metadata", async () => {
   const seen: (string | undefined)[] = [];
-  const rig = await rigOf(
+  const rig = await createRig(
     unary('look', async (payload) => {
       seen.push(tenant());
       await turn();
@@ -27,8 +34,8 @@ test('the metadata of its caller is bound for a handler and for all that it awai
   expect(Object.keys(CALL_METADATA.get())).toEqual([]);
 });
 
-test('handlers that run beside each other see each their own', async () => {
-  const rig = await rigOf(
+test('concurrent handlers each read their own metadata', async () => {
+  const rig = await createRig(
     unary('look', async () => {
       for (let turns = 0; turns < 3; turns++) await turn();
       return bytes(Number(tenant()));
@@ -40,9 +47,9 @@ test('handlers that run beside each other see each their own', async () => {
   expect(await Promise.all(calls)).toEqual(calls.map((_, at) => bytes(at)));
 });
 
-test('it is bound for the body of a stream from its first item to its end, also where the reader leaves', async () => {
+test('a stream can read it from its first item to its end, even if the reader leaves', async () => {
   const seen: (string | undefined)[] = [];
-  const rig = await rigOf(
+  const rig = await createRig(
     stream('count', async function* () {
       try {
         for (let item = 0; ; item++) {
@@ -63,16 +70,16 @@ test('it is bound for the body of a stream from its first item to its end, also 
   expect(seen.at(-1)).toBe('end of mine');
 });
 
-test('a one-way message is handled with no metadata bound', async () => {
+test('a one-way message has no metadata', async () => {
   const seen: (string | undefined)[] = [];
-  const rig = await rigOf(oneWay('look', () => void seen.push(tenant())));
+  const rig = await createRig(oneWay('look', () => void seen.push(tenant())));
   CALL_METADATA.run({ tenant: 'outer' }, () => rig.send('look'));
   await until(() => seen.length === 1);
   expect(seen).toEqual([undefined]);
 });
 
-test('interceptors see it; a caller in the same process binds nothing in the handler', async () => {
-  const mine = binding('none');
+test("interceptors can read it; a caller in the same process does not change the handler's", async () => {
+  const mine = contextVariable('none');
   const seen: unknown[] = [];
   const looking: ServerInterceptor = (next) => (request) => {
     seen.push(tenant());
@@ -80,7 +87,7 @@ test('interceptors see it; a caller in the same process binds nothing in the han
   };
   const network = memoryNetwork();
   const server = new RpcServer({ address: '127.0.0.1:0', listener: network, interceptors: [looking] });
-  server.register('greeter', valueService({ look: () => [tenant(), mine.get()] }));
+  server.register('greeter', createFunctionService({ look: () => [tenant(), mine.get()] }));
   await server.listen();
   onTestFinished(() => server.close({ drainMs: 0 }));
   const channel = await openChannel(server.address, { transport: network });
@@ -88,7 +95,7 @@ test('interceptors see it; a caller in the same process binds nothing in the han
   const call = (metadata?: Record<string, string>): Promise<unknown> =>
     mine.run('of the caller', () =>
       CALL_METADATA.run({ tenant: 'of the caller' }, () =>
-        callValue(channel, 'greeter', 'look', [], { metadata }),
+        callFunction(channel, 'greeter', 'look', [], { metadata }),
       ),
     );
   expect(await call({ tenant: 'sent' })).toEqual(['sent', 'none']);
@@ -96,24 +103,24 @@ test('interceptors see it; a caller in the same process binds nothing in the han
   expect(seen).toEqual(['sent', undefined]);
 });
 
-test('what a server binds is around handlers and interceptors, but not around a service that reads none', async () => {
-  const where = binding('outside');
+test('bindings of a server apply to handlers and interceptors, but not to services that read none', async () => {
+  const where = contextVariable('outside');
   const network = memoryNetwork();
   const server = new RpcServer({ address: '127.0.0.1:0', listener: network });
-  server.bindAround((handle) => where.run('inside', handle));
-  server.bindAround((handle) => where.run(`further ${where.get()}`, handle));
+  server.wrapHandlers((handle) => where.run('inside', handle));
+  server.wrapHandlers((handle) => where.run(`further ${where.get()}`, handle));
   const look = unary('look', () => new TextEncoder().encode(where.get()));
   server.register('bound', { methods: [look] });
-  server.register('bare', { methods: [look], readsNoBindings: true });
+  server.register('bare', { methods: [look], ignoresContext: true });
   await server.listen();
   onTestFinished(() => server.close({ drainMs: 0 }));
   const channel = await openChannel(server.address, { transport: network });
   onTestFinished(() => channel.close());
-  const ask = async (name: string): Promise<string> =>
+  const runQuery = async (name: string): Promise<string> =>
     new TextDecoder().decode(await channel.call(serviceId(name), methodId('look'), bytes()));
-  expect([await ask('bound'), await ask('bare')]).toEqual(['further inside', 'outside']);
+  expect([await runQuery('bound'), await runQuery('bare')]).toEqual(['further inside', 'outside']);
 });
 
-test('cannot be read where all nodes must do the same', () => {
-  expect(() => withoutBindings('users.set', tenant)).toThrow(/CALL_METADATA is read in users.set/);
+test('cannot be read in code that must be deterministic', () => {
+  expect(() => forbidContext('users.set', tenant)).toThrow(/CALL_METADATA cannot be read in users.set/);
 });

@@ -16,7 +16,7 @@ import {
 } from './support/rig.js';
 import { transports } from './support/transports.js';
 
-/** Items of a caller, which write down how far they were asked for and whether they were told that they may stop. */
+/** Request items that record how many were read and whether they were stopped. */
 function source(count: number, itemBytes = 1) {
   const seen = { produced: 0, hasCleanedUp: false };
   async function* produce(): AsyncIterable<Uint8Array> {
@@ -29,7 +29,7 @@ function source(count: number, itemBytes = 1) {
   return { seen, items: produce() };
 }
 
-/** Gives one item and then nothing more until it is told that it may stop; `return` is not a generator's, and comes at once. */
+/** Yields one item and then nothing until it is stopped; unlike a generator's, its `return` runs at once. */
 function stuck() {
   const seen = { returns: 0 };
   const stopped = createDeferred<IteratorResult<Uint8Array>>();
@@ -90,8 +90,8 @@ async function collect(items: AsyncIterable<Uint8Array>): Promise<number[]> {
   return values;
 }
 
-describe.each(transports)('items of a caller $name', ({ create }) => {
-  test('reach the handler in order, after the payload, and their end as well', async () => {
+describe.each(transports)('request items $name', ({ create }) => {
+  test('reach the handler in order, after the payload and before their end', async () => {
     const seen: number[] = [];
     const method = clientStream('list', async ([first = 0], payloads) => {
       seen.push(first);
@@ -104,21 +104,21 @@ describe.each(transports)('items of a caller $name', ({ create }) => {
     expect(await rig.clientStream('sum', source(0).items)).toEqual(bytes(7));
   });
 
-  test('are answered while they still come, either side at its own pace', async () => {
+  test('can be answered while they are still being sent', async () => {
     const rig = await Rig.start([double], { transport: create() });
     const answered: number[] = [];
-    const asked = (async function* () {
+    const requested = (async function* () {
       for (let value = 1; value <= 100; value++) {
         yield bytes(value);
-        // Not before the answer to this one: both halves are open at once.
+        // Sent only after the reply to the previous item, so both directions are open at once.
         await until(() => answered.length === value);
       }
     })();
-    for await (const [value = -1] of rig.bidirectionalStream('double', asked)) answered.push(value);
+    for await (const [value = -1] of rig.bidirectionalStream('double', requested)) answered.push(value);
     expect(answered).toEqual(Array.from({ length: 100 }, (_, index) => (index + 1) * 2));
   });
 
-  test('of any sizes come whole and in order, whatever the windows', async () => {
+  test('of any size arrive complete and in order, whatever the windows', async () => {
     const repeat = bidirectionalStream('repeat', async function* (_, payloads) {
       yield* payloads;
     });
@@ -153,7 +153,7 @@ describe.each(transports)('items of a caller $name', ({ create }) => {
     );
   });
 
-  test('a slow handler is never sent more than its window and one item, and delays no call', async () => {
+  test('do not exceed the window by more than one item for a slow handler, and delay no other call', async () => {
     const itemBytes = 1_000;
     const windowBytes = 20_000;
     let read = 0;
@@ -182,7 +182,7 @@ describe.each(transports)('items of a caller $name', ({ create }) => {
     expect(await done).toEqual(bytes(100));
   });
 
-  test('an item larger than the window passes, while there is room for it, and is Overloaded otherwise', async () => {
+  test('larger than the window are accepted while there is room, and are otherwise Overloaded', async () => {
     const limits = { callerWindowBytes: 100, maxInFlightBytes: 250_000 };
     const sizes = clientStream('sizes', async (_, payloads) => {
       let total = 0;
@@ -194,12 +194,12 @@ describe.each(transports)('items of a caller $name', ({ create }) => {
     const { items, seen } = source(5, 300_000);
     expect(await rejection(rig.clientStream('sizes', items))).toMatchObject({ code: 'Overloaded' });
     await until(() => seen.hasCleanedUp);
-    // What was taken is free again.
+    // The memory of consumed items is free again.
     expect(await rig.clientStream('sizes', source(20, 100_000).items)).toEqual(bytes(20));
     expect(await rig.call('echo', bytes(1))).toEqual(bytes(1));
   });
 
-  test('a handler that answers early stops them, and the connection goes on', async () => {
+  test('are stopped by a handler that replies early, and the connection stays open', async () => {
     const first = clientStream('first', async (_, payloads) => {
       for await (const item of payloads) return item;
       return bytes();
@@ -216,7 +216,7 @@ describe.each(transports)('items of a caller $name', ({ create }) => {
     expect(await rig.clientStream('sum', source(3).items)).toEqual(bytes(10));
   });
 
-  test('a stream that ends early stops them, and the connection goes on', async () => {
+  test('are stopped by a stream that ends early, and the connection stays open', async () => {
     const three = bidirectionalStream('three', async function* (_, payloads) {
       let left = 3;
       for await (const item of payloads) {
@@ -231,7 +231,7 @@ describe.each(transports)('items of a caller $name', ({ create }) => {
     expect(await rig.clientStream('sum', source(3).items)).toEqual(bytes(10));
   });
 
-  test('a handler that fails stops them, and its error arrives', async () => {
+  test('are stopped by a handler that fails, and its error arrives', async () => {
     const fails = clientStream('fails', async (_, payloads) => {
       for await (const item of payloads) {
         throw new CodedError('SoldOut', 'nothing left', { data: item.length + 2 });
@@ -254,7 +254,7 @@ describe.each(transports)('items of a caller $name', ({ create }) => {
     await until(() => other.seen.returns === 1);
   });
 
-  test('items that throw cancel the call, which is rejected in their words', async () => {
+  test('that throw cancel the call, which rejects with their error', async () => {
     const { methods, seen } = reader();
     const rig = await Rig.start([...methods, echo], { transport: create() });
     const failing = async function* () {
@@ -280,7 +280,7 @@ describe.each(transports)('items of a caller $name', ({ create }) => {
     expect(await rig.call('echo', bytes(1))).toEqual(bytes(1));
   });
 
-  test('an item that is too large or none at all is InvalidArgument, and the connection goes on', async () => {
+  test('that are too large or cannot be encoded fail with InvalidArgument, and the connection stays open', async () => {
     const { methods } = reader();
     const rig = await Rig.start([...methods, echo], {
       transport: create(),
@@ -288,7 +288,7 @@ describe.each(transports)('items of a caller $name', ({ create }) => {
     });
     expect(await rejection(rig.clientStream('read', source(1, 969).items))).toMatchObject({
       code: 'InvalidArgument',
-      message: expect.stringContaining('an item of 969 bytes'),
+      message: expect.stringContaining('item of 969 bytes'),
     });
     const none = (async function* () {
       yield 'text' as unknown as Uint8Array;
@@ -298,7 +298,7 @@ describe.each(transports)('items of a caller $name', ({ create }) => {
     expect(await rig.call('echo', bytes(1))).toEqual(bytes(1));
   });
 
-  test('leaving the loop over the answers stops them on both sides', async () => {
+  test('are stopped on both sides when the caller leaves the loop over the replies', async () => {
     const { methods, seen } = reader();
     const rig = await Rig.start([...methods, echo], { transport: create() });
     const { items, seen: given } = stuck();
@@ -379,7 +379,7 @@ describe.each(transports)('items of a caller $name', ({ create }) => {
     },
   );
 
-  test('a request of theirs counts among the streams: one too many is Overloaded, and a place is free again', async () => {
+  test('count as streams: above the limit they are Overloaded, and ended ones free their place', async () => {
     const { methods } = reader();
     const rig = await Rig.start([...methods, sum], { transport: create(), serverLimits: { maxStreams: 2 } });
     const controller = aborter();
@@ -399,7 +399,7 @@ describe.each(transports)('items of a caller $name', ({ create }) => {
     expect(await rig.clientStream('sum', source(3).items)).toEqual(bytes(10));
   });
 
-  test('a method is called as what it is', async () => {
+  test('require a method of the matching kind', async () => {
     const methods = [sum, double, unary('one', () => bytes()), stream('many', async function* () {})];
     const rig = await Rig.start(methods, { transport: create() });
     const refusals = await Promise.all(
@@ -417,7 +417,7 @@ describe.each(transports)('items of a caller $name', ({ create }) => {
     expect(await rig.clientStream('sum', source(3).items)).toEqual(bytes(10));
   });
 
-  test('a thousand calls with items on one connection, many at once, all end', async () => {
+  test('a thousand concurrent calls with items on one connection all end', async () => {
     const rig = await Rig.start([sum, double], { transport: create() });
     const calls = Array.from({ length: 1_000 }, (_, index) =>
       index % 2 === 0

@@ -12,7 +12,7 @@ import {
 import { bytes, echo, oneWay, rejection, Rig, turn, unary, until } from './support/rig.js';
 import { transports } from './support/transports.js';
 
-/** A handler that answers when it is told to. */
+/** A handler that replies when the test resolves it. */
 function held(name: string) {
   const calls: { readonly context: CallContext; readonly answer: Deferred<Uint8Array> }[] = [];
   const method = unary(name, (_, context) => {
@@ -24,14 +24,14 @@ function held(name: string) {
 }
 
 describe.each(transports)('a channel $name', ({ create }) => {
-  test('gives each of a thousand calls its own reply', async () => {
+  test('returns the matching reply to each of a thousand calls', async () => {
     const rig = await Rig.start([echo], { transport: create() });
     const payloads = Array.from({ length: 1_000 }, (_, index) => bytes(index >> 8, index));
     const replies = await Promise.all(payloads.map((payload) => rig.call('echo', payload)));
     expect(replies.map((reply) => [...reply])).toEqual(payloads.map((payload) => [...payload]));
   });
 
-  test('a slow handler delays no fast one, and replies come in any order', async () => {
+  test('does not let slow handlers delay fast ones, and accepts replies in any order', async () => {
     const { method, calls } = held('slow');
     const rig = await Rig.start([method, echo], { transport: create() });
     const order: string[] = [];
@@ -45,7 +45,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
     expect(order).toEqual(['fast', 'second slow', 'first slow']);
   });
 
-  test('what a handler throws reaches the caller with code, words and data', async () => {
+  test('returns errors of handlers with code, message and data', async () => {
     const sold = new CodedError('SoldOut', 'no seat is left', {
       data: { left: 0n },
       cause: new Error('hidden'),
@@ -71,7 +71,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
     }
   });
 
-  test('data that cannot travel is left behind, the error is not', async () => {
+  test('drops error data that cannot be encoded, but not the error', async () => {
     const rig = await Rig.start(
       [unary('throws', () => Promise.reject(new CodedError('Odd', 'see data \ud800', { data: () => 1 })))],
       { transport: create() },
@@ -80,7 +80,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
     expect(error).toMatchObject({ code: 'Odd', message: 'Odd: see data \ufffd', data: undefined });
   });
 
-  test('data that the caller would not take is left behind as well', async () => {
+  test('drops error data that exceeds the limit of the caller', async () => {
     const large = new CodedError('Odd', 'see data', { data: 'x'.repeat(5_000) });
     const rig = await Rig.start([unary('throws', () => Promise.reject(large)), echo], {
       transport: create(),
@@ -90,7 +90,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
     expect(await rig.call('echo', bytes(1))).toEqual(bytes(1));
   });
 
-  test('anything else thrown is Internal, and only the log of the server learns what it was', async () => {
+  test('returns other errors as Internal, and logs their details on the server only', async () => {
     const logger: Logger = { log: vi.fn() };
     const methods = [unary('throws', () => Promise.reject(new Error('password=secret')))];
     const rig = await Rig.start(methods, { transport: create(), logger });
@@ -100,7 +100,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
     expect(logger.log).toHaveBeenCalledWith('error', expect.stringContaining('secret'), expect.anything());
   });
 
-  test('a handler that gives something else than bytes fails its own call only', async () => {
+  test('fails only the call whose handler does not return bytes', async () => {
     const wrong: unknown = Promise.resolve('text');
     const rig = await Rig.start([unary('wrong', () => wrong as Promise<Uint8Array>), echo], {
       transport: create(),
@@ -109,7 +109,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
     expect(await rig.call('echo', bytes(1))).toEqual(bytes(1));
   });
 
-  test('an unknown service, an unknown method and a method of another kind are Unimplemented and never ran', async () => {
+  test('rejects unknown services, unknown methods and methods of another kind as Unimplemented, without running them', async () => {
     const rig = await Rig.start([echo], { transport: create() });
     const nobody = rejection(rig.channel.call(1, 1, bytes()));
     expect(await nobody).toMatchObject({ code: 'Unimplemented', sent: false });
@@ -118,7 +118,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
     expect(await rejection(iterator.next())).toMatchObject({ code: 'Unimplemented', sent: false });
   });
 
-  test('metadata travels, with keys that are only keys', async () => {
+  test('transmits metadata, whose keys are only data', async () => {
     const seen: unknown[] = [];
     const methods = [
       unary('look', (payload, { metadata }) => {
@@ -135,18 +135,22 @@ describe.each(transports)('a channel $name', ({ create }) => {
     expect(await large).toMatchObject({ code: 'InvalidArgument', sent: false });
   });
 
-  test('handlers learn which connection they serve', async () => {
+  test('lets handlers identify their connection', async () => {
     const seen: unknown[] = [];
     const methods = [unary('look', (payload, { connection }) => (seen.push(connection), payload))];
     const rig = await Rig.start(methods, { transport: create() });
     await rig.call('look');
     await rig.call('look');
-    expect(seen[0]).toEqual({ id: 1, remoteAddress: expect.stringMatching(/./) });
+    expect(seen[0]).toEqual({
+      id: 1,
+      remoteAddress: expect.stringMatching(/./),
+      maxResultBytes: expect.any(Number),
+    });
     expect(seen[0]).toBe(seen[1]);
   });
 
   describe('deadlines', () => {
-    test('end the call on both sides, the late reply is dropped, and the channel lives on', async () => {
+    test('end the call on both sides; a late reply is dropped, and the channel stays open', async () => {
       const clock = new VirtualClock();
       const { method, calls } = held('slow');
       const rig = await Rig.start([method, echo], { transport: create(), clock });
@@ -166,7 +170,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
       expect(rig.channel.isOpen).toBe(true);
     });
 
-    test('pass each at its own time, whatever the order of the calls', async () => {
+    test('expire in time, whatever the order of the calls', async () => {
       const clock = new VirtualClock();
       const rig = await Rig.start([held('slow').method], { transport: create(), clock });
       const ended: number[] = [];
@@ -181,7 +185,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
       }
     });
 
-    test('that leave no time fail before anything is sent', async () => {
+    test('that have passed reject the call before anything is sent', async () => {
       const handle = vi.fn((payload: Uint8Array) => payload);
       const rig = await Rig.start([unary('look', handle), echo], { transport: create() });
       for (const timeoutMs of [0, -1, NaN]) {
@@ -192,7 +196,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
       expect(handle).not.toHaveBeenCalled();
     });
 
-    test('leave a call without one alone', async () => {
+    test('do not affect calls without one', async () => {
       const seen: unknown[] = [];
       const methods = [unary('look', (payload, { remainingMs }) => (seen.push(remainingMs), payload))];
       const rig = await Rig.start(methods, { transport: create() });
@@ -203,7 +207,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
   });
 
   describe('cancelling', () => {
-    test('ends the call on both sides, and lets go of the signal', async () => {
+    test("ends the call on both sides and removes the signal's listener", async () => {
       const { method, calls } = held('slow');
       const rig = await Rig.start([method, echo], { transport: create() });
       const controller = new AbortController();
@@ -225,7 +229,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
       expect(removed).toHaveBeenCalledOnce();
     });
 
-    test('shows even when the handler asks for its signal only afterwards', async () => {
+    test('is visible to a handler that reads its signal only afterwards', async () => {
       const { method, calls } = held('slow');
       const rig = await Rig.start([method, echo], { transport: create() });
       const controller = new AbortController();
@@ -239,7 +243,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
   });
 
   describe('the end', () => {
-    test('rejects all that is pending once, and says what may have been seen', async () => {
+    test('rejects all pending calls once, and reports whether they may have been received', async () => {
       const { method, calls } = held('slow');
       const rig = await Rig.start([method], { transport: create() });
       const left = [rejection(rig.call('slow')), rejection(rig.call('slow'))];
@@ -254,7 +258,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
       for (const { context } of calls) expect(context.signal.aborted).toBe(true);
     });
 
-    test('of a call that had not left yet says that it was not sent', async () => {
+    test('reports an unsent call as not sent', async () => {
       const transport = create();
       const { dialer, sever } = severable(transport.dialer);
       const handle = vi.fn((payload: Uint8Array) => payload);
@@ -266,7 +270,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
       expect(handle).not.toHaveBeenCalled();
     });
 
-    test('by this side lets go what was sent one way before', async () => {
+    test('by this side first sends earlier one-way messages', async () => {
       const handle = vi.fn();
       const rig = await Rig.start([oneWay('tell', handle)], { transport: create() });
       expect(rig.send('tell', bytes(1))).toBe(true);
@@ -277,7 +281,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
     });
   });
 
-  test('one-way methods arrive in order, and one that throws harms nobody', async () => {
+  test('delivers one-way messages in order; an error in one affects no other', async () => {
     const seen: number[] = [];
     const logger: Logger = { log: vi.fn() };
     const methods = [
@@ -300,7 +304,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
   });
 
   describe('limits', () => {
-    test('a call beyond those in flight is Overloaded at once', async () => {
+    test('reject calls above the number in flight as Overloaded at once', async () => {
       const { method, calls } = held('slow');
       const rig = await Rig.start([method], { transport: create(), serverLimits: { maxInFlightCalls: 2 } });
       const running = [rig.call('slow'), rig.call('slow')];
@@ -312,7 +316,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
       await until(() => calls.length === 3);
     });
 
-    test('a payload beyond what the server takes never leaves', async () => {
+    test("reject a payload above the server's limit before it is sent", async () => {
       const rig = await Rig.start([echo], { transport: create(), serverLimits: { maxMessageBytes: 1_000 } });
       expect(await rejection(rig.call('echo', new Uint8Array(1_000)))).toMatchObject({
         code: 'InvalidArgument',
@@ -321,7 +325,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
       expect(await rig.call('echo', new Uint8Array(900))).toHaveLength(900);
     });
 
-    test('a reply beyond what the client takes fails its call only', async () => {
+    test('fail only the call whose reply is too large', async () => {
       const rig = await Rig.start(
         [
           unary('large', () => new Uint8Array(2_000)),
@@ -330,12 +334,12 @@ describe.each(transports)('a channel $name', ({ create }) => {
         ],
         { transport: create(), clientLimits: { maxMessageBytes: 1_000 } },
       );
-      expect(await rejection(rig.call('large'))).toMatchObject({ code: 'Internal' });
-      expect(await rejection(rig.call('later'))).toMatchObject({ code: 'Internal' });
+      expect(await rejection(rig.call('large'))).toMatchObject({ code: 'ResultTooLarge' });
+      expect(await rejection(rig.call('later'))).toMatchObject({ code: 'ResultTooLarge' });
       expect(await rig.call('echo', bytes(1))).toEqual(bytes(1));
     });
 
-    test('what waits to be sent is bounded', async () => {
+    test('apply to unsent messages', async () => {
       const rig = await Rig.start([oneWay('tell', () => undefined), echo], {
         transport: create(),
         clientLimits: { maxBufferedBytes: 10_000 },
@@ -349,7 +353,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
     });
   });
 
-  test('the frames of one turn leave in one message, both ways', async () => {
+  test('sends the frames of one turn in one message, both ways', async () => {
     const transport = create();
     const { dialer, sizes } = counting(transport.dialer);
     const rig = await Rig.start([echo], { transport: { ...transport, dialer } });
@@ -359,7 +363,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
     expect(sizes.received - before.received).toBe(1);
   });
 
-  test('a turn ends after its microtasks, not at the first of them', async () => {
+  test('ends a turn after its microtasks, not at the first of them', async () => {
     const transport = create();
     const { dialer, sizes } = counting(transport.dialer);
     const rig = await Rig.start([echo], { transport: { ...transport, dialer } });
@@ -373,7 +377,7 @@ describe.each(transports)('a channel $name', ({ create }) => {
     expect(sizes.sent - before).toBe(1);
   });
 
-  test('a turn with much to send lets its first part go early, and the rest in few messages', async () => {
+  test('sends the first part of a large turn early, and the rest in few messages', async () => {
     const transport = create();
     const { dialer, sizes } = counting(transport.dialer);
     const rig = await Rig.start([echo], { transport: { ...transport, dialer } });
@@ -387,19 +391,19 @@ describe.each(transports)('a channel $name', ({ create }) => {
 });
 
 describe('openChannel', () => {
-  test('fails with Unavailable where nobody listens', async () => {
+  test('fails with Unavailable if no server listens', async () => {
     const opening = openChannel('127.0.0.1:1', { transport: memoryNetwork() });
     expect(await rejection(opening)).toMatchObject({ code: 'Unavailable', sent: false });
   });
 
   test.each(['nonsense', '1.2.3.4', 'a:99999', 'http://a:1', '::1:2100', 'a b:1'])(
-    'refuses the address %s',
+    'rejects the address %s',
     async (address) => {
       expect(await rejection(openChannel(address))).toMatchObject({ code: 'InvalidArgument' });
     },
   );
 
-  test('gives up on a server that says nothing', async () => {
+  test('times out if the server sends nothing', async () => {
     const network = memoryNetwork();
     const clock = new VirtualClock();
     const ends: number[] = [];
@@ -425,14 +429,14 @@ describe('openChannel', () => {
     expect(await rejection(again)).toMatchObject({ code: 'Cancelled' });
   });
 
-  test('refuses limits that are none', async () => {
+  test('rejects invalid limits', async () => {
     const opening = openChannel('a:1', { limits: { maxStreams: 0 } });
     expect(await rejection(opening)).toMatchObject({ code: 'InvalidArgument' });
   });
 });
 
 describe('RpcError.from', () => {
-  test('keeps its own kind, keeps known codes, and makes the rest Internal', () => {
+  test('keeps RpcErrors and known codes, and converts others to Internal', () => {
     const own = new RpcError('NotFound', 'no such thing', { sent: true });
     expect(RpcError.from(own)).toBe(own);
     const coded = new CodedError('Overloaded', 'try later', { data: 7 });
@@ -448,7 +452,7 @@ describe('RpcError.from', () => {
   });
 });
 
-/** A dialer whose connections can be lost at once, before anything that waits has left. */
+/** A dialer whose connections can be cut at once, before pending messages are sent. */
 function severable(dialer: Dialer): { readonly dialer: Dialer; sever(): void } {
   let sever: () => void = () => undefined;
   return {

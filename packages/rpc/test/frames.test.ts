@@ -1,9 +1,9 @@
 import { ByteReader, MalformedBytes } from '@decoraft/base';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { formatAddress, parseAddress } from '../src/address.js';
+import { decodeMetadata, encodeMetadata } from '../src/channel.js';
+import { formatAddress, parseAddress } from '../src/connection.js';
 import { type Frame, readFrames, writeBare, writeCredit, writePayload, writeRequest } from '../src/frames.js';
-import { decodeMetadata, encodeMetadata } from '../src/metadata.js';
 import { message } from './support/raw-client.js';
 
 const id = fc.integer({ min: 0, max: 0xffff_ffff });
@@ -74,7 +74,7 @@ function decode(bytes: Uint8Array): Frame[] {
 }
 
 describe('frames', () => {
-  test('come back as they were written, however many there are in a message', () => {
+  test('are decoded as encoded, however many a message contains', () => {
     fc.assert(
       fc.property(fc.array(frame, { minLength: 1, maxLength: 10 }), (frames) => {
         expect(decode(encode(frames))).toEqual(frames);
@@ -83,7 +83,7 @@ describe('frames', () => {
     );
   });
 
-  test('that are cut anywhere are malformed, and so is anything that is none', () => {
+  test('that are truncated or unknown are malformed', () => {
     const attempt = (bytes: Uint8Array) => {
       try {
         return decode(bytes);
@@ -104,14 +104,14 @@ describe('frames', () => {
     );
   });
 
-  test('a header says how long its frame is before anything is taken', () => {
+  test('have a header that declares their length, which is checked first', () => {
     const reader = new ByteReader(encode([{ kind: 'reply', requestId: 1, payload: new Uint8Array(10) }]));
     expect(reader.u32()).toBe(reader.remaining);
   });
 });
 
 describe('metadata', () => {
-  test('comes back with every key, and without a prototype', () => {
+  test('is decoded with every key and without a prototype', () => {
     const text = fc.string({ unit: 'grapheme', maxLength: 20 });
     const key = fc.oneof(text, fc.constantFrom('__proto__', 'constructor', 'toString'));
     fc.assert(
@@ -124,7 +124,7 @@ describe('metadata', () => {
     );
   });
 
-  test('that is empty takes no bytes', () => {
+  test('takes no bytes if empty', () => {
     expect(encodeMetadata({})).toBeUndefined();
     expect(encodeMetadata(undefined)).toBeUndefined();
   });
@@ -136,7 +136,7 @@ describe('addresses', () => {
     ['[::1]:2100', { host: '::1', port: 2100 }],
     ['[fe80::1%eth0]:1', { host: 'fe80::1%eth0', port: 1 }],
     ['db-1.example.org:0', { host: 'db-1.example.org', port: 0 }],
-  ])('%s is read and written', (address, parts) => {
+  ])('%s can be parsed and formatted', (address, parts) => {
     expect(parseAddress(address)).toEqual(parts);
     expect(formatAddress(parts)).toBe(address);
   });

@@ -1,28 +1,29 @@
-import { connect } from 'node:net';
 import { ByteReader, ByteWriter, createDeferred, type Logger, VirtualClock } from '@decoraft/base';
 import * as fc from 'fast-check';
+import { connect } from 'node:net';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocketServer } from 'ws';
 import {
-  callValue,
+  decodeRefusal,
+  type FrameSink,
+  readFrame,
+  readHello,
+  type RequestFrame,
+  writeBare,
+  writeCredit,
+  writeHello,
+  writePayload,
+  writeRequest,
+} from '../src/frames.js';
+import {
+  callFunction,
+  createFunctionService,
   encodeValue,
   methodId,
   openChannel,
   type RpcLimits,
   serviceId,
-  valueService,
 } from '../src/index.js';
-import { decodeRefusal } from '../src/error-codec.js';
-import {
-  type FrameSink,
-  readFrame,
-  type RequestFrame,
-  writeBare,
-  writeCredit,
-  writePayload,
-  writeRequest,
-} from '../src/frames.js';
-import { readHello, writeHello } from '../src/hello.js';
 import { defaultLimits } from '../src/limits.js';
 import { RpcServer } from '../src/server/index.js';
 import { handshake, message, RawClient } from './support/raw-client.js';
@@ -30,20 +31,20 @@ import { bidirectionalStream, bytes, clientStream, rejection, stream, unary, unt
 
 interface Victim {
   readonly server: RpcServer;
-  /** Lets the calls of `hangs` return. */
+  /** Resolves the pending calls of `hangs`. */
   release(): void;
-  /** Fails unless somebody else is still served. */
+  /** Fails if other clients are no longer served. */
   isFine(): Promise<void>;
 }
 
-/** A server with an honest client beside whatever the test does to it. */
+/** A server with a well-behaved client, which must not be affected by the test. */
 async function victim(
   limits: Partial<RpcLimits> = {},
   logger?: Logger,
   clock?: VirtualClock,
 ): Promise<Victim> {
   const server = new RpcServer({ address: '127.0.0.1:0', limits, logger, clock });
-  server.register('values', valueService({ echo: (value: unknown) => value }));
+  server.register('values', createFunctionService({ echo: (value: unknown) => value }));
   const large = new Uint8Array(100_000);
   const held = createDeferred<Uint8Array>();
   server.register('bytes', {
@@ -71,7 +72,7 @@ async function victim(
     server,
     release: () => held.resolve(bytes()),
     async isFine() {
-      expect(await callValue(honest, 'values', 'echo', ['still here'])).toBe('still here');
+      expect(await callFunction(honest, 'values', 'echo', ['still here'])).toBe('still here');
     },
   };
 }
@@ -94,7 +95,7 @@ function request(
   };
 }
 
-describe('a connection that breaks the protocol is closed with a code and a reason, and nobody else notices', () => {
+describe('a connection that violates the protocol is closed with a code and a reason, without affecting others', () => {
   test('before its hello', async () => {
     const { server, isFine } = await victim();
     const wrongMagic = message((sink) =>
@@ -108,13 +109,16 @@ describe('a connection that breaks the protocol is closed with a code and a reas
       writeBare(sink, 'ping');
     });
     for (const [sent, end] of [
-      ['{"jsonrpc":"2.0"}', '1003 text is not of this protocol'],
+      ['{"jsonrpc":"2.0"}', '1003 text messages are not supported'],
       [bytes(1, 2, 3), '1002 4 bytes declared at byte 0, 3 left'],
       [bytes(), '1002 4 bytes declared at byte 0, 0 left'],
       [new Uint8Array(1_000).fill(0xff), '1002 a frame of 4294967295 bytes declared, 996 left'],
-      [message((sink) => writeRequest(sink, request('call', 1))), '1002 the first frame is call, not hello'],
-      [wrongMagic, '1002 the first frame is not of this protocol'],
-      [otherVersion, '1002 protocol version 9 is not known, this side speaks 1'],
+      [
+        message((sink) => writeRequest(sink, request('call', 1))),
+        '1002 the first frame must be hello, got call',
+      ],
+      [wrongMagic, '1002 the first frame belongs to another protocol'],
+      [otherVersion, '1002 unsupported protocol version 9, expected 1; upgrade the older side'],
       [twoFrames, '1002 9 bytes too many'],
     ] as const) {
       const client = await RawClient.connect(server.address, { greet: false });
@@ -143,19 +147,19 @@ describe('a connection that breaks the protocol is closed with a code and a reas
       for (let index = 0; index < 40_000; index++) writeBare(sink, 'ping');
     });
     for (const [sent, end] of [
-      ['text', '1003 text is not of this protocol'],
-      [hello, '1002 hello is not for a client to send now'],
+      ['text', '1003 text messages are not supported'],
+      [hello, '1002 a client must not send hello after its hello'],
       [
         message((sink) => writePayload(sink, 'reply', 1, bytes())),
-        '1002 reply is not for a client to send now',
+        '1002 a client must not send reply after its hello',
       ],
-      [message((sink) => writeBare(sink, 'goodbye')), '1002 goodbye is not for a client to send now'],
-      [unknownKind, '1002 frame kind 99 is not known'],
-      [unknownFlags, '1002 request flags 128 are not known'],
-      [tooShort, '1002 a frame is 8 bytes shorter than its fields'],
-      [tooLong, '1002 a frame is not as long as its fields'],
+      [message((sink) => writeBare(sink, 'goodbye')), '1002 a client must not send goodbye after its hello'],
+      [unknownKind, '1002 unknown frame kind 99'],
+      [unknownFlags, '1002 unknown request flags 128'],
+      [tooShort, '1002 frame is 8 bytes too short for its fields'],
+      [tooLong, '1002 frame length does not match its fields'],
       [badMetadata, '1002 4 bytes declared at byte 2, 1 left'],
-      [twice, '1002 request 1 is running already'],
+      [twice, '1002 request ID 1 is already in use'],
       [manyFrames, '1002 360000 bytes hold more than one frame'],
     ] as const) {
       const client = await RawClient.connect(server.address);
@@ -182,19 +186,19 @@ describe('a connection that breaks the protocol is closed with a code and a reas
     await isFine();
   });
 
-  test.each(['gather', 'converse'] as const)('with items into %s that it was not asked for', async (kind) => {
+  test.each(['gather', 'converse'] as const)('with items for %s that it did not announce', async (kind) => {
     const { server, isFine } = await victim({ callerWindowBytes: 1_000 });
     const method = methodId(kind);
     const open = (sink: FrameSink) => writeRequest(sink, request(kind, 1, { method }));
     const item = (sink: FrameSink, length = 1) => writePayload(sink, 'item', 1, new Uint8Array(length));
     const cases: readonly (readonly [(sink: FrameSink) => void, string])[] = [
-      [(sink) => item(sink), 'request 1 takes no items'],
+      [(sink) => item(sink), 'request 1 has no request stream'],
       [
         (sink) => {
           writeRequest(sink, request('call', 1, { method: methodId('hangs') }));
           item(sink);
         },
-        'request 1 takes no items',
+        'request 1 has no request stream',
       ],
       [
         (sink) => {
@@ -202,7 +206,7 @@ describe('a connection that breaks the protocol is closed with a code and a reas
           writeBare(sink, 'end', 1);
           item(sink);
         },
-        'request 1 takes no items',
+        'request 1 has no request stream',
       ],
       [
         (sink) => {
@@ -210,14 +214,14 @@ describe('a connection that breaks the protocol is closed with a code and a reas
           writeBare(sink, 'cancel', 1);
           item(sink);
         },
-        'request 1 takes no items',
+        'request 1 has no request stream',
       ],
       [
         (sink) => {
           open(sink);
           open(sink);
         },
-        'request 1 is running already',
+        'request ID 1 is already in use',
       ],
     ];
     for (const [write, end] of cases) {
@@ -228,19 +232,19 @@ describe('a connection that breaks the protocol is closed with a code and a reas
     await isFine();
   });
 
-  test('with more items than it was granted', async () => {
+  test('with more items than its credit allows', async () => {
     const { server, isFine } = await victim({ callerWindowBytes: 1_000 });
     const client = await RawClient.connect(server.address);
     client.send((sink) => {
       writeRequest(sink, request('gather', 1, { method: methodId('deaf') }));
       for (let index = 0; index < 3; index++) writePayload(sink, 'item', 1, new Uint8Array(500));
     });
-    expect(await client.ended()).toBe('1002 an item for request 1 is more than was granted');
+    expect(await client.ended()).toBe('1002 an item for request 1 exceeds the granted credit');
     expect(client.frames).toContainEqual({ kind: 'credit', requestId: 1, bytes: 1_000 });
     await isFine();
   });
 
-  test('with a request whose items it has not ended, though it has the answer', async () => {
+  test('with a request that was answered but whose items it never ends', async () => {
     const { server, isFine } = await victim();
     const client = await RawClient.connect(server.address);
     const gather = (sink: FrameSink) =>
@@ -250,7 +254,7 @@ describe('a connection that breaks the protocol is closed with a code and a reas
       writePayload(sink, 'item', 1, bytes(1, 2, 3));
     });
     await until(() => client.frames.some(({ kind }) => kind === 'reply'));
-    // On the way when the answer was given: they are dropped, and the connection goes on.
+    // Already sent when the reply was: they are dropped, and the connection stays open.
     client.send((sink) => {
       writePayload(sink, 'item', 1, bytes(4));
       writeBare(sink, 'end', 1);
@@ -264,7 +268,7 @@ describe('a connection that breaks the protocol is closed with a code and a reas
     });
     await until(() => client.frames.filter(({ kind }) => kind === 'reply').length === 3);
     client.send(gather);
-    expect(await client.ended()).toBe('1002 request 1 is running already');
+    expect(await client.ended()).toBe('1002 request ID 1 is already in use');
     await isFine();
   });
 
@@ -281,7 +285,7 @@ describe('a connection that breaks the protocol is closed with a code and a reas
     const socket = await handshake(server.address);
     const closed = new Promise((resolve) => socket.once('close', resolve));
     socket.resume();
-    // FIN and binary; masked with a length of 64 bits; 2^30.
+    // FIN and binary opcode; masked, with a 64-bit length of 2^30.
     socket.write(Buffer.from([0x82, 0xff, 0, 0, 0, 0, 0x40, 0, 0, 0, 1, 2, 3, 4]));
     await closed;
     await isFine();
@@ -298,7 +302,7 @@ describe('a connection that breaks the protocol is closed with a code and a reas
     await isFine();
   });
 
-  test('with silence instead of a hello', async () => {
+  test('without a hello', async () => {
     const clock = new VirtualClock();
     const { server, isFine } = await victim({ helloTimeoutMs: 700 }, undefined, clock);
     const client = await RawClient.connect(server.address, { greet: false });
@@ -307,7 +311,7 @@ describe('a connection that breaks the protocol is closed with a code and a reas
     await isFine();
   });
 
-  test('with nothing at all after connecting to the port', async () => {
+  test('without any data after connecting to the port', async () => {
     const { server, isFine } = await victim({ helloTimeoutMs: 100 });
     const [host = '', port] = server.address.split(':');
     const socket = connect({ host, port: Number(port) });
@@ -317,8 +321,8 @@ describe('a connection that breaks the protocol is closed with a code and a reas
   });
 });
 
-describe('a client that takes more than its share', () => {
-  test('and never reads is paused, then closed, in bounded memory', async () => {
+describe('a client that exceeds its share', () => {
+  test('by never reading is paused, then closed, in bounded memory', async () => {
     const log = vi.fn<Logger['log']>();
     const limits = { highWaterBytes: 200_000, maxBufferedBytes: 2_000_000, closeTimeoutMs: 100 };
     const { server, isFine } = await victim(limits, { log });
@@ -333,13 +337,14 @@ describe('a client that takes more than its share', () => {
       });
     }, 1);
     onTestFinished(() => clearInterval(flood));
-    const ended = () => log.mock.calls.some(([, , fields]) => String(fields?.reason).includes('too many'));
+    const ended = () =>
+      log.mock.calls.some(([, , fields]) => String(fields?.reason).includes('bytes are unsent'));
     await until(ended, 'the end of the connection');
     expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(100_000_000);
     await isFine();
   });
 
-  test('and reads slowly gets all of its answers', async () => {
+  test('by reading slowly gets all of its replies', async () => {
     const { server, isFine } = await victim({ highWaterBytes: 100_000 });
     const client = await RawClient.connect(server.address);
     client.socket.pause();
@@ -352,7 +357,7 @@ describe('a client that takes more than its share', () => {
     expect(client.end).toBeUndefined();
   });
 
-  test('of calls is Overloaded, also for those that it has abandoned', async () => {
+  test('of calls is Overloaded, also for calls that it has abandoned', async () => {
     const { server, isFine } = await victim({ maxInFlightCalls: 3 });
     const client = await RawClient.connect(server.address);
     const method = methodId('hangs');
@@ -375,7 +380,7 @@ describe('a client that takes more than its share', () => {
     await isFine();
   });
 
-  test('of bytes in its calls is Overloaded, and leaves room for others on the server', async () => {
+  test('of bytes in calls is Overloaded, and leaves room for others on the server', async () => {
     const limits = { maxInFlightBytes: 2_500, maxServerCallBytes: 6_000 };
     const { server, isFine, release } = await victim(limits);
     const fields = { method: methodId('hangs'), payload: new Uint8Array(1_000) };
@@ -398,7 +403,7 @@ describe('a client that takes more than its share', () => {
     expect((await refusals()).length).toBeLessThanOrEqual(4);
   });
 
-  test('of calls on the whole server is Overloaded, also when it comes back under another connection', async () => {
+  test('of calls on the whole server is Overloaded, even if it reconnects', async () => {
     const { server, isFine } = await victim({ maxServerCalls: 10 });
     const taken: number[] = [];
     for (let connection = 0; connection < 6; connection++) {
@@ -415,7 +420,7 @@ describe('a client that takes more than its share', () => {
     expect(taken).toEqual([5, 3, 1, 1, 0, 0]);
   });
 
-  test('of what waits to be read on all connections together: the one with most of it is ended', async () => {
+  test('of unread bytes on all connections is disconnected if it has the most', async () => {
     const log = vi.fn<Logger['log']>();
     const limits = {
       highWaterBytes: 400_000,
@@ -424,7 +429,9 @@ describe('a client that takes more than its share', () => {
     };
     const { server, isFine } = await victim(limits, { log });
     const ended = () =>
-      log.mock.calls.filter(([, , fields]) => String(fields?.reason).includes('all connections together'));
+      log.mock.calls.filter(([, , fields]) =>
+        String(fields?.reason).includes('the server has too many unsent bytes'),
+      );
     const clients: RawClient[] = [];
     while (ended().length < 3) {
       const client = await RawClient.connect(server.address);
@@ -440,7 +447,7 @@ describe('a client that takes more than its share', () => {
     for (const client of clients) client.socket.terminate();
   });
 
-  test('of requests whose items it never ends is Overloaded', async () => {
+  test('of requests whose items never end is Overloaded', async () => {
     const { server, isFine } = await victim({ maxStreams: 3 });
     const client = await RawClient.connect(server.address);
     for (let id = 1; id <= 7; id++) {
@@ -454,12 +461,12 @@ describe('a client that takes more than its share', () => {
     const kinds = client.frames.map(({ kind }) => kind);
     expect(kinds.filter((kind) => kind === 'reply')).toHaveLength(6);
     expect(kinds.filter((kind) => kind === 'refuse')).toHaveLength(1);
-    // An item into a request that was refused is one that nobody has asked for.
-    expect(await client.ended()).toBe('1002 request 7 takes no items');
+    // An item for a rejected request is dropped.
+    expect(await client.ended()).toBe('1002 request 7 has no request stream');
     await isFine();
   });
 
-  test('of bytes in its items is Overloaded, and leaves room for others on the server', async () => {
+  test('of bytes in items is Overloaded, and leaves room for others on the server', async () => {
     const limits = { callerWindowBytes: 10_000, maxInFlightBytes: 25_000, maxServerCallBytes: 60_000 };
     const { server, isFine } = await victim(limits);
     const client = await RawClient.connect(server.address);
@@ -467,26 +474,26 @@ describe('a client that takes more than its share', () => {
     client.send((sink) => {
       for (let id = 1; id <= 4; id++) writeRequest(sink, request('gather', id, { method }));
     });
-    const requestsOf = (kind: string) =>
+    const getRequests = (kind: string) =>
       client.frames.flatMap((frame) =>
         frame.kind === kind && 'requestId' in frame ? [frame.requestId] : [],
       );
-    await until(() => requestsOf('refuse').length === 2);
-    expect([requestsOf('credit'), requestsOf('refuse')]).toEqual([
+    await until(() => getRequests('refuse').length === 2);
+    expect([getRequests('credit'), getRequests('refuse')]).toEqual([
       [1, 2],
       [3, 4],
     ]);
     await isFine();
-    // An item far larger than its window finds no room either: that request ends, and no other.
+    // An item far larger than its window finds no room either: only that request ends.
     client.send((sink) => writePayload(sink, 'item', 1, new Uint8Array(40_000)));
-    await until(() => requestsOf('fail').length === 1);
-    expect(requestsOf('fail')).toEqual([1]);
+    await until(() => getRequests('fail').length === 1);
+    expect(getRequests('fail')).toEqual([1]);
     client.send((sink) => writePayload(sink, 'item', 2, new Uint8Array(10)));
     await isFine();
     expect(client.end).toBeUndefined();
   });
 
-  test('of streams is Overloaded, and credit without a stream means nothing', async () => {
+  test('of streams is Overloaded, and credit for unknown streams is ignored', async () => {
     const { server, isFine } = await victim({ maxStreams: 2 });
     const client = await RawClient.connect(server.address);
     const method = methodId('count');
@@ -499,7 +506,7 @@ describe('a client that takes more than its share', () => {
     expect([count('refuse'), count('item')]).toEqual([1, 2]);
   });
 
-  test('of its patience: a call that it has cancelled is not answered, whatever its handler gives', async () => {
+  test('after cancelling a call gets no reply for it, whatever its handler returns', async () => {
     const { server, isFine, release } = await victim();
     const client = await RawClient.connect(server.address);
     client.send((sink) => {
@@ -514,7 +521,7 @@ describe('a client that takes more than its share', () => {
     expect(client.frames.map(({ kind }) => kind)).toEqual(['hello', 'pong']);
   });
 
-  test('of metadata is refused', async () => {
+  test('of metadata is rejected', async () => {
     const { server, isFine } = await victim({ maxMetadataBytes: 100 });
     const client = await RawClient.connect(server.address);
     client.send((sink) => writeRequest(sink, request('call', 1, { metadata: new Uint8Array(101) })));
@@ -522,7 +529,7 @@ describe('a client that takes more than its share', () => {
     await isFine();
   });
 
-  test('with all the credit in the world is held by the high-water mark', async () => {
+  test('by granting unlimited credit is limited by the high-water mark', async () => {
     const limits = { highWaterBytes: 300_000, maxBufferedBytes: 20_000_000 };
     const { server, isFine } = await victim(limits);
     const client = await RawClient.connect(server.address);
@@ -541,12 +548,12 @@ describe('a client that takes more than its share', () => {
   });
 });
 
-describe('hostile values reach the handler as data or come back as InvalidArgument', () => {
+describe('unusual values reach the handler as data or are rejected as InvalidArgument', () => {
   test.each([
     ['10,000 levels', Buffer.concat([Buffer.alloc(10_000, 0x91), Buffer.from([0xc0])])],
     ['a declared gigabyte', Buffer.from([0xc6, 0x40, 0, 0, 0, 1])],
     ['a record definition', Buffer.from([0x91, 0xd4, 0x72, 0x40, 0x91, 0xa1, 0x61, 0x01])],
-    ['no array', Buffer.from([0x80])],
+    ['a map instead of an array', Buffer.from([0x80])],
   ])('%s', async (_, payload) => {
     const { server, isFine } = await victim();
     const channel = await openChannel(server.address);
@@ -556,13 +563,13 @@ describe('hostile values reach the handler as data or come back as InvalidArgume
     await isFine();
   });
 
-  test('keys that objects have already', async () => {
+  test('keys that every object inherits', async () => {
     const { server, isFine } = await victim();
     const channel = await openChannel(server.address);
     const value: unknown = JSON.parse(
       '{"__proto__":{"polluted":1},"constructor":{"prototype":2},"toJSON":3,"then":4}',
     );
-    const result = await callValue(channel, 'values', 'echo', [value]);
+    const result = await callFunction(channel, 'values', 'echo', [value]);
     expect(Object.keys(result ?? {})).toEqual(['__proto__', 'constructor', 'toJSON', 'then']);
     expect({}).not.toHaveProperty('polluted');
     channel.close();
@@ -570,7 +577,7 @@ describe('hostile values reach the handler as data or come back as InvalidArgume
   });
 });
 
-/** A server that answers each message with what it is told to. */
+/** A server that sends a given answer to each message. */
 async function rogue(answers: readonly (Uint8Array | string)[]): Promise<string> {
   const server = new WebSocketServer({ port: 0, host: '127.0.0.1' });
   onTestFinished(() => server.close());
@@ -587,7 +594,7 @@ async function rogue(answers: readonly (Uint8Array | string)[]): Promise<string>
   return `127.0.0.1:${address.port}`;
 }
 
-describe('a server that breaks the protocol loses its channel, and the client goes on', () => {
+describe('a server that violates the protocol loses its channel, and the client continues', () => {
   const hello = message((sink) => writeHello(sink, defaultLimits));
 
   test.each([
@@ -606,7 +613,7 @@ describe('a server that breaks the protocol loses its channel, and the client go
     ['credit for a call', message((sink) => writeCredit(sink, 1, 5))],
     ['an end for a call', message((sink) => writeBare(sink, 'end', 1))],
     ['a request', message((sink) => writeRequest(sink, request('call', 1)))],
-    ['an error that cannot be read', message((sink) => writePayload(sink, 'fail', 1, bytes(0xc1)))],
+    ['an undecodable error', message((sink) => writePayload(sink, 'fail', 1, bytes(0xc1)))],
     ['an error of the wrong shape', message((sink) => writePayload(sink, 'refuse', 1, encodeValue([1])))],
   ])('%s', async (_, answer) => {
     const channel = await openChannel(await rogue([hello, answer]));
@@ -624,7 +631,7 @@ describe('a server that breaks the protocol loses its channel, and the client go
     expect(await channel.closed).toMatchObject({ message: expect.stringContaining('broke the protocol') });
   });
 
-  test('answers to what nobody asked are dropped', async () => {
+  test('replies to unknown requests are dropped', async () => {
     const late = message((sink) => {
       writePayload(sink, 'reply', 99, bytes());
       writePayload(sink, 'item', 98, bytes());
@@ -638,15 +645,15 @@ describe('a server that breaks the protocol loses its channel, and the client go
   });
 });
 
-describe('who is of an older build', () => {
-  /** The hello of a build that knew no items of callers: 0 in place of the features. */
+describe('an older build', () => {
+  /** The hello of a build without request items: 0 instead of the features. */
   const olderHello = () => {
     const ours = readFrame(new ByteReader(message((sink) => writeHello(sink, defaultLimits))));
     if (ours.kind !== 'hello') throw new Error('no hello');
     return message((sink) => writePayload(sink, 'hello', 0, ours.body));
   };
 
-  test('as a server is never sent what it would not understand', async () => {
+  test('is never sent frames that it does not support, if it is the server', async () => {
     const address = await rogue([olderHello(), message((sink) => writePayload(sink, 'reply', 3, bytes(5)))]);
     const channel = await openChannel(address);
     onTestFinished(() => channel.close());
@@ -662,7 +669,7 @@ describe('who is of an older build', () => {
     expect(await channel.call(1, 1, bytes())).toEqual(bytes(5));
   });
 
-  test('as a client is served as ever, and the version that both speak is still 1', async () => {
+  test('is served as before, if it is the client: the protocol version is still 1', async () => {
     const { server } = await victim();
     const client = await RawClient.connect(server.address, { greet: false });
     client.socket.send(olderHello());
@@ -672,16 +679,16 @@ describe('who is of an older build', () => {
     expect(client.frames[1]?.kind).toBe('reply');
   });
 
-  test('as we are one day: bits that this build does not know are passed over', () => {
+  test('may be ours one day: unknown feature bits are ignored', () => {
     const ours = readFrame(new ByteReader(message((sink) => writeHello(sink, defaultLimits))));
     if (ours.kind !== 'hello') throw new Error('no hello');
     const later = message((sink) => writePayload(sink, 'hello', 0xffff_ffff, ours.body));
     expect(readHello(later)).toEqual(readHello(message((sink) => writeHello(sink, defaultLimits))));
-    expect(readHello(olderHello())).toMatchObject({ takesItems: false });
+    expect(readHello(olderHello())).toMatchObject({ acceptsItems: false });
   });
 });
 
-test('a handler that throws in every way there is does not end the process', async () => {
+test('errors of every kind in a handler do not end the process', async () => {
   const server = new RpcServer({ address: '127.0.0.1:0' });
   server.register('bad', {
     methods: [

@@ -2,14 +2,14 @@ import { CodedError, createDeferred, VirtualClock } from '@decoraft/base';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import {
   type CallContext,
-  callValue,
+  callFunction,
   type Channel,
   memoryNetwork,
   methodId,
   openChannel,
   type Service,
   serviceId,
-  valueService,
+  createFunctionService,
   withContext,
 } from '../src/index.js';
 import { RpcServer, type ServerInterceptor } from '../src/server/index.js';
@@ -34,26 +34,29 @@ async function serve(service: Service, interceptors: readonly ServerInterceptor[
   return { channel, clock };
 }
 
-const idsOf = (method: string): [service: number, method: number] => [serviceId('greeter'), methodId(method)];
-const greet = valueService({ greet: (name: string) => `hello ${name}` });
+const getIds = (method: string): [service: number, method: number] => [
+  serviceId('greeter'),
+  methodId(method),
+];
+const greet = createFunctionService({ greet: (name: string) => `hello ${name}` });
 const call = ({ channel }: World, metadata: Record<string, string> = {}): Promise<unknown> =>
-  callValue(channel, 'greeter', 'greet', ['Ada'], { metadata });
+  callFunction(channel, 'greeter', 'greet', ['Ada'], { metadata });
 
-describe('an interceptor of a server', () => {
-  test('stands around handlers, the first of the list outermost', async () => {
-    const told: string[] = [];
+describe('a server interceptor', () => {
+  test('runs around handlers; the first in the list is the outermost', async () => {
+    const notifications: string[] = [];
     const teller =
       (name: string): ServerInterceptor =>
       (next) =>
       async (request) => {
-        told.push(`${name} before ${request.service}.${request.method}`);
+        notifications.push(`${name} before ${request.service}.${request.method}`);
         const response = await next(request);
-        told.push(`${name} after`);
+        notifications.push(`${name} after`);
         return response;
       };
     const world = await serve(greet, [teller('outer'), teller('inner')]);
     expect(await call(world)).toBe('hello Ada');
-    expect(told).toEqual([
+    expect(notifications).toEqual([
       'outer before greeter.greet',
       'inner before greeter.greet',
       'inner after',
@@ -61,7 +64,7 @@ describe('an interceptor of a server', () => {
     ]);
   });
 
-  test('refuses by the caller’s metadata, with a code that the caller gets', async () => {
+  test('can reject calls by their metadata, with a code that reaches the caller', async () => {
     const signedIn: ServerInterceptor = (next) => (request) => {
       if (request.context.metadata['token'] === 'right') return next(request);
       throw new CodedError('Unauthenticated', 'the token is not valid');
@@ -71,7 +74,7 @@ describe('an interceptor of a server', () => {
     expect(await rejection(call(world, { token: 'wrong' }))).toMatchObject({ code: 'Unauthenticated' });
   });
 
-  test('may answer by itself, and change what goes in and comes out', async () => {
+  test('can reply itself, and change arguments and results', async () => {
     let isCalled = false;
     const service: Service = {
       methods: [unary('greet', (payload) => ((isCalled = true), bytes(...payload, 3)))],
@@ -81,7 +84,7 @@ describe('an interceptor of a server', () => {
       return response.kind === 'unary' ? { kind: 'unary', payload: bytes(...response.payload, 4) } : response;
     };
     const answering: ServerInterceptor = () => () => Promise.resolve({ kind: 'unary', payload: bytes(9) });
-    const greetRaw = ({ channel }: World): Promise<Uint8Array> => channel.call(...idsOf('greet'), bytes());
+    const greetRaw = ({ channel }: World): Promise<Uint8Array> => channel.call(...getIds('greet'), bytes());
     expect(await greetRaw(await serve(service, [changing]))).toEqual(bytes(1, 2, 3, 4));
     isCalled = false;
     expect(await greetRaw(await serve(service, [answering]))).toEqual(bytes(9));
@@ -109,24 +112,24 @@ describe('an interceptor of a server', () => {
     };
     const { channel } = await serve(service, [doubling]);
     const items: Uint8Array[] = [];
-    for await (const item of channel.stream(...idsOf('count'), bytes())) items.push(item);
+    for await (const item of channel.stream(...getIds('count'), bytes())) items.push(item);
     expect(items).toEqual([bytes(2), bytes(4)]);
   });
 
-  test('lets one-way messages pass', async () => {
-    const heard: Uint8Array[] = [];
+  test('runs for one-way messages', async () => {
+    const received: Uint8Array[] = [];
     const refusing: ServerInterceptor = () => () => Promise.reject(new CodedError('PermissionDenied', 'no'));
     const service: Service = {
-      methods: [oneWay('greet', (payload) => void heard.push(Uint8Array.from(payload)))],
+      methods: [oneWay('greet', (payload) => void received.push(Uint8Array.from(payload)))],
     };
     const { channel } = await serve(service, [refusing]);
-    channel.send(...idsOf('greet'), bytes(7));
+    channel.send(...getIds('greet'), bytes(7));
     await turn();
     await turn();
-    expect(heard).toEqual([bytes(7)]);
+    expect(received).toEqual([bytes(7)]);
   });
 
-  test('that fails by mistake, or answers with the wrong kind, is Internal to the caller', async () => {
+  test('that throws, or returns the wrong kind of result, causes an Internal error', async () => {
     const failing: ServerInterceptor = () => () => Promise.reject(new Error('a secret'));
     const confused: ServerInterceptor = () => () =>
       Promise.resolve({ kind: 'stream', items: (async function* () {})() });
@@ -140,7 +143,7 @@ describe('an interceptor of a server', () => {
   test.each([
     ['a function', () => undefined],
     ['a list with something else', [1]],
-  ])('%s in place of the list is refused, naming the option', (_, interceptors) => {
+  ])('%s instead of a list of interceptors is rejected with the name of the option', (_, interceptors) => {
     const create = (): RpcServer =>
       new RpcServer({ address: '127.0.0.1:0', interceptors: interceptors as never });
     expect(create).toThrow(/^InvalidArgument: interceptors /);
@@ -148,9 +151,9 @@ describe('an interceptor of a server', () => {
 });
 
 describe('the context of a call', () => {
-  test('comes first to a value handler that asks for it, and no argument takes its place', async () => {
+  test('is the first argument of value handlers that request it, and callers cannot replace it', async () => {
     const world = await serve(
-      valueService({
+      createFunctionService({
         greet: withContext((context, name: string) => `hello ${name} of ${context.metadata['tenant']}`),
         plain: (...all: unknown[]) => all.length,
       }),
@@ -159,18 +162,18 @@ describe('the context of a call', () => {
     const forged = { metadata: { tenant: 'another' } };
     const { channel } = world;
     const metadata = { tenant: 'mine' };
-    expect(await callValue(channel, 'greeter', 'greet', ['Ada', forged], { metadata })).toBe(
+    expect(await callFunction(channel, 'greeter', 'greet', ['Ada', forged], { metadata })).toBe(
       'hello Ada of mine',
     );
-    expect(await callValue(channel, 'greeter', 'greet', [], { metadata })).toBe('hello undefined of mine');
-    expect(await callValue(channel, 'greeter', 'plain', [forged], { metadata })).toBe(1);
+    expect(await callFunction(channel, 'greeter', 'greet', [], { metadata })).toBe('hello undefined of mine');
+    expect(await callFunction(channel, 'greeter', 'plain', [forged], { metadata })).toBe(1);
   });
 
-  test('says how much time is left of what the caller gave, and whether it still waits', async () => {
+  test('contains the remaining time and whether the caller still waits', async () => {
     const seen: (number | boolean | undefined)[] = [];
     const done = createDeferred<void>();
     let context: CallContext | undefined;
-    const service = valueService({
+    const service = createFunctionService({
       greet: withContext((given) => {
         context = given;
         seen.push(given.remainingMs, given.isAwaited);
@@ -178,7 +181,7 @@ describe('the context of a call', () => {
       }),
     });
     const { channel, clock } = await serve(service, []);
-    const answer = rejection(callValue(channel, 'greeter', 'greet', [], { timeoutMs: 5_000 }));
+    const answer = rejection(callFunction(channel, 'greeter', 'greet', [], { timeoutMs: 5_000 }));
     await turn();
     await turn();
     clock.advance(2_000);
@@ -190,9 +193,9 @@ describe('the context of a call', () => {
     done.resolve();
   });
 
-  test('says that nobody waits once the caller has cancelled', async () => {
+  test('reports when the caller has cancelled', async () => {
     let context: CallContext | undefined;
-    const service = valueService({
+    const service = createFunctionService({
       greet: withContext((given) => {
         context = given;
         return new Promise(() => undefined);
@@ -200,7 +203,7 @@ describe('the context of a call', () => {
     });
     const { channel } = await serve(service, []);
     const cancelling = new AbortController();
-    const answer = rejection(callValue(channel, 'greeter', 'greet', [], { signal: cancelling.signal }));
+    const answer = rejection(callFunction(channel, 'greeter', 'greet', [], { signal: cancelling.signal }));
     await turn();
     await turn();
     expect(context?.isAwaited).toBe(true);
@@ -212,7 +215,7 @@ describe('the context of a call', () => {
   });
 });
 
-test('what a channel says with every call stands under what the call says itself', async () => {
+test('metadata of a call overrides the metadata of its channel', async () => {
   const seen: unknown[] = [];
   let token = 'first';
   const network = memoryNetwork();

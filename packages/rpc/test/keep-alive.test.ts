@@ -1,5 +1,6 @@
 import { VirtualClock } from '@decoraft/base';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { KeepAlive } from '../src/connection.js';
 import {
   type Dialer,
   memoryNetwork,
@@ -8,51 +9,50 @@ import {
   openChannel,
   serviceId,
 } from '../src/index.js';
-import { KeepAlive } from '../src/keep-alive.js';
 import { RpcServer } from '../src/server/index.js';
 import { bytes, rejection, turn, unary } from './support/rig.js';
 
 describe('a keep-alive', () => {
-  test('asks after an interval of silence, and gives up after the timeout', () => {
+  test('pings after an interval of silence, and times out without a reply', () => {
     const clock = new VirtualClock();
-    const told: string[] = [];
+    const notifications: string[] = [];
     const keepAlive = new KeepAlive({
       clock,
       intervalMs: 10,
       timeoutMs: 30,
-      ping: () => told.push(`ping ${clock.now()}`),
-      dead: (silentMs) => told.push(`dead ${clock.now()} after ${silentMs}`),
+      ping: () => notifications.push(`ping ${clock.now()}`),
+      onDead: (silentMs) => notifications.push(`dead ${clock.now()} after ${silentMs}`),
     });
     clock.advance(15);
-    keepAlive.heard();
+    keepAlive.recordActivity();
     clock.advance(85);
-    expect(told).toEqual(['ping 30', 'ping 40', 'dead 50 after 30']);
+    expect(notifications).toEqual(['ping 30', 'ping 40', 'dead 50 after 30']);
   });
 
-  test('stays silent while it hears something, and when it is stopped', () => {
+  test('sends nothing while messages arrive, or after it was stopped', () => {
     const clock = new VirtualClock();
-    const told: string[] = [];
+    const notifications: string[] = [];
     const keepAlive = new KeepAlive({
       clock,
       intervalMs: 10,
       timeoutMs: 30,
-      ping: () => told.push('ping'),
-      dead: () => told.push('dead'),
+      ping: () => notifications.push('ping'),
+      onDead: () => notifications.push('dead'),
     });
     for (let step = 0; step < 20; step++) {
       clock.advance(9);
-      keepAlive.heard();
+      keepAlive.recordActivity();
     }
     keepAlive.stop();
     clock.advance(1_000);
-    expect(told).toEqual([]);
+    expect(notifications).toEqual([]);
   });
 });
 
 describe('a half-open connection', () => {
   const limits = { keepAliveIntervalMs: 100, keepAliveTimeoutMs: 300 };
 
-  /** A memory network of which one direction can be cut without anyone being told. */
+  /** A memory network of which one direction can be cut without closing the connection. */
   function lossy(network: MemoryNetwork) {
     const lost = { up: false, down: false };
     const dialer: Dialer = {
@@ -101,14 +101,14 @@ describe('a half-open connection', () => {
     return { channel, lost, signals, pass };
   }
 
-  test('is left alone as long as pings are answered', async () => {
+  test('stays open while pings are answered', async () => {
     const { channel, pass } = await start();
     await pass(5_000);
     expect(channel.isOpen).toBe(true);
     channel.close();
   });
 
-  test('is given up by the client, whose calls fail with Unavailable', async () => {
+  test('is closed by the client, whose calls fail with Unavailable', async () => {
     const { channel, lost, pass } = await start();
     const call = rejection(channel.call(serviceId('test'), methodId('hangs'), bytes()));
     await turn();
@@ -118,7 +118,7 @@ describe('a half-open connection', () => {
     expect((await channel.closed).message).toContain('silent');
   });
 
-  test('is given up by the server, whose handlers learn it', async () => {
+  test('is closed by the server, whose handlers are cancelled', async () => {
     const { channel, lost, pass, signals } = await start();
     void rejection(channel.call(serviceId('test'), methodId('hangs'), bytes()));
     await turn();

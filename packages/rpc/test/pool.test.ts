@@ -1,8 +1,7 @@
 import { getEventListeners } from 'node:events';
-import { seededRandom, VirtualClock } from '@decoraft/base';
+import { backoff, seededRandom, VirtualClock } from '@decoraft/base';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import {
-  backoff,
   ChannelPool,
   type ChannelPoolOptions,
   type Dialer,
@@ -16,7 +15,7 @@ import { bytes, echoService, rejection, turn, until } from './support/rig.js';
 const ADDRESS = 'node-a:2100';
 const options = { baseMs: 100, maxMs: 1_000 };
 
-/** A pool over a memory network with a virtual clock, whose back-off is always the whole ceiling or a part of it. */
+/** A pool over a memory network with a virtual clock. Each backoff is the ceiling or a fixed share of it. */
 function rig(more: Partial<ChannelPoolOptions> = {}) {
   const network = memoryNetwork();
   const clock = new VirtualClock();
@@ -40,7 +39,7 @@ function rig(more: Partial<ChannelPoolOptions> = {}) {
       await server.listen();
       return server;
     },
-    /** Lets time pass in small steps, as it does. */
+    /** Advances the clock in small steps. */
     async pass(durationMs: number): Promise<void> {
       await turn();
       for (let passedMs = 0; passedMs < durationMs; passedMs += 10) {
@@ -64,7 +63,7 @@ describe('backoff', () => {
     expect(backoff(attempt, options, () => share)).toBe(delayMs);
   });
 
-  test('stays within its ceiling and uses all of it', () => {
+  test('never exceeds its ceiling and uses its whole range', () => {
     const random = seededRandom(7);
     const delays = Array.from({ length: 1_000 }, () => backoff(9, options, random));
     expect(Math.min(...delays)).toBeLessThan(50);
@@ -74,7 +73,7 @@ describe('backoff', () => {
 });
 
 describe('a pool', () => {
-  test('gives everyone the one channel to an address', async () => {
+  test('shares one channel per address', async () => {
     const { pool, dials, serve } = rig();
     await serve();
     expect(pool.peek(ADDRESS)).toBeUndefined();
@@ -86,7 +85,7 @@ describe('a pool', () => {
     expect(await first.call(serviceId('test'), methodId('echo'), bytes(1))).toEqual(bytes(1));
   });
 
-  test('keeps a growing distance between failing attempts, and one attempt serves all who wait', async () => {
+  test('retries with growing backoff, and one attempt serves all waiting callers', async () => {
     const { pool, dials, pass } = rig();
     for (let round = 0; round < 6; round++) {
       const outcomes = [rejection(pool.channel(ADDRESS)), rejection(pool.channel(ADDRESS))];
@@ -94,7 +93,7 @@ describe('a pool', () => {
       for (const outcome of await Promise.all(outcomes))
         expect(outcome).toMatchObject({ code: 'Unavailable' });
     }
-    // Each round begins 600 ms after the one before it; back-offs of 50, 100, 200, 400, 500 ms fit into that.
+    // Each round begins 600 ms after the previous one, which fits backoffs of 50, 100, 200, 400 and 500 ms.
     expect(dials).toEqual([0, 600, 1_200, 1_800, 2_400, 3_000]);
     void rejection(pool.channel(ADDRESS));
     void rejection(pool.channel(ADDRESS));
@@ -108,7 +107,7 @@ describe('a pool', () => {
     await soon;
   });
 
-  test('evicts a channel that has died, and opens another one after a back-off', async () => {
+  test('removes a closed channel, and opens another one after a backoff', async () => {
     const { pool, dials, serve, network, pass } = rig();
     await serve();
     const first = await pool.channel(ADDRESS);
@@ -124,7 +123,7 @@ describe('a pool', () => {
     expect(second.isOpen).toBe(true);
   });
 
-  test('keeps growing the distance when channels are lost as soon as they open, and forgets it when one lasts', async () => {
+  test('keeps increasing the backoff if channels close as soon as they open, and resets it when one lasts', async () => {
     const { pool, dials, serve, network, pass } = rig();
     await serve();
     for (let round = 0; round < 4; round++) {
@@ -147,7 +146,7 @@ describe('a pool', () => {
     await fast;
   });
 
-  test('lets a draining channel go', async () => {
+  test('removes a draining channel', async () => {
     const { pool, serve } = rig();
     const server = await serve();
     const channel = await pool.channel(ADDRESS);
@@ -156,7 +155,7 @@ describe('a pool', () => {
     expect(pool.peek(ADDRESS)).toBeUndefined();
   });
 
-  test("a caller's signal ends its own wait only", async () => {
+  test('lets a signal cancel only the wait of its own caller', async () => {
     const { pool, serve, pass } = rig();
     await rejection(pool.channel(ADDRESS));
     await serve();
@@ -172,7 +171,7 @@ describe('a pool', () => {
     expect(open).toBe(await patient);
   });
 
-  test('closes its channels and its attempts, and opens no more', async () => {
+  test('closes its channels and attempts, and opens no new ones', async () => {
     const { pool, serve } = rig();
     await serve();
     const channel = await pool.channel(ADDRESS);
@@ -186,7 +185,7 @@ describe('a pool', () => {
     expect(pool.peek(ADDRESS)).toBeUndefined();
   });
 
-  test('that closes while a dial is under way leaves nothing open', async () => {
+  test('leaves nothing open if it closes during a dial', async () => {
     const { pool, serve, clock } = rig();
     const server = await serve();
     const opening = rejection(pool.channel(ADDRESS));
@@ -198,8 +197,8 @@ describe('a pool', () => {
   });
 });
 
-describe('who wants to know', () => {
-  test('is told when a channel was opened and when it was lost, and not of the end', async () => {
+describe('a pool listener', () => {
+  test('is notified when a channel opens or is lost, but not when the pool closes', async () => {
     const open: boolean[] = [];
     const { network, pass, pool, serve } = rig();
     pool.onChange((lost) => open.push(lost === undefined && pool.peek(ADDRESS) !== undefined));
@@ -215,7 +214,7 @@ describe('who wants to know', () => {
   });
 });
 
-test('a caller that has left leaves nothing on its signal', async () => {
+test('a caller that has left leaves no listener on its signal', async () => {
   const { pool } = rig({ transport: { dial: () => new Promise(() => undefined) } });
   const controller = new AbortController();
   const { signal } = controller;

@@ -3,14 +3,14 @@ import { createDeferred, VirtualClock } from '@decoraft/base';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import {
-  callValue,
+  callFunction,
   type Listener,
   type Method,
   methodId,
   openChannel,
   RpcError,
   serviceId,
-  valueService,
+  createFunctionService,
 } from '../src/index.js';
 import { RpcServer, type RpcServerOptions } from '../src/server/index.js';
 import { bytes, echo, echoService, rejection, Rig, stream, turn, unary, until } from './support/rig.js';
@@ -25,9 +25,9 @@ async function listening(options: Partial<RpcServerOptions> = {}): Promise<RpcSe
   return server;
 }
 
-describe('a server is for this machine only unless told otherwise', () => {
+describe('a server accepts only local addresses by default', () => {
   test.each(['127.0.0.1:2100', '127.9.9.9:1', 'localhost:2100', '[::1]:2100', '[0:0:0:0:0:0:0:1]:2100'])(
-    '%s is fine',
+    '%s is accepted',
     (address) => void new RpcServer({ address }),
   );
 
@@ -40,11 +40,11 @@ describe('a server is for this machine only unless told otherwise', () => {
     },
   );
 
-  test.each(['2100', 'a', 'a:b', '::1:2100', '[::1]', 'a:70000', ''])('%s is no address', (address) => {
-    expect(() => new RpcServer({ address, insecure: true })).toThrow('is no address');
+  test.each(['2100', 'a', 'a:b', '::1:2100', '[::1]', 'a:70000', ''])('%s is not an address', (address) => {
+    expect(() => new RpcServer({ address, insecure: true })).toThrow('address must be host:port or');
   });
 
-  test('it listens on IPv6 and says where', async () => {
+  test('it listens on IPv6 and reports its address', async () => {
     const server = await listening({ address: '[::1]:0' });
     server.register('test', echoService);
     expect(server.address).toMatch(/^\[::1\]:[1-9]\d*$/);
@@ -53,7 +53,7 @@ describe('a server is for this machine only unless told otherwise', () => {
     channel.close();
   });
 
-  test('a port that is taken is Unavailable', async () => {
+  test('a port in use fails with Unavailable', async () => {
     const server = await listening();
     const second = new RpcServer({ address: server.address });
     expect(await rejection(second.listen())).toMatchObject({ code: 'Unavailable' });
@@ -73,11 +73,11 @@ describe('browsers', () => {
   }
 
   test.each([
-    ['with no Origin connects', undefined, 'open'],
-    ['with an Origin of the list connects', 'https://app.example.org', 'open'],
+    ['without an Origin connects', undefined, 'open'],
+    ['with an allowed Origin connects', 'https://app.example.org', 'open'],
     ['with another Origin gets 403', 'https://evil.example.org', 'Unexpected server response: 403'],
     [
-      'with an Origin that only begins alike gets 403',
+      'with an Origin that only starts like an allowed one gets 403',
       'https://app.example.org.evil',
       'Unexpected server response: 403',
     ],
@@ -87,20 +87,22 @@ describe('browsers', () => {
     expect(await connect(server.address, origin)).toBe(outcome);
   });
 
-  test('the log tells once which origin was refused, and what to do about it', async () => {
-    const told: string[] = [];
-    const server = await listening({ logger: { log: (level, words) => told.push(`${level}: ${words}`) } });
+  test('the log names a rejected origin once, and how to allow it', async () => {
+    const notifications: string[] = [];
+    const server = await listening({
+      logger: { log: (level, message) => notifications.push(`${level}: ${message}`) },
+    });
     for (let count = 0; count < 3; count++) await connect(server.address, 'https://app.example.org');
-    expect(told.filter((words) => words.startsWith('warn'))).toEqual([
-      'warn: a page of https://app.example.org was refused: to let it in, add that origin to `origins`',
+    expect(notifications.filter((message) => message.startsWith('warn'))).toEqual([
+      'warn: rejected a page from https://app.example.org; to allow it, add this origin to `origins`',
     ]);
   });
 
-  test('refused pages do not fill the log', async () => {
-    const told: string[] = [];
-    const server = await listening({ logger: { log: (level) => told.push(level) } });
+  test('rejected pages do not flood the log', async () => {
+    const notifications: string[] = [];
+    const server = await listening({ logger: { log: (level) => notifications.push(level) } });
     for (let count = 0; count < 200; count++) await connect(server.address, `https://${count}.example.org`);
-    expect(told.length).toBeLessThan(100);
+    expect(notifications.length).toBeLessThan(100);
   });
 
   test.each([
@@ -111,14 +113,14 @@ describe('browsers', () => {
     ['app.example.org', 'https://'],
     ['null', 'https://'],
     ['*', 'https://'],
-  ])('an origin that no browser sends is refused with what it should be: %s', (origin, hint) => {
+  ])('an origin that no browser sends is rejected with a suggestion: %s', (origin, hint) => {
     const create = () => new RpcServer({ address: '127.0.0.1:0', origins: [origin] });
     expect(create).toThrow(RpcError);
     expect(create).toThrow(/^InvalidArgument: origins: /);
     expect(create).toThrow(hint);
   });
 
-  test('the origin of an extension, and a port of its own, are origins', () => {
+  test('origins may belong to extensions or contain a port', () => {
     void new RpcServer({
       address: '127.0.0.1:0',
       origins: ['chrome-extension://abc', 'http://localhost:8080'],
@@ -139,18 +141,20 @@ describe('browsers', () => {
 });
 
 describe('services', () => {
-  test('two that collide are an error when they are registered', () => {
+  test('colliding services are rejected at registration', () => {
     const server = new RpcServer({ address: '127.0.0.1:0' });
     server.register('a', echoService, { id: 2 });
     expect(() => server.register('b', echoService, { id: 2 })).toThrow("services 'a' and 'b' share the ID 2");
-    expect(() => server.register('a', echoService)).toThrow("service 'a' is registered already");
+    expect(() => server.register('a', echoService)).toThrow("service 'a' is already registered");
     expect(() => server.register('c', { methods: [echo, echo] })).toThrow('share the ID');
-    expect(() => server.register('c', echoService, { id: -1 })).toThrow('no 32-bit integer');
-    expect(() => server.register('c', { methods: [{ ...echo, id: 2 ** 32 }] })).toThrow('no 32-bit integer');
+    expect(() => server.register('c', echoService, { id: -1 })).toThrow('must be an unsigned 32-bit integer');
+    expect(() => server.register('c', { methods: [{ ...echo, id: 2 ** 32 }] })).toThrow(
+      'must be an unsigned 32-bit integer',
+    );
     server.register('c', echoService, { id: 2 ** 32 - 1 });
   });
 
-  test('are reached by the IDs they were given', async () => {
+  test('can be called by their configured IDs', async () => {
     const server = await listening();
     const method: Method = { ...echo, id: 7 };
     server.register('second', { methods: [method] }, { id: 2 });
@@ -162,12 +166,12 @@ describe('services', () => {
     channel.close();
   });
 
-  test('take and give values by name', async () => {
+  test('can be called by name with encoded values', async () => {
     const server = await listening();
     const counts = new Map([['a', 1n]]);
     server.register(
       'values',
-      valueService({
+      createFunctionService({
         add: (left: number, right: number) => left + right,
         later: async (value: unknown) => ({ value }),
         counts: () => counts,
@@ -181,7 +185,7 @@ describe('services', () => {
       }),
     );
     const channel = await openChannel(server.address);
-    const call = (method: string, ...args: unknown[]) => callValue(channel, 'values', method, args);
+    const call = (method: string, ...args: unknown[]) => callFunction(channel, 'values', method, args);
     expect(await call('add', 1, 2)).toBe(3);
     expect(await call('later', undefined)).toEqual({ value: undefined });
     expect(await call('counts')).toEqual(counts);
@@ -197,7 +201,7 @@ describe('services', () => {
 });
 
 describe.each(transports)('a server $name', ({ create }) => {
-  test('makes a service unreachable at once: streams end, running calls finish', async () => {
+  test('makes a removed service unreachable at once: streams end, running calls finish', async () => {
     const answer = createDeferred<Uint8Array>();
     let calls = 0;
     const rig = await Rig.start(
@@ -225,7 +229,7 @@ describe.each(transports)('a server $name', ({ create }) => {
     expect(await rig.call('echo', bytes(1))).toEqual(bytes(1));
   });
 
-  test('drains: refuses what is new, finishes what runs, then closes', async () => {
+  test('drains: rejects new calls, finishes running ones, then closes', async () => {
     const answer = createDeferred<Uint8Array>();
     let calls = 0;
     const rig = await Rig.start([unary('slow', () => ((calls += 1), answer.promise)), echo], {
@@ -248,7 +252,7 @@ describe.each(transports)('a server $name', ({ create }) => {
     expect(await rejection(rig.server.listen())).toMatchObject({ code: 'Unavailable' });
   });
 
-  test('waits for running calls no longer than it was told', async () => {
+  test('waits for running calls no longer than its timeout', async () => {
     const clock = new VirtualClock();
     const signals: AbortSignal[] = [];
     const never = new Promise<Uint8Array>(() => undefined);
@@ -286,7 +290,7 @@ describe.each(transports)('a server $name', ({ create }) => {
     await closing;
   });
 
-  test('ends streams when it drains, since they might never', async () => {
+  test('ends streams when it drains, since they might never end', async () => {
     const rig = await Rig.start(
       [
         stream('wait', async function* (_, { signal }) {
@@ -303,7 +307,7 @@ describe.each(transports)('a server $name', ({ create }) => {
     expect(await ending).toMatchObject({ code: 'Unavailable' });
   });
 
-  test('closes the connection beyond those it may hold', async () => {
+  test('closes connections above its limit', async () => {
     const transport = create();
     const rig = await Rig.start([echo], { transport, serverLimits: { maxConnections: 1 } });
     const second = openChannel(rig.server.address, { transport: transport.dialer });
@@ -312,7 +316,7 @@ describe.each(transports)('a server $name', ({ create }) => {
   });
 });
 
-test('a connection that was on its way when the server closed is ended at once', async () => {
+test('a connection that opens while the server closes is ended at once', async () => {
   const ended = createDeferred<number>();
   let accept: Accept | undefined;
   const listener: Listener = {

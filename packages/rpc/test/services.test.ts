@@ -41,14 +41,14 @@ async function* items(...sizes: number[]): AsyncIterable<Uint8Array> {
   for (const size of sizes) yield new Uint8Array(size);
 }
 
-async function countOf(given: AsyncIterable<Uint8Array>): Promise<number> {
+async function getCount(given: AsyncIterable<Uint8Array>): Promise<number> {
   let count = 0;
   for await (const item of given) count += item.length >= 0 ? 1 : 0;
   return count;
 }
 
 describe('the limits of a service', () => {
-  test('of calls at once hold for all connections together, and for no other service', async () => {
+  test('for concurrent calls apply to all connections together, and to no other service', async () => {
     const answers: (() => void)[] = [];
     const busy: Service = {
       methods: [
@@ -57,7 +57,7 @@ describe('the limits of a service', () => {
           yield bytes(1);
           await new Promise((resolve) => signal.addEventListener('abort', resolve));
         }),
-        clientStream('gather', async (_, payloads) => bytes(await countOf(payloads))),
+        clientStream('gather', async (_, payloads) => bytes(await getCount(payloads))),
         echo,
       ],
     };
@@ -77,7 +77,7 @@ describe('the limits of a service', () => {
       for (const refused of [call(channel, 'busy', 'echo'), list(channel).next(), gather(channel, 'busy')]) {
         expect(await rejection(refused)).toMatchObject({
           code: 'Overloaded',
-          message: "Overloaded: 2 calls of service 'busy' are running, which is its limit",
+          message: "Overloaded: 2 calls of service 'busy' are running, which is its limit; retry later",
           sent: false,
           retryAfterMs: 10,
         });
@@ -92,7 +92,7 @@ describe('the limits of a service', () => {
     await open.return?.();
   });
 
-  test('of calls at once count a handler until it settles, and tell how long those took of late', async () => {
+  test('for concurrent calls count a handler until it settles, and include recent durations in the error', async () => {
     const clock = new VirtualClock();
     const answers: (() => void)[] = [];
     const busy: Service = {
@@ -120,20 +120,20 @@ describe('the limits of a service', () => {
     expect(retryAfterMs).toBeGreaterThan(380);
     expect(retryAfterMs).toBeLessThanOrEqual(400);
     answers.pop()?.();
-    // Whoever waited is gone: the place is free when its handler is done.
+    // The caller is gone, but its place is only free when the handler has finished.
     const last = call(channel, 'busy', 'wait');
     await until(() => answers.length === 1);
     answers.pop()?.();
     expect(await last).toEqual(bytes(1));
   });
 
-  test('of bytes refuse payloads and items that are larger, and no other', async () => {
+  test('for bytes reject larger payloads and items', async () => {
     const sent: number[] = [];
     const small: Service = {
       methods: [
         unary('echo', (payload) => payload),
         oneWay('note', (payload) => void sent.push(payload.length)),
-        clientStream('gather', async (_, payloads) => bytes(await countOf(payloads))),
+        clientStream('gather', async (_, payloads) => bytes(await getCount(payloads))),
         bidirectionalStream('talk', async function* (_, payloads) {
           yield* payloads;
         }),
@@ -142,26 +142,26 @@ describe('the limits of a service', () => {
     const { connect } = await listening({ small: [small, { limits: { maxPayloadBytes: 100 } }] });
     const channel = await connect();
     const id = serviceId('small');
-    const most = new Uint8Array(100);
+    const largest = new Uint8Array(100);
     const tooMany = new Uint8Array(101);
     const gather = (payload: Uint8Array, ...sizes: number[]) =>
       channel.clientStream(id, methodId('gather'), payload, items(...sizes));
     const talk = (...sizes: number[]) =>
-      countOf(channel.bidirectionalStream(id, methodId('talk'), most, items(...sizes)));
-    expect(await call(channel, 'small', 'echo', most)).toEqual(most);
-    expect(await gather(most, 100, 100)).toEqual(bytes(2));
+      getCount(channel.bidirectionalStream(id, methodId('talk'), largest, items(...sizes)));
+    expect(await call(channel, 'small', 'echo', largest)).toEqual(largest);
+    expect(await gather(largest, 100, 100)).toEqual(bytes(2));
     expect(await talk(100, 100, 0)).toBe(3);
     for (const refused of [call(channel, 'small', 'echo', tooMany), gather(tooMany)]) {
       expect(await rejection(refused)).toMatchObject({ code: 'InvalidArgument', sent: false });
     }
-    for (const refused of [gather(most, 100, 101), talk(100, 101)]) {
+    for (const refused of [gather(largest, 100, 101), talk(100, 101)]) {
       expect(await rejection(refused)).toMatchObject({
         code: 'InvalidArgument',
-        message: "InvalidArgument: a payload of 101 bytes is more than service 'small' takes, which is 100",
+        message: "InvalidArgument: the payload has 101 bytes, but service 'small' accepts 100",
       });
     }
     channel.send(id, methodId('note'), tooMany);
-    channel.send(id, methodId('note'), most);
+    channel.send(id, methodId('note'), largest);
     await until(() => sent.length > 0);
     expect(sent).toEqual([100]);
   });
@@ -170,15 +170,15 @@ describe('the limits of a service', () => {
     [{ maxCalls: 1 }, "service 'a' has no limit maxCalls, only maxConcurrentCalls and maxPayloadBytes"],
     [
       { maxConcurrentCalls: 0 },
-      "limit maxConcurrentCalls of service 'a' must be an integer from 1 to 2147483647, not 0",
+      "limit maxConcurrentCalls of service 'a' must be an integer from 1 to 2147483647, got 0",
     ],
     [{ maxPayloadBytes: 1.5 }, "limit maxPayloadBytes of service 'a' must be an integer"],
     [{ maxPayloadBytes: '7' }, "limit maxPayloadBytes of service 'a' must be an integer"],
-    [5, "the limits of service 'a' are no object"],
-  ])('that cannot be are named: %j', (limits, words) => {
+    [5, "the limits of service 'a' must be an object"],
+  ])('must be valid: %j', (limits, message) => {
     const server = new RpcServer({ address: '127.0.0.1:0' });
     const options = { limits } as unknown as ServiceOptions;
-    expect(() => server.register('a', echoService, options)).toThrow(words);
+    expect(() => server.register('a', echoService, options)).toThrow(message);
     server.register('a', echoService, { limits: { maxConcurrentCalls: undefined } });
   });
 });
@@ -194,11 +194,11 @@ describe('the interceptors of a service', () => {
       return response;
     };
 
-  test('stand inside of those of the server, and around no other service', async () => {
+  test('run inside those of the server, and for no other service', async () => {
     const seen: string[] = [];
     const methods = [
       echo,
-      clientStream('gather', async (_, payloads) => bytes(await countOf(payloads))),
+      clientStream('gather', async (_, payloads) => bytes(await getCount(payloads))),
       bidirectionalStream('talk', async function* (_, payloads) {
         yield* payloads;
       }),
@@ -219,13 +219,13 @@ describe('the interceptors of a service', () => {
     const id = serviceId('marked');
     expect(await channel.clientStream(id, methodId('gather'), bytes(), items(1, 2, 3))).toEqual(bytes(3));
     expect(take()).toBe(around('gather:client-stream'));
-    expect(await countOf(channel.bidirectionalStream(id, methodId('talk'), bytes(), items(1, 2)))).toBe(2);
+    expect(await getCount(channel.bidirectionalStream(id, methodId('talk'), bytes(), items(1, 2)))).toBe(2);
     expect(take()).toBe(around('talk:bidirectional-stream'));
     await call(channel, 'bare', 'echo');
     expect(take()).toBe('a>bare.echo:unary b>bare.echo:unary <b <a');
   });
 
-  test('may change the items of the caller', async () => {
+  test('can change request items', async () => {
     const doubling: ServerInterceptor = (next) => (request) => {
       const { payloads } = request;
       if (!payloads) return next(request);
@@ -237,24 +237,24 @@ describe('the interceptors of a service', () => {
       };
       return next({ ...request, payloads: twice() });
     };
-    const methods = [clientStream('gather', async (_, payloads) => bytes(await countOf(payloads)))];
+    const methods = [clientStream('gather', async (_, payloads) => bytes(await getCount(payloads)))];
     const { connect } = await listening({ doubled: [{ methods }, { interceptors: [doubling] }] });
     const channel = await connect();
     const id = serviceId('doubled');
     expect(await channel.clientStream(id, methodId('gather'), bytes(), items(1, 2, 3))).toEqual(bytes(6));
   });
 
-  test('that are none are named', () => {
+  test('must be functions', () => {
     const server = new RpcServer({ address: '127.0.0.1:0' });
     const options = { interceptors: [5] } as unknown as ServiceOptions;
     expect(() => server.register('a', echoService, options)).toThrow(
-      "interceptors of service 'a' is no array of functions",
+      "interceptors of service 'a' must be an array of functions",
     );
   });
 });
 
 describe('names and IDs', () => {
-  test('names whose hashes collide are an error when they are registered', () => {
+  test('names with equal hashes are rejected at registration', () => {
     const names = new Map<number, string>();
     let pair: readonly [string, string] | undefined;
     for (let index = 0; !pair; index++) {
@@ -278,19 +278,19 @@ describe('names and IDs', () => {
   test.each([0, 1])('the ID %d is reserved', (id) => {
     const server = new RpcServer({ address: '127.0.0.1:0' });
     expect(() => server.register('a', echoService, { id })).toThrow(
-      `the ID of service 'a' is reserved: ${id}`,
+      `ID ${id} of service 'a' is reserved; use 2 or higher`,
     );
     server.register('a', echoService, { id: 2 });
   });
 
-  test('one service may have many names', async () => {
+  test('one service can have several names', async () => {
     const { connect } = await listening({ a: [echoService, {}], b: [echoService, {}] });
     const channel = await connect();
     for (const name of ['a', 'b']) expect(await call(channel, name, 'echo', bytes(3))).toEqual(bytes(3));
   });
 });
 
-test('what is registered is listed with its methods, and no longer when it is removed', async () => {
+test('registered services are listed with their methods until they are removed', async () => {
   const description = { arguments: ['string'] };
   const { server } = await listening({ a: [{ methods: [{ ...echo, description }] }, {}] });
   server.register(
@@ -327,7 +327,7 @@ test('what is registered is listed with its methods, and no longer when it is re
   expect(server.services()).toEqual([b]);
 });
 
-test('a handler that takes five seconds delays nothing, and its answer after the deadline harms nothing', async () => {
+test('a handler that takes five seconds delays nothing, and its late reply is ignored', async () => {
   const clock = new VirtualClock();
   const answer = createDeferred<Uint8Array>();
   let isRunning = false;

@@ -28,7 +28,7 @@ import {
 const id = serviceId('test');
 const overSockets = webSocketDialer({ shortcut: false });
 
-/** A service that tells where its caller is. */
+/** A service that returns the address of its caller. */
 function guestBook() {
   const guests: string[] = [];
   const method = unary('sign', (_, { connection }) => {
@@ -55,7 +55,7 @@ async function open(address: string, options: ChannelOptions = {}): Promise<Chan
   return channel;
 }
 
-/** Whether a call to this address comes over a socket, by what the server sees. */
+/** Whether a call to this address uses a socket, as seen by the server. */
 async function comesOverSocket(
   address: string,
   guests: string[],
@@ -68,8 +68,8 @@ async function comesOverSocket(
   return guest.startsWith('127');
 }
 
-describe('a server of the same process', () => {
-  test('is called without a socket, by openChannel and by a pool', async () => {
+describe('a server in the same process', () => {
+  test('is called without a socket by openChannel and by pools', async () => {
     const { guests, method } = guestBook();
     const { address } = await serve([method]);
     expect(await comesOverSocket(address, guests)).toBe(false);
@@ -81,7 +81,7 @@ describe('a server of the same process', () => {
     expect(await pool.channel(address)).toBe(channel);
   });
 
-  test('is called over a socket where either side has switched the shortcut off, and by a URL', async () => {
+  test('is called over a socket if either side disables the shortcut, or by URL', async () => {
     const { guests, method } = guestBook();
     const { address } = await serve([method]);
     expect(await comesOverSocket(address, guests, { transport: overSockets })).toBe(true);
@@ -91,7 +91,7 @@ describe('a server of the same process', () => {
     expect(await comesOverSocket(far.address, guests)).toBe(true);
   });
 
-  test('is reached no more once its service is removed: as over the wire', async () => {
+  test('rejects calls to a removed service, like over a socket', async () => {
     const answer = createDeferred<Uint8Array>();
     let running = 0;
     const methods = [
@@ -122,7 +122,7 @@ describe('a server of the same process', () => {
     expect(running).toBe(2);
   });
 
-  test('that closes drains its callers, and is then as gone as any other', async () => {
+  test('drains its calls when it closes, and is then unreachable', async () => {
     const answer = createDeferred<Uint8Array>();
     let isRunning = false;
     const server = await serve([unary('slow', () => ((isRunning = true), answer.promise))]);
@@ -141,7 +141,7 @@ describe('a server of the same process', () => {
     expect((refusal as RpcError).message).toContain('cannot connect to');
   });
 
-  test('leaves its address to whoever listens there next', async () => {
+  test('releases its address for the next server', async () => {
     const server = await serve([echo]);
     const { address } = server;
     await server.close();
@@ -158,7 +158,7 @@ describe('a server of the same process', () => {
   });
 });
 
-/** What both ways have to do alike: each is tried on a server of its own, and the outcomes are compared. */
+/** Behaviour that must not depend on the transport: each case runs both ways, and the outcomes are compared. */
 const attempts: Readonly<Record<string, (channel: Channel, server: RpcServer) => Promise<unknown>>> = {
   'a reply': async (channel) => [...(await channel.call(id, methodId('echo'), bytes(1, 2)))],
   'what the caller changes after the call stays with him': async (channel) => {
@@ -237,7 +237,7 @@ const attempts: Readonly<Record<string, (channel: Channel, server: RpcServer) =>
   },
 };
 
-describe('the shortcut does what a socket does', () => {
+describe('the shortcut behaves like a socket', () => {
   const kept = bytes(1);
   const never = new Promise<Uint8Array>(() => undefined);
   const methods: readonly Method[] = [
@@ -285,7 +285,7 @@ describe('the shortcut does what a socket does', () => {
   });
 });
 
-/** An outcome as data: of an error, all that a caller could look at. */
+/** Converts an outcome to data, including everything that callers can read of an error. */
 function plain(outcome: unknown): unknown {
   if (Array.isArray(outcome)) return outcome.map(plain);
   if (!(outcome instanceof CodedError)) return outcome;

@@ -4,7 +4,7 @@ import { type CallContext, RemoteError } from '../src/index.js';
 import { bytes, echo, rejection, Rig, stream, turn, until } from './support/rig.js';
 import { transports } from './support/transports.js';
 
-/** Counts up for ever, and writes down how far it was asked to and how it ended. */
+/** Counts up forever, and records how many items were read and how it ended. */
 function counter(itemBytes = 1) {
   const seen = { produced: 0, hasCleanedUp: false, context: undefined as CallContext | undefined };
   const method = stream('count', async function* (_, context) {
@@ -18,7 +18,7 @@ function counter(itemBytes = 1) {
   return { method, seen };
 }
 
-/** Gives nothing until it is told to stop. */
+/** Yields nothing until it is stopped. */
 function silent() {
   const seen = { contexts: [] as CallContext[] };
   const method = stream('wait', async function* (_, context) {
@@ -38,7 +38,7 @@ async function collect(items: AsyncIterable<Uint8Array>): Promise<number[]> {
 }
 
 describe.each(transports)('a stream $name', ({ create }) => {
-  test('gives its items in order, and ends', async () => {
+  test('delivers its items in order, then ends', async () => {
     const method = stream('list', async function* ([count = 0]) {
       for (let index = 0; index < count; index++) yield bytes(index);
     });
@@ -49,7 +49,7 @@ describe.each(transports)('a stream $name', ({ create }) => {
     expect(await collect(rig.stream('list', bytes(0)))).toEqual([]);
   });
 
-  test('is a call of its own for each loop over it, and none before', async () => {
+  test('starts a new call for each loop, and none before', async () => {
     let calls = 0;
     const method = stream('list', async function* () {
       calls += 1;
@@ -62,7 +62,7 @@ describe.each(transports)('a stream $name', ({ create }) => {
     expect([await collect(items), await collect(items)]).toEqual([[1], [2]]);
   });
 
-  test('gives the items that came before its error first', async () => {
+  test('delivers the items before its error first', async () => {
     const method = stream('list', async function* () {
       yield bytes(1);
       yield bytes(2);
@@ -82,7 +82,7 @@ describe.each(transports)('a stream $name', ({ create }) => {
     expect(values).toEqual([1, 2]);
   });
 
-  test('leaving the loop cancels: the handler cleans up and the channel lives on', async () => {
+  test('is cancelled by leaving the loop: the handler cleans up and the channel stays open', async () => {
     const { method, seen } = counter();
     const rig = await Rig.start([method, echo], { transport: create() });
     for await (const [value] of rig.stream('count')) if (value === 10) break;
@@ -91,7 +91,7 @@ describe.each(transports)('a stream $name', ({ create }) => {
     expect(await rig.call('echo', bytes(1))).toEqual(bytes(1));
   });
 
-  test('leaving the loop reaches a handler that is waiting for something else', async () => {
+  test('is cancelled even while its handler waits for something else', async () => {
     const { method, seen } = silent();
     const rig = await Rig.start([method, echo], { transport: create() });
     const iterator = rig.stream('wait')[Symbol.asyncIterator]();
@@ -103,7 +103,7 @@ describe.each(transports)('a stream $name', ({ create }) => {
     expect(await rig.call('echo', bytes(1))).toEqual(bytes(1));
   });
 
-  test('a slow reader is never sent more than its window and one item', async () => {
+  test('never sends a slow reader more than its window and one item', async () => {
     const itemBytes = 1_000;
     const { method, seen } = counter(itemBytes);
     const rig = await Rig.start([method, echo], {
@@ -122,7 +122,7 @@ describe.each(transports)('a stream $name', ({ create }) => {
     await iterator.return?.();
   });
 
-  test('a reader that has stopped does not slow another stream, nor calls', async () => {
+  test('whose reader has stopped does not slow down other streams or calls', async () => {
     const { method } = counter(1_000);
     const rig = await Rig.start([method, echo], {
       transport: create(),
@@ -136,7 +136,7 @@ describe.each(transports)('a stream $name', ({ create }) => {
     expect(await rig.call('echo', bytes(1))).toEqual(bytes(1));
   });
 
-  test('empty items cost credit as well', async () => {
+  test('counts empty items against the window', async () => {
     const { method, seen } = counter(0);
     const rig = await Rig.start([method, echo], {
       transport: create(),
@@ -148,7 +148,7 @@ describe.each(transports)('a stream $name', ({ create }) => {
     expect(seen.produced).toBeLessThanOrEqual(101);
   });
 
-  test('an item larger than the window passes', async () => {
+  test('can send an item larger than the window', async () => {
     const { method } = counter(100_000);
     const rig = await Rig.start([method], { transport: create(), clientLimits: { streamWindowBytes: 100 } });
     let read = 0;
@@ -158,18 +158,18 @@ describe.each(transports)('a stream $name', ({ create }) => {
     }
   });
 
-  test('an item larger than the client takes fails the stream only', async () => {
+  test('fails alone if an item exceeds the limit of the client', async () => {
     const { method, seen } = counter(2_000);
     const rig = await Rig.start([method, echo], {
       transport: create(),
       clientLimits: { maxMessageBytes: 1_000 },
     });
-    expect(await rejection(collect(rig.stream('count')))).toMatchObject({ code: 'Internal' });
+    expect(await rejection(collect(rig.stream('count')))).toMatchObject({ code: 'ResultTooLarge' });
     await until(() => seen.hasCleanedUp, 'the clean-up');
     expect(await rig.call('echo', bytes(1))).toEqual(bytes(1));
   });
 
-  test('its deadline ends it on both sides', async () => {
+  test('ends on both sides at its deadline', async () => {
     const clock = new VirtualClock();
     const { method, seen } = silent();
     const rig = await Rig.start([method], { transport: create(), clock });
@@ -180,7 +180,7 @@ describe.each(transports)('a stream $name', ({ create }) => {
     expect(seen.contexts[0]?.signal.aborted).toBe(true);
   });
 
-  test('its signal ends it on both sides', async () => {
+  test('ends on both sides when its signal aborts', async () => {
     const { method, seen } = silent();
     const rig = await Rig.start([method], { transport: create() });
     const controller = new AbortController();
@@ -191,7 +191,7 @@ describe.each(transports)('a stream $name', ({ create }) => {
     await until(() => seen.contexts[0]?.signal.aborted);
   });
 
-  test('the end of the connection ends it with Unavailable', async () => {
+  test('ends with Unavailable if the connection closes', async () => {
     const { method, seen } = silent();
     const rig = await Rig.start([method], { transport: create() });
     const failing = rejection(collect(rig.stream('wait')));
@@ -201,7 +201,7 @@ describe.each(transports)('a stream $name', ({ create }) => {
     await until(() => seen.contexts[0]?.signal.aborted);
   });
 
-  test('one beyond those that may be open is Overloaded at once, and a place is free again afterwards', async () => {
+  test('above the limit is Overloaded at once, and ended streams free their place', async () => {
     const { method } = counter();
     const rig = await Rig.start([method], { transport: create(), serverLimits: { maxStreams: 2 } });
     const first = rig.stream('count')[Symbol.asyncIterator]();
@@ -213,7 +213,7 @@ describe.each(transports)('a stream $name', ({ create }) => {
     expect(await third.next()).toMatchObject({ done: false });
   });
 
-  test('several readers of one iterator get an item each', async () => {
+  test('delivers each item to one of several readers of an iterator', async () => {
     const { method } = counter();
     const rig = await Rig.start([method], { transport: create() });
     const iterator = rig.stream('count')[Symbol.asyncIterator]();

@@ -10,7 +10,7 @@ import {
 import { bytes, rejection, until } from './support/rig.js';
 import { transports } from './support/transports.js';
 
-/** Writes down what a connection tells. */
+/** Records the events of a connection. */
 class Ear implements ConnectionEvents {
   readonly messages: Uint8Array[] = [];
   readonly ends: string[] = [];
@@ -62,7 +62,7 @@ describe.each(transports)('a transport $name', ({ create }) => {
     return { client, server, clientEar, serverEar };
   }
 
-  test('carries messages both ways, whole and in order', async () => {
+  test('delivers messages both ways, complete and in order', async () => {
     const { client, server, clientEar, serverEar } = await connect();
     const messages = Array.from({ length: 200 }, (_, index) => new Uint8Array(index * 7).fill(index));
     for (const message of messages) {
@@ -74,7 +74,7 @@ describe.each(transports)('a transport $name', ({ create }) => {
     expect(clientEar.messages).toEqual(messages);
   });
 
-  test('carries a message of several megabytes', async () => {
+  test('delivers a message of several megabytes', async () => {
     const { client, serverEar } = await connect();
     const message = new Uint8Array(5_000_000).fill(7);
     client.send(message.slice());
@@ -82,7 +82,7 @@ describe.each(transports)('a transport $name', ({ create }) => {
     expect(Buffer.compare(serverEar.messages[0] ?? bytes(), message)).toBe(0);
   });
 
-  test('tells the server where the client is', async () => {
+  test('reports the address of the client to the server', async () => {
     const { server } = await connect();
     expect(server.remoteAddress).not.toBe('');
   });
@@ -94,7 +94,7 @@ describe.each(transports)('a transport $name', ({ create }) => {
     await until(() => serverEar.messages.length === 1);
   });
 
-  test('closes both sides once, after what was sent before, with code and reason', async () => {
+  test('closes both sides once, after all sent messages, with code and reason', async () => {
     const { client, server, clientEar, serverEar } = await connect();
     server.send(bytes(1));
     server.close(1008, 'enough of this');
@@ -109,7 +109,7 @@ describe.each(transports)('a transport $name', ({ create }) => {
     expect(serverEar.messages).toEqual([]);
   });
 
-  test('closes from the client as well', async () => {
+  test('can be closed by the client', async () => {
     const { client, clientEar, serverEar } = await connect();
     client.send(bytes(1));
     client.close(1000, 'done');
@@ -118,7 +118,7 @@ describe.each(transports)('a transport $name', ({ create }) => {
     expect(serverEar.ends).toEqual(['1000 done']);
   });
 
-  test('ends both sides at once when it is aborted, also while it closes', async () => {
+  test('ends both sides at once when it is aborted, even while it closes', async () => {
     for (const isClosing of [false, true]) {
       const { client, server, clientEar, serverEar } = await connect();
       if (isClosing) server.close(1008, 'enough of this');
@@ -131,14 +131,14 @@ describe.each(transports)('a transport $name', ({ create }) => {
     }
   });
 
-  test('cuts a reason that is too long for a close frame', async () => {
+  test('truncates a reason that is too long for a close frame', async () => {
     const { server, clientEar } = await connect();
     server.close(1008, 'é'.repeat(200));
     await until(() => clientEar.ends.length === 1);
     expect(clientEar.ends[0]).toMatch(/^1008 é{60,200}$/);
   });
 
-  test('a server that pauses makes the sender remember, and reads on when it resumes', async () => {
+  test('buffers messages at the sender while the server pauses, and delivers them when it resumes', async () => {
     const { client, server, serverEar } = await connect();
     server.pause();
     for (let index = 0; index < 24; index++) client.send(new Uint8Array(1 << 20).fill(index));
@@ -151,7 +151,7 @@ describe.each(transports)('a transport $name', ({ create }) => {
     );
   });
 
-  test('tells the server when its buffer has drained', async () => {
+  test('notifies the server when its buffer has drained', async () => {
     const { server, clientEar, serverEar } = await connect();
     for (let index = 0; index < 8; index++) server.send(new Uint8Array(1 << 20));
     expect(server.bufferedBytes).toBeGreaterThan(0);
@@ -159,7 +159,7 @@ describe.each(transports)('a transport $name', ({ create }) => {
     expect(serverEar.drainedCount).toBeGreaterThan(0);
   });
 
-  test('refuses to dial where nobody listens', async () => {
+  test('fails to dial an address without a server', async () => {
     const { dialer, listener } = create();
     const listening = await listener.listen('127.0.0.1:0', () => new Ear(), limits);
     await listening.close();
@@ -169,7 +169,7 @@ describe.each(transports)('a transport $name', ({ create }) => {
     expect(error).toMatchObject({ code: 'Unavailable', sent: false });
   });
 
-  test('refuses to listen twice on one address', async () => {
+  test('fails to listen twice on one address', async () => {
     const { listener } = create();
     const listening = await listener.listen('127.0.0.1:0', () => new Ear(), limits);
     onTestFinished(() => listening.close());
@@ -178,7 +178,7 @@ describe.each(transports)('a transport $name', ({ create }) => {
     expect(error).toMatchObject({ code: 'Unavailable' });
   });
 
-  test('gives up a dial that is aborted', async () => {
+  test('stops dialing when it is aborted', async () => {
     const { dialer, listener } = create();
     const listening = await listener.listen('127.0.0.1:0', () => new Ear(), limits);
     onTestFinished(() => listening.close());

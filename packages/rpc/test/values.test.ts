@@ -20,7 +20,7 @@ const keys = fc.oneof(
   ),
 );
 
-/** Everything that can be carried, nested, with the keys that have hurt others. */
+/** All supported values, nested, with keys that are dangerous as object properties. */
 const carried = fc.letrec<{ value: unknown }>((tie) => ({
   value: fc.oneof(
     { maxDepth: 5 },
@@ -42,8 +42,8 @@ const carried = fc.letrec<{ value: unknown }>((tie) => ({
       .map((entries): unknown => Object.fromEntries(entries)),
   ),
 }));
-describe('a value comes back as it was', () => {
-  test('for every type that is carried', () => {
+describe('a value is unchanged after encoding and decoding', () => {
+  test('for every supported type', () => {
     fc.assert(
       fc.property(carried.value, (value) => {
         expect(isSameValue(roundTrip(value), value)).toBe(true);
@@ -53,8 +53,8 @@ describe('a value comes back as it was', () => {
   });
 
   test.each([
-    ['undefined beside null', [undefined, null, { a: undefined, b: null }]],
-    ['negative zero beside zero', [-0, 0, { a: -0 }, new Map([[1, -0]])]],
+    ['undefined and null', [undefined, null, { a: undefined, b: null }]],
+    ['negative zero and zero', [-0, 0, { a: -0 }, new Map([[1, -0]])]],
     [
       'numbers at the edges of 32 and 53 bits',
       [2 ** 31, 2 ** 32, -(2 ** 31) - 1, 2 ** 53, Number.MAX_VALUE, 5e-324],
@@ -69,7 +69,7 @@ describe('a value comes back as it was', () => {
       [new Date(-1), new Date(-8.64e15), new Date(8.64e15), new Date(NaN)],
     ],
     [
-      'keys that objects have already',
+      'keys that every object inherits',
       JSON.parse('{"__proto__":{"a":1},"constructor":1,"toJSON":2,"then":3}'),
     ],
     ['maps in sets in maps', new Map([[new Set([new Map([['a', 1]])]), new Set(['__proto__'])]])],
@@ -89,30 +89,27 @@ describe('a value comes back as it was', () => {
     expect(roundTrip(map)).toEqual(map);
   });
 
-  test('a Buffer as the bytes that it is', () => {
+  test('a Buffer becomes a Uint8Array', () => {
     const decoded = roundTrip(Buffer.from([1, 2, 3]));
     expect(decoded).toStrictEqual(new Uint8Array([1, 2, 3]));
   });
 
-  test('a key __proto__ is data and changes no prototype', () => {
+  test('__proto__ is an ordinary key and changes no prototype', () => {
     const decoded = roundTrip(JSON.parse('{"__proto__":{"polluted":true}}'));
     expect(Object.entries(decoded ?? {})).toEqual([['__proto__', { polluted: true }]]);
     expect(decoded).not.toHaveProperty('polluted');
     expect({}).not.toHaveProperty('polluted');
   });
 
-  test.each([3, 10_000])(
-    'and %i bytes in it share no memory with what they came from, nor with what follows',
-    (size) => {
-      const value = { a: new Uint8Array(size).fill(7) };
-      const bytes = encodeValue(value);
-      const decoded = decodeValue(bytes);
-      bytes.fill(0);
-      decodeValue(encodeValue({ a: new Uint8Array(size).fill(9) }));
-      expect(decoded).toStrictEqual(value);
-      expect(Object.keys(bytes)).toHaveLength(bytes.length);
-    },
-  );
+  test.each([3, 10_000])('%i bytes in it share no memory with the input or with later output', (size) => {
+    const value = { a: new Uint8Array(size).fill(7) };
+    const bytes = encodeValue(value);
+    const decoded = decodeValue(bytes);
+    bytes.fill(0);
+    decodeValue(encodeValue({ a: new Uint8Array(size).fill(9) }));
+    expect(decoded).toStrictEqual(value);
+    expect(Object.keys(bytes)).toHaveLength(bytes.length);
+  });
 
   test('and encoding another value does not change it', () => {
     const first = encodeValue(['first', 1]);
@@ -122,49 +119,49 @@ describe('a value comes back as it was', () => {
   });
 });
 
-describe('what cannot be carried is refused by its path', () => {
+describe('unsupported values are rejected with their path', () => {
   class Account {
     owner = 'a';
   }
   const cyclic: unknown[] = [];
   cyclic.push(cyclic);
   test.each([
-    ['a function', { a: [1, { b: () => 1 }] }, 'value.a[1].b cannot be carried: a function'],
-    ['a symbol', [Symbol('s')], 'value[0] cannot be carried: a symbol'],
+    ['a function', { a: [1, { b: () => 1 }] }, 'value.a[1].b cannot be encoded: a function'],
+    ['a symbol', [Symbol('s')], 'value[0] cannot be encoded: a symbol'],
     [
       'a class instance',
       { 'my account': new Account() },
-      'value["my account"] cannot be carried: an instance of Account',
+      'value["my account"] cannot be encoded: an instance of Account',
     ],
-    ['an error', new Error('x'), 'value cannot be carried: an instance of Error'],
-    ['another typed array', [new Float32Array(2)], 'value[0] cannot be carried: an instance of Float32Array'],
-    ['a promise', [Promise.resolve()], 'value[0] cannot be carried: an instance of Promise'],
+    ['an error', new Error('x'), 'value cannot be encoded: an instance of Error'],
+    ['another typed array', [new Float32Array(2)], 'value[0] cannot be encoded: an instance of Float32Array'],
+    ['a promise', [Promise.resolve()], 'value[0] cannot be encoded: an instance of Promise'],
     ['a subclass of Map', new (class Own extends Map {})(), 'an instance of Own'],
-    ['a function in a map', new Map([['a', () => 1]]), 'value[0] cannot be carried: a function'],
-    ['a symbol as a key', { a: { [Symbol('s')]: 1 } }, 'value.a cannot be carried: a symbol as a key'],
-    ['a lone surrogate', { a: 'x\ud800' }, 'value.a cannot be carried: a string with a lone surrogate'],
+    ['a function in a map', new Map([['a', () => 1]]), 'value[0] cannot be encoded: a function'],
+    ['a symbol as a key', { a: { [Symbol('s')]: 1 } }, 'value.a cannot be encoded: a symbol as a key'],
+    ['a lone surrogate', { a: 'x\ud800' }, 'value.a cannot be encoded: a string with a lone surrogate'],
     ['a lone surrogate in a key', { '\udc00': 1 }, 'a key with a lone surrogate'],
     [
       'a bigint beyond its limit',
       [2n ** 8191n],
-      'value[0] cannot be carried: a bigint of more than 1024 bytes',
+      'value[0] cannot be encoded: a bigint of more than 1024 bytes',
     ],
     ['a cycle', cyclic, 'more than 64 levels deep'],
     ['a million items and one', Array.from({ length: 1_000_000 }), 'more than 1000000 items'],
-  ])('%s', (_, value, words) => {
+  ])('%s', (_, value, message) => {
     const attempt = () => encodeValue(value);
     expect(attempt).toThrow(RpcError);
-    expect(attempt).toThrow(words);
+    expect(attempt).toThrow(message);
     expect(roundTrip('and the next one is fine')).toBe('and the next one is fine');
   });
 
-  test('64 levels are carried, 65 are not', () => {
+  test('64 levels are supported, 65 are not', () => {
     const nested = (depth: number): unknown => (depth === 0 ? [] : [nested(depth - 1)]);
     expect(roundTrip(nested(63))).toEqual(nested(63));
     expect(() => encodeValue(nested(64))).toThrow('more than 64 levels deep');
   });
 
-  test('999,999 items in one array are carried', () => {
+  test('999,999 items in one array are supported', () => {
     const items = Array.from({ length: 999_999 }, () => null);
     expect(roundTrip(items)).toHaveLength(999_999);
   });

@@ -1,139 +1,243 @@
-import type { Clock, Logger, Random } from '@decoraft/base';
+import { type Clock, createDeferred, type Logger, onAbort, type Random } from '@decoraft/base';
 import type { HostSettings } from '@decoraft/host';
-import { DecoraftError, type GroupLimits } from '@decoraft/protocol';
+import { DecoraftError, type GroupLimits, groupServiceName } from '@decoraft/protocol';
 import type { Dialer, Listener, RpcLimits, Service } from '@decoraft/rpc';
-import { RpcServer, type ServerInterceptor } from '@decoraft/rpc/server';
-import type { Health } from '@decoraft/service/standard';
+import { RpcServer, type ServerInterceptor, type ServiceOptions } from '@decoraft/rpc/server';
+import {
+  Health,
+  HEALTH_SERVICE,
+  type HealthStatus,
+  type HostedMachine,
+  Reflection,
+  REFLECTION_SERVICE,
+} from '@decoraft/service/standard';
 import type { StateMachine } from '@decoraft/state-machine';
 import type { DurableStorageOptions, Storage } from '@decoraft/storage';
-import type { JoinOptions, JoinWay } from './cluster-door.js';
-import type { GroupDescription } from './group-description.js';
+import type { JoinOptions, JoinTarget } from './join-cluster.js';
 import { NodeGroups } from './node-groups.js';
-import { registerServices, type ServiceRegistration } from './node-services.js';
+import type { GroupDescription } from './options.js';
 import type { RaftService } from './raft-service.js';
-import { addHealth, addReflection } from './standard-services.js';
 
-/** What a node is, wherever it runs. */
+/** A service with its own ID, limits or interceptors. */
+export interface ServiceRegistration extends ServiceOptions {
+  readonly service: Service;
+}
+
+/**
+ * Registers the services of a node. Throws like `RpcServer.register`.
+ *
+ * @param started Settles when `startNode` has returned the node, or failed. Until then, calls wait within their
+ *   deadlines: handlers may use the node, and the port opens earlier because nodes need each other to start.
+ */
+function registerServices(
+  server: RpcServer,
+  services: Readonly<Record<string, Service | ServiceRegistration>>,
+  started: Promise<void>,
+): void {
+  const waitForStart = delayUntil(started);
+  for (const [name, registration] of Object.entries(services)) {
+    const { service, ...options } = isRegistration(registration) ? registration : { service: registration };
+    const { interceptors = [] } = options as ServiceOptions;
+    // Leave anything but an array for `register` to reject.
+    const all = Array.isArray(interceptors) ? [waitForStart, ...interceptors] : interceptors;
+    server.register(name, service, { ...options, interceptors: all });
+  }
+}
+
+function delayUntil(started: Promise<void>): ServerInterceptor {
+  let hasStarted = false;
+  started.then(
+    () => (hasStarted = true),
+    () => undefined,
+  );
+  return (next) => async (request) => {
+    if (!hasStarted) await unlessAborted(started, request.context.signal);
+    return next(request);
+  };
+}
+
+function unlessAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const release = onAbort(signal, () => reject(signal.reason));
+    work.then(resolve, reject).finally(release);
+  });
+}
+
+/** A service may also have a field named `service`, but only a service has `methods`. */
+function isRegistration(given: Service | ServiceRegistration): given is ServiceRegistration {
+  return 'service' in given && !('methods' in given);
+}
+
+export interface StandardServicesOptions {
+  readonly server: RpcServer;
+  /** Returns the current Raft groups of the server; none by default. */
+  readonly groups?: () => Iterable<RaftService>;
+  /** The system clock by default. */
+  readonly clock?: Clock;
+}
+
+/**
+ * Adds the health service {@link HEALTH_SERVICE} to a server. A registered service is `serving`. A Raft group and its
+ * machines are while this node takes part in it and has a leader. The server as a whole is while all its groups are.
+ *
+ * @returns The service, to `set` further statuses and to `drain` it before the server closes.
+ */
+export function addHealth({ clock, groups = () => [], server }: StandardServicesOptions): Health {
+  const health = new Health({
+    statusOf: (service) => getStatus(service, server, [...groups()]),
+    ...(clock && { clock }),
+  });
+  server.register(HEALTH_SERVICE, health);
+  return health;
+}
+
+/** Adds the reflection service {@link REFLECTION_SERVICE} to a server, which lists its services and machines. */
+export function addReflection({ groups = () => [], server }: StandardServicesOptions): void {
+  const machines = (): readonly HostedMachine[] =>
+    [...groups()].flatMap(({ group, machines: hosted }) =>
+      [...hosted].map(([name, machine]) => ({ name, group, machine })),
+    );
+  server.register(REFLECTION_SERVICE, new Reflection({ services: () => server.services(), machines }));
+}
+
+function getStatus(service: string, server: RpcServer, groups: readonly RaftService[]): HealthStatus {
+  if (service === '') return toHealthStatus(groups.every((raft) => raft.isServing));
+  const own = groups.find(({ group }) => groupServiceName(group) === service);
+  if (own) return toHealthStatus(own.isServing);
+  if (server.services().some(({ name }) => name === service)) return 'serving';
+  const hostingGroups = groups.filter(({ machines }) => machines.has(service));
+  return hostingGroups.length === 0
+    ? 'unknown'
+    : toHealthStatus(hostingGroups.every((raft) => raft.isServing));
+}
+
+function toHealthStatus(isServing: boolean): HealthStatus {
+  return isServing ? 'serving' : 'not-serving';
+}
+
+/** Describes a node, independent of the environment it runs in. */
 export interface NodeDescription {
-  /** This node's name among `peers`. */
+  /** Id of this node in `peers`. */
   readonly id: string;
   /**
-   * The addresses of all nodes by id, this one's among them: `host:port`, as the others reach it. They begin the
-   * cluster together; once it has begun, what is on the disk counts.
+   * Addresses (`host:port`) of all initial members by id, including this node. They create the cluster together.
+   * Afterwards, the members stored on disk override this list.
    */
   readonly peers: Readonly<Record<string, string>>;
   /**
-   * Enters a running cluster instead: addresses of members, one of which answers. `peers` then only says where this
-   * node is reached.
+   * Joins a running cluster instead: addresses of members, at least one of which must respond. `peers` then only
+   * needs the address of this node.
    */
-  readonly join?: JoinWay;
-  /** The machines by name; the same on all nodes. They are the group `main`. */
+  readonly join?: JoinTarget;
+  /** Machines of the group `main` by name; must be the same on all nodes. */
   readonly machines: Readonly<Record<string, StateMachine>>;
   /**
-   * Keeps a membership in the group, the same on all nodes: processes may join it, and observe it. See `Membership` of
-   * `@decoraft/membership/server`.
+   * Keeps a membership in the group, which processes can join and observe. Must be the same on all nodes. See
+   * `Membership` of `@decoraft/membership/server`.
    */
   readonly membership?: boolean;
-  /** Further Raft groups by name, on the same port, each with a log of its own. See `DecoraftNode.startGroup`. */
+  /** Additional Raft groups by name, on the same port, each with its own log. See `DecoraftNode.startGroup`. */
   readonly groups?: Readonly<Record<string, GroupDescription>>;
-  /** RPC services by name, beside the machines: each a service, or one with an ID, limits and interceptors of its own. */
+  /**
+   * Additional RPC services by name, optionally each with its own ID, limits and interceptors. Calls that arrive
+   * before the node has started wait within their deadlines.
+   */
   readonly services?: Readonly<Record<string, Service | ServiceRegistration>>;
-  /** Whether the node tells how it is, which it does when this is left out. See `HealthClient` of `decoraft/client`. */
+  /** Whether to serve the health of the node; true by default. See `HealthClient` of `decoraft/client`. */
   readonly health?: boolean;
   /**
-   * Whether the node tells what is registered there, with what it takes and gives, which it does when this is left out. See
-   * `ReflectionClient` of `decoraft/client`.
+   * Whether to serve a list of services and machines with their types; true by default. See `ReflectionClient` of
+   * `decoraft/client`.
    */
   readonly reflection?: boolean;
-  /** Where to listen, when it is not where the others reach this node. */
+  /** Address to listen on, if it differs from the node's address in `peers`. */
   readonly listen?: string;
-  /** Allows other addresses than loopback, without encryption and without authentication. */
+  /** Allows addresses other than loopback, without encryption or authentication. */
   readonly insecure?: boolean;
   /**
-   * Web pages that may connect, as origins: `https://app.example.com`. None when left out. See
+   * Origins of web pages that may connect, such as `https://app.example.com`; none by default. See
    * `RpcServerOptions.origins`.
    */
   readonly origins?: readonly string[];
-  /** Around the handlers of all services, the machines' among them. See `ServerInterceptor`. */
+  /** Interceptors for all services, including the machines. See `ServerInterceptor`. */
   readonly interceptors?: readonly ServerInterceptor[];
-  /** Timing and limits; the same on all nodes. */
+  /** Timing and limits; must be the same on all nodes. */
   readonly settings?: Partial<HostSettings>;
-  /** Where connections, and the server as a whole, end what they take; see `RpcLimits` of `@decoraft/rpc`. */
+  /** Limits of connections and of the server: see `RpcLimits` of `@decoraft/rpc`. */
   readonly limits?: Partial<RpcLimits>;
-  /** Where the group ends what it keeps for its clients: see `RaftServiceOptions.limits`. */
+  /** Initial limits of what the group keeps for its clients: see `RaftServiceOptions.limits`. */
   readonly groupLimits?: Partial<GroupLimits>;
   /** See `RaftServiceOptions.priority`. */
   readonly priority?: number;
   /**
-   * How large the files of a log on the disk are, in bytes, for all groups that say nothing else: at least 4,096, and 16 MiB
-   * when left out. A log takes the room for a file ahead, and for the next one while it writes. May be changed between two
-   * starts.
+   * Size of a log file in bytes, for all groups without their own value: at least 4,096, 16 MiB by default. A log
+   * preallocates the current file and, while it writes, the next one. May change between restarts.
    */
   readonly segmentBytes?: number;
   /**
-   * What to do when the node cannot go on, because the disk of its own group failed, or its state is not that of the
-   * others. A failure of one of `groups` is that one's own: see `GroupDescription.onFatal`.
+   * Called when the node has stopped because the disk of its main group failed, or its state differs from the other
+   * nodes'. Failures of `groups` are reported to their own `GroupDescription.onFatal`.
    */
   readonly onFatal: (error: unknown) => void;
 }
 
 /**
- * The world that a node lives in: everything that is not deterministic. `startNode` gives it the machine's own; the
- * simulator gives it another, and calls the same function.
+ * Everything nondeterministic that a node uses. `startNode` passes the system's clock, files and network; the
+ * simulator passes simulated ones to the same function.
  */
 export interface NodePorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** Where a group keeps its log; asked once for each, with how it is to be kept where it is durable. */
+  /** Creates the storage of a group; called once for each. The options only apply to durable storage. */
   readonly storage: (group: string, options: Pick<DurableStorageOptions, 'segmentBytes'>) => Storage;
   /** See `HostPorts.soon` of `@decoraft/host`. */
   readonly soon: (callback: () => void) => void;
-  /** How other nodes are reached; a WebSocket when it is not given. */
+  /** Connects to other nodes; uses WebSockets by default. */
   readonly dialer?: Dialer;
-  /** How this node is reached; a WebSocket when it is not given. */
+  /** Accepts connections; uses WebSockets by default. */
   readonly listener?: Listener;
 }
 
-/** A running node. Role, leader and term changes are events on `raft`. */
+/** A running node. Changes of role, leader and term are events on `raft`. */
 export interface DecoraftNode {
-  /** The node's own group, `main`: that of the option `machines`. */
+  /** The main group, `main`, with the machines of the option `machines`. */
   readonly raft: RaftService;
-  /** All groups of this node by name, `main` among them; also one that failed, until it is stopped. */
+  /** All groups of this node by name, including `main` and failed groups that have not been stopped. */
   readonly groups: ReadonlyMap<string, RaftService>;
   /**
-   * Hosts one more group, now: begins it with the others that do the same, or comes back to it.
+   * Starts an additional group: creates it together with the other nodes that do the same, or resumes it.
    *
-   * @param name Small letters, digits, dashes and underscores: its directory and its service are named after it.
-   * @throws DecoraftError `InvalidArgument` for a name that can be none or is taken, and as `RaftService.bootstrap` or
-   *   `join`; then there is no such group here, as before.
+   * @param name Lowercase letters, digits, dashes and underscores. Also names its directory and service.
+   * @throws DecoraftError `InvalidArgument` if the name is invalid or in use; also like `RaftService.bootstrap` and
+   *   `join`. The group is not started then.
    */
   startGroup(name: string, group: GroupDescription): Promise<RaftService>;
   /**
-   * Hosts a group that runs elsewhere: enters it as `RaftService.join` does.
+   * Starts a group that runs on other nodes, and joins it like `RaftService.join`.
    *
-   * @param seeds Addresses of members of the group; one that answers is enough.
-   * @throws DecoraftError as {@link startGroup}.
+   * @param seeds Addresses of members of the group, at least one of which must respond.
+   * @throws DecoraftError Like {@link startGroup}.
    */
   joinGroup(name: string, seeds: readonly string[], group: JoiningGroup): Promise<RaftService>;
   /**
-   * Hosts the group no more: it hands over, stops and lets go of its disk. It stays a member, and may be started again
-   * with what its directory has; to take it out for good, `groups.get(name).leave()` before.
+   * Stops a group: transfers leadership, stops it and releases its disk. This node remains a member and can start the
+   * group again from its directory. To leave permanently, first call `groups.get(name).leave()`.
    *
-   * @throws DecoraftError `NotFound`; `InvalidArgument` for `main`, which ends with the node.
+   * @throws DecoraftError `NotFound`; `InvalidArgument` for `main`, which only stops with the node.
    */
   stopGroup(name: string): Promise<void>;
   readonly server: RpcServer;
-  /** By which more can be said of how the node is; `undefined` where `health` is `false`. */
+  /** The health service, to set further statuses; `undefined` if `health` is false. */
   readonly health: Health | undefined;
-  /** Where it listens. */
+  /** The address it listens on. */
   readonly address: string;
-  /** Stops taking part, finishes running calls, lets go of port and disk. */
+  /** Stops all groups, completes running calls, and releases port and disk. */
   close(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** A group that runs elsewhere: how this node enters it. */
+/** A group to join on other nodes. */
 export interface JoiningGroup extends Omit<GroupDescription, 'join' | 'peers'> {
   readonly joining?: JoinOptions;
 }
@@ -141,16 +245,17 @@ export interface JoiningGroup extends Omit<GroupDescription, 'join' | 'peers'> {
 const DRAIN_MS = 2_000;
 
 /**
- * Puts a node together and starts it: server, Raft groups, machines, services.
+ * Assembles and starts a node: server, Raft groups, machines and services.
  *
- * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`, `Unavailable` when the port is taken.
+ * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`, `Unavailable` if the port is in use.
  */
 export async function assembleNode(node: NodeDescription, ports: NodePorts): Promise<DecoraftNode> {
   const server = createServer(node, ports);
   const groups = new NodeGroups({ node, ports, server });
   const raft = groups.addMain();
   const { clock } = ports;
-  registerServices(server, node.services ?? {});
+  const started = createDeferred<void>();
+  registerServices(server, node.services ?? {}, started.promise);
   const standard = { server, groups: () => groups.all.values(), clock };
   const health = node.health === false ? undefined : addHealth(standard);
   if (node.reflection !== false) addReflection(standard);
@@ -163,9 +268,12 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
     await server.listen();
     await Promise.all([groups.enterMain(raft), groups.startAll(node.groups ?? {})]);
   } catch (thrown) {
+    started.reject(new DecoraftError('Unavailable', `node ${node.id} did not start`));
     await close();
     throw DecoraftError.from(thrown);
   }
+  // Release waiting calls after the caller has received the node.
+  ports.soon(started.resolve);
   return {
     raft,
     groups: groups.all,
@@ -182,16 +290,16 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
 }
 
 function createServer(node: NodeDescription, { clock, listener, logger }: NodePorts): RpcServer {
-  const { id, insecure, interceptors, listen, origins, peers } = node;
-  const address = listen ?? addressOf(peers, id);
+  const { id, insecure, interceptors, limits, listen, origins, peers } = node;
+  const address = listen ?? getAddress(peers, id);
   try {
-    return new RpcServer({ address, clock, insecure, interceptors, listener, logger, origins });
+    return new RpcServer({ address, clock, insecure, interceptors, limits, listener, logger, origins });
   } catch (thrown) {
     throw DecoraftError.from(thrown);
   }
 }
 
-function addressOf(peers: Readonly<Record<string, string>>, id: string): string {
+function getAddress(peers: Readonly<Record<string, string>>, id: string): string {
   const address = Object.hasOwn(peers, id) ? peers[id] : undefined;
   if (address !== undefined) return address;
   throw new DecoraftError(

@@ -1,17 +1,20 @@
 /**
  * # Server
  *
- * The composition root of a node: it wires what the packages below have built, and does nothing itself. Read
- * `assemble-node.ts` (a node from its parts, in whatever world), `start-node.ts` (the same in this process's world:
- * the short way), `node-services.ts` and `standard-services.ts` (the services beside the machines: a user's, and those that
- * every node has), `standard-machines.ts` (the machines that every group has), `node-groups.ts` with
- * `group-description.ts` (its Raft groups), then `raft-service.ts` (one Raft group on one server: what it can be asked),
- * `node-life.ts` (its node, from start to end), `server-links.ts` with
- * `group-links.ts` (what the groups of a server share), `cluster-door.ts` (in and out of a cluster) and
- * `force-new-cluster.ts` (when the majority is lost for good). For operators: `inspect-node.ts`, `backup-service.ts`
- * with `take-backup.ts` at the other end, `restore-backup.ts`, `inspect-backup.ts`.
+ * Assembles a node from the packages below; it contains no protocol logic of its own. In reading order:
+ *
+ * - `start-node.ts` starts a node in this process; `assemble-node.ts` does the same with any clock, disk and network,
+ *   as the simulator needs.
+ * - `options.ts` defines and checks the options of nodes and groups.
+ * - `node-groups.ts` manages the Raft groups of a node. `raft-service.ts` is the public API of one group.
+ * - `group-lifecycle.ts` starts and stops a group; `join-cluster.ts` lets it create, join and leave a cluster.
+ * - `server-links.ts` shares connections, ticks and heartbeats between the groups of a server.
+ * - `backup.ts` takes, restores and inspects backups; `maintenance.ts` inspects data directories and survives the
+ *   loss of a majority.
  */
+export type { Logger, LogLevel } from '@decoraft/base';
 export {
+  type ClockJump,
   DEFAULT_SETTINGS,
   type ForcedClusterPlan,
   type HostSettings,
@@ -22,9 +25,10 @@ export {
   type SkippedEvents,
 } from '@decoraft/host';
 export { DEFAULT_GROUP_LIMITS, type GroupLimits } from '@decoraft/protocol';
+export type { LogStore } from '@decoraft/raft';
 export {
-  type HostRaft,
-  type HostServer,
+  type MembershipRaft,
+  type MembershipServer,
   Membership,
   type MembershipOptions,
 } from '@decoraft/membership/server';
@@ -32,8 +36,8 @@ export {
   type CallContext,
   type Method,
   type Service,
-  type ValueHandlers,
-  valueService,
+  type FunctionHandlers,
+  createFunctionService,
   withContext,
 } from '@decoraft/rpc';
 export {
@@ -50,17 +54,18 @@ export {
   type InspectionProgress,
   type InspectOptions,
   memoryStorage,
+  type NodeLog,
   type Storage,
 } from '@decoraft/storage';
-export type { JoinOptions, JoinWay } from './cluster-door.js';
-export { forceNewCluster, planForcedCluster, type Survivor } from './force-new-cluster.js';
-export { inspectNode, type NodeInspection } from './inspect-node.js';
-export { type BackupProgress, takeBackup, type TakeBackupOptions } from './take-backup.js';
-export { restoreBackup, type Restored, type RestoreOptions, type RestoreProgress } from './restore-backup.js';
-export { type BackupInspection, inspectBackup, type InspectBackupOptions } from './inspect-backup.js';
+export type { JoinOptions, JoinTarget } from './join-cluster.js';
+export { forceNewCluster, planForcedCluster, type Survivor } from './maintenance.js';
+export { inspectNode, type NodeInspection } from './maintenance.js';
+export { type BackupProgress, takeBackup, type TakeBackupOptions } from './backup.js';
+export { restoreBackup, type RestoreResult, type RestoreOptions, type RestoreProgress } from './backup.js';
+export { type BackupInspection, inspectBackup, type InspectBackupOptions } from './backup.js';
 export { RaftService } from './raft-service.js';
-export type { ServiceRegistration } from './node-services.js';
-export { addHealth, addReflection, type StandardServicesOptions } from './standard-services.js';
+export type { ServiceRegistration } from './assemble-node.js';
+export { addHealth, addReflection, type StandardServicesOptions } from './assemble-node.js';
 export {
   Health,
   HEALTH_SERVICE,
@@ -69,7 +74,7 @@ export {
   Reflection,
   REFLECTION_SERVICE,
 } from '@decoraft/service/standard';
-export type { RaftEvents, RaftServiceOptions } from './raft-service-options.js';
+export type { RaftEvents, RaftServiceOptions } from './options.js';
 export {
   assembleNode,
   type DecoraftNode,
@@ -77,7 +82,7 @@ export {
   type NodeDescription,
   type NodePorts,
 } from './assemble-node.js';
-export type { GroupDescription } from './group-description.js';
+export type { GroupDescription } from './options.js';
 export { type NodeOptions, startNode } from './start-node.js';
-export { stderrLogger } from './stderr-logger.js';
+export { stderrLogger } from './options.js';
 export { ShardWeights } from '@decoraft/sharding/server';

@@ -1,8 +1,8 @@
 import { Membership } from '@decoraft/membership/server';
-import type { RpcServer } from '@decoraft/rpc/server';
 import { DecoraftError, DEFAULT_GROUP } from '@decoraft/protocol';
+import type { RpcServer } from '@decoraft/rpc/server';
 import type { NodeDescription, NodePorts } from './assemble-node.js';
-import { checkGroup, type GroupDescription } from './group-description.js';
+import { checkGroup, type GroupDescription } from './options.js';
 import { RaftService } from './raft-service.js';
 
 export interface NodeGroupsOptions {
@@ -12,13 +12,13 @@ export interface NodeGroupsOptions {
 }
 
 /**
- * The Raft groups of one node, by name: one port, one connection to each other node and one count of time for all, a
- * directory for each. What goes wrong in one is its own: the others go on.
+ * The Raft groups of one node by name. They share one port, one connection to each other node and one ticker; each
+ * has its own directory. A failure in one group does not affect the others.
  */
 export class NodeGroups {
   readonly #options: NodeGroupsOptions;
   readonly #groups = new Map<string, RaftService>();
-  /** Of those groups that keep one. */
+  /** Memberships of the groups that have one. */
   readonly #memberships = new Map<string, Membership>();
   #isClosed = false;
 
@@ -30,20 +30,20 @@ export class NodeGroups {
     return this.#groups;
   }
 
-  /** The node's own, with the machines registered; it takes no part yet. */
+  /** Adds the main group and registers its machines, without starting it. */
   addMain(): RaftService {
     const { machines, membership = false, onFatal } = this.#options.node;
     return this.#add(DEFAULT_GROUP, { machines, membership, onFatal });
   }
 
-  /** Lets the node's own take part. Errors as `RaftService.bootstrap` and `join`. */
+  /** Starts the main group. Throws like `RaftService.bootstrap` and `join`. */
   async enterMain(raft: RaftService): Promise<void> {
-    await enter(raft, this.#options.node);
+    await startOrJoin(raft, this.#options.node);
   }
 
   /**
-   * Those that a node starts with. An option that cannot be is an error of the node; whatever else keeps a group from
-   * starting is its own failure.
+   * Starts the additional groups of a new node. An invalid option is an error of the node; any other error only fails
+   * its own group.
    *
    * @throws DecoraftError `InvalidArgument`
    */
@@ -55,35 +55,43 @@ export class NodeGroups {
         } catch (thrown) {
           const error = DecoraftError.from(thrown);
           if (error.code === 'InvalidArgument') throw error;
-          this.#options.ports.logger.log('error', 'a group could not be started', { group: name, error });
+          const reason = error.message;
+          this.#options.ports.logger.log('error', 'could not start a group', {
+            group: name,
+            reason,
+            err: error,
+          });
           group.onFatal?.(error);
         }
       }),
     );
   }
 
-  /** Errors as `DecoraftNode.startGroup`. */
+  /** Throws like `DecoraftNode.startGroup`. */
   async start(name: string, group: GroupDescription): Promise<RaftService> {
     checkGroup(name, group);
     const { node } = this.#options;
     const raft = this.#add(name, group);
     try {
       const { join = group.peers ? undefined : node.join, peers = node.peers } = group;
-      await enter(raft, { peers, ...(join && { join }) });
+      await startOrJoin(raft, { peers, ...(join && { join }) });
     } catch (thrown) {
-      // What is refused before it has begun has not let go of its name at the server yet.
+      // A group that failed before it started is still registered at the server.
       await this.#remove(name, raft);
       throw DecoraftError.from(thrown);
     }
     return raft;
   }
 
-  /** Errors as `DecoraftNode.stopGroup`. */
+  /** Throws like `DecoraftNode.stopGroup`. */
   async stop(name: string): Promise<void> {
     const raft = this.#groups.get(name);
     if (!raft) throw new DecoraftError('NotFound', `this node has no group ${JSON.stringify(name)}`);
     if (name === DEFAULT_GROUP) {
-      throw new DecoraftError('InvalidArgument', `the group ${name} ends with the node: close that`);
+      throw new DecoraftError(
+        'InvalidArgument',
+        `group ${name} cannot be stopped on its own; close the node`,
+      );
     }
     await this.#remove(name, raft);
   }
@@ -94,14 +102,14 @@ export class NodeGroups {
     await Promise.all([...this.#groups.values()].map((raft) => raft.close()));
   }
 
-  /** Its directory is free, and its name with it, when it has let go of them. */
+  /** Closes a group. Its directory and name can be reused once this resolves. */
   async #remove(name: string, raft: RaftService): Promise<void> {
     await this.#closeMembership(name);
     await raft.close();
     if (this.#groups.get(name) === raft) this.#groups.delete(name);
   }
 
-  /** It proposes and is asked no more while its group goes on: what it has under way ends in good order. */
+  /** Closes the membership first, while its group can still complete its pending proposals. */
   async #closeMembership(name: string): Promise<void> {
     const membership = this.#memberships.get(name);
     this.#memberships.delete(name);
@@ -111,7 +119,7 @@ export class NodeGroups {
   #add(name: string, group: GroupDescription): RaftService {
     if (this.#isClosed) throw new DecoraftError('Unavailable', 'the node is closed');
     if (this.#groups.has(name)) {
-      throw new DecoraftError('InvalidArgument', `group ${name} was started on this node before`);
+      throw new DecoraftError('InvalidArgument', `group ${name} is already running on this node`);
     }
     const { node, ports, server } = this.#options;
     const {
@@ -119,7 +127,7 @@ export class NodeGroups {
       priority = node.priority,
       segmentBytes = node.segmentBytes,
     } = group;
-    // Of many groups, most have nothing to do.
+    // Most additional groups are idle, so they become quiescent by default.
     const quiesceIdleGroups = name !== DEFAULT_GROUP;
     const settings = { quiesceIdleGroups, ...node.settings, ...group.settings };
     const { clock, dialer, logger, random, soon } = ports;
@@ -153,7 +161,7 @@ export class NodeGroups {
   }
 }
 
-async function enter(
+async function startOrJoin(
   raft: RaftService,
   { join, peers }: Pick<NodeDescription, 'join' | 'peers'>,
 ): Promise<void> {

@@ -1,5 +1,11 @@
-import { EventEmitter } from '@decoraft/base';
-import { clusterIdOf, type NodeState, notLeader, type Observed, type ReadCounts } from '@decoraft/host';
+import type { PendingWait } from '@decoraft/base';
+import {
+  createNotLeaderError,
+  deriveClusterId,
+  type NodeState,
+  type Observed,
+  type ReadCounts,
+} from '@decoraft/host';
 import {
   checkGroupLimits,
   checkGroupName,
@@ -7,6 +13,7 @@ import {
   DEFAULT_GROUP,
   type GroupLimits,
   type GroupMember,
+  type Proposal,
 } from '@decoraft/protocol';
 import type { RaftStatus } from '@decoraft/raft';
 import {
@@ -17,18 +24,18 @@ import {
   type StateMachine,
 } from '@decoraft/state-machine';
 import type { NodeLog } from '@decoraft/storage';
-import { Beginning, isEmpty } from './beginning.js';
-import { ClusterDoor, type JoinOptions } from './cluster-door.js';
-import { NodeLife } from './node-life.js';
-import type { RaftEvents, RaftServiceOptions } from './raft-service-options.js';
+import { GroupLifecycle } from './group-lifecycle.js';
+import { ClusterBootstrap, ClusterJoiner, isEmptyLog, type JoinOptions } from './join-cluster.js';
+import type { RaftServiceOptions } from './options.js';
+import { RaftEventEmitter } from './raft-events.js';
 
-/** One Raft group on this server: machines by name, kept equal with all other members. */
-export class RaftService extends EventEmitter<RaftEvents> {
+/** One Raft group on this server. Replicates its machines to all members of the group. */
+export class RaftService extends RaftEventEmitter {
   readonly id: string;
   readonly group: string;
   readonly #options: RaftServiceOptions;
-  readonly #life: NodeLife;
-  readonly #door: ClusterDoor;
+  readonly #lifecycle: GroupLifecycle;
+  readonly #joiner: ClusterJoiner;
 
   constructor(options: RaftServiceOptions) {
     super();
@@ -36,38 +43,43 @@ export class RaftService extends EventEmitter<RaftEvents> {
     this.id = id;
     this.group = checkGroupName(group);
     this.#options = options;
-    this.#life = new NodeLife({ ...options, group, events: this });
-    this.#door = new ClusterDoor({ id, service: this.#life.service, ports: this.#life.ports });
+    this.#lifecycle = new GroupLifecycle({ ...options, group, events: this });
+    this.#joiner = new ClusterJoiner({ id, service: this.#lifecycle.service, ports: this.#lifecycle.ports });
   }
 
   /**
-   * Hosts a machine. All nodes register the same machines under the same names, before they start.
+   * Registers a machine. All nodes must register the same machines under the same names before they start.
    *
-   * @throws DecoraftError `InvalidArgument` when the class is not sound, the name is taken, or it is too late.
+   * @throws DecoraftError `InvalidArgument` if the class is invalid, the name is in use, or the node has already
+   *   started.
    */
   register(name: string, machine: StateMachine): void {
-    if (this.#life.phase !== 'new') {
-      throw new DecoraftError('InvalidArgument', `machine ${name} is registered after the node was started`);
+    if (this.#lifecycle.phase !== 'new') {
+      throw new DecoraftError(
+        'InvalidArgument',
+        `cannot register machine ${name} after the node has started; register it before`,
+      );
     }
-    this.#life.replica.register(name, machine);
+    this.#lifecycle.replica.register(name, machine);
   }
 
-  /** What was registered here, by name. */
+  /** The registered machines by name. */
   get machines(): ReadonlyMap<string, StateMachine> {
-    const registered = Array.from(this.#life.replica.machines.registered());
+    const registered = Array.from(this.#lifecycle.replica.machines.registered());
     return new Map(registered.map(({ instance, name }) => [name, instance]));
   }
 
   /**
-   * Begins a cluster, or comes back to it: safe to run on every node with the same list. On a node whose disk
-   * knows a cluster already, the disk counts and the list only says where the others may be found.
+   * Creates a cluster, or resumes it after a restart. Safe to call on every node with the same list. If the disk
+   * already belongs to a cluster, the list only provides addresses of other nodes.
    *
-   * With an empty disk, it takes part once a majority of the list is there to begin, or a leader has registered the disk.
-   * This is not waited for: until then there is no {@link status}, and errors are `failed` events.
+   * With an empty disk, the node takes part once a majority of the list is ready to start, or once a leader has
+   * registered its disk. The returned promise does not wait for that. Until then, {@link status} is `undefined`, and
+   * errors are emitted as `failed` events.
    *
-   * @param members Addresses by id, this node's among them.
-   * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`; `ClusterMismatch` when the others know this node
-   *   with another disk: then it has to {@link join} under a new id.
+   * @param members Addresses by id, including this node.
+   * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`; `ClusterMismatch` if another disk is
+   *   registered for this node, which must then {@link join} under a new id.
    */
   async bootstrap(members: Readonly<Record<string, string>>): Promise<void> {
     checkMembers(members);
@@ -76,82 +88,100 @@ export class RaftService extends EventEmitter<RaftEvents> {
       const ids = Object.keys(members).join(', ');
       throw new DecoraftError('InvalidArgument', `node ${this.id} is not among the members ${ids}`);
     }
-    const entrance = { clusterId: clusterIdOf(list), hints: new Map(Object.entries(members)) };
-    await this.#life.start((log) => {
-      if (!isEmpty(log)) return entrance;
-      const { ports } = this.#life;
-      return { ...entrance, beginning: new Beginning({ id: this.id, log, list, door: this.#door, ports }) };
+    const context = { clusterId: deriveClusterId(list), hints: new Map(Object.entries(members)) };
+    await this.#lifecycle.start((log) => {
+      if (!isEmptyLog(log)) return context;
+      const { ports } = this.#lifecycle;
+      return {
+        ...context,
+        bootstrap: new ClusterBootstrap({ id: this.id, log, list, joiner: this.#joiner, ports }),
+      };
     });
   }
 
   /**
-   * Enters a running cluster: as a learner first, and with a vote as soon as it has caught up. Safe to run again, also
-   * by a node that is a member already.
+   * Joins a running cluster: first as a learner, and as a voter once it has caught up. Safe to repeat, even if this
+   * node is already a member.
    *
-   * @param seeds Addresses of members; one that answers is enough.
-   * @throws DecoraftError `InvalidArgument` for an id or address that is taken or was removed, `ClusterMismatch` for a
-   *   member that comes with another disk, `Unavailable` when no leader answered in time.
+   * @param seeds Addresses of members, at least one of which must respond.
+   * @throws DecoraftError `InvalidArgument` if the id or address is in use or was removed, `ClusterMismatch` for a
+   *   member with another disk, `SchemaMismatch` if this build cannot run a machine of the group (the node does not
+   *   become a member), `Unavailable` if no leader responded in time.
    */
   async join(seeds: readonly string[], options: JoinOptions = {}): Promise<void> {
     checkSeeds(seeds);
-    await this.#life.start(async (log) => {
-      if (!isEmpty(log)) return { clusterId: '', hints: new Map() };
+    await this.#lifecycle.start(async (log) => {
+      if (!isEmptyLog(log)) return { clusterId: '', hints: new Map() };
       const { address } = this.#options.server;
-      const { clusterId, members } = await this.#door.join({ address, disk: log.diskId, seeds }, options);
+      const { machines } = this.#lifecycle.replica;
+      const { clusterId, members } = await this.#joiner.join(
+        { address, disk: log.diskId, seeds, assertRunnable: (machine) => machines.assertRunnable(machine) },
+        options,
+      );
       return { clusterId, hints: new Map(members.map((member) => [member.id, member.address])) };
     });
   }
 
-  /** Comes back to the cluster that the disk knows. @throws DecoraftError `InvalidArgument` on an empty disk. */
+  /** Resumes the cluster stored on disk. @throws DecoraftError `InvalidArgument` if the disk is empty. */
   async start(): Promise<void> {
-    await this.#life.start((log) => {
-      if (!isEmpty(log)) return { clusterId: '', hints: new Map() };
-      throw new DecoraftError('InvalidArgument', 'the disk knows no cluster: call bootstrap or join');
+    await this.#lifecycle.start((log) => {
+      if (!isEmptyLog(log)) return { clusterId: '', hints: new Map() };
+      throw new DecoraftError('InvalidArgument', 'the disk belongs to no cluster; call bootstrap or join');
     });
   }
 
   /**
-   * Leaves the cluster for good, and closes: leadership is handed over first. The id is never used again.
+   * Leaves the cluster permanently and closes the node. A leader first transfers leadership. The id cannot be reused.
    *
-   * @throws DecoraftError `InvalidArgument` for the last voter, `Unavailable` when no leader answered in time.
+   * @throws DecoraftError `InvalidArgument` for the last voter, `Unavailable` if no leader responded in time.
    */
   async leave(): Promise<void> {
     await this.remove(this.id);
     await this.close();
   }
 
-  /** Removes a member for good, this node or another. Errors as {@link leave}, and `NotFound` for who never was one. */
+  /**
+   * Removes a member permanently, this node or another. A leader first transfers leadership. Throws like {@link
+   * leave}, and `NotFound` if there never was such a member.
+   */
   async remove(id: string): Promise<void> {
-    const node = this.#life.running();
-    if (node.isLeader && id === this.id && this.members.length > 1) await node.transferLeadership();
-    await this.#door.remove(id, this.#addresses());
+    this.#lifecycle.getRunningNode();
+    await this.#joiner.remove(id, this.#getLeaderCandidates());
   }
 
   /**
-   * Hands leadership over, wherever it is now.
+   * The current log time in milliseconds since 1970: on the leader, the `context.time` of a command proposed now.
+   * Until this node has had a leader, the time of its last applied entry, or 0.
+   */
+  get logTimeMs(): number {
+    return this.#lifecycle.node?.logClock.now() ?? 0;
+  }
+
+  /**
+   * Transfers leadership, whichever node is the leader now.
    *
-   * @param to A voter's id; the one whose log is furthest when left out.
-   * @throws DecoraftError `InvalidArgument` for one that cannot lead, `Unavailable` when it did not take over in time.
+   * @param to Id of a voter; by default the most up-to-date one.
+   * @throws DecoraftError `InvalidArgument` if the node cannot lead, `Unavailable` if it does not take over in time.
    */
   async transferLeadership(to?: string): Promise<void> {
-    const node = this.#life.running();
+    const node = this.#lifecycle.getRunningNode();
     if (node.isLeader) await node.transferLeadership(to);
-    else await this.#door.transfer(to, this.#addresses());
+    else await this.#joiner.transfer(to, this.#getLeaderCandidates());
   }
 
   /**
-   * Hears what a machine notifies of, from this node's own apply loop: on any role, without the log and without a
-   * session. Each event once and in order, as this node applies it, from now on; late, but never before its command
-   * was applied. What a restart applies again is told again. Ends when the node is closed, or stops.
+   * Listens to events of a machine on this node, whatever its role, without going through the log or a session. Each
+   * event arrives once and in order, after this node has applied its command. Entries replayed after a restart repeat
+   * their events. Ends when the node stops.
    *
-   * @param machine What was registered, which types all that follows; or its name.
-   * @param event The name of the `@sub`.
-   * @param parameters What selects: the same events arrive as at a subscriber with equal parameters.
-   * @param listener Is told of a gap as well: where the state of another node took the place of entries that this one
-   *   never applied, their events are missing here. What it throws, or rejects with, is logged, and disturbs nobody.
-   * @returns Ends it at once.
-   * @throws DecoraftError `NotFound`, `Unimplemented` or `InvalidArgument` for what is not registered here, or does not
-   *   fit; `Overloaded` beyond 10,000 listeners; `Unavailable` when the node was closed.
+   * @param machine The registered machine, which types the other parameters, or its name.
+   * @param event Name of the `@sub` method.
+   * @param parameters Select the events, like the parameters of a subscription.
+   * @param listener Also receives gaps: if a snapshot of another node replaces entries that this one never applied,
+   *   their events are missing. An error that it throws is logged and affects no other listener.
+   * @returns A function that removes the listener immediately.
+   * @throws DecoraftError `NotFound`, `Unimplemented` or `InvalidArgument` if the event or its parameters do not
+   *   match a registered machine; `Overloaded` above 10,000 listeners; `Unavailable` if the node was closed.
    */
   observe<Machine extends StateMachine, Name extends EventName<Machine>>(
     machine: Machine,
@@ -172,144 +202,190 @@ export class RaftService extends EventEmitter<RaftEvents> {
     listener: (observed: Observed<never>) => void,
   ): () => void {
     if (typeof listener !== 'function') {
-      throw new DecoraftError('InvalidArgument', `observe ${event}: the listener is no function`);
+      throw new DecoraftError(
+        'InvalidArgument',
+        `observe ${event}: the listener must be a function, got ${typeof listener}`,
+      );
     }
-    const key = selectEvent(this.#life.replica.machines.registered(), { machine, event, parameters });
-    return this.#life.observers.observe(key, listener as (observed: Observed<unknown>) => void);
+    const key = selectEvent(this.#lifecycle.replica.machines.registered(), { machine, event, parameters });
+    return this.#lifecycle.observers.observe(key, listener as (observed: Observed<unknown>) => void);
   }
 
   /**
-   * Changes where the group ends what it keeps for its clients; resolves when a majority has agreed, this node may hear
-   * of it a little later. What is there already stays, however much it is.
+   * Changes the limits of what the group keeps for its clients. Resolves when a majority has agreed; this node may
+   * apply the change slightly later. Existing data above a new limit stays.
    *
-   * @param limits Those that are not named stay as they are.
-   * @throws DecoraftError `InvalidArgument` that names what is no limit, or can be none; `Unavailable` when no leader
-   *   answered in time.
+   * @param limits Omitted limits stay unchanged.
+   * @throws DecoraftError `InvalidArgument` that names the invalid limit; `Unavailable` if no leader responded in
+   *   time.
    */
   async configure(limits: Partial<GroupLimits>): Promise<void> {
-    this.#life.running();
-    await this.#door.configure(checkGroupLimits(limits), this.#addresses());
+    await this.#configure({ kind: 'configure', onlyFirst: false, limits: checkGroupLimits(limits) });
   }
 
-  /** Where the group ends what it keeps for its clients, as this node has applied it. */
+  /**
+   * Keeps all machines of the group at their versions, fields and operations until {@link releaseUpgrades}, so that a
+   * new build can be rolled back. Call it on any node before the last member is upgraded. The hold is replicated and
+   * survives restarts. Commands and subscriptions that need the new build fail with `SchemaMismatch` in the meantime.
+   *
+   * @throws DecoraftError `Unavailable` if no leader responded within 30 s.
+   */
+  async holdUpgrades(): Promise<void> {
+    await this.#configure({ kind: 'hold-upgrades', isHeld: true });
+  }
+
+  /**
+   * Ends {@link holdUpgrades}, and throws like it. If all members can run a new version, the group switches to it within
+   * about 4 s, and the previous build can no longer start.
+   */
+  async releaseUpgrades(): Promise<void> {
+    await this.#configure({ kind: 'hold-upgrades', isHeld: false });
+  }
+
+  /** Whether upgrades are held, as applied by this node: see {@link holdUpgrades}. */
+  get areUpgradesHeld(): boolean {
+    return this.#lifecycle.replica.machines.agreement.isHeld;
+  }
+
+  async #configure(change: Proposal): Promise<void> {
+    this.#lifecycle.getRunningNode();
+    await this.#joiner.configure(change, this.#getLeaderCandidates());
+  }
+
+  /** Limits of what the group keeps for its clients, as applied by this node. */
   get limits(): GroupLimits {
-    return this.#life.replica.limits.current;
+    return this.#lifecycle.replica.limits.current;
   }
 
-  /** The versions of the machines by name, as the group has agreed on them and this node has applied it. */
+  /** Agreed versions of the machines by name, as applied by this node. */
   get versions(): Readonly<Record<string, number>> {
-    const { all } = this.#life.replica.machines.agreement;
+    const { all } = this.#lifecycle.replica.machines.agreement;
     return Object.fromEntries(all.map(({ name, version }) => [name, version]));
   }
 
-  /** Takes a snapshot now, and lets go of what it covers. @returns Its index; 0 when nothing was applied yet. */
+  /** Takes a snapshot now and compacts the log. @returns Its index; 0 if nothing has been applied yet. */
   async takeSnapshot(): Promise<number> {
-    return this.#life.running().takeSnapshot();
-  }
-
-  /** Who belongs to the group, as this node has applied it. */
-  get members(): readonly GroupMember[] {
-    return this.#life.members;
-  }
-
-  /** Whether this node leads, as far as it knows. */
-  get isLeader(): boolean {
-    return this.#life.node?.isLeader ?? false;
-  }
-
-  /** Whether this node takes part, and knows who leads: whether calls of the group's machines can be answered. */
-  get isServing(): boolean {
-    return this.#life.isTakingPart && this.leader !== undefined;
-  }
-
-  get role(): NodeState['role'] {
-    return this.#life.node?.state.role ?? 'follower';
-  }
-
-  /** Whether the group rests here, where that is wanted (`HostSettings.quiesceIdleGroups`): it has nothing to do. */
-  get isQuiet(): boolean {
-    return this.#life.node?.isQuiet ?? false;
-  }
-
-  /** The leader's id; `undefined` while none is known. */
-  get leader(): string | undefined {
-    return this.#life.node?.state.leader || undefined;
+    return this.#lifecycle.getRunningNode().takeSnapshot();
   }
 
   /**
-   * Resolves, with the term, when this node was the leader at some moment after the call, and has applied all that was
-   * committed before it (thesis §6.4): what is asked of its machines at once is as fresh as a linearizable query.
+   * Conditions that this node is waiting for, such as a leader, a majority or a learner to catch up. Waits longer
+   * than 5 s are logged.
+   */
+  get waiting(): readonly PendingWait[] {
+    return this.#lifecycle.ports.waits.list();
+  }
+
+  /** Members of the group, as applied by this node. */
+  get members(): readonly GroupMember[] {
+    return this.#lifecycle.members;
+  }
+
+  /** Whether this node is the leader, as far as it knows. */
+  get isLeader(): boolean {
+    return this.#lifecycle.node?.isLeader ?? false;
+  }
+
+  /** Whether this node is running and has a leader, so that it can answer calls to the group's machines. */
+  get isServing(): boolean {
+    return this.#lifecycle.isTakingPart && this.leader !== undefined;
+  }
+
+  get role(): NodeState['role'] {
+    return this.#lifecycle.node?.state.role ?? 'follower';
+  }
+
+  /** Whether the group is idle and quiescent on this node (see `HostSettings.quiesceIdleGroups`). */
+  get isQuiet(): boolean {
+    return this.#lifecycle.node?.isQuiet ?? false;
+  }
+
+  /** Id of the leader; `undefined` if none is known. */
+  get leader(): string | undefined {
+    return this.#lifecycle.node?.state.leader || undefined;
+  }
+
+  /**
+   * Confirms that this node was the leader at some moment after the call and has applied everything committed before
+   * it (thesis §6.4). A synchronous read of its machines is then as fresh as a linearizable query.
    *
-   * @throws DecoraftError `NotLeader` with `data.leaderAddress` where one is known, `NoLeader`, `Overloaded`;
-   *   `Unavailable` before the node takes part, and after its end.
+   * @returns The term.
+   * @throws DecoraftError `NotLeader` with `data.leaderAddress` if it is known, `NoLeader`, `Overloaded`;
+   *   `Unavailable` before the node has started and after it has stopped.
    */
   async confirmLeadership(): Promise<number> {
-    const node = this.#life.running();
+    const node = this.#lifecycle.getRunningNode();
     const { term } = node.state;
-    if (!node.isLeader) throw notLeader(node);
+    if (!node.isLeader) throw createNotLeaderError(node);
     await node.linearize();
-    if (!node.isLeader || node.state.term !== term) throw notLeader(node);
+    if (!node.isLeader || node.state.term !== term) throw createNotLeaderError(node);
     return term;
   }
 
   get term(): number {
-    return this.#life.node?.state.term ?? 0;
+    return this.#lifecycle.node?.state.term ?? 0;
   }
 
-  /** The highest index that was applied to the machines of this node. */
+  /** The last index applied to the machines of this node. */
   get appliedIndex(): number {
-    return this.#life.replica.appliedIndex;
+    return this.#lifecycle.replica.appliedIndex;
   }
 
-  /** The highest index in this node's log. */
+  /** The last index in this node's log. */
   get lastIndex(): number {
-    return this.#life.log?.lastIndex() ?? 0;
+    return this.#lifecycle.log?.lastIndex() ?? 0;
   }
 
-  /** The core's own view of itself and, on a leader, of the others; `undefined` before the start. */
+  /** State of the Raft core, which on a leader includes the progress of its peers; `undefined` before the start. */
   get status(): RaftStatus | undefined {
-    return this.#life.node?.status();
+    return this.#lifecycle.node?.status();
   }
 
   /**
-   * How many queries this node has answered since it was started, by level. How many rounds of heartbeats it has begun
-   * for reads, as a leader, is in {@link status}: `readRounds`.
+   * Number of queries answered since the start, by consistency level. {@link status} has the number of heartbeat
+   * rounds that a leader has started for reads: `readRounds`.
    */
   get readCounts(): ReadCounts {
-    return this.#life.readCounts;
+    return this.#lifecycle.readCounts;
   }
 
-  /** A hash of all replicated state at {@link appliedIndex}: equal on all nodes, or they have diverged. */
+  /**
+   * Hash of all replicated state at {@link appliedIndex}. If it differs between nodes at the same index, they have
+   * diverged.
+   */
   get stateHash(): string {
-    return this.#life.stateHash;
+    return this.#lifecycle.stateHash;
   }
 
-  /** The open log; `undefined` before the start. For measurements. */
+  /** The open log, for measurements; `undefined` before the start. */
   get log(): NodeLog | undefined {
-    return this.#life.log;
+    return this.#lifecycle.log;
   }
 
-  /** Stops taking part and lets go of the disk; a leader hands over first. Other services of the server go on. */
+  /**
+   * Stops the group on this node and releases its disk. A leader first transfers leadership. After 1,000 entries
+   * or more without a snapshot, the node then takes one, for at most 5 s. Other services of the server continue.
+   */
   async close(): Promise<void> {
-    this.#door.close();
-    await this.#life.close();
+    this.#joiner.close();
+    await this.#lifecycle.close();
   }
 
-  /** Where a leader may be found, the one that is known first. */
-  #addresses(): readonly string[] {
-    const leader = this.#life.node?.leaderAddress;
+  /** Addresses that may lead to the leader, the known leader first. */
+  #getLeaderCandidates(): readonly string[] {
+    const leader = this.#lifecycle.node?.leaderAddress;
     return [...(leader === undefined ? [] : [leader]), ...this.members.map(({ address }) => address)];
   }
 }
 
 function checkMembers(members: unknown): void {
   if (typeof members === 'object' && members !== null && !Array.isArray(members)) return;
-  const words = `bootstrap needs the addresses of the members by id, not ${String(members)}`;
-  throw new DecoraftError('InvalidArgument', words);
+  const message = `bootstrap needs an object of addresses by id, got ${String(members)}`;
+  throw new DecoraftError('InvalidArgument', message);
 }
 
 function checkSeeds(seeds: unknown): void {
   if (Array.isArray(seeds) && seeds.every((seed) => typeof seed === 'string')) return;
-  const words = `join needs a list of addresses of members, not ${JSON.stringify(seeds)}`;
-  throw new DecoraftError('InvalidArgument', words);
+  const message = `join needs an array of member addresses, got ${JSON.stringify(seeds)}`;
+  throw new DecoraftError('InvalidArgument', message);
 }

@@ -1,24 +1,33 @@
-import { type Clock, type Logger, messageOf, type Random } from '@decoraft/base';
+import { type Clock, getErrorMessage, type Logger, type Random } from '@decoraft/base';
 import {
-  BEATS_METHOD,
-  BeatSender,
   decodeGroupMessages,
-  decodeQuietAnswer,
-  decodeQuietBeat,
+  decodeQuiescenceAnswer,
+  decodeQuiescenceHeartbeat,
   type HostSettings,
-  QuietBeats,
-  SERVER_BEATS,
+  PEER_SERVICE_METHOD,
+  PEER_SERVICE_NAME,
+  PeerConnections,
+  PeerWarnings,
+  QuiescenceCoordinator,
+  type SharedServerParts,
   SharedTicker,
 } from '@decoraft/host';
 import { DecoraftError } from '@decoraft/protocol';
-import { type CallContext, ChannelPool, type Dialer, type Method } from '@decoraft/rpc';
+import {
+  type CallContext,
+  type Channel,
+  ChannelPool,
+  type Dialer,
+  type Method,
+  type RpcError,
+} from '@decoraft/rpc';
 import type { RpcServer } from '@decoraft/rpc/server';
 
-/** A reconnecting peer should be found soon: elections wait for it. */
+/** Short, because elections need a reconnecting peer quickly. */
 const PEER_BACKOFF = { baseMs: 20, maxMs: 250 } as const;
-const INCARNATIONS = 2 ** 52;
+const MAX_INCARNATION = 2 ** 52;
 
-export interface LinkParts {
+export interface PeerLinksOptions {
   readonly server: RpcServer;
   readonly clock: Clock;
   readonly random: Random;
@@ -28,57 +37,61 @@ export interface LinkParts {
   readonly transport: Dialer | undefined;
 }
 
-/** Takes in a Raft message for one group. */
-export type Step = (payload: Uint8Array, call: Pick<CallContext, 'connection'>) => void;
+/** Handles a Raft message for one group. */
+export type ReceiveRaftMessage = (payload: Uint8Array, call: Pick<CallContext, 'connection'>) => void;
 
-const LINKS = new WeakMap<RpcServer, ServerLinks>();
+const LINKS = new WeakMap<RpcServer, SharedPeerLinks>();
 
 /**
- * What the groups of one server share: one connection to each other server, one count of time, and one beat for all that
- * rest, however many they are. Made with the first group that takes part, closed with the last.
+ * Objects shared by all groups of one server: one connection to each other server, one ticker, and one heartbeat for
+ * all quiescent groups. Created with the first running group and closed with the last.
  */
-export class ServerLinks {
+export class SharedPeerLinks {
   readonly channels: ChannelPool;
-  readonly sender: BeatSender;
-  readonly #parts: LinkParts;
+  readonly connections: PeerConnections;
+  readonly #options: PeerLinksOptions;
   readonly #tickers = new Map<string, SharedTicker>();
-  readonly #steps = new Map<number, Step>();
-  #quiet: { readonly beats: QuietBeats; readonly timing: string; readonly leave: () => void } | undefined;
+  readonly #receivers = new Map<number, ReceiveRaftMessage>();
+  readonly #peerWarnings: PeerWarnings;
+  #quiescence:
+    | { readonly coordinator: QuiescenceCoordinator; readonly timing: string; readonly stop: () => void }
+    | undefined;
 
-  private constructor(parts: LinkParts) {
-    const { clock, logger, random, server, soon, transport } = parts;
-    this.#parts = parts;
+  private constructor(options: PeerLinksOptions) {
+    const { clock, logger, random, server, soon, transport } = options;
+    this.#options = options;
+    this.#peerWarnings = new PeerWarnings(clock, logger);
     this.channels = new ChannelPool({ clock, random, backoff: PEER_BACKOFF, transport });
-    this.sender = new BeatSender({ channels: this.channels, logger, soon });
-    server.register(SERVER_BEATS, { methods: this.#methods(), readsNoBindings: true });
+    this.connections = new PeerConnections({ channels: this.channels, clock, logger, soon });
+    server.register(PEER_SERVICE_NAME, { methods: this.#methods(), ignoresContext: true });
   }
 
   /**
-   * One more group takes part.
+   * Adds a group.
    *
-   * @throws DecoraftError `InvalidArgument` for a group that would need links of its own.
+   * @throws DecoraftError `InvalidArgument` if the group uses another transport or clock than the others.
    */
-  static enter(parts: LinkParts, service: number, step: Step): ServerLinks {
-    const { clock, server, transport } = parts;
-    const links = LINKS.get(server) ?? new ServerLinks(parts);
-    if (links.#parts.transport !== transport || links.#parts.clock !== clock) {
+  static enter(options: PeerLinksOptions, service: number, receive: ReceiveRaftMessage): SharedPeerLinks {
+    const { clock, server, transport } = options;
+    const links = LINKS.get(server) ?? new SharedPeerLinks(options);
+    if (links.#options.transport !== transport || links.#options.clock !== clock) {
       throw new DecoraftError(
         'InvalidArgument',
-        'the groups of one server have the same transport and clock',
+        'all groups of one server must use the same transport and clock',
       );
     }
     LINKS.set(server, links);
-    links.#steps.set(service, step);
+    links.#receivers.set(service, receive);
     return links;
   }
 
   leave(service: number): void {
-    this.#steps.delete(service);
-    if (this.#steps.size > 0) return;
-    const { server } = this.#parts;
+    this.#receivers.delete(service);
+    if (this.#receivers.size > 0) return;
+    const { server } = this.#options;
     LINKS.delete(server);
-    server.unregister(SERVER_BEATS);
-    this.#quiet?.leave();
+    server.unregister(PEER_SERVICE_NAME);
+    this.#quiescence?.stop();
     this.channels.close();
   }
 
@@ -86,55 +99,121 @@ export class ServerLinks {
     const key = `${electionTicks} of ${tickMs}`;
     let ticker = this.#tickers.get(key);
     if (!ticker) {
-      ticker = new SharedTicker({ clock: this.#parts.clock, tickMs, maxGapMs: electionTicks * tickMs });
+      ticker = new SharedTicker({ clock: this.#options.clock, tickMs, maxGapMs: electionTicks * tickMs });
       this.#tickers.set(key, ticker);
     }
     return ticker;
   }
 
-  /** For groups that may rest, and whose timing is that of the first of them; `undefined` for others. */
-  quiet(settings: HostSettings): QuietBeats | undefined {
+  /**
+   * Returns the coordinator for groups that may become quiescent; `undefined` for others, and for groups whose timing
+   * differs from that of the first one.
+   */
+  quiet(settings: HostSettings): QuiescenceCoordinator | undefined {
     const { electionTicks, heartbeatTicks, quiesceIdleGroups, tickMs } = settings;
     if (!quiesceIdleGroups) return undefined;
     const timing = `${heartbeatTicks} and ${electionTicks} of ${tickMs}`;
-    this.#quiet ??= this.#startQuiet(settings, timing);
-    return this.#quiet.timing === timing ? this.#quiet.beats : undefined;
+    this.#quiescence ??= this.#startQuiescence(settings, timing);
+    return this.#quiescence.timing === timing ? this.#quiescence.coordinator : undefined;
   }
 
-  #startQuiet(settings: HostSettings, timing: string) {
+  #startQuiescence(settings: HostSettings, timing: string) {
     const { electionTicks, heartbeatTicks } = settings;
-    const incarnation = 1 + Math.floor(this.#parts.random() * INCARNATIONS);
-    const beats = new QuietBeats({ sender: this.sender, incarnation, electionTicks, heartbeatTicks });
-    const leave = this.ticker(settings).join({
-      tick: (count, at = 0) => beats.tick(count, at),
-      paused: () => beats.paused(),
+    const incarnation = 1 + Math.floor(this.#options.random() * MAX_INCARNATION);
+    const coordinator = new QuiescenceCoordinator({
+      connections: this.connections,
+      incarnation,
+      electionTicks,
+      heartbeatTicks,
     });
-    return { beats, timing, leave };
+    const stop = this.ticker(settings).join({
+      tick: (count, at = 0) => coordinator.tick(count, at),
+      paused: () => coordinator.paused(),
+    });
+    return { coordinator, timing, stop };
   }
 
   #methods(): readonly Method[] {
     return [
-      this.#oneWay(BEATS_METHOD.messages, (bytes, call) => {
+      this.#oneWay(PEER_SERVICE_METHOD.messages, (bytes, call) => {
         for (const { payload, service } of decodeGroupMessages(bytes))
-          this.#steps.get(service)?.(payload, call);
+          this.#receivers.get(service)?.(payload, call);
       }),
-      this.#oneWay(BEATS_METHOD.quiet, (bytes) => this.#quiet?.beats.heard(decodeQuietBeat(bytes))),
-      this.#oneWay(BEATS_METHOD.quietAnswer, (bytes) =>
-        this.#quiet?.beats.answered(decodeQuietAnswer(bytes)),
+      this.#oneWay(PEER_SERVICE_METHOD.quiet, (bytes) =>
+        this.#quiescence?.coordinator.handleHeartbeat(decodeQuiescenceHeartbeat(bytes)),
+      ),
+      this.#oneWay(PEER_SERVICE_METHOD.quietAnswer, (bytes) =>
+        this.#quiescence?.coordinator.handleAnswer(decodeQuiescenceAnswer(bytes)),
       ),
     ];
   }
 
-  /** What cannot be read is dropped: whoever sent it repeats it, or is a stranger. */
-  #oneWay(name: string, take: (bytes: Uint8Array, call: CallContext) => void): Method {
+  /** Drops malformed messages, because peers repeat them. */
+  #oneWay(name: string, receive: (bytes: Uint8Array, call: CallContext) => void): Method {
     const handle = (bytes: Uint8Array, call: CallContext): void => {
       try {
-        take(bytes, call);
+        receive(bytes, call);
       } catch (thrown) {
-        const reason = messageOf(thrown);
-        this.#parts.logger.log('debug', 'a beat that is none was dropped', { reason });
+        const reason = getErrorMessage(thrown);
+        const sender = call.connection.remoteAddress;
+        this.#peerWarnings.about(sender, 'dropped an unreadable message', { reason });
       }
     };
     return { kind: 'one-way', name, handle };
+  }
+}
+
+/** One group's access to the shared links, from {@link open} to {@link close}. */
+export class GroupPeerLinks {
+  readonly #options: PeerLinksOptions;
+  readonly #service: number;
+  #links: SharedPeerLinks | undefined;
+
+  /** @param service ID of the group's RPC service. */
+  constructor(options: PeerLinksOptions, service: number) {
+    this.#options = options;
+    this.#service = service;
+  }
+
+  /**
+   * @param receive Handles Raft messages that arrive together with those of other groups.
+   * @throws DecoraftError `InvalidArgument` if other groups of this server use another transport or clock.
+   */
+  open(receive: ReceiveRaftMessage): void {
+    this.#links = SharedPeerLinks.enter(this.#options, this.#service, receive);
+  }
+
+  close(): void {
+    this.#links?.leave(this.#service);
+    this.#links = undefined;
+  }
+
+  /** See `ChannelPool.peek`. */
+  peek(address: string): Channel | undefined {
+    return this.#links?.channels.peek(address);
+  }
+
+  /** See `ChannelPool.lastError`. */
+  lastError(address: string): RpcError | undefined {
+    return this.#links?.channels.lastError(address);
+  }
+
+  /** See `ChannelPool.channel`. */
+  async channel(
+    address: string,
+    options: { readonly signal?: AbortSignal | undefined } = {},
+  ): Promise<Channel> {
+    return this.#getOpenLinks().channels.channel(address, options);
+  }
+
+  /** Returns the shared objects for a group with these settings. */
+  shared(settings: HostSettings): SharedServerParts {
+    const links = this.#getOpenLinks();
+    return { ticker: links.ticker(settings), connections: links.connections, quiet: links.quiet(settings) };
+  }
+
+  #getOpenLinks(): SharedPeerLinks {
+    if (this.#links) return this.#links;
+    throw new DecoraftError('Unavailable', 'the group is not running on this server');
   }
 }

@@ -1,14 +1,12 @@
 /**
- * # Clients of the services that every node has, and of the machines that every group has
+ * # Clients of the built-in services and machines
  *
- * For callers, also in a browser: nothing of a server is loaded with them.
+ * For callers, also in browsers. Loads no server code.
  */
 export { CONFIGURATION_NAME, type GroupLimits, type GroupMember, MASTER_NAME } from '@decoraft/protocol';
 export { ConfigurationClient } from './standard/generated/configuration.client.js';
-export type * from './standard/group-records.js';
 export { HealthClient } from './standard/generated/health.client.js';
 export { MasterClient } from './standard/generated/master.client.js';
 export { ReflectionClient } from './standard/generated/reflection.client.js';
-export type { HealthStatus } from './standard/health-status.js';
-export { HEALTH_SERVICE, REFLECTION_SERVICE } from './standard/names.js';
-export type * from './standard/reflected.js';
+export { HEALTH_SERVICE, REFLECTION_SERVICE } from './standard/records.js';
+export type * from './standard/records.js';

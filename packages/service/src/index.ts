@@ -1,23 +1,12 @@
 /**
  * # Services
  *
- * Decorated classes as RPC services, beside the machines or without any. A service's methods run on the one node that is
- * asked, each time; nothing of it is logged, replicated or retried. What is checked is what comes in: arguments, and the
- * items of a stream, against the table that the generator read from the class, before the handler sees them.
+ * Decorated classes as RPC services. Each call runs on the node that receives it; nothing is logged, replicated or retried.
+ * Arguments and stream items are checked against the table that the generator created from the class.
  *
- * Read `rpc-service.ts` and `rpc-decorator.ts` first: what a user writes. Then `inspection.ts` (what is found wrong with
- * a class when it is registered) with `service-tables.ts`, and `methods.ts` with `arguments.ts`, `items.ts` and
- * `current-call.ts`: from bytes to the handler and back.
- *
- * `standard/` has the services of every node, health and reflection, and the machines of every group, master and configuration,
- * written like any user's (`@decoraft/service/standard`);
- * `client.ts` what callers of these need, also in a browser (`@decoraft/service/client`).
- *
- * What is not here: sockets, deadlines, credit and interceptors, which are the server's (`@decoraft/rpc`); the callers'
- * half, which is `ServiceClient` of `@decoraft/client`.
+ * 1. `rpc-service.ts`: the base class and decorator for users, and the checks at registration.
+ * 2. `methods.ts`: decodes arguments, calls the handler, encodes results.
+ * 3. `standard/`: the built-in services and machines of every node (`@decoraft/service/standard`).
+ * 4. `client.ts`: clients of the built-in services, also for browsers (`@decoraft/service/client`).
  */
-/** What generated tables are made of. */
-export { argumentsDecoder, defineDecoders, type PositionalReader, read } from '@decoraft/protocol';
-export { rpc, type RpcOptions } from './rpc-decorator.js';
-export { RpcService } from './rpc-service.js';
-export { defineService } from './service-tables.js';
+export { defineService, rpc, type RpcOptions, RpcService } from './rpc-service.js';

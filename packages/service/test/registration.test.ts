@@ -6,7 +6,7 @@ import { defineService, rpc, RpcService } from '../src/index.js';
 
 type ServiceClass = Parameters<typeof defineService>[0];
 
-/** Ties a class to what the generator would have read: methods without parameters. */
+/** Registers a table of parameterless methods for a class, in place of the generator. */
 function define(service: ServiceClass, methods: Readonly<Record<string, ServiceMethodKind>>): void {
   defineService(service, {
     format: 1,
@@ -30,7 +30,7 @@ class Sound extends RpcService {
 define(Sound, { act: 'unary', wait: 'unary', stream: 'stream' });
 
 describe('a service', () => {
-  it('that is sound has its methods, as the generator read them', () => {
+  it('that is valid has the methods of its generated table', () => {
     const methods = new Sound().methods.map(({ id, kind, name }) => ({ id, kind, name }));
     expect(methods).toEqual([
       { id: stableHash('act'), kind: 'unary', name: 'act' },
@@ -39,7 +39,7 @@ describe('a service', () => {
     ]);
   });
 
-  it('whose subclass overrides a method, and adds one, is sound', () => {
+  it('whose subclass overrides one method and adds another is valid', () => {
     class Derived extends Sound {
       @rpc override act(): void {}
       @rpc more(): void {}
@@ -48,7 +48,7 @@ describe('a service', () => {
     expect(new Derived().methods).toHaveLength(4);
   });
 
-  it('whose subclass overrides a method without saying so is called as the subclass has it', () => {
+  it('whose subclass overrides a method without a decorator runs the override', () => {
     class Quiet extends Sound {
       override act(): void {}
     }
@@ -58,12 +58,12 @@ describe('a service', () => {
 });
 
 describe('a mistake is named by class and member when the service is registered', () => {
-  it('a class whose table nobody imported', () => {
+  it('a class whose generated table is not imported', () => {
     class Forgotten extends RpcService {
       @rpc act(): void {}
     }
     expect(() => new Forgotten().methods).toThrow(
-      'Forgotten has no table of methods: run `decoraft generate`',
+      'Forgotten has no table of methods; run `decoraft generate`',
     );
   });
 
@@ -73,10 +73,12 @@ describe('a mistake is named by class and member when the service is registered'
       @rpc more(): void {}
     }
     define(Newer, { act: 'unary' });
-    expect(() => new Newer().methods).toThrow('Newer.more is @rpc here but not in the generated table');
+    expect(() => new Newer().methods).toThrow(
+      'Newer.more is decorated with @rpc but missing in the generated table',
+    );
   });
 
-  it('a method that the class has no more', () => {
+  it('a method that the class no longer has', () => {
     class Older extends RpcService {
       @rpc act(): void {}
     }
@@ -105,23 +107,23 @@ describe('a mistake is named by class and member when the service is registered'
     );
   });
 
-  it('a method that something else has taken the place of', () => {
+  it('a decorated member that is not a method', () => {
     class Taken extends RpcService {
       @rpc act(): void {}
     }
     define(Taken, { act: 'unary' });
     const taken = new Taken();
     Reflect.set(taken, 'act', 7);
-    expect(() => taken.methods).toThrow('Taken.act is decorated with @rpc but no method');
+    expect(() => taken.methods).toThrow('Taken.act is decorated with @rpc but is not a method');
   });
 
-  it('a generator that cannot wait', () => {
-    class Impatient extends RpcService {
+  it('a synchronous generator', () => {
+    class Synchronous extends RpcService {
       @rpc *count(): Generator<number> {
         yield 1;
       }
     }
-    define(Impatient, { count: 'stream' });
-    expect(() => new Impatient().methods).toThrow('Impatient.count is a generator that cannot wait');
+    define(Synchronous, { count: 'stream' });
+    expect(() => new Synchronous().methods).toThrow('Synchronous.count is a synchronous generator');
   });
 });

@@ -1,5 +1,5 @@
 import { DEFAULT_GROUP_LIMITS, type GroupMember, type MachineId, type SessionId } from '@decoraft/protocol';
-import { operationsOf } from '@decoraft/state-machine';
+import { getOperations } from '@decoraft/state-machine';
 import { describe, expect, it } from 'vitest';
 import { Configuration, type KnownGroup, type KnownMachine, Master } from '../src/standard/index.js';
 
@@ -7,12 +7,12 @@ const MEMBERS: readonly GroupMember[] = [{ id: 'a', address: 'h:1', role: 'voter
 
 function machine(id: number, name: string): KnownMachine {
   const instance = new Master(() => []);
-  const { operations } = operationsOf(instance);
+  const { operations } = getOperations(instance);
   return { id: id as MachineId, name, instance, operations: new Map(operations.map((one) => [one.id, one])) };
 }
 
 /** A group with sessions 10, 20, 30, … of which the one with `lostId` has ended. */
-function groupOf(sessions: number, lostId = 0): KnownGroup {
+function createGroup(sessions: number, lostId = 0): KnownGroup {
   const all = Array.from({ length: sessions }, (_, at) => ({
     id: ((at + 1) * 10) as SessionId,
     timeoutMs: (at + 1) * 10 === lostId ? 0 : 5_000,
@@ -25,7 +25,7 @@ function groupOf(sessions: number, lostId = 0): KnownGroup {
     members: () => MEMBERS,
     replica: {
       machines: { registered: () => [known] },
-      sessions: { all: () => all },
+      sessions: { alive: () => all.filter(({ timeoutMs }) => timeoutMs > 0) },
       limits: { current: DEFAULT_GROUP_LIMITS },
       subscriptions: {
         ofSession: (session) => (session === 10 ? [{ pendingCount: 2 }, { pendingCount: 3 }] : []),
@@ -43,7 +43,7 @@ function groupOf(sessions: number, lostId = 0): KnownGroup {
 }
 
 const configuration = (sessions = 3, lostId = 0): Configuration =>
-  new Configuration(groupOf(sessions, lostId));
+  new Configuration(createGroup(sessions, lostId));
 
 describe('the master', () => {
   it('shows machines by their names, with their ids, classes and operations', () => {
@@ -59,12 +59,12 @@ describe('the master', () => {
 });
 
 describe('the configuration', () => {
-  it('shows members and limits as they are agreed on', () => {
+  it('shows the agreed members and limits', () => {
     expect(configuration().members()).toEqual(MEMBERS);
     expect(configuration().limits()).toEqual(DEFAULT_GROUP_LIMITS);
   });
 
-  it('shows a session with what is kept for it', () => {
+  it('shows a session with its resource usage', () => {
     expect(configuration(1).sessions()).toEqual({
       count: 1,
       hasMore: false,
@@ -91,10 +91,10 @@ describe('the configuration', () => {
   });
 
   it.each([0, -1, 1.5, 1_001, NaN])('refuses a page of %d', (limit) => {
-    expect(() => configuration().sessions({ limit })).toThrow(/limit of a page must be an integer/);
+    expect(() => configuration().sessions({ limit })).toThrow(/limit must be an integer/);
   });
 
-  it('counts subscriptions by the names of machine and event, and by ids where it knows no name', () => {
+  it('counts subscriptions by machine and event name, or by ID if the name is unknown', () => {
     expect(configuration().subscriptions()).toEqual({
       count: 7,
       events: [

@@ -1,24 +1,26 @@
-import { tell } from '@decoraft/base';
+import { emitSafely } from '@decoraft/base';
+import type { Cluster } from '@decoraft/client';
+import { Observer } from '@decoraft/membership';
 import { DecoraftError } from '@decoraft/protocol';
-import { checkRange, moved, type MovedRange, type SlotRange } from './moved.js';
-import { type HashRing, slotOf } from './ring.js';
+import { checkRange, getMovedRanges, getSlot, HashRing, type MovedRange, type SlotRange } from './ring.js';
+import { type WeightsView, WeightsWatcher, withWeights } from './weights/weights.js';
 
-/** Of what a ring is made: whoever has both has the same ring. */
+/** Versions of a ring's inputs. Equal versions mean equal rings. */
 export interface RingVersion {
-  /** Of the membership; 0 where the ring's members are fixed. */
+  /** Version of the membership; 0 if the members are fixed. */
   readonly membership: number;
-  /** Of the weights; 0 where there are none. */
+  /** Version of the weights; 0 if there are none. */
   readonly weights: number;
 }
 
-export interface Ownership {
-  /** `undefined` while nobody weighs anything. */
+export interface KeyOwnership {
+  /** `undefined` if no member has a weight above 0. */
   readonly owner: string | undefined;
   readonly version: RingVersion;
 }
 
-export interface Owners {
-  /** The owner first. */
+export interface SlotOwners {
+  /** Starts with the owner. */
   readonly owners: readonly string[];
   readonly version: RingVersion;
 }
@@ -28,13 +30,13 @@ export interface RingState {
   readonly version: RingVersion;
 }
 
-/** One ring took the place of another. `moved(before.ring, after.ring)` says what that moves. */
+/** A new ring replaced another. `getMovedRanges(before.ring, after.ring)` returns the differences. */
 export interface RingChange {
   readonly before: RingState;
   readonly after: RingState;
 }
 
-/** Another owns a key. */
+/** A key has a new owner. */
 export interface KeyMoved {
   readonly key: string;
   readonly from: string | undefined;
@@ -42,18 +44,18 @@ export interface KeyMoved {
   readonly version: RingVersion;
 }
 
-/** Others own slots of a range. */
+/** Slots of a range have new owners. */
 export interface RangeMoved {
   readonly ranges: readonly MovedRange[];
   readonly version: RingVersion;
 }
 
-/** Ends a listener, at once. */
-export type Stop = () => void;
+/** Removes a listener at once. */
+export type StopListening = () => void;
 
 /**
- * A ring that changes: each state is a {@link HashRing}, and listeners hear of every next one. What a listener throws
- * surfaces as an uncaught error, and disturbs nobody.
+ * A ring that changes over time. Each state is an immutable {@link HashRing}; listeners are called for every new one. Errors
+ * thrown by listeners surface as uncaught errors and affect no other listener.
  */
 export class LiveRing {
   #state: RingState;
@@ -63,7 +65,7 @@ export class LiveRing {
     this.#state = first;
   }
 
-  /** The ring as it is now, which never changes, and its versions. */
+  /** The current ring, which is immutable, and its versions. */
   get state(): RingState {
     return this.#state;
   }
@@ -72,30 +74,30 @@ export class LiveRing {
     return this.#state.version;
   }
 
-  /** Who owns a key, and by which versions. @throws DecoraftError `InvalidArgument` for what is no string. */
-  ownerOf(key: string): Ownership {
+  /** Returns the owner of a key. @throws DecoraftError `InvalidArgument` if the key is not a string. */
+  ownerOf(key: string): KeyOwnership {
     const { ring, version } = this.#state;
     return { owner: ring.ownerOf(key), version };
   }
 
-  /** Who should hold copies of a key. See {@link HashRing.ownersOf}. */
-  ownersOf(key: string, count: number): Owners {
+  /** Returns the members that should store copies of a key. See {@link HashRing.ownersOf}. */
+  ownersOf(key: string, count: number): SlotOwners {
     const { ring, version } = this.#state;
     return { owners: ring.ownersOf(key, count), version };
   }
 
-  /** Every change of members or weights that makes another ring. */
-  onChange(listener: (change: RingChange) => void): Stop {
-    if (typeof listener !== 'function') throw invalid('the listener is no function');
-    // Each call is a listener of its own, also of the same function.
-    const own = (change: RingChange): void => listener(change);
-    this.#listeners.add(own);
-    return () => void this.#listeners.delete(own);
+  /** Calls `listener` after every change of members or weights that results in a different ring. */
+  onChange(listener: (change: RingChange) => void): StopListening {
+    if (typeof listener !== 'function') throw invalid(`listener must be a function, got ${typeof listener}`);
+    // Wrapped, because the same function may be added twice.
+    const wrapped = (change: RingChange): void => listener(change);
+    this.#listeners.add(wrapped);
+    return () => void this.#listeners.delete(wrapped);
   }
 
-  /** Hears when another becomes the owner of a key. */
-  watchKey(key: string, listener: (moved: KeyMoved) => void): Stop {
-    slotOf(key);
+  /** Calls `listener` when a key gets a new owner. */
+  watchKey(key: string, listener: (moved: KeyMoved) => void): StopListening {
+    getSlot(key);
     return this.onChange(({ before, after }) => {
       const [from, to] = [before.ring.ownerOf(key), after.ring.ownerOf(key)];
       if (from !== to) listener({ key, from, to, version: after.version });
@@ -103,30 +105,30 @@ export class LiveRing {
   }
 
   /**
-   * Hears when others become the owners of slots of a range; `slotOf(key)` is a key's slot. All slots take some tens of
-   * milliseconds to compare where there are ten members, and as much more for more.
+   * Calls `listener` when slots of a range get new owners; `getSlot(key)` returns the slot of a key. Comparing all slots takes
+   * some tens of milliseconds for ten members, and proportionally longer for more.
    *
-   * @throws DecoraftError `InvalidArgument` for what is no range of slots.
+   * @throws DecoraftError `InvalidArgument` for an invalid range.
    */
-  watchRange(range: SlotRange, listener: (moved: RangeMoved) => void): Stop {
+  watchRange(range: SlotRange, listener: (moved: RangeMoved) => void): StopListening {
     checkRange(range);
     return this.onChange(({ before, after }) => {
-      const ranges = moved(before.ring, after.ring, range);
+      const ranges = getMovedRanges(before.ring, after.ring, range);
       if (ranges.length > 0) listener({ ranges, version: after.version });
     });
   }
 
-  /** The next state. Not every version makes another ring: listeners hear of those that do. */
+  /** Replaces the state. Only calls listeners if the new version results in a different ring. */
   protected become(next: RingState): void {
     const before = this.#state;
     const isSame = isSameRing(before.ring, next.ring);
     const after = isSame ? { ...next, ring: before.ring } : next;
     this.#state = after;
     if (isSame) return;
-    // Who begins to listen meanwhile hears of the next one.
+    // Listeners added during the loop are only called for later changes.
     const listeners = [...this.#listeners];
     for (const listener of listeners) {
-      if (this.#listeners.has(listener)) tell(() => listener({ before, after }));
+      if (this.#listeners.has(listener)) emitSafely(() => listener({ before, after }));
     }
   }
 }
@@ -136,4 +138,97 @@ function isSameRing({ members: these }: HashRing, { members: those }: HashRing):
   return these.every(({ id, weight }, at) => id === those[at]?.id && weight === those[at].weight);
 }
 
-const invalid = (words: string): DecoraftError => new DecoraftError('InvalidArgument', `ring: ${words}`);
+const invalid = (message: string): DecoraftError => new DecoraftError('InvalidArgument', `ring: ${message}`);
+
+export interface ShardRingOptions {
+  /** Group of the membership whose members own keys. A group that does not exist yet has no members. */
+  readonly group: string;
+  /** Registered name of a `ShardWeights` machine. By default all weights are 1. */
+  readonly weights?: string;
+  /**
+   * `joined` (default): a member keeps its keys while it is offline; `ownersOf` returns the members that can replace it.
+   * `online`: keys move whenever a member goes offline or comes online.
+   */
+  readonly members?: 'joined' | 'online';
+}
+
+/**
+ * A ring of the members of a membership group, kept up to date in this process. Clients see changes at different times, but
+ * equal versions mean equal rings: send the version with requests to an owner, which can then reject outdated ones.
+ */
+export class ShardRing extends LiveRing {
+  readonly #observer: Observer;
+  readonly #weights: WeightsWatcher | undefined;
+  readonly #stops: readonly StopListening[];
+
+  private constructor(observer: Observer, weights: WeightsWatcher | undefined, options: ShardRingOptions) {
+    super(createState(observer, weights?.view, options));
+    this.#observer = observer;
+    this.#weights = weights;
+    const refresh = (): void => this.become(createState(observer, weights?.view, options));
+    weights?.listen(refresh);
+    this.#stops = [observer.onChange(refresh), observer.onReset(refresh)];
+  }
+
+  /**
+   * Opens a ring. It is complete when the promise resolves.
+   *
+   * @param cluster From `connect`. Must stay open.
+   * @throws DecoraftError `InvalidArgument` for invalid options; `Unimplemented` or `NotFound` if the nodes have no membership
+   *   or no such weights; any error of a query or subscription.
+   */
+  static async open(cluster: Cluster, options: ShardRingOptions): Promise<ShardRing> {
+    checkOptions(options);
+    const observer = await Observer.open(cluster);
+    try {
+      const { weights } = options;
+      const follower = weights === undefined ? undefined : await WeightsWatcher.open(cluster, weights);
+      return new ShardRing(observer, follower, options);
+    } catch (thrown) {
+      await observer.close();
+      throw thrown;
+    }
+  }
+
+  /** Stops updates. The last state stays available. */
+  async close(): Promise<void> {
+    for (const stop of this.#stops) stop();
+    await Promise.all([this.#observer.close(), this.#weights?.close()]);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+}
+
+function createState(
+  observer: Observer,
+  weights: WeightsView | undefined,
+  options: ShardRingOptions,
+): RingState {
+  const { group, members = 'joined' } = options;
+  const ids = observer
+    .groupMembers(group)
+    .filter(({ isOnline }) => isOnline || members === 'joined')
+    .map(({ id }) => id);
+  return {
+    ring: new HashRing(withWeights(ids, weights)),
+    version: { membership: observer.version, weights: weights?.version ?? 0 },
+  };
+}
+
+function checkOptions({ group, members, weights }: ShardRingOptions): void {
+  assertOption(typeof group !== 'string' || group === '', 'group must be a non-empty string');
+  assertOption(
+    weights !== undefined && (typeof weights !== 'string' || weights === ''),
+    'weights must be the name of a machine',
+  );
+  assertOption(
+    members !== undefined && members !== 'joined' && members !== 'online',
+    "members must be 'joined' or 'online'",
+  );
+}
+
+function assertOption(isWrong: boolean, message: string): void {
+  if (isWrong) throw new DecoraftError('InvalidArgument', `ring: ${message}`);
+}

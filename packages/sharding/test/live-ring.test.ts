@@ -5,26 +5,26 @@ import {
   type RingChange,
   type RingState,
   SLOT_COUNT,
-  slotOf,
-  slotsIn,
+  getSlot,
+  countSlots,
 } from '../src/index.js';
 
-/** A ring whose next states are given by hand. */
+/** A ring whose state the test sets. */
 class HandRing extends LiveRing {
   next(members: readonly string[], membership: number, weights = 0): RingState {
-    this.become(stateOf(members, membership, weights));
+    this.become(getState(members, membership, weights));
     return this.state;
   }
 }
 
-function stateOf(members: readonly string[], membership: number, weights = 0): RingState {
+function getState(members: readonly string[], membership: number, weights = 0): RingState {
   return { ring: new HashRing(members), version: { membership, weights } };
 }
 
-const start = (...members: string[]): HandRing => new HandRing(stateOf(members, 1));
+const start = (...members: string[]): HandRing => new HandRing(getState(members, 1));
 
 describe('a ring that changes', () => {
-  it('answers with its versions, also where they made no other ring', () => {
+  it('reports its latest versions, even if they did not change the ring', () => {
     const ring = start('a');
     expect(ring.ownerOf('k')).toEqual({ owner: 'a', version: { membership: 1, weights: 0 } });
     const before = ring.state.ring;
@@ -33,69 +33,75 @@ describe('a ring that changes', () => {
     expect(ring.ownersOf('k', 2)).toEqual({ owners: ['a'], version: { membership: 2, weights: 1 } });
   });
 
-  it('tells of each next ring once, with the one before, and nobody who has stopped', () => {
+  it('notifies active listeners once per change, with the previous ring', () => {
     const ring = start('a');
-    const told: RingChange[] = [];
-    const stop = ring.onChange((change) => told.push(change));
+    const notifications: RingChange[] = [];
+    const stop = ring.onChange((change) => notifications.push(change));
     const first = ring.state;
     ring.next(['a'], 2);
     const second = ring.next(['a', 'b'], 3);
     stop();
     stop();
     ring.next(['b'], 4);
-    expect(told).toEqual([{ before: { ...first, version: { membership: 2, weights: 0 } }, after: second }]);
+    expect(notifications).toEqual([
+      { before: { ...first, version: { membership: 2, weights: 0 } }, after: second },
+    ]);
   });
 
-  it('is stopped by a listener for another that was to hear next', () => {
+  it('skips a listener that an earlier listener has removed', () => {
     const ring = start('a');
-    const told: string[] = [];
+    const notifications: string[] = [];
     const stops = [
       ring.onChange(() => {
-        told.push('first');
+        notifications.push('first');
         stops[1]?.();
       }),
-      ring.onChange(() => told.push('second')),
+      ring.onChange(() => notifications.push('second')),
     ];
     ring.next(['b'], 2);
-    expect(told).toEqual(['first']);
+    expect(notifications).toEqual(['first']);
   });
 
-  it('tells who watches a key when another owns it, and only then', () => {
+  it('notifies the watcher of a key only when its owner changes', () => {
     const ring = start('a', 'b');
     const key = 'k';
     const { owner = '' } = ring.ownerOf(key);
     const other = owner === 'a' ? 'b' : 'a';
-    const told: unknown[] = [];
-    ring.watchKey(key, (change) => told.push(change));
+    const notifications: unknown[] = [];
+    ring.watchKey(key, (change) => notifications.push(change));
     ring.next([owner], 2);
     ring.next([other], 3);
     ring.next([], 4);
-    expect(told).toEqual([
+    expect(notifications).toEqual([
       { key, from: owner, to: other, version: { membership: 3, weights: 0 } },
       { key, from: other, to: undefined, version: { membership: 4, weights: 0 } },
     ]);
   });
 
-  it('tells who watches a range what of it has moved, and nothing of the rest', () => {
+  it('notifies the watcher of a range only of moves within that range', () => {
     const ring = start('a', 'b');
-    const slot = slotOf('k');
+    const slot = getSlot('k');
     const { owner = '' } = ring.ownerOf('k');
-    const told: unknown[] = [];
+    const notifications: unknown[] = [];
     let all = 0;
-    ring.watchRange({ firstSlot: slot, lastSlot: slot }, ({ ranges }) => told.push(ranges));
-    ring.watchRange({ firstSlot: 0, lastSlot: SLOT_COUNT - 1 }, ({ ranges }) => (all = slotsIn(ranges)));
+    ring.watchRange({ firstSlot: slot, lastSlot: slot }, ({ ranges }) => notifications.push(ranges));
+    ring.watchRange({ firstSlot: 0, lastSlot: SLOT_COUNT - 1 }, ({ ranges }) => (all = countSlots(ranges)));
     ring.next([owner], 2);
-    expect(told).toEqual([]);
+    expect(notifications).toEqual([]);
     expect(all / SLOT_COUNT).toBeCloseTo(0.5, 1);
     ring.next(['c'], 3);
-    expect(told).toEqual([[{ firstSlot: slot, lastSlot: slot, from: owner, to: 'c' }]]);
+    expect(notifications).toEqual([[{ firstSlot: slot, lastSlot: slot, from: owner, to: 'c' }]]);
     expect(all).toBe(SLOT_COUNT);
   });
 
-  it('refuses what is no listener, no key and no range', () => {
+  it('rejects invalid listeners, keys and ranges', () => {
     const ring = start('a');
-    expect(() => ring.onChange(1 as never)).toThrow(/^InvalidArgument: ring: the listener is no function/);
-    expect(() => ring.watchKey(1 as never, () => undefined)).toThrow(/^InvalidArgument: .*not number/);
-    expect(() => ring.watchRange({ firstSlot: 5, lastSlot: 4 }, () => undefined)).toThrow(/no slots 5 to 4/);
+    expect(() => ring.onChange(1 as never)).toThrow(
+      /^InvalidArgument: ring: listener must be a function, got number/,
+    );
+    expect(() => ring.watchKey(1 as never, () => undefined)).toThrow(/^InvalidArgument: .*got number/);
+    expect(() => ring.watchRange({ firstSlot: 5, lastSlot: 4 }, () => undefined)).toThrow(
+      /invalid slots 5 to 4/,
+    );
   });
 });

@@ -2,80 +2,81 @@ import 'reflect-metadata';
 import type { Consistency, OperationKind } from '@decoraft/protocol';
 
 /**
- * What keeps an operation what it is in logs, snapshots and clients while its name changes or its time passes. Read by the
- * generator, so both are written out in full. An override that does not give one has that of what it overrides.
+ * Options that keep an operation compatible with existing logs, snapshots and clients. The generator reads them from
+ * the source, so both must be literals. An override inherits the options that it does not set.
  */
-export interface LastingOptions {
+export interface OperationOptions {
   /**
-   * The name that the operation had first, where it has another one now: it keeps its id, by which logs, snapshots and the
-   * clients of yesterday know it. That it had others in between need not be said.
+   * The operation's original name, if it was renamed. It keeps its ID, which logs, snapshots and older clients refer
+   * to. Names in between are not needed.
    */
   readonly was?: string;
   /**
-   * Whether it is only there for what stands in old logs. It is replayed as ever and is in no client; a new call is
-   * refused with `Unimplemented`, before anything is logged.
+   * If true, the operation exists only to replay old logs. Clients do not have it, and new calls are rejected with
+   * `Unimplemented` before anything is logged.
    */
   readonly retired?: boolean;
 }
 
-/** Options of `@qry`. */
-export interface QueryOptions extends LastingOptions {
+export interface QueryOptions extends OperationOptions {
   /**
-   * How fresh an answer must be, whoever asks: a call may ask for more, and never gets less. `linearizable` shows
-   * everything that was acknowledged to anyone; `lease` as well, as far as the clocks of the nodes can be trusted;
-   * `session` never shows a client less than it has seen; `local` shows what the node that answers has. Where nothing
-   * is declared, it is `session`, unless the call says otherwise.
+   * The minimum consistency of the query. A call may request a stronger level, never a weaker one.
+   *
+   * - `linearizable`: sees everything that was acknowledged to any client.
+   * - `lease`: the same, as long as the clocks of the nodes run at the same speed.
+   * - `session`: never older than what this client has already seen.
+   * - `local`: sees whatever the responding node has applied.
+   *
+   * If undeclared, the call chooses the level, `session` by default.
    */
   readonly consistency?: Consistency;
 }
 
-/** Options of `@cmd`. */
-export type CommandOptions = LastingOptions;
+export type CommandOptions = OperationOptions;
 
-/** Options of `@sub`. */
-export type SubscriptionOptions = LastingOptions;
+export type SubscriptionOptions = OperationOptions;
 
-/** Options of `@derived`; there are none, the form is for those who like to write the parentheses. */
+/** `@derived` has no options; this type only allows writing `@derived()`. */
 export type DerivedOptions = Readonly<Record<string, never>>;
 
 /**
- * What a member can be: an operation that clients see, a field that no snapshot has; or a method of a service, which is
- * no machine: whoever mixes them up is told.
+ * The kind of a decorated member: an operation, a derived field, or a method of a service. Machines cannot have the
+ * last one; it is listed so that the mistake can be reported.
  */
 export type TagKind = OperationKind | 'derived' | 'rpc';
 
-/** What a decorator noted about a member. */
-export interface Tag extends LastingOptions {
+/** The tag that a decorator has recorded for a member. */
+export interface MemberTag extends OperationOptions {
   readonly kind: TagKind;
   readonly member: string;
 }
 
-/** Serves both conventions: legacy (target, key, descriptor) and standard (value, context). */
+/** A method decorator for both conventions: legacy (target, key, descriptor) and standard (value, context). */
 export interface MethodTag {
   (target: object, member: string, descriptor: PropertyDescriptor): void;
   <This>(method: (this: This, ...args: never[]) => unknown, context: ClassMethodDecoratorContext<This>): void;
 }
 
-/** Serves both conventions: legacy (target, key) and standard (undefined, context). */
+/** A field decorator for both conventions: legacy (target, key) and standard (undefined, context). */
 export interface FieldTag {
   (target: object, member: string): void;
   <This, Value>(value: undefined, context: ClassFieldDecoratorContext<This, Value>): void;
 }
 
 /**
- * A method that changes the machine's state. It runs on every replica, once, in log order; it must be
- * synchronous and deterministic: time, randomness and identity come from `this.context`.
+ * A method that changes the machine's state. It runs once on every replica, in log order, and must be synchronous and
+ * deterministic: time, randomness and identity come from `this.context`.
  *
- * What it returns is the caller's result. What it throws is the caller's `CommandRejected` error: state that it
- * changed before stays changed, events that it notified are dropped, and every replica agrees on both.
+ * Its return value is the caller's result. If it throws, the caller receives a `CommandRejected` error; the state
+ * changes made before stay, and its events are dropped. This is the same on every replica.
  */
 export const cmd = memberDecorator<MethodTag, CommandOptions>('cmd');
 
-/** A method that reads the machine's state and never changes it. It runs on the one node that answers. */
+/** A method that reads the machine's state and never changes it. It runs only on the node that responds. */
 export const qry = memberDecorator<MethodTag, QueryOptions>('qry');
 
 /**
- * A field that holds an {@link event}: clients subscribe to it, commands notify it.
+ * A field that holds an {@link event}: clients subscribe to it, and commands notify it.
  *
  * @example
  * ```ts
@@ -85,12 +86,12 @@ export const qry = memberDecorator<MethodTag, QueryOptions>('qry');
 export const sub = memberDecorator<FieldTag, SubscriptionOptions>('sub');
 
 /**
- * A field that is computed from the others: an index, a cache, a total. It is in no snapshot and in no hash of the
- * state, and may hold anything. A class that has one has `restored()`, which computes it, or a `restore()` of its own.
+ * A field that is computed from other fields: an index, a cache, a total. It may hold anything and is not part of
+ * snapshots or state hashes. The class needs `restored()` to recompute it, or its own `restore()`.
  *
- * Before `restored()` is called, a derived field is what the constructor made it where that is data, so that a
- * `restored()` that only adds is as right in a running replica as in one that starts. What is no data, or has a name
- * that begins with `#`, is left as it is: `restored()` must empty it first.
+ * Before `restored()` runs, a derived field that holds data is reset to its initial value, so a `restored()` that
+ * only adds entries is enough. Fields that hold anything else, or whose names start with `#`, are not reset:
+ * `restored()` must clear them first.
  *
  * @example
  * ```ts
@@ -104,28 +105,34 @@ export const sub = memberDecorator<FieldTag, SubscriptionOptions>('sub');
  */
 export const derived = memberDecorator<FieldTag, DerivedOptions>('derived');
 
-/** Both forms of one decorator: bare, and called with options first. */
-export type BareOrCalled<Decorator, Options> = Decorator & ((options?: Options) => Decorator);
+/** A decorator that can be used bare (`@qry`) or called with options (`@qry({…})`). */
+export type OptionalCallDecorator<Decorator, Options> = Decorator & ((options?: Options) => Decorator);
 
-/** A decorator that does nothing but note what a member is: see {@link tagsOf}. */
-export function memberDecorator<Decorator, Options>(kind: TagKind): BareOrCalled<Decorator, Options> {
-  const decorator = (...given: unknown[]): unknown =>
-    isCall(given) ? tagger({ kind, ...lastingOf(given[0]) }) : tagger({ kind })(...given);
-  return decorator as BareOrCalled<Decorator, Options>;
+/** Creates a decorator that only records a member's kind and options; see {@link getMemberTags}. */
+export function memberDecorator<Decorator, Options>(
+  kind: TagKind,
+): OptionalCallDecorator<Decorator, Options> {
+  const decorator = (...args: unknown[]): unknown =>
+    isCall(args)
+      ? createTagDecorator({ kind, ...toOptions(args[0]) })
+      : createTagDecorator({ kind })(...args);
+  return decorator as OptionalCallDecorator<Decorator, Options>;
 }
 
-/** `@qry()` and `@qry({…})` give at most one argument; both decorator conventions give two or more. */
-function isCall(given: readonly unknown[]): boolean {
-  return given.length <= 1;
+/** `@qry()` and `@qry({…})` pass at most one argument; both decorator conventions pass two or more. */
+function isCall(args: readonly unknown[]): boolean {
+  return args.length <= 1;
 }
 
-/** Standard decorators keep what they note on the class's metadata object; older engines lack its symbol. */
+/** Standard decorators store tags on the class's metadata object; older engines lack its symbol. */
 const METADATA: symbol = ((Symbol as { metadata?: symbol }).metadata ??= Symbol.for('Symbol.metadata'));
 
 const TAGS = 'decoraft:tags';
 
-/** Of the options only what a stale table is recognised by; the others are read by the generator and carried by the client. */
-function lastingOf(options: unknown): LastingOptions {
+/**
+ * Picks the options needed to detect an outdated operation table. The generator reads all of them from the source.
+ */
+function toOptions(options: unknown): OperationOptions {
   const { was, retired } = (options ?? {}) as { readonly was?: unknown; readonly retired?: unknown };
   return {
     ...(typeof was === 'string' ? { was } : {}),
@@ -133,13 +140,13 @@ function lastingOf(options: unknown): LastingOptions {
   };
 }
 
-function tagger(noted: Omit<Tag, 'member'>) {
-  return (...given: unknown[]): void => {
-    const [targetOrValue, memberOrContext] = given;
+function createTagDecorator(tagOptions: Omit<MemberTag, 'member'>) {
+  return (...args: unknown[]): void => {
+    const [targetOrValue, memberOrContext] = args;
     const context = isStandardContext(memberOrContext) ? memberOrContext : undefined;
-    const holder = context ? context.metadata : targetOrValue;
+    const target = context ? context.metadata : targetOrValue;
     const member = String(context ? context.name : memberOrContext);
-    addTag(holder as object, { ...noted, member });
+    addTag(target as object, { ...tagOptions, member });
   };
 }
 
@@ -153,19 +160,19 @@ function isStandardContext(value: unknown): value is StandardContext {
   return typeof value === 'object' && value !== null && 'kind' in value && 'metadata' in value;
 }
 
-function addTag(holder: object, tag: Tag): void {
-  const own = ownTags(holder);
-  Reflect.defineMetadata(TAGS, [...own, tag], holder);
+function addTag(target: object, tag: MemberTag): void {
+  const own = ownTags(target);
+  Reflect.defineMetadata(TAGS, [...own, tag], target);
 }
 
-function ownTags(holder: object): readonly Tag[] {
-  return (Reflect.getOwnMetadata(TAGS, holder) as readonly Tag[] | undefined) ?? [];
+function ownTags(target: object): readonly MemberTag[] {
+  return (Reflect.getOwnMetadata(TAGS, target) as readonly MemberTag[] | undefined) ?? [];
 }
 
-/** The tags of an instance's class, then those of each class above it. */
-export function tagsOf(instance: object): readonly (readonly Tag[])[] {
-  const classes: (readonly Tag[])[] = [];
-  for (let prototype = protoOf(instance); prototype; prototype = protoOf(prototype)) {
+/** Returns the tags of an instance's class, followed by those of each superclass. */
+export function getMemberTags(instance: object): readonly (readonly MemberTag[])[] {
+  const classes: (readonly MemberTag[])[] = [];
+  for (let prototype = getPrototype(instance); prototype; prototype = getPrototype(prototype)) {
     const metadata = ownMetadata(prototype);
     classes.push([...ownTags(prototype), ...(metadata ? ownTags(metadata) : [])]);
   }
@@ -178,6 +185,6 @@ function ownMetadata(prototype: object): object | undefined {
   return (constructor as unknown as Record<symbol, object | undefined>)[METADATA];
 }
 
-function protoOf(value: object): object | null {
+function getPrototype(value: object): object | null {
   return Object.getPrototypeOf(value) as object | null;
 }

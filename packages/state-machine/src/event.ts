@@ -1,36 +1,35 @@
 import { DecoraftError } from '@decoraft/protocol';
 
-/** What a command does with an event: tell those who subscribed with equal parameters. */
+/** Notifies the subscribers of an event that selected equal parameters. */
 export interface Notifier<Value> {
   /**
-   * Records that `value` goes to every subscriber whose parameters equal those selected. Nothing is sent here:
-   * delivery happens after the command has been applied, by the leader.
+   * Sends `value` to every subscriber with equal parameters. The leader delivers it after the command has been
+   * applied.
    *
-   * @throws DecoraftError `InvalidArgument` outside of a command, or when `value` cannot cross the wire.
+   * @throws DecoraftError `InvalidArgument` outside of a command, or if `value` cannot be encoded.
    */
   notify(value: Value): void;
 }
 
-/** An event of a machine: called with the parameters that select, it gives what notifies. */
+/** An event of a machine. Call it with the selecting parameters to get a {@link Notifier}. */
 export type EventSource<Parameters extends readonly unknown[], Value> = (
   ...parameters: Parameters
 ) => Notifier<Value>;
 
-/** The names of a machine's events. */
 export type EventName<Machine> = {
   [Name in keyof Machine]: Machine[Name] extends EventSource<infer _Parameters, infer _Value> ? Name : never;
 }[keyof Machine] &
   string;
 
-/** What selects of a machine's event. */
+/** The parameter types of a machine's event. */
 export type EventParameters<Machine, Name extends keyof Machine> =
   Machine[Name] extends EventSource<infer Parameters, infer _Value> ? Parameters : never;
 
-/** What arrives of a machine's event. */
+/** The value type of a machine's event. */
 export type EventValue<Machine, Name extends keyof Machine> =
   Machine[Name] extends EventSource<infer _Parameters, infer Value> ? Value : never;
 
-/** Where a bound event sends what is notified. */
+/** Receives the notifications of an event. */
 export type Emit = (parameters: readonly unknown[], value: unknown) => void;
 
 const BIND = Symbol('decoraft.event.bind');
@@ -40,7 +39,8 @@ interface Bindable {
 }
 
 /**
- * Declares an event. The parameters select, the result type is what arrives.
+ * Declares an event. Subscribers receive the values of notifications with equal parameters; the return type is the
+ * type of the value.
  *
  * @example
  * ```ts
@@ -52,27 +52,30 @@ export function event<Signature extends (...parameters: never[]) => unknown>(): 
   Parameters<Signature>,
   ReturnType<Signature>
 > {
-  let emit: Emit = refuseToEmit;
+  let emit: Emit = throwOutsideCommand;
   const source = (...parameters: readonly unknown[]): Notifier<ReturnType<Signature>> => ({
     notify: (value) => emit(parameters, value),
   });
   const bind = (next: Emit): void => {
     emit = next;
   };
-  // Not enumerable: an event is no part of the machine's state.
+  // Not enumerable: events are not part of the machine's state.
   Object.defineProperty(source, BIND, { value: bind });
   return source;
 }
 
-const refuseToEmit: Emit = () => {
-  throw new DecoraftError('InvalidArgument', 'notify was called on a machine that is not registered');
+const throwOutsideCommand: Emit = () => {
+  throw new DecoraftError(
+    'InvalidArgument',
+    'notify() was called on a machine that is not registered; register it with a node first',
+  );
 };
 
 export function isEvent(value: unknown): boolean {
   return typeof value === 'function' && BIND in value;
 }
 
-/** Tells an event where its notifications go. */
+/** Connects an event to the receiver of its notifications. */
 export function bindEvent(source: unknown, emit: Emit): void {
   (source as Bindable)[BIND](emit);
 }

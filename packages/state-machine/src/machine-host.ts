@@ -2,66 +2,212 @@ import { assertInvariant } from '@decoraft/base';
 import {
   DecoraftError,
   isReservedMachine,
+  type MachineDefinition,
   type MachineId,
-  type OperationTable,
   type Proposal,
-  readTable,
   type SessionId,
 } from '@decoraft/protocol';
-import { Agreement, type CallTable } from './agreement.js';
-import { checkCall } from './check-call.js';
-import type { Call, CommandPlace, Notification } from './call.js';
-import type { ValueCodec } from './codec.js';
-import type { CommandDiffered, Performed } from './command-guard.js';
-import { CommandRunner } from './command-runner.js';
-import { HostedMachine, type HostedStage } from './hosted-machine.js';
-import { invoke, invokeHook } from './invoke.js';
-import type { StateMachine } from './machine.js';
-import { MachineTimers } from './machine-timers.js';
-import { MachineViews } from './machine-views.js';
-import { type DecodedMachines, decodeMachines, refuseToWait } from './machines-image.js';
-import { inspectOwnMachine } from './own-machine.js';
-import type { QueryGuard } from './query-guard.js';
-import type { RegisteredMachine } from './registration.js';
-import { refuseRetired } from './retired.js';
-import { inspectStages, type Stage } from './stages.js';
-import type { ReplicaImage } from './state/image.js';
-import { atOnce, type GiveWay, type InPieces } from './state/in-pieces.js';
-import { announceRestored, decodeMachine, installMachine, refusePromise } from './state/machine-state.js';
-import { BytesSource } from './state/part-source.js';
-import type { PartView } from './state/replica-view.js';
+import type { CommandExecution, NondeterministicCommand } from './determinism-check.js';
+import {
+  type AgreedOperations,
+  AgreedVersions,
+  type CallTable,
+  getPendingFields,
+  loadMachineVersions,
+  type MachineVersion,
+  type RunnableVersion,
+  selectRunnableVersion,
+  toAgreedOperations,
+  VersionedMachine,
+  VersionUpgrade,
+} from './machine-versions.js';
+import type { StateMachine, ValueCodec } from './machine.js';
+import type { QueryVerifier } from './read-only-check.js';
+import { assertNotRetired, type RegisteredMachine, validateBuiltInMachine } from './registration.js';
+import {
+  type Call,
+  type CommandName,
+  type CommandPosition,
+  CommandRunner,
+  decodeCall,
+  invoke,
+  invokeHook,
+  type Notification,
+} from './run-command.js';
+import type { ReplicaSnapshot } from './snapshot/image.js';
+import {
+  assertNotPromise,
+  BytesSource,
+  callRestoredHook,
+  type DecodedPart,
+  decodeMachineState,
+  decodePart,
+  type YieldToEventLoop,
+  type Incremental,
+  openMachineState,
+  restoreMachineState,
+  restoresAsynchronously,
+  runToCompletion,
+} from './snapshot/machine-state.js';
+import type { PartView } from './snapshot/replica-view.js';
 import type { Subscriptions } from './subscriptions.js';
-import type { Timers } from './timers.js';
-import { VersionSwitch } from './version-switch.js';
+import { addNextContract, canWaitForUse, findFirstUse } from './table-changes.js';
+import { MachineTimerScheduler, type Timers } from './timers.js';
 
-/** Hosts the machines of a group by name, checks calls to them, and dispatches. */
-export class MachineHost {
+/**
+ * Open views of machine states. Each must be settled before the machine's next command, so that it shows the state
+ * from before.
+ */
+class MachineViews {
+  readonly #views = new Map<MachineId, Set<PartView>>();
+
+  /** @throws DecoraftError See {@link openMachineState}. */
+  open(machine: RegisteredMachine): PartView {
+    const source = openMachineState(machine);
+    const views = this.#views.get(machine.id) ?? new Set();
+    const view: PartView = {
+      machine: machine.id,
+      source,
+      close: () => {
+        source.close();
+        views.delete(view);
+      },
+    };
+    this.#views.set(machine.id, views.add(view));
+    return view;
+  }
+
+  /** Encodes the unread rest of a machine's views. Call it before the machine changes. */
+  settle(machine: MachineId): void {
+    const views = this.#views.get(machine);
+    if (!views || views.size === 0) return;
+    for (const { source } of views) source.settle();
+    views.clear();
+  }
+
+  /** Encodes the next piece of an unread view. Returns true if nothing is left. */
+  settleSome(): boolean {
+    for (const views of this.#views.values()) {
+      for (const view of views) {
+        if (!view.source.settleSome()) return false;
+        views.delete(view);
+      }
+    }
+    return true;
+  }
+}
+
+/** Decoded machine states of a snapshot, not installed yet. */
+export interface DecodedMachines {
+  readonly tables: readonly AgreedOperations[];
+  readonly states: readonly DecodedState[];
+  /** Encoded states of machines that are not registered. */
+  readonly waiting: ReadonlyMap<MachineId, Uint8Array>;
+}
+
+interface DecodedState {
+  readonly machine: VersionedMachine;
+  /** The class version of the state. */
+  readonly stage: RunnableVersion;
+  readonly table: AgreedOperations | undefined;
+  readonly part: DecodedPart;
+}
+
+type Machines = ReadonlyMap<MachineId, VersionedMachine>;
+
+/**
+ * Decodes a snapshot for all registered machines. Machines missing from it get their initial state.
+ *
+ * @throws DecoraftError `SchemaMismatch` if a machine is at a version that this build cannot run, `Corrupted` for
+ *   invalid state, `Unimplemented` if a machine with an asynchronous `snapshot()` is missing.
+ */
+function* decodeMachines(machines: Machines, image: ReplicaSnapshot): Incremental<DecodedMachines> {
+  const { parts, time } = image;
+  const tables = (image.agreed ?? []).map(toAgreedOperations);
+  // Check all versions before decoding anything.
+  for (const table of tables) selectRunnableVersion(machines.get(table.agreed.machine)?.stages, table);
+  const byMachine = new Map(parts.map(({ machine, state }) => [machine, state]));
+  const states: DecodedState[] = [];
+  for (const machine of machines.values()) {
+    const table = tables.find(({ agreed }) => agreed.machine === machine.id);
+    // Once a group has activated machine versions, machines without one have no state yet.
+    if (!table && tables.length > 0) continue;
+    const given = byMachine.get(machine.id);
+    // Before the first command, the stored state may be the initial state of another build.
+    const bytes = table || time > 0 || machine.active.oldest === 1 ? given : undefined;
+    const stage = (table ?? bytes) ? machine.selectStage(table) : machine.active;
+    const part = yield* decodeMachineState(stage, bytes ?? encodeInitialState(stage));
+    if (bytes) assertNoFieldsLost(stage, table, part);
+    states.push({ machine, stage, table, part });
+  }
+  const unknown = parts.filter(({ machine }) => !machines.has(machine));
+  // Report invalid states now rather than when their machine is registered.
+  for (const { machine, state } of unknown) yield* decodePart(state, `the machine with ID ${machine}`);
+  return { tables, states, waiting: new Map(unknown.map(({ machine, state }) => [machine, state.slice()])) };
+}
+
+/**
+ * Rejects a snapshot whose values would be lost: a command can assign a field that its class only declares. If the
+ * class initialises the field now, the field is pending until the group has activated it, and its stored value would
+ * be reset.
+ */
+function assertNoFieldsLost(
+  stage: RunnableVersion,
+  table: AgreedOperations | undefined,
+  part: DecodedPart,
+): void {
+  const state: unknown = part.kind === 'state' ? part.state : undefined;
+  const field = getPendingFields(stage, table).find((name) => Object.hasOwn(Object(state) as object, name));
+  if (field === undefined) return;
+  const { name } = stage.instance.constructor;
+  throw new DecoraftError(
+    'SchemaMismatch',
+    `the state of machine ${stage.name} contains the field ${field}, which its class used to only declare: ` +
+      `keep \`declare\` in front of ${name}.${field}, or raise the version of ${name} and keep the old class in previous()`,
+  );
+}
+
+/** @throws DecoraftError `Unimplemented` if the machine's `restore()` is asynchronous. */
+function assertRestoresSynchronously(stage: RunnableVersion): void {
+  if (!restoresAsynchronously(stage)) return;
+  const message = `${stage.name}.restore() is asynchronous; use restoreFrom() instead of restore()`;
+  throw new DecoraftError('Unimplemented', message);
+}
+
+function encodeInitialState({ initial, name }: RunnableVersion): Uint8Array {
+  if (initial instanceof Uint8Array) return initial;
+  const message = `${name}.snapshot() is asynchronous and the snapshot does not contain ${name}; use restoreFrom()`;
+  throw new DecoraftError('Unimplemented', message);
+}
+
+/** Hosts the machines of a group, validates calls and dispatches them. */
+export class MachineDispatcher {
   readonly #codec: ValueCodec;
-  readonly #guard: QueryGuard;
+  readonly #guard: QueryVerifier;
   readonly #commands: CommandRunner;
   readonly #timers: Timers;
-  readonly #machines = new Map<MachineId, HostedMachine>();
-  readonly agreement = new Agreement();
-  readonly #versions: VersionSwitch;
-  /** Those of Decoraft itself, which have no state: they answer queries, and nothing else here knows of them. */
-  readonly #own = new Map<MachineId, HostedStage>();
-  /** Those that hear of the end of sessions, by their ids: the same order on every replica. */
-  #hearing: readonly MachineId[] = [];
-  /** Parts of a restored image whose machines are not registered here: kept for them, and for the next image. */
-  #waiting: ReadonlyMap<MachineId, Uint8Array> = new Map();
+  readonly #machines = new Map<MachineId, VersionedMachine>();
+  readonly agreement = new AgreedVersions();
+  readonly #versions: VersionUpgrade;
+  /** Built-in machines, which have no state and only handle queries. */
+  readonly #builtIn = new Map<MachineId, RunnableVersion>();
+  /** Machines with a `sessionEnded()` method, by ID: the order must be the same on every replica. */
+  #sessionListeners: readonly MachineId[] = [];
+  /** States from a restored snapshot whose machines are not registered. Kept for them and for the next snapshot. */
+  #unclaimed: ReadonlyMap<MachineId, Uint8Array> = new Map();
   readonly #views = new MachineViews();
 
   /**
-   * @param subscriptions Asked, never changed: an event that nobody waits for is not even encoded.
-   * @param timers What commands schedule and cancel.
-   * @param onCommandDiffered Has commands run twice, where they can, and is told of those that differ.
+   * @param subscriptions Only read: events without subscribers are not even encoded.
+   * @param timers The timers that commands schedule and cancel.
+   * @param onCommandDiffered If given, runs commands twice where possible and reports those that differ.
    */
   constructor(
     codec: ValueCodec,
     subscriptions: Subscriptions,
     timers: Timers,
-    guard: QueryGuard,
-    onCommandDiffered?: (differed: CommandDiffered) => void,
+    guard: QueryVerifier,
+    onCommandDiffered?: (differed: NondeterministicCommand) => void,
   ) {
     this.#codec = codec;
     this.#guard = guard;
@@ -72,7 +218,7 @@ export class MachineHost {
       onDiffered: onCommandDiffered,
     });
     this.#timers = timers;
-    this.#versions = new VersionSwitch({
+    this.#versions = new VersionUpgrade({
       agreement: this.agreement,
       machines: this.#machines,
       beforeSwitch: (machine) => this.#views.settle(machine),
@@ -80,61 +226,73 @@ export class MachineHost {
   }
 
   /**
-   * Hosts a machine; it becomes what the restored image has for it.
+   * Registers a machine, with its state from the last restored snapshot if there is one.
    *
-   * @throws DecoraftError `InvalidArgument` when the class is not sound or the name's id is taken; `Corrupted` or
-   * `Internal` when what the image has for it cannot be restored: then it is not registered. `Unimplemented` when
-   * there is such a part and the machine's `restore()` waits: such a machine is registered before.
+   * @throws DecoraftError `InvalidArgument` if the class is invalid or the ID of the name is taken; `Corrupted` or
+   *   `Internal` if its stored state cannot be restored; `Unimplemented` if it has stored state and an asynchronous
+   *   `restore()`: register such a machine before restoring the snapshot. The machine is not registered then.
    */
   register(name: string, instance: StateMachine): void {
-    const [oldest, ...later] = inspectStages(name, instance);
+    const [oldest, ...later] = loadMachineVersions(name, instance);
     const other = this.#machines.get(oldest.id);
     if (other || isReservedMachine(oldest.id)) {
-      const holder = other ? `by ${other.name}` : 'by Decoraft itself';
-      throw new DecoraftError('InvalidArgument', `the id of machine ${name} is taken ${holder}: rename one`);
+      const owner = other ? `machine ${other.name}` : 'a built-in machine';
+      const message =
+        other?.name === name
+          ? `a machine named ${name} is already registered; choose another name`
+          : `machine ${name} has the same ID as ${owner}; rename one of them`;
+      throw new DecoraftError('InvalidArgument', message);
     }
-    const machine = new HostedMachine([this.#hosted(oldest), ...later.map((stage) => this.#hosted(stage))]);
+    const machine = new VersionedMachine([
+      this.#toRunnable(oldest),
+      ...later.map((stage) => this.#toRunnable(stage)),
+    ]);
     const table = this.agreement.of(machine.id);
-    const part = this.#waiting.get(machine.id);
-    const stage = (table ?? part) ? machine.stageOf(table) : machine.active;
+    const part = this.#unclaimed.get(machine.id);
+    const stage = (table ?? part) ? machine.selectStage(table) : machine.active;
+    machine.become(stage, table);
     if (part) {
-      refuseToWait(stage);
-      refusePromise(name, 'restore', installMachine(stage, atOnce(decodeMachine(stage, part))));
+      assertRestoresSynchronously(stage);
+      assertNotPromise(
+        name,
+        'restore',
+        restoreMachineState(stage, runToCompletion(decodeMachineState(stage, part))),
+      );
     }
-    machine.become(stage);
     this.#machines.set(machine.id, machine);
-    this.#listen();
+    this.#updateSessionListeners();
     this.#timers.hosted(machine.id);
     if (!part) return;
-    this.#waiting = new Map([...this.#waiting].filter(([id]) => id !== machine.id));
-    announceRestored(stage);
+    this.#unclaimed = new Map([...this.#unclaimed].filter(([id]) => id !== machine.id));
+    callRestoredHook(stage);
   }
 
   /**
-   * Has a machine of Decoraft itself answer queries, under an id that no other machine can have. It is in no image, no
-   * hash and no list, and hears of nothing.
+   * Registers a built-in machine, which only handles queries. It is not part of snapshots, hashes or listings.
    *
-   * @throws DecoraftError `InvalidArgument` when its name has no such id, or it has anything but queries.
+   * @throws DecoraftError `InvalidArgument` if its ID is not reserved, or if it has anything but queries.
    */
-  registerOwn(name: string, instance: StateMachine): void {
-    const machine = inspectOwnMachine(name, instance);
-    this.#own.set(machine.id, this.#hosted({ ...machine, oldest: 1 }));
+  registerBuiltIn(name: string, instance: StateMachine): void {
+    const machine = validateBuiltInMachine(name, instance);
+    this.#builtIn.set(machine.id, this.#toRunnable({ ...machine, oldest: 1 }));
   }
 
-  #hosted(stage: Stage): HostedStage {
+  #toRunnable(stage: MachineVersion): RunnableVersion {
     this.#commands.bindEvents(stage);
     const agreed = (): CallTable | undefined => this.agreement.of(stage.id);
-    return { ...stage, timers: new MachineTimers(stage, this.#timers, this.#codec, agreed) };
+    return { ...stage, timers: new MachineTimerScheduler(stage, this.#timers, this.#codec, agreed) };
   }
 
-  /** Who hears of the end of sessions: what nobody has agreed on is not called by anybody. */
-  #listen(): void {
-    const hearing = [...this.#agreed()].filter(({ active }) => active.instance.sessionEnded !== undefined);
-    this.#hearing = hearing.map(({ id }) => id).toSorted((left, right) => left - right);
+  /** Updates {@link sessionListeners}. Machines that the group has not activated are never called. */
+  #updateSessionListeners(): void {
+    const sessionListeners = [...this.#getActive()].filter(
+      ({ active }) => active.instance.sessionEnded !== undefined,
+    );
+    this.#sessionListeners = sessionListeners.map(({ id }) => id).toSorted((left, right) => left - right);
   }
 
-  /** Those that may be called, and have a state: in a group that has agreed on anything, those that it has agreed on. */
-  *#agreed(): Iterable<HostedMachine> {
+  /** Machines that may be called and have state: once the group has activated any machine, only activated ones. */
+  *#getActive(): Iterable<VersionedMachine> {
     const { agreement } = this;
     for (const machine of this.#machines.values()) {
       if (agreement.isEmpty || agreement.of(machine.id)) yield machine;
@@ -142,75 +300,79 @@ export class MachineHost {
   }
 
   /**
-   * The states of all machines as they are now, by the ids of the machines, whatever commands come afterwards. Each
-   * view is to be closed.
+   * Returns a view of each machine's current state, by machine ID. Later commands do not affect the views. Each must
+   * be closed.
    *
-   * @throws DecoraftError as `openMachine` does.
+   * @throws DecoraftError See {@link openMachineState}.
    */
   view(): readonly PartView[] {
     const views: PartView[] = [];
     try {
-      for (const { active } of this.#agreed()) views.push(this.#views.open(active));
+      for (const { active } of this.#getActive()) views.push(this.#views.open(active));
     } catch (thrown) {
       for (const view of views) view.close();
       throw thrown;
     }
-    for (const [machine, state] of this.#waiting) {
+    for (const [machine, state] of this.#unclaimed) {
       views.push({ machine, source: new BytesSource(state), close: () => undefined });
     }
     return views.toSorted((left, right) => left.machine - right.machine);
   }
 
-  /** Writes a little ahead of what views have not read yet. Gives whether there is no more of that. */
+  /** Encodes the next piece of an unread view. Returns true if nothing is left. */
   settleSome(): boolean {
     return this.#views.settleSome();
   }
 
-  /** See `decodeMachines`; in replicas that wait, {@link whenInitial} was waited for. */
-  decode(image: ReplicaImage): InPieces<DecodedMachines> {
+  /** See {@link decodeMachines}. Wait for {@link whenInitial} first if a `snapshot()` is asynchronous. */
+  decode(image: ReplicaSnapshot): Incremental<DecodedMachines> {
     return decodeMachines(this.#machines, image);
   }
 
-  /** Waits until it is known what every machine was when it was registered. */
+  /** Waits until the initial states of all machines are encoded. */
   async whenInitial(): Promise<void> {
     for (const { stages } of this.#machines.values()) {
       for (const stage of stages) stage.initial = await stage.initial;
     }
   }
 
-  /** @throws DecoraftError `Unimplemented` when one of the machines restores itself in its own time. */
-  refuseToWait(): void {
-    for (const { active } of this.#machines.values()) refuseToWait(active);
+  /** @throws DecoraftError `Unimplemented` if any machine's `restore()` is asynchronous. */
+  assertRestoresNow(): void {
+    for (const { active } of this.#machines.values()) assertRestoresSynchronously(active);
   }
 
-  /** @throws DecoraftError `Internal` when a machine's own `restore()` throws, or waits. */
+  /**
+   * Installs decoded states.
+   *
+   * @throws DecoraftError `Internal` if a machine's `restore()` throws or is asynchronous.
+   */
   install({ states, tables, waiting }: DecodedMachines): void {
-    for (const { machine, part, stage } of states) {
+    for (const { machine, part, stage, table } of states) {
       this.#views.settle(machine.id);
-      refusePromise(machine.name, 'restore', installMachine(stage, part));
-      machine.become(stage);
+      machine.become(stage, table);
+      assertNotPromise(machine.name, 'restore', restoreMachineState(stage, part));
     }
-    this.#waiting = waiting;
+    this.#unclaimed = waiting;
     this.agreement.restore(tables);
-    this.#listen();
+    this.#updateSessionListeners();
   }
 
-  /** As {@link install}, for machines whose `restore()` waits as well; one after the other. */
-  async installLater(decoded: DecodedMachines, giveWay: GiveWay): Promise<void> {
-    for (const { machine, part, stage } of decoded.states) {
+  /** Like {@link install}, but supports asynchronous `restore()` methods, which run one after the other. */
+  async installLater(decoded: DecodedMachines, yieldToEventLoop: YieldToEventLoop): Promise<void> {
+    for (const { machine, part, stage, table } of decoded.states) {
       this.#views.settle(machine.id);
-      await installMachine(stage, part, giveWay);
-      machine.become(stage);
+      machine.become(stage, table);
+      await restoreMachineState(stage, part, yieldToEventLoop);
     }
     this.install({ ...decoded, states: [] });
   }
 
-  /** The name under which a machine is registered; `undefined` when it is not. */
-  nameOf(machine: MachineId): string | undefined {
+  /** The registered name of a machine; `undefined` if it is not registered. */
+  findName(machine: MachineId): string | undefined {
     return this.#machines.get(machine)?.name;
   }
 
-  /** All that are registered, by the classes that were. */
+  /** All registered machines, in their newest version. */
   *registered(): Iterable<RegisteredMachine> {
     for (const { newest } of this.#machines.values()) yield newest;
   }
@@ -220,108 +382,154 @@ export class MachineHost {
     for (const { stages } of this.#machines.values()) yield* stages;
   }
 
-  /** By what calls of a machine are checked: as the group has agreed on, and before, as the code says. */
-  tableOf(machine: MachineId): OperationTable | undefined {
-    const agreed = this.agreement.of(machine)?.agreed;
-    return agreed ? readTable(agreed.table, agreed.name) : this.#machines.get(machine)?.active.table;
+  /** Whether the group can wait for a call that needs this class before it agrees on it: see {@link canWaitForUse}. */
+  canWaitForUse(own: RegisteredMachine): boolean {
+    const agreed = this.agreement.of(own.id);
+    return agreed ? canWaitForUse(agreed, own) : !this.agreement.isEmpty;
   }
 
-  /** Tells all machines that they were restored. @throws DecoraftError `Internal` when one of them throws. */
-  announceRestored(): void {
-    for (const { active } of this.#agreed()) announceRestored(active);
+  /** Returns the name of a call that failed its {@link check} only because the group has not agreed on this build. */
+  findFirstUse(call: Call): string | undefined {
+    const own = this.#machines.get(call.machine)?.newest;
+    return own && findFirstUse(this.agreement.of(call.machine), own, call, this.#codec);
   }
 
-  /** See `VersionSwitch.agree`. */
-  agree(...entry: Parameters<VersionSwitch['agree']>): ReturnType<VersionSwitch['agree']> {
-    const effects = this.#versions.agree(...entry);
-    this.#listen();
-    return effects;
-  }
-
-  /** See `VersionSwitch.refuse`. */
-  refuse(proposal: Proposal, isFresh: boolean): void {
-    this.#versions.refuse(proposal, isFresh);
+  /** @throws DecoraftError `SchemaMismatch` if this build cannot run the machine. */
+  assertRunnable(agreed: MachineDefinition): void {
+    selectRunnableVersion(this.#machines.get(agreed.machine)?.stages, toAgreedOperations(agreed));
   }
 
   /**
-   * A new call, before anything is logged.
+   * Calls `restored()` on all machines.
+   *
+   * @throws DecoraftError `Internal` if one of them throws.
+   */
+  announceRestored(): void {
+    for (const { active } of this.#getActive()) callRestoredHook(active);
+  }
+
+  /** See {@link VersionUpgrade.agree}. */
+  agree(...entry: Parameters<VersionUpgrade['agree']>): ReturnType<VersionUpgrade['agree']> {
+    const effects = this.#versions.agree(...entry);
+    this.#updateSessionListeners();
+    return effects;
+  }
+
+  /** See {@link VersionUpgrade.assertAcceptable}. */
+  assertAcceptable(proposal: Proposal, isFresh: boolean): void {
+    this.#versions.assertAcceptable(proposal, isFresh);
+  }
+
+  /**
+   * Validates a new call before it is logged.
    *
    * @throws DecoraftError `NotFound`, `Unimplemented`, `SchemaMismatch` or `InvalidArgument`
    */
   check(kind: 'cmd' | 'sub', call: Call): void {
-    const { operation, stage } = this.#resolve(kind, call, true);
-    refuseRetired(stage, operation);
-    refuseRetired(stage, stage.operations.get(operation.id) ?? operation);
+    try {
+      const { operation, stage } = this.#resolve(kind, call, true);
+      assertNotRetired(stage, operation);
+      assertNotRetired(stage, stage.operations.get(operation.id) ?? operation);
+    } catch (thrown) {
+      throw addNextContract(thrown, this.#machines.get(call.machine)?.newest, call);
+    }
   }
 
-  /** The decoded and checked arguments of a call. @throws DecoraftError as {@link check} does. */
+  /**
+   * Decodes and validates the arguments of a call.
+   *
+   * @throws DecoraftError See {@link check}.
+   */
   arguments(kind: 'cmd' | 'sub', call: Call): readonly unknown[] {
     return this.#resolve(kind, call).args;
   }
 
-  /** Runs a command. @throws DecoraftError what was wrong with the call, or `CommandRejected`. */
-  command(call: Call, place: CommandPlace): { result: Uint8Array; notifications: readonly Notification[] } {
+  /**
+   * Runs a command.
+   *
+   * @throws DecoraftError For an invalid call, or `CommandRejected` if the command throws.
+   */
+  command(
+    call: Call,
+    position: CommandPosition,
+  ): { result: Uint8Array; notifications: readonly Notification[] } {
     const { args, operation, stage } = this.#resolve('cmd', call);
-    return this.#run(stage, operation.name, place, (self) => {
-      // A command may keep its arguments: who runs it again gets its own.
-      const own = self === stage ? args : this.arguments('cmd', call);
+    let runs = 0;
+    return this.#run(stage, operation, position, (self) => {
+      // A command may keep its arguments, so a second run needs its own copy.
+      const own = runs++ === 0 ? args : this.arguments('cmd', call);
       return this.#codec.encode(invoke(self, operation, own));
     });
   }
 
-  /** Who is to be told of the end of a session, in this order. */
-  get hearing(): readonly MachineId[] {
-    return this.#hearing;
+  /** The machines whose `sessionEnded()` must be called, in this order. */
+  get sessionListeners(): readonly MachineId[] {
+    return this.#sessionListeners;
   }
 
-  /** Tells one machine that a session has ended. @throws DecoraftError `CommandRejected` when it throws. */
-  sessionEnded(id: MachineId, session: SessionId, place: CommandPlace): readonly Notification[] {
+  /**
+   * Calls `sessionEnded()` of one machine. The result is `'more'` if the machine holds more items for the session.
+   *
+   * @throws DecoraftError `CommandRejected` if it throws.
+   */
+  sessionEnded(
+    id: MachineId,
+    session: SessionId,
+    limit: number,
+    position: CommandPosition,
+  ): CommandExecution<unknown> {
     const machine = this.#machines.get(id)?.active;
-    assertInvariant(machine !== undefined, `machine ${id} hears of sessions and is not registered`);
-    const run = (self: RegisteredMachine): void => invokeHook(self, 'sessionEnded', [session]);
-    return this.#run(machine, 'sessionEnded', place, run).notifications;
+    assertInvariant(machine !== undefined, `machine ${id} has sessionEnded() but is not registered`);
+    const run = (self: RegisteredMachine): unknown =>
+      invokeHook(self, 'sessionEnded', [session, limit]) === 'more' ? 'more' : undefined;
+    return this.#run(machine, { name: 'sessionEnded' }, position, run);
   }
 
   #run<Result>(
-    machine: HostedStage,
-    command: string,
-    place: CommandPlace,
+    machine: RunnableVersion,
+    command: CommandName,
+    position: CommandPosition,
     run: (self: RegisteredMachine) => Result,
-  ): Performed<Result> {
+  ): CommandExecution<Result> {
     this.#views.settle(machine.id);
-    return this.#commands.run(machine, command, place, run);
+    machine.pending.reset(machine.instance);
+    return this.#commands.run(machine, command, position, run);
   }
 
-  /** Runs a query. @throws DecoraftError what was wrong with the call, or `CommandRejected`. */
+  /**
+   * Runs a query.
+   *
+   * @throws DecoraftError For an invalid call, or `CommandRejected` if the query throws.
+   */
   query(call: Call): Uint8Array {
-    const machine = this.#called(call.machine);
-    const owner = machine.instance.constructor;
-    const { args, operation } = checkCall('qry', machine, owner, call, this.#codec, true);
-    refuseRetired(machine, operation);
+    // A new machine has its initial state until its first command makes the group agree on it.
+    const isNew = !this.agreement.isEmpty && !this.agreement.of(call.machine);
+    const machine = (isNew && this.#machines.get(call.machine)?.newest) || this.#getCallable(call.machine);
+    const { args, operation } = decodeCall('qry', machine, call, this.#codec, true);
+    assertNotRetired(machine, operation);
     return this.#guard.run(machine, operation, () => this.#codec.encode(invoke(machine, operation, args)));
   }
 
   /**
-   * What stands in the log is read by what the group has agreed on: replicas with other code come to the same.
-   * Only where it has agreed on nothing, each goes by its own; there, what stands in the log was let in by the contract
-   * of its time, of which nobody knows any more.
+   * Decodes a call. Logged calls are decoded with the table that the group has activated, so replicas with different
+   * code get the same result. If the group has not activated any, each replica uses the table of its code and skips
+   * the contract check: the call was checked against the contract of its time, which is unknown now.
    */
   #resolve(kind: 'cmd' | 'sub', call: Call, isNew = false) {
-    const stage = this.#called(call.machine);
+    const stage = this.#getCallable(call.machine);
     const agreed = this.agreement.of(call.machine);
     const byContract = isNew || agreed !== undefined;
-    const owner = stage.instance.constructor;
-    return { stage, ...checkCall(kind, agreed ?? stage, owner, call, this.#codec, byContract) };
+    return { stage, ...decodeCall(kind, agreed ?? stage, call, this.#codec, byContract) };
   }
 
-  #called(id: MachineId): HostedStage {
-    const own = this.#own.get(id);
+  #getCallable(id: MachineId): RunnableVersion {
+    const own = this.#builtIn.get(id);
     if (own) return own;
     const machine = this.#machines.get(id);
     const isAgreed = this.agreement.isEmpty || this.agreement.of(id) !== undefined;
     if (machine && isAgreed) return machine.active;
     if (isAgreed) throw new DecoraftError('NotFound', `no machine has id ${id} on this node`);
-    const words = `no machine has id ${id} in this group, or some member does not have it yet`;
-    throw new DecoraftError('NotFound', words);
+    const message = `no machine has id ${id} in this group, or not all members have it yet`;
+    throw new DecoraftError('NotFound', message);
   }
 }

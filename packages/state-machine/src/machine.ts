@@ -1,84 +1,115 @@
 import type { Random } from '@decoraft/base';
 import { DecoraftError, type SessionId, type TimerId } from '@decoraft/protocol';
-import type { Copied } from './copied.js';
 
-/** What a command may know of the world. The same on every replica. */
+/** Types that {@link DeepMutable} does not descend into. */
+type Opaque =
+  | string
+  | number
+  | bigint
+  | boolean
+  | null
+  | undefined
+  | Date
+  | ReadonlyMap<unknown, unknown>
+  | ReadonlySet<unknown>
+  | ArrayBuffer
+  | ArrayBufferView;
+
+/** The type of copied arguments: the receiver may change the copy even if the original was readonly. */
+export type DeepMutable<Value> = unknown extends Value
+  ? Value
+  : Value extends Opaque
+    ? Value
+    : { -readonly [Key in keyof Value]: DeepMutable<Value[Key]> };
+
+/** The context of a running command; the same on every replica. */
 export interface CommandContext {
   /**
-   * Milliseconds since 1970, stamped by the leader into the entry; never decreases along the log. For a timer it is the
-   * time of the entry at which it fires, not the one at which it was due: so time never goes back, and what was to
-   * last until it fires has lasted.
+   * The time in milliseconds since 1970. The leader stamps it into the entry, and it never decreases along the log.
+   * For a timer, this is the time of the entry at which it fires, at or after its due time.
    */
   readonly time: number;
-  /** The position in the log of the command's entry; for a timer, of the entry at which it fires. */
+  /** The log index of the command's entry; for a timer, of the entry at which it fires. */
   readonly index: number;
-  /** The term of that entry. */
   readonly term: number;
   /**
-   * The version of the machine that the group has agreed on at this entry: see {@link StateMachine.version}. 1 while it
-   * has agreed on none.
+   * The version of the machine that is active in the group at this entry, see {@link StateMachine.version}. 1 if the
+   * group has not activated any version.
    */
   readonly version: number;
   /**
-   * The session of the client who sent the command; in `sessionEnded()`, the one that has ended; `undefined` when a timer
-   * runs it: nobody sent it.
+   * The session of the client that sent the command; in `sessionEnded()`, the session that has ended. `undefined`
+   * when a timer runs the command.
    */
   readonly session: SessionId | undefined;
-  /** A number in [0, 1), seeded by the entry and, for a timer or the end of a session, by that as well. */
+  /** Returns a number in [0, 1). Seeded by the entry and, if they run the command, by the timer or ended session. */
   readonly random: Random;
 }
 
-/** The timers of one machine, for its commands. */
-export interface TimersOfMachine {
-  /** See `StateMachine.schedule`. @param nowMs Of the log. */
+/** The timers of one machine, used by its commands. */
+export interface TimerScheduler {
+  /**
+   * See `StateMachine.schedule`.
+   *
+   * @param nowMs The current log time.
+   */
   schedule(nowMs: number, delayMs: number, method: string, args: readonly unknown[]): TimerId;
   /** See `StateMachine.cancel`. */
   cancel(id: TimerId): boolean;
 }
 
-/** What there is while a command runs. */
+/** Available while a command runs. */
 interface Running {
   readonly context: CommandContext;
-  readonly timers: TimersOfMachine;
+  readonly timers: TimerScheduler;
 }
 
-/** Given by the class itself below: nobody else reaches its private field. */
+/** Assigned in the static block of the class, because only the class can access its private field. */
 let setRunning: (machine: StateMachine, running: Running | undefined) => void;
 
 /**
- * What a replicated class extends. Its fields are its state; `@cmd` methods change it, `@qry` methods read it,
- * `@sub` fields are events.
+ * Base class of replicated state machines. The fields are the state; `@cmd` methods change it, `@qry` methods read
+ * it, and `@sub` fields are events.
  *
- * Snapshots take all own enumerable fields but the events and those that are marked with `@derived`. They hold data
- * of any shape: primitives, plain objects, arrays without holes, Map, Set, Date, bigint, ArrayBuffer and typed arrays,
- * with shared references and cycles. A field that holds anything else (a function, an instance of a class, a promise),
- * and one whose name begins with `#`, which nobody else can see, is refused by the generator, and again when the
- * machine is registered: write `private` instead of `#`, or {@link snapshot}.
+ * Snapshots contain all own enumerable fields except events and `@derived` fields. They can hold any data:
+ * primitives, plain objects, arrays without holes, Map, Set, Date, bigint, ArrayBuffer and typed arrays, including
+ * shared references and cycles. Other values (functions, class instances, promises) are rejected by the generator and
+ * again at registration. So are fields whose names start with `#`, which snapshots cannot read: use `private`
+ * instead, or write your own {@link snapshot}.
  */
 export abstract class StateMachine {
   /**
-   * The version of the class, a positive integer: raised whenever its commands do something else than before, or its
-   * state has another shape. Replicas must not differ while some nodes run the new code and others the old: so a group
-   * behaves as the version that it has agreed on, wherever it runs, and goes over to a later one at one entry of its log,
-   * the same on every replica, once every member can.
+   * The version of the class, a positive integer. Raise it whenever commands behave differently or the state has
+   * another shape. During a rolling upgrade, all replicas run the version that the group has activated. The group
+   * switches to a newer version at one log entry, the same on every replica, once every member supports it.
    *
-   * For a small change, one class serves both: `if (this.context.version >= 2)`, see {@link CommandContext.version}. For
-   * others, the old class is kept beside the new one, see {@link previous}. A new command, event or optional parameter
-   * needs no new version: nobody can use it before every member has it.
+   * For a small change, one class can serve both versions: `if (this.context.version >= 2)`, see {@link
+   * CommandContext.version}. For larger ones, keep the old class and return it from {@link previous}. New commands,
+   * events and optional parameters need no new version: they become available once every member has them.
    */
   static readonly version: number = 1;
 
   /**
-   * The oldest version that the class serves, without {@link previous}; 1 unless you write another. Raise it when the
-   * code of older versions goes: a node whose log or snapshot still holds an older one refuses to start, and changes
-   * nothing.
+   * The oldest version that this class serves by itself, without {@link previous}; 1 by default. Raise it when you
+   * remove code for older versions. A node whose log or snapshot still contains an older version then refuses to
+   * start and changes nothing.
    */
   static readonly oldestVersion: number = 1;
 
   /**
-   * Gives a new machine as it was before this {@link version}: an instance of the old class, which is kept in the code,
-   * with a table of its own, as long as a log or a snapshot may be at its version. It does what commands ask until the
-   * group has agreed on the version of this class. The old class may have a `previous` as well.
+   * Whether a command that throws is rolled back. Set it to false only if every command checks all conditions before
+   * its first change, as the built-in collections do. Commands then run without any cost for the rollback; fields
+   * and timers that were changed before an error stay changed on every replica, and events are dropped.
+   *
+   * Not inherited by subclasses. The value is part of the behaviour of commands: to change it for a deployed machine,
+   * raise {@link version} and keep the old class in {@link previous}.
+   */
+  static readonly transactional: boolean = true;
+
+  /**
+   * Returns a new instance of the old class, as it was before this {@link version}. Keep the old class and its
+   * operation table in the code as long as a log or snapshot may be at its version. It runs all commands until the
+   * group activates the new version. The old class may have a `previous` itself.
    *
    * @example
    * ```ts
@@ -96,35 +127,35 @@ export abstract class StateMachine {
   previous?(): StateMachine;
 
   /**
-   * Turns the state of the {@link previous} class into that of this one, when the group goes over to it. Without it,
-   * the state is taken over as it is.
+   * Converts the state of the {@link previous} class when the group switches to this version. Without it, the state
+   * is kept as it is.
    *
-   * Synchronous, deterministic, and a function of what it is given only. When it throws, the group stays with
-   * the version that it has, on every replica, and every node logs an error.
+   * Must be synchronous, deterministic and depend only on its arguments. If it throws, the group keeps the old
+   * version on every replica, and every node logs an error.
    *
    * @param from The version of the previous class.
-   * @param state A plain object with the fields of the previous class, or what its {@link snapshot} gave, in an array of
-   * the chunks where that streams. Its own to change.
-   * @returns What is given to {@link restore}, where the class has it; otherwise a plain object with the fields. One that
-   * is not named keeps what the constructor gave it. {@link restored} is called in either case.
+   * @param state A plain object with the fields of the previous class, or the result of its {@link snapshot}: an
+   *   array of chunks if that streams. You may change it.
+   * @returns The argument for {@link restore} if the class has it, otherwise a plain object with the fields. Missing
+   *   fields keep their initial values. {@link restored} is called afterwards in either case.
    */
   migrate?(from: number, state: unknown): unknown;
 
   /**
-   * Gives the state to be kept in a snapshot, instead of the fields: any data, as the fields may hold. It changes
-   * nothing, and gives equal states for equal histories. A class that has it has {@link restore} as well.
+   * Returns the state to store in snapshots, instead of the fields. It can be any data that fields may hold. Must not
+   * change anything, and must return equal states for equal histories. Requires {@link restore}.
    *
-   * One that is a generator, `*snapshot()` or `async *snapshot()`, streams: each value that it yields is one chunk, and
-   * commands go on while it is read. Its body up to the first `yield` (or `await`) runs in the moment that the snapshot
-   * is of: there it takes a stable view, such as a copy of a Map's entries, from which all chunks come; what it yields
-   * no command may change any more. How the state is cut into chunks is a part of it and must depend on nothing else;
-   * an object that two chunks refer to becomes two. Chunks of some hundred entries are right: one is written in one go.
+   * A generator, `*snapshot()` or `async *snapshot()`, streams the state: each yielded value is one chunk, and
+   * commands continue while the snapshot is read. The body up to the first `yield` or `await` runs at the moment of
+   * the snapshot. Take a stable view there, such as a copy of a Map's entries, and build all chunks from it; later
+   * commands must not change yielded values. Chunk boundaries are part of the snapshot, so they must depend on the
+   * state only. An object referenced by two chunks is duplicated. Chunks of a few hundred entries work well, since
+   * each is written in one go.
    *
-   * Without it, or when it gives data, the state is written piece by piece until the next command for the machine, and
-   * the rest of it before that command, which may be as late as a second for a million entries.
+   * Without a generator, the state is written piece by piece until the machine's next command, and the rest of it
+   * before that command, which can delay the command by up to a second for a million entries.
    *
-   * What an `async *snapshot()` yields is looked at only when it was yielded: what is no data in it is not found when
-   * the machine is registered.
+   * Chunks of an `async *snapshot()` are validated only when they are yielded, not at registration.
    *
    * @example
    * ```ts
@@ -142,40 +173,47 @@ export abstract class StateMachine {
   snapshot?(): unknown;
 
   /**
-   * Makes the machine what it was when {@link snapshot} gave `state`, whatever it is now. `state` is the machine's own
-   * to keep. Of a snapshot that was streamed, `state` is an iterable of the chunks, to be gone through with `for await`,
-   * which lets others have their turn in between, or with `for`, which does not. Of one that was taken before the class
-   * had these methods, it is one plain object with the fields.
+   * Replaces the machine's state by one that {@link snapshot} returned, whatever the current state is. The machine
+   * may keep `state`. For a streamed snapshot, `state` is an iterable of the chunks: `for await` lets other work run
+   * in between, `for` does not. For a snapshot taken before the class had these methods, it is a plain object with
+   * the fields.
    *
-   * It may be asynchronous; nothing of the group runs before it is done.
+   * May be asynchronous; the group is paused until it is done. If this method or {@link snapshot} is asynchronous, a
+   * {@link transactional} class must not hold hidden state, such as `#` fields or functions.
    */
   restore?(state: unknown): void | Promise<void>;
 
   /**
-   * Called after the machine, and all else of its group, was restored from a snapshot, with or without
-   * {@link restore}: the place to rebuild what was computed from the state, in fields that are marked with
-   * `@derived`. Synchronous, and without events. Other fields that it changes are state: a replica that was not
-   * restored must hold the same in them. A field that the class got after the snapshot was taken is absent by then.
+   * Called after the whole group was restored from a snapshot, with or without {@link restore}, and to roll back
+   * hidden state, such as `#` fields, after a command has thrown. Recompute `@derived`
+   * fields here. Must be synchronous and must not notify events. Other fields are state: do not change them, unless
+   * replicas that were not restored hold the same values. Fields added to the class after the snapshot was taken are
+   * missing here.
    */
   restored?(): void;
 
   /**
-   * Called when a client's session has ended, so that a machine lets go of what it holds for it: a lock, a place in a
-   * queue, an entry that lives as long as its owner. It runs through the log, like a command: on every replica at the
-   * entry that ends the session, once, whether its client closed it or was not heard of for its timeout. It may change
-   * state, notify events, and schedule and cancel timers; {@link context} is that of the entry, with the session that
-   * has ended as its `session`.
+   * Called when a client's session has ended, to release what the machine holds for it: a lock, a place in a queue,
+   * an entry that lives as long as its owner. Runs like a command, once on every replica, at the entry that ends the
+   * session, whether the client closed it or it timed out. May change state, notify events, and schedule and cancel
+   * timers. {@link context} is that of the entry; its `session` is the ended one.
    *
-   * It is called for every session that ends, whether or not it ever called this machine: look first, and cheaply. Machines
-   * of a group are called in the order of their ids, after the timers that are due at the entry. By then the session
-   * is gone, with its subscriptions: what is notified reaches others, never the client whose session it was. Sessions of
-   * clients that did not come along when a group was restored from a backup have ended, too: the machines hear of it at
-   * the first entry behind the restored state.
+   * Called for every session that ends, even if it never called this machine, so return quickly if there is nothing
+   * to release. Machines of a group are called in order of their IDs, after the timers that are due at the entry. The
+   * session and its subscriptions are already gone, so its own client receives no events. When a group is restored
+   * from a backup, the sessions of the old clients end at the first entries after the restored state.
    *
-   * Synchronous and deterministic, as a command is. What it throws is logged by the leader as a warning and harms nothing
-   * else: the session has ended, other machines are told, what was changed before stays changed, and the events that
-   * it notified are dropped. A machine that is not registered on a node when a session ends is not told there, nor
-   * later: register the same machines on all nodes, before they start.
+   * A machine that may hold thousands of items for one session should release them in parts, so that no entry takes
+   * long: return `'more'` while items are left, and it is called again at a later entry. Commands of other sessions
+   * run in between. If many sessions or subscriptions end together, some of the calls also happen at later entries.
+   *
+   * Must be synchronous and deterministic, like a command. If it throws, the leader logs a warning; the session still
+   * ends, other machines are still called, and the call changes no field, event or timer. A machine that is not
+   * registered on a node when a session ends is never called for it there: register the same machines on all nodes
+   * before they start.
+   *
+   * @param limit How many items to release in one call; at least 1.
+   * @returns `'more'` to be called again; anything else if nothing is left.
    *
    * @example
    * ```ts
@@ -186,9 +224,9 @@ export abstract class StateMachine {
    * }
    * ```
    */
-  sessionEnded?(session: SessionId): void;
+  sessionEnded?(session: SessionId, limit: number): void | 'more';
 
-  /** Private, so that it is no part of the machine's state. */
+  /** A `#` field, so that it is not part of the machine's state. */
   #running: Running | undefined;
 
   static {
@@ -198,39 +236,45 @@ export abstract class StateMachine {
   }
 
   /**
-   * Time, randomness and identity for the command that runs.
+   * Time, randomness and identity for the running command.
    *
-   * @throws DecoraftError `InvalidArgument` outside of a command: there is no such time that all replicas share.
+   * @throws DecoraftError `InvalidArgument` outside of a command.
    */
   protected get context(): CommandContext {
-    return this.#whileRunning('context').context;
+    return this.#getRunning('context').context;
   }
 
   /**
-   * Has a command of this machine run by itself, once, when `delayMs` have passed: a lease expires, a retry is made, work
-   * begins later. Timers are part of the replicated state. They outlive leaders, restarts and snapshots, they belong to
-   * the machine and to no session, and they fire on every replica at the same place of the log, never twice.
+   * Schedules a command of this machine to run once after `delayMs`: to expire a lease, retry, or start work later.
+   * Timers are replicated state: they survive leader changes, restarts and snapshots, and fire on every replica at
+   * the same log entry, exactly once. They belong to the machine, not to a session.
    *
-   * The time that counts is that of the log: see {@link CommandContext.time}. Before an entry is executed, all timers
-   * that are due at its time run, in the order of their due times; timers of one machine that are due together, in the
-   * order in which they were scheduled. When no entry comes, the leader makes one, about a tick (50 ms) after the due
-   * time; while the group has no leader, timers wait. One that is scheduled while timers fire is left for the next entry,
-   * even with a delay of 0. The clock that counts is the leader's: one that is ahead fires early by as much; while one is
-   * behind what the log has already, its time goes at half the speed.
+   * Timers use log time, see {@link CommandContext.time}. Before an entry is applied, the timers due at its time run
+   * in order of their due times, then in the order in which they were scheduled. If no entry arrives, the leader
+   * appends one about 50 ms after the due time. Without a leader, timers wait.
    *
-   * What the command returns goes nowhere. What it throws is logged by the leader as a warning; as with any command, what
-   * it changed before stays changed, and the events that it notified are dropped. What a command has scheduled or
-   * cancelled before it throws stays so, like its fields.
+   * If thousands of timers are due together, at most 20 per machine run before a client's command. The others run at
+   * entries that the leader appends at once, up to 500 per machine each. So a command may find an expired item whose
+   * timer has not run yet; if that matters, store the expiry time and compare it with `context.time`. Timers
+   * scheduled while others fire wait for the next entry, even with a delay of 0.
    *
-   * A timer whose machine is not registered on a node waits there: register the same machines on all nodes. One whose
-   * method is gone when it fires, or takes other arguments by then, fails as if the command had thrown.
+   * Log time advances with the leader's monotonic clock, so a wall clock that jumps fires no timer. Only the downtime
+   * of a whole group is measured with wall clocks: those of a majority.
    *
-   * @param delayMs A finite number that is not negative. The due time is `context.time + delayMs`.
+   * The command's result is discarded. If it throws, the leader logs a warning; like any command, it then
+   * changes nothing. The timer does not fire again.
+   *
+   * A timer whose machine is not registered on a node waits there: register the same machines on all nodes. If the
+   * method no longer exists or takes other arguments when the timer fires, the timer fails as if the command had
+   * thrown.
+   *
+   * @param delayMs A finite number, at least 0. The timer is due at `context.time + delayMs`.
    * @param method The name of a public `@cmd` method of this class.
-   * @param args Its arguments, copied now.
-   * @returns The timer's id, which is data: keep it in a field to {@link cancel} the timer.
-   * @throws DecoraftError `InvalidArgument` outside of a command, and for a wrong delay, name or argument; `Overloaded`
-   * when as many timers wait as the group has agreed on, by default 100,000. Not caught, it is what the command throws.
+   * @param args Its arguments, copied immediately.
+   * @returns The timer's ID: store it in a field to {@link cancel} the timer.
+   * @throws DecoraftError `InvalidArgument` outside of a command and for an invalid delay, name or argument;
+   *   `Overloaded` if the group's limit of pending timers is reached, 100,000 by default. Uncaught, these errors
+   *   become the command's error.
    *
    * @example
    * ```ts
@@ -244,40 +288,54 @@ export abstract class StateMachine {
    * ```
    */
   protected schedule<Method extends string, const Args extends readonly unknown[]>(
-    this: { readonly [Name in Method]: (...args: NoInfer<Copied<Args>>) => unknown },
+    this: { readonly [Name in Method]: (...args: NoInfer<DeepMutable<Args>>) => unknown },
     delayMs: number,
     method: Method,
     ...args: Args
   ): TimerId {
-    // The declared `this` is what lets the compiler compare names and arguments, not what it is.
-    const { context, timers } = (this as unknown as StateMachine).#whileRunning('schedule');
+    // `this` is declared this way only so that the compiler can check the method name and arguments.
+    const { context, timers } = (this as unknown as StateMachine).#getRunning('schedule');
     return timers.schedule(context.time, delayMs, method, args);
   }
 
   /**
-   * Takes back what {@link schedule} gave, unless it has fired already. A timer that is due at this very entry and whose
-   * turn has not come yet is waiting.
+   * Cancels a timer unless it has fired. A timer that is due at this entry but has not run yet can still be
+   * cancelled.
    *
-   * @param timer Of this machine; one of another has another meaning here.
-   * @returns Whether it was still waiting.
+   * @param timer A timer of this machine: IDs are only unique within one machine.
+   * @returns Whether the timer was pending.
    * @throws DecoraftError `InvalidArgument` outside of a command.
    */
   protected cancel(timer: TimerId): boolean {
-    return this.#whileRunning('cancel').timers.cancel(timer);
+    return this.#getRunning('cancel').timers.cancel(timer);
   }
 
-  #whileRunning(member: string): Running {
+  #getRunning(member: string): Running {
     if (this.#running) return this.#running;
-    throw new DecoraftError('InvalidArgument', `this.${member} exists only while a command runs`);
+    throw new DecoraftError('InvalidArgument', `this.${member} is only available while a command runs`);
   }
 }
 
-/** Runs `run` as a command of `machine`. */
-export function withContext<Result>(machine: StateMachine, running: Running, run: () => Result): Result {
+export function runWithCommandContext<Result>(
+  machine: StateMachine,
+  running: Running,
+  run: () => Result,
+): Result {
   setRunning(machine, running);
   try {
     return run();
   } finally {
     setRunning(machine, undefined);
   }
+}
+
+/**
+ * Encodes values as bytes. A port, so that this package does not depend on a codec library.
+ *
+ * Both functions must be synchronous and pure. `encode` throws a `CodedError` for values that are not data, `decode`
+ * for invalid bytes. Decoded values share no memory with the input.
+ */
+export interface ValueCodec {
+  encode(value: unknown): Uint8Array;
+  decode(bytes: Uint8Array): unknown;
 }

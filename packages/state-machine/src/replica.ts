@@ -1,44 +1,83 @@
-import { assertInvariant, unreachable, wideHash } from '@decoraft/base';
+import { assertInvariant, getErrorMessageWithoutCode, hash128, unreachable } from '@decoraft/base';
 import {
+  decodeTimestampedProposal,
   DecoraftError,
-  decodeStampedProposal,
   type MachineHash,
+  type OperationId,
   type Outcome,
   type Proposal,
   type QueryRequest,
   type SessionId,
   type SubscribeProposal,
   type SubscriptionId,
+  type TimestampedProposal,
+  type UpgradeMachinesProposal,
 } from '@decoraft/protocol';
-import { AgreedLimits } from './agreed-limits.js';
-import type { Applied, LogEntry } from './applied.js';
-import { CannotRun } from './cannot-run.js';
-import { CheckView } from './check-view.js';
-import type { ValueCodec } from './codec.js';
-import { Consequences } from './consequences.js';
-import { EntryCommands } from './entry-commands.js';
-import { failureOf, NO_VALUE } from './failure.js';
-import { MachineHost } from './machine-host.js';
-import type { StateMachine } from './machine.js';
-import { type GivenReply, Sessions } from './sessions.js';
-import { encodeHead, type ReplicaImage } from './state/image.js';
-import { ImageReader } from './state/image-stream.js';
-import { atOnce, type GiveWay, piecewise } from './state/in-pieces.js';
-import { joinBytes } from './state/join-bytes.js';
-import { ReplicaView } from './state/replica-view.js';
-import { StateChecks } from './state-checks.js';
-import { FrozenQueries, unguarded } from './query-guard.js';
-import type { ReplicaOptions } from './replica-options.js';
-import { Subscriptions, subscriptionKey } from './subscriptions.js';
+import type { NondeterministicCommand } from './determinism-check.js';
+import { DivergenceCheckView, DivergenceDetector } from './divergence.js';
+import {
+  type Applied,
+  ApplyEffects,
+  EMPTY_OUTCOME,
+  type LogEntry,
+  ReplicaStopped,
+  toErrorOutcome,
+} from './entry-result.js';
+import { MachineDispatcher } from './machine-host.js';
+import type { StateMachine, ValueCodec } from './machine.js';
+import { ReadOnlyQueryVerifier, trustQueries } from './read-only-check.js';
+import { EntryExecutor } from './run-command.js';
+import { AgreedLimits, type CachedReply, Sessions } from './sessions.js';
+import { concatBytes, SnapshotReader } from './snapshot/image-stream.js';
+import {
+  encodeHead,
+  type ReplicaSnapshot,
+  type ReplicaSnapshotHeader,
+  withoutErrorTexts,
+} from './snapshot/image.js';
+import { type YieldToEventLoop, runIncrementally, runToCompletion } from './snapshot/machine-state.js';
+import { ReplicaView } from './snapshot/replica-view.js';
+import { subscriptionKey, Subscriptions } from './subscriptions.js';
+import { findEventMismatch } from './table-changes.js';
 import { Timers } from './timers.js';
 
+export interface ReplicaOptions {
+  /**
+   * Returns hashes of further replicated state that this replica does not hold, as of the entry being applied. They
+   * are compared with those of other nodes. Must be synchronous and use IDs that no machine has.
+   */
+  readonly getExternalHashes?: () => readonly MachineHash[];
+  /**
+   * Rejects queries that change their machine, and undoes the change. For development: slows down queries, more so
+   * for large states. See `read-only-check.ts`.
+   */
+  readonly freezeQueries?: boolean;
+  /**
+   * Runs every command a second time on a copy of its machine and reports differences. For development: commands take
+   * at least four times as long, more for large states, but their effects do not change. Must not throw. See
+   * `determinism-check.ts`.
+   */
+  readonly onCommandDiffered?: (differed: NondeterministicCommand) => void;
+}
+
 /**
- * The replicated state of one group: sessions, subscriptions, timers, log time, and every machine. A pure function of
- * the log: no clock, no network, no promise. No entry can make it throw, but one that its code cannot run: see
- * {@link Replica.apply}.
+ * The number of due timers per machine that fire at one entry, and of items that ended sessions release there.
+ * Counts, so that all replicas agree. The leader appends further entries at once for the rest, so no entry takes
+ * long. Client commands do only little of this work, to keep their latency low. Part of the log's semantics: never
+ * change these values.
+ */
+const WORK_PER_ENTRY = 500;
+const WORK_PER_COMMAND = 20;
+/** The cost of an ended session that holds nothing: every machine is still called. */
+const WORK_PER_SESSION = 10;
+
+/**
+ * The replicated state of one group: sessions, subscriptions, timers, log time and machines. A pure function of the
+ * log, without clock, network or promises. Invalid calls produce error outcomes and never throw; only an entry that
+ * this build cannot decode or run does, see {@link Replica.apply}.
  */
 export class Replica {
-  readonly machines: MachineHost;
+  readonly machines: MachineDispatcher;
   readonly limits = new AgreedLimits();
   readonly sessions = new Sessions(this.limits);
   readonly subscriptions = new Subscriptions(this.limits);
@@ -46,82 +85,92 @@ export class Replica {
   readonly #codec: ValueCodec;
   #time = 0;
   #applied = 0;
-  readonly #consequences = new Consequences();
-  readonly #commands: EntryCommands;
-  readonly #hashesBeside: () => readonly MachineHash[];
-  readonly #checks = new StateChecks();
-  readonly #checkView = new CheckView();
+  readonly #effects = new ApplyEffects();
+  readonly #commands: EntryExecutor;
+  readonly #getExternalHashes: () => readonly MachineHash[];
+  readonly #checks = new DivergenceDetector();
+  readonly #checkView = new DivergenceCheckView();
 
   constructor(codec: ValueCodec, options: ReplicaOptions = {}) {
-    const { hashesBeside = () => [], freezeQueries = false, onCommandDiffered } = options;
+    const { getExternalHashes = () => [], freezeQueries = false, onCommandDiffered } = options;
     this.#codec = codec;
-    this.#hashesBeside = hashesBeside;
+    this.#getExternalHashes = getExternalHashes;
     const { subscriptions, timers } = this;
-    const guard = freezeQueries ? new FrozenQueries() : unguarded;
-    this.machines = new MachineHost(codec, subscriptions, timers, guard, onCommandDiffered);
-    const consequences = this.#consequences;
-    this.#commands = new EntryCommands({
+    const guard = freezeQueries ? new ReadOnlyQueryVerifier() : trustQueries;
+    this.machines = new MachineDispatcher(codec, subscriptions, timers, guard, onCommandDiffered);
+
+    this.#commands = new EntryExecutor({
       codec,
       machines: this.machines,
       subscriptions,
       timers,
-      consequences,
+      effects: this.#effects,
     });
   }
 
-  /** The time of the last entry, in milliseconds since 1970; never decreases. */
   get time(): number {
     return this.#time;
   }
 
-  /** The index of the last entry that was applied. */
+  /**
+   * The log time at which the next entry has work besides its proposal: a timer fires, or an ended session releases
+   * what it holds. Infinity if there is none.
+   */
+  get nextDueMs(): number {
+    return this.sessions.firstEnded ? 0 : this.timers.nextDueMs;
+  }
+
+  /** The index of the last applied entry. */
   get appliedIndex(): number {
     return this.#applied;
   }
 
   /**
-   * Hosts a machine under a name. When an image was restored before that has a part for this name, the machine
-   * becomes what the part says.
+   * Registers a machine under a name. If a restored snapshot contains state for this name, the machine takes it over.
    *
-   * @throws DecoraftError `InvalidArgument` when the class is not sound, its initial state cannot be kept in a
-   * snapshot, or the name's id is taken; `Corrupted` or `Internal` when its part cannot be restored.
+   * @throws DecoraftError `InvalidArgument` if the class is invalid, its initial state cannot be stored in a
+   *   snapshot, or the ID of the name is taken; `Corrupted` or `Internal` if its state cannot be restored.
    */
   register(name: string, instance: StateMachine): void {
     this.machines.register(name, instance);
   }
 
-  /** Passes over an entry that belongs to Raft itself. */
+  /** Skips an entry that belongs to Raft itself. */
   skip(index: number): void {
     this.#advance(index);
   }
 
   /**
-   * Applies the next entry: first what the timers do that are due at its time, then what it asks for itself.
+   * Applies the next entry: first due timers and ended sessions, as many as one entry handles, then its proposal.
    *
-   * @throws DecoraftError `SchemaMismatch` when this build cannot run the entry as the group has agreed on: nothing of it
-   * has happened, and whoever holds the replica must stop.
+   * @throws DecoraftError `SchemaMismatch` if this build cannot decode or run the entry. The entry has had no
+   *   effect, and the owner must stop the replica.
    */
   apply(entry: LogEntry): Applied {
     this.#advance(entry.index);
-    this.#consequences.reset();
-    const { index, outcome, term } = this.#answer(entry);
-    return this.#consequences.of({ index, term, outcome });
+    this.#effects.reset();
+    const { index, outcome, term } = this.#applyEntry(entry);
+    return this.#effects.attachTo({ index, term, outcome });
   }
 
   /**
-   * All of the replicated state as it is now (§7), to be read while entries are applied: log time, sessions with the
-   * answers that make retries safe, subscriptions with their undelivered events, timers, and every machine. What
-   * belongs to no machine is written here and now; of a machine, only what has to be: see `StateMachine.snapshot`.
+   * Returns a view of the whole replicated state (§7), which can be read while further entries are applied: log time,
+   * sessions with cached replies, subscriptions with undelivered events, timers and machines. Everything except the
+   * machines is encoded immediately; machines only as far as necessary, see `StateMachine.snapshot`.
    *
-   * A machine without a snapshot of its own is written while it is read, piece by piece, and all that is left of it at
-   * once when the next command for it is applied, unless {@link settleViews} was waited for.
+   * A machine without a streaming `snapshot()` is encoded piece by piece while the view is read. Its next command
+   * encodes the rest first, unless {@link settleViews} has done so before.
    *
-   * @returns What has to be read to its end, or closed.
-   * @throws DecoraftError `InvalidArgument` that names machine and field of what is not data; `Internal` when a
-   * machine's own `snapshot()` throws. The replica is as it was, and may go on.
+   * @returns A view that must be read to its end or closed.
+   * @throws DecoraftError `InvalidArgument` naming machine and field if a value is not data; `Internal` if a
+   *   machine's `snapshot()` throws. The replica is unchanged and can continue.
    */
   view(): ReplicaView {
-    const head = encodeHead({
+    return this.#createView(this.#getHead());
+  }
+
+  #getHead(): ReplicaSnapshotHeader {
+    return {
       index: this.#applied,
       time: this.#time,
       sessions: [...this.sessions.all()],
@@ -129,82 +178,109 @@ export class Replica {
       limits: this.limits.agreed,
       timers: this.timers.all(),
       agreed: this.machines.agreement.all,
+      isHeld: this.machines.agreement.isHeld,
+    };
+  }
+
+  #createView(header: ReplicaSnapshotHeader): ReplicaView {
+    const head = encodeHead(header);
+    const compared = withoutErrorTexts(header);
+    const comparedHead = compared === header ? head : encodeHead(compared);
+    const externalHashes = this.#getExternalHashes();
+    return new ReplicaView({
+      index: this.#applied,
+      head,
+      comparedHead,
+      externalHashes,
+      parts: this.machines.view(),
     });
-    const beside = this.#hashesBeside();
-    return new ReplicaView({ index: this.#applied, head, beside, parts: this.machines.view() });
   }
 
   /**
-   * Writes ahead what open views have not read yet, piece by piece, so that no command has to do it at once. Whoever
-   * would rather have commands wait than the event loop waits for this before it applies the next entry.
+   * Encodes the unread rest of open views piece by piece, so that the next command does not have to do it at once.
+   * Wait for it before applying the next entry if a blocked event loop is worse than slower commands.
    *
-   * @param giveWay Waited for after every piece. Until the promise resolves, nothing is applied and nothing restored.
+   * @param yieldToEventLoop Awaited after every piece. Apply and restore nothing until the promise resolves.
    */
-  async settleViews(giveWay: GiveWay): Promise<void> {
-    while (!this.machines.settleSome()) await giveWay();
+  async settleViews(yieldToEventLoop: YieldToEventLoop): Promise<void> {
+    while (!this.machines.settleSome()) await yieldToEventLoop();
   }
 
   /**
-   * The chunks of a {@link view} in one array, made at once. Equal on all replicas that have applied the same log and
-   * host the same machines. It shares no memory with the replica.
+   * Returns a complete snapshot: the chunks of a {@link view} in one array. Equal on all replicas that have applied
+   * the same log and host the same machines. Shares no memory with the replica.
    *
-   * @throws DecoraftError as `ReplicaView.chunks` does; `Unimplemented` when a machine's `snapshot()` waits.
+   * @throws DecoraftError As `ReplicaView.chunks`; `Unimplemented` if a machine's `snapshot()` is asynchronous.
    */
   snapshot(): Uint8Array {
-    return joinBytes([...this.view().chunksNow()]);
+    return concatBytes([...this.view().chunksNow()]);
   }
 
   /**
-   * Becomes what another replica, or this one before a restart, was at its {@link snapshot}; the next entry is the
-   * one behind it. Machines stay the same objects. A machine that has no part in the image becomes what it was when
-   * it was registered; a part whose machine is not registered is kept for it.
+   * Restores a {@link snapshot} of this or another replica; the next entry to apply is the one after it. Machines
+   * remain the same objects. A machine missing from the snapshot is reset to its initial state; state of machines
+   * that are not registered is kept for them.
    *
-   * @param image Is not kept.
-   * @throws DecoraftError `Corrupted` that names what is wrong in the image, `InvalidArgument` when it is older than
-   * what was applied, `Unimplemented` when a machine's `restore()` waits: then nothing has changed. `Internal` when a
-   * machine's own `restore()` or `restored()` throws: then the replica is half restored, and whoever holds it must
-   * stop.
+   * @param image Is not retained.
+   * @throws DecoraftError `Corrupted` for an invalid snapshot, `InvalidArgument` if it is older than the applied
+   *   state, `Unimplemented` if a machine's `restore()` is asynchronous; nothing has changed then. `Internal` if a
+   *   machine's `restore()` or `restored()` throws: the replica is then only partly restored and must not be used.
    */
   restore(image: Uint8Array): void {
-    this.machines.refuseToWait();
-    const reader = new ImageReader();
+    this.machines.assertRestoresNow();
+    const reader = new SnapshotReader();
     reader.push(image);
     const read = this.#readImage(reader);
-    const machines = atOnce(this.machines.decode(read));
-    // Machines first: only their own code can fail from here on.
+    const machines = runToCompletion(this.machines.decode(read));
+    // Machines first: after this, nothing can fail.
     this.machines.install(machines);
     this.#finishRestore(read);
   }
 
   /**
-   * As {@link restore}, from the chunks of a {@link view} however they are cut, and for machines whose `restore()`
-   * waits as well. Nothing has changed until all chunks have come and were found to be sound. Until it resolves,
-   * whoever holds the replica applies, queries, registers and restores nothing.
+   * Like {@link restore}, but reads the chunks of a {@link view}, however they are split, and supports asynchronous
+   * `restore()` methods. Nothing changes until all chunks were received and validated. Apply, query, register and
+   * restore nothing until the promise resolves.
    *
-   * @param chunks Are not kept. What they throw is thrown, and nothing has changed.
-   * @param giveWay Waited for after every piece of what was read, so that others have their turn.
+   * @param chunks Are not retained. If they throw, so does this method, and nothing has changed.
+   * @param yieldToEventLoop Awaited after every piece of work, so that other tasks can run.
    */
-  async restoreFrom(chunks: AsyncIterable<Uint8Array>, giveWay: GiveWay = async () => {}): Promise<void> {
-    const reader = new ImageReader();
+  async restoreFrom(
+    chunks: AsyncIterable<Uint8Array>,
+    yieldToEventLoop: YieldToEventLoop = async () => {},
+  ): Promise<void> {
+    const reader = new SnapshotReader();
     for await (const chunk of chunks) reader.push(chunk);
     const read = this.#readImage(reader);
     await this.machines.whenInitial();
-    const machines = await piecewise(this.machines.decode(read), giveWay);
-    await this.machines.installLater(machines, giveWay);
+    const machines = await runIncrementally(this.machines.decode(read), yieldToEventLoop);
+    await this.machines.installLater(machines, yieldToEventLoop);
     this.#finishRestore(read);
   }
 
-  #readImage(reader: ImageReader): ReplicaImage {
+  #readImage(reader: SnapshotReader): ReplicaSnapshot {
     const image = reader.end();
     if (image.index >= this.#applied) return image;
-    throw new DecoraftError('InvalidArgument', `an image at ${image.index} is older than ${this.#applied}`);
+    throw new DecoraftError(
+      'InvalidArgument',
+      `the snapshot at index ${image.index} is older than the applied state at index ${this.#applied}`,
+    );
   }
 
-  #finishRestore({ index, limits, sessions, subscriptions, time, timers }: ReplicaImage): void {
+  #finishRestore({
+    index,
+    isHeld = false,
+    limits,
+    sessions,
+    subscriptions,
+    time,
+    timers,
+  }: ReplicaSnapshot): void {
     this.limits.restore(limits);
+    this.machines.agreement.isHeld = isHeld;
     this.sessions.restore(sessions);
     this.subscriptions.restore(subscriptions);
-    this.subscriptions.tap?.skipped(this.#applied, index);
+    this.subscriptions.localListener?.skipped(this.#applied, index);
     this.timers.restore(timers ?? []);
     this.#applied = index;
     this.#time = time;
@@ -212,34 +288,35 @@ export class Replica {
   }
 
   /**
-   * 128 bits over {@link snapshot}, in hexadecimal digits: equal on all replicas at an equal {@link appliedIndex}. For
-   * tests, and as expensive; a group that serves compares {@link takeCheck}.
+   * Returns a 128-bit hash of {@link snapshot} in hexadecimal digits: equal on all replicas at the same {@link
+   * appliedIndex}. For tests, because it is as expensive as a snapshot; groups in production compare {@link
+   * takeCheck}. Neither includes the texts of errors.
    */
   stateHash(): string {
-    return wideHash(this.snapshot());
+    return hash128(concatBytes([...this.#createView(withoutErrorTexts(this.#getHead())).chunksNow()]));
   }
 
   /**
-   * The view of the state at the last entry that asked for a check, if it was at `index` and nobody has taken it yet.
-   * Whoever takes it reads or closes it.
+   * Returns the view taken at the last state check, if that was at `index` and the view was not taken yet. The caller
+   * must read or close it.
    */
   takeCheck(index: number): ReplicaView | undefined {
     return this.#checkView.take(index);
   }
 
-  /** Answers a query from the state as it is. Never throws: what goes wrong is the answer. */
+  /** Runs a query on the current state. Never throws: errors are part of the outcome. */
   query(request: Omit<QueryRequest, 'cluster'>): Outcome {
     try {
       return { kind: 'value', value: this.machines.query(request) };
     } catch (thrown) {
-      return failureOf(this.#codec, thrown);
+      return toErrorOutcome(this.#codec, thrown);
     }
   }
 
   /**
-   * What of a proposal can be refused before it reaches the log.
+   * Validates a proposal before it is logged.
    *
-   * @throws DecoraftError `NotFound`, `Unimplemented`, `InvalidArgument`
+   * @throws DecoraftError `NotFound`, `Unimplemented` or `InvalidArgument`
    */
   check(proposal: Proposal): void {
     if (proposal.kind === 'command') this.machines.check('cmd', proposal);
@@ -247,83 +324,101 @@ export class Replica {
   }
 
   #advance(index: number): void {
-    assertInvariant(index === this.#applied + 1, `entry ${index} is applied after ${this.#applied}`);
+    assertInvariant(
+      index === this.#applied + 1,
+      `entry ${index} cannot be applied after entry ${this.#applied}`,
+    );
     this.#applied = index;
   }
 
-  #answer(entry: LogEntry): GivenReply {
+  #applyEntry(entry: LogEntry): CachedReply {
     try {
-      const { time, proposal } = decodeStampedProposal(entry.data);
+      const { time, proposal } = decodeEntry(entry);
       const isFresh = this.#time === 0;
-      this.machines.refuse(proposal, isFresh);
+      this.machines.assertAcceptable(proposal, isFresh);
       if (time > this.#time && Number.isFinite(time)) this.#time = time;
-      this.#commands.begin(entry, this.#time);
-      for (const session of this.sessions.takeLost()) this.#endSession(session);
+      const limit = proposal.kind === 'advance-time' ? WORK_PER_ENTRY : WORK_PER_COMMAND;
+      this.#commands.begin(entry, this.#time, limit);
+      this.#releaseSessions(limit);
       return this.#execute(proposal, entry, isFresh);
     } catch (thrown) {
-      if (thrown instanceof CannotRun) return this.#cannotRun(entry, thrown);
+      if (thrown instanceof ReplicaStopped) return this.#undoAndThrow(entry, thrown);
       const { index, term } = entry;
-      return { index, term, outcome: failureOf(this.#codec, thrown) };
+      return { index, term, outcome: toErrorOutcome(this.#codec, thrown) };
     }
   }
 
-  #cannotRun({ index }: LogEntry, { error }: CannotRun): never {
+  #undoAndThrow({ index }: LogEntry, { error }: ReplicaStopped): never {
     this.#applied = index - 1;
     throw error;
   }
 
-  #execute(proposal: Proposal, entry: LogEntry, isFresh: boolean): GivenReply {
+  #execute(proposal: Proposal, entry: LogEntry, isFresh: boolean): CachedReply {
     const { index, term } = entry;
-    const reply = (outcome: Outcome): GivenReply => ({ index, term, outcome });
+    const reply = (outcome: Outcome): CachedReply => ({ index, term, outcome });
     switch (proposal.kind) {
       case 'command':
         return this.sessions.once(proposal.origin, () => reply(this.#commands.run(proposal)));
       case 'open-session':
         this.sessions.open(index as SessionId, proposal);
-        return reply(NO_VALUE);
+        return reply(EMPTY_OUTCOME);
       case 'close-session':
-        this.#endSession(proposal.session);
-        return reply(NO_VALUE);
+        return reply(this.#endSessions([proposal.session]));
       case 'expire-sessions':
-        for (const session of proposal.sessions) this.#endSession(session);
-        return reply(NO_VALUE);
+        return reply(this.#endSessions(proposal.sessions));
       case 'subscribe':
         return this.sessions.once(proposal.origin, () =>
           reply(this.#subscribe(proposal, index as SubscriptionId)),
         );
       case 'unsubscribe':
         return this.sessions.once(proposal.origin, () => {
-          this.#consequences.tell(this.subscriptions.remove(proposal.subscription, proposal.origin.session));
-          return reply(NO_VALUE);
+          this.#effects.addNotices(this.subscriptions.remove(proposal.subscription, proposal.origin.session));
+          return reply(EMPTY_OUTCOME);
         });
-      case 'acknowledge-events':
-        for (const { subscription, position } of proposal.positions) {
-          this.subscriptions.acknowledge(subscription, position);
-        }
-        return reply(NO_VALUE);
       case 'events-seen':
         for (const { position, subscriptions } of proposal.places) {
           for (const id of subscriptions) this.subscriptions.acknowledge(id, position);
         }
-        return reply(NO_VALUE);
+        return reply(EMPTY_OUTCOME);
       case 'state-check':
         this.#checks.begin(index, proposal.nodes);
-        this.#consequences.follow([{ kind: 'state-check-due', index, nodes: proposal.nodes }]);
+        this.#effects.addEffects([{ kind: 'state-check-due', index, nodes: proposal.nodes }]);
         this.#checkView.open(() => this.view());
-        return reply(NO_VALUE);
+        return reply(EMPTY_OUTCOME);
       case 'state-hashes':
-        this.#consequences.follow(this.#checks.hear(proposal, (machine) => this.machines.nameOf(machine)));
-        return reply(NO_VALUE);
+        this.#effects.addEffects(
+          this.#checks.addHashes(proposal, (machine) => this.machines.findName(machine)),
+        );
+        return reply(EMPTY_OUTCOME);
       case 'configure':
         this.limits.configure(proposal);
-        return reply(NO_VALUE);
+        return reply(EMPTY_OUTCOME);
       case 'advance-time':
-        return reply(NO_VALUE);
+        return reply(EMPTY_OUTCOME);
+      case 'hold-upgrades':
+        this.machines.agreement.isHeld = proposal.isHeld;
+        return reply(EMPTY_OUTCOME);
       case 'agree-machines':
-        this.#consequences.follow(this.machines.agree(proposal, { index, isFresh }));
-        return reply(NO_VALUE);
+        this.#agree(proposal, index, isFresh);
+        return reply(EMPTY_OUTCOME);
       default:
         return unreachable(proposal);
+    }
+  }
+
+  /** Switches machines to other tables, and ends the subscriptions whose clients would not understand their events. */
+  #agree(proposal: UpgradeMachinesProposal, index: number, isFresh: boolean): void {
+    const { agreement } = this.machines;
+    const tables = proposal.machines.flatMap(({ machine }) => agreement.of(machine) ?? []);
+    this.#effects.addEffects(this.machines.agree(proposal, { index, isFresh }));
+    for (const before of tables) {
+      const { machine } = before.agreed;
+      const after = agreement.of(machine) ?? before;
+      for (const event of before.operations.values()) {
+        const error = event.kind === 'sub' && findEventMismatch(event, before, after);
+        if (error)
+          this.#effects.addNotices(this.subscriptions.endAll(machine, event.id as OperationId, error));
+      }
     }
   }
 
@@ -332,16 +427,41 @@ export class Replica {
       const parameters = this.machines.arguments('sub', proposal);
       const key = subscriptionKey(proposal.machine, proposal.operation, parameters);
       this.subscriptions.add(id, proposal.origin.session, key);
-      return NO_VALUE;
+      return EMPTY_OUTCOME;
     } catch (thrown) {
-      return failureOf(this.#codec, thrown);
+      return toErrorOutcome(this.#codec, thrown);
     }
   }
 
-  #endSession(session: SessionId): void {
-    const hasBegun = this.sessions.remove(session);
-    this.subscriptions.removeSession(session);
-    this.#consequences.tell([{ kind: 'session-over', session }]);
-    if (hasBegun) this.#commands.endSession(session);
+  #endSessions(sessions: readonly SessionId[]): Outcome {
+    for (const session of sessions) this.sessions.end(session);
+    this.#releaseSessions(WORK_PER_ENTRY);
+    return EMPTY_OUTCOME;
+  }
+
+  /** Releases what ended sessions hold: first their subscriptions, then whatever machines hold for them. */
+  #releaseSessions(limit: number): void {
+    let left = limit;
+    for (let session = this.sessions.firstEnded; session && left > 0; session = this.sessions.firstEnded) {
+      left -= this.subscriptions.removeSession(session.id, left);
+      if (left === 0) return;
+      this.#effects.addNotices([{ kind: 'session-over', session: session.id }]);
+      if (!this.#commands.endSession(session, left)) return;
+      this.sessions.removeEnded();
+      left -= WORK_PER_SESSION;
+    }
+  }
+}
+
+/**
+ * Decodes an entry, except for the arguments of a call. A leader decodes every proposal before it logs it, so no client
+ * can cause a failure here: a newer release wrote the entry. Other replicas apply it, so this one must not skip it.
+ */
+function decodeEntry({ data, index }: LogEntry): TimestampedProposal {
+  try {
+    return decodeTimestampedProposal(data);
+  } catch (cause) {
+    const message = `cannot read log entry ${index}: ${getErrorMessageWithoutCode(cause)}; start this node with the newest version of Decoraft that any member has run`;
+    throw new ReplicaStopped(new DecoraftError('SchemaMismatch', message, { cause }));
   }
 }

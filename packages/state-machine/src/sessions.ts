@@ -1,68 +1,101 @@
+import { Heap } from '@decoraft/base';
 import {
   DecoraftError,
+  DEFAULT_GROUP_LIMITS,
+  type GroupLimits,
   type OpenSessionProposal,
-  type Origin,
   type Outcome,
+  type RequestId,
   type SessionId,
+  type SetGroupLimitsProposal,
 } from '@decoraft/protocol';
-import type { AgreedLimits } from './agreed-limits.js';
 
-/** An answer that was given, kept until its client says that it arrived. */
-export interface GivenReply {
+/** The limits that the group has committed. Part of the replicated state: only `apply` changes them. */
+export class AgreedLimits {
+  #agreed: Partial<GroupLimits> | undefined;
+  #current: GroupLimits = DEFAULT_GROUP_LIMITS;
+
+  /** All limits; those that were never set have their defaults from `DEFAULT_GROUP_LIMITS`. */
+  get current(): GroupLimits {
+    return this.#current;
+  }
+
+  /** The limits that were set; `undefined` if none ever was. */
+  get agreed(): Partial<GroupLimits> | undefined {
+    return this.#agreed;
+  }
+
+  /** Changes limits. They apply to new items only: existing ones stay even if they exceed a limit. */
+  configure({ limits, onlyFirst }: SetGroupLimitsProposal): void {
+    if (onlyFirst && this.#agreed) return;
+    this.restore({ ...this.#agreed, ...limits });
+  }
+
+  /** Replaces all limits. */
+  restore(agreed: Partial<GroupLimits> | undefined): void {
+    this.#agreed = agreed;
+    this.#current = { ...DEFAULT_GROUP_LIMITS, ...agreed };
+  }
+}
+
+/** A reply that is kept until its client has acknowledged it. */
+export interface CachedReply {
   readonly index: number;
   readonly term: number;
   readonly outcome: Outcome;
 }
 
 /**
- * The timeout of a session that did not come along when its group was restored from a backup: it has ended, and at the
- * next entry the machines are told. No client can ask for it.
+ * The timeout that marks an ended session which still holds subscriptions or items in machines. No client can request
+ * it.
  */
-export const LOST_MS = 0;
+const ENDED_SESSION_TIMEOUT_MS = 0;
 
 export interface Session {
   readonly id: SessionId;
-  /** How long it lives without a sign of its client; {@link LOST_MS} when it does not live any more. */
+  /** Time without a heartbeat after which it expires; {@link ENDED_SESSION_TIMEOUT_MS} once it has ended. */
   readonly timeoutMs: number;
-  /** The client has every answer up to and including this sequence number, or wants it no more; 0 before the first. */
-  acknowledged: number;
   /**
-   * The last sequence number that was applied; 0 before the first. `undefined` in a session that a build before 0.2
-   * opened: what it asks is applied in the order of the log.
+   * The client has received, or no longer needs, all replies up to this sequence number; 0 before the first. In an
+   * ended session: the ID of the last machine that has released everything it held for the session.
    */
-  lastApplied: number | undefined;
-  /** Answers behind `acknowledged`, by sequence number. */
-  readonly replies: Map<number, GivenReply>;
-  /** Of all that is in `replies`. */
+  acknowledged: number;
+  /** The last applied sequence number; 0 before the first. */
+  lastApplied: number;
+  /** Replies after `acknowledged`, by sequence number. */
+  readonly replies: Map<number, CachedReply>;
+  /** Total size of `replies`. */
   replyBytes: number;
 }
 
 /**
- * Who talks to the group, and what they were told: what makes a retry safe (thesis §6.3). Part of the replicated
+ * The sessions of a group with their cached replies, which make retries safe (thesis §6.3). Part of the replicated
  * state: only `apply` changes it.
  */
 export class Sessions {
   readonly #limits: AgreedLimits;
   readonly #sessions = new Map<SessionId, Session>();
-  /** Those with the timeout {@link LOST_MS}. */
-  #lost: readonly SessionId[] = [];
+  /** Ended sessions that still hold subscriptions or items in machines. */
+  #ended = createIdHeap();
 
   constructor(limits: AgreedLimits) {
     this.#limits = limits;
   }
 
-  /** @throws DecoraftError `Overloaded` */
-  open(id: SessionId, { isOrdered, timeoutMs }: OpenSessionProposal): Session {
+  /** @throws DecoraftError `Overloaded` if the group's limit of sessions is reached. */
+  open(id: SessionId, { timeoutMs }: OpenSessionProposal): Session {
     const { sessions: limit } = this.#limits.current;
     if (this.#sessions.size >= limit) {
-      throw new DecoraftError('Overloaded', `the group holds ${limit} sessions already`);
+      throw new DecoraftError(
+        'Overloaded',
+        `the group has reached its limit of ${limit} sessions; close some, or raise the limit \`sessions\``,
+      );
     }
-    const lastApplied = isOrdered ? 0 : undefined;
     const session: Session = {
       id,
-      timeoutMs: Math.max(timeoutMs, LOST_MS + 1),
+      timeoutMs: Math.max(timeoutMs, ENDED_SESSION_TIMEOUT_MS + 1),
       acknowledged: 0,
-      lastApplied,
+      lastApplied: 0,
       replies: new Map(),
       replyBytes: 0,
     };
@@ -70,90 +103,124 @@ export class Sessions {
     return session;
   }
 
-  /** One that lives: what stayed behind in a backup has ended, though its entry to say so is still to come. */
   get(id: SessionId): Session | undefined {
     const session = this.#sessions.get(id);
-    return session?.timeoutMs === LOST_MS ? undefined : session;
+    return session && hasEnded(session) ? undefined : session;
   }
 
-  /** Also those that are to be ended at the next entry. */
+  /** All sessions that have not ended. */
+  *alive(): Iterable<Session> {
+    for (const session of this.#sessions.values()) if (!hasEnded(session)) yield session;
+  }
+
+  /** All sessions, including ended ones that are not removed yet. */
   all(): Iterable<Session> {
     return this.#sessions.values();
   }
 
-  /** Takes the place of all that is here. */
+  /** Replaces all sessions. */
   restore(sessions: readonly Session[]): void {
     this.#sessions.clear();
     for (const session of sessions) this.#sessions.set(session.id, session);
-    this.#lost = sessions.filter(({ timeoutMs }) => timeoutMs === LOST_MS).map(({ id }) => id);
+    this.#ended = createIdHeap();
+    for (const session of sessions) if (hasEnded(session)) this.#ended.push(session.id);
   }
 
-  /** Those that did not come along in a backup, once: they are to be ended. */
-  takeLost(): readonly SessionId[] {
-    const lost = this.#lost;
-    if (lost.length > 0) this.#lost = [];
-    return lost;
+  /** Ends a session: its commands are rejected from now on. It is kept until {@link removeEnded}. */
+  end(id: SessionId): void {
+    const session = this.get(id);
+    if (!session) return;
+    this.#sessions.set(id, toEnded(session));
+    this.#ended.push(id);
   }
 
-  remove(id: SessionId): boolean {
-    return this.#sessions.delete(id);
+  /** The ended session with the lowest ID. The order depends only on the state, so a restored replica keeps it. */
+  get firstEnded(): Session | undefined {
+    const { first } = this.#ended;
+    return first === undefined ? undefined : this.#sessions.get(first);
+  }
+
+  /** Removes {@link firstEnded} after it has released everything. */
+  removeEnded(): void {
+    const id = this.#ended.take();
+    if (id !== undefined) this.#sessions.delete(id);
   }
 
   /**
-   * Answers once, and in order: the first time, `execute` runs and its answer is kept; after that, the same answer is
-   * given. What is thrown was not executed and is not kept: the same question may come again.
+   * Runs a request exactly once and in order. The first time, calls `execute` and caches its reply; later calls
+   * return the cached reply. If this method or `execute` throws, nothing is cached and the request can be retried.
    *
-   * @throws DecoraftError `SessionExpired` when there is no such session, `Overloaded` when it has too many
-   * answers unacknowledged, `Unavailable` when a question before this one is still to come, `InvalidArgument` for a
-   * sequence number whose answer was acknowledged.
+   * @throws DecoraftError `SessionExpired` if the session does not exist, `Overloaded` if it has too many
+   *   unacknowledged replies, `Unavailable` if an earlier request is missing, `InvalidArgument` if the reply was
+   *   already acknowledged.
    */
-  once(origin: Origin, execute: () => GivenReply): GivenReply {
+  once(origin: RequestId, execute: () => CachedReply): CachedReply {
     const session = this.get(origin.session);
     if (!session) {
       throw new DecoraftError(
         'SessionExpired',
-        `session ${origin.session} has ended: a new one begins when you say so`,
+        `session ${origin.session} has expired; call cluster.renewSession() to open a new one`,
       );
     }
     forgetAcknowledged(session, origin.acknowledged);
     const given = session.replies.get(origin.sequence);
     if (given) return given;
     if (origin.sequence <= session.acknowledged) {
-      throw new DecoraftError('InvalidArgument', `the answer to ${origin.sequence} was acknowledged already`);
+      throw new DecoraftError(
+        'InvalidArgument',
+        `the reply to request ${origin.sequence} was already acknowledged`,
+      );
     }
-    this.#refuse(session, origin);
+    this.#assertAcceptable(session, origin);
     const reply = execute();
+    // The table changed after the leader's check. The client repeats the request with the new contract.
+    if (reply.outcome.kind === 'error' && reply.outcome.code === 'SchemaMismatch') return reply;
     session.replies.set(origin.sequence, reply);
-    session.replyBytes += replyBytes(reply);
-    if (session.lastApplied !== undefined) session.lastApplied = origin.sequence;
+    session.replyBytes += countReplyBytes(reply);
+    session.lastApplied = origin.sequence;
     return reply;
   }
 
-  #refuse(session: Session, { sequence }: Origin): void {
-    const { acknowledged, lastApplied = sequence, replies, replyBytes: bytes } = session;
+  #assertAcceptable(session: Session, { sequence }: RequestId): void {
+    const { acknowledged, lastApplied, replies, replyBytes: bytes } = session;
     if (sequence - 1 > Math.max(lastApplied, acknowledged)) {
-      const words = `${sequence} came before ${Math.max(lastApplied, acknowledged) + 1}`;
-      throw new DecoraftError('Unavailable', words, { data: { appended: false, outOfOrder: true } });
+      const message = `request ${sequence} arrived before request ${Math.max(lastApplied, acknowledged) + 1}`;
+      throw new DecoraftError('Unavailable', message, { data: { appended: false, outOfOrder: true } });
     }
     const { cachedReplies, cachedReplyBytes } = this.#limits.current;
     if (replies.size < cachedReplies && bytes < cachedReplyBytes) return;
-    const words = `${replies.size} answers, of ${bytes} bytes, are unacknowledged`;
-    throw new DecoraftError('Overloaded', words, { data: { appended: false } });
+    const message = `the session has ${replies.size} unacknowledged replies (${bytes} bytes); retry after receiving some of them`;
+    throw new DecoraftError('Overloaded', message, { data: { appended: false } });
   }
 }
 
-/** What an answer counts among those that a session leaves unacknowledged. */
-export function replyBytes({ outcome }: GivenReply): number {
-  return outcome.kind === 'value' ? outcome.value.length : outcome.message.length + outcome.data.length;
+const createIdHeap = (): Heap<SessionId> => new Heap((left, right) => left < right);
+
+const hasEnded = ({ timeoutMs }: Session): boolean => timeoutMs === ENDED_SESSION_TIMEOUT_MS;
+
+/** Returns the ended form of a session: without cached replies. */
+export function toEnded(session: Session): Session {
+  if (hasEnded(session)) return session;
+  const timeoutMs = ENDED_SESSION_TIMEOUT_MS;
+  return { ...session, timeoutMs, acknowledged: 0, lastApplied: 0, replies: new Map(), replyBytes: 0 };
+}
+
+/** Errors up to this size all count the same: their texts may differ between builds, and the limit must not. */
+const MIN_ERROR_BYTES = 4_096;
+
+/** The size of a reply, as counted by the limit of cached replies. */
+export function countReplyBytes({ outcome }: CachedReply): number {
+  if (outcome.kind === 'value') return outcome.value.length;
+  return Math.max(MIN_ERROR_BYTES, outcome.message.length + outcome.data.length);
 }
 
 function forgetAcknowledged(session: Session, acknowledged: number): void {
   if (acknowledged <= session.acknowledged) return;
   session.acknowledged = acknowledged;
-  // Replies were added about in order of their numbers: the acknowledged ones stand in front.
+  // Replies were added in order, so the acknowledged ones come first.
   for (const [sequence, reply] of session.replies) {
     if (sequence > acknowledged) break;
     session.replies.delete(sequence);
-    session.replyBytes -= replyBytes(reply);
+    session.replyBytes -= countReplyBytes(reply);
   }
 }

@@ -1,5 +1,6 @@
 import {
   canonicalKey,
+  checkArguments,
   DecoraftError,
   type EventPosition,
   type MachineId,
@@ -7,19 +8,41 @@ import {
   type SessionId,
   type SubscriptionId,
 } from '@decoraft/protocol';
-import type { AgreedLimits } from './agreed-limits.js';
-import type { EventTap } from './event-tap.js';
-import type { News } from './news.js';
+import type { DeliveryNotice } from './entry-result.js';
+import type { StateMachine } from './machine.js';
+import type { RegisteredMachine } from './registration.js';
+import type { AgreedLimits } from './sessions.js';
 import { type Subscription, Topic } from './topic.js';
 
-/** Why a subscription is no more, kept until its session ends so that the client can be told. */
+/**
+ * Observes the events of this replica only. Not part of the state and without influence on it. Called while entries
+ * are applied: must not throw or call back.
+ */
+export interface LocalEventListener {
+  /** Whether the listener wants this event, with any parameters. Unwanted events are not even encoded. */
+  isObserved(machine: MachineId, operation: OperationId): boolean;
+  /**
+   * Receives an event of a successful command.
+   *
+   * @param key See {@link subscriptionKey}.
+   */
+  take(key: string, position: EventPosition, value: Uint8Array): void;
+  /** An event that only this listener wants could not be encoded. The command continues. */
+  lost(machine: MachineId, operation: OperationId, thrown: unknown): void;
+  /** A restored snapshot replaced the entries after `after` up to `through`: their events are not reported. */
+  skipped(after: number, through: number): void;
+}
+
+/** Why a subscription has ended. Kept until its session ends, to report it to the client. */
 export interface EndedSubscription {
   readonly id: SubscriptionId;
   readonly session: SessionId;
   readonly error: DecoraftError;
 }
 
-/** All of it as data: topics by their first subscriptions, in each of them the subscriptions by their ids. */
+/**
+ * All subscriptions as data: topics in order of their first subscriptions, and in each topic the subscriptions by ID.
+ */
 export interface SubscriptionsImage {
   readonly topics: readonly TopicImage[];
   readonly ended: readonly EndedSubscription[];
@@ -27,12 +50,12 @@ export interface SubscriptionsImage {
 
 export interface TopicImage {
   readonly key: string;
-  /** Those that somebody has not acknowledged. */
+  /** Events that some subscriber has not acknowledged. */
   readonly events: readonly EventImage[];
   readonly subscriptions: readonly SubscriptionImage[];
 }
 
-/** How many subscriptions an event has, whatever their parameters. */
+/** The number of subscriptions to an event, across all parameters. */
 export interface EventCount {
   readonly machine: MachineId;
   readonly operation: OperationId;
@@ -52,31 +75,34 @@ export interface SubscriptionImage {
   readonly seen: number;
 }
 
-const NO_NEWS: readonly News[] = [];
+const NO_NOTICES: readonly DeliveryNotice[] = [];
 
 /**
- * Who waits for what, and what they have not acknowledged. Part of the replicated state: only `apply` changes it,
- * so every replica can deliver when its turn comes.
+ * The subscriptions of a group and their unacknowledged events. Part of the replicated state: only `apply` changes
+ * it, so any replica can deliver events once it leads.
  */
 export class Subscriptions {
   readonly #limits: AgreedLimits;
   readonly #byId = new Map<SubscriptionId, Subscription>();
   readonly #topics = new Map<string, Topic>();
-  /** How many subscriptions an event has, whatever their parameters. */
+  /** The number of subscriptions to an event, across all parameters. */
   readonly #countByEvent = new Map<string, number>();
   readonly #bySession = new Map<SessionId, Set<SubscriptionId>>();
   readonly #ended = new Map<SubscriptionId, EndedSubscription>();
-  #tap: EventTap | undefined;
+  #localListener: LocalEventListener | undefined;
 
   constructor(limits: AgreedLimits) {
     this.#limits = limits;
   }
 
-  /** @throws DecoraftError `Overloaded` */
+  /** @throws DecoraftError `Overloaded` if the group's limit of subscriptions is reached. */
   add(id: SubscriptionId, session: SessionId, key: string): Subscription {
     const { subscriptions: limit } = this.#limits.current;
     if (this.#byId.size >= limit) {
-      throw new DecoraftError('Overloaded', `the group holds ${limit} subscriptions already`);
+      throw new DecoraftError(
+        'Overloaded',
+        `the group has reached its limit of ${limit} subscriptions; end some, or raise the limit \`subscriptions\``,
+      );
     }
     const topic = this.#topics.get(key) ?? new Topic(key);
     this.#topics.set(key, topic);
@@ -85,37 +111,40 @@ export class Subscriptions {
     return subscription;
   }
 
-  /** Who hears of events on this replica alone. Set before the first entry is applied. */
-  get tap(): EventTap | undefined {
-    return this.#tap;
+  /** Observes events on this replica only. Set it before the first entry is applied. */
+  get localListener(): LocalEventListener | undefined {
+    return this.#localListener;
   }
 
-  set tap(tap: EventTap) {
-    this.#tap = tap;
+  set localListener(localListener: LocalEventListener) {
+    this.#localListener = localListener;
   }
 
-  /** All that go on, by their ids. */
+  /** All active subscriptions, by ID. */
   all(): Iterable<Subscription> {
     return this.#byId.values();
   }
 
-  /** All that have ended and whose sessions have not. */
+  /** All ended subscriptions whose sessions have not ended. */
   allEnded(): Iterable<EndedSubscription> {
     return this.#ended.values();
   }
 
-  /** Equal states give equal images, whatever was let go of already. */
+  /** Returns all subscriptions as data. Equal states give equal results, whatever has been trimmed. */
   image(): SubscriptionsImage {
     const topics = new Set<Topic>();
     for (const { topic } of this.#byId.values()) topics.add(topic);
-    return { topics: Array.from(topics, imageOf), ended: [...this.#ended.values()] };
+    return { topics: Array.from(topics, toImage), ended: [...this.#ended.values()] };
   }
 
-  /** Takes the place of all that is here. */
+  /** Replaces all subscriptions. */
   restore({ ended, topics }: SubscriptionsImage): void {
     for (const map of [this.#byId, this.#topics, this.#countByEvent, this.#bySession, this.#ended])
       map.clear();
     const subscriptions = topics.flatMap((image) => [...this.#restoreTopic(image)]);
+    // By ID, including ended ones: `removeSession` removes them in this order, in parts.
+    const all = [...subscriptions, ...ended].toSorted((left, right) => left.id - right.id);
+    for (const { id, session } of all) this.#own(session, id);
     for (const one of subscriptions.toSorted((left, right) => left.id - right.id)) this.#insert(one);
     for (const one of ended) this.#noteEnded(one);
   }
@@ -124,7 +153,7 @@ export class Subscriptions {
     return this.#byId.get(id);
   }
 
-  /** The events of a key; `undefined` when nobody waits for them. */
+  /** The topic of a key; `undefined` if it has no subscriptions. */
   topic(key: string): Topic | undefined {
     return this.#topics.get(key);
   }
@@ -133,7 +162,7 @@ export class Subscriptions {
     return this.#ended.get(id);
   }
 
-  /** Those of a session that go on, by their ids. */
+  /** The active subscriptions of a session, by ID. */
   *ofSession(session: SessionId): Iterable<Subscription> {
     for (const id of this.#bySession.get(session) ?? []) {
       const subscription = this.#byId.get(id);
@@ -141,44 +170,44 @@ export class Subscriptions {
     }
   }
 
-  /** How many go on, by event; those of one session alone, when it is named. In no order. */
+  /** The number of active subscriptions by event, optionally of one session only. In no particular order. */
   counts(session?: SessionId): readonly EventCount[] {
-    return Array.from(session === undefined ? this.#countByEvent : this.#countsOf(session), countOf);
+    return Array.from(session === undefined ? this.#countByEvent : this.#getCounts(session), toEventCount);
   }
 
-  #countsOf(session: SessionId): ReadonlyMap<string, number> {
+  #getCounts(session: SessionId): ReadonlyMap<string, number> {
     const counts = new Map<string, number>();
     for (const { key } of this.ofSession(session)) {
-      const event = eventPrefixOf(key);
+      const event = getEventPrefix(key);
       counts.set(event, (counts.get(event) ?? 0) + 1);
     }
     return counts;
   }
 
-  /** Whether anybody waits for this event, whatever the parameters. */
-  isHeard(machine: MachineId, operation: OperationId): boolean {
+  /** Whether the event has any subscription, with any parameters. */
+  isObserved(machine: MachineId, operation: OperationId): boolean {
     return this.#countByEvent.size > 0 && this.#countByEvent.has(eventPrefix(machine, operation));
   }
 
   /**
-   * What `make` makes of an event, if anybody waits for it. Who listens on this replica alone has no say in whether it
-   * can be made: a command that would go on without them goes on.
+   * Calls `make` if the event has subscribers or a local listener. If only the local listener wants it, errors of
+   * `make` are reported to the listener and do not fail the command.
    */
-  ifHeard<Made>(machine: MachineId, operation: OperationId, make: () => Made): Made | undefined {
-    if (this.isHeard(machine, operation)) return make();
-    if (!this.#tap?.isHeard(machine, operation)) return undefined;
+  encodeIfObserved<Made>(machine: MachineId, operation: OperationId, make: () => Made): Made | undefined {
+    if (this.isObserved(machine, operation)) return make();
+    if (!this.#localListener?.isObserved(machine, operation)) return undefined;
     try {
       return make();
     } catch (thrown) {
-      this.#tap.lost(machine, operation, thrown);
+      this.#localListener.lost(machine, operation, thrown);
       return undefined;
     }
   }
 
-  /** Forgets a subscription of `session`, whether it goes on or has ended; nobody removes another's. */
-  remove(id: SubscriptionId, session: SessionId): readonly News[] {
+  /** Removes an active or ended subscription of `session`. Subscriptions of other sessions are ignored. */
+  remove(id: SubscriptionId, session: SessionId): readonly DeliveryNotice[] {
     const known = this.#byId.get(id) ?? this.#ended.get(id);
-    if (known?.session !== session) return NO_NEWS;
+    if (known?.session !== session) return NO_NOTICES;
     this.#remove(id);
     this.#ended.delete(id);
     const ids = this.#bySession.get(session);
@@ -187,28 +216,47 @@ export class Subscriptions {
     return [{ kind: 'subscription-over', session, subscription: id }];
   }
 
-  removeSession(session: SessionId): void {
-    for (const id of this.#bySession.get(session) ?? []) {
+  /** Removes at most `limit` subscriptions of a session. Returns how many were removed. */
+  removeSession(session: SessionId, limit: number): number {
+    const ids = this.#bySession.get(session);
+    if (!ids) return 0;
+    let count = 0;
+    for (const id of ids) {
+      if (count === limit) return count;
       this.#remove(id);
       this.#ended.delete(id);
+      ids.delete(id);
+      count += 1;
     }
     this.#bySession.delete(session);
+    return count;
   }
 
-  /** Adds an event for every subscription of `key`. Costs the same, however many there are. */
-  publish(key: string, position: EventPosition, value: Uint8Array): readonly News[] {
-    this.#tap?.take(key, position, value);
+  /** Publishes an event to every subscription of `key`. The cost does not depend on their number. */
+  publish(key: string, position: EventPosition, value: Uint8Array): readonly DeliveryNotice[] {
+    this.#localListener?.take(key, position, value);
     const topic = this.#topics.get(key);
-    if (!topic) return NO_NEWS;
+    if (!topic) return NO_NOTICES;
     topic.publish(position, value);
-    const news: News = { kind: 'events', key };
+    const notice: DeliveryNotice = { kind: 'events', key };
     const { pendingEventBytes, pendingEvents } = this.#limits.current;
-    if (topic.count <= pendingEvents && topic.bytes <= pendingEventBytes) return [news];
+    if (topic.count <= pendingEvents && topic.bytes <= pendingEventBytes) return [notice];
     topic.trim();
-    return [news, ...this.#overflow(topic)];
+    return [notice, ...this.#overflow(topic)];
   }
 
-  /** The client of `id` has seen all up to `position`. */
+  /** Ends all subscriptions to an event, with any parameters. */
+  endAll(machine: MachineId, operation: OperationId, error: DecoraftError): readonly DeliveryNotice[] {
+    const prefix = eventPrefix(machine, operation);
+    const affected = [...this.#byId.values()].filter(({ key }) => key.startsWith(prefix));
+    return affected.map(({ id, session }) => {
+      this.#noteEnded({ id, session, error });
+      this.#remove(id);
+      return { kind: 'subscription-over', session, subscription: id };
+    });
+  }
+
+  /** Acknowledges all events of a subscription up to `position`. */
   acknowledge(id: SubscriptionId, position: EventPosition): void {
     const subscription = this.#byId.get(id);
     subscription?.topic.acknowledge(subscription, position);
@@ -239,13 +287,13 @@ export class Subscriptions {
   }
 
   #count(key: string, change: 1 | -1): void {
-    const event = eventPrefixOf(key);
+    const event = getEventPrefix(key);
     const count = (this.#countByEvent.get(event) ?? 0) + change;
     if (count > 0) this.#countByEvent.set(event, count);
     else this.#countByEvent.delete(event);
   }
 
-  /** It goes on no more. Whoever calls this sees to its session. */
+  /** Removes an active subscription. The caller must update its session. */
   #remove(id: SubscriptionId): Subscription | undefined {
     const subscription = this.#byId.get(id);
     if (!subscription) return undefined;
@@ -257,16 +305,16 @@ export class Subscriptions {
     return subscription;
   }
 
-  /** A replica keeps so much for a subscriber who does not acknowledge; beyond, the log ends the subscription. */
-  #overflow({ subscriptions }: Topic): readonly News[] {
+  /** Ends the subscriptions that exceed the group's limits of unacknowledged events. */
+  #overflow({ subscriptions }: Topic): readonly DeliveryNotice[] {
     const { pendingEventBytes, pendingEvents } = this.#limits.current;
-    const behind = [...subscriptions].filter(
+    const overflowing = [...subscriptions].filter(
       ({ pendingBytes, pendingCount }) => pendingCount > pendingEvents || pendingBytes > pendingEventBytes,
     );
-    const words = `fell further behind than ${pendingEvents} events or ${pendingEventBytes} bytes`;
-    return behind.map(({ id, session }) => {
+    const message = `exceeded the limit of ${pendingEvents} unread events or ${pendingEventBytes} bytes; subscribe again`;
+    return overflowing.map(({ id, session }) => {
       this.#remove(id);
-      const error = new DecoraftError('SubscriptionOverflow', `subscription ${id} ${words}`);
+      const error = new DecoraftError('SubscriptionOverflow', `subscription ${id} ${message}`);
       this.#noteEnded({ id, session, error });
       return { kind: 'subscription-over', session, subscription: id };
     });
@@ -278,12 +326,12 @@ export class Subscriptions {
   }
 }
 
-function countOf([prefix, count]: readonly [string, number]): EventCount {
+function toEventCount([prefix, count]: readonly [string, number]): EventCount {
   const [machine, operation] = prefix.split('/').map(Number);
   return { machine: machine as MachineId, operation: operation as OperationId, count };
 }
 
-function imageOf(topic: Topic): TopicImage {
+function toImage(topic: Topic): TopicImage {
   topic.trim();
   const first = topic.end - topic.count;
   const subscriptions = Array.from(topic.subscriptions, ({ id, seen, session }) => ({
@@ -294,7 +342,11 @@ function imageOf(topic: Topic): TopicImage {
   return { key: topic.key, events: topic.from(first), subscriptions };
 }
 
-/** The key of an event with its parameters. @throws DecoraftError `InvalidArgument` for what is not data. */
+/**
+ * Returns the key of an event with its parameters.
+ *
+ * @throws DecoraftError `InvalidArgument` if a parameter is not data.
+ */
 export function subscriptionKey(
   machine: MachineId,
   operation: OperationId,
@@ -303,12 +355,47 @@ export function subscriptionKey(
   return `${eventPrefix(machine, operation)}${canonicalKey(parameters)}`;
 }
 
-/** What the keys of all subscriptions of one event begin with. */
+/** The prefix that the keys of one event share. */
 export function eventPrefix(machine: MachineId, operation: OperationId): string {
   return `${machine}/${operation}/`;
 }
 
-/** What a key begins with: its event. */
-export function eventPrefixOf(key: string): string {
+/** Returns the event prefix of a key. */
+export function getEventPrefix(key: string): string {
   return key.slice(0, key.indexOf('/', key.indexOf('/') + 1) + 1);
+}
+
+/** Selects an event within the process of a replica. */
+export interface EventSelection {
+  /** The registered name or the registered instance. */
+  readonly machine: string | StateMachine;
+  readonly event: string;
+  readonly parameters: readonly unknown[];
+}
+
+/**
+ * Returns the key that subscriptions to the event have.
+ *
+ * @throws DecoraftError `NotFound`, `Unimplemented` or `InvalidArgument`
+ */
+export function selectEvent(
+  registered: Iterable<RegisteredMachine>,
+  { event, machine, parameters }: EventSelection,
+): string {
+  if (typeof machine !== 'string' && (typeof machine !== 'object' || machine === null)) {
+    throw new DecoraftError(
+      'InvalidArgument',
+      `observe: machine must be a registered machine or its name, got ${String(machine)}`,
+    );
+  }
+  const found = [...registered].find(({ instance, name }) => name === machine || instance === machine);
+  if (!found) {
+    const message = typeof machine === 'string' ? machine : `of class ${machine.constructor.name}`;
+    throw new DecoraftError('NotFound', `no machine ${message} is registered on this node`);
+  }
+  const { id, name, operations, types } = found;
+  const operation = [...operations.values()].find((one) => one.kind === 'sub' && one.name === event);
+  if (!operation) throw new DecoraftError('Unimplemented', `machine ${name} has no @sub ${event}`);
+  checkArguments(operation, types, parameters, `${name}.${event}`);
+  return subscriptionKey(id, operation.id as OperationId, parameters);
 }

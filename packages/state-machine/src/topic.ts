@@ -4,15 +4,15 @@ import {
   type EventPosition,
   type SessionId,
   type SubscriptionId,
-  valueOfEventBody,
+  getEventValue,
 } from '@decoraft/protocol';
 
-/** An event as all of its subscribers get it: one object, and its bytes are made once. */
+/** An event, shared and encoded once for all subscribers. */
 export class PublishedEvent {
   readonly position: EventPosition;
-  /** Position and value as they travel. */
+  /** The encoded position and value. */
   readonly body: Uint8Array;
-  /** Bytes of the values of its topic up to here, this one's among them. */
+  /** Total size of the topic's values up to and including this one. */
   readonly bytesThrough: number;
 
   constructor(position: EventPosition, value: Uint8Array, bytesBefore: number) {
@@ -23,16 +23,16 @@ export class PublishedEvent {
 
   /** The encoded value. */
   get value(): Uint8Array {
-    return valueOfEventBody(this.body);
+    return getEventValue(this.body);
   }
 }
 
-/** Who waits for the events of a topic, and how far they have come. */
+/** A subscription to a topic and its progress. */
 export class Subscription {
   readonly id: SubscriptionId;
   readonly session: SessionId;
   readonly topic: Topic;
-  /** The number, in the topic, of the first event that its client has not acknowledged. Only the topic changes it. */
+  /** The topic's number of the first event that the client has not acknowledged. Only the topic changes it. */
   seen: number;
 
   constructor(id: SubscriptionId, session: SessionId, topic: Topic, seen: number) {
@@ -46,56 +46,56 @@ export class Subscription {
     return this.topic.key;
   }
 
-  /** How many events wait for its client. */
+  /** The number of unacknowledged events. */
   get pendingCount(): number {
     return this.topic.end - this.seen;
   }
 
-  /** Bytes of the values that wait for its client. */
+  /** The size of the unacknowledged values. */
   get pendingBytes(): number {
     return this.topic.bytesFrom(this.seen);
   }
 
-  /** A copy of what waits for its client, in order. */
+  /** A copy of the unacknowledged events, in order. */
   get pending(): readonly PublishedEvent[] {
     return this.topic.from(this.seen);
   }
 }
 
 /**
- * The events of one key, kept once for all who subscribed to it: a subscriber is a number in it. So an event costs a
- * replica the same, however many wait for it. Events are numbered in the order of the log; the numbers are this
- * replica's own, and no part of the state.
+ * The events of one key, stored once for all subscriptions, each of which is only a number. So an event costs the
+ * same however many subscribers it has. Events are numbered in log order; the numbers are local to this replica and
+ * not part of the state.
  */
 export class Topic {
   /** Machine, event and canonical parameters. */
   readonly key: string;
-  /** By their ids. */
+  /** In order of their IDs. */
   readonly subscriptions = new Set<Subscription>();
-  /** The first `#dropped` are no longer there. */
+  /** The first `#dropped` elements are cleared. */
   readonly #events: (PublishedEvent | undefined)[] = [];
   #dropped = 0;
   /** The number of the first element of `#events`. */
   #base = 0;
   #bytes = 0;
-  /** Acknowledgements since it was last looked what all have seen. */
+  /** Acknowledgements since the last {@link trim}. */
   #progress = 0;
 
   constructor(key: string) {
     this.key = key;
   }
 
-  /** The number of the event that comes next. */
+  /** The number of the next event. */
   get end(): number {
     return this.#base + this.#events.length;
   }
 
-  /** How many events are here, whether anybody still waits for them or not. */
+  /** The number of stored events, acknowledged or not. */
   get count(): number {
     return this.#events.length - this.#dropped;
   }
 
-  /** Bytes of the values that are here. */
+  /** The size of the stored values. */
   get bytes(): number {
     return this.bytesFrom(this.#base + this.#dropped);
   }
@@ -117,25 +117,25 @@ export class Topic {
     this.#bytes = event.bytesThrough;
   }
 
-  /** The client of `subscription` has seen all up to `position`. */
+  /** Acknowledges all events of a subscription up to `position`. */
   acknowledge(subscription: Subscription, position: EventPosition): void {
-    const seen = this.numberBehind(position);
+    const seen = this.numberAfter(position);
     if (seen <= subscription.seen) return;
     subscription.seen = seen;
     this.#noteProgress();
   }
 
-  /** The event with a number; `undefined` when it is not here, or not here any more. */
+  /** The event with a number; `undefined` if it is not stored. */
   at(number: number): PublishedEvent | undefined {
     return this.#events[number - this.#base];
   }
 
-  /** A copy of all events from a number on. */
+  /** Returns a copy of all events from a number on. */
   from(number: number): readonly PublishedEvent[] {
     return this.#events.slice(Math.max(number - this.#base, this.#dropped)) as PublishedEvent[];
   }
 
-  /** Bytes of the values from a number on. */
+  /** Returns the size of all values from a number on. */
   bytesFrom(number: number): number {
     const before = this.at(number - 1);
     const first = this.at(number);
@@ -143,8 +143,8 @@ export class Topic {
     return first ? this.#bytes - first.bytesThrough + first.value.length : 0;
   }
 
-  /** The number of the first event that is here and stands behind `position`. */
-  numberBehind(position: EventPosition): number {
+  /** Returns the number of the first stored event after `position`. */
+  numberAfter(position: EventPosition): number {
     let low = this.#dropped;
     let high = this.#events.length;
     while (low < high) {
@@ -156,7 +156,7 @@ export class Topic {
     return this.#base + low;
   }
 
-  /** Lets go of what all have seen. */
+  /** Removes the events that all subscribers have acknowledged. */
   trim(): void {
     this.#progress = 0;
     let oldest = this.end;
@@ -170,7 +170,10 @@ export class Topic {
     this.#dropped = 0;
   }
 
-  /** Looking costs a step for each subscriber: once for as many acknowledgements, so that each of them pays one. */
+  /**
+   * Trims once per as many acknowledgements as there are subscribers: trimming visits each subscriber, so the
+   * amortised cost of an acknowledgement is constant.
+   */
   #noteProgress(): void {
     if (++this.#progress >= this.subscriptions.size) this.trim();
   }

@@ -3,13 +3,13 @@ import {
   type Outcome,
   type Proposal,
   type SessionId,
-  stampProposal,
+  encodeTimestampedProposal,
   type TimerId,
 } from '@decoraft/protocol';
 import { type Applied, cmd, defineOperations, event, qry, Replica, StateMachine, sub } from '../src/index.js';
-import { call, jsonCodec, tableOf } from './fixtures.js';
+import { call, jsonCodec, createTable } from './fixtures.js';
 
-/** What a command saw of its context. */
+/** The context of a command that ran. */
 export interface Rung {
   readonly name: string;
   readonly index: number;
@@ -19,7 +19,7 @@ export interface Rung {
   readonly chance: number;
 }
 
-/** A machine all of whose commands can be scheduled, and that writes down what has run. */
+/** A machine that records which commands ran; every command can be scheduled. */
 export class Alarm extends StateMachine {
   readonly rung: Rung[] = [];
   readonly set: TimerId[] = [];
@@ -58,7 +58,7 @@ export class Alarm extends StateMachine {
     this.onRung(name).notify(name);
   }
 
-  /** Rings so often, each time a little later, by timers that set the next. */
+  /** Rings `times` times: each timer schedules the next. */
   @cmd again(times: number, delayMs: number): void {
     this.ring(`again ${times}`);
     if (times > 1) this.schedule(delayMs, 'again', times - 1, delayMs);
@@ -69,10 +69,10 @@ export class Alarm extends StateMachine {
     this.cancel(timer as TimerId);
   }
 
-  @cmd setAndFail(delayMs: number, words: string): never {
+  @cmd setAndFail(delayMs: number, message: string): never {
     this.setFor(delayMs, 'set before the failure');
     this.onRung('any').notify('never delivered');
-    throw new Error(words);
+    throw new Error(message);
   }
 
   @qry heard(): readonly Rung[] {
@@ -91,7 +91,7 @@ const [text, number, any] = [{ kind: 'string' }, { kind: 'number' }, { kind: 'un
 const texts = { kind: 'array', element: text } as const;
 defineOperations(
   Alarm,
-  tableOf('Alarm', {
+  createTable('Alarm', {
     onRung: ['sub', text],
     setFor: ['cmd', number, text],
     setAny: ['cmd', any, text, { kind: 'array', element: any }],
@@ -114,10 +114,10 @@ export function alarmReplica(...names: readonly string[]): Replica {
   return replica;
 }
 
-export const valueOf = (outcome: Outcome): unknown =>
+export const getValue = (outcome: Outcome): unknown =>
   outcome.kind === 'value' ? jsonCodec.decode(outcome.value) : `${outcome.code}: ${outcome.message}`;
 
-/** One log that is applied to all of its replicas as it is written, with a session to begin with. */
+/** A log with one open session that applies each entry to all replicas at once. */
 export class AlarmLog {
   readonly session = 1 as SessionId;
   readonly replicas: [Replica, ...Replica[]];
@@ -130,9 +130,9 @@ export class AlarmLog {
     this.append({ kind: 'open-session', timeoutMs: 5_000 });
   }
 
-  /** What the first replica made of it. */
+  /** @returns The result of the first replica. */
   append(proposal: Proposal): Applied {
-    const data = stampProposal(this.#time, encodeProposal(proposal));
+    const data = encodeTimestampedProposal(this.#time, encodeProposal(proposal));
     this.#index += 1;
     const entry = { index: this.#index, term: 3, data };
     const [first, ...others] = this.replicas;
@@ -141,22 +141,22 @@ export class AlarmLog {
     return applied;
   }
 
-  /** The entries from now on have this time. */
+  /** Sets the time of the entries that follow. */
   at(time: number): this {
     this.#time = time;
     return this;
   }
 
-  /** Only time passes. */
+  /** Appends an entry that only advances the time. */
   pass(time: number): Applied {
     return this.at(time).append({ kind: 'advance-time' });
   }
 
   command(operation: string, ...args: unknown[]): Applied {
-    return this.commandOf('alarm', operation, ...args);
+    return this.commandOn('alarm', operation, ...args);
   }
 
-  commandOf(machine: string, operation: string, ...args: unknown[]): Applied {
+  commandOn(machine: string, operation: string, ...args: unknown[]): Applied {
     const origin = { session: this.session, sequence: ++this.#sequence, acknowledged: 0 };
     return this.append({ kind: 'command', origin, ...call(machine, operation, ...args) });
   }
@@ -168,7 +168,7 @@ export class AlarmLog {
 
   rung(replica = this.replicas[0], machine = 'alarm'): readonly Rung[] {
     const request = { consistency: 'local', minIndex: 0, ...call(machine, 'heard') } as const;
-    return valueOf(replica.query(request)) as readonly Rung[];
+    return getValue(replica.query(request)) as readonly Rung[];
   }
 
   names(replica?: Replica): readonly string[] {

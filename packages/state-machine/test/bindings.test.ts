@@ -1,17 +1,17 @@
-import { binding, CALL_METADATA, IS_LEADER } from '@decoraft/base';
-import { encodeProposal, type Outcome, type SessionId, stampProposal } from '@decoraft/protocol';
+import { contextVariable, CALL_METADATA, IS_LEADER } from '@decoraft/base';
+import { encodeProposal, type Outcome, type SessionId, encodeTimestampedProposal } from '@decoraft/protocol';
 import { describe, expect, it } from 'vitest';
 import { cmd, defineOperations, qry, Replica, StateMachine } from '../src/index.js';
-import { call, jsonCodec, tableOf } from './fixtures.js';
+import { call, jsonCodec, createTable } from './fixtures.js';
 
-const DEPTH = binding(0, 'DEPTH');
+const DEPTH = contextVariable(0, 'DEPTH');
 
-/** Does what no machine may: it asks who runs it. */
-class Curious extends StateMachine {
+/** Reads bindings in commands, which is forbidden. */
+class BindingReader extends StateMachine {
   seen: unknown[] = [];
 
   @cmd lead(): void {
-    this.seen.push('asked');
+    this.seen.push('started');
     this.seen.push(IS_LEADER.get());
   }
 
@@ -23,15 +23,18 @@ class Curious extends StateMachine {
     return CALL_METADATA.get()['tenant'] ?? 'none';
   }
 }
-defineOperations(Curious, tableOf('Curious', { lead: ['cmd'], nest: ['cmd'], metadata: ['qry'] }));
+defineOperations(
+  BindingReader,
+  createTable('BindingReader', { lead: ['cmd'], nest: ['cmd'], metadata: ['qry'] }),
+);
 
-function curious(): { readonly replica: Replica; readonly machine: Curious } {
-  const [replica, machine] = [new Replica(jsonCodec), new Curious()];
+function curious(): { readonly replica: Replica; readonly machine: BindingReader } {
+  const [replica, machine] = [new Replica(jsonCodec), new BindingReader()];
   replica.register('curious', machine);
   replica.apply({
     index: 1,
     term: 1,
-    data: stampProposal(0, encodeProposal({ kind: 'open-session', timeoutMs: 5_000 })),
+    data: encodeTimestampedProposal(0, encodeProposal({ kind: 'open-session', timeoutMs: 5_000 })),
   });
   return { replica, machine };
 }
@@ -39,34 +42,34 @@ function curious(): { readonly replica: Replica; readonly machine: Curious } {
 function apply(replica: Replica, method: string): Outcome {
   const origin = { session: 1 as SessionId, sequence: 1, acknowledged: 0 };
   const data = encodeProposal({ kind: 'command', origin, ...call('curious', method) });
-  return replica.apply({ index: 2, term: 1, data: stampProposal(1, data) }).outcome;
+  return replica.apply({ index: 2, term: 1, data: encodeTimestampedProposal(1, data) }).outcome;
 }
 
 describe('a command that reads a binding', () => {
-  it('fails with the same words and leaves the same state, on the leader and elsewhere', () => {
+  it('fails with the same message and leaves the same state on every replica', () => {
     const [leader, follower] = [curious(), curious()];
-    const led = IS_LEADER.run(true, () => apply(leader.replica, 'lead'));
-    const followed = apply(follower.replica, 'lead');
-    expect(led).toMatchObject({ kind: 'error', code: 'CommandRejected' });
-    expect(JSON.stringify(led)).toContain('IS_LEADER is read in curious.lead');
-    expect(followed).toEqual(led);
-    expect([leader.machine.seen, follower.machine.seen]).toEqual([['asked'], ['asked']]);
+    const onLeader = IS_LEADER.run(true, () => apply(leader.replica, 'lead'));
+    const onFollower = apply(follower.replica, 'lead');
+    expect(onLeader).toMatchObject({ kind: 'error', code: 'CommandRejected' });
+    expect(JSON.stringify(onLeader)).toContain('IS_LEADER cannot be read in curious.lead');
+    expect(onFollower).toEqual(onLeader);
+    expect([leader.machine.seen, follower.machine.seen]).toEqual([[], []]);
   });
 
-  it('reads what it has bound itself', () => {
+  it('can read bindings that it made itself', () => {
     const { replica } = curious();
     expect(DEPTH.run(7, () => apply(replica, 'nest'))).toMatchObject({ kind: 'value' });
   });
 });
 
 describe('a query that reads a binding', () => {
-  it('fails, whoever asks', () => {
+  it('always fails', () => {
     const { replica } = curious();
-    const ask = (): Outcome =>
+    const query = (): Outcome =>
       replica.query({ ...call('curious', 'metadata'), consistency: 'local' } as never);
-    const refused = CALL_METADATA.run({ tenant: 'mine' }, ask);
-    expect(refused).toMatchObject({ kind: 'error', code: 'CommandRejected' });
-    expect(JSON.stringify(refused)).toContain('CALL_METADATA is read in curious.metadata');
-    expect(ask()).toEqual(refused);
+    const rejected = CALL_METADATA.run({ tenant: 'mine' }, query);
+    expect(rejected).toMatchObject({ kind: 'error', code: 'CommandRejected' });
+    expect(JSON.stringify(rejected)).toContain('CALL_METADATA cannot be read in curious.metadata');
+    expect(query()).toEqual(rejected);
   });
 });

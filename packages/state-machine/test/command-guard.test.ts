@@ -1,24 +1,26 @@
 import {
   encodeProposal,
+  encodeTimestampedProposal,
   type Proposal,
   type SessionId,
-  stampProposal,
   type TimerId,
 } from '@decoraft/protocol';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
-  type CommandDiffered,
   cmd,
   defineOperations,
   derived,
   event,
+  type NondeterministicCommand,
   qry,
   Replica,
   StateMachine,
   sub,
 } from '../src/index.js';
-import { call, jsonCodec, tableOf } from './fixtures.js';
+import { decodeState } from '../src/snapshot/decoder.js';
+import { encodeState } from '../src/snapshot/encoder.js';
+import { call, jsonCodec, createTable } from './fixtures.js';
 import { applyTo, createReplica, history, visible } from './ledger.js';
 
 const text = { kind: 'string' } as const;
@@ -26,7 +28,7 @@ const number = { kind: 'number' } as const;
 
 let outside = 0;
 
-/** Does in each command what the next run of it cannot repeat, one way each. */
+/** Each command is nondeterministic in a different way. */
 class Impure extends StateMachine {
   protected total = 0;
   private readonly items = new Map<string, { readonly tags: string[] }>();
@@ -70,7 +72,7 @@ class Impure extends StateMachine {
     throw new Error(`no ${++outside}`);
   }
 
-  /** The order in which keys came is forgotten by a replica that was restored. */
+  /** The order of insertion is lost when a replica is restored. */
   @cmd first(key: string): string | undefined {
     this.items.set(key, { tags: [] });
     this.order.push(key);
@@ -83,7 +85,7 @@ class Impure extends StateMachine {
 }
 defineOperations(
   Impure,
-  tableOf('Impure', {
+  createTable('Impure', {
     onPut: ['sub', text],
     ...Object.fromEntries(
       ['result', 'field', 'clock', 'dice', 'waits', 'fails'].map((name) => [name, ['cmd']]),
@@ -92,7 +94,7 @@ defineOperations(
   }),
 );
 
-/** Commands that use all that they may. */
+/** Deterministic commands that use every permitted feature. */
 class Pure extends StateMachine {
   private readonly items = new Map<string, { readonly at: number; readonly chance: number }>();
   private readonly timers: TimerId[] = [];
@@ -136,14 +138,14 @@ class Pure extends StateMachine {
 }
 defineOperations(
   Pure,
-  tableOf('Pure', {
+  createTable('Pure', {
     put: ['cmd', text],
     keep: ['cmd', { kind: 'array', element: text }],
     ring: ['cmd', text],
   }),
 );
 
-/** What its constructor takes, no second one can be given. */
+/** A machine whose constructor has a parameter, so it cannot be created a second time. */
 class Configured extends StateMachine {
   private total = 0;
   constructor(private readonly step: number) {
@@ -161,7 +163,7 @@ class Configured extends StateMachine {
     return (this.total += ++outside);
   }
 }
-defineOperations(Configured, tableOf('Configured', { onAdded: ['sub'], add: ['cmd'], wrong: ['cmd'] }));
+defineOperations(Configured, createTable('Configured', { onAdded: ['sub'], add: ['cmd'], wrong: ['cmd'] }));
 
 class Hidden extends Configured {
   @cmd override add(): number {
@@ -172,33 +174,51 @@ class Hidden extends Configured {
     return super.add() * 2;
   }
 }
-defineOperations(Hidden, tableOf('Hidden', { onAdded: ['sub'], add: ['cmd'], wrong: ['cmd'] }));
+defineOperations(Hidden, createTable('Hidden', { onAdded: ['sub'], add: ['cmd'], wrong: ['cmd'] }));
 
-/** A log of commands of one session, on a replica that has them run twice. */
+/** Stores, returns and publishes values that are not equal to themselves with `===`. */
+class NotANumber extends StateMachine {
+  private last: unknown;
+  @sub onParsed = event<() => unknown>();
+
+  @cmd parse(input: string): unknown {
+    this.last = { date: new Date(input), number: Number(input) };
+    this.onParsed().notify(this.last);
+    return this.last;
+  }
+}
+defineOperations(NotANumber, createTable('NotANumber', { onParsed: ['sub'], parse: ['cmd', text] }));
+
+/** A log of commands of one session, on a replica that runs each command twice. */
 class Run {
-  readonly found: CommandDiffered[] = [];
-  readonly replica = new Replica(jsonCodec, { onCommandDiffered: (differed) => this.found.push(differed) });
+  readonly found: NondeterministicCommand[] = [];
+  readonly replica: Replica;
   #index = 0;
 
-  constructor(readonly machine: StateMachine) {
+  constructor(
+    readonly machine: StateMachine,
+    readonly codec = jsonCodec,
+  ) {
+    this.replica = new Replica(codec, { onCommandDiffered: (differed) => this.found.push(differed) });
     this.replica.register('machine', machine);
     this.apply({ kind: 'open-session', timeoutMs: 5_000 });
   }
 
   apply(proposal: Proposal) {
     const index = ++this.#index;
-    const data = stampProposal(1_000 + 10 * index, encodeProposal(proposal));
+    const data = encodeTimestampedProposal(1_000 + 10 * index, encodeProposal(proposal));
     return this.replica.apply({ index, term: 1, data }).outcome;
   }
 
   command(name: string, ...args: unknown[]): unknown {
     const origin = { session: 1 as SessionId, sequence: this.#index, acknowledged: 0 };
-    const outcome = this.apply({ kind: 'command', origin, ...call('machine', name, ...args) });
-    return outcome.kind === 'value' ? jsonCodec.decode(outcome.value) : outcome.message;
+    const encoded = { ...call('machine', name), args: this.codec.encode(args) };
+    const outcome = this.apply({ kind: 'command', origin, ...encoded });
+    return outcome.kind === 'value' ? this.codec.decode(outcome.value) : outcome.message;
   }
 }
 
-describe('a command that does something else when it runs again, in development', () => {
+describe('a nondeterministic command, in development', () => {
   it.each([
     ['result', [], { what: 'result', path: '' }],
     ['field', [], { what: 'state', path: '.total' }],
@@ -208,7 +228,7 @@ describe('a command that does something else when it runs again, in development'
     ['tells', ['k'], { what: 'events', path: '[0].value' }],
     ['waits', [], { what: 'timers', path: '[0].delayMs' }],
     ['fails', [], { what: 'result', path: '.message' }],
-  ])('is found, with the place: %s', (command, args, place) => {
+  ])('is reported with the path of the difference: %s', (command, args, place) => {
     const run = new Run(new Impure());
     run.command(command, ...args);
     expect(run.found).toEqual([
@@ -216,14 +236,14 @@ describe('a command that does something else when it runs again, in development'
     ]);
   });
 
-  it('is found with what came of the first run and of the second', () => {
+  it('is reported with the values of both runs', () => {
     outside = 40;
     const run = new Run(new Impure());
     expect(run.command('result')).toBe(41);
     expect(run.found).toMatchObject([{ first: '41', second: '42' }]);
   });
 
-  it('has done what it did the first time, and nothing else', () => {
+  it('has only the effects of its first run', () => {
     outside = 50;
     const run = new Run(new Impure());
     run.command('field');
@@ -233,27 +253,27 @@ describe('a command that does something else when it runs again, in development'
     expect([run.replica.timers.count, run.replica.timers.nextDueMs]).toEqual([1, 1_040 + 55]);
   });
 
-  it('is told of once', () => {
+  it('is reported once', () => {
     const run = new Run(new Impure());
     for (let at = 0; at < 5; at++) run.command('field');
     expect(run.found).toHaveLength(1);
   });
 
-  it('is found where only a replica that was restored would differ', () => {
+  it('is reported if only a restored replica would differ', () => {
     const run = new Run(new Impure());
     expect(['b', 'a', 'c'].map((key) => run.command('first', key))).toEqual(['b', 'b', 'b']);
     expect(run.found).toMatchObject([{ command: 'first', index: 4, first: '"b"', second: '"a"' }]);
   });
 
-  it('is found where a session ends', () => {
+  it('is reported in sessionEnded()', () => {
     const run = new Run(new Impure());
     run.apply({ kind: 'close-session', session: 1 as SessionId });
     expect(run.found).toMatchObject([{ command: 'sessionEnded', index: 2, what: 'state', path: '.total' }]);
   });
 });
 
-describe('a command that does the same again', () => {
-  it('is not told of, whatever it may use of its context, timers and derived fields', () => {
+describe('a deterministic command', () => {
+  it('is not reported, whatever it uses of its context, timers and derived fields', () => {
     const run = new Run(new Pure());
     const keys = ['a', 'b', 'nobody', 'a', 'c', 'd', 'e'];
     for (const key of keys) run.command('put', key);
@@ -262,10 +282,19 @@ describe('a command that does the same again', () => {
     expect(run.machine).toMatchObject({ names: ['x', 'y', ''], ringing: expect.any(Number) as unknown });
   });
 
-  it('leaves a replica that is equal to one where nothing runs twice', () => {
+  it('is not reported for NaN or an invalid Date in its result, events or state', () => {
+    const codec = { encode: (value: unknown) => encodeState(value, 'a value'), decode: decodeState };
+    const run = new Run(new NotANumber(), codec);
+    const parsed = { date: new Date(Number.NaN), number: Number.NaN };
+    expect(run.command('parse', 'tomorrow')).toEqual(parsed);
+    expect(run.machine).toMatchObject({ last: parsed });
+    expect(run.found).toEqual([]);
+  });
+
+  it('leaves the replica equal to one without this check', () => {
     fc.assert(
       fc.property(history, (proposals) => {
-        const found: CommandDiffered[] = [];
+        const found: NondeterministicCommand[] = [];
         const plain = createReplica();
         const checked = createReplica({ onCommandDiffered: (differed) => found.push(differed) });
         for (const at of proposals.keys()) {
@@ -279,8 +308,8 @@ describe('a command that does the same again', () => {
   });
 });
 
-describe('a machine whose constructor takes something', () => {
-  it('is made a second time without it, and has its commands compared', () => {
+describe('a machine whose constructor has parameters', () => {
+  it('is copied without calling the constructor, and its commands are compared', () => {
     const run = new Run(new Configured(5));
     expect([run.command('add'), run.command('add')]).toEqual([5, 10]);
     expect(run.found).toEqual([]);
@@ -288,7 +317,7 @@ describe('a machine whose constructor takes something', () => {
     expect(run.found).toMatchObject([{ command: 'wrong', what: 'result' }]);
   });
 
-  it('is believed where its class has what nobody else can make', () => {
+  it('is not checked if only its constructor can create its private members', () => {
     const run = new Run(new Hidden(5));
     run.command('add');
     expect(run.found).toEqual([]);
@@ -314,9 +343,9 @@ class Throwing extends StateMachine {
     return this.total;
   }
 }
-defineOperations(Throwing, tableOf('Throwing', { add: ['cmd'], get: ['qry'] }));
+defineOperations(Throwing, createTable('Throwing', { add: ['cmd'], get: ['qry'] }));
 
-it('a machine that cannot be restored goes on as it is', () => {
+it('a machine that cannot be restored keeps working', () => {
   const run = new Run(new Throwing());
   expect([1, 2, 3, 4].map(() => run.command('add'))).toEqual([1, 2, 3, 4]);
   expect(run.found).toEqual([]);
@@ -333,20 +362,20 @@ class Large extends StateMachine {
     this.rows[0] = `${++outside}`;
   }
 }
-defineOperations(Large, tableOf('Large', { fill: ['cmd', number], wrong: ['cmd'] }));
+defineOperations(Large, createTable('Large', { fill: ['cmd', number], wrong: ['cmd'] }));
 
-it('a large state is compared rarely, one of more than a megabyte not at all', () => {
-  const some = new Run(new Large());
-  some.command('fill', 100);
-  for (let at = 0; at < 3; at++) some.command('wrong');
-  expect(some.found).toHaveLength(1);
-  const many = new Run(new Large());
-  many.command('fill', 1_200);
-  for (let at = 0; at < 20; at++) many.command('wrong');
-  expect(many.found).toEqual([]);
+it('a large state is compared rarely, and never above a megabyte', () => {
+  const large = new Run(new Large());
+  large.command('fill', 100);
+  for (let at = 0; at < 3; at++) large.command('wrong');
+  expect(large.found).toHaveLength(1);
+  const tooLarge = new Run(new Large());
+  tooLarge.command('fill', 1_200);
+  for (let at = 0; at < 20; at++) tooLarge.command('wrong');
+  expect(tooLarge.found).toEqual([]);
 });
 
-it('the clock is what it was when a command has run twice', () => {
+it('the clock is back to normal after a command has run twice', () => {
   const { now } = Date;
   const run = new Run(new Impure());
   run.command('clock');

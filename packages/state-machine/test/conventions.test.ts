@@ -18,13 +18,20 @@ beforeAll(() => {
 
 afterAll(() => rmSync(directory, { recursive: true }));
 
-/** Compiles the machine with tsc and runs what came out, as a user's build would. */
+/** Compiles the machine with tsc and runs the output, like a user's build. */
 function compileAndRun(name: string, compilerOptions: Readonly<Record<string, unknown>>): string {
   const project = join(directory, name);
   mkdirSync(project);
   copyFileSync(machine, join(project, 'machine.ts'));
   writeFileSync(join(project, 'package.json'), '{"type":"module"}');
-  const strict = { strict: true, target: 'es2022', module: 'nodenext', types: ['node'], skipLibCheck: true };
+  const strict = {
+    strict: true,
+    target: 'es2022',
+    module: 'nodenext',
+    lib: ['es2023'],
+    types: ['node'],
+    skipLibCheck: true,
+  };
   const tsconfig = { compilerOptions: { ...strict, ...compilerOptions }, files: ['machine.ts'] };
   writeFileSync(join(project, 'tsconfig.json'), JSON.stringify(tsconfig));
   execFileSync(process.execPath, [tsc, '-p', project], { encoding: 'utf8' });
@@ -37,9 +44,9 @@ describe('one import serves both decorator conventions', () => {
     ['legacy with assigned fields', { experimentalDecorators: true, useDefineForClassFields: false }],
     ['legacy, for an engine without private fields,', { experimentalDecorators: true, target: 'es2020' }],
     ['standard', {}],
-  ])('%s decorators compile, run, and find mistakes', (name, options) => {
-    const said = compileAndRun(name, options);
-    expect(said).toContain('Doubled.act is decorated twice');
-    expect(said).toContain('Hidden.#count would be in no snapshot');
+  ])('%s decorators compile, run, and report mistakes', (name, options) => {
+    const output = compileAndRun(name, options);
+    expect(output).toContain('Doubled.act is decorated twice');
+    expect(output).toContain('Hidden.#count cannot be stored in snapshots');
   });
 });

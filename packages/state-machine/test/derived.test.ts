@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { cmd, defineOperations, derived, Replica, StateMachine } from '../src/index.js';
-import { jsonCodec, tableOf } from './fixtures.js';
+import { jsonCodec, createTable } from './fixtures.js';
 
 type MachineClass<Instance> = new () => Instance;
 
 function register<Instance extends StateMachine>(
   machine: MachineClass<Instance>,
-  table = tableOf('Things', {}),
+  table = createTable('Things', {}),
 ) {
   defineOperations(machine, table);
   const replica = new Replica(jsonCodec);
@@ -27,7 +27,7 @@ class Index extends StateMachine {
   }
 
   override restored(): void {
-    // Only adds: what was there before must be gone by now.
+    // Only adds entries: Decoraft must have reset the field before.
     for (const [key, owner] of this.owners) this.#note(key, owner);
   }
 
@@ -38,7 +38,7 @@ class Index extends StateMachine {
 }
 
 describe('a derived field', () => {
-  it('is in no snapshot and no hash, whatever it holds', () => {
+  it('is not part of snapshots and hashes, whatever it holds', () => {
     const [one, other] = [register(Index), register(Index)];
     for (const { instance } of [one, other]) instance.put('a', 'ann');
     other.instance.byOwner.clear();
@@ -50,7 +50,7 @@ describe('a derived field', () => {
     expect(other.replica.stateHash()).not.toBe(one.replica.stateHash());
   });
 
-  it('is rebuilt by restored(), in a replica that starts and in one that runs', () => {
+  it('is recomputed by restored(), in new and in running replicas', () => {
     const source = register(Index);
     source.instance.put('a', 'ann');
     source.instance.put('b', 'ann');
@@ -65,7 +65,7 @@ describe('a derived field', () => {
     expect(used.instance.cache).toBe(cache);
   });
 
-  it('may be what earlier versions of the class kept: their snapshots are read', () => {
+  it('may have been a state field earlier: old snapshots can be restored', () => {
     class Earlier extends StateMachine {
       owners = new Map([['a', 'ann']]);
       byOwner = 'stale';
@@ -79,7 +79,7 @@ describe('a derived field', () => {
     expect(target.instance.cache).toBeInstanceOf(WeakMap);
   });
 
-  it('keeps what it shares with another one', () => {
+  it('keeps objects shared with another derived field', () => {
     class Shared extends StateMachine {
       @derived one: number[] = [];
       @derived other = { one: this.one };
@@ -93,12 +93,12 @@ describe('a derived field', () => {
     expect(instance.other.one).toBe(instance.one);
   });
 
-  it('needs somebody who rebuilds it', () => {
+  it('requires a restored() method', () => {
     class Things extends StateMachine {
       @derived index = new Map();
     }
     expect(() => register(Things)).toThrow(
-      'InvalidArgument: Things.index is derived, but the class has no restored() that rebuilds it',
+      'InvalidArgument: Things.index is derived, but the class has no restored() method to recompute it',
     );
     class Own extends StateMachine {
       @derived index = new Map();
@@ -110,25 +110,25 @@ describe('a derived field', () => {
     expect(() => register(Own)).not.toThrow();
   });
 
-  it('is a field, and nothing else', () => {
+  it('must be a field', () => {
     class Method extends StateMachine {
       override restored(): void {}
       index(): void {}
     }
     derived(Method.prototype, 'index');
-    expect(() => register(Method)).toThrow('Method.index is decorated with @derived but is no field');
+    expect(() => register(Method)).toThrow('Method.index is decorated with @derived but is not a field');
     class Command extends StateMachine {
       override restored(): void {}
       @cmd index(): void {}
     }
     derived(Command.prototype, 'index');
-    expect(() => register(Command, tableOf('Command', { index: ['cmd'] }))).toThrow(
+    expect(() => register(Command, createTable('Command', { index: ['cmd'] }))).toThrow(
       'Command.index is decorated twice',
     );
   });
 
-  it('is not what a generated table calls an operation', () => {
-    expect(() => register(Index, tableOf('Index', { total: ['cmd'] }))).toThrow(
+  it('cannot also be an operation', () => {
+    expect(() => register(Index, createTable('Index', { total: ['cmd'] }))).toThrow(
       'Index.total is in the generated table but not decorated',
     );
   });

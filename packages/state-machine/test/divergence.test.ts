@@ -1,10 +1,16 @@
-import { encodeProposal, machineId, type Proposal, type SessionId, stampProposal } from '@decoraft/protocol';
+import {
+  encodeProposal,
+  machineId,
+  type Proposal,
+  type SessionId,
+  encodeTimestampedProposal,
+} from '@decoraft/protocol';
 import { describe, expect, it } from 'vitest';
-import { type Applied, type Diverged, Replica } from '../src/index.js';
+import { type Applied, type DivergenceFound, Replica } from '../src/index.js';
 import { call, jsonCodec } from './fixtures.js';
 import { Ledger, Shelf } from './ledger.js';
 
-/** Replicas of one group with one log, and what each entry had them do. */
+/** Replicas of one group that apply the same log. */
 class Group {
   readonly replicas: ReadonlyMap<string, Replica>;
   readonly ledgers = new Map<string, Ledger>();
@@ -26,7 +32,7 @@ class Group {
 
   apply(proposal: Proposal, to: Iterable<Replica> = this.replicas.values()): readonly Applied[] {
     this.index += 1;
-    const data = stampProposal(1_000 + this.index, encodeProposal(proposal));
+    const data = encodeTimestampedProposal(1_000 + this.index, encodeProposal(proposal));
     return [...to].map((replica) => replica.apply({ index: this.index, term: 1, data }));
   }
 
@@ -35,7 +41,7 @@ class Group {
     this.apply({ kind: 'command', origin, ...call('ledger', 'pay', 'ann', 5) });
   }
 
-  spoil(node: string, total = 1n): void {
+  corrupt(node: string, total = 1n): void {
     const ledger = this.ledgers.get(node);
     if (ledger) ledger.total += total;
   }
@@ -46,17 +52,17 @@ class Group {
     return this.index;
   }
 
-  /** Has a server tell what it had at `index`; gives what every replica makes of that. */
-  tell(node: string, index: number): readonly (readonly Diverged[])[] {
+  /** Logs the hashes of `node` at `index`. Returns the divergences that each replica reports. */
+  report(node: string, index: number): readonly (readonly DivergenceFound[])[] {
     const hashes = this.replicas.get(node)?.takeCheck(index)?.hashesNow() ?? [];
     return this.apply({ kind: 'state-hashes', node, index, hashes }).map(({ effects = [] }) =>
-      effects.filter(({ kind }) => kind === 'diverged').map((effect) => effect as Diverged),
+      effects.filter(({ kind }) => kind === 'diverged').map((effect) => effect as DivergenceFound),
     );
   }
 }
 
 describe('replicas compare their states through the log', () => {
-  it('an entry asks all of them; its view is taken once, and is of that entry', () => {
+  it('an entry requests a check from all nodes; its view shows that entry and is taken once', () => {
     const group = new Group(['a', 'b', 'c']);
     group.pay(1);
     const before = group.replicas.get('a')!;
@@ -73,23 +79,23 @@ describe('replicas compare their states through the log', () => {
     expect(before.takeCheck(index)).toBeUndefined();
   });
 
-  it('equal states have nothing to say, in whatever order they come', () => {
+  it('equal states report nothing, in whatever order hashes arrive', () => {
     const group = new Group(['a', 'b', 'c']);
     group.pay(1);
     const index = group.check();
     group.pay(2);
-    for (const node of ['c', 'a', 'b']) expect(group.tell(node, index)).toEqual([[], [], []]);
+    for (const node of ['c', 'a', 'b']) expect(group.report(node, index)).toEqual([[], [], []]);
   });
 
-  it('all of them name machine, index and who is in the minority', () => {
+  it('all replicas name the machine, the index and the minority', () => {
     const group = new Group(['a', 'b', 'c']);
     group.pay(1);
-    group.spoil('b');
+    group.corrupt('b');
     const index = group.check();
     group.pay(2);
-    expect(group.tell('a', index)).toEqual([[], [], []]);
-    expect(group.tell('c', index)).toEqual([[], [], []]);
-    const found = group.tell('b', index);
+    expect(group.report('a', index)).toEqual([[], [], []]);
+    expect(group.report('c', index)).toEqual([[], [], []]);
+    const found = group.report('b', index);
     expect(found[0]).toMatchObject([
       {
         kind: 'diverged',
@@ -105,102 +111,102 @@ describe('replicas compare their states through the log', () => {
     expect(found).toEqual([found[0], found[0], found[0]]);
   });
 
-  it('a tie names nobody as minority, and the third voice breaks it', () => {
+  it('a tie has no minority until the third node reports', () => {
     const group = new Group(['a', 'b', 'c']);
-    group.spoil('b');
+    group.corrupt('b');
     const index = group.check();
-    group.tell('b', index);
-    const tie = group.tell('a', index);
+    group.report('b', index);
+    const tie = group.report('a', index);
     for (const found of tie) expect(found).toMatchObject([{ machine: 'ledger', minority: [] }]);
-    const broken = group.tell('c', index);
+    const broken = group.report('c', index);
     for (const found of broken) expect(found).toMatchObject([{ machine: 'ledger', minority: ['b'] }]);
     const pair = new Group(['a', 'b']);
-    pair.spoil('a');
+    pair.corrupt('a');
     const at = pair.check();
-    pair.tell('a', at);
-    expect(pair.tell('b', at)[0]).toMatchObject([{ minority: [] }]);
+    pair.report('a', at);
+    expect(pair.report('b', at)[0]).toMatchObject([{ minority: [] }]);
   });
 
-  it('three of three that all differ have no majority', () => {
+  it('three different states have no majority', () => {
     const group = new Group(['a', 'b', 'c']);
-    group.spoil('a', 1n);
-    group.spoil('b', 2n);
+    group.corrupt('a', 1n);
+    group.corrupt('b', 2n);
     const index = group.check();
-    const all = ['a', 'b', 'c'].map((node) => group.tell(node, index)[0]);
+    const all = ['a', 'b', 'c'].map((node) => group.report(node, index)[0]);
     expect(all).toMatchObject([[], [{ minority: [] }], []]);
   });
 
-  it('whoever was restored behind the first voices says nothing, never the wrong thing', () => {
+  it('a replica restored during a check reports nothing rather than something wrong', () => {
     const group = new Group(['a', 'b', 'c', 'd', 'e']);
-    for (const node of ['d', 'e']) group.spoil(node);
+    for (const node of ['d', 'e']) group.corrupt(node);
     const index = group.check();
-    for (const node of ['a', 'b']) group.tell(node, index);
+    for (const node of ['a', 'b']) group.report(node, index);
     const late = group.replicas.get('c')!;
     const hashes = late.takeCheck(index)!.hashesNow();
     const restored = new Replica(jsonCodec);
     restored.register('ledger', new Ledger());
     restored.register('shelf', new Shelf());
     restored.restore(group.replicas.get('a')!.snapshot());
-    const [told] = group.apply({ kind: 'state-hashes', node: 'c', index, hashes }, [restored]);
-    expect(told?.effects).toBeUndefined();
+    const [result] = group.apply({ kind: 'state-hashes', node: 'c', index, hashes }, [restored]);
+    expect(result?.effects).toBeUndefined();
   });
 
-  it('a majority is one of all who were asked', () => {
+  it('a majority counts all requested nodes', () => {
     const group = new Group(['a', 'b', 'c', 'd', 'e']);
-    for (const node of ['d', 'e']) group.spoil(node);
+    for (const node of ['d', 'e']) group.corrupt(node);
     const index = group.check();
-    expect(group.tell('d', index)[0]).toEqual([]);
-    expect(group.tell('e', index)[0]).toEqual([]);
-    expect(group.tell('a', index)[0]).toMatchObject([{ minority: [] }]);
-    expect(group.tell('b', index)[0]).toEqual([]);
-    expect(group.tell('c', index)[0]).toMatchObject([{ minority: ['d', 'e'] }]);
+    expect(group.report('d', index)[0]).toEqual([]);
+    expect(group.report('e', index)[0]).toEqual([]);
+    expect(group.report('a', index)[0]).toMatchObject([{ minority: [] }]);
+    expect(group.report('b', index)[0]).toEqual([]);
+    expect(group.report('c', index)[0]).toMatchObject([{ minority: ['d', 'e'] }]);
   });
 
-  it('what belongs to no machine is compared as well', () => {
+  it('state outside of machines is compared as well', () => {
     const group = new Group(['a', 'b', 'c']);
-    const spoilt = group.replicas.get('a')!.sessions.get(1 as SessionId)!;
-    spoilt.acknowledged = 7;
+    const corrupted = group.replicas.get('a')!.sessions.get(1 as SessionId)!;
+    corrupted.acknowledged = 7;
     const index = group.check();
-    for (const node of ['c', 'b']) group.tell(node, index);
-    expect(group.tell('a', index)[0]).toMatchObject([{ machine: '*', index, minority: ['a'] }]);
+    for (const node of ['c', 'b']) group.report(node, index);
+    expect(group.report('a', index)[0]).toMatchObject([{ machine: '*', index, minority: ['a'] }]);
   });
 
-  it('a machine that one of them does not know is compared among the others', () => {
+  it('a machine missing on one node is compared among the others', () => {
     const group = new Group(['a', 'b', 'c']);
     const index = group.check();
     const hashes = group.replicas.get('a')!.takeCheck(index)!.hashesNow();
     const known = hashes.filter(({ machine }) => machine !== machineId('shelf'));
     const unknown = [...hashes, { machine: machineId('new'), hash: 'x' }];
-    const tell = (node: string, told: typeof hashes) =>
-      group.apply({ kind: 'state-hashes', node, index, hashes: told })[0]?.effects;
-    expect(tell('a', known)).toBeUndefined();
-    expect(tell('b', unknown)).toBeUndefined();
-    expect(tell('c', [...hashes, { machine: machineId('new'), hash: 'y' }])).toMatchObject([
+    const report = (node: string, reported: typeof hashes) =>
+      group.apply({ kind: 'state-hashes', node, index, hashes: reported })[0]?.effects;
+    expect(report('a', known)).toBeUndefined();
+    expect(report('b', unknown)).toBeUndefined();
+    expect(report('c', [...hashes, { machine: machineId('new'), hash: 'y' }])).toMatchObject([
       { machine: `#${machineId('new')}`, minority: [], nodes: [{ node: 'b' }, { node: 'c' }] },
     ]);
   });
 
-  it('strangers, second words and checks that nobody remembers are not heard', () => {
+  it('unknown nodes, repeated reports and old checks are ignored', () => {
     const group = new Group(['a', 'b', 'c']);
     const index = group.check();
-    for (const node of ['a', 'b', 'c']) group.tell(node, index);
+    for (const node of ['a', 'b', 'c']) group.report(node, index);
     const hashes = [{ machine: machineId('ledger'), hash: 'other' }];
-    const say = (node: string, at: number) =>
+    const reportOther = (node: string, at: number) =>
       group.apply({ kind: 'state-hashes', node, index: at, hashes })[0]?.effects;
-    expect(say('x', index)).toBeUndefined();
-    expect(say('a', index)).toBeUndefined();
-    expect(say('a', index + 1)).toBeUndefined();
+    expect(reportOther('x', index)).toBeUndefined();
+    expect(reportOther('a', index)).toBeUndefined();
+    expect(reportOther('a', index + 1)).toBeUndefined();
     const old = group.check();
-    group.tell('a', old);
+    group.report('a', old);
     for (let more = 0; more < 16; more++) group.check();
-    expect(say('b', old)).toBeUndefined();
+    expect(reportOther('b', old)).toBeUndefined();
   });
 
-  it('a state that cannot be kept is not compared, and stops nothing', () => {
+  it('a state that cannot be encoded is not compared and stops nothing', () => {
     const group = new Group(['a', 'b', 'c']);
     Object.assign(group.ledgers.get('a')!, { note: () => 1 });
-    const [spoilt, sound] = group.apply({ kind: 'state-check', nodes: group.nodes });
-    expect(spoilt).toEqual(sound);
+    const [corrupted, intact] = group.apply({ kind: 'state-check', nodes: group.nodes });
+    expect(corrupted).toEqual(intact);
     expect(group.replicas.get('a')!.takeCheck(group.index)).toBeUndefined();
     group.pay(1);
   });

@@ -7,11 +7,10 @@ import {
   type Schema,
 } from '@decoraft/protocol';
 import type { ValueCodec } from '../src/index.js';
-import { encodeHead, type ReplicaImage } from '../src/state/image.js';
-import { BlockWriter, headBytes, imageEnd, partHead } from '../src/state/image-stream.js';
-import { joinBytes } from '../src/state/join-bytes.js';
+import { BlockWriter, concatBytes, headBytes, imageEnd, partHead } from '../src/snapshot/image-stream.js';
+import { encodeHead, type ReplicaSnapshot } from '../src/snapshot/image.js';
 
-/** A codec for tests that know no library: JSON, with `undefined` as nothing. */
+/** A JSON codec for tests without a serialization library; `undefined` is encoded as no bytes. */
 export const jsonCodec: ValueCodec = {
   encode: (value) => new TextEncoder().encode(value === undefined ? '' : JSON.stringify(value)),
   decode: (bytes) => (bytes.length === 0 ? undefined : JSON.parse(new TextDecoder().decode(bytes))),
@@ -19,8 +18,11 @@ export const jsonCodec: ValueCodec = {
 
 type Signature = readonly [kind: Operation['kind'], ...parameters: Schema[]];
 
-/** A table as the generator writes it, from the little that matters here. */
-export function tableOf(machine: string, signatures: Readonly<Record<string, Signature>>): OperationTable {
+/** Builds an operation table like the generated ones from a short description. */
+export function createTable(
+  machine: string,
+  signatures: Readonly<Record<string, Signature>>,
+): OperationTable {
   const operations = Object.entries(signatures).map(([name, [kind, ...schemas]]): Operation => ({
     id: stableHash(name),
     name,
@@ -31,7 +33,7 @@ export function tableOf(machine: string, signatures: Readonly<Record<string, Sig
   return { format: 1, machine, operations, types: {} };
 }
 
-/** A call as it stands in a proposal. */
+/** The fields of a proposal that call an operation. */
 export function call(machine: string, operation: string, ...args: unknown[]) {
   return {
     machine: machineId(machine),
@@ -40,12 +42,12 @@ export function call(machine: string, operation: string, ...args: unknown[]) {
   };
 }
 
-/** The bytes of an image that no replica may have made. */
-export function encodeImage({ parts, ...head }: ReplicaImage): Uint8Array {
+/** Encodes a snapshot, including invalid ones that no replica would write. */
+export function encodeImage({ parts, ...head }: ReplicaSnapshot): Uint8Array {
   const pieces = [headBytes(encodeHead(head))];
   for (const { machine, state } of parts) {
     const blocks = new BlockWriter();
     pieces.push(partHead(machine), ...blocks.add(state), ...blocks.end());
   }
-  return joinBytes([...pieces, imageEnd()]);
+  return concatBytes([...pieces, imageEnd()]);
 }

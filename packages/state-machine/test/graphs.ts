@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 
-/** Any value without others in it. */
+/** Any value that contains no other values. */
 const leaf: fc.Arbitrary<unknown> = fc.oneof(
   fc.constantFrom<unknown>(undefined, null, true, false, 0, -0, NaN, Infinity, -Infinity, '', '\uFEFFmark'),
   fc.double(),
@@ -28,7 +28,7 @@ const key = fc.oneof(
 
 const KINDS = ['object', 'bare', 'array', 'map', 'set', 'memory'] as const;
 
-/** What an object refers to: a leaf, or another object of the graph by a number. */
+/** A reference of an object: a leaf, or the number of another object in the graph. */
 type Reference = { readonly leaf: unknown } | { readonly node: number };
 
 const reference: fc.Arbitrary<Reference> = fc.oneof(fc.record({ leaf }), fc.record({ node: fc.nat(20) }));
@@ -46,7 +46,7 @@ const node = fc.record({
   ),
 });
 
-/** A value of every supported kind: objects refer to each other at random, to themselves as well. */
+/** A value of every supported kind. Objects refer to each other, and to themselves, at random. */
 export const graph: fc.Arbitrary<unknown> = fc.array(node, { minLength: 1, maxLength: 12 }).map((nodes) => {
   const objects = nodes.map(({ kind, memory: bytes }) => create(kind, bytes));
   const resolve = (to: Reference): unknown => ('leaf' in to ? to.leaf : objects[to.node % objects.length]);
@@ -86,8 +86,7 @@ function connect(owner: object, { from, key: name, to }: { from: unknown; key: s
 }
 
 /**
- * Whether two values cannot be told apart: the same shape, order, kinds and integrity, and where one refers twice to
- * an object, the other does as well.
+ * Whether two values are indistinguishable: the same shape, order, kinds and integrity, and the same shared references.
  */
 export function isSameGraph(left: unknown, right: unknown): boolean {
   return isSame(left, right, new Map(), new Map());
@@ -95,24 +94,27 @@ export function isSameGraph(left: unknown, right: unknown): boolean {
 
 type Pairs = Map<object, object>;
 
-function isSame(left: unknown, right: unknown, rightOf: Pairs, leftOf: Pairs): boolean {
+function isSame(left: unknown, right: unknown, rightByLeft: Pairs, leftByRight: Pairs): boolean {
   if (typeof left !== 'object' || left === null || typeof right !== 'object' || right === null) {
     return Object.is(left, right);
   }
-  if (rightOf.has(left) || leftOf.has(right))
-    return rightOf.get(left) === right && leftOf.get(right) === left;
-  rightOf.set(left, right);
-  leftOf.set(right, left);
+  if (rightByLeft.has(left) || leftByRight.has(right))
+    return rightByLeft.get(left) === right && leftByRight.get(right) === left;
+  rightByLeft.set(left, right);
+  leftByRight.set(right, left);
   if (Object.getPrototypeOf(left) !== Object.getPrototypeOf(right)) return false;
   if (Object.isExtensible(left) !== Object.isExtensible(right)) return false;
   if (Object.isFrozen(left) !== Object.isFrozen(right) || Object.isSealed(left) !== Object.isSealed(right)) {
     return false;
   }
-  const [ours, theirs] = [partsOf(left), partsOf(right)];
-  return ours.length === theirs.length && ours.every((part, at) => isSame(part, theirs[at], rightOf, leftOf));
+  const [ours, theirs] = [getParts(left), getParts(right)];
+  return (
+    ours.length === theirs.length &&
+    ours.every((part, at) => isSame(part, theirs[at], rightByLeft, leftByRight))
+  );
 }
 
-function partsOf(value: object): readonly unknown[] {
+function getParts(value: object): readonly unknown[] {
   if (value instanceof Date) return [value.getTime()];
   if (value instanceof ArrayBuffer) return [...new Uint8Array(value)];
   if (ArrayBuffer.isView(value)) return [...(value as Uint8Array)];

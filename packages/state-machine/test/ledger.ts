@@ -3,7 +3,7 @@ import {
   machineId,
   type Proposal,
   type SessionId,
-  stampProposal,
+  encodeTimestampedProposal,
   type SubscriptionId,
 } from '@decoraft/protocol';
 import fc from 'fast-check';
@@ -19,7 +19,7 @@ import {
   sub,
   type Subscription,
 } from '../src/index.js';
-import { call, jsonCodec, tableOf } from './fixtures.js';
+import { call, jsonCodec, createTable } from './fixtures.js';
 
 interface Account {
   readonly owner: string;
@@ -27,7 +27,7 @@ interface Account {
   readonly friends: Set<Account>;
 }
 
-/** A machine with a field of every kind, objects that refer to each other, and fields that come and go. */
+/** A machine with a field of every kind, objects that refer to each other, and optional fields. */
 export class Ledger extends StateMachine {
   readonly accounts = new Map<string, Account>();
   readonly history: unknown[] = [];
@@ -60,9 +60,9 @@ export class Ledger extends StateMachine {
     return this.accounts.delete(owner);
   }
 
-  @cmd fail(words: string): never {
-    this.history.push(words);
-    throw new Error(words);
+  @cmd fail(message: string): never {
+    this.history.push(message);
+    throw new Error(message);
   }
 
   @qry size(): number {
@@ -80,7 +80,7 @@ export class Ledger extends StateMachine {
 const text = { kind: 'string' } as const;
 defineOperations(
   Ledger,
-  tableOf('Ledger', {
+  createTable('Ledger', {
     onPaid: ['sub', text],
     pay: ['cmd', text, { kind: 'number' }],
     befriend: ['cmd', text, text],
@@ -90,7 +90,7 @@ defineOperations(
   }),
 );
 
-/** The same data by hooks of its own. */
+/** A machine with its own snapshot() and restore(). */
 export class Shelf extends StateMachine {
   #things: readonly string[] = [];
   count = 0;
@@ -113,7 +113,7 @@ export class Shelf extends StateMachine {
     return this.#things;
   }
 }
-defineOperations(Shelf, tableOf('Shelf', { put: ['cmd', text] }));
+defineOperations(Shelf, createTable('Shelf', { put: ['cmd', text] }));
 
 export function createReplica(options?: ReplicaOptions): Replica {
   const replica = new Replica(jsonCodec, options);
@@ -122,15 +122,15 @@ export function createReplica(options?: ReplicaOptions): Replica {
   return replica;
 }
 
-/** Entry `at` of a log, counted from 0. */
+/** Applies entry `at` of a log, counted from 0. */
 export function applyTo(replica: Replica, proposals: readonly Proposal[], at: number): Applied {
   const proposal = proposals[at];
   if (!proposal) throw new Error(`the log has no entry ${at}`);
-  const data = stampProposal(1_000 + at * 7, encodeProposal(proposal));
+  const data = encodeTimestampedProposal(1_000 + at * 7, encodeProposal(proposal));
   return replica.apply({ index: at + 1, term: 1 + (at >> 4), data });
 }
 
-/** All that a client or a leader can see of a replica. */
+/** Everything that clients and the leader can observe of a replica. */
 export function visible(replica: Replica): unknown {
   const sessions = [...replica.sessions.all()];
   return {
@@ -138,14 +138,23 @@ export function visible(replica: Replica): unknown {
     time: replica.time,
     limits: replica.limits.agreed,
     sessions: sessions.map((session) => ({ ...session, replies: [...session.replies] })),
-    subscriptions: sessions.map((one) => Array.from(replica.subscriptions.ofSession(one.id), waiting)),
+    subscriptions: sessions.map((one) =>
+      Array.from(replica.subscriptions.ofSession(one.id), describeSubscription),
+    ),
     ended: [...replica.subscriptions.allEnded()],
-    heard: replica.subscriptions.isHeard(machineId('ledger'), call('ledger', 'onPaid').operation),
+    isObserved: replica.subscriptions.isObserved(machineId('ledger'), call('ledger', 'onPaid').operation),
   };
 }
 
-/** What a subscription is, but for the numbers that are a replica's own. */
-function waiting({ id, key, pending, pendingBytes, pendingCount, session }: Subscription): unknown {
+/** A subscription without the counters that are internal to a replica. */
+function describeSubscription({
+  id,
+  key,
+  pending,
+  pendingBytes,
+  pendingCount,
+  session,
+}: Subscription): unknown {
   const events = pending.map(({ position, value }) => ({ position, value }));
   return { id, key, session, events, pendingBytes, pendingCount };
 }
@@ -154,24 +163,35 @@ const owner = fc.constantFrom('ann', 'bob', 'anyone');
 const small = fc.integer({ min: 1, max: 12 });
 
 /**
- * Log entries at random, over sessions and subscriptions that exist or not, with sequence numbers that repeat, skip
- * and go back.
+ * Random log entries for existing and missing sessions and subscriptions. Sequence numbers repeat, skip and go back.
  */
-export const history: fc.Arbitrary<readonly Proposal[]> = fc.array(
-  fc
-    .record({
+export const history: fc.Arbitrary<readonly Proposal[]> = fc
+  .array(
+    fc.record({
       kind: fc.nat(11),
       session: small,
       sequence: small,
       acknowledged: fc.nat(4),
       owner,
       amount: fc.nat(99),
-    })
-    .map(toProposal),
-  { minLength: 5, maxLength: 60 },
-);
+    }),
+    { minLength: 5, maxLength: 60 },
+  )
+  .map((entries) => putInOrder(entries).map(toProposal));
 
-interface Dice {
+/** Numbers half of each session's requests consecutively, because most random numbers are refused as out of order. */
+function putInOrder(entries: readonly RandomEntry[]): readonly RandomEntry[] {
+  const counts = new Map<SessionId, number>();
+  return entries.map((entry) => {
+    const proposal = toProposal(entry);
+    if (!('origin' in proposal) || entry.amount % 2 === 1) return entry;
+    const last = counts.get(proposal.origin.session) ?? 0;
+    counts.set(proposal.origin.session, last + 1);
+    return { ...entry, sequence: last + 1, acknowledged: Math.max(0, last - entry.acknowledged) };
+  });
+}
+
+interface RandomEntry {
   readonly kind: number;
   readonly session: number;
   readonly sequence: number;
@@ -180,18 +200,21 @@ interface Dice {
   readonly amount: number;
 }
 
-function toProposal({ acknowledged, amount, kind, owner: name, sequence, session: number }: Dice): Proposal {
+function toProposal({
+  acknowledged,
+  amount,
+  kind,
+  owner: name,
+  sequence,
+  session: number,
+}: RandomEntry): Proposal {
   const session = (1 + (number % 3)) as SessionId;
   const subscription = number as SubscriptionId;
   const origin = { session, sequence, acknowledged };
   switch (kind) {
     case 0:
     case 1:
-      return {
-        kind: 'open-session',
-        timeoutMs: 1_000 + amount,
-        ...(amount % 2 === 1 && { isOrdered: true }),
-      };
+      return { kind: 'open-session', timeoutMs: 1_000 + amount };
     case 2:
       if (amount > 85) {
         const limits = { cachedReplies: number, sessions: number, pendingEvents: number };
@@ -205,9 +228,8 @@ function toProposal({ acknowledged, amount, kind, owner: name, sequence, session
       return { kind: 'unsubscribe', origin, subscription };
     case 6:
       return {
-        kind: 'acknowledge-events',
-        session,
-        positions: [{ subscription, position: { index: amount, ordinal: 0 } }],
+        kind: 'events-seen',
+        places: [{ subscriptions: [subscription], position: { index: amount, ordinal: 0 } }],
       };
     case 7:
       return { kind: 'command', origin, ...call('ledger', 'befriend', name, 'ann') };

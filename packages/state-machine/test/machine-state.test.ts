@@ -1,11 +1,11 @@
 import type { OperationTable } from '@decoraft/protocol';
 import { describe, expect, it } from 'vitest';
 import { cmd, defineOperations, event, Replica, StateMachine, sub } from '../src/index.js';
-import { jsonCodec, tableOf } from './fixtures.js';
+import { jsonCodec, createTable } from './fixtures.js';
 
 type MachineClass = new () => StateMachine;
 
-const EMPTY: OperationTable = tableOf('Things', {});
+const EMPTY: OperationTable = createTable('Things', {});
 
 function register(machine: MachineClass, table = EMPTY): { replica: Replica; instance: StateMachine } {
   defineOperations(machine, table);
@@ -15,8 +15,8 @@ function register(machine: MachineClass, table = EMPTY): { replica: Replica; ins
   return { replica, instance };
 }
 
-/** What `from` makes of itself is handed to a fresh instance of `to`. */
-function hand(from: MachineClass, to: MachineClass, change: (instance: StateMachine) => void = () => {}) {
+/** Restores a new instance of `to` from a snapshot of `from`. */
+function transfer(from: MachineClass, to: MachineClass, change: (instance: StateMachine) => void = () => {}) {
   const source = register(from);
   change(source.instance);
   const target = register(to);
@@ -30,8 +30,8 @@ class Fields extends StateMachine {
 }
 
 describe('the fields of a machine are its state', () => {
-  it('the instance stays; fields that the state has not are removed, others come', () => {
-    const { instance } = hand(Fields, Fields, (source) => {
+  it('the instance stays the same; missing fields are removed, others are replaced', () => {
+    const { instance } = transfer(Fields, Fields, (source) => {
       Object.assign(source, { three: [3], one: undefined });
       delete (source as Partial<Fields>).two;
     });
@@ -42,19 +42,19 @@ describe('the fields of a machine are its state', () => {
     ]);
   });
 
-  it('in their order, so that the restored replica gives the same bytes', () => {
+  it('in any order: the restored replica encodes to the same bytes', () => {
     const source = register(Fields);
     delete (source.instance as Partial<Fields>).one;
     Object.assign(source.instance, { one: 1 });
     const target = register(Fields);
     target.replica.restore(source.replica.snapshot());
-    expect(Object.keys(target.instance)).toEqual(['two', 'one']);
+    expect(Object.keys(source.instance)).not.toEqual(Object.keys(target.instance));
     expect(target.replica.stateHash()).toBe(source.replica.stateHash());
   });
 
-  it('what two fields share they share afterwards, and nothing with the other replica', () => {
+  it('fields that share an object still share it, but not with the other replica', () => {
     const shared = { count: 1 };
-    const { instance } = hand(Fields, Fields, (source) => {
+    const { instance } = transfer(Fields, Fields, (source) => {
       Object.assign(source, { one: shared, two: [shared] });
     });
     const { one, two } = instance as Fields;
@@ -62,12 +62,12 @@ describe('the fields of a machine are its state', () => {
     expect(one).not.toBe(shared);
   });
 
-  it('events are not part of it, and still work', () => {
+  it('events are not part of the state and still work', () => {
     class Loud extends StateMachine {
       @sub onSaid = event<() => string>();
       count = 1;
     }
-    const table = tableOf('Loud', { onSaid: ['sub'] });
+    const table = createTable('Loud', { onSaid: ['sub'] });
     const source = register(Loud, table);
     (source.instance as Loud).count = 7;
     const target = register(Loud, table);
@@ -78,11 +78,11 @@ describe('the fields of a machine are its state', () => {
   });
 
   it.each<[string, string, string]>([
-    ['an event', 'onSaid', 'has a field onSaid, which is a member'],
-    ['a method', 'say', 'has a field say, which is a member'],
-    ['the constructor', 'constructor', 'has a field constructor, which is a member'],
-    ['the prototype', '__proto__', 'has a field __proto__, which is a member'],
-  ])('a state cannot take the place of %s', (_, name, words) => {
+    ['an event', 'onSaid', 'has a field onSaid, which is a method or event'],
+    ['a method', 'say', 'has a field say, which is a method or event'],
+    ['the constructor', 'constructor', 'has a field constructor, which is a method or event'],
+    ['the prototype', '__proto__', 'has a field __proto__, which is a method or event'],
+  ])('a state cannot replace %s', (_, name, message) => {
     class Loud extends StateMachine {
       @sub onSaid = event<() => string>();
       say(): void {}
@@ -94,23 +94,23 @@ describe('the fields of a machine are its state', () => {
       override restore(): void {}
     }
     const forged = register(Forged).replica.snapshot();
-    const target = register(Loud, tableOf('Loud', { onSaid: ['sub'] }));
-    expect(() => target.replica.restore(forged)).toThrow(`Corrupted: the state of machine things ${words}`);
+    const target = register(Loud, createTable('Loud', { onSaid: ['sub'] }));
+    expect(() => target.replica.restore(forged)).toThrow(`Corrupted: the state of machine things ${message}`);
   });
 });
 
-describe('a machine whose state cannot be kept is refused when it is registered', () => {
+describe('a machine whose state cannot be stored is rejected at registration', () => {
   const refused = (machine: MachineClass, table = EMPTY) => expect(() => register(machine, table));
 
-  it('a function in a field, by machine and field', () => {
+  it('a function in a field, named by machine and field', () => {
     refused(
       class extends StateMachine {
         helper = () => 1;
       },
-    ).toThrow('InvalidArgument: things.helper holds a function, which is no data: make it a method');
+    ).toThrow('InvalidArgument: things.helper holds a function, which cannot be stored: make it a method');
   });
 
-  it('what a field holds, by its path', () => {
+  it('a value inside a field, named by its path', () => {
     refused(
       class extends StateMachine {
         cache = { entries: [new WeakMap()] };
@@ -143,12 +143,12 @@ describe('a machine whose state cannot be kept is refused when it is registered'
       'things.now is an accessor or read-only',
     );
     refused(built((made) => Object.assign(made, { [Symbol('x')]: 1 }))).toThrow(
-      'things.Symbol(x) is named by a symbol',
+      'things.Symbol(x) has a symbol as its name',
     );
-    refused(built(Object.freeze)).toThrow('is frozen');
+    refused(built(Object.freeze)).toThrow('returned a frozen machine');
   });
 
-  it('later, the snapshot says which field it is, and the replica goes on', () => {
+  it('later: the snapshot names the field, and the replica continues', () => {
     const { instance, replica } = register(Fields);
     Object.assign(instance, { one: { later: Promise.resolve() } });
     expect(() => replica.snapshot()).toThrow(
@@ -160,23 +160,22 @@ describe('a machine whose state cannot be kept is refused when it is registered'
     expect(replica.snapshot().length).toBeGreaterThan(0);
   });
 
-  it('hooks that are decorated, async, or only half there', () => {
+  it('hooks that are decorated, async or incomplete', () => {
     class Decorated extends StateMachine {
       @cmd override restore(): void {}
     }
-    refused(Decorated, tableOf('Decorated', { restore: ['cmd'] })).toThrow(
-      'Decorated.restore is what snapshots call: a @cmd needs another name',
+    refused(Decorated, createTable('Decorated', { restore: ['cmd'] })).toThrow(
+      'Decorated.restore is called by Decoraft when it restores a snapshot; give the @cmd another name',
     );
     class Ending extends StateMachine {
       @cmd override sessionEnded(): void {}
     }
-    refused(Ending, tableOf('Ending', { sessionEnded: ['cmd'] })).toThrow(
-      'Ending.sessionEnded is what the end of a session calls: a @cmd needs another name',
+    refused(Ending, createTable('Ending', { sessionEnded: ['cmd'] })).toThrow(
+      'Ending.sessionEnded is called by Decoraft when a session ends; give the @cmd another name',
     );
-    class Waiting extends StateMachine {
-      // oxlint-disable-next-line typescript/no-misused-promises -- The mistake that is to be found.
-      override async sessionEnded(): Promise<void> {}
-    }
+    class Waiting extends StateMachine {}
+    // TypeScript rejects such a method in the class body.
+    Object.defineProperty(Waiting.prototype, 'sessionEnded', { value: async () => Promise.resolve() });
     refused(Waiting).toThrow('Waiting.sessionEnded is async: it must be synchronous');
     class Async extends StateMachine {
       override async snapshot(): Promise<unknown> {
@@ -190,11 +189,11 @@ describe('a machine whose state cannot be kept is refused when it is registered'
         return 1;
       }
     }
-    refused(Half).toThrow('Half.snapshot needs a restore as well');
+    refused(Half).toThrow('Half.snapshot needs a matching restore() method');
     class OtherHalf extends StateMachine {
       override restore(): void {}
     }
-    refused(OtherHalf).toThrow('OtherHalf.restore needs a snapshot as well');
+    refused(OtherHalf).toThrow('OtherHalf.restore needs a matching snapshot() method');
   });
 });
 
@@ -223,21 +222,21 @@ describe("a machine's own snapshot and restore", () => {
     }
   }
 
-  it('take the place of the fields, whatever these hold', () => {
-    const { instance, replica } = hand(Own, Own, (source) => (source as Own).put('a', { b: [1n] }));
+  it('replace the fields, whatever these hold', () => {
+    const { instance, replica } = transfer(Own, Own, (source) => (source as Own).put('a', { b: [1n] }));
     expect((instance as Own).calls).toEqual(['restore 1', 'restored']);
     const other = register(Own);
     (other.instance as Own).put('a', { b: [1n] });
     expect(other.replica.stateHash()).toBe(replica.stateHash());
   });
 
-  it('what snapshot gives must be data', () => {
+  it('snapshot() must return data', () => {
     const { instance, replica } = register(Own);
     (instance as Own).put('bad', [() => 1]);
     expect(() => replica.snapshot()).toThrow('things.snapshot().get("bad")[0] holds a function');
   });
 
-  it('restore is given the fields of a snapshot that was taken without it', () => {
+  it('restore() receives the fields of snapshots taken before it existed', () => {
     class Later extends StateMachine {
       seen: unknown;
       override snapshot(): unknown {
@@ -247,35 +246,35 @@ describe("a machine's own snapshot and restore", () => {
         this.seen = state;
       }
     }
-    expect((hand(Fields, Later).instance as Later).seen).toEqual({ one: 1, two: new Map() });
+    expect((transfer(Fields, Later).instance as Later).seen).toEqual({ one: 1, two: new Map() });
   });
 
-  it('the fields are not given what an own snapshot gave, unless it looks like them', () => {
-    expect(() => hand(Own, Fields)).toThrow(
-      'Corrupted: the state of machine things is no plain object of fields',
+  it('the result of snapshot() cannot be restored into fields, unless it is a plain object', () => {
+    expect(() => transfer(Own, Fields)).toThrow(
+      'Corrupted: the state of machine things is not a plain object of fields',
     );
   });
 
-  it('what they throw names the machine and stops the restore', () => {
+  it('errors in hooks name the machine and stop the restore', () => {
     class Failing extends Own {
       override restore(): void {
         throw new Error('not today');
       }
     }
-    expect(() => hand(Own, Failing)).toThrow('Internal: things.restore() threw: not today');
+    expect(() => transfer(Own, Failing)).toThrow('Internal: things.restore() threw: not today');
     class Promising extends Own {}
     const restore = (): unknown => Promise.reject(new Error('nobody waits'));
     Object.defineProperty(Promising.prototype, 'restore', { value: restore });
-    expect(() => hand(Own, Promising)).toThrow('Internal: things.restore() gave a promise');
+    expect(() => transfer(Own, Promising)).toThrow('Internal: things.restore() returned a promise');
     class FailingLater extends Own {
       override restored(): void {
         throw new Error('not ready');
       }
     }
-    expect(() => hand(Own, FailingLater)).toThrow('Internal: things.restored() threw: not ready');
+    expect(() => transfer(Own, FailingLater)).toThrow('Internal: things.restored() threw: not ready');
   });
 
-  it('restored is called for machines with fields as well, when all is in place', () => {
+  it('restored() is also called for machines with fields, after everything is restored', () => {
     const seen: unknown[] = [];
     class Derived extends Fields {
       override restored(): void {

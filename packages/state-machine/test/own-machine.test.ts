@@ -19,7 +19,7 @@ import {
   StateMachine,
   sub,
 } from '../src/index.js';
-import { call, jsonCodec, tableOf } from './fixtures.js';
+import { call, jsonCodec, createTable } from './fixtures.js';
 import { applyTo, createReplica, Ledger } from './ledger.js';
 
 class Mirror extends StateMachine {
@@ -38,20 +38,20 @@ class Mirror extends StateMachine {
     return this.look();
   }
 }
-defineOperations(Mirror, tableOf('Mirror', { seen: ['qry'] }));
+defineOperations(Mirror, createTable('Mirror', { seen: ['qry'] }));
 
 class Meddler extends StateMachine {
   @cmd meddle(): void {}
 }
-defineOperations(Meddler, tableOf('Meddler', { meddle: ['cmd'] }));
+defineOperations(Meddler, createTable('Meddler', { meddle: ['cmd'] }));
 
 class Crier extends StateMachine {
   @sub onCry = event<() => number>();
 }
-defineOperations(Crier, tableOf('Crier', { onCry: ['sub'] }));
+defineOperations(Crier, createTable('Crier', { onCry: ['sub'] }));
 
 const origin = (sequence: number) => ({ session: 1 as SessionId, sequence, acknowledged: 0 });
-const OPEN: Proposal = { kind: 'open-session', timeoutMs: 10_000, isOrdered: true };
+const OPEN: Proposal = { kind: 'open-session', timeoutMs: 10_000 };
 
 let replica: Replica;
 let twin: Replica;
@@ -59,23 +59,23 @@ let twin: Replica;
 beforeEach(() => {
   twin = createReplica();
   replica = createReplica();
-  replica.machines.registerOwn(MASTER_NAME, new Mirror(() => replica.appliedIndex));
+  replica.machines.registerBuiltIn(MASTER_NAME, new Mirror(() => replica.appliedIndex));
 });
 
-describe('a machine of Decoraft itself', () => {
-  it('has the reserved id of its name, which no hash decides', () => {
+describe('a built-in machine', () => {
+  it('has a reserved ID, which is not a hash of its name', () => {
     expect([MASTER_NAME, CONFIGURATION_NAME].map(machineId)).toEqual([0, 1]);
     expect(machineId('ledger')).toBeGreaterThan(1);
   });
 
-  it('answers queries from what the replica is', () => {
-    const ask = () => replica.query({ ...call(MASTER_NAME, 'seen'), consistency: 'local', minIndex: 0 });
-    expect(ask()).toEqual({ kind: 'value', value: jsonCodec.encode(0) });
+  it('answers queries about the replica', () => {
+    const runQuery = () => replica.query({ ...call(MASTER_NAME, 'seen'), consistency: 'local', minIndex: 0 });
+    expect(runQuery()).toEqual({ kind: 'value', value: jsonCodec.encode(0) });
     applyTo(replica, [OPEN], 0);
-    expect(ask()).toEqual({ kind: 'value', value: jsonCodec.encode(1) });
+    expect(runQuery()).toEqual({ kind: 'value', value: jsonCodec.encode(1) });
   });
 
-  it('is in no image, no hash and no list, and is not told of a restore', () => {
+  it('is not part of snapshots, hashes and lists, and not notified of restores', () => {
     const log: Proposal[] = [
       OPEN,
       { kind: 'command', origin: origin(1), ...call('ledger', 'pay', 'ann', 3) },
@@ -84,13 +84,13 @@ describe('a machine of Decoraft itself', () => {
     expect(replica.snapshot()).toEqual(twin.snapshot());
     expect(replica.view().hashesNow()).toEqual(twin.view().hashesNow());
     expect(Array.from(replica.machines.registered(), ({ name }) => name)).toEqual(['ledger', 'shelf']);
-    expect(replica.machines.nameOf(machineId(MASTER_NAME))).toBeUndefined();
+    expect(replica.machines.findName(machineId(MASTER_NAME))).toBeUndefined();
     replica.restore(twin.snapshot());
     const selection = { machine: MASTER_NAME, event: 'onSeen', parameters: [] };
     expect(() => selectEvent(replica.machines.registered(), selection)).toThrow(`no machine ${MASTER_NAME}`);
   });
 
-  it('is given no command and no subscription: refused by name, before the log and in it', () => {
+  it('rejects commands and subscriptions by name, before the log and in it', () => {
     const command: Proposal = { kind: 'command', origin: origin(1), ...call(MASTER_NAME, 'seen') };
     const subscribe: Proposal = { kind: 'subscribe', origin: origin(2), ...call(MASTER_NAME, 'seen') };
     expect(() => replica.check(command)).toThrow(`machine ${MASTER_NAME} has no @cmd`);
@@ -103,37 +103,37 @@ describe('a machine of Decoraft itself', () => {
     ]);
   });
 
-  it('is frozen while it is asked, as any machine in development', () => {
+  it('is checked for changes by queries, like any machine in development', () => {
     class Writer extends StateMachine {
       count = 0;
       @qry seen(): number {
         return ++this.count;
       }
     }
-    defineOperations(Writer, tableOf('Writer', { seen: ['qry'] }));
+    defineOperations(Writer, createTable('Writer', { seen: ['qry'] }));
     const frozen = new Replica(jsonCodec, { freezeQueries: true });
-    frozen.machines.registerOwn(CONFIGURATION_NAME, new Writer());
+    frozen.machines.registerBuiltIn(CONFIGURATION_NAME, new Writer());
     const question = { ...call(CONFIGURATION_NAME, 'seen'), consistency: 'local', minIndex: 0 } as const;
     expect(frozen.query(question)).toMatchObject({ kind: 'error', code: 'CommandRejected' });
   });
 
   it.each([
-    ['another name', 'ledger2', new Mirror(() => 0), 'machine ledger2 has no id that is kept for Decoraft'],
+    ['another name', 'ledger2', new Mirror(() => 0), 'the ID of machine ledger2 is not reserved'],
     ['a command', MASTER_NAME, new Meddler(), `${MASTER_NAME}.meddle is a @cmd`],
     ['an event', MASTER_NAME, new Crier(), `${MASTER_NAME}.onCry is a @sub`],
-  ])('is refused with %s', (_what, name, machine, words) => {
-    expect(() => replica.machines.registerOwn(name, machine)).toThrow(words);
+  ])('is rejected with %s', (_what, name, machine, message) => {
+    expect(() => replica.machines.registerBuiltIn(name, machine)).toThrow(message);
   });
 
-  it.each([MASTER_NAME, CONFIGURATION_NAME])('has a name that no user gets: %s', (name) => {
-    const words = `the id of machine ${name} is taken by Decoraft itself`;
-    expect(() => replica.register(name, new Ledger())).toThrow(words);
-    expect(() => new Replica(jsonCodec).register(name, new Ledger())).toThrow(words);
+  it.each([MASTER_NAME, CONFIGURATION_NAME])('has a name that users cannot register: %s', (name) => {
+    const message = `machine ${name} has the same ID as a built-in machine`;
+    expect(() => replica.register(name, new Ledger())).toThrow(message);
+    expect(() => new Replica(jsonCodec).register(name, new Ledger())).toThrow(message);
   });
 });
 
 describe('subscriptions', () => {
-  it('are counted by event, of all and of one session, whatever comes and goes', () => {
+  it('are counted by event, in total and per session', () => {
     const step = fc.record({
       session: fc.integer({ min: 1, max: 3 }),
       event: fc.integer({ min: 2, max: 4 }),
@@ -151,7 +151,7 @@ describe('subscriptions', () => {
             subscriptions.add(at as SubscriptionId, owner, `7/${operation}/${parameter}`);
             naive.set(at, { session, event: operation });
           } else if (kind === 'end') {
-            subscriptions.removeSession(owner);
+            subscriptions.removeSession(owner, Infinity);
             for (const [id, one] of naive) if (one.session === session) naive.delete(id);
           } else if (first !== undefined) {
             subscriptions.remove(first as SubscriptionId, owner);

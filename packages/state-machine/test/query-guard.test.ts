@@ -8,7 +8,7 @@ import {
   type ReplicaOptions,
   StateMachine,
 } from '../src/index.js';
-import { call, jsonCodec, tableOf } from './fixtures.js';
+import { call, jsonCodec, createTable } from './fixtures.js';
 
 const SIGNATURES = {
   nothing: ['qry'],
@@ -96,18 +96,18 @@ function helper(map: Map<string, unknown>): void {
   map.set('b', { deep: { value: 1 } });
 }
 
-defineOperations(Shelf, tableOf('Shelf', { put: ['cmd', { kind: 'string' }], ...SIGNATURES }));
+defineOperations(Shelf, createTable('Shelf', { put: ['cmd', { kind: 'string' }], ...SIGNATURES }));
 
 function shelf(options: ReplicaOptions = { freezeQueries: true }) {
   const replica = new Replica(jsonCodec, options);
   replica.register('shelf', new Shelf());
-  const ask = (name: string) => {
+  const query = (name: string) => {
     const outcome = replica.query({ consistency: 'local', minIndex: 0, ...call('shelf', name) });
     return outcome.kind === 'value'
       ? jsonCodec.decode(outcome.value)
       : { code: outcome.code, message: outcome.message, data: jsonCodec.decode(outcome.data) };
   };
-  return { replica, ask };
+  return { replica, query };
 }
 
 describe('a query that changes its machine, in development', () => {
@@ -122,27 +122,27 @@ describe('a query that changes its machine, in development', () => {
     'reaches',
     'throws',
     'fills',
-  ])('is answered with an error that names it, and has changed nothing: %s', (name) => {
-    const { ask, replica } = shelf();
+  ])('is rejected by name, and its change is undone: %s', (name) => {
+    const { query, replica } = shelf();
     const before = replica.stateHash();
-    expect(ask(name)).toMatchObject({
+    expect(query(name)).toMatchObject({
       code: 'CommandRejected',
-      message: expect.stringContaining(`shelf.${name} is a query, but changed`) as unknown,
+      message: expect.stringContaining(`shelf.${name} is a query but changed`) as unknown,
       data: { machine: 'shelf', query: name },
     });
     expect(replica.stateHash()).toBe(before);
-    expect(ask('nothing')).toEqual([1, [3, 1, 2], [['a', { deep: { value: 1 } }]], 'here']);
+    expect(query('nothing')).toEqual([1, [3, 1, 2], [['a', { deep: { value: 1 } }]], 'here']);
   });
 
-  it('may keep what it has computed in a field that is derived', () => {
-    const { ask } = shelf();
-    expect([ask('remembers'), ask('remembers')]).toEqual([1, 2]);
+  it('may cache results in a derived field', () => {
+    const { query } = shelf();
+    expect([query('remembers'), query('remembers')]).toEqual([1, 2]);
   });
 
-  it('is believed in production', () => {
-    const { ask, replica } = shelf({});
+  it('is not checked in production', () => {
+    const { query, replica } = shelf({});
     const before = replica.stateHash();
-    expect(ask('counts')).toBeUndefined();
+    expect(query('counts')).toBeUndefined();
     expect(replica.stateHash()).not.toBe(before);
   });
 });
@@ -166,9 +166,9 @@ class Large extends StateMachine {
   }
 }
 
-defineOperations(Large, tableOf('Large', { deep: ['qry'], shallow: ['qry'] }));
+defineOperations(Large, createTable('Large', { deep: ['qry'], shallow: ['qry'] }));
 
-function askLarge(bytes: number, name: string, times: number): readonly string[] {
+function queryLarge(bytes: number, name: string, times: number): readonly string[] {
   const replica = new Replica(jsonCodec, { freezeQueries: true });
   replica.register('large', new Large(bytes));
   return Array.from({ length: times }, () => {
@@ -177,15 +177,15 @@ function askLarge(bytes: number, name: string, times: number): readonly string[]
   });
 }
 
-describe('a state that is large', () => {
+describe('a large state', () => {
   it('is compared around some queries', () => {
-    const answers = askLarge(200_000, 'deep', 40);
-    expect(answers.filter((answer) => answer.includes('put back'))).toHaveLength(4);
+    const answers = queryLarge(200_000, 'deep', 40);
+    expect(answers.filter((answer) => answer.includes('undone'))).toHaveLength(4);
     expect(answers.filter((answer) => answer === 'answered')).toHaveLength(36);
   });
 
-  it('is not compared when it is too large, but its fields are, around every query', () => {
-    expect(new Set(askLarge(2_000_000, 'deep', 3))).toEqual(new Set(['answered']));
-    for (const answer of askLarge(2_000_000, 'shallow', 3)) expect(answer).toContain('the field count');
+  it('is not compared if it is too large, but its fields are, for every query', () => {
+    expect(new Set(queryLarge(2_000_000, 'deep', 3))).toEqual(new Set(['answered']));
+    for (const answer of queryLarge(2_000_000, 'shallow', 3)) expect(answer).toContain('the field count');
   });
 });

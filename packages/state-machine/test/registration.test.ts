@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { cmd, defineOperations, event, qry, Replica, StateMachine, sub } from '../src/index.js';
-import { jsonCodec, tableOf } from './fixtures.js';
+import { jsonCodec, createTable } from './fixtures.js';
 
 function register(machine: StateMachine, name = 'things'): void {
   new Replica(jsonCodec).register(name, machine);
@@ -16,29 +16,29 @@ class Sound extends StateMachine {
 }
 defineOperations(
   Sound,
-  tableOf('Sound', { onAdded: ['sub'], add: ['cmd'], addMore: ['cmd'], count: ['qry'] }),
+  createTable('Sound', { onAdded: ['sub'], add: ['cmd'], addMore: ['cmd'], count: ['qry'] }),
 );
 
 describe('a machine', () => {
-  it('that is sound registers, under as many names as one likes', () => {
+  it('that is valid can be registered under several names', () => {
     const replica = new Replica(jsonCodec);
     replica.register('one', new Sound());
     replica.register('two', new Sound());
   });
 
-  it('whose subclass overrides a method alike is sound', () => {
+  it('whose subclass overrides a method with the same decorator is valid', () => {
     class Derived extends Sound {
       @cmd override add(): void {}
     }
     defineOperations(
       Derived,
-      tableOf('Derived', { onAdded: ['sub'], add: ['cmd'], addMore: ['cmd'], count: ['qry'] }),
+      createTable('Derived', { onAdded: ['sub'], add: ['cmd'], addMore: ['cmd'], count: ['qry'] }),
     );
     register(new Derived());
   });
 });
 
-describe('a mistake is named by class and member when the machine is registered', () => {
+describe('registration reports mistakes by class and member', () => {
   it('two decorators on one method', () => {
     class Doubled extends StateMachine {
       @cmd @qry read(): void {}
@@ -85,34 +85,34 @@ describe('a mistake is named by class and member when the machine is registered'
     class Empty extends StateMachine {
       @sub onThing = 5;
     }
-    expect(() => register(new Empty())).toThrow('Empty.onThing is decorated with @sub but holds no event');
+    expect(() => register(new Empty())).toThrow('Empty.onThing is decorated with @sub but is not an event');
   });
 
   it('a class that was never generated', () => {
     class Fresh extends StateMachine {
       @cmd act(): void {}
     }
-    expect(() => register(new Fresh())).toThrow('Fresh has no table of operations: run `decoraft generate`');
-    expect(() => register(Fresh as never)).toThrow('Fresh is a class, not a machine: write new Fresh()');
+    expect(() => register(new Fresh())).toThrow('Fresh has no operation table; run `decoraft generate`');
+    expect(() => register(Fresh as never)).toThrow('Fresh is a class, not an instance; write new Fresh()');
   });
 
-  it('a stale table, either way', () => {
+  it('an outdated table, either way', () => {
     class Grown extends StateMachine {
       @cmd old(): void {}
       @cmd young(): void {}
     }
-    defineOperations(Grown, tableOf('Grown', { old: ['cmd'] }));
+    defineOperations(Grown, createTable('Grown', { old: ['cmd'] }));
     expect(() => register(new Grown())).toThrow('Grown.young is @cmd here but not in the generated table');
     class Shrunk extends StateMachine {
       @cmd old(): void {}
     }
-    defineOperations(Shrunk, tableOf('Shrunk', { old: ['cmd'], gone: ['cmd'] }));
+    defineOperations(Shrunk, createTable('Shrunk', { old: ['cmd'], gone: ['cmd'] }));
     expect(() => register(new Shrunk())).toThrow('Shrunk.gone is in the generated table but not decorated');
   });
 
-  it('two machines with one id', () => {
+  it('two machines with the same ID', () => {
     const replica = new Replica(jsonCodec);
     replica.register('one', new Sound());
-    expect(() => replica.register('one', new Sound())).toThrow('the id of machine one is taken by one');
+    expect(() => replica.register('one', new Sound())).toThrow('a machine named one is already registered');
   });
 });

@@ -3,12 +3,12 @@ import {
   type Outcome,
   type Proposal,
   type SessionId,
-  stampProposal,
+  encodeTimestampedProposal,
   type SubscriptionId,
 } from '@decoraft/protocol';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { type Applied, cmd, defineOperations, event, qry, Replica, StateMachine, sub } from '../src/index.js';
-import { call, jsonCodec, tableOf } from './fixtures.js';
+import { call, jsonCodec, createTable } from './fixtures.js';
 
 class Notes extends StateMachine {
   private readonly notes: string[] = [];
@@ -21,10 +21,10 @@ class Notes extends StateMachine {
     return this.notes.length;
   }
 
-  @cmd fail(words: string): never {
+  @cmd fail(message: string): never {
     this.notes.push('before the failure');
     this.onNote('news').notify('never delivered');
-    throw Object.assign(new Error(words), { code: 'Full', data: { limit: 3 } });
+    throw Object.assign(new Error(message), { code: 'Full', data: { limit: 3 } });
   }
 
   @cmd failOddly(): never {
@@ -58,7 +58,7 @@ class Notes extends StateMachine {
 }
 defineOperations(
   Notes,
-  tableOf('Notes', {
+  createTable('Notes', {
     onNote: ['sub', { kind: 'string' }],
     add: ['cmd', { kind: 'string' }, { kind: 'string' }],
     fail: ['cmd', { kind: 'string' }],
@@ -72,7 +72,7 @@ defineOperations(
   }),
 );
 
-/** A log that is applied as it is written. */
+/** A log whose entries are applied immediately. */
 class AppliedLog {
   readonly replica = new Replica(jsonCodec);
   readonly entries: Uint8Array[] = [];
@@ -83,7 +83,7 @@ class AppliedLog {
   }
 
   append(proposal: Proposal, time = (this.#time += 10)): Applied {
-    return this.appendBytes(stampProposal(time, encodeProposal(proposal)));
+    return this.appendBytes(encodeTimestampedProposal(time, encodeProposal(proposal)));
   }
 
   appendBytes(data: Uint8Array): Applied {
@@ -109,13 +109,13 @@ class AppliedLog {
     return this.replica.query({ consistency: 'local', minIndex: 0, ...call('notes', operation) });
   }
 
-  pendingOf(subscription: SubscriptionId): readonly unknown[] {
+  getPending(subscription: SubscriptionId): readonly unknown[] {
     const pending = this.replica.subscriptions.get(subscription)?.pending ?? [];
     return pending.map(({ position, value }) => [position.index, position.ordinal, jsonCodec.decode(value)]);
   }
 }
 
-const valueOf = (outcome: Outcome): unknown =>
+const getValue = (outcome: Outcome): unknown =>
   outcome.kind === 'value' ? jsonCodec.decode(outcome.value) : `${outcome.code}: ${outcome.message}`;
 
 let log: AppliedLog;
@@ -127,56 +127,56 @@ beforeEach(() => {
 });
 
 describe('a command', () => {
-  it('runs once for one sequence number, and answers alike every time', () => {
+  it('runs once per sequence number and always returns the same reply', () => {
     const first = log.command(session, 1, 'add', 'news', 'a');
     const again = log.command(session, 1, 'add', 'news', 'a');
-    expect(valueOf(first.outcome)).toBe(1);
-    expect({ ...again, news: [] }).toEqual({ ...first, news: [] });
-    expect(valueOf(log.query('all'))).toEqual(['a']);
+    expect(getValue(first.outcome)).toBe(1);
+    expect({ ...again, notices: [] }).toEqual({ ...first, notices: [] });
+    expect(getValue(log.query('all'))).toEqual(['a']);
   });
 
-  it('whose answer was acknowledged is forgotten, and never runs again', () => {
+  it('is forgotten once its reply was acknowledged, and never runs again', () => {
     log.command(session, 1, 'add', 'news', 'a');
     const origin = { session, sequence: 2, acknowledged: 1 };
     log.append({ kind: 'command', origin, ...call('notes', 'add', 'news', 'b') });
     expect(log.replica.sessions.get(session)?.replies.has(1)).toBe(false);
-    expect(valueOf(log.command(session, 1, 'add', 'news', 'a').outcome)).toContain('acknowledged already');
-    expect(valueOf(log.query('all'))).toEqual(['a', 'b']);
+    expect(getValue(log.command(session, 1, 'add', 'news', 'a').outcome)).toContain('already acknowledged');
+    expect(getValue(log.query('all'))).toEqual(['a', 'b']);
   });
 
-  it('of an ended session is told so and does not run', () => {
+  it('of an ended session is rejected and does not run', () => {
     log.append({ kind: 'close-session', session });
-    expect(valueOf(log.command(session, 1, 'add', 'news', 'a').outcome)).toContain('SessionExpired');
-    expect(valueOf(log.query('all'))).toEqual([]);
+    expect(getValue(log.command(session, 1, 'add', 'news', 'a').outcome)).toContain('SessionExpired');
+    expect(getValue(log.query('all'))).toEqual([]);
   });
 
-  it('that throws answers with words, code and data; its events are dropped, its state stays', () => {
+  it('that throws returns message, code and data; its events and state changes are dropped', () => {
     const id = log.subscribe(session, 1, 'news').index as SubscriptionId;
     const { outcome } = log.command(session, 2, 'fail', 'no room');
-    expect(valueOf(outcome)).toBe('CommandRejected: notes.fail: no room');
+    expect(getValue(outcome)).toBe('CommandRejected: notes.fail: no room');
     expect(outcome.kind === 'error' && jsonCodec.decode(outcome.data)).toEqual({
       message: 'no room',
       code: 'Full',
       data: { limit: 3 },
     });
-    expect(log.pendingOf(id)).toEqual([]);
-    expect(valueOf(log.query('all'))).toEqual(['before the failure']);
+    expect(log.getPending(id)).toEqual([]);
+    expect(getValue(log.query('all'))).toEqual([]);
   });
 
   it.each([
     ['failOddly', 'CommandRejected: notes.failOddly: odd'],
     ['promise', 'must be synchronous'],
     ['unsendable', 'Internal'],
-  ])('%s cannot stop a replica', (operation, words) => {
-    expect(valueOf(log.command(session, 1, operation).outcome)).toContain(words);
-    expect(valueOf(log.command(session, 2, 'add', 'news', 'a').outcome)).toBe(1);
+  ])('%s cannot stop a replica', (operation, message) => {
+    expect(getValue(log.command(session, 1, operation).outcome)).toContain(message);
+    expect(getValue(log.command(session, 2, 'add', 'news', 'a').outcome)).toBe(1);
   });
 
-  it('knows its place, its time and its own randomness', () => {
+  it('has its own position, time and randomness', () => {
     const index = log.entries.length + 1;
-    const seen = valueOf(log.command(session, 1, 'look').outcome) as Record<string, unknown>;
+    const seen = getValue(log.command(session, 1, 'look').outcome) as Record<string, unknown>;
     expect(seen).toMatchObject({ index, term: 3, session });
-    const other = valueOf(log.command(session, 2, 'look').outcome) as Record<string, unknown>;
+    const other = getValue(log.command(session, 2, 'look').outcome) as Record<string, unknown>;
     expect(other['random']).not.toEqual(seen['random']);
   });
 
@@ -184,13 +184,13 @@ describe('a command', () => {
     const at = (sequence: number, time: number): unknown => {
       const origin = { session, sequence, acknowledged: 0 };
       const applied = log.append({ kind: 'command', origin, ...call('notes', 'look') }, time);
-      return (valueOf(applied.outcome) as { time: number }).time;
+      return (getValue(applied.outcome) as { time: number }).time;
     };
     expect([at(1, 5_000), at(2, 4_000), at(3, 6_000)]).toEqual([5_000, 5_000, 6_000]);
   });
 });
 
-describe('no entry can poison the log', () => {
+describe('an invalid call cannot stop a replica', () => {
   it.each<[string, Proposal, string]>([
     [
       'an unknown machine',
@@ -228,17 +228,15 @@ describe('no entry can poison the log', () => {
       },
       'InvalidArgument',
     ],
-  ])('%s is an answer', (_, proposal, code) => {
-    expect(valueOf(log.append(proposal).outcome)).toContain(code);
+  ])('%s returns an error', (_, proposal, code) => {
+    expect(getValue(log.append(proposal).outcome)).toContain(code);
     expect(() => log.replica.check(proposal)).toThrow(code);
   });
 
   it.each([
-    ['no bytes of ours', Uint8Array.of(1, 2, 3)],
-    ['a later format', Uint8Array.of(200, 0, 0)],
     [
       'arguments that do not decode',
-      stampProposal(
+      encodeTimestampedProposal(
         1,
         encodeProposal({
           kind: 'command',
@@ -248,21 +246,36 @@ describe('no entry can poison the log', () => {
         }),
       ),
     ],
-  ])('%s is an answer', (_, data) => {
+  ])('%s returns an error', (_, data) => {
     expect(log.appendBytes(data).outcome.kind).toBe('error');
-    expect(valueOf(log.command(session, 9, 'add', 'news', 'a').outcome)).toBe(1);
+    expect(getValue(log.command(log.open(), 1, 'add', 'news', 'a').outcome)).toBe(1);
+  });
+});
+
+describe('an entry of a newer release stops a replica, which would otherwise skip it', () => {
+  it.each([
+    ['a new format', Uint8Array.of(200, 0, 0)],
+    ['a new kind', encodeTimestampedProposal(9_000, Uint8Array.of(200))],
+    [
+      'a new field',
+      encodeTimestampedProposal(9_000, Uint8Array.of(...encodeProposal({ kind: 'advance-time' }), 1)),
+    ],
+  ])('%s', (_, data) => {
+    const before = log.replica.stateHash();
+    expect(() => log.appendBytes(data)).toThrow('SchemaMismatch: cannot read log entry 2');
+    expect(log.replica.stateHash()).toBe(before);
   });
 });
 
 describe('events', () => {
-  it('go to those who selected equal parameters, with a position each', () => {
+  it('reach subscriptions with equal parameters, each with a position', () => {
     const news = log.subscribe(session, 1, 'news').index as SubscriptionId;
     const sport = log.subscribe(session, 2, 'sport').index as SubscriptionId;
-    const { index, news: told } = log.command(session, 3, 'add', 'news', 'a');
-    expect(log.pendingOf(news)).toEqual([[index, 0, 'a']]);
-    expect(log.pendingOf(sport)).toEqual([]);
+    const { index, notices } = log.command(session, 3, 'add', 'news', 'a');
+    expect(log.getPending(news)).toEqual([[index, 0, 'a']]);
+    expect(log.getPending(sport)).toEqual([]);
     const { key } = log.replica.subscriptions.get(news)!;
-    expect(told).toEqual([{ kind: 'events', key }]);
+    expect(notices).toEqual([{ kind: 'events', key }]);
   });
 
   it('are kept until they are acknowledged', () => {
@@ -270,32 +283,32 @@ describe('events', () => {
     const first = log.command(session, 2, 'add', 'news', 'a');
     log.command(session, 3, 'add', 'news', 'b');
     const position = { index: first.index, ordinal: 0 };
-    log.append({ kind: 'acknowledge-events', session, positions: [{ subscription: id, position }] });
-    expect(log.pendingOf(id).map((pending) => (pending as unknown[])[2])).toEqual(['b']);
+    log.append({ kind: 'events-seen', places: [{ subscriptions: [id], position }] });
+    expect(log.getPending(id).map((pending) => (pending as unknown[])[2])).toEqual(['b']);
   });
 
-  it('end with the subscription, and with its session', () => {
+  it('are dropped with the subscription or its session', () => {
     const origin = { session, sequence: 2, acknowledged: 0 };
     const one = log.subscribe(session, 1, 'news').index as SubscriptionId;
     const over = { kind: 'subscription-over', session, subscription: one };
-    expect(log.append({ kind: 'unsubscribe', origin, subscription: one }).news).toEqual([over]);
+    expect(log.append({ kind: 'unsubscribe', origin, subscription: one }).notices).toEqual([over]);
     expect(log.replica.subscriptions.get(one)).toBeUndefined();
     const two = log.subscribe(session, 3, 'news').index as SubscriptionId;
     const ended = log.append({ kind: 'expire-sessions', sessions: [session] });
-    expect(ended.news).toEqual([{ kind: 'session-over', session }]);
+    expect(ended.notices).toEqual([{ kind: 'session-over', session }]);
     expect(log.replica.subscriptions.get(two)).toBeUndefined();
     const other = log.open();
-    expect(log.command(other, 1, 'add', 'news', 'a').news).toBeUndefined();
+    expect(log.command(other, 1, 'add', 'news', 'a').notices).toBeUndefined();
   });
 
-  it('are not taken away by another session', () => {
+  it('cannot be removed by another session', () => {
     const id = log.subscribe(session, 1, 'news').index as SubscriptionId;
     const other = { session: log.open(), sequence: 1, acknowledged: 0 };
-    expect(log.append({ kind: 'unsubscribe', origin: other, subscription: id }).news).toBeUndefined();
+    expect(log.append({ kind: 'unsubscribe', origin: other, subscription: id }).notices).toBeUndefined();
     expect(log.replica.subscriptions.get(id)?.session).toBe(session);
   });
 
-  it('beyond what is kept for a subscriber end its subscription, with a reason', () => {
+  it('above the limit of a subscription end it, with a reason', () => {
     const id = log.subscribe(session, 1, 'news').index as SubscriptionId;
     const large = 'x'.repeat(17 * 1024 * 1024);
     for (let sequence = 2; sequence < 6; sequence++) log.command(session, sequence, 'add', 'news', large);
@@ -304,12 +317,12 @@ describe('events', () => {
   });
 
   it('cannot be notified by a query', () => {
-    expect(valueOf(log.query('cheat'))).toContain('outside of a command');
+    expect(getValue(log.query('cheat'))).toContain('outside of a command');
   });
 });
 
 describe('the same log', () => {
-  it('gives the same replies and the same pending events on every replica', () => {
+  it('produces the same replies and pending events on every replica', () => {
     log.subscribe(session, 1, 'news');
     log.command(session, 2, 'add', 'news', 'a');
     log.command(session, 3, 'fail', 'x');
@@ -322,12 +335,12 @@ describe('the same log', () => {
     expect(twin.subscriptions.image()).toEqual(log.replica.subscriptions.image());
   });
 
-  it('is applied without a gap and without a repetition', () => {
+  it('is applied without gaps or repetitions', () => {
     const entry = { index: 1, term: 1, data: new Uint8Array(0) };
-    expect(() => log.replica.apply(entry)).toThrow('is applied after');
+    expect(() => log.replica.apply(entry)).toThrow('cannot be applied after');
   });
 
   it('context does not exist outside of a command', () => {
-    expect(valueOf(log.query('now'))).toContain('only while a command runs');
+    expect(getValue(log.query('now'))).toContain('only available while a command runs');
   });
 });

@@ -1,15 +1,15 @@
 import { stableHash } from '@decoraft/base';
 import {
   type OperationTable,
-  type Origin,
+  type RequestId,
   type Proposal,
   type SessionId,
   encodeProposal,
-  stampProposal,
+  encodeTimestampedProposal,
 } from '@decoraft/protocol';
 import { describe, expect, it } from 'vitest';
 import { cmd, defineOperations, event, qry, Replica, StateMachine, sub } from '../src/index.js';
-import { call, jsonCodec, tableOf } from './fixtures.js';
+import { call, jsonCodec, createTable } from './fixtures.js';
 
 class Store extends StateMachine {
   private readonly keys: string[] = [];
@@ -34,7 +34,7 @@ class Store extends StateMachine {
   }
 }
 
-const table = tableOf('Store', {
+const table = createTable('Store', {
   onSet: ['sub'],
   set: ['cmd', { kind: 'string' }],
   put: ['cmd', { kind: 'string' }],
@@ -53,11 +53,11 @@ function started(): Replica {
   const replica = new Replica(jsonCodec);
   replica.register('things', new Store());
   const open = { kind: 'open-session', timeoutMs: 1_000 } as const;
-  replica.apply({ index: 1, term: 1, data: stampProposal(1, encodeProposal(open)) });
+  replica.apply({ index: 1, term: 1, data: encodeTimestampedProposal(1, encodeProposal(open)) });
   return replica;
 }
 
-const origin: Origin = { session: 1 as SessionId, sequence: 1, acknowledged: 0 };
+const origin: RequestId = { session: 1 as SessionId, sequence: 1, acknowledged: 0 };
 const command = (operation: string, ...args: unknown[]): Proposal => {
   return { kind: 'command', origin, ...call('things', operation, ...args) };
 };
@@ -67,35 +67,43 @@ const all = (replica: Replica): unknown => {
   return outcome.kind === 'value' ? jsonCodec.decode(outcome.value) : outcome;
 };
 
-describe('what is retired', () => {
-  it('takes no new calls, and says so before anything is logged', () => {
+describe('a retired operation', () => {
+  it('rejects new calls before anything is logged', () => {
     const replica = started();
-    expect(() => replica.check(command('set', 'a'))).toThrow('Unimplemented: set of things is retired');
-    expect(() => replica.check(subscribe)).toThrow('Unimplemented: onSet of things is retired');
+    expect(() => replica.check(command('set', 'a'))).toThrow('Unimplemented: things.set is retired');
+    expect(() => replica.check(subscribe)).toThrow('Unimplemented: things.onSet is retired');
     expect(replica.query(call('things', 'size') as never)).toMatchObject({
       kind: 'error',
       code: 'Unimplemented',
     });
   });
 
-  it('is replayed from old logs as ever', () => {
+  it('is still replayed from old logs', () => {
     const replica = started();
-    replica.apply({ index: 2, term: 1, data: stampProposal(2, encodeProposal(command('set', 'a'))) });
+    replica.apply({
+      index: 2,
+      term: 1,
+      data: encodeTimestampedProposal(2, encodeProposal(command('set', 'a'))),
+    });
     expect(all(replica)).toEqual(['a']);
   });
 });
 
-describe('what has another name', () => {
-  it('is called by the id of the name that it had first', () => {
+describe('a renamed operation', () => {
+  it('keeps the ID of its original name', () => {
     const replica = started();
     expect(() => replica.check(command('add', 'a'))).not.toThrow();
     expect(() => replica.check(command('put', 'a'))).toThrow('has no @cmd');
-    replica.apply({ index: 2, term: 1, data: stampProposal(2, encodeProposal(command('add', 'a'))) });
+    replica.apply({
+      index: 2,
+      term: 1,
+      data: encodeTimestampedProposal(2, encodeProposal(command('add', 'a'))),
+    });
     expect(all(replica)).toEqual(['a!']);
   });
 });
 
-describe('a table that is older than its class is refused', () => {
+describe('a table older than its class is rejected', () => {
   const refused = (made: OperationTable['operations']) => {
     class Stale extends Store {}
     defineOperations(Stale, { ...table, operations: made });
@@ -107,12 +115,12 @@ describe('a table that is older than its class is refused', () => {
   it.each([
     ['set', { retired: undefined }, 'Stale.set is retired here but not in the generated table'],
     ['all', { retired: true }, 'Stale.all is retired in the generated table but not here'],
-    ['put', { id: stableHash('put') }, 'Stale.put has not the id of add in the generated table'],
-  ])('%s as %o', (member, change, words) => {
-    expect(refused(without(member, change) as never)).toThrow(words);
+    ['put', { id: stableHash('put') }, 'Stale.put does not have the ID of add in the generated table'],
+  ])('%s as %o', (member, change, message) => {
+    expect(refused(without(member, change) as never)).toThrow(message);
   });
 
-  it('and an override is what it overrides, unless it says another thing', () => {
+  it('an override inherits the options that it does not set', () => {
     class Same extends Store {
       @cmd override set(key: string): void {
         super.set(key);

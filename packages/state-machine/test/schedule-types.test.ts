@@ -4,7 +4,7 @@ import { cmd, qry, StateMachine } from '../src/index.js';
 
 type Step = { readonly kind: 'wait'; readonly forMs: number } | { readonly kind: 'do'; words: string[] };
 
-/** Compiled, never run: what is wrong here is an error of the compiler's, or this file is one. */
+/** Compiled but never run: each `@ts-expect-error` must be a compile error. */
 class Planner extends StateMachine {
   timer: TimerId | undefined;
 
@@ -15,32 +15,32 @@ class Planner extends StateMachine {
     this.schedule(0, 'step', { kind: 'do', words: ['a'] });
     this.schedule(0, 'step', { kind: 'wait', forMs: 5 });
     this.schedule(0, 'kept', new Map([['a', new Set([1])]]), new Date(0), new Uint8Array(1));
-    // What arrives is a copy: it may be changed there, whatever may be done with the original.
+    // Arguments are copied, so a readonly array can be passed to a mutable parameter.
     this.schedule(0, 'names', given);
     const isGone: boolean = this.cancel(this.timer);
     void isGone;
 
     // @ts-expect-error There is no such method.
     this.schedule(1_000, 'rum', name, 'high');
-    // @ts-expect-error It is not public.
+    // @ts-expect-error The method is private.
     this.schedule(1_000, 'hidden');
-    // @ts-expect-error It is no method.
+    // @ts-expect-error A field is not a method.
     this.schedule(1_000, 'timer');
     // @ts-expect-error An argument is missing.
     this.schedule(1_000, 'run', name);
-    // @ts-expect-error There is one too many.
+    // @ts-expect-error There is one argument too many.
     this.schedule(1_000, 'run', name, 'low', 3, 4);
-    // @ts-expect-error It is of another type.
+    // @ts-expect-error The argument has another type.
     this.schedule(1_000, 'run', 7, 'low');
-    // @ts-expect-error It is none of the words.
+    // @ts-expect-error The string is not one of the literals.
     this.schedule(1_000, 'run', name, 'loud');
-    // @ts-expect-error It is neither of the two.
+    // @ts-expect-error The object matches neither type of the union.
     this.schedule(0, 'step', { kind: 'wait', words: ['a'] });
-    // @ts-expect-error It may be anything.
+    // @ts-expect-error The argument is unknown.
     this.schedule(0, 'run', unknown, 'low');
-    // @ts-expect-error A delay is a number.
+    // @ts-expect-error A delay must be a number.
     this.schedule('1s', 'run', name, 'low');
-    // @ts-expect-error A number is no timer.
+    // @ts-expect-error A number is not a timer ID.
     this.cancel(1);
   }
 
@@ -66,19 +66,19 @@ class Planner extends StateMachine {
   }
 
   @qry session(): number {
-    // @ts-expect-error Where a timer runs a command, there is none.
+    // @ts-expect-error The session is undefined when a timer runs a command.
     return this.context.session;
   }
 
   private hidden(): void {}
 }
 
-/** Somebody else's code reaches neither. */
+/** Other code can call neither `schedule` nor `cancel`. */
 export function outside(planner: Planner): void {
-  // @ts-expect-error It is protected.
+  // @ts-expect-error The method is protected.
   planner.cancel(1 as TimerId);
 }
 
-it('what is scheduled is checked by the compiler', () => {
+it('the compiler checks the arguments of schedule() and cancel()', () => {
   expect(new Planner()).toBeInstanceOf(StateMachine);
 });

@@ -2,7 +2,7 @@ import type { SubscriptionId } from '@decoraft/protocol';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Replica } from '../src/index.js';
 import { subscriptionKey } from '../src/subscriptions.js';
-import { Alarm, AlarmLog, alarmReplica, valueOf } from './alarm.js';
+import { Alarm, AlarmLog, alarmReplica, getValue } from './alarm.js';
 import { call, jsonCodec } from './fixtures.js';
 
 let log: AlarmLog;
@@ -17,7 +17,7 @@ beforeEach(() => {
 });
 
 describe('a timer', () => {
-  it('fires at the first entry whose time has come to it, whatever that entry is, and never again', () => {
+  it('fires once, at the first entry at or after its due time, whatever that entry is', () => {
     log.command('setFor', 100, 'a');
     log.pass(1_099);
     expect(log.names()).toEqual([]);
@@ -27,26 +27,26 @@ describe('a timer', () => {
     expect(log.names()).toEqual(['a']);
   });
 
-  it('fires before the entry is executed: a command never meets what has expired', () => {
+  it('fires before the entry runs: a command never sees expired items', () => {
     log.command('setFor', 100, 'timer');
     log.at(1_500).command('ring', 'command');
     expect(log.names()).toEqual(['timer', 'command']);
   });
 
-  it('runs at the place, the term and the time of the entry, and for no session', () => {
+  it('runs at the position, term and time of the entry, without a session', () => {
     log.command('setFor', 100, 'a');
     const { index } = log.pass(5_000);
     expect(log.rung()).toMatchObject([{ index, term: 3, time: 5_000, isTimer: true }]);
   });
 
-  it('has a chance of its own, that is neither the one of the entry nor of another timer', () => {
+  it('has its own randomness, different from that of the entry and other timers', () => {
     log.command('setFor', 1, 'a');
     log.command('setFor', 1, 'b');
     log.at(5_000).command('ring', 'c');
     expect(new Set(log.rung().map(({ chance }) => chance)).size).toBe(3);
   });
 
-  it('of an earlier due time fires first; of the same, the one that was scheduled first', () => {
+  it('fires in order of due times, then of scheduling', () => {
     log.command('setFor', 200, 'later');
     log.command('setFor', 100, 'first');
     log.command('setFor', 100, 'second');
@@ -54,7 +54,7 @@ describe('a timer', () => {
     expect(log.names()).toEqual(['first', 'second', 'later']);
   });
 
-  it('that is set by one that fires waits for the next entry, even with no delay at all', () => {
+  it('scheduled by another timer waits for the next entry, even without a delay', () => {
     log.command('again', 3, 0);
     expect(log.names()).toEqual(['again 3']);
     log.pass(1_000);
@@ -70,10 +70,10 @@ describe('a timer', () => {
     expect(log.names()).toEqual(['a', 'b']);
   });
 
-  it('has an id that is data, and is never given twice', () => {
-    expect(valueOf(log.command('setFor', 1, 'a').outcome)).toBe(1);
+  it('has an ID that is data and never reused', () => {
+    expect(getValue(log.command('setFor', 1, 'a').outcome)).toBe(1);
     log.pass(2_000);
-    expect(valueOf(log.command('setFor', 1, 'b').outcome)).toBe(2);
+    expect(getValue(log.command('setFor', 1, 'b').outcome)).toBe(2);
   });
 
   it('fires late rather than never when the time of the entries goes back', () => {
@@ -87,21 +87,21 @@ describe('a timer', () => {
 });
 
 describe('cancel', () => {
-  it('says whether it was waiting, and then it does not fire', () => {
-    const timer = valueOf(log.command('setFor', 100, 'a').outcome);
-    expect(valueOf(log.command('unset', timer).outcome)).toBe(true);
-    expect(valueOf(log.command('unset', timer).outcome)).toBe(false);
-    expect(valueOf(log.command('unset', 77).outcome)).toBe(false);
+  it('returns whether the timer was pending, and prevents it from firing', () => {
+    const timer = getValue(log.command('setFor', 100, 'a').outcome);
+    expect(getValue(log.command('unset', timer).outcome)).toBe(true);
+    expect(getValue(log.command('unset', timer).outcome)).toBe(false);
+    expect(getValue(log.command('unset', 77).outcome)).toBe(false);
     log.pass(9_000);
     expect(log.names()).toEqual([]);
   });
 
-  it('of one that has fired is false', () => {
-    const timer = valueOf(log.command('setFor', 100, 'a').outcome);
-    expect(valueOf(log.at(1_100).command('unset', timer).outcome)).toBe(false);
+  it('returns false for a timer that has fired', () => {
+    const timer = getValue(log.command('setFor', 100, 'a').outcome);
+    expect(getValue(log.at(1_100).command('unset', timer).outcome)).toBe(false);
   });
 
-  it('reaches a timer that is due at the same entry and has not had its turn', () => {
+  it('cancels a timer that is due at the same entry and has not run yet', () => {
     log.command('setAny', 100, 'hush', [2]);
     log.command('setFor', 100, 'never');
     log.command('setFor', 100, 'b');
@@ -109,30 +109,30 @@ describe('cancel', () => {
     expect(log.names()).toEqual(['hush 2', 'b']);
   });
 
-  it('does not reach the timers of another machine', () => {
+  it('does not affect timers of other machines', () => {
     log = new AlarmLog(alarmReplica('alarm', 'other'));
-    const timer = valueOf(log.command('setFor', 100, 'a').outcome);
-    expect(valueOf(log.commandOf('other', 'unset', timer).outcome)).toBe(false);
+    const timer = getValue(log.command('setFor', 100, 'a').outcome);
+    expect(getValue(log.commandOn('other', 'unset', timer).outcome)).toBe(false);
     log.pass(1_100);
     expect(log.names()).toEqual(['a']);
   });
 });
 
-describe('schedule refuses, and the command with it,', () => {
+describe('schedule rejects, and the command fails with it,', () => {
   it.each<[string, unknown, unknown, readonly unknown[], string]>([
-    ['a negative delay', -1, 'ring', ['a'], 'a timer cannot be due in -1 ms'],
-    ['no number', null, 'ring', ['a'], 'a timer cannot be due in null ms'],
-    ['a number in words', '5', 'ring', ['a'], 'a timer cannot be due in 5 ms'],
+    ['a negative delay', -1, 'ring', ['a'], 'delayMs must be a finite number of at least 0, got -1'],
+    ['null as delay', null, 'ring', ['a'], 'delayMs must be a finite number of at least 0, got null'],
+    ['a string as delay', '5', 'ring', ['a'], 'delayMs must be a finite number of at least 0, got 5'],
     ['an unknown method', 5, 'sing', ['a'], 'machine alarm has no @cmd sing'],
     ['a query', 5, 'heard', [], 'machine alarm has no @cmd heard'],
     ['an event', 5, 'onRung', ['a'], 'machine alarm has no @cmd onRung'],
-    ['what every object has', 5, 'toString', [], 'machine alarm has no @cmd toString'],
+    ['a method of every object', 5, 'toString', [], 'machine alarm has no @cmd toString'],
     ['a wrong argument', 5, 'ring', [7], 'argument 1 (p0) must be'],
     ['too few arguments', 5, 'ring', [], 'argument 1 (p0) must be'],
     ['too many arguments', 5, 'ring', ['a', 'b'], 'alarm.ring takes 1 argument(s), got 2'],
-  ])('%s', (_, delayMs, method, args, words) => {
+  ])('%s', (_, delayMs, method, args, message) => {
     const { outcome } = log.command('setAny', delayMs, method, args);
-    expect(valueOf(outcome)).toContain(words);
+    expect(getValue(outcome)).toContain(message);
     expect(outcome).toMatchObject({ kind: 'error', code: 'CommandRejected' });
     expect(outcome.kind === 'error' && jsonCodec.decode(outcome.data)).toMatchObject({
       code: 'InvalidArgument',
@@ -141,7 +141,7 @@ describe('schedule refuses, and the command with it,', () => {
     expect(log.names()).toEqual([]);
   });
 
-  it('a delay without an end, and arguments that are no data', () => {
+  it('an infinite delay, and arguments that are not data', () => {
     const replica = new Replica(jsonCodec);
     const alarm = new Alarm();
     replica.register('alarm', alarm);
@@ -163,40 +163,40 @@ describe('schedule refuses, and the command with it,', () => {
     };
     new AlarmLog(replica).command('ring', 'a');
     expect(refused).toEqual([
-      expect.stringContaining('due in Infinity ms'),
-      expect.stringContaining('due in NaN ms'),
-      expect.stringContaining('what alarm.setAny is scheduled with is no data'),
+      expect.stringContaining('got Infinity'),
+      expect.stringContaining('got NaN'),
+      expect.stringContaining('schedule alarm.setAny: the arguments cannot be encoded'),
       expect.stringContaining('has no @cmd 7'),
     ]);
     expect(replica.timers.count).toBe(0);
   });
 
-  it('more timers than the group has agreed on', () => {
+  it('more timers than the limit of the group', () => {
     const limits = { timers: 3 };
     log.append({ kind: 'configure', onlyFirst: false, limits });
     for (const name of ['a', 'b', 'c']) log.command('setFor', 5, name);
     const { outcome } = log.command('setFor', 5, 'one more');
-    expect(valueOf(outcome)).toContain('3 timers already');
+    expect(getValue(outcome)).toContain('limit of 3 pending timers');
     expect(outcome.kind === 'error' && jsonCodec.decode(outcome.data)).toMatchObject({ code: 'Overloaded' });
-    expect(valueOf(log.command('unset', 2).outcome)).toBe(true);
-    expect(valueOf(log.command('setFor', 5, 'd').outcome)).toBe(4);
+    expect(getValue(log.command('unset', 2).outcome)).toBe(true);
+    expect(getValue(log.command('setFor', 5, 'd').outcome)).toBe(4);
     log.pass(2_000);
     expect(log.names()).toEqual(['a', 'c', 'd']);
   });
 
-  it.each(['peek', 'silence'])('%s: a query has no timers', (query) => {
+  it.each(['peek', 'silence'])('%s: not available in queries', (query) => {
     const request = { consistency: 'local', minIndex: 0, ...call('alarm', query) } as const;
     const outcome = log.replicas[0].query(request);
-    expect(valueOf(outcome)).toContain('exists only while a command runs');
+    expect(getValue(outcome)).toContain('is only available while a command runs');
   });
 });
 
-describe('what a timer throws', () => {
-  it('is told as an effect, once, and nothing else suffers', () => {
+describe('an error thrown by a timer', () => {
+  it('is reported once as an effect and affects nothing else', () => {
     log.command('setAny', 10, 'setAndFail', [5, 'no luck']);
     log.command('setFor', 20, 'b');
     const { effects, index, outcome } = log.pass(2_000);
-    expect(valueOf(outcome)).toBeUndefined();
+    expect(getValue(outcome)).toBeUndefined();
     expect(effects).toEqual([
       {
         kind: 'timer-failed',
@@ -211,49 +211,49 @@ describe('what a timer throws', () => {
     expect(log.pass(2_000).effects).toBeUndefined();
   });
 
-  it('leaves what it has set, and drops what it has notified', () => {
+  it('drops the timers and events of its command', () => {
     const id = log.subscribe('any') as SubscriptionId;
     log.command('setAny', 10, 'setAndFail', [5, 'no luck']);
     const pending = () => log.replicas[0].subscriptions.get(id)?.pending.length;
     log.pass(2_000);
     expect(pending()).toBe(0);
     log.pass(2_005);
-    expect(log.names()).toEqual(['set before the failure']);
-    expect(pending()).toBe(1);
+    expect(log.names()).toEqual([]);
+    expect(pending()).toBe(0);
   });
 });
 
-describe('what timers notify', () => {
-  it('has places in the entry, before what its own command notifies, and wakes who waits', () => {
+describe('events notified by timers', () => {
+  it("have positions before those of the entry's command, and are delivered", () => {
     const id = log.subscribe('any') as SubscriptionId;
     log.command('setFor', 10, 'a');
-    log.command('setAny', 20, 'setAndFail', [50, 'its event has a place, and nobody gets it']);
+    log.command('setAny', 20, 'setAndFail', [50, 'its event is dropped and takes no position']);
     log.command('setFor', 30, 'b');
-    const { index, news } = log.at(1_040).command('ring', 'c');
+    const { index, notices } = log.at(1_040).command('ring', 'c');
     const pending = log.replicas[0].subscriptions.get(id)?.pending ?? [];
     expect(pending.map(({ position, value }) => [position, jsonCodec.decode(value)])).toEqual([
       [{ index, ordinal: 0 }, 'a'],
-      [{ index, ordinal: 3 }, 'b'],
-      [{ index, ordinal: 5 }, 'c'],
+      [{ index, ordinal: 2 }, 'b'],
+      [{ index, ordinal: 4 }, 'c'],
     ]);
-    expect(news).toEqual([{ kind: 'events', key: keyOfAny() }]);
+    expect(notices).toEqual([{ kind: 'events', key: keyOfAny() }]);
   });
 
-  it('wakes who waits also when the entry itself fails', () => {
+  it('are delivered even if the entry itself fails', () => {
     log.subscribe('any');
     log.command('setFor', 10, 'a');
     const origin = { session: 77 as typeof log.session, sequence: 1, acknowledged: 0 };
-    const applied = log.at(2_000).append({ kind: 'command', origin, ...call('alarm', 'ring', 'of nobody') });
-    expect(valueOf(applied.outcome)).toContain('SessionExpired');
-    expect(applied.news).toEqual([{ kind: 'events', key: keyOfAny() }]);
+    const applied = log.at(2_000).append({ kind: 'command', origin, ...call('alarm', 'ring', 'no session') });
+    expect(getValue(applied.outcome)).toContain('SessionExpired');
+    expect(applied.notices).toEqual([{ kind: 'events', key: keyOfAny() }]);
     expect(log.names()).toEqual(['a']);
   });
 });
 
 describe('the timers of a machine that is not registered', () => {
-  it('wait, change nothing for others, and fire with the first entry behind its registration', () => {
+  it('wait without affecting others, and fire at the first entry after its registration', () => {
     log = new AlarmLog(alarmReplica('alarm', 'other'));
-    log.commandOf('other', 'setFor', 100, 'a');
+    log.commandOn('other', 'setFor', 100, 'a');
     log.command('setFor', 200, 'b');
     const [whole] = log.replicas;
     const partial = alarmReplica();
@@ -272,5 +272,38 @@ describe('the timers of a machine that is not registered', () => {
       expect(log.rung(late, 'other')).toMatchObject([{ name: 'a', index }]);
       expect(late.timers.count).toBe(0);
     }
+  });
+});
+
+describe('timers that are due together', () => {
+  const COUNT = 1_200;
+
+  beforeEach(() => {
+    for (let at = 0; at < COUNT; at++) log.command('setFor', 1_000, `${at}`);
+    log.at(9_000);
+  });
+
+  const names = (count: number): readonly string[] => Array.from({ length: count }, (_, at) => `${at}`);
+
+  it('fire in their order over several entries, a few before a command and 500 before other entries', () => {
+    log.command('ring', 'now');
+    expect(log.names()).toEqual([...names(20), 'now']);
+    for (const fired of [520, 1_020, COUNT]) {
+      expect(log.replicas[0].nextDueMs).toBeLessThan(9_000);
+      log.append({ kind: 'advance-time' });
+      expect(log.names().filter((name) => name !== 'now')).toEqual(names(fired));
+    }
+    expect(log.replicas[0].nextDueMs).toBe(Infinity);
+  });
+
+  it('fire at the same entries on a replica that is restored in between', () => {
+    log.append({ kind: 'advance-time' });
+    const restored = alarmReplica();
+    restored.restore(log.replicas[0].snapshot());
+    log.replicas.push(restored);
+    log.command('ring', 'now');
+    log.append({ kind: 'advance-time' });
+    expect(log.rung(restored)).toEqual(log.rung(log.replicas[0]));
+    expect(restored.stateHash()).toBe(log.replicas[0].stateHash());
   });
 });

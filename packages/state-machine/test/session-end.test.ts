@@ -1,4 +1,10 @@
-import { encodeProposal, machineId, type Proposal, type SessionId, stampProposal } from '@decoraft/protocol';
+import {
+  encodeProposal,
+  machineId,
+  type Proposal,
+  type SessionId,
+  encodeTimestampedProposal,
+} from '@decoraft/protocol';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import {
@@ -9,15 +15,15 @@ import {
   Replica,
   StateMachine,
   sub,
-  withoutClients,
+  removeSessions,
 } from '../src/index.js';
-import { valueOf } from './alarm.js';
-import { call, jsonCodec, tableOf } from './fixtures.js';
+import { getValue } from './alarm.js';
+import { call, jsonCodec, createTable } from './fixtures.js';
 
-/** Names that belong to sessions, and what became of them. */
+/** Names claimed by sessions; records every call of sessionEnded(). */
 class Claims extends StateMachine {
   readonly owners = new Map<string, SessionId>();
-  readonly heard: unknown[] = [];
+  readonly calls: unknown[] = [];
   readonly failing = new Set<SessionId>();
 
   @sub onReleased = event<(name: string) => number>();
@@ -29,19 +35,19 @@ class Claims extends StateMachine {
     return true;
   }
 
-  /** The end of this session is to fail, after all that it does. */
-  @cmd plant(): void {
+  /** Makes sessionEnded() throw for this session, after all its changes. */
+  @cmd failAtEnd(): void {
     const { session } = this.context;
     if (session !== undefined) this.failing.add(session);
   }
 
   @cmd later(session: number): void {
-    this.heard.push(`later ${session}`);
+    this.calls.push(`later ${session}`);
   }
 
   override sessionEnded(session: SessionId): void {
     const { index, random, session: who, term, time } = this.context;
-    this.heard.push({ session, who, index, term, time, chance: random() });
+    this.calls.push({ session, who, index, term, time, chance: random() });
     for (const [name, owner] of this.owners) {
       if (owner !== session) continue;
       this.owners.delete(name);
@@ -54,10 +60,10 @@ class Claims extends StateMachine {
 const text = { kind: 'string' } as const;
 defineOperations(
   Claims,
-  tableOf('Claims', {
+  createTable('Claims', {
     onReleased: ['sub', text],
     claim: ['cmd', text],
-    plant: ['cmd'],
+    failAtEnd: ['cmd'],
     later: ['cmd', { kind: 'number' }],
   }),
 );
@@ -65,18 +71,18 @@ defineOperations(
 class Silent extends StateMachine {
   @cmd act(): void {}
 }
-defineOperations(Silent, tableOf('Silent', { act: ['cmd'] }));
+defineOperations(Silent, createTable('Silent', { act: ['cmd'] }));
 
 const NAMES = ['first', 'second'] as const;
 
-class World {
+class Cluster {
   readonly machines = new Map<Replica, ReadonlyMap<string, Claims>>();
   readonly replicas: Replica[] = [];
   readonly #sequences = new Map<SessionId, number>();
   index = 0;
   time = 1_000;
 
-  /** @param names In the order of registration, which is not to matter. */
+  /** @param names In registration order, which must not matter. */
   join(names: readonly string[] = NAMES): Replica {
     const replica = new Replica(jsonCodec);
     const machines = new Map(names.map((name) => [name, new Claims()]));
@@ -91,9 +97,13 @@ class World {
 
   append(proposal: Proposal): Applied {
     this.index += 1;
-    const entry = { index: this.index, term: 2, data: stampProposal(this.time, encodeProposal(proposal)) };
+    const entry = {
+      index: this.index,
+      term: 2,
+      data: encodeTimestampedProposal(this.time, encodeProposal(proposal)),
+    };
     const [applied, ...others] = this.replicas.map((replica) => replica.apply(entry));
-    if (!applied) throw new Error('nobody is here');
+    if (!applied) throw new Error('no replica has joined');
     for (const other of others) expect(other).toEqual(applied);
     return applied;
   }
@@ -120,16 +130,16 @@ class World {
     return machine;
   }
 
-  agree(): void {
+  expectEqualStates(): void {
     const [first, ...others] = this.replicas;
     for (const other of others) expect(other.stateHash()).toBe(first?.stateHash());
   }
 }
 
-let world: World;
+let world: Cluster;
 
 beforeEach(() => {
-  world = new World();
+  world = new Cluster();
   world.join();
   world.join([...NAMES].toReversed());
 });
@@ -137,8 +147,8 @@ beforeEach(() => {
 describe('a session that ends', () => {
   it.each<[string, (session: SessionId) => Proposal]>([
     ['closed by its client', (session) => ({ kind: 'close-session', session })],
-    ['not heard of for its timeout', (session) => ({ kind: 'expire-sessions', sessions: [session] })],
-  ])('is told to every machine, at the entry that ends it, %s', (_, ending) => {
+    ['expired', (session) => ({ kind: 'expire-sessions', sessions: [session] })],
+  ])('is reported to every machine, at the entry that ends it, %s', (_, ending) => {
     const [ann, bob] = [world.open(), world.open()];
     world.ask(ann, 'command', 'first', 'claim', 'a');
     world.ask(ann, 'command', 'second', 'claim', 'b');
@@ -148,49 +158,49 @@ describe('a session that ends', () => {
     expect([...world.of('first').owners]).toEqual([['c', bob]]);
     expect([...world.of('second').owners]).toEqual([]);
     for (const name of NAMES) {
-      expect(world.of(name).heard).toMatchObject([{ session: ann, who: ann, index, term: 2, time: 3_000 }]);
+      expect(world.of(name).calls).toMatchObject([{ session: ann, who: ann, index, term: 2, time: 3_000 }]);
     }
-    const [one, other] = NAMES.map((name) => world.of(name).heard[0] as { chance: number });
+    const [one, other] = NAMES.map((name) => world.of(name).calls[0] as { chance: number });
     expect(one?.chance).not.toBe(other?.chance);
-    world.agree();
+    world.expectEqualStates();
   });
 
-  it('is told to machines in one order, however they were registered', () => {
+  it('is reported to machines in a fixed order, however they were registered', () => {
     const ann = world.open();
     const byId = NAMES.toSorted((left, right) => machineId(left) - machineId(right));
-    for (const name of NAMES) world.ask(ann, 'command', name, 'plant');
+    for (const name of NAMES) world.ask(ann, 'command', name, 'failAtEnd');
     const { effects } = world.append({ kind: 'close-session', session: ann });
     expect(effects?.map((effect) => 'machine' in effect && effect.machine)).toEqual(byId);
   });
 
-  it('is told once, however often it is ended, and never when it did not begin', () => {
+  it('is reported once, however often it is ended, and never if it was not open', () => {
     const ann = world.open();
     world.append({ kind: 'close-session', session: ann });
     world.append({ kind: 'close-session', session: ann });
     world.append({ kind: 'expire-sessions', sessions: [ann, 77 as SessionId] });
-    expect(world.of('first').heard).toHaveLength(1);
+    expect(world.of('first').calls).toHaveLength(1);
   });
 
-  it('is not told to a machine that is registered later', () => {
+  it('is not reported to a machine that is registered later', () => {
     const ann = world.open();
     world.append({ kind: 'close-session', session: ann });
     const late = new Claims();
     world.replicas[0]?.register('late', late);
     world.replicas.splice(1);
     world.append({ kind: 'close-session', session: ann });
-    expect(late.heard).toEqual([]);
+    expect(late.calls).toEqual([]);
     const bob = world.open();
     world.append({ kind: 'close-session', session: bob });
-    expect(late.heard).toMatchObject([{ session: bob }]);
+    expect(late.calls).toMatchObject([{ session: bob }]);
   });
 
-  it('has no subscriptions by then: others hear of what its end notifies', () => {
+  it('has no subscriptions left: only other sessions receive events about its end', () => {
     const [ann, bob] = [world.open(), world.open()];
     world.ask(ann, 'subscribe', 'first', 'onReleased', 'a');
     const { index: id } = world.ask(bob, 'subscribe', 'first', 'onReleased', 'a');
     world.ask(ann, 'command', 'first', 'claim', 'a');
-    const { index, news } = world.append({ kind: 'close-session', session: ann });
-    expect(news?.map(({ kind }) => kind)).toEqual(['session-over', 'events']);
+    const { index, notices } = world.append({ kind: 'close-session', session: ann });
+    expect(notices?.map(({ kind }) => kind)).toEqual(['session-over', 'events']);
     const [left, ...more] = [...(world.replicas[0]?.subscriptions.all() ?? [])];
     expect(more).toEqual([]);
     expect(left).toMatchObject({ id, session: bob });
@@ -199,26 +209,26 @@ describe('a session that ends', () => {
     ]);
   });
 
-  it('may have timers set, and ends behind those that are due', () => {
+  it('may have timers pending; timers that are due fire before it ends', () => {
     const [ann, bob] = [world.open(), world.open()];
     world.append({ kind: 'close-session', session: ann });
     world.time = 2_000;
     world.append({ kind: 'close-session', session: bob });
-    expect(world.of('first').heard.slice(1)).toEqual([
+    expect(world.of('first').calls.slice(1)).toEqual([
       `later ${ann}`,
       expect.objectContaining({ session: bob }),
     ]);
   });
 });
 
-describe('what a machine throws when a session ends', () => {
-  it('is told as an effect; the session has ended, and the other machines and sessions do not suffer', () => {
+describe('an error thrown in sessionEnded()', () => {
+  it('is reported as an effect; the session still ends, and other machines and sessions are not affected', () => {
     const [ann, bob] = [world.open(), world.open()];
     const { index: id } = world.ask(bob, 'subscribe', 'first', 'onReleased', 'a');
-    world.ask(ann, 'command', 'first', 'plant');
+    world.ask(ann, 'command', 'first', 'failAtEnd');
     for (const name of NAMES) world.ask(ann, 'command', name, 'claim', 'a');
     const { effects, index, outcome } = world.append({ kind: 'close-session', session: ann });
-    expect(valueOf(outcome)).toBeUndefined();
+    expect(getValue(outcome)).toBeUndefined();
     expect(effects).toEqual([
       {
         kind: 'session-end-failed',
@@ -229,15 +239,16 @@ describe('what a machine throws when a session ends', () => {
         message: 'first.sessionEnded: as planted',
       },
     ]);
-    for (const name of NAMES) expect([...world.of(name).owners]).toEqual([]);
+    for (const name of NAMES)
+      expect([...world.of(name).owners]).toEqual(name === 'first' ? [['a', ann]] : []);
     const [left] = [...(world.replicas[0]?.subscriptions.all() ?? [])];
     expect([left?.id, left?.pending.length]).toEqual([id, 0]);
-    expect(valueOf(world.ask(bob, 'command', 'first', 'claim', 'a').outcome)).toBe(true);
+    expect(getValue(world.ask(bob, 'command', 'first', 'claim', 'b').outcome)).toBe(true);
     expect(world.replicas.map((replica) => replica.sessions.get(ann))).toEqual([undefined, undefined]);
-    world.agree();
+    world.expectEqualStates();
   });
 
-  it('is a promise, where types were bypassed, that is told in the same way', () => {
+  it('is also reported if it is a returned promise', () => {
     const ann = world.open();
     for (const replica of world.replicas) {
       const machine = world.of('first', replica);
@@ -250,30 +261,90 @@ describe('what a machine throws when a session ends', () => {
   });
 });
 
-describe('a group that is restored from a backup', () => {
-  it('lets go of what it holds for the sessions that stayed behind, at the first entry', async () => {
+/** Holds many items for one session and releases them in batches. */
+class Hoard extends StateMachine {
+  held = 0;
+  readonly calls: number[] = [];
+
+  @cmd hold(count: number): void {
+    this.held = count;
+  }
+
+  override sessionEnded(_session: SessionId, limit: number): 'more' | undefined {
+    const released = Math.min(limit, this.held);
+    this.held -= released;
+    this.calls.push(released);
+    return this.held > 0 ? 'more' : undefined;
+  }
+}
+defineOperations(Hoard, createTable('Hoard', { hold: ['cmd', { kind: 'number' }] }));
+
+describe('a session that holds a lot', () => {
+  const subscriptions = (): number => [...(world.replicas[0]?.subscriptions.all() ?? [])].length;
+
+  it('releases its subscriptions over several entries, then calls the machines; its commands are rejected at once', () => {
+    const ann = world.open();
+    for (let at = 0; at < 1_100; at++) world.ask(ann, 'subscribe', 'first', 'onReleased', `name ${at}`);
+    world.append({ kind: 'close-session', session: ann });
+    expect(subscriptions()).toBe(600);
+    expect(world.replicas[0]?.nextDueMs).toBe(0);
+    expect(world.ask(ann, 'command', 'first', 'claim', 'a').outcome).toMatchObject({
+      code: 'SessionExpired',
+    });
+    expect(subscriptions()).toBe(580);
+    world.join();
+    world.append({ kind: 'advance-time' });
+    expect(world.of('first').calls).toEqual([]);
+    const { index } = world.append({ kind: 'advance-time' });
+    expect(subscriptions()).toBe(0);
+    expect(world.of('first').calls).toMatchObject([{ session: ann, index }]);
+    expect(world.replicas[0]?.sessions.firstEnded).toBeUndefined();
+    world.expectEqualStates();
+  });
+
+  it('is released by a machine in batches; machines that are done are not called again', () => {
+    const hoards = world.replicas.map((replica) => {
+      const hoard = new Hoard();
+      replica.register('hoard', hoard);
+      return hoard;
+    });
+    const ann = world.open();
+    world.ask(ann, 'command', 'hoard', 'hold', 1_010);
+    world.append({ kind: 'close-session', session: ann });
+    const restored = world.join();
+    const late = new Hoard();
+    restored.register('hoard', late);
+    for (let entry = 0; entry < 3; entry++) world.append({ kind: 'advance-time' });
+    for (const { calls } of [...hoards, late]) expect(calls).toEqual([500, 500, 10]);
+    for (const name of NAMES) expect(world.of(name).calls).toHaveLength(1);
+    world.expectEqualStates();
+  });
+});
+
+describe('a group restored from a backup', () => {
+  it('releases what it holds for old sessions at the first entry', async () => {
     const ann = world.open();
     world.ask(ann, 'command', 'first', 'claim', 'a');
     const image = world.replicas[0]?.snapshot() ?? new Uint8Array(0);
     async function* whole(): AsyncGenerator<Uint8Array> {
       yield image;
     }
-    const restored = new World();
+    const restored = new Cluster();
     for (const names of [NAMES, [...NAMES].toReversed()])
-      await restored.join(names).restoreFrom(withoutClients(whole(), 500));
+      await restored.join(names).restoreFrom(removeSessions(whole(), 500));
     restored.index = 500;
     expect([...restored.of('first').owners]).toEqual([['a', ann]]);
     const again = restored.join();
     expect(again.appliedIndex).toBe(500);
     const { index } = restored.append({ kind: 'advance-time' });
     expect([...restored.of('first').owners]).toEqual([]);
-    expect(restored.of('first').heard).toMatchObject([{ session: ann, index }]);
+    expect(restored.of('first').calls).toMatchObject([{ session: ann, index }]);
     restored.append({ kind: 'advance-time' });
-    expect(restored.of('first').heard).toHaveLength(1);
-    restored.agree();
+    expect(restored.of('first').calls).toHaveLength(1);
+    restored.expectEqualStates();
   });
 
-  it('does not take for one of these a session that its client wants without a timeout', () => {
+  it('does not confuse them with a session requested without a timeout', () => {
     const session = world.append({ kind: 'open-session', timeoutMs: 0 }).index as SessionId;
     world.join();
     world.append({ kind: 'advance-time' });
@@ -282,28 +353,29 @@ describe('a group that is restored from a backup', () => {
 });
 
 interface Step {
-  readonly kind: 'open' | 'claim' | 'plant' | 'close' | 'expire' | 'pass' | 'join';
+  readonly kind: 'open' | 'claim' | 'failAtEnd' | 'close' | 'expire' | 'pass' | 'join';
   readonly who: number;
   readonly name: string;
 }
 
 const anyStep: fc.Arbitrary<Step> = fc.record({
-  kind: fc.constantFrom('open', 'claim', 'claim', 'claim', 'plant', 'close', 'expire', 'pass', 'join'),
+  kind: fc.constantFrom('open', 'claim', 'claim', 'claim', 'failAtEnd', 'close', 'expire', 'pass', 'join'),
   who: fc.nat(6),
   name: fc.constantFrom('a', 'b', 'c', 'd'),
 });
 
-it('names belong to sessions that live, as in a map beside, whatever ends, fails and is restored between', () => {
+it('names are released unless sessionEnded() fails, as in a plain map, whatever ends, fails or is restored in between', () => {
   fc.assert(
     fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
-      world = new World();
+      world = new Cluster();
       world.join();
       world.join([...NAMES].toReversed());
       let alive: SessionId[] = [world.open()];
       const twin = new Map<string, SessionId>();
+      const failing = new Set<SessionId>();
       const end = (gone: readonly SessionId[]): void => {
         alive = alive.filter((session) => !gone.includes(session));
-        for (const [name, owner] of twin) if (gone.includes(owner)) twin.delete(name);
+        for (const [name, owner] of twin) if (gone.includes(owner) && !failing.has(owner)) twin.delete(name);
       };
       for (const { kind, name, who } of steps) {
         world.time += 40;
@@ -312,10 +384,12 @@ it('names belong to sessions that live, as in a map beside, whatever ends, fails
         else if (kind === 'pass') world.append({ kind: 'advance-time' });
         else if (kind === 'join' && world.replicas.length < 5) world.join();
         else if (session === undefined) continue;
-        else if (kind === 'plant') world.ask(session, 'command', 'first', 'plant');
-        else if (kind === 'claim') {
+        else if (kind === 'failAtEnd') {
+          world.ask(session, 'command', 'first', 'failAtEnd');
+          failing.add(session);
+        } else if (kind === 'claim') {
           const { outcome } = world.ask(session, 'command', 'first', 'claim', name);
-          expect(valueOf(outcome)).toBe(!twin.has(name));
+          expect(getValue(outcome)).toBe(!twin.has(name));
           if (!twin.has(name)) twin.set(name, session);
         } else if (kind === 'close') {
           world.append({ kind: 'close-session', session });
@@ -327,7 +401,7 @@ it('names belong to sessions that live, as in a map beside, whatever ends, fails
         }
         for (const replica of world.replicas) expect(world.of('first', replica).owners).toEqual(twin);
       }
-      world.agree();
+      world.expectEqualStates();
     }),
     { numRuns: 100 },
   );

@@ -1,8 +1,7 @@
-import { type DecoraftError, type Origin, type Outcome, type SessionId } from '@decoraft/protocol';
+import type { DecoraftError, Outcome, RequestId, SessionId } from '@decoraft/protocol';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { AgreedLimits } from '../src/agreed-limits.js';
-import { type Session, Sessions } from '../src/sessions.js';
+import { AgreedLimits, type Session, Sessions } from '../src/sessions.js';
 
 const id = 1 as SessionId;
 const VALUE: Outcome = { kind: 'value', value: Uint8Array.of(1, 2, 3) };
@@ -17,14 +16,14 @@ beforeEach(() => {
   applied = [];
 });
 
-function open(isOrdered = true): Session {
-  return sessions.open(id, { kind: 'open-session', timeoutMs: 5_000, ...(isOrdered && { isOrdered }) });
+function open(): Session {
+  return sessions.open(id, { kind: 'open-session', timeoutMs: 5_000 });
 }
 
-/** What becomes of a question: `applied`, `given` again, or the code of the refusal. */
-function ask(sequence: number, acknowledged = 0): string {
+/** Sends a request. Returns `applied`, `repeated` for a cached reply, or the error code. */
+function send(sequence: number, acknowledged = 0): string {
   const before = applied.length;
-  const origin: Origin = { session: id, sequence, acknowledged };
+  const origin: RequestId = { session: id, sequence, acknowledged };
   try {
     sessions.once(origin, () => {
       applied.push(sequence);
@@ -33,13 +32,13 @@ function ask(sequence: number, acknowledged = 0): string {
   } catch (thrown) {
     return (thrown as DecoraftError).code;
   }
-  return applied.length > before ? 'applied' : 'given';
+  return applied.length > before ? 'applied' : 'repeated';
 }
 
-describe('what a session asks', () => {
-  it('is applied in the order of its numbers, and refused while one before it is still to come', () => {
+describe('a request of a session', () => {
+  it('is applied in sequence order, and rejected while an earlier one is missing', () => {
     open();
-    expect([ask(2), ask(1), ask(3), ask(2), ask(3)]).toEqual([
+    expect([send(2), send(1), send(3), send(2), send(3)]).toEqual([
       'Unavailable',
       'applied',
       'Unavailable',
@@ -49,7 +48,7 @@ describe('what a session asks', () => {
     expect(applied).toEqual([1, 2, 3]);
   });
 
-  it('is refused in a way that says that nothing happened, so that it comes again', () => {
+  it('is rejected as not applied, so that it is retried', () => {
     open();
     const refused = (): unknown =>
       sessions.once({ session: id, sequence: 2, acknowledged: 0 }, () => expect.fail());
@@ -58,9 +57,9 @@ describe('what a session asks', () => {
     );
   });
 
-  it('goes on behind what was given up, and what was given up is refused when it comes late', () => {
+  it('continues after a cancelled one, which is rejected if it arrives late', () => {
     open();
-    expect([ask(1), ask(3, 1), ask(3, 2), ask(2, 1)]).toEqual([
+    expect([send(1), send(3, 1), send(3, 2), send(2, 1)]).toEqual([
       'applied',
       'Unavailable',
       'applied',
@@ -69,12 +68,7 @@ describe('what a session asks', () => {
     expect(applied).toEqual([1, 3]);
   });
 
-  it('is applied in the order of the log where a build before 0.2 opened the session', () => {
-    open(false);
-    expect([ask(2), ask(1), ask(5)]).toEqual(['applied', 'applied', 'applied']);
-  });
-
-  it('is applied in order and once, whatever was lost, came twice, changed places or was given up', () => {
+  it('is applied once and in order, whatever is lost, duplicated, reordered or cancelled', () => {
     const delivery = fc.record({ sequence: fc.integer({ min: 1, max: 8 }), settled: fc.nat(8) });
     fc.assert(
       fc.property(fc.array(delivery, { maxLength: 80 }), (deliveries) => {
@@ -84,20 +78,20 @@ describe('what a session asks', () => {
         open();
         let [acknowledged, given] = [0, new Set<number>()];
         for (const { sequence, settled } of deliveries) {
-          // A client acknowledges no more than what comes before the question itself.
-          const says = Math.min(settled, sequence - 1);
-          const before = Math.max(acknowledged, says);
+          // A client never acknowledges beyond the request itself.
+          const acknowledgedNow = Math.min(settled, sequence - 1);
+          const before = Math.max(acknowledged, acknowledgedNow);
           const last = Math.max(0, ...applied);
           const isNext = sequence - 1 <= Math.max(last, before);
           const expected =
             given.has(sequence) && sequence > before
-              ? 'given'
+              ? 'repeated'
               : sequence <= before
                 ? 'InvalidArgument'
                 : isNext
                   ? 'applied'
                   : 'Unavailable';
-          expect(ask(sequence, says)).toBe(expected);
+          expect(send(sequence, acknowledgedNow)).toBe(expected);
           acknowledged = before;
           if (expected === 'applied') given = new Set([...given, sequence]);
         }
@@ -108,30 +102,31 @@ describe('what a session asks', () => {
   });
 });
 
-describe('a group that agreed on limits', () => {
-  it('refuses a session too many, and takes one when another has ended', () => {
+describe('a group with limits', () => {
+  it('rejects a session above the limit, and accepts it after another has ended', () => {
     limits.configure({ kind: 'configure', onlyFirst: false, limits: { sessions: 1 } });
     open();
     const second = 2 as SessionId;
     const opening = (): Session => sessions.open(second, { kind: 'open-session', timeoutMs: 1 });
-    expect(opening).toThrow('Overloaded: the group holds 1 sessions already');
-    sessions.remove(id);
+    expect(opening).toThrow('Overloaded: the group has reached its limit of 1 sessions');
+    sessions.end(id);
+    sessions.removeEnded();
     expect(opening().id).toBe(second);
   });
 
   it.each([
-    ['answers', { cachedReplies: 2 }],
-    ['bytes of answers', { cachedReplyBytes: 2 * 3 }],
+    ['replies', { cachedReplies: 2 }],
+    ['bytes of replies', { cachedReplyBytes: 2 * 3 }],
   ])(
-    'refuses a command whose session leaves too many %s unacknowledged, and takes it behind an acknowledgement',
+    'rejects a command while too many %s are unacknowledged, and accepts it after an acknowledgement',
     (_, given) => {
       limits.configure({ kind: 'configure', onlyFirst: false, limits: given });
       open();
-      expect([ask(1), ask(2), ask(3), ask(2), ask(3, 1), ask(4, 1)]).toEqual([
+      expect([send(1), send(2), send(3), send(2), send(3, 1), send(4, 1)]).toEqual([
         'applied',
         'applied',
         'Overloaded',
-        'given',
+        'repeated',
         'applied',
         'Overloaded',
       ]);
@@ -139,7 +134,7 @@ describe('a group that agreed on limits', () => {
     },
   );
 
-  it('keeps what one server was started with from changing what was agreed on', () => {
+  it('ignores the startup options of a server once limits are set', () => {
     limits.configure({ kind: 'configure', onlyFirst: true, limits: { sessions: 7 } });
     limits.configure({ kind: 'configure', onlyFirst: true, limits: { sessions: 8, timers: 9 } });
     expect(limits.agreed).toEqual({ sessions: 7 });

@@ -1,30 +1,31 @@
-import { CodedError, wideHash } from '@decoraft/base';
+import { CodedError, hash128 } from '@decoraft/base';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { decodeState } from '../src/state/decoder.js';
-import { encodeState, StateEncoder } from '../src/state/encoder.js';
-import { joinBytes } from '../src/state/join-bytes.js';
+import { decodeState } from '../src/snapshot/decoder.js';
+import { encodeState, StateEncoder } from '../src/snapshot/encoder.js';
+import { concatBytes } from '../src/snapshot/image-stream.js';
 import { graph, isSameGraph } from './graphs.js';
+import { scaled } from '../../../test/support/seeds.js';
 
 const encode = (state: unknown): Uint8Array => encodeState(state, 'things');
 const copy = <State>(state: State): State => decodeState(encode(state)) as State;
 
-describe('a state comes back from its bytes', () => {
-  it('of every supported kind, with shared references and cycles', () => {
+describe('a state can be decoded from its bytes', () => {
+  it('for every supported kind, with shared references and cycles', () => {
     fc.assert(
       fc.property(graph, (state) => {
         expect(isSameGraph(state, copy(state))).toBe(true);
       }),
-      { numRuns: 2_000 },
+      { numRuns: scaled(500) },
     );
   });
 
-  it('and then gives the same bytes again', () => {
+  it('and encodes to the same bytes again', () => {
     fc.assert(
       fc.property(graph, (state) => {
         expect(encode(copy(state))).toEqual(encode(state));
       }),
-      { numRuns: 500 },
+      { numRuns: scaled(125) },
     );
   });
 
@@ -39,7 +40,7 @@ describe('a state comes back from its bytes', () => {
     expect(isSameGraph(state, copy(state))).toBe(true);
   });
 
-  it('a list of a hundred thousand links', () => {
+  it('with a linked list of 100,000 nodes', () => {
     interface Link {
       next: Link | undefined;
     }
@@ -50,13 +51,13 @@ describe('a state comes back from its bytes', () => {
     expect(count).toBe(100_001);
   });
 
-  it('texts of every length, with whatever ends them', () => {
+  it('with strings of every length and any last character', () => {
     const ends = ['x', 'é', '€', '😀', '\ud83d', '\udc00', '\uFEFF', '\0'];
     const texts = Array.from({ length: 70 }, (_, at) => ends.map((end) => 'x'.repeat(at) + end)).flat();
     expect(copy(texts)).toEqual(texts);
   });
 
-  it('in memory of its own', () => {
+  it('without sharing memory with the input', () => {
     const bytes = encode({ data: Uint8Array.of(1, 2, 3) });
     const state = decodeState(bytes) as { data: Uint8Array };
     bytes.fill(0xff);
@@ -64,26 +65,26 @@ describe('a state comes back from its bytes', () => {
     expect(state.data.buffer.byteLength).toBe(3);
   });
 
-  it('a key __proto__ is data', () => {
+  it('with __proto__ as an ordinary key', () => {
     const state = copy(JSON.parse('{"__proto__": {"polluted": true}}') as Record<string, unknown>);
     expect(Object.keys(state)).toEqual(['__proto__']);
     expect(state['polluted']).toBeUndefined();
   });
 });
 
-describe('equal states give equal bytes, whatever their history', () => {
-  it('and equal hashes; others give others', () => {
+describe('equal states have equal bytes', () => {
+  it('and equal hashes; different states have different hashes', () => {
     fc.assert(
       fc.property(graph, graph, (one, other) => {
-        const hashes = [one, copy(one), other].map((state) => wideHash(encode(state)));
+        const hashes = [one, copy(one), other].map((state) => hash128(encode(state)));
         expect(hashes[1]).toBe(hashes[0]);
         expect(hashes[2] === hashes[0]).toBe(isSameGraph(one, other));
       }),
-      { numRuns: 1_000 },
+      { numRuns: scaled(250) },
     );
   });
 
-  it('in however small pieces they are written', () => {
+  it('whatever the size of the encoded pieces', () => {
     fc.assert(
       fc.property(graph, fc.array(fc.integer({ min: 1, max: 60 }), { minLength: 1 }), (state, limits) => {
         const encoder = new StateEncoder(state, 'things');
@@ -95,21 +96,21 @@ describe('equal states give equal bytes, whatever their history', () => {
         ) {
           pieces.push(piece);
         }
-        expect(joinBytes(pieces)).toEqual(encode(state));
+        expect(concatBytes(pieces)).toEqual(encode(state));
         expect(encoder.next(1)).toBeUndefined();
       }),
-      { numRuns: 500 },
+      { numRuns: scaled(125) },
     );
   });
 
-  it('wherever in memory the bytes of an array lie', () => {
+  it('wherever the bytes of a typed array are in memory', () => {
     const pool = Uint8Array.of(9, 9, 1, 2, 3, 9);
     expect(encode([pool.subarray(2, 5), pool.subarray(0, 2)])).toEqual(
       encode([Uint8Array.of(1, 2, 3), Uint8Array.of(9, 9)]),
     );
   });
 
-  it('whatever NaN the processor made', () => {
+  it('whatever the bits of a NaN', () => {
     const strange = new Float64Array(new Uint8Array([1, 2, 3, 4, 5, 6, 0xf8, 0xff]).buffer);
     expect(encode(strange)).toEqual(encode(Float64Array.of(NaN)));
     expect(encode(strange[0])).toEqual(encode(NaN));
@@ -129,12 +130,12 @@ describe('equal states give equal bytes, whatever their history', () => {
       ]),
     ],
     ['the order of a set', new Set([1, 2]), new Set([2, 1])],
-    ['zero and minus zero', 0, -0],
-    ['absent and undefined', {}, { a: undefined }],
-    ['a string and its number', '1', 1],
-    ['one object twice and two objects', ((one) => [one, one])({}), [{}, {}]],
-    ['frozen and not', {}, Object.freeze({})],
-    ['bytes and signed bytes', Uint8Array.of(1), Int8Array.of(1)],
+    ['the sign of zero', 0, -0],
+    ['an undefined property', {}, { a: undefined }],
+    ['the type of a value', '1', 1],
+    ['a shared reference', ((one) => [one, one])({}), [{}, {}]],
+    ['whether an object is frozen', {}, Object.freeze({})],
+    ['the class of a typed array', Uint8Array.of(1), Int8Array.of(1)],
   ])('%s is part of the state', (_, left, right) => {
     expect(encode(left)).not.toEqual(encode(right));
   });
@@ -144,7 +145,7 @@ class Point {
   x = 1;
 }
 
-describe('what is no data is refused by its path', () => {
+describe('a value that is not data is rejected with its path', () => {
   const shared = new Uint8Array(8);
   const holed = [1];
   holed[2] = 3;
@@ -156,9 +157,13 @@ describe('what is no data is refused by its path', () => {
       { cache: { items: [1, 2, { run: () => 1 }] } },
       'things.cache.items[2].run holds a function',
     ],
-    ['behind a cycle', cyclic, 'things.self.bad holds a function'],
+    ['a function inside a cycle', cyclic, 'things.self.bad holds a function'],
     ['a symbol', { kind: Symbol('x') }, 'things.kind holds a symbol'],
-    ['a symbol as a key', { inner: { [Symbol('x')]: 1 } }, 'things.inner["Symbol(x)"] is named by a symbol'],
+    [
+      'a symbol as a key',
+      { inner: { [Symbol('x')]: 1 } },
+      'things.inner["Symbol(x)"] has a symbol as its name',
+    ],
     ['an instance of a class', new Map([['a', new Point()]]), 'things.get("a") holds an instance of Point'],
     ['an instance as a key', new Map([[new Point(), 1]]), 'things (key 0) holds an instance of Point'],
     [
@@ -181,7 +186,7 @@ describe('what is no data is refused by its path', () => {
     [
       'a map with properties',
       { map: Object.assign(new Map(), { x: 1 }) },
-      'belongs to a Map with a property of its own, x',
+      'belongs to a Map with an extra property x',
     ],
     [
       'an accessor',
@@ -193,33 +198,33 @@ describe('what is no data is refused by its path', () => {
       'things.now is an accessor',
     ],
     [
-      'a constant',
+      'a non-writable property',
       Object.defineProperty({}, 'a', { value: 1, enumerable: true, configurable: true }),
       'things.a is an accessor or read-only',
     ],
     [
-      'a read-only property',
+      'a non-writable, non-configurable property',
       Object.defineProperty({}, 'a', { value: 1, enumerable: true }),
       'things.a is an accessor or read-only',
     ],
     [
-      'the same memory twice',
+      'two views of the same memory',
       { a: shared, b: new Float64Array(shared.buffer) },
-      'things.b shows memory that another',
+      'things.b shares memory with another',
     ],
     [
-      'memory of several threads',
+      'shared memory',
       { a: new Uint8Array(new SharedArrayBuffer(1)) },
-      'things.a holds memory that others',
+      'things.a holds shared or resizable memory',
     ],
-    ['a strange key', { 'a b': Symbol('x') }, 'things["a b"] holds a symbol'],
-  ])('%s', (_, state, words) => {
-    expect(() => encode(state)).toThrow(words);
+    ['a key that needs quotes', { 'a b': Symbol('x') }, 'things["a b"] holds a symbol'],
+  ])('%s', (_, state, message) => {
+    expect(() => encode(state)).toThrow(message);
   });
 });
 
-describe('hostile bytes are refused or harmless', () => {
-  function decodeOrRefuse(bytes: Uint8Array): void {
+describe('invalid bytes are rejected or harmless', () => {
+  function decodeOrReject(bytes: Uint8Array): void {
     try {
       decodeState(bytes);
     } catch (thrown) {
@@ -227,7 +232,7 @@ describe('hostile bytes are refused or harmless', () => {
     }
   }
 
-  it('every prefix is refused', () => {
+  it('every prefix is rejected', () => {
     fc.assert(
       fc.property(graph, (state) => {
         const bytes = encode(state);
@@ -239,7 +244,7 @@ describe('hostile bytes are refused or harmless', () => {
     );
   });
 
-  it('flipped bits and random bytes do nothing worse', () => {
+  it('flipped bits and random bytes cause no other errors', () => {
     fc.assert(
       fc.property(graph, fc.array(fc.nat(), { minLength: 1, maxLength: 4 }), (state, flips) => {
         const bytes = encode(state).slice();
@@ -247,33 +252,37 @@ describe('hostile bytes are refused or harmless', () => {
           const at = (flip >> 3) % bytes.length;
           bytes[at] = (bytes[at] ?? 0) ^ (1 << (flip & 7));
         }
-        decodeOrRefuse(bytes);
+        decodeOrReject(bytes);
       }),
-      { numRuns: 5_000 },
+      { numRuns: scaled(1250) },
     );
     const tags = fc.array(fc.oneof(fc.nat(15), fc.nat(3), fc.nat(255)), { maxLength: 80 });
     fc.assert(
-      fc.property(tags, (bytes) => decodeOrRefuse(Uint8Array.from(bytes))),
-      { numRuns: 5_000 },
+      fc.property(tags, (bytes) => decodeOrReject(Uint8Array.from(bytes))),
+      { numRuns: scaled(1250) },
     );
   });
 
   it.each<[string, number[], string]>([
-    ['a count that lies', [13, 0xff, 0xff, 0xff, 0xff], '4294967295 items are declared'],
-    ['a length that lies', [6, 0xff, 0xff, 0xff, 0x7f], 'bytes declared'],
+    ['a count larger than the input', [13, 0xff, 0xff, 0xff, 0xff], '4294967295 items do not fit'],
+    ['a length larger than the input', [6, 0xff, 0xff, 0xff, 0x7f], 'bytes declared'],
     ['an unknown tag', [99], 'tag 99'],
-    ['an unknown object', [8, 5, 0, 0, 0], 'object 5 is referred to, but not there'],
+    ['a reference to a missing object', [8, 5, 0, 0, 0], 'reference to a missing object 5'],
     ['an unknown integrity', [12, 4, 0, 0, 0, 0], 'integrity'],
-    ['memory of no class', [10, 77, 0, 0, 0, 0], 'no class of memory'],
-    ['half an element', [10, 9, 1, 0, 0, 0, 7], 'no whole number'],
-    ['a key twice in a map', [13, 2, 0, 0, 0, 1, 1, 1, 1], 'a key twice'],
-    ['an element twice', [14, 2, 0, 0, 0, 1, 1], 'an element twice'],
-    ['a key twice in an object', [11, 0, 2, 0, 0, 0, 6, 0, 0, 0, 0, 1, 15, 0, 0, 0, 0, 1], 'a key twice'],
-    ['a number as a key', [11, 0, 1, 0, 0, 0, 4, 0], 'a text is expected'],
-    ['a bigint that is none', [5, 1, 0, 0, 0, 0x78], 'hexadecimal'],
-    ['text that is none', [6, 1, 0, 0, 0, 0xff], 'UTF-8'],
-    ['more behind the end', [0, 0], '1 bytes too many'],
-  ])('%s', (_, bytes, words) => {
-    expect(() => decodeState(Uint8Array.from(bytes))).toThrow(words);
+    ['an unknown memory class', [10, 77, 0, 0, 0, 0], 'unknown memory class'],
+    ['an incomplete element', [10, 9, 1, 0, 0, 0, 7], 'not a whole number'],
+    ['a duplicate key in a map', [13, 2, 0, 0, 0, 1, 1, 1, 1], 'a duplicate key'],
+    ['a duplicate element in a set', [14, 2, 0, 0, 0, 1, 1], 'a duplicate element'],
+    [
+      'a duplicate key in an object',
+      [11, 0, 2, 0, 0, 0, 6, 0, 0, 0, 0, 1, 15, 0, 0, 0, 0, 1],
+      'a duplicate key',
+    ],
+    ['a number as a key', [11, 0, 1, 0, 0, 0, 4, 0], 'expected a string'],
+    ['an invalid bigint', [5, 1, 0, 0, 0, 0x78], 'hexadecimal'],
+    ['invalid UTF-8', [6, 1, 0, 0, 0, 0xff], 'UTF-8'],
+    ['extra bytes at the end', [0, 0], '1 bytes too many'],
+  ])('%s', (_, bytes, message) => {
+    expect(() => decodeState(Uint8Array.from(bytes))).toThrow(message);
   });
 });

@@ -1,9 +1,10 @@
 import type { MachineId, OperationId, TimerId } from '@decoraft/protocol';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { AgreedLimits } from '../src/agreed-limits.js';
+import { AgreedLimits } from '../src/sessions.js';
 import { type Timer, Timers } from '../src/timers.js';
 import { AlarmLog, alarmReplica } from './alarm.js';
+import { scaled } from '../../../test/support/seeds.js';
 
 type Step =
   | { readonly kind: 'add'; readonly machine: number; readonly dueMs: number }
@@ -40,16 +41,23 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('restore') }) },
 );
 
-/** Machine 3 is not registered. */
-const isHosted = (machine: MachineId): boolean => machine !== 3;
+/** Timers of one machine that fire in one step. */
+const LIMIT = 3;
+
+/** Timers of a node on which machine 3 is not registered. */
+function createTimers(): Timers {
+  const timers = new Timers(new AgreedLimits());
+  for (const machine of [1, 2]) timers.hosted(machine as MachineId);
+  return timers;
+}
 
 const byTurn = (left: Timer, right: Timer): number =>
   left.dueMs - right.dueMs || left.machine - right.machine || left.id - right.id;
 
-it('timers come out as from a sorted list, whatever is added, cancelled, taken and restored between', () => {
+it('timers fire in the order of a sorted list, whatever is added, cancelled, fired and restored in between', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
-      let timers = new Timers(new AgreedLimits());
+      let timers = createTimers();
       let twin: Timer[] = [];
       const next = new Map<number, number>();
       let nowMs = 0;
@@ -75,10 +83,17 @@ it('timers come out as from a sorted list, whatever is added, cancelled, taken a
         else if (one.kind === 'cancel') cancel(one.machine, one.id);
         else if (one.kind === 'take') {
           nowMs += one.afterMs;
-          const due = twin.filter((timer) => timer.dueMs <= nowMs && timer.machine !== 3).toSorted(byTurn);
+          const due = [1, 2]
+            .flatMap((machine) =>
+              twin
+                .filter((timer) => timer.dueMs <= nowMs && timer.machine === machine)
+                .toSorted(byTurn)
+                .slice(0, LIMIT),
+            )
+            .toSorted(byTurn);
           const added: Timer[] = [];
-          for (const timer of timers.takeDue(nowMs, isHosted)) {
-            // What was cancelled before its turn is not there any more.
+          for (const timer of timers.takeDue(nowMs, LIMIT)) {
+            // Timers cancelled before their turn never fire.
             while (due[0] && !twin.includes(due[0])) due.shift();
             const expected = due.shift();
             expect(timer).toEqual(expected);
@@ -90,27 +105,26 @@ it('timers come out as from a sorted list, whatever is added, cancelled, taken a
           twin.push(...added);
         } else {
           const all = timers.all().map((machine) => ({ ...machine, waiting: [...machine.waiting] }));
-          timers = new Timers(new AgreedLimits());
+          timers = createTimers();
           timers.restore(all);
           expect(timers.all().map((machine) => ({ ...machine, waiting: [...machine.waiting] }))).toEqual(all);
         }
         expect(timers.count).toBe(twin.length);
         const due = twin.filter((timer) => timer.machine !== 3).map((timer) => timer.dueMs);
-        expect(timers.nextDueMs <= Math.min(...due)).toBe(true);
-        if (twin.every((timer) => timer.machine !== 3)) expect(timers.nextDueMs).toBe(Math.min(...due));
+        expect(timers.nextDueMs).toBe(Math.min(...due));
       }
     }),
-    { numRuns: 200 },
+    { numRuns: scaled(50) },
   );
 });
 
-it('what was cancelled does not pile up', () => {
-  const timers = new Timers(new AgreedLimits());
+it('cancelled timers do not accumulate', () => {
+  const timers = createTimers();
   const machine = 1 as MachineId;
   const add = (dueMs: number): TimerId =>
     timers.add({ machine, dueMs, operation: 1 as OperationId, args: new Uint8Array(0) });
   add(1);
-  // A lease that is renewed all the time: its timer is set and cancelled, and there is never more than one.
+  // Like a lease that is renewed all the time: its timer is cancelled and set again, so only one is pending.
   let last = add(10);
   let cancelled = 0;
   for (let time = 0; time < 200_000; time++) {
@@ -119,7 +133,7 @@ it('what was cancelled does not pile up', () => {
   }
   expect(cancelled).toBe(200_000);
   expect(timers.count).toBe(2);
-  const [first, second] = [...timers.takeDue(Infinity, () => true)];
+  const [first, second] = [...timers.takeDue(Infinity, 10)];
   expect([first?.dueMs, second?.dueMs]).toEqual([1, 200_009]);
   expect(timers.nextDueMs).toBe(Infinity);
 });
@@ -142,7 +156,7 @@ const anyAction: fc.Arbitrary<Action> = fc.record({
     'pass',
     'pass',
   ),
-  // Also back: the clock of a leader may.
+  // Sometimes goes back, like the clock of a new leader.
   afterMs: fc.integer({ min: -20, max: 40 }),
   number: fc.nat(30),
 });
@@ -156,7 +170,7 @@ function act(log: AlarmLog, { number, operation }: Action): void {
     case 'hush':
       return void log.command('setAny', number, 'hush', [number]);
     case 'setAndFail':
-      return void log.command('setAny', number, 'setAndFail', [number, 'as asked']);
+      return void log.command('setAny', number, 'setAndFail', [number, 'as expected']);
     case 'unset':
       return void log.command('unset', number);
     case 'ring':
@@ -166,9 +180,9 @@ function act(log: AlarmLog, { number, operation }: Action): void {
   }
 }
 
-/** What `alarm` should have heard by the log, worked out with a list that is sorted again and again. */
+/** A model of `alarm`: computes the expected calls with a list that is sorted for every entry. */
 class Twin {
-  readonly heard: string[] = [];
+  readonly received: string[] = [];
   #waiting: { readonly id: number; readonly dueMs: number; readonly run: () => void }[] = [];
   #nextId = 1;
   #nowMs = 1_000;
@@ -183,19 +197,17 @@ class Twin {
   }
 
   #act({ number, operation }: Action): void {
-    if (operation === 'setFor') this.#set(number, () => this.heard.push(`ring ${number}`));
+    if (operation === 'setFor') this.#set(number, () => this.received.push(`ring ${number}`));
     if (operation === 'again') this.#again(1 + (number % 4), number);
     if (operation === 'hush')
-      this.#set(number, () => (this.heard.push(`hush ${number}`), this.#drop(number)));
-    if (operation === 'setAndFail') {
-      this.#set(number, () => this.#set(number, () => this.heard.push('set before the failure')));
-    }
+      this.#set(number, () => (this.received.push(`hush ${number}`), this.#drop(number)));
+    if (operation === 'setAndFail') this.#set(number, () => undefined);
     if (operation === 'unset') this.#drop(number);
-    if (operation === 'ring') this.heard.push('now');
+    if (operation === 'ring') this.received.push('now');
   }
 
   #again(times: number, delayMs: number): void {
-    this.heard.push(`again ${times}`);
+    this.received.push(`again ${times}`);
     if (times > 1) this.#set(delayMs, () => this.#again(times - 1, delayMs));
   }
 
@@ -210,7 +222,7 @@ class Twin {
   }
 }
 
-it('a machine hears what a sorted list says, on every replica, also on one that was restored on the way', () => {
+it('timers run as in a sorted list on every replica, including one restored on the way', () => {
   fc.assert(
     fc.property(fc.array(anyAction, { minLength: 1, maxLength: 40 }), fc.nat(), (actions, seed) => {
       const log = new AlarmLog(alarmReplica(), alarmReplica());
@@ -225,7 +237,7 @@ it('a machine hears what a sorted list says, on every replica, also on one that 
         timeMs += one.afterMs;
         act(log.at(timeMs), one);
         twin.entry(timeMs, one);
-        expect(log.names()).toEqual(twin.heard);
+        expect(log.names()).toEqual(twin.received);
       }
       const [first, ...others] = log.replicas;
       for (const other of others) {
@@ -233,6 +245,6 @@ it('a machine hears what a sorted list says, on every replica, also on one that 
         expect(other.stateHash()).toBe(first.stateHash());
       }
     }),
-    { numRuns: 200 },
+    { numRuns: scaled(50) },
   );
 });

@@ -22,7 +22,7 @@ interface Naive {
 }
 
 describe('a topic', () => {
-  it('is for each subscriber the list of its own that it stands for, whatever happens', () => {
+  it('behaves for each subscriber like a separate list of events', () => {
     const step = fc.record({
       kind: fc.constantFrom('publish', 'publish', 'acknowledge', 'acknowledge', 'join', 'leave', 'trim'),
       who: fc.nat(7),
@@ -67,7 +67,7 @@ describe('a topic', () => {
     );
   });
 
-  it('keeps no event that all have seen, one subscriber or many', () => {
+  it('drops events that every subscriber has acknowledged, with one subscriber or many', () => {
     for (const count of [1, 3, 100]) {
       const topic = new Topic('1/2/');
       const all = Array.from({ length: count }, () => join(topic));
@@ -80,7 +80,7 @@ describe('a topic', () => {
     }
   });
 
-  it('has the bytes of an event once, for all of its subscribers', () => {
+  it('stores an event once for all subscribers', () => {
     const topic = new Topic('1/2/');
     const all = Array.from({ length: 10 }, () => join(topic));
     topic.publish(at(1), bytes(10));
@@ -88,15 +88,15 @@ describe('a topic', () => {
   });
 });
 
-describe('the work of a topic', () => {
-  /** How often something was looked at, which is a count and not a time. */
-  function countLooks(topic: Topic, run: () => void): number {
-    let looks = 0;
+describe('the cost of a topic', () => {
+  /** Counts reads of subscriptions, which is more reliable than measuring time. */
+  function countReads(topic: Topic, run: () => void): number {
+    let reads = 0;
     for (const subscription of topic.subscriptions) {
       let { seen } = subscription;
       Object.defineProperty(subscription, 'seen', {
         get: () => {
-          looks++;
+          reads++;
           return seen;
         },
         set: (value: number) => {
@@ -105,25 +105,25 @@ describe('the work of a topic', () => {
       });
     }
     run();
-    return looks;
+    return reads;
   }
 
-  it('to publish does not grow with the number of subscribers', () => {
+  it('for publishing does not grow with the number of subscribers', () => {
     const topic = new Topic('1/2/');
     for (let count = 0; count < 1_000; count++) join(topic);
-    const looks = countLooks(topic, () => {
+    const reads = countReads(topic, () => {
       for (let index = 1; index <= 100; index++) topic.publish(at(index), bytes(1));
     });
-    expect(looks).toBe(0);
+    expect(reads).toBe(0);
   });
 
-  it('to acknowledge grows with the acknowledgements, not with subscribers or waiting events', () => {
+  it('for acknowledging grows with the acknowledgements, not with subscribers or pending events', () => {
     const topic = new Topic('1/2/');
     const all = Array.from({ length: 1_000 }, () => join(topic));
     for (let index = 1; index <= 10_000; index++) topic.publish(at(index), bytes(1));
-    const looks = countLooks(topic, () => {
+    const reads = countReads(topic, () => {
       for (let index = 1; index <= 10; index++) for (const one of all) topic.acknowledge(one, at(index));
     });
-    expect(looks).toBeLessThan(4 * 10 * 1_000);
+    expect(reads).toBeLessThan(4 * 10 * 1_000);
   });
 });

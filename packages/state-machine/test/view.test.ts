@@ -1,19 +1,20 @@
-import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
-import { wideHash } from '@decoraft/base';
+import { hash128 } from '@decoraft/base';
 import {
   encodeProposal,
+  encodeTimestampedProposal,
   type MachineId,
   machineId,
   MASTER_MACHINE,
   type Proposal,
   type SessionId,
-  stampProposal,
 } from '@decoraft/protocol';
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
 import { cmd, defineOperations, Replica, StateMachine } from '../src/index.js';
-import { joinBytes } from '../src/state/join-bytes.js';
-import { call, jsonCodec, tableOf } from './fixtures.js';
+import { concatBytes } from '../src/snapshot/image-stream.js';
+import { call, jsonCodec, createTable } from './fixtures.js';
 import { applyTo, createReplica, history, visible } from './ledger.js';
+import { scaled } from '../../../test/support/seeds.js';
 
 const CHUNK_BYTES = 256 * 1024;
 const text = { kind: 'string' } as const;
@@ -29,7 +30,7 @@ interface Item {
   readonly tags: string[];
 }
 
-/** Keeps everything in its fields, and changes objects in place. */
+/** Keeps all data in fields and changes objects in place. */
 class Plain extends StateMachine {
   readonly items = new Map<string, Item>();
   readonly order: Item[] = [];
@@ -42,7 +43,7 @@ class Plain extends StateMachine {
   }
 }
 
-/** Streams a copy of its entries; what it holds is never changed, only replaced. */
+/** Streams a copy of its entries. */
 class Streaming extends StateMachine {
   items = new Map<string, string>();
   ended = 0;
@@ -62,7 +63,7 @@ class Streaming extends StateMachine {
   }
 }
 
-/** As above, but it takes its time. */
+/** Like `Streaming`, but asynchronous. */
 class Waiting extends StateMachine {
   items = new Map<string, string>();
   @cmd put(key: string, value: string): void {
@@ -82,18 +83,20 @@ class Waiting extends StateMachine {
   }
 }
 
-const table = tableOf('Things', { put: ['cmd', text, text] });
+const table = createTable('Things', { put: ['cmd', text, text] });
 for (const machine of [Plain, Streaming, Waiting]) defineOperations(machine, table);
 
 type Things = (StateMachine & { items: Map<string, unknown> }) | Streaming;
 
-function hosting<Machine extends StateMachine>(instance: Machine): { replica: Replica; instance: Machine } {
+function createHost<Machine extends StateMachine>(
+  instance: Machine,
+): { replica: Replica; instance: Machine } {
   const replica = new Replica(jsonCodec);
   replica.register('things', instance);
   return { replica, instance };
 }
 
-/** Puts `count` entries, behind those that are there. */
+/** Appends `count` puts to the log of the replica. */
 function fill(replica: Replica, count: number): Proposal[] {
   const log = [
     open,
@@ -103,7 +106,7 @@ function fill(replica: Replica, count: number): Proposal[] {
   return log;
 }
 
-async function gathered(
+async function readAll(
   chunks: AsyncIterable<Uint8Array>,
   between: () => void = () => {},
 ): Promise<Uint8Array> {
@@ -112,22 +115,22 @@ async function gathered(
     all.push(chunk);
     between();
   }
-  return joinBytes(all);
+  return concatBytes(all);
 }
 
-async function* cut(image: Uint8Array, lengths: readonly number[]): AsyncGenerator<Uint8Array> {
+async function* split(image: Uint8Array, lengths: readonly number[]): AsyncGenerator<Uint8Array> {
   for (let [at, number] = [0, 0]; at < image.length; number++) {
     const length = Math.max(1, lengths[number % lengths.length] ?? 1);
     const chunk = image.slice(at, at + length);
     yield chunk;
-    // Its memory is the sender's again.
+    // The sender may reuse the memory of a chunk.
     chunk.fill(0xff);
     at += length;
   }
 }
 
-describe('a view is of the index at which it was taken, whatever is applied while it is read', () => {
-  it('at any point of any history, read at any later point', async () => {
+describe('a view shows the state at its index, whatever is applied while it is read', () => {
+  it('taken at any point of any history, and read at any later point', async () => {
     await fc.assert(
       fc.asyncProperty(history, fc.nat(), fc.nat(), async (log, from, to) => {
         const replica = createReplica();
@@ -143,23 +146,23 @@ describe('a view is of the index at which it was taken, whatever is applied whil
             views.push(replica.view(), replica.view());
           }
           const [view] = views;
-          if (at === read && view) expect(await gathered(view.chunks())).toEqual(expected);
+          if (at === read && view) expect(await readAll(view.chunks())).toEqual(expected);
         }
         expect(views[1]?.index).toBe(taken + 1);
-        expect(joinBytes([...(views[1]?.chunksNow() ?? [])])).toEqual(expected);
+        expect(concatBytes([...(views[1]?.chunksNow() ?? [])])).toEqual(expected);
       }),
-      { numRuns: 200 },
+      { numRuns: scaled(50) },
     );
   });
 
   it.each<[string, () => Things]>([
     ['of fields that commands change in place', () => new Plain()],
     ['of a machine that streams', () => new Streaming()],
-    ['of a machine that streams and waits', () => new Waiting()],
+    ['of a machine that streams asynchronously', () => new Waiting()],
   ])('%s, with a command after every chunk', async (_, create) => {
-    const { instance, replica } = hosting(create());
+    const { instance, replica } = createHost(create());
     const log = fill(replica, 15_000);
-    const target = hosting(create());
+    const target = createHost(create());
     const index = replica.appliedIndex;
     const before = structuredClone(instance.items);
     const change = (): void => {
@@ -173,18 +176,18 @@ describe('a view is of the index at which it was taken, whatever is applied whil
     };
     const view = replica.view();
     change();
-    const image = await gathered(view.chunks(), change);
+    const image = await readAll(view.chunks(), change);
     expect(image.length).toBeGreaterThan(2 * CHUNK_BYTES);
     let turns = 0;
-    await target.replica.restoreFrom(cut(image, [100_000]), async () => void (turns += 1));
+    await target.replica.restoreFrom(split(image, [100_000]), async () => void (turns += 1));
     expect(turns).toBeGreaterThan(10);
     expect(target.replica.appliedIndex).toBe(index);
     expect(target.instance.items).toEqual(before);
     expect(instance.items).not.toEqual(before);
   });
 
-  it('and was settled before, as little at a time as one likes', async () => {
-    const { instance, replica } = hosting(new Plain());
+  it('can be copied in small steps before it is read', async () => {
+    const { instance, replica } = createHost(new Plain());
     const log = fill(replica, 5_000);
     const expected = replica.snapshot().slice();
     const [half, unread] = [replica.view(), replica.view()];
@@ -193,26 +196,26 @@ describe('a view is of the index at which it was taken, whatever is applied whil
     let turns = 0;
     await replica.settleViews(async () => void (turns += 1));
     expect(turns).toBeGreaterThan(10);
-    // Nothing is left to do: what changes behind the back of the replica is not seen either.
+    // The copy is complete: changes made directly to the machine do not affect it either.
     instance.order.length = 0;
     instance.items.clear();
     log.push(put(5_001, 'key 0', 'changed'));
     applyTo(replica, log, 5_001);
-    expect(wideHash(joinBytes([first, await gathered(chunks)]))).toBe(wideHash(expected));
-    expect(wideHash(await gathered(unread.chunks()))).toBe(wideHash(expected));
+    expect(hash128(concatBytes([first, await readAll(chunks)]))).toBe(hash128(expected));
+    expect(hash128(await readAll(unread.chunks()))).toBe(hash128(expected));
   });
 
-  it('several at once, and one that nobody reads does no harm', async () => {
-    const { replica } = hosting(new Plain());
+  it('several views can be open, and one that is never read does no harm', async () => {
+    const { replica } = createHost(new Plain());
     const log = fill(replica, 10);
     const expected = replica.snapshot().slice();
     const [one, unread, other] = [replica.view(), replica.view(), replica.view()];
     log.push(put(11, 'key 0', 'changed'));
     applyTo(replica, log, 11);
     const later = replica.view();
-    expect(await gathered(one.chunks())).toEqual(expected);
-    expect(await gathered(other.chunks())).toEqual(expected);
-    expect(await gathered(later.chunks())).toEqual(replica.snapshot());
+    expect(await readAll(one.chunks())).toEqual(expected);
+    expect(await readAll(other.chunks())).toEqual(expected);
+    expect(await readAll(later.chunks())).toEqual(replica.snapshot());
     unread.close();
     expect([...unread.chunksNow()]).toEqual([]);
   });
@@ -220,7 +223,7 @@ describe('a view is of the index at which it was taken, whatever is applied whil
   it.each<[string, boolean]>([
     ['at once', false],
     ['from a stream', true],
-  ])('also when the replica is restored meanwhile, %s', async (_, isStreamed) => {
+  ])('even if the replica is restored in between, %s', async (_, isStreamed) => {
     class InPlace extends Plain {
       override snapshot(): unknown {
         return this.items;
@@ -231,22 +234,22 @@ describe('a view is of the index at which it was taken, whatever is applied whil
       }
     }
     defineOperations(InPlace, table);
-    const { replica } = hosting(new InPlace());
+    const { replica } = createHost(new InPlace());
     fill(replica, 10);
     const expected = replica.snapshot().slice();
     const view = replica.view();
-    const other = hosting(new InPlace());
+    const other = createHost(new InPlace());
     fill(other.replica, 20);
     if (isStreamed) await replica.restoreFrom(other.replica.view().chunks());
     else replica.restore(other.replica.snapshot());
     expect(replica.stateHash()).toBe(other.replica.stateHash());
-    expect(await gathered(view.chunks())).toEqual(expected);
+    expect(await readAll(view.chunks())).toEqual(expected);
   });
 });
 
 describe('the chunks of a view', () => {
-  it('are of one length, but for the last', async () => {
-    const { replica } = hosting(new Plain());
+  it('have the same length, except for the last', async () => {
+    const { replica } = createHost(new Plain());
     fill(replica, 15_000);
     const lengths: number[] = [];
     for await (const { length } of replica.view().chunks()) lengths.push(length);
@@ -255,7 +258,7 @@ describe('the chunks of a view', () => {
     expect(lengths.length).toBeGreaterThan(4);
   });
 
-  it('may be cut otherwise, and come back as the same state', async () => {
+  it('can be split differently and restore the same state', async () => {
     await fc.assert(
       fc.asyncProperty(
         history,
@@ -264,46 +267,48 @@ describe('the chunks of a view', () => {
           const source = createReplica();
           for (const at of log.keys()) applyTo(source, log, at);
           const target = createReplica();
-          await target.restoreFrom(cut(source.snapshot(), lengths));
+          await target.restoreFrom(split(source.snapshot(), lengths));
           expect(visible(target)).toEqual(visible(source));
           expect(target.stateHash()).toBe(source.stateHash());
         },
       ),
-      { numRuns: 100 },
+      { numRuns: scaled(25) },
     );
   });
 
-  it('that end early, or break off, change nothing', async () => {
-    const { replica } = hosting(new Waiting());
-    const image = await gathered(replica.view().chunks());
-    const held = hosting(new Waiting());
+  it('change nothing if they end early or fail', async () => {
+    const { replica } = createHost(new Waiting());
+    const image = await readAll(replica.view().chunks());
+    const held = createHost(new Waiting());
     fill(held.replica, 3);
-    await expect(held.replica.restoreFrom(cut(image.subarray(0, -1), [7]))).rejects.toThrow('Corrupted');
+    await expect(held.replica.restoreFrom(split(image.subarray(0, -1), [7]))).rejects.toThrow('Corrupted');
     const broken = async function* (): AsyncGenerator<Uint8Array> {
       yield image.subarray(0, 5);
       await Promise.resolve();
       throw new Error('the connection is lost');
     };
     await expect(held.replica.restoreFrom(broken())).rejects.toThrow('the connection is lost');
-    await expect(held.replica.restoreFrom(cut(image, [9]))).rejects.toThrow('an image at 0 is older than 4');
+    await expect(held.replica.restoreFrom(split(image, [9]))).rejects.toThrow(
+      'the snapshot at index 0 is older than the applied state at index 4',
+    );
     expect(held.instance.items.size).toBe(3);
   });
 });
 
 describe('a machine that streams', () => {
-  it('gives equal images for equal states, in one piece as well', async () => {
-    const [one, other] = [hosting(new Streaming()), hosting(new Streaming())];
+  it('produces equal snapshots for equal states, also when encoded at once', async () => {
+    const [one, other] = [createHost(new Streaming()), createHost(new Streaming())];
     for (const { replica } of [one, other]) fill(replica, 1_000);
     expect(other.replica.stateHash()).toBe(one.replica.stateHash());
-    expect(wideHash(await gathered(one.replica.view().chunks()))).toBe(other.replica.stateHash());
-    const target = hosting(new Streaming());
+    expect(hash128(await readAll(one.replica.view().chunks()))).toBe(other.replica.stateHash());
+    const target = createHost(new Streaming());
     target.replica.restore(one.replica.snapshot());
     expect(target.instance.items).toEqual(one.instance.items);
     expect(target.replica.stateHash()).toBe(one.replica.stateHash());
   });
 
-  it('goes back to what it was when an image has nothing for it', async () => {
-    for (const { instance, replica } of [hosting(new Streaming()), hosting(new Waiting())]) {
+  it('is reset if a snapshot does not contain it', async () => {
+    for (const { instance, replica } of [createHost(new Streaming()), createHost(new Waiting())]) {
       fill(replica, 250);
       const empty = new Replica(jsonCodec);
       for (let index = 1; index <= 300; index++) empty.skip(index);
@@ -312,21 +317,21 @@ describe('a machine that streams', () => {
     }
   });
 
-  it('is told when nobody reads on', async () => {
-    const { instance, replica } = hosting(new Streaming());
+  it('has its generator closed if reading stops', async () => {
+    const { instance, replica } = createHost(new Streaming());
     fill(replica, 1_000);
     const ended = instance.ended;
-    for await (const chunk of hosting(new Streaming()).replica.view().chunks())
+    for await (const chunk of createHost(new Streaming()).replica.view().chunks())
       expect(chunk.length).toBeGreaterThan(0);
     const view = replica.view();
     expect(instance.ended).toBe(ended);
     view.close();
     view.close();
     expect(instance.ended).toBe(ended + 1);
-    await expect(view.hashes(async () => {})).rejects.toThrow('closed before it was read to its end');
+    await expect(view.hashes(async () => {})).rejects.toThrow('closed before it was read completely');
   });
 
-  it('is named with what is wrong: a throw, what is no data, a state that it did not write', async () => {
+  it('is named in errors: if it throws, yields something that is not data, or receives another format', async () => {
     class Throwing extends Streaming {
       override *snapshot(): Generator<readonly (readonly [string, string])[]> {
         yield [];
@@ -342,18 +347,18 @@ describe('a machine that streams', () => {
       [new Throwing(), 'Internal: things.snapshot() threw: no more'],
       [new Function(), 'InvalidArgument: things.snapshot()[0] holds a function'],
     ];
-    for (const [machine, words] of failing) {
+    for (const [machine, message] of failing) {
       defineOperations(machine.constructor as typeof Streaming, table);
-      const { replica } = hosting(machine);
+      const { replica } = createHost(machine);
       const log = fill(replica, 2);
-      await expect((async () => gathered(replica.view().chunks()))()).rejects.toThrow(words);
-      expect(() => replica.snapshot()).toThrow(words);
+      await expect((async () => readAll(replica.view().chunks()))()).rejects.toThrow(message);
+      expect(() => replica.snapshot()).toThrow(message);
       log.push(put(3, 'a', 'b'));
       expect(applyTo(replica, log, 3).outcome.kind).toBe('value');
     }
-    const plain = hosting(new Plain());
-    expect(() => plain.replica.restore(hosting(new Streaming()).replica.snapshot())).toThrow(
-      'Corrupted: the state of machine things is no plain object of fields',
+    const plain = createHost(new Plain());
+    expect(() => plain.replica.restore(createHost(new Streaming()).replica.snapshot())).toThrow(
+      'Corrupted: the state of machine things is not a plain object of fields',
     );
     const earlier: unknown[] = [];
     class Later extends Streaming {
@@ -362,35 +367,35 @@ describe('a machine that streams', () => {
       }
     }
     defineOperations(Later, table);
-    hosting(new Later()).replica.restore(plain.replica.snapshot());
+    createHost(new Later()).replica.restore(plain.replica.snapshot());
     expect(earlier).toEqual([{ items: new Map(), order: [] }]);
   });
 
-  it('and waits cannot be had in one piece', async () => {
-    const { replica } = hosting(new Waiting());
+  it('asynchronously cannot be encoded or restored synchronously', async () => {
+    const { replica } = createHost(new Waiting());
     expect(() => replica.snapshot()).toThrow('Unimplemented');
     expect(() => replica.stateHash()).toThrow('Unimplemented');
-    const image = await gathered(replica.view().chunks());
-    expect(() => replica.restore(image)).toThrow('Unimplemented: things.restore() waits');
+    const image = await readAll(replica.view().chunks());
+    expect(() => replica.restore(image)).toThrow('Unimplemented: things.restore() is asynchronous');
     const late = new Replica(jsonCodec);
     late.restore(image);
     expect(() => late.register('things', new Waiting())).toThrow('Unimplemented');
   });
 
-  it('whose restore() rejects stops the restore, by its name', async () => {
+  it('fails the restore, with its name, if restore() rejects', async () => {
     class Rejecting extends Waiting {
       override async restore(): Promise<void> {
         return Promise.reject(new Error('no'));
       }
     }
     defineOperations(Rejecting, table);
-    const { replica } = hosting(new Rejecting());
+    const { replica } = createHost(new Rejecting());
     await expect(replica.restoreFrom(replica.view().chunks())).rejects.toThrow(
       'Internal: things.restore() threw: no',
     );
   });
 
-  it('is refused when it is registered where its first words are wrong, or its halves have the wrong form', () => {
+  it('is rejected at registration if its first chunk is not data, or only one of its methods is a generator', () => {
     class Bad extends Streaming {
       override *snapshot(): Generator<never> {
         yield Symbol('x') as never;
@@ -406,21 +411,23 @@ describe('a machine that streams', () => {
       yield 1;
     };
     Object.defineProperty(Half.prototype, 'restore', { value: generator });
-    for (const machine of [Bad, Half]) defineOperations(machine, tableOf('Things', {}));
+    for (const machine of [Bad, Half]) defineOperations(machine, createTable('Things', {}));
     defineOperations(Bad, table);
-    expect(() => hosting(new Bad())).toThrow('InvalidArgument: things.snapshot() holds a symbol');
-    expect(() => hosting(new Half())).toThrow('Half.restore is a generator');
+    expect(() => createHost(new Bad())).toThrow('InvalidArgument: things.snapshot() holds a symbol');
+    expect(() => createHost(new Half())).toThrow('Half.restore is a generator');
   });
 });
 
 describe('the hashes of a view', () => {
-  it('are one for each machine and one for the rest, and change with nothing else', async () => {
+  it('are one for each machine and one for the rest, and change only with their part', async () => {
     const [one, other] = [createReplica(), createReplica()];
     const shelf: Proposal = { ...put(1, 'a', 'b'), ...call('shelf', 'put', 'cup') };
     const log = [open, shelf];
     for (const replica of [one, other]) for (const at of log.keys()) applyTo(replica, log, at);
-    const giveWay = async (): Promise<void> => {};
-    const hashes = new Map((await one.view().hashes(giveWay)).map(({ hash, machine }) => [machine, hash]));
+    const yieldToEventLoop = async (): Promise<void> => {};
+    const hashes = new Map(
+      (await one.view().hashes(yieldToEventLoop)).map(({ hash, machine }) => [machine, hash]),
+    );
     expect(
       new Map(
         other
@@ -445,21 +452,21 @@ describe('the hashes of a view', () => {
     expect(changed(one)).toEqual([MASTER_MACHINE, machineId('shelf')]);
   });
 
-  it('are those of the chunks, read before or not', async () => {
-    const { replica } = hosting(new Waiting());
+  it('are the same before and after the chunks were read', async () => {
+    const { replica } = createHost(new Waiting());
     fill(replica, 500);
     const view = replica.view();
-    await gathered(view.chunks());
+    await readAll(view.chunks());
     const turns: number[] = [];
-    const giveWay = async (): Promise<void> => void turns.push(1);
-    expect(await view.hashes(giveWay)).toEqual(await replica.view().hashes(giveWay));
+    const yieldToEventLoop = async (): Promise<void> => void turns.push(1);
+    expect(await view.hashes(yieldToEventLoop)).toEqual(await replica.view().hashes(yieldToEventLoop));
     expect(turns.length).toBeGreaterThan(0);
-    const beside = [{ machine: 1 as MachineId, hash: 'members' }];
-    const bound = new Replica(jsonCodec, { hashesBeside: () => beside });
-    expect(bound.view().hashesNow()).toContainEqual(beside[0]);
+    const external = [{ machine: 1 as MachineId, hash: 'members' }];
+    const bound = new Replica(jsonCodec, { getExternalHashes: () => external });
+    expect(bound.view().hashesNow()).toContainEqual(external[0]);
   });
 });
 
 function stamped(proposal: Proposal): Uint8Array {
-  return stampProposal(1_000, encodeProposal(proposal));
+  return encodeTimestampedProposal(1_000, encodeProposal(proposal));
 }

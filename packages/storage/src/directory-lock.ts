@@ -1,41 +1,81 @@
+import { systemRandom } from '@decoraft/base';
 import { link, open, readdir, readFile, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { systemRandom } from '@decoraft/base';
 import type { DirectoryLock } from './disk.js';
-import { identifyProcess, isRunning, type ProcessIdentity } from './process-identity.js';
-import { StorageError, systemCode } from './storage-error.js';
-import type { LockState } from './inspection.js';
+import { StorageError, systemCode } from './errors.js';
+import type { LockState } from './inspection/inspect-directory.js';
+
+/** Identifies a process even after its pid was reused. */
+export interface ProcessIdentity {
+  readonly pid: number;
+  /** Boot id and start time of the process; empty if the operating system does not provide them. */
+  readonly started: string;
+}
+
+export async function identifyProcess(pid: number): Promise<ProcessIdentity> {
+  return { pid, started: await readStartTime(pid) };
+}
+
+/** Whether this process is still running. Compares start times, because the pid may have been reused. */
+export async function isRunning({ pid, started }: ProcessIdentity): Promise<boolean> {
+  try {
+    process.kill(pid, 0);
+  } catch (error) {
+    // EPERM means that the process exists but belongs to another user.
+    if (systemCode(error) !== 'EPERM') return false;
+  }
+  const startedNow = await readStartTime(pid);
+  return started === '' || startedNow === '' || started === startedNow;
+}
+
+/** Only available on Linux. On other systems, the pid alone identifies a process. */
+async function readStartTime(pid: number): Promise<string> {
+  try {
+    const boot = await readFile('/proc/sys/kernel/random/boot_id', 'utf8');
+    const stat = await readFile(`/proc/${pid}/stat`, 'utf8');
+    // The second field is the program's name in parentheses, which may contain any character. The start time is field
+    // 22.
+    const ticks = stat.slice(stat.lastIndexOf(')') + 2).split(' ')[19];
+    return ticks === undefined ? '' : `${boot.trim()}/${ticks}`;
+  } catch {
+    return '';
+  }
+}
 
 /**
- * Node has no file lock that the kernel would drop with its process, so a directory is locked by files: `lock.1`,
- * `lock.2`, … The highest number says who holds it, or that it was released. Whoever finds the holder gone claims the
- * next number, which only one can create; numbers never go back, so a slow rival cannot take away a lock that
- * was taken anew in the meantime.
+ * Node.js has no file lock that the kernel releases with its process, so a directory is locked by files: `lock.1`,
+ * `lock.2`, … The highest number names the holder, or says that the lock was released. A process that finds the holder
+ * gone creates the next number, which only one process can do. Numbers never decrease, so a slow competitor cannot take
+ * a lock that was acquired meanwhile.
  */
 type LockFile = { readonly state: 'held'; readonly holder: ProcessIdentity } | { readonly state: 'released' };
 
 const NAME = /^lock\.(\d+)$/;
-const ASIDE_NAME = /^lock\..*\.tmp$/;
-/** Rivals that claim at the same moment send each other round; it never takes more than a few. */
+const TEMPORARY_NAME = /^lock\..*\.tmp$/;
+/** Processes that compete for the lock at the same moment make each other retry. A few attempts are always enough. */
 const MAX_ATTEMPTS = 16;
 
 /**
- * Takes the directory for this process until `release`. A lock whose process is gone is taken over.
+ * Locks the directory for this process until `release`. Takes over the lock of a process that no longer runs.
  *
- * Processes are looked up on this machine: two machines, or two containers that do not share their process numbers,
- * must not share a directory. Rejects with `Unavailable` that names the holder.
+ * Only works among processes that see each other's pids: machines or containers with separate pids must not share a
+ * directory. Rejects with `Unavailable`, naming the holder.
  */
 export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   const holder = await identifyProcess(process.pid);
   for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
     const highest = await highestNumber(directory);
-    if (highest > 0) await refuseIfHeld(join(directory, `lock.${highest}`));
-    if (await claim(directory, highest + 1, { state: 'held', holder })) return lockOf(directory, highest + 1);
+    if (highest > 0) await assertNotLocked(join(directory, `lock.${highest}`));
+    if (await claim(directory, highest + 1, { state: 'held', holder }))
+      return createLock(directory, highest + 1);
   }
-  throw new StorageError('Unavailable', `${directory} is being opened by others at this moment; try again`);
+  throw new StorageError(
+    'Unavailable',
+    `other processes are opening ${directory} at the same time; try again`,
+  );
 }
 
-function lockOf(directory: string, number: number): DirectoryLock {
+function createLock(directory: string, number: number): DirectoryLock {
   return {
     async release() {
       await claim(directory, number + 1, { state: 'released' });
@@ -48,21 +88,19 @@ async function highestNumber(directory: string): Promise<number> {
   return Math.max(0, ...names.map((name) => Number(NAME.exec(name)?.[1] ?? 0)));
 }
 
-async function refuseIfHeld(path: string): Promise<void> {
+async function assertNotLocked(path: string): Promise<void> {
   const file = await readLock(path);
   if (file?.state !== 'held' || !(await isRunning(file.holder))) return;
   const { pid } = file.holder;
-  const message = pid === process.pid ? `this process (${pid}) already` : `process ${pid}`;
+  const holder = pid === process.pid ? `this process (${pid})` : `process ${pid}`;
   throw new StorageError(
     'Unavailable',
-    `the directory is in use by ${message}, says ${path}; stop it first`,
-    {
-      data: { pid },
-    },
+    `the directory is in use by ${holder}, according to ${path}; stop that process first`,
+    { data: { pid } },
   );
 }
 
-/** `undefined` when it was superseded just now. */
+/** `undefined` if a newer lock file replaced it meanwhile. */
 async function readLock(path: string): Promise<LockFile | undefined> {
   try {
     return JSON.parse(await readFile(path, 'utf8')) as LockFile;
@@ -78,8 +116,11 @@ async function readLock(path: string): Promise<LockFile | undefined> {
   }
 }
 
-/** Who holds the directory at this moment. Changes nothing. Rejects with `Corrupted` for a lock that nobody can read. */
-export async function lockStateOf(directory: string): Promise<LockState> {
+/**
+ * Returns the current state of the directory's lock. Changes nothing. Rejects with `Corrupted` if the lock file is
+ * unreadable.
+ */
+export async function readLockState(directory: string): Promise<LockState> {
   const highest = await highestNumber(directory);
   if (highest === 0) return { kind: 'never-taken' };
   const file = await readLock(join(directory, `lock.${highest}`));
@@ -88,34 +129,34 @@ export async function lockStateOf(directory: string): Promise<LockState> {
   return { kind: (await isRunning(file.holder)) ? 'held' : 'left-behind', pid };
 }
 
-/** Creates the file with its whole content at once, unless the number is taken; then the older ones may go. */
+/** Creates a lock file atomically and removes the older ones. Returns false if the number is taken. */
 async function claim(directory: string, number: number, content: LockFile): Promise<boolean> {
-  const aside = join(directory, `lock.${process.pid}-${systemRandom()}.tmp`);
-  await writeDurably(aside, JSON.stringify(content));
+  const temporaryPath = join(directory, `lock.${process.pid}-${systemRandom()}.tmp`);
+  await writeDurably(temporaryPath, JSON.stringify(content));
   try {
-    await link(aside, join(directory, `lock.${number}`));
+    await link(temporaryPath, join(directory, `lock.${number}`));
   } catch (error) {
     const code = systemCode(error);
-    // ENOENT: a rival that got the directory took our file for a leftover.
+    // ENOENT: another process acquired the lock and removed our temporary file as a leftover.
     if (code === 'EEXIST' || code === 'ENOENT') return false;
     throw error;
   } finally {
-    await unlinkIfThere(aside);
+    await unlinkIfThere(temporaryPath);
   }
   const names = await readdir(directory);
   const numbers = names.map((name) => Number(NAME.exec(name)?.[1] ?? 0)).filter((other) => other > 0);
   if (numbers.some((other) => other > number)) {
-    // A slow claim of a number that others had left behind them long ago.
+    // Other processes have moved on to higher numbers.
     await unlinkIfThere(join(directory, `lock.${number}`));
     return false;
   }
   for (const other of numbers) if (other < number) await unlinkIfThere(join(directory, `lock.${other}`));
-  // Left by processes that were killed between writing and linking; a rival that is alive tries again.
-  for (const name of names) if (ASIDE_NAME.test(name)) await unlinkIfThere(join(directory, name));
+  // Leftovers of processes that were killed between writing and linking. A running competitor retries.
+  for (const name of names) if (TEMPORARY_NAME.test(name)) await unlinkIfThere(join(directory, name));
   return true;
 }
 
-/** Flushed, since a machine that loses power might otherwise leave an empty file that names nobody. */
+/** Flushes the file. After a power failure, an empty lock file would not name its holder. */
 async function writeDurably(path: string, text: string): Promise<void> {
   const handle = await open(path, 'wx');
   try {

@@ -1,24 +1,49 @@
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import type { Disk } from './disk.js';
-import type { Owner } from './owner.js';
-import { FORMAT_VERSION, isKnownFormat } from './segment-header.js';
-import { corrupted, StorageError } from './storage-error.js';
-import { readAll, writeAll } from './whole-file.js';
+import { type Disk, readAll, writeAll } from './disk.js';
+import { corrupted, StorageError } from './errors.js';
+import { FORMAT_VERSION } from './log/segment.js';
+import type { OpenOptions } from './storage.js';
 
-/** What a directory is, in a small file that is replaced as a whole: a line of JSON, then a line with its checksum. */
+/** The node that owns a log. Votes and entries of one node must never be used by another (thesis §3.8). */
+export interface LogOwner {
+  readonly nodeId: string;
+  readonly clusterId?: string;
+}
+
+/** Checks `options` against the owner of a log. The first node to open a log becomes its owner; others are rejected. */
+export function resolveLogOwner(owner: LogOwner | undefined, options: OpenOptions, place: string): LogOwner {
+  const { nodeId, clusterId } = options;
+  if (nodeId === '') throw new StorageError('InvalidArgument', 'nodeId must not be empty');
+  if (owner && owner.nodeId !== nodeId) {
+    throw new StorageError(
+      'InvalidArgument',
+      `${place} belongs to node '${owner.nodeId}' and cannot be opened as node '${nodeId}'`,
+    );
+  }
+  if (owner?.clusterId !== undefined && clusterId !== undefined && owner.clusterId !== clusterId) {
+    throw new StorageError(
+      'ClusterMismatch',
+      `${place} belongs to cluster '${owner.clusterId}' and cannot be opened in cluster '${clusterId}'`,
+    );
+  }
+  const known = owner?.clusterId ?? clusterId;
+  return known === undefined ? { nodeId } : { nodeId, clusterId: known };
+}
+
+/**
+ * The content of the metadata file: a line of JSON, followed by a line with its checksum. Always replaced as a whole.
+ */
 export interface Metadata {
-  /** Of the newest release that opened the directory; {@link writeMetadata} writes its own. */
-  readonly format: number;
-  readonly owner: Owner;
-  /** From 0 up to 2^32 - 1; the start of every checksum in the directory. */
+  readonly owner: LogOwner;
+  /** From 0 to 2^32 - 1. Every checksum in the directory starts from this value. */
   readonly salt: number;
 }
 
 export const METADATA_FILE = 'metadata';
-const ASIDE_FILE = 'metadata.tmp';
+const TEMPORARY_FILE = 'metadata.tmp';
 
-/** The directory's metadata; `undefined` when the file is not there. */
+/** Reads the directory's metadata; `undefined` if the file does not exist. */
 export async function readMetadata(disk: Disk, directory: string): Promise<Metadata | undefined> {
   if (!(await disk.list(directory)).includes(METADATA_FILE)) return undefined;
   const path = join(directory, METADATA_FILE);
@@ -31,57 +56,53 @@ export async function readMetadata(disk: Disk, directory: string): Promise<Metad
   }
 }
 
-/** Writes aside, flushes, renames: the file is there whole, old or new, whenever the machine stops. */
-export async function writeMetadata(
-  disk: Disk,
-  directory: string,
-  metadata: Omit<Metadata, 'format'>,
-): Promise<void> {
-  const aside = join(directory, ASIDE_FILE);
-  const file = await disk.open(aside, 'create');
+/** Replaces the file atomically: writes a temporary file, flushes it and renames it. */
+export async function writeMetadata(disk: Disk, directory: string, metadata: Metadata): Promise<void> {
+  const temporaryPath = join(directory, TEMPORARY_FILE);
+  const file = await disk.open(temporaryPath, 'create');
   try {
     await writeAll(file, new TextEncoder().encode(encode(metadata)), 0);
     await file.fdatasync();
   } finally {
     await file.close();
   }
-  await disk.rename(aside, join(directory, METADATA_FILE));
+  await disk.rename(temporaryPath, join(directory, METADATA_FILE));
   await disk.fsyncDirectory(directory);
 }
 
-function encode({ owner, salt }: Omit<Metadata, 'format'>): string {
+function encode({ owner, salt }: Metadata): string {
   const line = JSON.stringify({ format: FORMAT_VERSION, ...owner, salt });
-  return `${line}\n${checksumOf(line)}\n`;
+  return `${line}\n${computeChecksum(line)}\n`;
 }
 
 function decode(text: string, path: string): Metadata {
   const [line = '', checksum] = text.split('\n');
-  if (checksum !== checksumOf(line)) throw corrupted(path, 0, 'the checksum does not match');
+  if (checksum !== computeChecksum(line)) throw corrupted(path, 0, 'the checksum does not match');
   const value: unknown = JSON.parse(line);
-  const format = fieldOf(value, 'format');
-  if (!isKnownFormat(format)) throw unknownFormat(path, format);
-  const nodeId = fieldOf(value, 'nodeId');
-  const clusterId = fieldOf(value, 'clusterId');
-  const salt = fieldOf(value, 'salt');
-  if (typeof nodeId !== 'string' || typeof salt !== 'number' || typeof format !== 'number') {
-    throw corrupted(path, 0, 'the node id or the salt is missing');
+  const format = getField(value, 'format');
+  if (format !== FORMAT_VERSION) throw unknownFormat(path, format, FORMAT_VERSION);
+  const nodeId = getField(value, 'nodeId');
+  const clusterId = getField(value, 'clusterId');
+  const salt = getField(value, 'salt');
+  if (typeof nodeId !== 'string' || typeof salt !== 'number') {
+    throw corrupted(path, 0, 'nodeId or salt is missing');
   }
-  return { format, owner: typeof clusterId === 'string' ? { nodeId, clusterId } : { nodeId }, salt };
+  return { owner: typeof clusterId === 'string' ? { nodeId, clusterId } : { nodeId }, salt };
 }
 
-/** A newer release wrote it; guessing what it means could lose what it keeps. */
-export function unknownFormat(path: string, format: unknown): StorageError {
+/** Rejects data in another format: misinterpreting it could lose data. */
+export function unknownFormat(path: string, format: unknown, supported: number): StorageError {
   return new StorageError(
     'Unimplemented',
-    `${path} has format version ${String(format)}, this release reads up to version ${FORMAT_VERSION}; ` +
+    `${path} has format version ${String(format)}, but this release supports only version ${supported}; ` +
       `open the directory with the release that wrote it`,
   );
 }
 
-function fieldOf(value: unknown, name: string): unknown {
+function getField(value: unknown, name: string): unknown {
   return typeof value === 'object' && value !== null ? Reflect.get(value, name) : undefined;
 }
 
-function checksumOf(line: string): string {
+function computeChecksum(line: string): string {
   return crc32(line).toString(16).padStart(8, '0');
 }

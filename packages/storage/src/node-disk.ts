@@ -10,17 +10,17 @@ import {
   readSync,
   write,
 } from 'node:fs';
-import { mkdir, open as openHandle, readdir, rename, unlink } from 'node:fs/promises';
+import { mkdir, open as openHandle, readdir, rename, rm, rmdir, unlink } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import type { Disk, DiskFile, ReadOnlyFile } from './disk.js';
 import { lockDirectory } from './directory-lock.js';
+import type { Disk, DiskFile, ReadOnlyFile } from './disk.js';
+import { StorageError, systemCode } from './errors.js';
 
-/** The file system of this machine. */
 export const nodeDisk: Disk = {
   async createDirectory(path) {
     const created = await mkdir(path, { recursive: true });
     if (created === undefined) return;
-    // The name of a directory is kept by the one above it.
+    // A directory's name is stored in its parent, so the parent must be flushed.
     const top = dirname(resolve(created));
     for (let at = resolve(path); at !== top; at = dirname(at)) await fsyncDirectory(dirname(at));
   },
@@ -51,7 +51,7 @@ function openForReading(path: string): ReadOnlyFile {
 }
 
 async function fsyncDirectory(path: string): Promise<void> {
-  // Windows keeps names durable by itself and cannot open a directory.
+  // Windows makes names durable automatically and cannot open a directory.
   if (process.platform === 'win32') return;
   const handle = await openHandle(path, 'r');
   try {
@@ -61,10 +61,10 @@ async function fsyncDirectory(path: string): Promise<void> {
   }
 }
 
-/** Node's callbacks rather than its file handles: one promise a call is what a commit can afford. */
+/** Uses Node's callback API instead of file handles, to create only one promise per call on the commit path. */
 class NodeFile implements DiskFile {
   readonly #descriptor: number;
-  /** The same file, opened so that every write is flushed; tried when it is first wanted. */
+  /** The same file opened with `O_DSYNC`, on first use. */
   #flushing: Promise<number | undefined> | undefined;
 
   constructor(descriptor: number) {
@@ -126,9 +126,9 @@ function closeDescriptor(descriptor: number): Promise<void> {
 }
 
 /**
- * Opens an open file once more, with `O_DSYNC`: a write is then a flush, in one call in place of two, which takes a
- * commit some 15 % less time. On Linux, where that is as good as fdatasync (open(2)); by the descriptor, since the name
- * may have changed. `undefined` elsewhere, and where that way is closed.
+ * Opens an open file again with `O_DSYNC`, so that each write includes the flush. One call instead of two saves about
+ * 15 % of a commit. Only on Linux, where this is equivalent to fdatasync (open(2)). Uses the descriptor, because the
+ * file may have been renamed. `undefined` on other systems, or if the open fails.
  */
 function openFlushing(descriptor: number): Promise<number | undefined> {
   if (process.platform !== 'linux') return Promise.resolve(undefined);
@@ -137,4 +137,79 @@ function openFlushing(descriptor: number): Promise<number | undefined> {
       onOpen(error ? undefined : opened),
     );
   });
+}
+
+/**
+ * Read-only access to the file system, for inspection. Opens files read-only and rejects every other change. Works
+ * without write permission, and while another process writes to the directory.
+ */
+export const readOnlyDisk: Disk = {
+  list: (directory) => readdir(directory),
+  open: (path, mode) => (mode === 'existing' ? openToRead(path) : rejectWrite()),
+  openForReading: (path) => nodeDisk.openForReading(path),
+  createDirectory: rejectWrite,
+  rename: rejectWrite,
+  remove: rejectWrite,
+  fsyncDirectory: rejectWrite,
+  lock: rejectWrite,
+};
+
+async function openToRead(path: string): Promise<DiskFile> {
+  const handle = await openHandle(path, constants.O_RDONLY);
+  return {
+    size: async () => (await handle.stat()).size,
+    read: async (target, position) => (await handle.read(target, 0, target.length, position)).bytesRead,
+    write: rejectWrite,
+    fdatasync: rejectWrite,
+    close: () => handle.close(),
+  };
+}
+
+function rejectWrite(): Promise<never> {
+  return Promise.reject(new StorageError('PermissionDenied', 'the directory was opened read-only'));
+}
+
+/** @throws StorageError `InvalidArgument` unless the directory is missing or empty. */
+export async function assertDirectoryIsUnused(directory: string): Promise<void> {
+  const names = await namesIn(directory);
+  if (names.length === 0) return;
+  const message = `${directory} is not empty; choose a directory that does not exist yet`;
+  throw new StorageError('InvalidArgument', message);
+}
+
+/**
+ * Creates a directory atomically: `fill` writes to a temporary directory, which is then renamed. The temporary
+ * directory is removed on failure.
+ *
+ * @throws StorageError as {@link assertDirectoryIsUnused}, `PermissionDenied`, `DiskFailed`; and any error of `fill`.
+ */
+export async function makeDirectory(
+  directory: string,
+  fill: (temporaryDirectory: string) => Promise<void>,
+): Promise<void> {
+  const path = resolve(directory);
+  await assertDirectoryIsUnused(path);
+  const temporaryDirectory = `${path}.${process.pid}.partial`;
+  try {
+    await nodeDisk.createDirectory(temporaryDirectory);
+    await fill(temporaryDirectory);
+    await nodeDisk.fsyncDirectory(temporaryDirectory);
+    // On some systems, an empty target directory blocks the rename.
+    await rmdir(path).catch(() => undefined);
+    await rename(temporaryDirectory, path);
+    await nodeDisk.fsyncDirectory(dirname(path));
+  } catch (error) {
+    await rm(temporaryDirectory, { recursive: true, force: true }).catch(() => undefined);
+    if (systemCode(error) === undefined) throw error;
+    throw StorageError.from(error, `could not create ${directory}`);
+  }
+}
+
+async function namesIn(directory: string): Promise<readonly string[]> {
+  try {
+    return await readdir(directory);
+  } catch (error) {
+    if (systemCode(error) === 'ENOENT') return [];
+    throw StorageError.from(error, directory);
+  }
 }

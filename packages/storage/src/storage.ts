@@ -1,27 +1,29 @@
 import type { LogStore, NodeId } from '@decoraft/raft';
 
-/** Whose log is opened. */
 export interface OpenOptions {
-  /** The server that the log belongs to. The first one that opens it owns it for good. */
+  /** The node that owns the log. Set permanently by the first `open`. */
   readonly nodeId: NodeId;
-  /** The cluster that the server belongs to, when the caller knows it; remembered from the first time on. */
+  /** The node's cluster, if known. Stored when first given. */
   readonly clusterId?: string;
   /**
-   * Told when the disk has no room for more of the log, and when it has again. In between, what was appended is neither
-   * acknowledged nor refused, so nothing is lost; whoever leads should let another one lead.
+   * Called when the disk has no space for new log entries, and again when it has. Appends stay pending in between and
+   * are not lost. A leader should transfer leadership meanwhile.
    */
   readonly onDiskFull?: (isFull: boolean) => void;
 }
 
-/** Where a node keeps what must survive it: a durable directory, or memory. */
+/** Persistent storage of a node: a directory on disk, or memory for tests. */
 export interface Storage {
   /**
-   * Recovers what was acknowledged before and opens it for one user at a time. May be called again after the log
-   * was closed.
+   * Recovers the acknowledged log and opens it. Only one user at a time; may be called again after the log was closed.
    *
-   * Rejects with a StorageError: `Unavailable` while the log is open elsewhere, `InvalidArgument` when it belongs
-   * to another node, `ClusterMismatch` when to another cluster, `Corrupted` when durable content is damaged,
-   * `Unimplemented` when a newer release wrote it, `PermissionDenied` or `DiskFailed` when the system refuses.
+   * Rejects with a StorageError:
+   * - `Unavailable`: the log is already open.
+   * - `InvalidArgument`: it belongs to another node.
+   * - `ClusterMismatch`: it belongs to another cluster.
+   * - `Corrupted`: durable data is damaged.
+   * - `Unimplemented`: it has another format version.
+   * - `PermissionDenied`, `DiskFailed`: the operating system reported an error.
    */
   open(options: OpenOptions): Promise<NodeLog>;
 }
@@ -29,33 +31,33 @@ export interface Storage {
 /** The log of one node. */
 export interface NodeLog extends LogStore {
   /**
-   * Tells this disk from every other one: drawn when it was first used, and kept as long as what is on it. A node that
-   * comes back with another number has lost what it promised under its name. From 1 to 2^32 - 1.
+   * Identifies this disk: a random number from 1 to 2^32 - 1, stored on first use. A node that returns with another
+   * number has lost its log and votes.
    */
   readonly diskId: number;
 }
 
-/** Counted since the log was opened, at the moment when things became durable. */
+/** Counters since the log was opened, updated when data becomes durable. */
 export interface LogStatistics {
-  /** Flushes that made appended batches durable; preparing segments is not counted. */
+  /** Flushes of appended batches. Does not count the preparation of segments. */
   readonly fdatasyncs: number;
   readonly appendedEntries: number;
-  /** Bytes of entry data, without what the format adds. */
+  /** Bytes of entry data, without format overhead. */
   readonly appendedBytes: number;
-  /** About what the entries take at this moment that are held in memory; older ones are on the disk alone. */
+  /** Approximate memory that cached entries use now. Older entries are only on disk. */
   readonly cachedBytes: number;
 }
 
-/** A log that can tell what its durability costs. */
-export interface MeasuredLogStore extends NodeLog {
+/** A log that keeps statistics. */
+export interface LogStoreWithStatistics extends NodeLog {
   statistics(): LogStatistics;
 }
 
-/** The statistics of `log`, if it keeps any. */
-export function statisticsOf(log: LogStore): LogStatistics | undefined {
-  return isMeasured(log) ? log.statistics() : undefined;
+/** Returns the statistics of `log`, or `undefined` if it keeps none. */
+export function getStatistics(log: LogStore): LogStatistics | undefined {
+  return hasStatistics(log) ? log.statistics() : undefined;
 }
 
-function isMeasured(log: LogStore): log is LogStore & Pick<MeasuredLogStore, 'statistics'> {
+function hasStatistics(log: LogStore): log is LogStore & Pick<LogStoreWithStatistics, 'statistics'> {
   return 'statistics' in log && typeof log.statistics === 'function';
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import {
   type BackupDescription,
-  describeChunks,
+  computeLengthAndChecksum,
   encodeBackupHeader,
   openBackupFile,
   writeBackupFile,
@@ -22,7 +22,7 @@ async function description(): Promise<BackupDescription> {
     index: 1_234 as Index,
     term: 7 as Term,
     timeMs: Date.UTC(2026, 0, 2),
-    ...(await describeChunks(chunks())),
+    ...(await computeLengthAndChecksum(chunks())),
     clusterId: 'örders',
     nodeId: 'a',
     members: [
@@ -38,7 +38,7 @@ function emptyDirectory(): string {
   return directory;
 }
 
-async function contentOf(path: string): Promise<Buffer> {
+async function readContent(path: string): Promise<Buffer> {
   const backup = await openBackupFile(path);
   try {
     const read: Uint8Array[] = [];
@@ -56,16 +56,16 @@ async function written(): Promise<string> {
 }
 
 describe('a backup file', () => {
-  it('gives back what was written, and nothing else is left beside it', async () => {
+  it('returns the data that was written, and leaves no temporary file', async () => {
     const path = await written();
-    expect(await contentOf(path)).toEqual(Buffer.concat(PIECES));
+    expect(await readContent(path)).toEqual(Buffer.concat(PIECES));
     const backup = await openBackupFile(path);
     expect(backup.description).toEqual(await description());
     await backup.close();
     expect(readdirSync(join(path, '..'))).toEqual(['backup']);
   });
 
-  it('overwrites nothing, not even what came while it was written', async () => {
+  it('never overwrites a file, not even one created during the backup', async () => {
     const path = join(emptyDirectory(), 'backup');
     const late = async function* (): AsyncGenerator<Uint8Array> {
       yield* PIECES;
@@ -81,7 +81,7 @@ describe('a backup file', () => {
     expect(readdirSync(join(path, '..'))).toEqual(['backup']);
   });
 
-  it('is not there when what came is too little, too much, or something else', async () => {
+  it('is not created if the data is too short, too long or different', async () => {
     const [first = new Uint8Array(0), ...others] = PIECES;
     const other = first.slice();
     other[17] = 0;
@@ -94,7 +94,7 @@ describe('a backup file', () => {
     }
   });
 
-  it('is not there when it is given up, or when what gives it fails', async () => {
+  it('is not created if the backup is aborted or its source fails', async () => {
     const path = join(emptyDirectory(), 'backup');
     const controller = new AbortController();
     const interrupted = async function* (): AsyncGenerator<Uint8Array> {
@@ -113,7 +113,7 @@ describe('a backup file', () => {
     expect(readdirSync(join(path, '..'))).toEqual([]);
   });
 
-  it('is refused when any bit of it has flipped', async () => {
+  it('is rejected if any bit is flipped', async () => {
     const path = await written();
     const whole = readFileSync(path);
     const headerBytes = encodeBackupHeader(await description()).length;
@@ -122,21 +122,21 @@ describe('a backup file', () => {
       const copy = Buffer.from(whole);
       copy[byte] = (copy[byte] ?? 0) ^ (1 << (byte % 8));
       writeFileSync(path, copy);
-      const refusal: unknown = await contentOf(path).catch((error: unknown) => error);
+      const refusal: unknown = await readContent(path).catch((error: unknown) => error);
       const code = byte < 8 ? 'InvalidArgument' : 'Corrupted';
       expect(refusal, `byte ${byte}`).toMatchObject({ code });
     }
   });
 
-  it('is refused when it is cut off, or goes on behind its end', async () => {
+  it('is rejected if it is truncated or followed by more data', async () => {
     const path = await written();
     const whole = readFileSync(path);
     for (const length of [17, 100, whole.length - 1]) {
       writeFileSync(path, whole.subarray(0, length));
-      await expect(contentOf(path)).rejects.toMatchObject({ code: 'Corrupted' });
+      await expect(readContent(path)).rejects.toMatchObject({ code: 'Corrupted' });
     }
     writeFileSync(path, Buffer.concat([whole, Buffer.of(0)]));
-    await expect(contentOf(path)).rejects.toMatchObject({
+    await expect(readContent(path)).rejects.toMatchObject({
       code: 'Corrupted',
       data: { offset: whole.length },
     });

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { afterAll } from 'vitest';
 import { durableStorage } from '../src/durable-storage.js';
 import { memoryStorage } from '../src/memory-storage.js';
+import { SimulatedDisk } from '../src/simulated.js';
 import { logStoreContract } from './log-store-contract.js';
-import { SimulatedDisk } from '../src/simulated-disk.js';
 
 const directories: string[] = [];
 

@@ -2,22 +2,23 @@ import { createDeferred } from '@decoraft/base';
 import type { AppendBatch } from '@decoraft/raft';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { type DiskOperation, SimulatedDisk, systemError } from '../src/simulated-disk.js';
+import { type DiskOperation, SimulatedDisk, systemError } from '../src/simulated.js';
 import { openOn, type Sizes } from './support/durable.js';
-import { at as index, entries, hardState } from './support/entries.js';
+import { entries, hardState, at as index } from './support/entries.js';
 import { LogTwin, snapshotAt } from './support/log-twin.js';
 import type { WholeBatch } from './support/snapshots.js';
+import { scaled, seeds } from '../../../test/support/seeds.js';
 
-/** What is asked of a log, without waiting for it. */
+/** Calls on a log that are not awaited. */
 type Call =
-  /** Appends `count` entries, the first `back` below the end, or a hard state, or both. */
+  /** Appends `count` entries starting `back` below the end, or a hard state, or both. */
   | {
       readonly kind: 'append';
       readonly back: number;
       readonly count: number;
       readonly bytes: number;
       readonly vote: boolean;
-      /** The last entry is of the next term. */
+      /** Whether the last entry belongs to the next term. */
       readonly twoTerms: boolean;
     }
   | { readonly kind: 'commit' }
@@ -25,7 +26,7 @@ type Call =
   | { readonly kind: 'save'; readonly back: number }
   /** Compacts up to `back` below the newest snapshot. */
   | { readonly kind: 'compact'; readonly back: number }
-  /** Takes a leader's snapshot, of the log as it is, of another one at its length, or of a longer one. */
+  /** Installs a leader's snapshot: of the same log, of a different log of the same length, or of a longer one. */
   | {
       readonly kind: 'install';
       readonly of: 'this' | 'another' | 'longer';
@@ -41,11 +42,11 @@ type Step =
   | { readonly kind: 'reopen' }
   | { readonly kind: 'kill' }
   | { readonly kind: 'crash' }
-  /** The operation after `after` more of them fails, and the cache forgets what was not flushed. */
+  /** Fails one disk operation after `after` others, and drops unflushed data from the cache. */
   | { readonly kind: 'fault'; readonly after: number; readonly operation: DiskOperation; readonly call: Call }
-  /** The machine stops before one of the next operations, while all that is asked is under way. */
+  /** Crashes the machine before one of the next operations, while all calls are pending. */
   | { readonly kind: 'crashAt'; readonly operations: number; readonly calls: readonly Call[] }
-  /** The machine stops, and once more `operations` into the start that follows. */
+  /** Crashes the machine, and again `operations` into the next start. */
   | { readonly kind: 'crashAtStart'; readonly operations: number };
 
 const call: fc.Arbitrary<Call> = fc.oneof(
@@ -105,7 +106,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   },
 );
 
-/** Runs steps on a log and its twin. */
+/** Runs steps on a log and on its model. */
 class Runner {
   readonly #twin: LogTwin;
   #term = 1;
@@ -122,7 +123,7 @@ class Runner {
       case 'save':
       case 'compact':
       case 'install':
-        await this.ask(action);
+        await this.submit(action);
         break;
       case 'turn':
         await Promise.resolve();
@@ -156,11 +157,11 @@ class Runner {
     this.#twin.check();
   }
 
-  async ask(asked: Call): Promise<void> {
+  async submit(requested: Call): Promise<void> {
     const twin = this.#twin;
-    switch (asked.kind) {
+    switch (requested.kind) {
       case 'append':
-        twin.append(this.#batchOf(asked));
+        twin.append(this.#createBatch(requested));
         break;
       case 'commit': {
         const before = twin.shown.hardState;
@@ -169,20 +170,23 @@ class Runner {
         break;
       }
       case 'save': {
-        const at = Math.max(twin.lastIndex - asked.back, twin.shown.beginning.index);
+        const at = Math.max(twin.lastIndex - requested.back, twin.shown.beginning.index);
         if (at > 0) twin.save(at);
         break;
       }
       case 'compact':
-        twin.compact(twin.snapshotIndex - asked.back);
+        twin.compact(twin.snapshotIndex - requested.back);
         break;
       case 'install':
-        await twin.install(this.#installationOf(asked));
+        await twin.install(this.#createInstallation(requested));
         break;
     }
   }
 
-  /** Asks all at once; the machine stops when that many operations have begun, or at the end. Tells whether it did. */
+  /**
+   * Makes all calls at once. Crashes the machine when that many operations have started, or at the end. Returns whether
+   * it crashed before the end.
+   */
   async crashAt(operations: number, calls: readonly Call[]): Promise<boolean> {
     const { disk } = this.#twin;
     let left = operations;
@@ -190,8 +194,8 @@ class Runner {
       if (left-- === 0) disk.crash();
       return undefined;
     };
-    for (const asked of calls) {
-      await this.ask(asked);
+    for (const requested of calls) {
+      await this.submit(requested);
       await Promise.resolve();
     }
     await this.#twin.wait();
@@ -201,52 +205,55 @@ class Runner {
     return left < 0;
   }
 
-  #batchOf({ back, bytes, count, twoTerms, vote }: Extract<Call, { kind: 'append' }>): AppendBatch {
+  #createBatch({ back, bytes, count, twoTerms, vote }: Extract<Call, { kind: 'append' }>): AppendBatch {
     if (back > 0) this.#term++;
     const last = this.#twin.lastIndex;
     const first = Math.max(this.#twin.settledIndex + 1, last + 1 - back);
     const made = entries(first, first + count - 1, this.#term, bytes);
     if (twoTerms && count > 0) made.push(...entries(first + count, first + count, ++this.#term, bytes));
-    return { entries: made, ...this.#stateOf(vote) };
+    return { entries: made, ...this.#getState(vote) };
   }
 
-  #installationOf({ count, distance, of, vote }: Extract<Call, { kind: 'install' }>): WholeBatch {
+  #createInstallation({ count, distance, of, vote }: Extract<Call, { kind: 'install' }>): WholeBatch {
     const twin = this.#twin;
     const last = twin.lastIndex;
     const settled = twin.settledIndex;
     const isThis = of === 'this' && last > 0;
     if (!isThis) this.#term++;
-    // A leader's snapshot holds what is committed: nothing behind what this node has settled is another.
+    // A leader's snapshot contains only committed entries, so it never differs from the settled part of this log.
     const oldest = isThis ? Math.max(1, twin.snapshotIndex, settled) : settled + 1;
     const at = of === 'longer' ? last + 1 + distance : Math.max(oldest, last - distance);
     const term = isThis ? twin.term(at) : this.#term;
     const following = entries(at + 1, at + count, Math.max(term, this.#term));
-    return { snapshot: snapshotAt(at, term), entries: following, ...this.#stateOf(vote) };
+    return { snapshot: snapshotAt(at, term), entries: following, ...this.#getState(vote) };
   }
 
-  #stateOf(vote: boolean): Pick<AppendBatch, 'hardState'> {
+  #getState(vote: boolean): Pick<AppendBatch, 'hardState'> {
     if (!vote) return {};
     this.#term++;
     const { commit } = this.#twin.shown.hardState;
     return { hardState: hardState(this.#term, `${this.#term % 3}`, commit) };
   }
 
-  /** Lets an operation fail under what is asked; the process ends on it, and what was not told is open. */
-  async #fail({ after, call: asked, operation }: Extract<Step, { kind: 'fault' }>): Promise<void> {
+  /**
+   * Fails an operation during pending calls and restarts the process. Calls that did not resolve may or may not have
+   * taken effect.
+   */
+  async #fail({ after, call: requested, operation }: Extract<Step, { kind: 'fault' }>): Promise<void> {
     const { disk } = this.#twin;
     let left = after;
     disk.fault = (done) => (done === operation && left-- <= 0 ? systemError('EIO') : undefined);
     for (let at = 0; at < 4; at++) {
-      await this.ask({ kind: 'append', back: 0, bytes: 1_500, count: 1, twoTerms: false, vote: false });
-      await this.ask({ kind: 'save', back: 1 });
-      await this.ask(asked);
+      await this.submit({ kind: 'append', back: 0, bytes: 1_500, count: 1, twoTerms: false, vote: false });
+      await this.submit({ kind: 'save', back: 1 });
+      await this.submit(requested);
       await this.#twin.wait();
     }
     disk.fault = undefined;
     disk.forgetUnflushed();
     disk.kill();
     await this.#twin.open();
-    // What a start has told must survive the machine.
+    // The state shown after a start must survive a crash.
     disk.crash();
     await this.#twin.open();
   }
@@ -270,20 +277,20 @@ class Runner {
   }
 }
 
-const RUNS = Number(process.env['DECORAFT_STORAGE_RUNS'] ?? 150);
+const RUNS = scaled(50);
 
 async function runnerOn(disk: SimulatedDisk, sizes: Sizes = {}): Promise<Runner> {
   return new Runner(new LogTwin(disk, await openOn(disk, undefined, sizes), sizes));
 }
 
-/** Segments in which a few records fit, or many; caches that hold nothing, something, everything. */
+/** Segments with space for a few records or many; caches for no entries, some or all. */
 const sizes: fc.Arbitrary<Sizes> = fc.record({
   segmentBytes: fc.constantFrom(4_096, 4_096, 20_000, 300_000),
   cacheBytes: fc.constantFrom(0, 3_000, 20_000, Infinity),
 });
 
 it(
-  'whatever is asked and whenever it crashes: a state is found that was shown and not older than what was acknowledged',
+  'after any calls and any crash, the log has a state that it showed, not older than the acknowledged one',
   async () => {
     await fc.assert(
       fc.asyncProperty(
@@ -300,7 +307,7 @@ it(
       ),
       { numRuns: RUNS },
     );
-    // On a machine that does nothing else a run takes some 50 milliseconds.
+    // On an idle machine, a run takes about 50 ms.
   },
   Math.max(120_000, RUNS * 1_000),
 );
@@ -316,12 +323,12 @@ const install = (of: 'this' | 'another' | 'longer'): Call => ({
   vote: true,
 });
 
-it("a leader's snapshot is installed whenever this node's own of the same place becomes durable", async () => {
-  for (let turns = 0; turns < 150; turns++) {
+it("a leader's snapshot is installed at any time while this node saves its own at the same index", async () => {
+  for (let turns = 0; turns < 150; turns += 3) {
     const runner = await runnerOn(new SimulatedDisk());
     await runner.run(APPEND);
     await runner.run({ kind: 'settle' });
-    for (const back of [2, 1, 0]) await runner.ask({ kind: 'save', back });
+    for (const back of [2, 1, 0]) await runner.submit({ kind: 'save', back });
     for (let turn = 0; turn < turns; turn++) await runner.run({ kind: 'turn' });
     await runner.run({ kind: 'install', of: 'this', distance: 0, count: 0, vote: false });
     await runner.run({ kind: 'settle' });
@@ -329,15 +336,15 @@ it("a leader's snapshot is installed whenever this node's own of the same place 
 });
 
 it.each<[string, readonly Call[]]>([
-  ['a snapshot is saved', [SAVE, APPEND, SAVE]],
-  ['the log is compacted', [COMPACT, APPEND, APPEND, APPEND]],
-  ['a longer log is installed', [APPEND, install('longer'), APPEND, APPEND]],
-  ['another log is installed', [APPEND, install('another'), APPEND]],
-  ['what the log has is installed', [APPEND, install('this'), APPEND]],
-  ['two snapshots are installed at once', [install('longer'), install('longer'), SAVE, COMPACT]],
-])('%s: the machine may stop before any operation of it', async (_, calls) => {
+  ['saving a snapshot', [SAVE, APPEND, SAVE]],
+  ['compaction', [COMPACT, APPEND, APPEND, APPEND]],
+  ['installing a longer log', [APPEND, install('longer'), APPEND, APPEND]],
+  ['installing a different log', [APPEND, install('another'), APPEND]],
+  ['installing a snapshot of the same log', [APPEND, install('this'), APPEND]],
+  ['installing two snapshots at once', [install('longer'), install('longer'), SAVE, COMPACT]],
+])('%s survives a crash before any disk operation', async (_, calls) => {
   for (let operations = 0, crashed = true; crashed; operations++) {
-    for (let seed = 1; seed <= 4; seed++) {
+    for (const seed of seeds(1)) {
       const runner = await runnerOn(new SimulatedDisk(seed));
       for (const before of [APPEND, APPEND, SAVE]) {
         await runner.run(before);

@@ -4,14 +4,13 @@ import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promise
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { lockDirectory } from '../src/directory-lock.js';
-import { durableStorage } from '../src/durable-storage.js';
-import { identifyProcess, isRunning } from '../src/process-identity.js';
-import { StorageError } from '../src/storage-error.js';
+import { identifyProcess, isRunning, lockDirectory } from '../src/directory-lock.js';
 import type { Disk } from '../src/disk.js';
+import { durableStorage } from '../src/durable-storage.js';
+import { StorageError } from '../src/errors.js';
+import { SimulatedDisk } from '../src/simulated.js';
 import { RecordingLogger, SEGMENT_BYTES, withLog } from './support/durable.js';
 import { batch, NODE_A, trace } from './support/entries.js';
-import { SimulatedDisk } from '../src/simulated-disk.js';
 import { WriterProcess } from './support/writer-process.js';
 
 let directory: string;
@@ -29,7 +28,7 @@ async function heldBy(pid: number, started: string): Promise<void> {
 }
 
 describe('the lock', () => {
-  it('refuses a second process, naming the first, until that is killed', async () => {
+  it('rejects a second process, naming the first, until the first is killed', async () => {
     const writer = new WriterProcess(directory, 1);
     try {
       expect(await writer.line()).toBe('open');
@@ -46,26 +45,26 @@ describe('the lock', () => {
     }
   });
 
-  it('is taken over from a process that is gone', async () => {
+  it('is taken over from a process that no longer runs', async () => {
     const child = spawn(process.execPath, ['-e', '']);
     await once(child, 'exit');
     await heldBy(child.pid ?? 0, '');
     await (await lockDirectory(directory)).release();
   });
 
-  it('is taken over from an earlier process whose number was given to another', async () => {
+  it('is taken over from an earlier process whose pid was reused', async () => {
     await heldBy(process.pid, 'another boot/1');
     await (await lockDirectory(directory)).release();
   });
 
-  it('is not taken from this very process', async () => {
+  it('cannot be acquired twice by the same process', async () => {
     const lock = await lockDirectory(directory);
     await expect(lockDirectory(directory)).rejects.toMatchObject({ code: 'Unavailable' });
     await lock.release();
     await (await lockDirectory(directory)).release();
   });
 
-  it('of many that find it stale at once, one gets it', async () => {
+  it('is acquired by only one of many processes that find it stale at once', async () => {
     for (let round = 0; round < 20; round++) {
       await heldBy(process.pid, 'another boot/1');
       const results = await Promise.allSettled(Array.from({ length: 8 }, () => lockDirectory(directory)));
@@ -76,23 +75,23 @@ describe('the lock', () => {
     }
   });
 
-  it('leaves one file behind, however often it was taken', async () => {
+  it('leaves one file, however often it was acquired', async () => {
     for (let round = 0; round < 5; round++) await (await lockDirectory(directory)).release();
     expect(await readdir(directory)).toHaveLength(1);
   });
 
-  it('leaves no files of claims that were cut short', async () => {
+  it('leaves no files of interrupted attempts', async () => {
     await writeFile(join(directory, 'lock.1-0.5.tmp'), '');
     await (await lockDirectory(directory)).release();
     expect(await readdir(directory)).toEqual([expect.stringMatching(/^lock\.\d+$/)]);
   });
 
-  it.each(['garbage', ''])('that holds %j is not taken for free', async (content) => {
+  it.each(['garbage', ''])('with content %j is not treated as free', async (content) => {
     await writeFile(join(directory, 'lock.5'), content);
     await expect(lockDirectory(directory)).rejects.toMatchObject({ code: 'Corrupted' });
   });
 
-  it('a running process is known from one that is gone', async () => {
+  it('distinguishes a running process from one that ended', async () => {
     expect(await isRunning(await identifyProcess(process.pid))).toBe(true);
     expect(await isRunning({ pid: process.pid, started: '' })).toBe(true);
     expect(await isRunning({ pid: 2 ** 22 + 1, started: '' })).toBe(false);
@@ -100,13 +99,13 @@ describe('the lock', () => {
 });
 
 describe('the directory', () => {
-  it('is created with its parents, and only its user can read what is in it', async () => {
+  it('is created with its parents, readable only by its user', async () => {
     const deep = join(directory, 'a', 'b');
     await (await durableStorage(deep, { segmentBytes: 4_096 }).open({ nodeId: NODE_A })).close();
     expect((await stat(join(deep, 'metadata'))).mode & 0o077).toBe(0);
   });
 
-  it('remembers its cluster from the first time that one is named', async () => {
+  it('stores the cluster id when it is first given', async () => {
     const storage = durableStorage(directory, { segmentBytes: 4_096 });
     const log = await storage.open({ nodeId: NODE_A });
     await log.append(batch(1, 1, 1));
@@ -121,7 +120,7 @@ describe('the directory', () => {
     });
   });
 
-  it('that is a file is refused by its path', async () => {
+  it('is rejected by its path if it is a file', async () => {
     const file = join(directory, 'file');
     await writeFile(file, '');
     await expect(durableStorage(file).open({ nodeId: NODE_A })).rejects.toMatchObject({
@@ -130,7 +129,7 @@ describe('the directory', () => {
     });
   });
 
-  it('without permission is refused by its path', async () => {
+  it('is rejected by its path without permission', async () => {
     const disk = new SimulatedDisk();
     disk.fault = (operation, path) =>
       operation === 'open'
@@ -141,12 +140,12 @@ describe('the directory', () => {
     ).rejects.toMatchObject({
       code: 'PermissionDenied',
       message: expect.stringContaining(
-        "data could not be opened: EACCES: permission denied, open 'data/",
+        "could not open data: EACCES: permission denied, open 'data/",
       ) as unknown,
     });
   });
 
-  it('a start that was cut short before anything was known starts again', async () => {
+  it('can be opened after an interrupted first start', async () => {
     const disk = new SimulatedDisk();
     disk.put('data/0000000000000001.segment', new Uint8Array(8_192));
     const log = await durableStorage('data', { disk: disk.forProcess(), segmentBytes: 4_096 }).open({
@@ -156,7 +155,7 @@ describe('the directory', () => {
     await log.close();
   });
 
-  it('what an interrupted write left aside is written over', async () => {
+  it('overwrites temporary files of interrupted writes', async () => {
     const disk = new SimulatedDisk();
     await withLog(disk, (log) => log.append(batch(1, 1, 1)));
     disk.put('data/segment.tmp', new Uint8Array(9_000).fill(7));
@@ -165,7 +164,7 @@ describe('the directory', () => {
     expect(await withLog(disk, (log) => log.lastIndex())).toBe(9);
   });
 
-  it('that cannot even be let go of is refused for its first reason', async () => {
+  it('reports the first error even if the lock cannot be released', async () => {
     const disk = new SimulatedDisk();
     await withLog(disk, (log) => log.append(batch(1, 1, 1)));
     disk.content('data/metadata')[0] = 0;
@@ -177,12 +176,12 @@ describe('the directory', () => {
     };
     const storage = durableStorage('data', { disk: stuck, logger, segmentBytes: SEGMENT_BYTES });
     await expect(storage.open({ nodeId: NODE_A })).rejects.toMatchObject({ code: 'Corrupted' });
-    expect(logger.told).toMatchObject([
+    expect(logger.notifications).toMatchObject([
       { level: 'error', message: expect.stringContaining('no space') as unknown },
     ]);
   });
 
-  it('a segment size below the minimum is refused at once', () => {
+  it('rejects a segment size below the minimum immediately', () => {
     expect(() => durableStorage(directory, { segmentBytes: 4_095 })).toThrow(StorageError);
   });
 });
@@ -194,7 +193,7 @@ it.each([
   ['ENOTDIR', 'InvalidArgument'],
   ['EIO', 'DiskFailed'],
   ['ENOSPC', 'DiskFailed'],
-])('the system error %s is told as %s, with its cause', (system, code) => {
+])('the system error %s is reported as %s, with its cause', (system, code) => {
   const cause = Object.assign(new Error(`${system}: /data`), { code: system });
   expect(StorageError.from(cause, 'opening')).toMatchObject({ code, cause });
 });

@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest';
+import { SimulatedDisk, systemError } from '../src/simulated.js';
 import { openOn, RecordingLogger, withLog } from './support/durable.js';
 import { batch, trace } from './support/entries.js';
-import { SimulatedDisk, systemError } from '../src/simulated-disk.js';
 
 describe('a failed disk', () => {
   it.each([
     { operation: 'fdatasync', code: 'EIO' },
     { operation: 'write', code: 'EIO' },
     { operation: 'write', code: 'ENOSPC' },
-  ])('a failed $operation ($code) is final: that append and all later ones are refused', async (fault) => {
+  ])('a failed $operation ($code) is final: this append and all later ones are rejected', async (fault) => {
     const disk = new SimulatedDisk();
     const logger = new RecordingLogger();
     const log = await openOn(disk, logger);
@@ -26,12 +26,12 @@ describe('a failed disk', () => {
     const flushes = disk.flushes;
     await expect(log.append(batch(4, 4, 1))).rejects.toMatchObject({ code: 'DiskFailed' });
     expect(trace(log)).toBe('1.1 1.2 1.3');
-    expect(logger.told.filter(({ level }) => level === 'error')).not.toEqual([]);
+    expect(logger.notifications.filter(({ level }) => level === 'error')).not.toEqual([]);
     await log.close();
     expect(disk.flushes).toBe(flushes);
   });
 
-  it('after a failed flush the next open writes the last record again, whatever the cache says', async () => {
+  it('after a failed flush, the next start writes the last record again, whatever the cache contains', async () => {
     const disk = new SimulatedDisk();
     const log = await openOn(disk);
     await log.append(batch(1, 1, 1));
@@ -46,7 +46,7 @@ describe('a failed disk', () => {
     expect(await withLog(disk, trace)).toBe(seen);
   });
 
-  it('a segment that cannot be prepared stops the log when it is needed, not before', async () => {
+  it('a segment that cannot be prepared stops the log only when it is needed', async () => {
     const disk = new SimulatedDisk();
     const logger = new RecordingLogger();
     const log = await openOn(disk, logger);
@@ -58,14 +58,14 @@ describe('a failed disk', () => {
       code: 'DiskFailed',
       cause: { code: 'EIO' },
     });
-    expect(logger.told[0]?.message).toContain('EIO');
+    expect(logger.notifications[0]?.message).toContain('EIO');
     await log.close();
     disk.fault = undefined;
     disk.kill();
     expect(await withLog(disk, trace)).toBe('1.1 1.2');
   });
 
-  it('a disk that takes nothing is a failure, not an endless loop', async () => {
+  it('a disk that accepts no bytes is a failure, not an endless loop', async () => {
     const disk = new SimulatedDisk();
     const log = await openOn(disk);
     disk.maxWriteBytes = 0;
@@ -73,7 +73,7 @@ describe('a failed disk', () => {
     await log.close();
   });
 
-  it('a failure to open lets go of the directory', async () => {
+  it('a failure to open releases the directory', async () => {
     const disk = new SimulatedDisk();
     disk.fault = () => systemError('EROFS');
     await expect(openOn(disk)).rejects.toMatchObject({ code: 'PermissionDenied' });

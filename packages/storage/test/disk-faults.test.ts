@@ -1,22 +1,22 @@
+import { createDeferred } from '@decoraft/base';
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createDeferred } from '@decoraft/base';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { durableStorage } from '../src/durable-storage.js';
 import type { Disk } from '../src/disk.js';
-import { systemError } from '../src/simulated-disk.js';
+import { durableStorage } from '../src/durable-storage.js';
+import { systemError } from '../src/simulated.js';
 import { RecordingLogger, segmentFile } from './support/durable.js';
 import { at, batch, hardState, NODE_A, trace } from './support/entries.js';
-import { MACHINES, type Machine, openAt, realMachine } from './support/machines.js';
+import { type Machine, MACHINES, openAt, realMachine } from './support/machines.js';
 import { save, snapshot, snapshotFile } from './support/snapshots.js';
 
 const segment = (sequence: number): string => segmentFile(sequence).slice('data/'.length);
 const SNAPSHOT = snapshotFile(20, 1).slice('data/'.length);
 const LAST_INDEX = 60;
 
-/** A log from entry 19 on behind a snapshot of 20, over many segments, each record with a hard state. */
+/** A log from entry 19 on with a snapshot at 20, over many segments. Each record has a hard state. */
 async function fill(machine: Machine): Promise<void> {
   const log = await openAt(machine);
   for (let index = 1; index <= LAST_INDEX; index++) {
@@ -27,14 +27,14 @@ async function fill(machine: Machine): Promise<void> {
   await log.close();
 }
 
-async function contentOf(machine: Machine, name: string): Promise<Uint8Array> {
+async function readContent(machine: Machine, name: string): Promise<Uint8Array> {
   const content = (await machine.files()).get(name);
   if (!content) throw new Error(`there is no ${name}`);
   return content.slice();
 }
 
-/** The first segment that is needed, and the last one; a prepared one is behind that. */
-async function rangeOf(machine: Machine): Promise<{ readonly first: number; readonly last: number }> {
+/** The first segment that is needed and the last one, which is followed by a prepared segment. */
+async function getRange(machine: Machine): Promise<{ readonly first: number; readonly last: number }> {
   const sequences = [...(await machine.files()).keys()]
     .filter((name) => name.endsWith('.segment'))
     .map((name) => Number.parseInt(name, 10));
@@ -42,28 +42,28 @@ async function rangeOf(machine: Machine): Promise<{ readonly first: number; read
 }
 
 async function flip(machine: Machine, name: string, byte: number): Promise<void> {
-  const content = await contentOf(machine, name);
+  const content = await readContent(machine, name);
   content[byte] = (content[byte] ?? 0) ^ 4;
   await machine.put(name, content);
 }
 
 async function cutShort(machine: Machine, name: string): Promise<void> {
-  const content = await contentOf(machine, name);
+  const content = await readContent(machine, name);
   await machine.put(name, content.subarray(0, content.length - 1_000));
 }
 
-/** The byte of the last hard state in the segment that says for whom was voted. */
+/** Flips a bit of the vote in the last hard state of a segment. */
 async function flipVote(machine: Machine, name: string): Promise<void> {
-  const content = await contentOf(machine, name);
+  const content = await readContent(machine, name);
   await flip(machine, name, Buffer.from(content).indexOf('b', 640));
 }
 
-/** What is refused when the directory is opened, and in which file. */
+/** Damage that makes opening fail, and the file that the error names. */
 const REFUSED: readonly (readonly [string, (machine: Machine) => Promise<string>])[] = [
   [
     'a bit flip in the middle of the last segment',
     async (machine) => {
-      const { last } = await rangeOf(machine);
+      const { last } = await getRange(machine);
       await flip(machine, segment(last), 300);
       return segment(last);
     },
@@ -71,7 +71,7 @@ const REFUSED: readonly (readonly [string, (machine: Machine) => Promise<string>
   [
     'a bit flip in the hard state',
     async (machine) => {
-      const { last } = await rangeOf(machine);
+      const { last } = await getRange(machine);
       await flipVote(machine, segment(last));
       return segment(last);
     },
@@ -79,7 +79,7 @@ const REFUSED: readonly (readonly [string, (machine: Machine) => Promise<string>
   [
     'a bit flip in the header of a segment',
     async (machine) => {
-      const { first } = await rangeOf(machine);
+      const { first } = await getRange(machine);
       await flip(machine, segment(first), 20);
       return segment(first);
     },
@@ -97,7 +97,7 @@ const REFUSED: readonly (readonly [string, (machine: Machine) => Promise<string>
   [
     'a missing segment',
     async (machine) => {
-      const { first } = await rangeOf(machine);
+      const { first } = await getRange(machine);
       await machine.delete(segment(first));
       return segment(first);
     },
@@ -105,10 +105,10 @@ const REFUSED: readonly (readonly [string, (machine: Machine) => Promise<string>
   [
     'swapped segments',
     async (machine) => {
-      const { first } = await rangeOf(machine);
+      const { first } = await getRange(machine);
       const [one, other] = [
-        await contentOf(machine, segment(first)),
-        await contentOf(machine, segment(first + 1)),
+        await readContent(machine, segment(first)),
+        await readContent(machine, segment(first + 1)),
       ];
       await machine.put(segment(first), other);
       await machine.put(segment(first + 1), one);
@@ -118,7 +118,7 @@ const REFUSED: readonly (readonly [string, (machine: Machine) => Promise<string>
   [
     'a truncated segment',
     async (machine) => {
-      const { first } = await rangeOf(machine);
+      const { first } = await getRange(machine);
       await cutShort(machine, segment(first));
       return segment(first);
     },
@@ -135,7 +135,7 @@ describe.each(MACHINES)('%s', (_, create) => {
 
   afterEach(() => machine.dispose());
 
-  it.each(REFUSED)('%s is refused, naming the file, and changes nothing', async (_name, damage) => {
+  it.each(REFUSED)('%s is rejected, naming the file, and changes nothing', async (_name, damage) => {
     const name = await damage(machine);
     const before = await machine.files();
     await expect(openAt(machine)).rejects.toMatchObject({
@@ -145,8 +145,8 @@ describe.each(MACHINES)('%s', (_, create) => {
     expect(await machine.files()).toEqual(before);
   });
 
-  it('a bit flip in the middle of the log is found when it is read: the log ends, and changes nothing', async () => {
-    const { first } = await rangeOf(machine);
+  it('a bit flip in the middle of the log is found when it is read: the log stops and changes nothing', async () => {
+    const { first } = await getRange(machine);
     await flip(machine, segment(first), 800);
     const log = await openAt(machine);
     const before = await machine.files();
@@ -157,15 +157,17 @@ describe.each(MACHINES)('%s', (_, create) => {
     expect(await machine.files()).toEqual(before);
   });
 
-  it('a torn tail is cut off and told, and the log goes on before it', async () => {
-    const { last } = await rangeOf(machine);
-    const content = await contentOf(machine, segment(last));
+  it('a torn tail is discarded and logged, and the log continues before it', async () => {
+    const { last } = await getRange(machine);
+    const content = await readContent(machine, segment(last));
     const end = content.findLastIndex((byte) => byte !== 0) + 1;
     await machine.put(segment(last), content.fill(0, end - 200));
     const logger = new RecordingLogger();
     const log = await openAt(machine, logger);
     expect(log.lastIndex()).toBe(LAST_INDEX - 1);
-    expect(logger.told[0]).toMatchObject({ fields: { file: join(machine.directory, segment(last)) } });
+    expect(logger.notifications[0]).toMatchObject({
+      fields: { file: join(machine.directory, segment(last)) },
+    });
     await log.append(batch(LAST_INDEX, LAST_INDEX, 2));
     await log.close();
     const again = await openAt(machine);
@@ -173,7 +175,7 @@ describe.each(MACHINES)('%s', (_, create) => {
     await again.close();
   });
 
-  it('a failed fdatasync is final: never tried again, told by its code, and what was acknowledged is there', async () => {
+  it('a failed fdatasync is final: it is never retried, is reported by its code, and acknowledged entries survive', async () => {
     let flushes = 0;
     const failing = { ...machine.disk, open: failingFlushes(machine, () => ++flushes) };
     const log = await openAt(machine, undefined, failing);
@@ -181,7 +183,7 @@ describe.each(MACHINES)('%s', (_, create) => {
     await expect(log.append(batch(61, 61, 1))).rejects.toMatchObject({
       code: 'DiskFailed',
       cause: { code: 'EIO' },
-      message: expect.stringContaining('this process must end') as unknown,
+      message: expect.stringContaining('restart the process') as unknown,
     });
     await expect(log.append(batch(62, 62, 1))).rejects.toMatchObject({ code: 'DiskFailed' });
     await log.close();
@@ -193,7 +195,7 @@ describe.each(MACHINES)('%s', (_, create) => {
 });
 
 describe('on this machine', () => {
-  it('ENOSPC: on a full file system nothing is acknowledged, and the log goes on by itself when there is room', async (context) => {
+  it('ENOSPC: a full file system acknowledges nothing, and the log continues once there is space', async (context) => {
     const directory = mkdtempSync(join(tmpdir(), 'decoraft-full-'));
     try {
       execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=600k', 'tmpfs', directory], { stdio: 'ignore' });
@@ -227,16 +229,16 @@ describe('on this machine', () => {
     }
   });
 
-  it('a read-only directory is refused as such, and nothing in it is changed', async (context) => {
+  it('a read-only directory is rejected with PermissionDenied and not changed', async (context) => {
     const machine = await realMachine();
     await fill(machine);
     const before = await machine.files();
     try {
-      // Root may write whatever the permissions say, unless the file system itself forbids it.
+      // Root ignores permissions, unless the file system forbids writing.
       execFileSync('chattr', ['+i', machine.directory], { stdio: 'ignore' });
     } catch {
       await machine.dispose();
-      context.skip('this file system knows no immutable directories, or this user may not make one');
+      context.skip('no support for immutable directories, or no permission to create one');
     }
     try {
       await expect(openAt(machine)).rejects.toMatchObject({
@@ -259,7 +261,7 @@ function readAll(log: Awaited<ReturnType<typeof openAt>>): unknown {
   }
 }
 
-/** Opens files whose flushes fail from the end of the start on: the log is open when it is told `EIO`. */
+/** Opens files whose flushes fail once the log is open. */
 function failingFlushes(machine: Machine, count: () => number): Disk['open'] {
   return async (path, mode) => {
     const file = await machine.disk.open(path, mode);
@@ -272,7 +274,7 @@ function failingFlushes(machine: Machine, count: () => number): Disk['open'] {
       fdatasync() {
         if (!path.endsWith('.segment')) return file.fdatasync();
         count();
-        // The first one is that of the start, which writes the last record again.
+        // The first flush belongs to the start, which writes the last record again.
         if (isFirst) {
           isFirst = false;
           return file.fdatasync();

@@ -1,8 +1,8 @@
 import { VirtualClock } from '@decoraft/base';
 import { describe, expect, it } from 'vitest';
 import { durableStorage } from '../src/durable-storage.js';
-import { SimulatedDisk, systemError } from '../src/simulated-disk.js';
-import type { MeasuredLogStore } from '../src/storage.js';
+import { SimulatedDisk, systemError } from '../src/simulated.js';
+import type { LogStoreWithStatistics } from '../src/storage.js';
 import { RecordingLogger, SEGMENT_BYTES, withLog } from './support/durable.js';
 import { batch, NODE_A, trace } from './support/entries.js';
 
@@ -10,35 +10,35 @@ interface Opened {
   readonly disk: SimulatedDisk;
   readonly clock: VirtualClock;
   readonly logger: RecordingLogger;
-  readonly log: MeasuredLogStore;
-  readonly told: boolean[];
+  readonly log: LogStoreWithStatistics;
+  readonly notifications: boolean[];
 }
 
 async function opened(): Promise<Opened> {
   const [disk, clock, logger] = [new SimulatedDisk(), new VirtualClock(), new RecordingLogger()];
-  const told: boolean[] = [];
+  const notifications: boolean[] = [];
   const options = { disk: disk.forProcess(), segmentBytes: SEGMENT_BYTES, clock, logger };
   const log = await durableStorage('data', options).open({
     nodeId: NODE_A,
-    onDiskFull: (isFull) => told.push(isFull),
+    onDiskFull: (isFull) => notifications.push(isFull),
   });
-  return { disk, clock, logger, log, told };
+  return { disk, clock, logger, log, notifications };
 }
 
-/** Everything that does not wait for time happens. */
+/** Runs everything that does not wait for a timer. */
 async function settled(): Promise<void> {
   for (let turn = 0; turn < 100; turn++) await Promise.resolve();
 }
 
-describe('ENOSPC: a log that has no room on its disk', () => {
-  it('acknowledges nothing, tells so, and goes on by itself when there is room again', async () => {
-    const { clock, disk, log, logger, told } = await opened();
+describe('ENOSPC: a log on a full disk', () => {
+  it('acknowledges nothing, reports it, and continues once there is space', async () => {
+    const { clock, disk, log, logger, notifications } = await opened();
     disk.full = true;
     await log.append(batch(1, 1, 1, 2_000));
     await log.append(batch(2, 2, 1, 1_000));
     await settled();
-    // There was room for these, since segments are made before they are needed; for what follows there is none.
-    expect(told).toEqual([true]);
+    // These fit into segments that were prepared earlier. Later entries do not fit.
+    expect(notifications).toEqual([true]);
     let acknowledged = 0;
     const appends = [3, 4, 5].map((index) =>
       log.append(batch(index, index, 1, 1_500)).then(() => acknowledged++),
@@ -52,13 +52,13 @@ describe('ENOSPC: a log that has no room on its disk', () => {
     disk.full = false;
     clock.advance(1_000);
     await Promise.all(appends);
-    expect(told).toEqual([true, false]);
-    expect(logger.told.map(({ level }) => level)).toEqual(['warn', 'warn']);
+    expect(notifications).toEqual([true, false]);
+    expect(logger.notifications.map(({ level }) => level)).toEqual(['warn', 'warn']);
     await log.close();
     expect(await withLog(disk, trace)).toBe('1.1 1.2 1.3 1.4 1.5');
   });
 
-  it('loses nothing that was acknowledged, and invents nothing, when it is killed or loses power while it waits', async () => {
+  it('loses and invents no entries if it is killed or loses power while it waits', async () => {
     for (const stop of ['kill', 'crash'] as const) {
       const { disk, log } = await opened();
       disk.full = true;
@@ -66,14 +66,14 @@ describe('ENOSPC: a log that has no room on its disk', () => {
       void log.append(batch(2, 2, 1, 3_000)).catch(() => undefined);
       await settled();
       disk[stop]();
-      // A start needs no room.
+      // A start needs no disk space.
       expect(await withLog(disk, trace)).toBe('1.1');
       disk.full = false;
       expect(await withLog(disk, trace)).toBe('1.1');
     }
   });
 
-  it('can be closed: what waited is refused, and was not written', async () => {
+  it('can be closed: pending appends are rejected and not written', async () => {
     const { disk, log } = await opened();
     disk.full = true;
     await log.append(batch(1, 1, 1, 3_000));
@@ -85,7 +85,7 @@ describe('ENOSPC: a log that has no room on its disk', () => {
     expect(await withLog(disk, trace)).toBe('1.1');
   });
 
-  it('waits for room to make a segment larger, too', async () => {
+  it('also waits for space to extend a segment', async () => {
     const { clock, disk, log } = await opened();
     await log.append(batch(1, 1, 1, 100));
     await settled();
@@ -101,7 +101,7 @@ describe('ENOSPC: a log that has no room on its disk', () => {
     expect(await withLog(disk, trace)).toBe('1.1 1.2');
   });
 
-  it('ends when a flush says so: what is on the disk is unknown then', async () => {
+  it('fails if a flush reports it, because the content of the disk is unknown then', async () => {
     const { disk, log } = await opened();
     disk.fault = (operation, path) =>
       operation === 'fdatasync' && path.endsWith('segment.tmp') ? systemError('ENOSPC') : undefined;

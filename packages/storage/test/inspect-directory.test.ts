@@ -19,13 +19,13 @@ async function inspected(directory: string, verify: boolean): Promise<InspectedD
   return inspection;
 }
 
-it('a directory that is written, compacted and recycled meanwhile never looks damaged, and never goes back', async () => {
+it('a directory that is written, compacted and recycled during inspection never looks damaged or older than before', async () => {
   const directory = join(mkdtempSync(join(tmpdir(), 'decoraft-inspect-')), 'data');
   onTestFinished(() => rmSync(join(directory, '..'), { recursive: true, force: true }));
   const log = await durableStorage(directory, { segmentBytes: 4_096 }).open({ nodeId: NODE_A });
-  const progress = { isOver: false, durable: 0 };
+  const progress = { isEnded: false, durable: 0 };
   const write = async (): Promise<void> => {
-    for (let index = 1; !progress.isOver; index++) {
+    for (let index = 1; !progress.isEnded; index++) {
       await log.append(batch(index, index, 1, 300));
       progress.durable = index;
       if (index % 100 !== 0) continue;
@@ -36,7 +36,7 @@ it('a directory that is written, compacted and recycled meanwhile never looks da
   };
   const writing = write();
   onTestFinished(async () => {
-    progress.isOver = true;
+    progress.isEnded = true;
     await writing;
   });
   let last = 0;
@@ -49,9 +49,9 @@ it('a directory that is written, compacted and recycled meanwhile never looks da
     expect(found?.lastIndex).toBeGreaterThanOrEqual(Math.max(last, before));
     expect(found?.lastIndex).toBeLessThanOrEqual(log.lastIndex());
     last = found?.lastIndex ?? 0;
-    if (found && found.beginsBehind > 0) compacted++;
+    if (found && found.compactedUpTo > 0) compacted++;
   }
-  progress.isOver = true;
+  progress.isEnded = true;
   await writing;
   await log.close();
   expect((await inspected(directory, true)).lock.kind).toBe('released');

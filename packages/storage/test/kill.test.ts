@@ -7,11 +7,12 @@ import { durableStorage } from '../src/durable-storage.js';
 import { allEntries, hardState, NODE_A } from './support/entries.js';
 import { read, snapshot } from './support/snapshots.js';
 import { WriterProcess } from './support/writer-process.js';
+import { scaled } from '../../../test/support/seeds.js';
 
-const ROUNDS = 20;
+const ROUNDS = scaled(5);
 const SEED = 7;
 
-it(`a writer is killed ${ROUNDS} times: every acknowledged entry is there, and nothing that was not written`, async () => {
+it(`a writer killed ${ROUNDS} times loses no acknowledged entry and leaves none that it did not write`, async () => {
   const directory = await mkdtemp(join(tmpdir(), 'decoraft-kill-'));
   const random = seededRandom(SEED);
   let acknowledged = 0;

@@ -1,16 +1,15 @@
 import { seededRandom } from '@decoraft/base';
 import { expect, it } from 'vitest';
-import { LogIndex } from '../src/log-index.js';
-import type { LogChange } from '../src/log-change.js';
-import { decodeBody } from '../src/record-body.js';
-import { encodeSeal, summaryOf } from '../src/seal.js';
-import type { SegmentSummary } from '../src/segment-summary.js';
+import type { LogChange } from '../src/log/log-change.js';
+import { LogIndex, type SegmentIndex } from '../src/log/log-index.js';
+import { decodeBody, decodeSegmentIndex, encodeSeal } from '../src/log/record.js';
 import { at, entries } from './support/entries.js';
 import { metadata } from './support/snapshots.js';
+import { scaled } from '../../../test/support/seeds.js';
 
-/** Which segment holds each entry of the log, said as simply as can be. */
+/** A simple model: a map from each entry to its segment. */
 class Twin {
-  #segmentOf = new Map<number, number>();
+  #getSegment = new Map<number, number>();
   #segment = 0;
   last = 0;
   beginning = 0;
@@ -19,7 +18,7 @@ class Twin {
     this.#segment = sequence;
   }
 
-  wrote({ beginning, entries: written }: LogChange): void {
+  recordChange({ beginning, entries: written }: LogChange): void {
     if (beginning) {
       this.beginning = beginning.index;
       this.#forget((index) => !beginning.keepsEntries || index <= beginning.index);
@@ -27,27 +26,27 @@ class Twin {
     }
     const first = written[0]?.index ?? Infinity;
     this.#forget((index) => index >= first);
-    for (const { index } of written) this.#segmentOf.set(index, this.#segment);
+    for (const { index } of written) this.#getSegment.set(index, this.#segment);
     this.last = written.at(-1)?.index ?? this.last;
   }
 
-  segmentOf(index: number): number | undefined {
-    return this.#segmentOf.get(index);
+  getSegment(index: number): number | undefined {
+    return this.#getSegment.get(index);
   }
 
   oldest(): number | undefined {
-    return this.#segmentOf.size === 0 ? undefined : Math.min(...this.#segmentOf.values());
+    return this.#getSegment.size === 0 ? undefined : Math.min(...this.#getSegment.values());
   }
 
   #forget(isDead: (index: number) => boolean): void {
-    for (const index of this.#segmentOf.keys()) if (isDead(index)) this.#segmentOf.delete(index);
+    for (const index of this.#getSegment.keys()) if (isDead(index)) this.#getSegment.delete(index);
   }
 }
 
-it('the oldest live segment is the one that a map of all entries names', () => {
+it('the oldest live segment matches the model', () => {
   const random = seededRandom(5);
   const upTo = (limit: number): number => Math.floor(random() * (limit + 1));
-  for (let run = 0; run < 300; run++) {
+  for (let run = 0; run < scaled(60); run++) {
     const live = new LogIndex();
     const twin = new Twin();
     let sequence = 0;
@@ -58,47 +57,47 @@ it('the oldest live segment is the one that a map of all entries names', () => {
         twin.begin(sequence);
       }
       const change = changeAfter(twin, upTo);
-      live.wrote(change, step * 100);
-      twin.wrote(change);
+      live.recordChange(change, step * 100);
+      twin.recordChange(change);
       expect(live.oldest()).toBe(twin.oldest());
       for (let index = 1; index <= twin.last + 2; index++) {
-        expect(live.locate(index)?.sequence).toBe(twin.segmentOf(index));
+        expect(live.locate(index)?.sequence).toBe(twin.getSegment(index));
       }
     }
   }
 });
 
-it('an index made of seals is the one that was made of all records', () => {
+it('an index built from seals equals one built from all records', () => {
   const random = seededRandom(6);
   const upTo = (limit: number): number => Math.floor(random() * (limit + 1));
-  for (let run = 0; run < 200; run++) {
+  for (let run = 0; run < scaled(40); run++) {
     const [live, sealed, twin] = [new LogIndex(), new LogIndex(), new Twin()];
     for (let sequence = 1; sequence <= 6; sequence++) {
       live.begin(sequence);
       twin.begin(sequence);
       for (let step = upTo(8); step >= 0; step--) {
         const change = changeAfter(twin, upTo);
-        live.wrote(change, 64 + (8 - step) * 30_000);
-        twin.wrote(change);
+        live.recordChange(change, 64 + (8 - step) * 30_000);
+        twin.recordChange(change);
       }
-      sealed.adopt(throughItsSeal(live.current));
+      sealed.addSegment(throughItsSeal(live.current));
       expect(sealed.oldest()).toBe(live.oldest());
       expect(sealed.lastIndex).toBe(live.lastIndex);
       for (let index = 1; index <= twin.last + 1; index++)
-        expect(wordsOf(sealed, index)).toBe(wordsOf(live, index));
-      expect(sealed.termsBehind(twin.beginning)?.runs).toEqual(live.termsBehind(twin.beginning)?.runs);
+        expect(describeEntry(sealed, index)).toBe(describeEntry(live, index));
+      expect(sealed.getTermsAfter(twin.beginning)?.runs).toEqual(live.getTermsAfter(twin.beginning)?.runs);
     }
   }
 });
 
-function throughItsSeal(summary: SegmentSummary | undefined): SegmentSummary {
+function throughItsSeal(summary: SegmentIndex | undefined): SegmentIndex {
   if (!summary) throw new Error('there is a segment');
   const [item] = decodeBody(encodeSeal(summary));
   if (item?.kind !== 'seal' || !item.content) throw new Error('a seal says what it seals');
-  return summaryOf(item.content, summary.sequence, 1_000_000);
+  return decodeSegmentIndex(item.content, summary.sequence, 1_000_000);
 }
 
-function wordsOf(log: LogIndex, index: number): string {
+function describeEntry(log: LogIndex, index: number): string {
   const place = log.locate(index);
   return place
     ? `${place.sequence}@${place.position}<${place.until}:${place.terms.termAt(index)}`

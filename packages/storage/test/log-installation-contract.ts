@@ -3,7 +3,7 @@ import type { Storage } from '../src/storage.js';
 import { at, batch, entries, entry, hardState, trace } from './support/entries.js';
 import { openedLogs } from './support/opened-logs.js';
 import {
-  descriptionOf,
+  createDescription,
   install,
   metadata,
   read,
@@ -14,7 +14,7 @@ import {
   withoutData,
 } from './support/snapshots.js';
 
-/** The part of `logStoreContract` that is about a leader's snapshots: how they come, and take the place of entries. */
+/** The part of `logStoreContract` about snapshots from leaders: how they are received and replace entries. */
 export function logInstallationContract(name: string, createStorage: () => Storage | Promise<Storage>): void {
   describe(`log store contract, installation: ${name}`, () => {
     const { openLog, reopened, withSnapshot } = openedLogs();
@@ -51,7 +51,7 @@ export function logInstallationContract(name: string, createStorage: () => Stora
       }
     });
 
-    it('a fresh log takes a snapshot from a leader', async () => {
+    it('a new log installs a snapshot from a leader', async () => {
       const storage = await createStorage();
       const log = await openLog(storage);
       await install(log, {
@@ -64,7 +64,7 @@ export function logInstallationContract(name: string, createStorage: () => Stora
       expect(again.hardState()).toEqual(hardState(7, '', 100));
     });
 
-    it('installation keeps its place among the appends around it', async () => {
+    it('an installation keeps its order among the appends around it', async () => {
       const storage = await createStorage();
       const log = await openLog(storage);
       await receive(log, snapshot(9, 2));
@@ -89,7 +89,7 @@ export function logInstallationContract(name: string, createStorage: () => Stora
       ['leaves a gap before its entries', { snapshot: snapshot(9, 3), entries: [entry(11, 3)] }],
       ['covers its entries', { snapshot: snapshot(9, 3), entries: [entry(9, 3)] }],
       ['is followed by an older term', { snapshot: snapshot(9, 3), entries: [entry(10, 2)] }],
-    ])("a leader's snapshot that %s is refused and changes nothing", async (_, installation) => {
+    ])("a leader's snapshot that %s is rejected and changes nothing", async (_, installation) => {
       const storage = await createStorage();
       const log = await withSnapshot(storage);
       await expect(install(log, installation)).rejects.toMatchObject({ code: 'InvalidArgument' });
@@ -98,13 +98,13 @@ export function logInstallationContract(name: string, createStorage: () => Stora
       expect(await read(again)).toEqual(snapshot(4, 2));
     });
 
-    it('the newest snapshot may come from the leader again', async () => {
+    it('a leader may send the newest snapshot again', async () => {
       const log = await withSnapshot(await createStorage());
       await install(log, { snapshot: snapshot(4, 2), entries: [] });
       expect(trace(log)).toBe('2.5 2.6');
     });
 
-    it('a snapshot of its own that a leader overtakes is not kept', async () => {
+    it("this node's own snapshot is dropped if a leader's overtakes it", async () => {
       const log = await withSnapshot(await createStorage());
       const saved = save(log, snapshot(6, 2));
       await install(log, { snapshot: snapshot(9, 3), entries: [] });
@@ -112,11 +112,11 @@ export function logInstallationContract(name: string, createStorage: () => Stora
       expect(await read(log)).toEqual(snapshot(9, 3));
     });
 
-    it('a snapshot that comes in pieces goes on where it was left, also after opening again', async () => {
+    it('a transfer resumes where it stopped, also after reopening the log', async () => {
       const storage = await createStorage();
       let log = await withSnapshot(storage);
       const whole = snapshot(9, 3, 10_000);
-      const description = descriptionOf(whole);
+      const description = createDescription(whole);
       await (await log.receiveSnapshot(description)).write(whole.data.slice(0, 4_000));
       for (let round = 0; round < 2; round++) {
         const incoming = await log.receiveSnapshot(description);
@@ -130,10 +130,10 @@ export function logInstallationContract(name: string, createStorage: () => Stora
       expect(await read(await reopened(storage, log))).toEqual(whole);
     });
 
-    it('a snapshot of another place, size or checksum takes the place of the one that was coming', async () => {
+    it('a snapshot with another index, size or checksum replaces the one being received', async () => {
       const log = await withSnapshot(await createStorage());
       const whole = snapshot(9, 3, 1_000);
-      const one = descriptionOf(whole);
+      const one = createDescription(whole);
       for (const other of [
         { ...one, index: at(10) },
         { ...one, term: metadata(9, 4).term },
@@ -148,10 +148,10 @@ export function logInstallationContract(name: string, createStorage: () => Stora
       }
     });
 
-    it('a snapshot that was damaged on its way is not installed, and comes again from its first byte', async () => {
+    it('a snapshot damaged in transfer is not installed and starts over from byte 0', async () => {
       const log = await withSnapshot(await createStorage());
       const whole = snapshot(9, 3, 5_000);
-      const incoming = await log.receiveSnapshot(descriptionOf(whole));
+      const incoming = await log.receiveSnapshot(createDescription(whole));
       await incoming.write(whole.data.with(2_000, 1));
       expect(await incoming.finish()).toBe(false);
       expect(incoming.receivedBytes).toBe(0);
@@ -161,9 +161,9 @@ export function logInstallationContract(name: string, createStorage: () => Stora
       expect(await read(log)).toEqual(whole);
     });
 
-    it('a snapshot takes no more than it said', async () => {
+    it('a snapshot accepts no more bytes than announced', async () => {
       const log = await withSnapshot(await createStorage());
-      const incoming = await log.receiveSnapshot(descriptionOf(snapshot(9, 3, 10)));
+      const incoming = await log.receiveSnapshot(createDescription(snapshot(9, 3, 10)));
       await expect(incoming.write(new Uint8Array(11))).rejects.toMatchObject({ code: 'InvalidArgument' });
       expect(incoming.receivedBytes).toBe(0);
     });

@@ -2,20 +2,20 @@ import { describe, expect, it } from 'vitest';
 import type { Storage } from '../src/storage.js';
 import { at, batch, hardState, trace } from './support/entries.js';
 import { openedLogs } from './support/opened-logs.js';
-import { descriptionOf, metadata, read, save, snapshot, snapshotTrace } from './support/snapshots.js';
+import { createDescription, metadata, read, save, snapshot, snapshotTrace } from './support/snapshots.js';
 
-/** The part of `logStoreContract` that is about snapshots of its own, and compaction. */
+/** The part of `logStoreContract` about the node's own snapshots and compaction. */
 export function logSnapshotContract(name: string, createStorage: () => Storage | Promise<Storage>): void {
   describe(`log store contract, snapshots: ${name}`, () => {
     const { openLog, reopened, withSnapshot } = openedLogs();
 
-    it('a fresh log has no snapshot', async () => {
+    it('a new log has no snapshot', async () => {
       const log = await openLog(await createStorage());
       expect(log.snapshot()).toBeUndefined();
       expect(await read(log)).toBeUndefined();
     });
 
-    it('a snapshot that was saved is shown and read, also after opening again, and the log stays', async () => {
+    it('a saved snapshot is visible and readable, also after reopening, and the log stays unchanged', async () => {
       const storage = await createStorage();
       let log = await withSnapshot(storage);
       for (let round = 0; round < 2; round++) {
@@ -37,7 +37,7 @@ export function logSnapshotContract(name: string, createStorage: () => Storage |
       expect(found?.data.every((byte) => byte === 2)).toBe(true);
     });
 
-    it('the newest of many snapshots is the one that counts', async () => {
+    it('the newest of many snapshots is used', async () => {
       const storage = await createStorage();
       const log = await openLog(storage);
       await log.append(batch(1, 9, 1));
@@ -47,7 +47,7 @@ export function logSnapshotContract(name: string, createStorage: () => Storage |
       expect(await read(again)).toEqual(snapshot(9, 1));
     });
 
-    it('a snapshot that is no newer than the newest changes nothing', async () => {
+    it('a snapshot that is not newer than the latest one changes nothing', async () => {
       const log = await withSnapshot(await createStorage());
       await save(log, snapshot(3, 1));
       await save(log, { ...snapshot(4, 2), data: Uint8Array.of(1) });
@@ -55,9 +55,9 @@ export function logSnapshotContract(name: string, createStorage: () => Storage |
     });
 
     it.each([
-      ['behind the end of the log', 7, 2],
+      ['after the end of the log', 7, 2],
       ['of another term', 5, 1],
-    ])('a snapshot %s is refused', async (_, index, term) => {
+    ])('a snapshot %s is rejected', async (_, index, term) => {
       const log = await withSnapshot(await createStorage());
       await expect(save(log, snapshot(index, term))).rejects.toMatchObject({
         code: 'InvalidArgument',
@@ -65,7 +65,7 @@ export function logSnapshotContract(name: string, createStorage: () => Storage |
       expect(snapshotTrace(log)).toBe('2.4');
     });
 
-    it('a commit index that was only a hint is found at the snapshot at least', async () => {
+    it("the commit index is at least the snapshot's index after reopening", async () => {
       const storage = await createStorage();
       const log = await openLog(storage);
       await log.append({ ...batch(1, 6, 1), hardState: hardState(1, 'a') });
@@ -73,7 +73,7 @@ export function logSnapshotContract(name: string, createStorage: () => Storage |
       expect((await reopened(storage, log)).hardState()).toEqual(hardState(1, 'a', 4));
     });
 
-    it.each([1, 3, 4])('compaction through %i drops up to there, for good', async (through) => {
+    it.each([1, 3, 4])('compaction up to %i drops those entries permanently', async (through) => {
       const storage = await createStorage();
       let log = await withSnapshot(storage);
       await log.compact(at(through));
@@ -91,7 +91,7 @@ export function logSnapshotContract(name: string, createStorage: () => Storage |
       expect(trace(await reopened(storage, log))).toBe(`${kept} 3.7`);
     });
 
-    it('a log that was compacted as a whole is empty, keeps its place and goes on', async () => {
+    it('a completely compacted log is empty, keeps its position and continues there', async () => {
       const storage = await createStorage();
       let log = await withSnapshot(storage);
       await save(log, snapshot(6, 2));
@@ -106,7 +106,7 @@ export function logSnapshotContract(name: string, createStorage: () => Storage |
       expect(trace(await reopened(storage, log))).toBe('2.7 2.8');
     });
 
-    it('compaction of what is dropped already changes nothing', async () => {
+    it('repeating a compaction changes nothing', async () => {
       const log = await withSnapshot(await createStorage());
       await log.compact(at(3));
       await log.compact(at(3));
@@ -114,20 +114,20 @@ export function logSnapshotContract(name: string, createStorage: () => Storage |
       expect(log.firstIndex()).toBe(4);
     });
 
-    it('compaction beyond the newest snapshot is refused', async () => {
+    it('compaction beyond the newest snapshot is rejected', async () => {
       const log = await withSnapshot(await createStorage());
       await expect(log.compact(at(5))).rejects.toMatchObject({ code: 'InvalidArgument' });
       expect(log.firstIndex()).toBe(1);
     });
 
-    it('what a snapshot covers is not written again', async () => {
+    it('entries covered by a snapshot cannot be written again', async () => {
       const log = await withSnapshot(await createStorage());
       await expect(log.append(batch(4, 4, 3))).rejects.toMatchObject({ code: 'InvalidArgument' });
       await log.append(batch(5, 5, 3));
       expect(trace(log)).toBe('1.1 1.2 1.3 2.4 3.5');
     });
 
-    it('chunks that fail leave all as it was', async () => {
+    it('a failing source of chunks changes nothing', async () => {
       const log = await withSnapshot(await createStorage());
       const { data, ...place } = snapshot(6, 2);
       const failing = async function* () {
@@ -140,14 +140,14 @@ export function logSnapshotContract(name: string, createStorage: () => Storage |
       expect(await read(log)).toEqual(snapshot(6, 2));
     });
 
-    it('a snapshot that is read can be read to its end, whatever newer ones come, and from anywhere', async () => {
+    it('an open snapshot can be read to its end and from any position, even if newer ones arrive', async () => {
       const storage = await createStorage();
       const log = await openLog(storage);
       await log.append(batch(1, 9, 1));
       const whole = snapshot(1, 1, 1_000_000);
       await save(log, whole);
       const stored = await log.readSnapshot();
-      expect(stored).toMatchObject(descriptionOf(whole));
+      expect(stored).toMatchObject(createDescription(whole));
       for (const index of [3, 5, 7]) await save(log, snapshot(index, 1));
       for (const from of [0, 1, 700_001, 1_000_000]) {
         const pieces: Uint8Array[] = [];
@@ -160,7 +160,7 @@ export function logSnapshotContract(name: string, createStorage: () => Storage |
       });
     });
 
-    it('a closed log saves, reads and compacts no more', async () => {
+    it('a closed log rejects saving, reading and compaction', async () => {
       const storage = await createStorage();
       const log = await openLog(storage);
       await log.append(batch(1, 2, 1));

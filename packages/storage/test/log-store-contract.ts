@@ -7,8 +7,8 @@ import { allEntries, at, batch, entries, entry, hardState, NODE_A, trace } from 
 import { openedLogs } from './support/opened-logs.js';
 
 /**
- * What every log store must do. `createStorage` gives a fresh storage at every call, which keeps its content while
- * its log is closed and opened again.
+ * The contract of every log store. `createStorage` returns a new storage on every call, which keeps its content when
+ * its log is closed and reopened.
  */
 export function logStoreContract(name: string, createStorage: () => Storage | Promise<Storage>): void {
   logSnapshotContract(name, createStorage);
@@ -16,7 +16,7 @@ export function logStoreContract(name: string, createStorage: () => Storage | Pr
   describe(`log store contract: ${name}`, () => {
     const { openLog, reopened } = openedLogs();
 
-    it('a fresh log is empty and in its zero state', async () => {
+    it('a new log is empty, with a zero hard state', async () => {
       const log = await openLog(await createStorage());
       expect(log.firstIndex()).toBe(1);
       expect(log.lastIndex()).toBe(0);
@@ -26,7 +26,7 @@ export function logStoreContract(name: string, createStorage: () => Storage | Pr
       expect(log.hardState()).toEqual(hardState(0));
     });
 
-    it('an append is shown when the call returns', async () => {
+    it('an append is visible when the call returns', async () => {
       const log = await openLog(await createStorage());
       const durable = log.append({ entries: entries(1, 3, 1), hardState: hardState(1, 'b') });
       expect(trace(log)).toBe('1.1 1.2 1.3');
@@ -34,7 +34,7 @@ export function logStoreContract(name: string, createStorage: () => Storage | Pr
       await durable;
     });
 
-    it('what was appended is there after closing and opening', async () => {
+    it('appended entries survive closing and reopening', async () => {
       const storage = await createStorage();
       const log = await openLog(storage);
       const configuration = { ...entry(2, 1, new Uint8Array([0, 255])), kind: 'configuration' as const };
@@ -46,7 +46,7 @@ export function logStoreContract(name: string, createStorage: () => Storage | Pr
       expect(again.term(at(3))).toBe(2);
     });
 
-    it('an append at or below the last index replaces from there on, for good', async () => {
+    it('an append at or below the last index permanently replaces all entries from there on', async () => {
       const storage = await createStorage();
       const log = await openLog(storage);
       await log.append(batch(1, 5, 1));
@@ -59,7 +59,7 @@ export function logStoreContract(name: string, createStorage: () => Storage | Pr
       expect(trace(await reopened(storage, again))).toBe('1.1 1.2 2.3 2.4');
     });
 
-    it('a batch may hold entries of two terms, and replace others with them', async () => {
+    it('a batch may contain entries of two terms, and replace others with them', async () => {
       const storage = await createStorage();
       const log = await openLog(storage);
       await log.append({ entries: [...entries(1, 2, 1), ...entries(3, 4, 2)] });
@@ -67,7 +67,7 @@ export function logStoreContract(name: string, createStorage: () => Storage | Pr
       expect(trace(await reopened(storage, log))).toBe('1.1 3.2 5.3');
     });
 
-    it('the term of every entry is known, however terms and replaced entries meet', async () => {
+    it('the term of every entry is correct, however terms and replacements meet', async () => {
       const storage = await createStorage();
       const log = await openLog(storage);
       await log.append({ entries: [...entries(1, 3, 1), ...entries(4, 4, 2)] });
@@ -99,7 +99,7 @@ export function logStoreContract(name: string, createStorage: () => Storage | Pr
       expect(trace(await reopened(storage, log))).toBe('3.1 3.2');
     });
 
-    it('a hard state goes alone, and the last one stays', async () => {
+    it('a hard state can be appended alone, and the last one is kept', async () => {
       const storage = await createStorage();
       const log = await openLog(storage);
       await log.append({ entries: [], hardState: hardState(1, 'a') });
@@ -107,7 +107,7 @@ export function logStoreContract(name: string, createStorage: () => Storage | Pr
       expect((await reopened(storage, log)).hardState()).toEqual(hardState(2));
     });
 
-    it('a commit index that goes alone is there after closing', async () => {
+    it('a commit index appended alone survives closing', async () => {
       const storage = await createStorage();
       const log = await openLog(storage);
       await log.append({ ...batch(1, 4, 1), hardState: hardState(1, 'a', 0) });
@@ -115,12 +115,11 @@ export function logStoreContract(name: string, createStorage: () => Storage | Pr
       expect((await reopened(storage, log)).hardState()).toEqual(hardState(1, 'a', 4));
     });
 
-    it('promises resolve in the order of the calls', async () => {
+    it('promises resolve in call order', async () => {
       const log = await openLog(await createStorage());
       const order: number[] = [];
       const calls = [1, 2, 3, 4, 5, 6].map(async (index) => {
-        const isHint = index === 4;
-        await log.append(isHint ? { entries: [] } : batch(index > 4 ? index - 1 : index, index, 1));
+        await log.append(index === 4 ? { entries: [] } : batch(index > 4 ? index - 1 : index, index, 1));
         order.push(index);
       });
       await Promise.all(calls);
@@ -140,7 +139,7 @@ export function logStoreContract(name: string, createStorage: () => Storage | Pr
       { limit: 29, count: 2 },
       { limit: 30, count: 3 },
       { limit: Infinity, count: 4 },
-    ])('entries of 10 bytes within $limit bytes are $count', async ({ limit, count }) => {
+    ])('$limit bytes return $count entries of 10 bytes', async ({ limit, count }) => {
       const log = await openLog(await createStorage());
       await log.append(batch(1, 5, 1, 10));
       expect(log.entries(at(1), at(5), limit)).toEqual(entries(1, count, 1, 10));
@@ -151,7 +150,7 @@ export function logStoreContract(name: string, createStorage: () => Storage | Pr
       [1, 5],
       [3, 2],
       [5, 5],
-    ])('entries [%i, %i) of a log of three are a RangeError', async (from, to) => {
+    ])('reading entries [%i, %i) of a log of three throws a RangeError', async (from, to) => {
       const log = await openLog(await createStorage());
       await log.append(batch(1, 3, 1));
       expect(() => log.entries(at(from), at(to), Infinity)).toThrow(RangeError);
@@ -164,7 +163,7 @@ export function logStoreContract(name: string, createStorage: () => Storage | Pr
       ['has a gap within', { entries: [entry(4, 1), entry(6, 1)] }],
       ['goes back in terms', batch(4, 4, 0)],
       ['goes back in the term of the hard state', { entries: [], hardState: hardState(0, 'a') }],
-    ])('a batch that %s is refused and changes nothing', async (_, refused) => {
+    ])('a batch that %s is rejected and changes nothing', async (_, refused) => {
       const storage = await createStorage();
       const log = await openLog(storage);
       await log.append({ ...batch(1, 3, 1), hardState: hardState(1) });
@@ -174,7 +173,7 @@ export function logStoreContract(name: string, createStorage: () => Storage | Pr
       expect(trace(await reopened(storage, log))).toBe('1.1 1.2 1.3 1.4');
     });
 
-    it('close waits for what was appended, and later appends are refused', async () => {
+    it('close waits for pending appends, and later appends are rejected', async () => {
       const storage = await createStorage();
       const log = await openLog(storage);
       const durable = log.append(batch(1, 1, 1));
@@ -193,7 +192,7 @@ export function logStoreContract(name: string, createStorage: () => Storage | Pr
       await reopened(storage, log);
     });
 
-    it('the log of one node is not opened as that of another, nor in another cluster', async () => {
+    it('a log cannot be opened for another node or cluster', async () => {
       const storage = await createStorage();
       await (await storage.open({ nodeId: NODE_A, clusterId: 'first' })).close();
       await expect(storage.open({ nodeId: 'b' as NodeId })).rejects.toMatchObject({

@@ -2,9 +2,8 @@ import { constants, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { DiskFile } from '../src/disk.js';
+import { type DiskFile, readAll, writeAllDurably } from '../src/disk.js';
 import { nodeDisk } from '../src/node-disk.js';
-import { readAll, writeAllDurably } from '../src/whole-file.js';
 
 let directory: string;
 
@@ -14,8 +13,8 @@ beforeEach(() => {
 
 afterEach(() => rmSync(directory, { recursive: true }));
 
-/** The flags of every descriptor of this process that stands for the file, as the system tells them. */
-function flagsOf(path: string): readonly number[] {
+/** The flags of all descriptors that this process has open for the file, according to the operating system. */
+function getFlags(path: string): readonly number[] {
   return readdirSync('/proc/self/fd')
     .filter((descriptor) => isDescriptorOf(descriptor, path))
     .map((descriptor) => {
@@ -33,11 +32,11 @@ function isDescriptorOf(descriptor: string, path: string): boolean {
   }
 }
 
-const textOf = async (file: DiskFile): Promise<string> =>
+const getText = async (file: DiskFile): Promise<string> =>
   new TextDecoder().decode(await readAll(file, 0, await file.size()));
 
 describe('a durable write', () => {
-  it('goes to the file that was opened, also when its name has changed since', async () => {
+  it('writes to the open file, even if it was renamed', async () => {
     const [before, after] = [join(directory, 'before'), join(directory, 'after')];
     const file = await nodeDisk.open(before, 'create');
     await writeAllDurably(file, new TextEncoder().encode('first '), 0);
@@ -45,24 +44,21 @@ describe('a durable write', () => {
     const other = await nodeDisk.open(before, 'create');
     await writeAllDurably(file, new TextEncoder().encode('second'), 6);
     await writeAllDurably(other, new TextEncoder().encode('other'), 0);
-    expect(await textOf(file)).toBe('first second');
-    expect(await textOf(other)).toBe('other');
+    expect(await getText(file)).toBe('first second');
+    expect(await getText(other)).toBe('other');
     expect(readFileSync(after, 'utf8')).toBe('first second');
     await file.close();
     await other.close();
   });
 
-  it.runIf(process.platform === 'linux')(
-    'is one that the system flushes itself, and leaves nothing open',
-    async () => {
-      const path = join(directory, 'file');
-      const file = await nodeDisk.open(path, 'create');
-      const isFlushing = (flags: number): boolean => (flags & constants.O_DSYNC) !== 0;
-      expect(flagsOf(path).some(isFlushing)).toBe(false);
-      await writeAllDurably(file, new Uint8Array(10), 0);
-      expect(flagsOf(path).some(isFlushing)).toBe(true);
-      await file.close();
-      expect(flagsOf(path)).toEqual([]);
-    },
-  );
+  it.runIf(process.platform === 'linux')('uses O_DSYNC and leaves no descriptor open', async () => {
+    const path = join(directory, 'file');
+    const file = await nodeDisk.open(path, 'create');
+    const isFlushing = (flags: number): boolean => (flags & constants.O_DSYNC) !== 0;
+    expect(getFlags(path).some(isFlushing)).toBe(false);
+    await writeAllDurably(file, new Uint8Array(10), 0);
+    expect(getFlags(path).some(isFlushing)).toBe(true);
+    await file.close();
+    expect(getFlags(path)).toEqual([]);
+  });
 });

@@ -1,11 +1,11 @@
 import { seededRandom } from '@decoraft/base';
 import { afterAll, expect, it } from 'vitest';
-import { SimulatedDisk } from '../src/simulated-disk.js';
+import { SimulatedDisk } from '../src/simulated.js';
 import { openOn, type Sizes } from './support/durable.js';
 import { batch } from './support/entries.js';
 import { LogTwin } from './support/log-twin.js';
 
-/** Up to so many sectors and names that may be lost or not, all subsets are tried; of more, as many as `SAMPLED`. */
+/** Up to this many sectors and names that may be lost, all subsets are tried; above, `SAMPLED` random ones. */
 const ALL_SUBSETS_UP_TO = 8;
 const SAMPLED = 2 ** ALL_SUBSETS_UP_TO;
 
@@ -17,24 +17,24 @@ afterAll(() => {
   process.stdout.write(`power cuts: ${points} points, ${subsets} outcomes, ${all}\n`);
 });
 
-/** What is lost, as a list of decisions: 0 stays, 1 is lost. Counts how often it was asked. */
+/** Decides what is lost: 0 keeps, 1 loses. Counts the decisions. */
 class Decisions {
-  asked = 0;
+  requested = 0;
   readonly #decide: (at: number) => number;
 
   constructor(decide: (at: number) => number) {
     this.#decide = decide;
   }
 
-  readonly next = (): number => (this.#decide(this.asked++) === 0 ? 0.25 : 0.75);
+  readonly next = (): number => (this.#decide(this.requested++) === 0 ? 0.25 : 0.75);
 }
 
 interface Script {
   readonly name: string;
   readonly sizes?: Sizes;
-  /** Is durable before the power may fail. */
+  /** Durable before the power may fail. */
   readonly before: (twin: LogTwin) => void;
-  /** While these are under way. */
+  /** Pending when the power fails. */
   readonly during: readonly ((twin: LogTwin) => void)[];
 }
 
@@ -46,17 +46,17 @@ const append =
 const SCRIPTS: readonly Script[] = [
   { name: 'two appends', before: append(1, 1, 1, 100), during: [append(2, 2, 1, 600), append(3, 3, 1, 600)] },
   {
-    name: 'the step into the next segment',
+    name: 'a switch to the next segment',
     before: append(1, 1, 1, 3_000),
     during: [append(2, 2, 1, 900), append(3, 3, 1, 300)],
   },
   {
-    name: 'steps into several segments, and their seals',
+    name: 'switches to several segments, with their seals',
     before: append(1, 1, 1, 3_000),
     during: [append(2, 2, 1, 3_000), append(3, 3, 1, 3_000), append(4, 4, 1, 100)],
   },
   {
-    name: 'a later segment replaces what is in earlier ones',
+    name: 'a later segment replaces entries of earlier ones',
     sizes: { cacheBytes: 0 },
     before: (twin) => {
       for (let index = 1; index <= 5; index++) append(index, index, 1, 1_800)(twin);
@@ -64,7 +64,7 @@ const SCRIPTS: readonly Script[] = [
     during: [append(2, 2, 2, 500), append(3, 3, 2, 2_500), append(4, 4, 2, 100)],
   },
   {
-    name: 'everything is replaced, and segments are used again',
+    name: 'everything is replaced, and segments are reused',
     before: (twin) => {
       for (let index = 1; index <= 3; index++) append(index, index, 1, 3_000)(twin);
     },
@@ -86,18 +86,18 @@ const SCRIPTS: readonly Script[] = [
 ];
 
 it.each(SCRIPTS)(
-  '$name: whatever a power cut keeps of it, nothing acknowledged is lost, nothing invented',
+  '$name: a power failure loses no acknowledged entry and invents none, whatever part of the writes it keeps',
   async (script) => {
     for (let operations = 0, isCut = true; isCut; operations++) {
       const first = new Decisions(() => 1);
       isCut = await cut(script, operations, first);
       tried.points++;
       tried.subsets++;
-      const { asked } = first;
-      const isSampled = asked > ALL_SUBSETS_UP_TO;
+      const { requested } = first;
+      const isSampled = requested > ALL_SUBSETS_UP_TO;
       if (isSampled) tried.sampled++;
       const random = seededRandom(operations + 1);
-      for (let outcome = 1; outcome < Math.min(2 ** asked, SAMPLED); outcome++) {
+      for (let outcome = 1; outcome < Math.min(2 ** requested, SAMPLED); outcome++) {
         const decide = isSampled ? () => (random() < 0.5 ? 0 : 1) : (at: number) => ((outcome >> at) & 1) ^ 1;
         await cut(script, operations, new Decisions(decide));
         tried.subsets++;
@@ -108,7 +108,7 @@ it.each(SCRIPTS)(
   120_000,
 );
 
-/** Lets the power fail before one operation of the script. @returns Whether there was one. */
+/** Cuts the power before one operation of the script. Returns false if the script has fewer operations. */
 async function cut(
   { before, during, sizes }: Script,
   operations: number,
@@ -128,12 +128,12 @@ async function cut(
     await Promise.resolve();
   }
   await twin.wait();
-  // What runs in the background ends, or meets the cut.
+  // Let background work end or fail.
   for (let turn = 0; turn < 200; turn++) await Promise.resolve();
   disk.beforeOperation = undefined;
   const isCut = left < 0;
   if (!isCut) disk.crash(decisions.next);
-  // What a start shows stays, however it ends.
+  // The state shown after a start must survive another crash.
   await twin.open();
   disk.crash(() => 0.75);
   await twin.open();

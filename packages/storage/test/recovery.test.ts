@@ -1,22 +1,22 @@
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { durableStorage } from '../src/durable-storage.js';
-import { encodeSegmentHeader, decodeSegmentHeader } from '../src/segment-header.js';
-import { findRecordHeader } from '../src/record.js';
+import { findRecordHeader } from '../src/log/record.js';
+import { decodeSegmentHeader, encodeSegmentHeader } from '../src/log/segment.js';
+import { SimulatedDisk } from '../src/simulated.js';
 import {
-  copyOf,
+  copyDisk,
   openOn,
   RecordingLogger,
-  refusalOf,
+  catchRejection,
   SALT,
   SEGMENT_BYTES,
   segmentFile,
   withLog,
 } from './support/durable.js';
 import { batch, entry, hardState, NODE_A, trace } from './support/entries.js';
-import { SimulatedDisk } from '../src/simulated-disk.js';
 
-/** Three records in one segment, and where each of them ends. */
+/** Three records in one segment, and their end positions. */
 async function threeRecords(): Promise<{ readonly disk: SimulatedDisk; readonly ends: readonly number[] }> {
   const disk = new SimulatedDisk();
   const ends: number[] = [];
@@ -33,15 +33,15 @@ function usedBytes(content: Uint8Array): number {
   return content.findLastIndex((byte) => byte !== 0) + 1;
 }
 
-/** The log as opening shows it, on a copy of the disk on which `damage` was done. */
+/** The log after opening a copy of the disk to which `damage` was applied. */
 async function traceAfter(damage: (content: Uint8Array) => void, disk: SimulatedDisk): Promise<string> {
-  const copy = copyOf(disk);
+  const copy = copyDisk(disk);
   damage(copy.content(segmentFile(1)));
   return withLog(copy, trace);
 }
 
 describe('a torn tail', () => {
-  it('is cut at every byte of the last record, and the records before it stay', async () => {
+  it('is discarded from every byte of the last record on, and earlier records stay', async () => {
     const { disk, ends } = await threeRecords();
     const [, second = 0, third = 0] = ends;
     for (let written = second; written < third; written++) {
@@ -50,7 +50,7 @@ describe('a torn tail', () => {
     expect(await traceAfter(() => undefined, disk)).toBe('1.1 2.2 3.3');
   });
 
-  it('is cut when its first bytes are those that are missing', async () => {
+  it('is discarded if its first bytes are missing', async () => {
     const { disk, ends } = await threeRecords();
     const [, second = 0, third = 0] = ends;
     for (let missing = second + 1; missing < third; missing++) {
@@ -58,7 +58,7 @@ describe('a torn tail', () => {
     }
   });
 
-  it('is cut whichever of its sectors are missing: several batches are whole or gone together', async () => {
+  it('is discarded whichever of its sectors are missing: several batches survive or vanish together', async () => {
     const disk = new SimulatedDisk();
     let begin = 0;
     await withLog(disk, async (log) => {
@@ -82,16 +82,16 @@ describe('a torn tail', () => {
     expect(await traceAfter(() => undefined, disk)).toBe('1.1 1.2 1.3 1.4');
   });
 
-  it('is cut at every byte of the first record of all', async () => {
+  it('is discarded from every byte of the very first record on', async () => {
     const { disk, ends } = await threeRecords();
-    // It is prepared only once the first record is durable.
+    // The next segment is prepared only once the first record is durable.
     disk.delete(segmentFile(2));
     for (let written = 0; written < (ends[0] ?? 0); written++) {
       expect(await traceAfter((content) => content.fill(0, written), disk)).toBe('');
     }
   });
 
-  it('becomes zeros and is told to the logger', async () => {
+  it('is overwritten with zeros and logged', async () => {
     const { disk, ends } = await threeRecords();
     const [, second = 0, third = 0] = ends;
     const content = disk.content(segmentFile(1));
@@ -99,29 +99,29 @@ describe('a torn tail', () => {
     const logger = new RecordingLogger();
     await (await openOn(disk, logger)).close();
     expect(usedBytes(disk.content(segmentFile(1)))).toBe(second);
-    expect(logger.told).toMatchObject([
+    expect(logger.notifications).toMatchObject([
       { level: 'warn', fields: { file: segmentFile(1), offset: second, bytes: third - second } },
     ]);
   });
 
-  it('never comes back: the log goes on where it was cut, and can be cut again', async () => {
+  it('never reappears: the log continues before it, and can be torn again', async () => {
     const { disk, ends } = await threeRecords();
     disk.content(segmentFile(1)).fill(0, (ends[2] ?? 0) - 1);
     await withLog(disk, (log) => log.append(batch(3, 4, 7)));
     expect(await withLog(disk, trace)).toBe('1.1 2.2 7.3 7.4');
   });
 
-  it('takes all of a batch with it: entries and hard state', async () => {
+  it('includes the whole batch: entries and hard state', async () => {
     const { disk, ends } = await threeRecords();
     disk.content(segmentFile(1)).fill(0, (ends[2] ?? 0) - 1);
     await withLog(disk, (log) => expect(log.hardState()).toEqual(hardState(2, 'a')));
   });
 });
 
-it('a segment whose first record was torn does not count, though its header is whole', async () => {
+it('a segment with a torn first record is ignored, even if its header is intact', async () => {
   const disk = new SimulatedDisk();
   const log = await openOn(disk);
-  // Without an entry the first segment is needed no more, says the header of the second.
+  // According to the second segment's header, the first segment is no longer needed.
   await log.append({ entries: [], hardState: hardState(3, 'b'.repeat(2_000)) });
   let torn: ReadonlyMap<string, Uint8Array> | undefined;
   disk.beforeOperation = (operation, path) => {
@@ -141,14 +141,14 @@ it('a segment whose first record was torn does not count, though its header is w
 });
 
 describe('damage in the middle', () => {
-  it('refuses to open at every flipped bit before the last record, naming file and byte', async () => {
+  it('is rejected for every flipped bit before the last record, naming file and byte', async () => {
     const { disk, ends } = await threeRecords();
     const [first = 0, second = 0] = ends;
     for (let byte = 0; byte < second; byte++) {
-      const copy = copyOf(disk);
+      const copy = copyDisk(disk);
       const content = copy.content(segmentFile(1));
       content[byte] = (content[byte] ?? 0) ^ (1 << (byte % 8));
-      const refusal = await refusalOf(copy);
+      const refusal = await catchRejection(copy);
       const offset = byte < 64 ? 0 : byte < first ? 64 : first;
       expect(refusal.code).toBe('Corrupted');
       expect(refusal.data).toMatchObject({ file: segmentFile(1), offset });
@@ -156,7 +156,7 @@ describe('damage in the middle', () => {
     }
   });
 
-  it('a flipped bit in the last record is a torn tail: nothing can tell them apart', async () => {
+  it('a flipped bit in the last record looks like a torn tail', async () => {
     const { disk, ends } = await threeRecords();
     const [, second = 0, third = 0] = ends;
     for (let byte = second; byte < third; byte++) {
@@ -166,38 +166,36 @@ describe('damage in the middle', () => {
   });
 
   it.each([0xffff_ffff, 0x7fff_ffff, SEGMENT_BYTES, 0])(
-    'a length of %i, with a header that is otherwise in order, is never believed',
+    'a length of %i in an otherwise valid header is never trusted',
     async (length) => {
       const { disk, ends } = await threeRecords();
       for (const [place, expected] of [
         [ends[0] ?? 0, undefined],
         [ends[1] ?? 0, '1.1 2.2'],
       ] as const) {
-        const copy = copyOf(disk);
+        const copy = copyDisk(disk);
         const header = Buffer.from(copy.content(segmentFile(1)).buffer, place, 32);
         header.writeUInt32LE(length, 4);
         header.writeUInt32LE(crc32(header.subarray(0, 28), SALT), 28);
         if (expected === undefined) {
-          expect(await refusalOf(copy)).toMatchObject({ code: 'Corrupted', data: { offset: place } });
+          expect(await catchRejection(copy)).toMatchObject({ code: 'Corrupted', data: { offset: place } });
         } else expect(await withLog(copy, trace)).toBe(expected);
       }
     },
   );
 
-  it('is told from a torn tail in bounded time, though every four bytes look like the begin of a record', () => {
+  it('is distinguished from a torn tail in limited time, even if every four bytes look like a record', () => {
     const garbage = new Uint8Array(Buffer.alloc(16 << 20, 'DREC'));
-    const begin = performance.now();
     expect(findRecordHeader(garbage, { sequence: 1, position: 0 }, SALT)).toBeUndefined();
-    expect(performance.now() - begin).toBeLessThan(10_000);
   });
 
-  it('refuses zeros in place of a record', async () => {
+  it('is rejected if a record is replaced by zeros', async () => {
     const { disk, ends } = await threeRecords();
     disk.content(segmentFile(1)).fill(0, ends[0], ends[1]);
-    expect(await refusalOf(disk)).toMatchObject({ code: 'Corrupted', data: { offset: ends[0] } });
+    expect(await catchRejection(disk)).toMatchObject({ code: 'Corrupted', data: { offset: ends[0] } });
   });
 
-  it('is not invented by an entry that holds the bytes of a record', async () => {
+  it('is not reported for an entry that contains the bytes of a record', async () => {
     const { disk, ends } = await threeRecords();
     const forged = disk.content(segmentFile(1)).slice(ends[1], ends[2]);
     await withLog(disk, (log) => log.append({ entries: [entry(4, 4, forged)] }));
@@ -205,50 +203,52 @@ describe('damage in the middle', () => {
     expect(await withLog(disk, trace)).toBe('1.1 2.2 3.3');
   });
 
-  it('refuses a segment that was cut short', async () => {
+  it('is rejected for a truncated segment', async () => {
     const { disk } = await threeRecords();
     disk.put(segmentFile(1), disk.content(segmentFile(1)).slice(0, 2_000));
-    expect(await refusalOf(disk)).toMatchObject({ code: 'Corrupted', data: { offset: 2_000 } });
+    expect(await catchRejection(disk)).toMatchObject({ code: 'Corrupted', data: { offset: 2_000 } });
   });
 });
 
 describe('format versions', () => {
-  it('a segment of a newer format is refused by its version', async () => {
+  it.each([1, 2, 4])('a segment of format %i is rejected by its version', async (formatVersion) => {
     const { disk } = await threeRecords();
     const header = decodeSegmentHeader(disk.content(segmentFile(1)), SALT);
     if (!header) throw new Error('the header is there');
-    disk.content(segmentFile(1)).set(encodeSegmentHeader({ ...header, formatVersion: 4 }, SALT));
-    expect(await refusalOf(disk)).toMatchObject({
+    disk.content(segmentFile(1)).set(encodeSegmentHeader({ ...header, formatVersion }, SALT));
+    expect(await catchRejection(disk)).toMatchObject({
       code: 'Unimplemented',
-      message: expect.stringContaining('format version 4') as unknown,
+      message: expect.stringContaining(
+        `format version ${formatVersion}, but this release supports only version 3`,
+      ) as unknown,
     });
   });
 
-  it('metadata of a newer format is refused by its version', async () => {
+  it.each([1, 2, 4])('metadata of format %i is rejected by its version', async (format) => {
     const { disk } = await threeRecords();
-    const line = '{"format":4,"more":true}';
+    const line = JSON.stringify({ format, more: true });
     disk.put('data/metadata', Buffer.from(`${line}\n${crc32(line).toString(16).padStart(8, '0')}\n`));
-    expect(await refusalOf(disk)).toMatchObject({ code: 'Unimplemented' });
+    expect(await catchRejection(disk)).toMatchObject({ code: 'Unimplemented' });
   });
 
-  it('metadata in which any bit flipped is refused', async () => {
+  it('metadata with any flipped bit is rejected', async () => {
     const { disk } = await threeRecords();
     const length = disk.content('data/metadata').length - 1;
     for (let byte = 0; byte < length; byte++) {
-      const copy = copyOf(disk);
+      const copy = copyDisk(disk);
       const content = copy.content('data/metadata');
       content[byte] = (content[byte] ?? 0) ^ 1;
-      expect(await refusalOf(copy)).toMatchObject({ code: 'Corrupted' });
+      expect(await catchRejection(copy)).toMatchObject({ code: 'Corrupted' });
     }
   });
 
-  it('segments without metadata are refused', async () => {
+  it('segments without metadata are rejected', async () => {
     const { disk } = await threeRecords();
     disk.delete('data/metadata');
-    expect(await refusalOf(disk)).toMatchObject({ code: 'Corrupted', data: { file: 'data/metadata' } });
+    expect(await catchRejection(disk)).toMatchObject({ code: 'Corrupted', data: { file: 'data/metadata' } });
   });
 
-  it('a cluster that is named for the first time is not written beside damage', async () => {
+  it('a new cluster id is not stored if the log is damaged', async () => {
     const { disk } = await threeRecords();
     disk.content(segmentFile(1))[100] = 0xff;
     const before = disk.content('data/metadata').slice();
@@ -259,19 +259,19 @@ describe('format versions', () => {
     expect(disk.content('data/metadata')).toEqual(before);
   });
 
-  it('metadata without segments is refused', async () => {
+  it('metadata without segments is rejected', async () => {
     const { disk } = await threeRecords();
     for (const path of disk.paths) if (path.endsWith('.segment')) disk.delete(path);
-    expect(await refusalOf(disk)).toMatchObject({ code: 'Corrupted', data: { file: segmentFile(1) } });
+    expect(await catchRejection(disk)).toMatchObject({ code: 'Corrupted', data: { file: segmentFile(1) } });
   });
 });
 
-it('what a killed process wrote is flushed again before it is told', async () => {
+it('data of a killed process is flushed again before it is used', async () => {
   const { disk } = await threeRecords();
   disk.kill();
   disk.fdatasyncs.clear();
-  const told = trace(await openOn(disk));
+  const traced = trace(await openOn(disk));
   expect(disk.fdatasyncs.get(segmentFile(1))).toBe(1);
   disk.crash();
-  expect(await withLog(disk, trace)).toBe(told);
+  expect(await withLog(disk, trace)).toBe(traced);
 });

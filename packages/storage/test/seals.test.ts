@@ -1,17 +1,30 @@
 import { describe, expect, it } from 'vitest';
-import { SimulatedDisk } from '../src/simulated-disk.js';
-import { completeRecord, readRecord, RECORD_HEADER_BYTES } from '../src/record.js';
-import { decodeBody } from '../src/record-body.js';
-import { encodeSeal, summaryOf } from '../src/seal.js';
-import type { SegmentSummary } from '../src/segment-summary.js';
-import { type TermRun, TermRuns } from '../src/term-runs.js';
-import { decodeSegmentHeader, encodeSegmentHeader } from '../src/segment-header.js';
-import { copyOf, openOn, refusalOf, SALT, segmentFile, SEGMENT_BYTES, withLog } from './support/durable.js';
+import { type TermRange, TermRanges } from '../src/log/log-change.js';
+import type { SegmentIndex } from '../src/log/log-index.js';
+import {
+  completeRecord,
+  decodeBody,
+  decodeSegmentIndex,
+  encodeSeal,
+  readRecord,
+  RECORD_HEADER_BYTES,
+} from '../src/log/record.js';
+import { decodeSegmentHeader, encodeSegmentHeader } from '../src/log/segment.js';
+import { SimulatedDisk } from '../src/simulated.js';
+import {
+  copyDisk,
+  openOn,
+  catchRejection,
+  SALT,
+  SEGMENT_BYTES,
+  segmentFile,
+  withLog,
+} from './support/durable.js';
 import { allEntries, at, batch, entries, hardState, trace } from './support/entries.js';
-import { readsOf } from './support/reads.js';
+import { countReads } from './support/reads.js';
 import { save, snapshot } from './support/snapshots.js';
 
-/** Entries of 500 bytes, one record each, over more than five segments; replaced across several of them. */
+/** Entries of 500 bytes, one record each, in more than five segments. Some are replaced across several segments. */
 async function replacedLog(): Promise<SimulatedDisk> {
   const disk = new SimulatedDisk();
   await withLog(disk, async (log) => {
@@ -23,35 +36,35 @@ async function replacedLog(): Promise<SimulatedDisk> {
 
 const REPLACED = [...entries(1, 9, 1, 500), ...entries(10, 40, 2, 500)];
 
-/** Where the segment's seal begins, as the next one says. */
+/** The position of the segment's seal, according to the next segment. */
 function sealAt(disk: SimulatedDisk, sequence: number): number {
   return decodeSegmentHeader(disk.content(segmentFile(sequence + 1)), SALT)?.previousEnd ?? 0;
 }
 
-function lastOf(disk: SimulatedDisk): number {
+function getLast(disk: SimulatedDisk): number {
   const segments = disk.paths.filter((path) => path.endsWith('.segment'));
   return Number.parseInt(segments.at(-2)?.slice(5) ?? '', 10);
 }
 
-function firstRun(seal: SegmentSummary): TermRun {
+function firstRun(seal: SegmentIndex): TermRange {
   const run = seal.terms.runs[0];
   if (!run) throw new Error('the segment has entries');
   return run;
 }
 
 describe('a start', () => {
-  it('reads headers, seals and the last segment, and no other byte of the log', async () => {
+  it('reads headers, seals and the last segment, but no other part of the log', async () => {
     const disk = new SimulatedDisk();
     const sizes = { segmentBytes: 300_000 };
     const log = await openOn(disk, undefined, sizes);
     for (let index = 1; index <= 300; index++) await log.append(batch(index, index, 1, 5_000));
     await log.close();
-    const reads = readsOf(disk);
+    const reads = countReads(disk);
     const again = await openOn(reads.disk, undefined, sizes);
-    const last = lastOf(disk);
+    const last = getLast(disk);
     expect(last).toBeGreaterThan(4);
     for (let sequence = 1; sequence < last; sequence++) {
-      expect(reads.bytesOf(segmentFile(sequence))).toBeLessThan(9_000);
+      expect(reads.countBytes(segmentFile(sequence))).toBeLessThan(9_000);
     }
     expect(allEntries(again).map(({ index }) => index)).toEqual(
       Array.from({ length: 300 }, (_, place) => place + 1),
@@ -59,41 +72,41 @@ describe('a start', () => {
     await again.close();
   });
 
-  it('puts together what replaced what across segments as if it read all of it', async () => {
+  it('resolves replacements across segments as if it read all records', async () => {
     const disk = await replacedLog();
     await withLog(disk, (log) => expect(allEntries(log)).toEqual(REPLACED));
   });
 
-  it('seals the segment before the last one when the process was stopped before that', async () => {
+  it('seals the segment before the last one if the process stopped before that', async () => {
     const disk = await replacedLog();
-    const last = lastOf(disk);
+    const last = getLast(disk);
     const end = sealAt(disk, last - 1);
     disk.content(segmentFile(last - 1)).fill(0, end);
     await withLog(disk, (log) => expect(allEntries(log)).toEqual(REPLACED));
     const written = disk.content(segmentFile(last - 1)).subarray(end, end + 4);
     expect(new TextDecoder().decode(written)).toBe('DREC');
-    const reads = readsOf(disk);
+    const reads = countReads(disk);
     await withLog(disk, () => undefined);
-    expect(reads.bytesOf(segmentFile(last - 1))).toBeLessThan(SEGMENT_BYTES);
+    expect(reads.countBytes(segmentFile(last - 1))).toBeLessThan(SEGMENT_BYTES);
   });
 });
 
 describe('damage', () => {
-  it('to a seal is refused at every bit, unless the segment is the one before the last', async () => {
+  it('to any bit of a seal is rejected, except in the segment before the last', async () => {
     const disk = await replacedLog();
-    const last = lastOf(disk);
+    const last = getLast(disk);
     for (const sequence of [1, last - 2, last - 1]) {
       const end = sealAt(disk, sequence);
       const length = disk.content(segmentFile(sequence)).findLastIndex((byte) => byte !== 0) + 1;
       for (let byte = end; byte < length; byte++) {
-        const copy = copyOf(disk);
+        const copy = copyDisk(disk);
         copy.flipBit(segmentFile(sequence), byte, byte % 8);
         if (sequence === last - 1) {
-          // It may be torn: the records are read instead.
+          // This seal may be torn, so the records are read instead.
           await withLog(copy, (log) => expect(allEntries(log)).toEqual(REPLACED));
           continue;
         }
-        const refusal = await refusalOf(copy);
+        const refusal = await catchRejection(copy);
         expect(refusal).toMatchObject({
           code: 'Corrupted',
           data: { file: segmentFile(sequence), offset: end },
@@ -102,13 +115,13 @@ describe('damage', () => {
     }
   });
 
-  it('to the header of any segment is refused at every bit', async () => {
+  it('to any bit of a segment header is rejected', async () => {
     const disk = await replacedLog();
-    for (let sequence = 1; sequence <= lastOf(disk); sequence++) {
+    for (let sequence = 1; sequence <= getLast(disk); sequence++) {
       for (let byte = 0; byte < 64; byte++) {
-        const copy = copyOf(disk);
+        const copy = copyDisk(disk);
         copy.flipBit(segmentFile(sequence), byte, byte % 8);
-        const refusal = await refusalOf(copy);
+        const refusal = await catchRejection(copy);
         expect(refusal).toMatchObject({
           code: 'Corrupted',
           data: { file: segmentFile(sequence), offset: 0 },
@@ -121,40 +134,40 @@ describe('damage', () => {
     ['ends earlier', { previousEnd: -1 }],
     ['ends later', { previousEnd: 600 }],
     ['ends nowhere', { previousEnd: 1e9 }],
-  ])('a header that says that the segment before it %s is refused', async (_, { previousEnd }) => {
+  ])('a header according to which the previous segment %s is rejected', async (_, { previousEnd }) => {
     const disk = await replacedLog();
     const header = decodeSegmentHeader(disk.content(segmentFile(3)), SALT);
     if (!header) throw new Error('the header is there');
     const other = { ...header, previousEnd: header.previousEnd + previousEnd };
     disk.content(segmentFile(3)).set(encodeSegmentHeader(other, SALT));
-    expect(await refusalOf(disk)).toMatchObject({ code: 'Corrupted', data: { file: segmentFile(2) } });
+    expect(await catchRejection(disk)).toMatchObject({ code: 'Corrupted', data: { file: segmentFile(2) } });
   });
 
-  it.each<[string, (seal: SegmentSummary) => void, 'opened' | 'read']>([
+  it.each<[string, (seal: SegmentIndex) => void, 'opened' | 'read']>([
     ['another first index', (seal) => Object.assign(seal, { firstIndex: seal.firstIndex + 1 }), 'opened'],
     ['another last index', (seal) => (seal.lastIndex += 1), 'opened'],
     [
-      'terms that its records do not have',
-      (seal) => (seal.terms = new TermRuns([{ ...firstRun(seal), term: at(2) as never }])),
+      'terms that differ from its records',
+      (seal) => (seal.terms = new TermRanges([{ ...firstRun(seal), term: at(2) as never }])),
       'read',
     ],
-    ['places where its entries are not', (seal) => (seal.marks = [{ index: 1, position: 700 }]), 'read'],
-    ['a place beyond its end', (seal) => (seal.marks = [{ index: 1, position: 9_000 }]), 'opened'],
-    ['entries and no place', (seal) => (seal.marks = []), 'opened'],
-  ])('a seal in order that says %s is found when it is %s', async (_, change, when) => {
+    ['wrong positions of its entries', (seal) => (seal.marks = [{ index: 1, position: 700 }]), 'read'],
+    ['a position beyond its end', (seal) => (seal.marks = [{ index: 1, position: 9_000 }]), 'opened'],
+    ['entries without positions', (seal) => (seal.marks = []), 'opened'],
+  ])('an intact seal with %s is detected when it is %s', async (_, change, when) => {
     const disk = await replacedLog();
     const end = sealAt(disk, 1);
     const content = disk.content(segmentFile(1));
     const body = readRecord(content, { sequence: 1, position: end }, SALT);
     const [seal] = body ? decodeBody(body) : [];
     if (seal?.kind !== 'seal' || !seal.content) throw new Error('the seal is there');
-    const summary = summaryOf(seal.content, 1, end);
+    const summary = decodeSegmentIndex(seal.content, 1, end);
     change(summary);
     const forged = new Uint8Array([...new Uint8Array(RECORD_HEADER_BYTES), ...encodeSeal(summary)]);
     completeRecord(forged, 0, { sequence: 1, position: end }, SALT);
     content.set(forged, end);
     if (when === 'opened') {
-      expect(await refusalOf(disk)).toMatchObject({ code: 'Corrupted' });
+      expect(await catchRejection(disk)).toMatchObject({ code: 'Corrupted' });
       return;
     }
     await withLog(disk, (log) => {
@@ -162,11 +175,11 @@ describe('damage', () => {
     });
   });
 
-  it('a seal that belongs to another segment of the log is refused', async () => {
+  it('a seal of another segment is rejected', async () => {
     const disk = await replacedLog();
     const [from, to] = [sealAt(disk, 1), sealAt(disk, 2)];
     disk.content(segmentFile(2)).set(disk.content(segmentFile(1)).slice(from, from + 120), to);
-    expect(await refusalOf(disk)).toMatchObject({
+    expect(await catchRejection(disk)).toMatchObject({
       code: 'Corrupted',
       data: { file: segmentFile(2), offset: to },
     });
@@ -174,7 +187,7 @@ describe('damage', () => {
 });
 
 describe('compaction', () => {
-  it('gives segments back at once, and a start knows that they are needed no more', async () => {
+  it('frees segments immediately, and a start knows that they are obsolete', async () => {
     const disk = new SimulatedDisk();
     const log = await openOn(disk);
     for (let index = 1; index <= 100; index++) await log.append(batch(index, index, 1, 500));
@@ -182,7 +195,7 @@ describe('compaction', () => {
     const before = disk.paths.length;
     await log.compact(at(95));
     await log.close();
-    // All but the few that are kept for another life.
+    // Only a few segments are kept for reuse.
     expect(before - disk.paths.length).toBeGreaterThan(8);
     for (let round = 0; round < 2; round++) {
       await withLog(disk, (again) => expect(trace(again)).toBe('1.96 1.97 1.98 1.99 1.100'));
@@ -190,7 +203,7 @@ describe('compaction', () => {
     }
   });
 
-  it('that was not durable leaves all segments as they are, and the log whole', async () => {
+  it('that was not durable leaves all segments and entries unchanged', async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const disk = new SimulatedDisk(seed);
       const log = await openOn(disk);

@@ -1,10 +1,10 @@
 import { createDeferred } from '@decoraft/base';
 import { describe, expect, it } from 'vitest';
-import { type DiskOperation, SimulatedDisk, systemError } from '../src/simulated-disk.js';
+import { type DiskOperation, SimulatedDisk, systemError } from '../src/simulated.js';
 
 const bytes = (length: number, value: number): Uint8Array => new Uint8Array(length).fill(value);
 
-/** The values of the sectors that a file has after a crash; `put` gave it zeros. */
+/** The sector values of a file after a crash. `put` creates it with zeros. */
 async function sectorsAfterCrash(seed: number): Promise<string> {
   const disk = new SimulatedDisk(seed);
   disk.put('data/file', bytes(2_048, 0));
@@ -19,7 +19,7 @@ async function sectorsAfterCrash(seed: number): Promise<string> {
 }
 
 describe('a simulated disk', () => {
-  it('loses any of the sectors that were not flushed, each as a whole, and the same with the same seed', async () => {
+  it('loses any subset of the unflushed sectors, each completely, and the same ones for the same seed', async () => {
     const outcomes = new Set<string>();
     for (let seed = 1; seed <= 60; seed++) {
       const outcome = await sectorsAfterCrash(seed);
@@ -30,7 +30,7 @@ describe('a simulated disk', () => {
     expect(outcomes.size).toBeGreaterThan(10);
   });
 
-  it('keeps what was flushed, under names that were flushed', async () => {
+  it('keeps flushed data under flushed names', async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const disk = new SimulatedDisk(seed);
       const process = disk.forProcess();
@@ -45,7 +45,7 @@ describe('a simulated disk', () => {
     }
   });
 
-  it('loses a tail of the changes of names', async () => {
+  it('loses the latest changes of names', async () => {
     const outcomes = new Set<string>();
     for (let seed = 1; seed <= 40; seed++) {
       const disk = new SimulatedDisk(seed);
@@ -59,7 +59,7 @@ describe('a simulated disk', () => {
     expect(outcomes).toEqual(new Set(['data/old', 'data/new', '']));
   });
 
-  it('that is full refuses writes that make a file larger, and only those', async () => {
+  it('that is full rejects writes that extend a file, and only those', async () => {
     const disk = new SimulatedDisk();
     disk.put('data/file', bytes(10, 0));
     const file = await disk.forProcess().open('data/file', 'existing');
@@ -70,7 +70,7 @@ describe('a simulated disk', () => {
     expect(await file.write(bytes(1, 1), 10)).toBe(1);
   });
 
-  it('flips one bit for good, whatever was flushed', async () => {
+  it('flips one bit permanently, whatever was flushed', async () => {
     const disk = new SimulatedDisk();
     disk.put('data/file', bytes(2, 0));
     const file = await disk.forProcess().open('data/file', 'existing');
@@ -84,7 +84,7 @@ describe('a simulated disk', () => {
     expect(() => disk.flipBit('data/file', 2, 0)).toThrow(RangeError);
   });
 
-  it('whose flush fails never flushes those writes again, and shows them all the same', async () => {
+  it('whose flush fails never flushes those writes again, but still shows them', async () => {
     let lost = 0;
     for (let seed = 1; seed <= 20; seed++) {
       const disk = new SimulatedDisk(seed);
@@ -103,7 +103,7 @@ describe('a simulated disk', () => {
     expect(lost).toBeLessThan(20);
   });
 
-  it('lets every operation wait, and drops the effect of those whose process died meanwhile', async () => {
+  it('can delay every operation, and drops the effect if the process dies meanwhile', async () => {
     const disk = new SimulatedDisk();
     disk.put('data/file', bytes(4, 0));
     const process = disk.forProcess();

@@ -1,15 +1,15 @@
 import { createDeferred } from '@decoraft/base';
 import { describe, expect, it } from 'vitest';
-import { type DiskFault, type DiskOperation, SimulatedDisk, systemError } from '../src/simulated-disk.js';
 import { durableStorage } from '../src/durable-storage.js';
-import type { MeasuredLogStore } from '../src/storage.js';
+import { type DiskFault, type DiskOperation, SimulatedDisk, systemError } from '../src/simulated.js';
+import type { LogStoreWithStatistics } from '../src/storage.js';
 import { openOn, RecordingLogger, segmentFile, withLog } from './support/durable.js';
 import { at, batch, entries, hardState, NODE_A, trace } from './support/entries.js';
 import {
-  descriptionOf,
+  createDescription,
   install,
   metadata,
-  piecesOf,
+  toChunks,
   read,
   receive,
   save,
@@ -23,7 +23,7 @@ const ASIDE = 'data/snapshot.tmp';
 const INCOMING = 'data/incoming.tmp';
 
 /** Entries 1 to 6 and a snapshot at 3. */
-async function logWithSnapshot(disk: SimulatedDisk): Promise<MeasuredLogStore> {
+async function logWithSnapshot(disk: SimulatedDisk): Promise<LogStoreWithStatistics> {
   const log = await openOn(disk);
   await log.append(batch(1, 6, 1));
   await save(log, snapshot(3, 1));
@@ -34,12 +34,12 @@ function snapshotsOn(disk: SimulatedDisk): readonly string[] {
   return disk.paths.filter((path) => path.endsWith('.snapshot'));
 }
 
-/** Holds up one operation; `begun` tells when it has come. */
+/** Delays one operation. `begun` resolves when the operation starts. */
 function holdUp(disk: SimulatedDisk, operation: DiskOperation, path: string) {
   const begun = createDeferred<void>();
   const gate = createDeferred<void>();
-  disk.beforeOperation = (asked, on) => {
-    if (asked !== operation || on !== path) return undefined;
+  disk.beforeOperation = (requested, on) => {
+    if (requested !== operation || on !== path) return undefined;
     begun.resolve();
     return gate.promise;
   };
@@ -58,7 +58,7 @@ describe('saving a snapshot', () => {
     expect(snapshotsOn(disk)).toEqual([snapshotFile(8, 1), snapshotFile(9, 1)]);
   });
 
-  it('keeps as many as it is told to', async () => {
+  it('keeps as many as configured', async () => {
     const disk = new SimulatedDisk();
     const log = await durableStorage('data', { disk: disk.forProcess(), keptSnapshots: 3 }).open({
       nodeId: NODE_A,
@@ -67,16 +67,16 @@ describe('saving a snapshot', () => {
     for (const index of [2, 4, 5, 8]) await save(log, snapshot(index, 1));
     await log.close();
     expect(snapshotsOn(disk)).toEqual([snapshotFile(4, 1), snapshotFile(5, 1), snapshotFile(8, 1)]);
-    expect(() => durableStorage('data', { keptSnapshots: 0 })).toThrow('keptSnapshots is 0');
+    expect(() => durableStorage('data', { keptSnapshots: 0 })).toThrow('keptSnapshots must be');
   });
 
-  it('asks for the next piece when the one before it is written', async () => {
+  it('requests each chunk only after the previous one is written', async () => {
     const disk = new SimulatedDisk();
     const log = await logWithSnapshot(disk);
     const written: number[] = [];
     const { data, ...place } = snapshot(6, 1, 5_000);
     const pieces = async function* () {
-      for await (const piece of piecesOf(data)) {
+      for await (const piece of toChunks(data)) {
         written.push(disk.paths.includes(ASIDE) ? disk.content(ASIDE).length : 0);
         yield piece;
       }
@@ -87,7 +87,7 @@ describe('saving a snapshot', () => {
     await log.close();
   });
 
-  it('is durable when it resolves: content, name and what it covers', async () => {
+  it('is durable when it resolves: content, name and the entries that it covers', async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const disk = new SimulatedDisk(seed);
       const log = await openOn(disk);
@@ -98,7 +98,7 @@ describe('saving a snapshot', () => {
     }
   });
 
-  it('whose name was not flushed leaves the snapshot before it, or the new one whole', async () => {
+  it('with an unflushed name leaves the previous snapshot or the complete new one', async () => {
     const found = new Set<string>();
     for (let seed = 1; seed <= 20; seed++) {
       const disk = new SimulatedDisk(seed);
@@ -118,7 +118,7 @@ describe('saving a snapshot', () => {
     expect(found).toEqual(new Set(['1.3', '1.5']));
   });
 
-  it('begins when what it covers is durable', async () => {
+  it('starts once the entries that it covers are durable', async () => {
     const disk = new SimulatedDisk();
     const log = await openOn(disk);
     const { begun, release } = holdUp(disk, 'fdatasync', segmentFile(1));
@@ -133,7 +133,7 @@ describe('saving a snapshot', () => {
     await log.close();
   });
 
-  it('holds up no append', async () => {
+  it('does not delay appends', async () => {
     const disk = new SimulatedDisk();
     const log = await logWithSnapshot(disk);
     const { begun, release } = holdUp(disk, 'fdatasync', ASIDE);
@@ -148,7 +148,7 @@ describe('saving a snapshot', () => {
   });
 
   it.each<[string, (disk: SimulatedDisk, isFull: boolean) => void]>([
-    ['for its bytes', (disk, isFull) => void (disk.full = isFull)],
+    ['for its data', (disk, isFull) => void (disk.full = isFull)],
     [
       'for its name',
       (disk, isFull) =>
@@ -163,7 +163,7 @@ describe('saving a snapshot', () => {
           ? (operation, path) => (operation === 'write' && path === ASIDE ? systemError('EDQUOT') : undefined)
           : undefined),
     ],
-  ])('without room %s is refused, leaves nothing behind, and the log goes on', async (_, fill) => {
+  ])('without space %s is rejected, leaves no file, and the log keeps working', async (_, fill) => {
     const disk = new SimulatedDisk();
     const log = await logWithSnapshot(disk);
     fill(disk, true);
@@ -193,7 +193,7 @@ describe('saving a snapshot', () => {
       'fsync of the directory',
       (operation) => (operation === 'fsyncDirectory' ? systemError('EIO') : undefined),
     ],
-  ])('a failed %s is final: nothing is asked of the log any more', async (_, fault) => {
+  ])('a failed %s is final: the log rejects all later calls', async (_, fault) => {
     const disk = new SimulatedDisk();
     const log = await logWithSnapshot(disk);
     disk.fault = fault;
@@ -217,7 +217,7 @@ describe('saving a snapshot', () => {
     });
   });
 
-  it('does not mind that an old one cannot be removed', async () => {
+  it('succeeds even if an old snapshot cannot be removed', async () => {
     const disk = new SimulatedDisk();
     const logger = new RecordingLogger();
     const log = await openOn(disk, logger);
@@ -225,7 +225,7 @@ describe('saving a snapshot', () => {
     for (const index of [1, 2]) await save(log, snapshot(index, 1));
     disk.fault = (operation) => (operation === 'remove' ? systemError('EIO') : undefined);
     await save(log, snapshot(3, 1));
-    expect(logger.told).toMatchObject([
+    expect(logger.notifications).toMatchObject([
       { level: 'warn', message: expect.stringContaining('EIO') as unknown },
     ]);
     disk.fault = undefined;
@@ -234,7 +234,7 @@ describe('saving a snapshot', () => {
     expect(snapshotsOn(disk)).toEqual([snapshotFile(3, 1), snapshotFile(4, 1)]);
   });
 
-  it('is waited for by close, which lets go of the directory after it', async () => {
+  it('is finished by close, which releases the directory afterwards', async () => {
     const disk = new SimulatedDisk();
     const log = await logWithSnapshot(disk);
     const { begun, release } = holdUp(disk, 'fdatasync', ASIDE);
@@ -258,7 +258,7 @@ describe('installing a snapshot', () => {
     hardState: hardState(3, 'b', 20),
   };
 
-  it('that stopped between its file and its record leaves the old log, which can take it again', async () => {
+  it('keeps the old log if it stops between file and record, and can be repeated', async () => {
     const disk = new SimulatedDisk();
     const log = await logWithSnapshot(disk);
     disk.beforeOperation = (operation, path) => {
@@ -300,7 +300,7 @@ describe('installing a snapshot', () => {
   it.each([
     ['a longer log', snapshot(20, 3)],
     ['another log', snapshot(4, 3)],
-  ])('of %s gives back the segments that it replaces, and the log goes on from it', async (_, installed) => {
+  ])('of %s frees the segments that it replaces, and the log continues from it', async (_, installed) => {
     const disk = new SimulatedDisk();
     const log = await openOn(disk);
     for (let index = 1; index <= 12; index++) await log.append(batch(index, index, 1, 1_000));
@@ -315,7 +315,7 @@ describe('installing a snapshot', () => {
     expect(await withLog(disk, trace)).toBe(`200.${installed.index + 1} 200.${installed.index + 2}`);
   });
 
-  it('is one flush of the log, which shares it with what queued behind', async () => {
+  it('needs one flush of the log, shared with queued appends', async () => {
     const disk = new SimulatedDisk();
     const log = await logWithSnapshot(disk);
     const before = log.statistics().fdatasyncs;
@@ -329,7 +329,7 @@ describe('installing a snapshot', () => {
     await log.close();
   });
 
-  it('without room for it changes nothing, and can be tried again', async () => {
+  it('without enough space changes nothing, and can be retried', async () => {
     const disk = new SimulatedDisk();
     const log = await logWithSnapshot(disk);
     disk.full = true;
@@ -342,17 +342,17 @@ describe('installing a snapshot', () => {
     expect(await withLog(disk, trace)).toBe('3.21 3.22');
   });
 
-  it('whose pieces a crash tore apart is found damaged, comes again, and is whole then', async () => {
+  it('detects a file torn by a crash and succeeds when it is sent again', async () => {
     let damaged = 0;
     for (let seed = 1; seed <= 20; seed++) {
       const disk = new SimulatedDisk(seed);
       const log = await logWithSnapshot(disk);
       const whole = snapshot(20, 3, 10_000);
-      const incoming = await log.receiveSnapshot(descriptionOf(whole));
+      const incoming = await log.receiveSnapshot(createDescription(whole));
       await incoming.write(whole.data.slice(0, 9_000));
       disk.crash();
       await withLog(disk, async (again) => {
-        const left = await again.receiveSnapshot(descriptionOf(whole));
+        const left = await again.receiveSnapshot(createDescription(whole));
         await left.write(whole.data.slice(left.receivedBytes));
         if (!(await left.finish())) {
           damaged += 1;
@@ -368,7 +368,7 @@ describe('installing a snapshot', () => {
     expect(damaged).toBeLessThan(20);
   });
 
-  it('holds up no own one, and is held up by none', async () => {
+  it("neither delays this node's own snapshots nor waits for them", async () => {
     const disk = new SimulatedDisk();
     const log = await logWithSnapshot(disk);
     const { begun, release } = holdUp(disk, 'fdatasync', ASIDE);
@@ -382,10 +382,10 @@ describe('installing a snapshot', () => {
     await log.close();
   });
 
-  it('is removed when a newer one counts, and nobody goes on sending it', async () => {
+  it('is abandoned when a newer snapshot is installed and the transfer has stopped', async () => {
     const disk = new SimulatedDisk();
     const log = await logWithSnapshot(disk);
-    await (await log.receiveSnapshot(descriptionOf(snapshot(20, 3, 5_000)))).write(new Uint8Array(9));
+    await (await log.receiveSnapshot(createDescription(snapshot(20, 3, 5_000)))).write(new Uint8Array(9));
     await log.close();
     expect(disk.paths).toContain(INCOMING);
     await withLog(disk, (again) => save(again, snapshot(6, 1)));

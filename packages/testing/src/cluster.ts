@@ -1,11 +1,102 @@
-import { CodedError, type Random } from '@decoraft/base';
+import { CodedError, type Logger, type Random } from '@decoraft/base';
 import type { HostSettings } from '@decoraft/host';
+import type { RpcLimits } from '@decoraft/rpc';
 import type { JoinOptions } from '@decoraft/server';
-import type { NodeProbe } from './check.js';
-import type { Machines } from './options.js';
-import { millisecondsBetween, type Randomness } from './randomness.js';
+import { SimulatedNetwork } from './network.js';
+import type { Machines, NodeProbe } from './options.js';
+import {
+  type EventOwner,
+  type MachineClock,
+  millisecondsBetween,
+  type Randomness,
+  Scheduler,
+} from './scheduler.js';
 import { type Death, type LifePhase, SimulatedNode } from './simulated-node.js';
-import type { World } from './world.js';
+import { replaceGlobals, SimulatedProcess } from './simulated-process.js';
+
+export interface NewProcess {
+  readonly name: string;
+  readonly clock: MachineClock;
+  /** Source of `Math.random` for its code. */
+  readonly random: Random;
+  readonly onUncaught: (error: unknown) => void;
+}
+
+/** Time, network and processes of a simulation. Independent of Raft. */
+export class World {
+  readonly scheduler = new Scheduler();
+  readonly network: SimulatedNetwork;
+  readonly #processes = new WeakMap<
+    EventOwner,
+    { readonly clock: SimulatedProcess['clock']; readonly random: Random }
+  >();
+  readonly #self: EventOwner;
+  #failure: { readonly error: unknown } | undefined;
+
+  constructor(randomness: Randomness) {
+    const { scheduler } = this;
+    this.network = new SimulatedNetwork({
+      scheduler,
+      latency: randomness.fork('latency'),
+      storm: randomness.fork('storm'),
+    });
+    this.#self = {
+      name: 'world',
+      isAlive: true,
+      keepIfPaused: () => false,
+      handleError: (error) => this.fail(error),
+    };
+  }
+
+  get nowMs(): number {
+    return this.scheduler.nowMs;
+  }
+
+  process(options: NewProcess): SimulatedProcess {
+    const { scheduler } = this;
+    const process = new SimulatedProcess({ ...options, scheduler });
+    this.#processes.set(process, { clock: process.clock, random: options.random });
+    return process;
+  }
+
+  /** Schedules an event of the world itself. */
+  after(delayMs: number, kind: string, callback: () => void): void {
+    this.scheduler.schedule(this.#self, delayMs, kind, callback);
+  }
+
+  /** Ends the run with an error. Only the first error counts. */
+  fail(error: unknown): void {
+    this.#failure ??= { error };
+  }
+
+  /** Runs until `isDone` returns true. Rejects with the error passed to {@link fail}. */
+  run(isDone: () => boolean): Promise<void> {
+    return this.scheduler.run(() => {
+      if (this.#failure) throw this.#failure.error;
+      return isDone();
+    });
+  }
+
+  /** Writes warnings and errors to the trace. */
+  logger(name: string): Logger {
+    return {
+      log: (level, message) => {
+        if (level === 'warn' || level === 'error') this.scheduler.note(name, level, message);
+      },
+    };
+  }
+
+  /** Replaces global time and randomness with this world's. Returns a function that restores them. */
+  enter(): () => void {
+    return replaceGlobals({
+      current: () => {
+        const owner = this.scheduler.current;
+        return owner && this.#processes.get(owner);
+      },
+      soon: (callback) => this.scheduler.soon(callback),
+    });
+  }
+}
 
 export interface ClusterOptions {
   readonly world: World;
@@ -13,31 +104,33 @@ export interface ClusterOptions {
   readonly machines: Machines;
   readonly membership: boolean;
   readonly settings: Partial<HostSettings>;
+  readonly limits: Partial<RpcLimits>;
   readonly nodes: number;
 }
 
-/** How long the supervisor (systemd, Kubernetes) waits before it starts a process that ended again. */
+/** Delay before the supervisor (systemd, Kubernetes) restarts a process that ended. */
 const RESTART_MS = [300, 1_500] as const;
 
-/** Errors with which a node may rightly end, after its disk was made to fail. */
+/** Errors with which a node may stop after an injected disk fault. */
 const DISK_ERRORS: ReadonlySet<string> = new Set(['DiskFailed', 'Corrupted']);
 
-/** All machines of the cluster, and the supervisor that starts processes again when they end. */
+/** All machines of the cluster, and the supervisor that restarts processes. */
 export class SimulatedCluster {
-  /** How many nodes it began with. */
+  /** Initial number of nodes. */
   readonly size: number;
   readonly #options: ClusterOptions;
   readonly #nodes = new Map<string, SimulatedNode>();
-  /** The addresses that clients are given. */
+  /** Addresses that clients were started with. */
   readonly #founding: ReadonlySet<string>;
   readonly #supervision: Random;
-  /** Nodes whose disk was made to fail: they may end by themselves. */
+  /** Nodes with an injected disk fault: they may stop on their own. */
   readonly #excused = new Set<string>();
-  /** Nodes that stay down until they are started by hand. */
+  /** Nodes that stay down until they are released. */
   readonly #heldDown = new Set<string>();
   #created = 0;
   #lives = 0;
   #endedByDisk = 0;
+  #lastStartMs = 0;
 
   constructor(options: ClusterOptions) {
     this.#options = options;
@@ -57,29 +150,34 @@ export class SimulatedCluster {
     return this.nodes.map(({ address }) => address);
   }
 
-  /** How many times a process was started. */
+  /** Number of process starts. */
   get lives(): number {
     return this.nodes.reduce((sum, node) => sum + node.lives, this.#lives);
   }
 
-  /** How many times a node ended because its disk failed it. */
+  /** How often a node stopped because of a disk fault. */
   get endedByDisk(): number {
     return this.#endedByDisk;
+  }
+
+  /** When a node that stopped on its own was last restarted. */
+  get lastStartMs(): number {
+    return this.#lastStartMs;
   }
 
   get up(): readonly SimulatedNode[] {
     return this.nodes.filter((node) => node.isUp);
   }
 
-  /** The node that leads the latest term, as far as any knows. */
+  /** The leader of the latest term, as far as the nodes know. */
   get leader(): SimulatedNode | undefined {
     const leaders = this.up.filter((node) => node.raft?.isLeader);
     return leaders.toSorted((left, right) => (right.raft?.term ?? 0) - (left.raft?.term ?? 0))[0];
   }
 
-  /** What checks see of all nodes that have started. */
+  /** All nodes that have started, as seen by checks. */
   get probes(): readonly NodeProbe[] {
-    return this.nodes.map(probeOf).filter((probe) => probe !== undefined);
+    return this.nodes.map(createProbe).filter((probe) => probe !== undefined);
   }
 
   node(id: string): SimulatedNode | undefined {
@@ -87,8 +185,8 @@ export class SimulatedCluster {
   }
 
   /**
-   * Whether a client that was away for long could find nobody any more without this node. In the world outside, its
-   * owner would tell it other addresses.
+   * Whether this is the last node at an address that clients were started with. A client that was disconnected for
+   * long would find no node without it. In production, an operator would configure other addresses.
    */
   isLastKnown(node: SimulatedNode): boolean {
     const known = this.nodes.filter(({ address }) => this.#founding.has(address));
@@ -100,22 +198,30 @@ export class SimulatedCluster {
     for (const node of this.nodes) node.start();
   }
 
-  /** Ends a node's process and keeps it down until {@link release}. */
+  /** Ends a node's process, and keeps it down until {@link release}. */
   hold(node: SimulatedNode, death: Death): void {
     this.#heldDown.add(node.id);
     node.kill(death);
+  }
+
+  /** Closes a node gracefully, and keeps it down until {@link release}. */
+  close(node: SimulatedNode): void {
+    this.#heldDown.add(node.id);
+    node.close(() => {
+      if (!this.#heldDown.has(node.id)) node.start();
+    });
   }
 
   release(node: SimulatedNode): void {
     if (this.#heldDown.delete(node.id)) node.start();
   }
 
-  /** From now on the node may end by itself, because of its disk. */
+  /** Allows the node to stop on its own because of a disk fault. */
   excuse(node: SimulatedNode): void {
     this.#excused.add(node.id);
   }
 
-  /** A new machine, whose node asks to be taken in. */
+  /** Starts a new machine whose node joins the cluster. */
   add(options: JoinOptions): SimulatedNode {
     const { address, id } = this.#nextName();
     const node = this.#create({
@@ -128,7 +234,7 @@ export class SimulatedCluster {
     return node;
   }
 
-  /** The machine is given away. */
+  /** Removes a machine for good. */
   drop(node: SimulatedNode): void {
     if (!this.#nodes.delete(node.id)) return;
     this.#lives += node.lives;
@@ -159,24 +265,26 @@ export class SimulatedCluster {
     if (!this.#mayEnd(node, code, phase)) return world.fail(error);
     if (DISK_ERRORS.has(code)) this.#endedByDisk += 1;
     if (code === 'Corrupted') node.disk.noticed();
-    // One who lost its disk waits for the operator.
+    // A node without its data waits for the operator.
     if (node.isWiped) return;
     world.after(millisecondsBetween(this.#supervision, ...RESTART_MS), 'restart', () => {
-      if (!this.#heldDown.has(node.id)) node.start();
+      if (this.#heldDown.has(node.id)) return;
+      this.#lastStartMs = world.nowMs;
+      node.start();
     });
   }
 
   #mayEnd(node: SimulatedNode, code: string, phase: LifePhase): boolean {
     if (DISK_ERRORS.has(code)) return this.#excused.has(node.id);
-    // There is no room to begin a log, which nobody waits for yet; a log that goes on waits for room.
+    // A node without free disk space cannot create its log. A running node waits for space instead.
     if (code === 'DiskFull') return phase === 'starting' && node.disk.isFull;
     if (node.isWiped) return code === 'ClusterMismatch';
-    // Nobody answered one who wants to enter, or the answer was that he was removed meanwhile.
+    // A joining node found no leader, or was removed before it had joined.
     return !node.hasStarted && (code === 'Unavailable' || (code === 'InvalidArgument' && node.isNewcomer));
   }
 }
 
-export function probeOf(node: SimulatedNode): NodeProbe | undefined {
+export function createProbe(node: SimulatedNode): NodeProbe | undefined {
   const { id, isWiped, lives: life, machines, raft } = node;
   return raft && !isWiped ? { id, life, raft, machines } : undefined;
 }

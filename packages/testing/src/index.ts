@@ -1,38 +1,39 @@
 /**
  * # Testing
  *
- * A world for Decoraft nodes in which everything can go wrong and nothing is random: `simulate` runs the shipped
- * nodes and clients with your machines, on simulated time, network and disks, under faults that a seed decides, and
- * checks after every step that what Raft promises holds.
+ * `simulate` runs the shipped nodes and clients with your machines in a deterministic simulation. Time, network,
+ * disks and faults depend only on a seed. After every step it checks Raft's guarantees. It opens no files or sockets,
+ * and never waits for real time. Read in this order:
  *
- * It opens no file and no socket, and never waits for real time. It changes nothing of what it tests: nodes are put
- * together by the function that `startNode` calls.
+ * - `options.ts`, `simulate.ts`, `simulation.ts`: the options, result and phases of a run.
+ * - `scheduler.ts`, `simulated-process.ts`, `trace.ts`: virtual time, clocks and randomness.
+ * - `network.ts`, `simulated-connection.ts`, `node-disk.ts`: simulated I/O.
+ * - `cluster.ts`, `simulated-node.ts`, `simulated-client.ts`: the nodes and clients.
+ * - `faults/`, `operator.ts`, `maintenance.ts`, `stress.ts`: faults, operations and extreme calls.
+ *   `progress.ts` checks liveness.
+ * - `built-in-checks.ts`, `checkers/`: the guarantees.
  *
- * Read in this order:
- * - `options.ts`, `simulate.ts`, `simulation.ts`: what a run is.
- * - `scheduler.ts` with `event-heap.ts` and `trace.ts`; `simulated-process.ts`, `machine-clock.ts`, `globals.ts`:
- *   time, and those who live in it. `randomness.ts`.
- * - `network.ts`, `simulated-connection.ts`, `pipe.ts`, `links.ts`: the network. `node-disk.ts`: the disks.
- * - `world.ts`, `simulated-node.ts`, `cluster.ts`, `simulated-client.ts`: who is there.
- * - `faults/`: the menu, from `fault.ts` on; `fault-conductor.ts` lets them happen.
- * - `check.ts`, `history.ts`, `checkers/`: what must hold.
+ * `test-machine.ts` stands alone: it runs one machine without a cluster, for unit tests.
  *
- * What is not here:
- * - Machines that lie: Raft does not bear them, and so they are no fault on the menu.
- * - Real threads: a command that is right only by luck of timing in one process is found by nobody here.
+ * Not simulated: Byzantine nodes, which Raft does not tolerate, and races between threads.
  */
-export type { Check, NodeProbe } from './check.js';
+export type { Check, NodeProbe } from './options.js';
 export type { FaultKind, FaultWeights } from './faults/fault.js';
-export { FAULT_KINDS } from './faults/menu.js';
-export { describeEvent } from './describe-event.js';
-export { linearizable } from './linearizable.js';
-export type { Machines, SimulationOptions, Workload, WorkloadContext } from './options.js';
-export type { SimulationReport } from './report.js';
-export { shrink, type ShrinkOptions } from './shrink.js';
+export { FAULT_KINDS } from './faults/schedule.js';
+export { describeEvent } from './trace.js';
+export { linearizable } from './built-in-checks.js';
+export type { Deployment, Machines, SimulationOptions, Workload, WorkloadContext } from './options.js';
+export type { SimulationReport } from './simulate.js';
+export { shrink, type ShrinkOptions } from './simulate.js';
 export { simulate } from './simulate.js';
-export { SimulationFailed } from './simulation-failed.js';
+export { SimulationFailed } from './simulate.js';
+export {
+  type TestMachine,
+  testMachine,
+  type TestMachineControls,
+  type TestMachineOptions,
+} from './test-machine.js';
 export type { TraceEvent } from './trace.js';
-export * from './checkers/index.js';
 export {
   describeOperation,
   HistoryRecorder,
@@ -40,4 +41,45 @@ export {
   type OpenOperation,
   type Operation,
   type Outcome,
-} from './history.js';
+} from './checkers/history.js';
+
+export {
+  type AcknowledgedWrite,
+  AcknowledgedWrites,
+  type CommittedLogPart,
+} from './checkers/client-guarantees.js';
+export {
+  assertReceivedInOrder,
+  type PositionedEvent,
+  type SubscriptionRecord,
+} from './checkers/client-guarantees.js';
+export {
+  type Effect,
+  type IssuedCommand,
+  issuedCommands,
+  assertExactlyOnce,
+} from './checkers/client-guarantees.js';
+export { assertIssueOrder } from './checkers/client-guarantees.js';
+export { type InvariantBreach, InvariantViolated } from './checkers/history.js';
+export {
+  checkLinearizability,
+  type Linearizability,
+  type LinearizabilityOptions,
+  assertLinearizable,
+} from './checkers/linearizability.js';
+export type { LinearizationFailure } from './checkers/linearizability.js';
+export {
+  type Model,
+  type Observed,
+  sequentialModel,
+  type SequentialMachine,
+  type Step,
+} from './checkers/models.js';
+export { appendListModel, type AppendListInput, type AppendListOutput } from './checkers/models.js';
+export { type CounterInput, counterModel } from './checkers/models.js';
+export { type KeyValueInput, keyValueModel, type KeyValueOutput } from './checkers/models.js';
+export { type RegisterInput, registerModel, type RegisterOutput } from './checkers/models.js';
+export { RaftInvariants } from './checkers/raft-invariants.js';
+export type { NodeObservation } from './checkers/raft-observation.js';
+export { assertSessionOrder, type SessionObservation } from './checkers/client-guarantees.js';
+export { StateHashes } from './checkers/client-guarantees.js';

@@ -1,10 +1,10 @@
 import type { Random } from '@decoraft/base';
-import { type DiskOperation, SimulatedDisk, systemError } from '@decoraft/storage/simulated';
 import type { Disk } from '@decoraft/storage';
-import { integerBetween, millisecondsBetween } from './randomness.js';
+import { type DiskOperation, SimulatedDisk, systemError } from '@decoraft/storage/simulated';
+import { integerBetween, millisecondsBetween } from './scheduler.js';
 import type { SimulatedProcess } from './simulated-process.js';
 
-/** What each operation costs; those that are not here, nothing. Milliseconds, from and to. */
+/** Minimum and maximum duration of each operation, in milliseconds. Other operations take no time. */
 const COST_MS: Partial<Record<DiskOperation, readonly [number, number]>> = {
   open: [0.02, 0.1],
   read: [0.02, 0.1],
@@ -14,24 +14,24 @@ const COST_MS: Partial<Record<DiskOperation, readonly [number, number]>> = {
   fsyncDirectory: [0.2, 2],
 };
 
-/** The log's files: a record that was never finished is cut off from their end. */
+/** Log files. Incomplete records at their end are cut off at startup. */
 const LOG_FILE = /\.segment$/;
 
-/** A bit that was flipped, and can be flipped back. */
+/** A flipped bit, which can be flipped back. */
 export interface Damage {
   readonly path: string;
   readonly byte: number;
   readonly bit: number;
 }
 
-/** The disk of one simulated machine: it outlives the processes, and is as slow, full and broken as it is told. */
+/** The disk of one simulated machine. It survives process restarts, and can be slow, full or broken. */
 export class NodeDisk {
-  /** How many times slower than usual. */
+  /** Factor by which operations take longer. */
   slowness = 1;
   readonly #disk: SimulatedDisk;
   readonly #random: Random;
   #failsNextFlush = false;
-  /** What nobody has had to read yet. */
+  /** Flipped bits that no process has read yet. */
   readonly #unnoticed: (Damage & { readonly value: number | undefined })[] = [];
 
   constructor(random: Random) {
@@ -52,37 +52,36 @@ export class NodeDisk {
     this.#disk.full = isFull;
   }
 
-  /** The next flush fails, and what it should have flushed may be lost. */
+  /** Makes the next flush fail. Its data may be lost. */
   failNextFlush(): void {
     this.#failsNextFlush = true;
   }
 
-  /** The disk for one life of a process, which waits for it as long as it takes. */
+  /** Returns the disk for one process, with simulated durations. */
   forProcess(process: SimulatedProcess): Disk {
     this.#disk.beforeOperation = (operation) => this.#wait(process, operation);
     return this.#disk.forProcess();
   }
 
-  /** The process died, the machine stays. */
+  /** The process died, but the machine stays up. */
   kill(): void {
     this.#disk.kill();
     this.#failsNextFlush = false;
   }
 
-  /** The machine lost power: what was not flushed is lost, whole or in part. */
+  /** The machine lost power: unflushed data is lost, completely or in part. */
   crash(): void {
     this.#disk.crash();
     this.#failsNextFlush = false;
   }
 
-  /** Nothing is left. */
   wipe(): void {
     for (const path of this.#disk.paths) this.#disk.delete(path);
   }
 
   /**
-   * Flips a bit of what was written long ago; `undefined` when there is nothing yet. The latest write to a file of the
-   * log is spared: damaged, it could not be told from one that was torn, and would be cut off, rightly.
+   * Flips a bit of older data; returns `undefined` if there is none. Spares the latest write to a log file: damage
+   * there looks like a torn write, which is rightly cut off.
    */
   damage(random: Random): Damage | undefined {
     const written = this.#disk.paths
@@ -97,20 +96,20 @@ export class NodeDisk {
     return damage;
   }
 
-  /** What an operator does who has a copy. */
+  /** Restores the bit, like an operator with a backup. */
   mend(damage: Damage): void {
     this.#flip(damage);
   }
 
-  /** The log reads much of itself only when somebody needs it: the operator comes when the damage is noticed. */
+  /** Restores the bit once a node has read it. Nodes read most of the log only on demand. */
   mendWhenNoticed(damage: Damage): void {
     this.#unnoticed.push({ ...damage, value: this.#byteAt(damage) });
   }
 
-  /** The node has ended because of what it read. */
+  /** The node stopped because it read damaged data. */
   noticed(): void {
     for (const damage of this.#unnoticed.splice(0)) {
-      // What was written over since then is no damage any more.
+      // Data that was overwritten since then is no longer damaged.
       if (damage.value !== undefined && this.#byteAt(damage) === damage.value) this.mend(damage);
     }
   }
@@ -136,7 +135,7 @@ export class NodeDisk {
   }
 }
 
-/** Files are made longer than what is written in them. */
+/** Files are preallocated, so their length exceeds the written data. */
 function lengthInUse(content: Uint8Array): number {
   return content.findLastIndex((byte) => byte !== 0) + 1;
 }

@@ -1,63 +1,74 @@
 import { CodedError } from '@decoraft/base';
 import type { JoinOptions, RaftService } from '@decoraft/server';
-import type { SimulatedCluster } from './cluster.js';
+import type { SimulatedCluster, World } from './cluster.js';
 import type { SimulatedNode } from './simulated-node.js';
-import type { World } from './world.js';
+import type { SimulatedProcess } from './simulated-process.js';
 
-/** Between two looks at whether what was begun is done. */
-const LOOK_MS = 500;
+/** Interval between checks for completed removals. */
+const CHECK_INTERVAL_MS = 500;
 
 /**
- * The person who adds, removes and replaces nodes, hands leadership over and takes snapshots: through the same methods
- * as any other person, on a node that runs. What a fault leaves half done is ended once the faults are over.
+ * The operator who adds, removes and replaces nodes, transfers leadership and takes snapshots. Uses the public
+ * methods of running nodes. Changes interrupted by a fault are completed after the faults.
  */
 export class Operator {
   readonly #world: World;
   readonly #cluster: SimulatedCluster;
-  /** Ids that are to be no members any more. */
+  /** IDs of nodes that are being removed. */
   readonly #leaving = new Set<string>();
-  #isTidying = false;
-  #isLooking = false;
+  /** Requests that no node has completed or rejected. */
+  readonly #pending = new Set<{ readonly what: string; readonly process: SimulatedProcess }>();
+  #isFinishing = false;
+  #isChecking = false;
 
   constructor(world: World, cluster: SimulatedCluster) {
     this.#world = world;
     this.#cluster = cluster;
   }
 
-  /** Whether nobody is on the way in or out. */
+  /** Whether no node is joining or leaving. */
   get isIdle(): boolean {
     return this.#leaving.size === 0 && this.#cluster.nodes.every(({ hasStarted }) => hasStarted);
+  }
+
+  /** Requests that no node has completed or rejected. Requests to a node that died are dropped. */
+  get pending(): readonly string[] {
+    for (const request of this.#pending) if (!request.process.isAlive) this.#pending.delete(request);
+    return Array.from(this.#pending, ({ process, what }) => `${what} (sent to ${process.name})`);
   }
 
   join(options: JoinOptions): void {
     this.#cluster.add(options);
   }
 
-  /** Asks to remove a node; its machine is given away as soon as that is certain. */
+  /** Requests the removal of a node. Its machine ends once the removal is certain. */
   remove(node: SimulatedNode, by: SimulatedNode): void {
     this.#leave(node.id);
     this.#removeBy(by, node.id);
   }
 
-  /** A disk is lost, and with it the member: it must be replaced, sooner or later. */
+  /** Destroys a node's disk. The member must be replaced later. */
   lose(node: SimulatedNode): void {
     this.#leave(node.id);
     node.wipe();
   }
 
-  /** A machine is given up for good; a new one takes its place. */
+  /** Replaces a machine for good with a new one. */
   replace(node: SimulatedNode): void {
     this.#leave(node.id);
     this.#cluster.drop(node);
     this.#cluster.add({ replaces: node.id });
   }
 
-  /** Does something on a node that runs; what the node refuses is no concern of ours. */
-  ask(node: SimulatedNode, what: string, call: (raft: RaftService) => Promise<unknown>): void {
+  /** Runs an operation on a node. The node may reject it. */
+  request(node: SimulatedNode, what: string, call: (raft: RaftService) => Promise<unknown>): void {
     const { process, raft } = node;
     if (!process || !raft) return;
+    const request = { what, process };
+    this.#pending.add(request);
     process.schedule(0, what, () => {
-      call(raft).then(
+      const answer = call(raft).finally(() => void this.#pending.delete(request));
+      answer.then(
         () => this.#world.scheduler.note(node.id, 'done', what),
         (error: unknown) => {
           if (!(error instanceof CodedError)) return this.#world.fail(error);
@@ -67,38 +78,43 @@ export class Operator {
     });
   }
 
-  /** Ends what was begun and is not done; to be called when the faults are over. */
-  tidyUp(): void {
-    this.#isTidying = true;
+  /** Retries removals until they succeed. Call it after the faults. */
+  finishChanges(): void {
+    this.#isFinishing = true;
+  }
+
+  /** No longer retries removals interrupted by a fault. */
+  allowUnfinished(): void {
+    this.#isFinishing = false;
   }
 
   #leave(id: string): void {
     this.#leaving.add(id);
-    if (this.#isLooking) return;
-    this.#isLooking = true;
-    this.#world.after(LOOK_MS, 'look', () => this.#look());
+    if (this.#isChecking) return;
+    this.#isChecking = true;
+    this.#world.after(CHECK_INTERVAL_MS, 'look', () => this.#checkRemovals());
   }
 
-  #look(): void {
+  #checkRemovals(): void {
     const { leader } = this.#cluster;
     const members = new Set(leader?.raft?.members.map(({ id }) => id));
     for (const id of this.#leaving) {
       if (!leader) break;
-      if (!members.has(id)) this.#left(id);
-      else if (this.#isTidying) this.#removeBy(leader, id);
+      if (!members.has(id)) this.#finishRemoval(id);
+      else if (this.#isFinishing) this.#removeBy(leader, id);
     }
-    this.#isLooking = this.#leaving.size > 0;
-    if (this.#isLooking) this.#world.after(LOOK_MS, 'look', () => this.#look());
+    this.#isChecking = this.#leaving.size > 0;
+    if (this.#isChecking) this.#world.after(CHECK_INTERVAL_MS, 'look', () => this.#checkRemovals());
   }
 
   #removeBy(by: SimulatedNode, id: string): void {
-    this.ask(by, `remove ${id}`, async (raft) => {
+    this.request(by, `remove ${id}`, async (raft) => {
       await raft.remove(id);
-      this.#left(id);
+      this.#finishRemoval(id);
     });
   }
 
-  #left(id: string): void {
+  #finishRemoval(id: string): void {
     this.#leaving.delete(id);
     const node = this.#cluster.node(id);
     if (node) this.#cluster.drop(node);

@@ -1,12 +1,12 @@
+import { type Random, sleep } from '@decoraft/base';
 import { type Cluster, connect } from '@decoraft/client';
-import { pause, type Random } from '@decoraft/base';
-import { DecoraftError, type NextStep } from '@decoraft/protocol';
-import type { HistoryRecorder } from './history.js';
-import { MachineClock } from './machine-clock.js';
+import type { RpcLimits } from '@decoraft/rpc';
+import type { HistoryRecorder } from './checkers/history.js';
+import { ClientMonitor, isCertainlyNotDone, isExpected } from './client-monitor.js';
+import type { World } from './cluster.js';
 import type { Workload } from './options.js';
-import { integerBetween, millisecondsBetween, type Randomness } from './randomness.js';
+import { integerBetween, MachineClock, millisecondsBetween, type Randomness } from './scheduler.js';
 import type { SimulatedProcess } from './simulated-process.js';
-import type { World } from './world.js';
 
 export interface ClientOptions {
   readonly world: World;
@@ -16,26 +16,25 @@ export interface ClientOptions {
   readonly workload: Workload;
   readonly lastRound: Workload | undefined;
   readonly thinkMs: number;
-  /** Where the cluster is reached now. */
+  readonly limits: Partial<RpcLimits>;
+  /** Current addresses of the cluster. */
   readonly addresses: () => readonly string[];
 }
 
 const CLOCK_SKEW_MS = 60_000;
 const RECONNECT_MS = 200;
 
-/** Certainly not done, says the client; the checkers hold it to that. */
-const NOT_DONE: ReadonlySet<NextStep> = new Set(['ask another node', 'try later']);
-/** What a cluster under faults may answer; anything else a workload throws is a mistake of somebody. */
-const EXPECTED: ReadonlySet<NextStep> = new Set([...NOT_DONE, 'may have happened', 'start over']);
-
-/** A process that runs the user's workload with a real client, again and again. */
+/** A process that runs the user's workload repeatedly with a real client. */
 export class SimulatedClient {
   readonly name: string;
+  readonly monitor: ClientMonitor;
   readonly #options: ClientOptions;
   readonly #process: SimulatedProcess;
   readonly #random: Random;
   #rounds = 0;
   #phase: 'working' | 'stopping' | 'stopped' = 'working';
+  #isPaused = false;
+  #isIdle = false;
 
   constructor(options: ClientOptions) {
     const { name, randomness, world } = options;
@@ -49,16 +48,28 @@ export class SimulatedClient {
       random: this.#random,
       onUncaught: (error) => world.fail(error),
     });
+    this.monitor = new ClientMonitor(name, this.#process);
     world.network.switchOn(name);
   }
 
-  /** How many rounds of the workload have ended. */
+  /** Number of completed rounds. */
   get rounds(): number {
     return this.#rounds;
   }
 
   get isStopped(): boolean {
     return this.#phase === 'stopped';
+  }
+
+  /** Describes in one line what the client is doing and waiting for. */
+  describe(): string {
+    const waits = this.monitor.describe();
+    return `${this.name} has ended ${this.#rounds} rounds, waits for ${waits || 'nothing'}`;
+  }
+
+  /** Addresses of the nodes that this client may reach. */
+  get addresses(): readonly string[] {
+    return this.#options.addresses();
   }
 
   start(): void {
@@ -71,7 +82,21 @@ export class SimulatedClient {
     });
   }
 
-  /** Begins no further round. */
+  /** Whether the client is paused and has completed its round. */
+  get isIdle(): boolean {
+    return this.#isIdle || this.#phase === 'stopped';
+  }
+
+  /** Starts no round until {@link resume}. */
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+  }
+
+  /** Starts no further round. */
   stop(): void {
     if (this.#phase === 'working') this.#phase = 'stopping';
   }
@@ -79,8 +104,9 @@ export class SimulatedClient {
   async #work(): Promise<void> {
     const client = await this.#connect();
     while (this.#phase === 'working') {
-      if (client) await this.#round(client, this.#options.workload);
-      await pause(this.#process.clock, millisecondsBetween(this.#random, 0, 2 * this.#options.thinkMs));
+      this.#isIdle = this.#isPaused;
+      if (client && !this.#isIdle) await this.#round(client, this.#options.workload);
+      await sleep(this.#process.clock, millisecondsBetween(this.#random, 0, 2 * this.#options.thinkMs));
     }
     const { lastRound } = this.#options;
     if (client && lastRound) await this.#round(client, lastRound);
@@ -88,15 +114,19 @@ export class SimulatedClient {
   }
 
   async #connect(): Promise<Cluster | undefined> {
-    const { addresses, name, randomness, world } = this.#options;
+    const { addresses, limits, name, randomness, world } = this.#options;
     const random = randomness.fork(`connection of ${name}`);
     const transport = world.network.dialer(name, this.#process);
     while (this.#phase === 'working') {
       try {
-        return await connect(addresses(), { clock: this.#process.clock, random, transport });
+        const { clock } = this.#process;
+        const interceptors = [this.monitor.interceptor];
+        const client = await connect(addresses(), { clock, random, transport, limits, interceptors });
+        this.monitor.connected(client);
+        return client;
       } catch (error) {
         rethrowUnexpected(error);
-        await pause(this.#process.clock, RECONNECT_MS);
+        await sleep(this.#process.clock, RECONNECT_MS);
       }
     }
     return undefined;
@@ -111,7 +141,7 @@ export class SimulatedClient {
         round: this.#rounds,
         random: this.#random,
         record: (input, call) => this.#record(input, call),
-        sleep: (durationMs) => pause(this.#process.clock, durationMs),
+        sleep: (durationMs) => sleep(this.#process.clock, durationMs),
       });
     } catch (error) {
       rethrowUnexpected(error);
@@ -127,7 +157,7 @@ export class SimulatedClient {
       return output;
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
-      if (error instanceof DecoraftError && NOT_DONE.has(error.nextStep)) operation.failed(reason);
+      if (isCertainlyNotDone(error)) operation.failed(reason);
       else operation.unknown(reason);
       rethrowUnexpected(error);
       return undefined;
@@ -136,5 +166,5 @@ export class SimulatedClient {
 }
 
 function rethrowUnexpected(error: unknown): void {
-  if (!(error instanceof DecoraftError) || !EXPECTED.has(error.nextStep)) throw error;
+  if (!isExpected(error)) throw error;
 }

@@ -1,22 +1,23 @@
 import type { Random } from '@decoraft/base';
 import type { HostSettings } from '@decoraft/host';
+import { defaultLimits, type RpcLimits } from '@decoraft/rpc';
 import { assembleNode, type DecoraftNode, type JoinOptions, type RaftService } from '@decoraft/server';
 import type { StateMachine } from '@decoraft/state-machine';
 import { durableStorage } from '@decoraft/storage';
-import type { Machines } from './options.js';
-import { MachineClock } from './machine-clock.js';
+import { commandDiffered } from './built-in-checks.js';
+import { PROBE, ProgressProbe } from './client-monitor.js';
+import type { World } from './cluster.js';
 import { NodeDisk } from './node-disk.js';
-import { integerBetween, type Randomness } from './randomness.js';
-import { commandDiffered } from './repeatable-commands.js';
+import type { Machines } from './options.js';
+import { integerBetween, MachineClock, type Randomness } from './scheduler.js';
 import type { SimulatedProcess } from './simulated-process.js';
-import type { World } from './world.js';
 
-/** Two machines never agree on the time to this. */
+/** Maximum clock difference from world time. */
 const CLOCK_SKEW_MS = 2_000;
-/** Small, so that a run goes through many. */
+/** Small, so that every run uses many segments. */
 const SEGMENT_BYTES = 65_536;
 const DIRECTORY = '/data';
-/** In which a cluster begins, and nobody votes or acknowledges anything. */
+/** Term in which a cluster is created. No node votes or acknowledges anything in it. */
 const FIRST_TERM = 1;
 
 export type Death = 'killed' | 'power-cut';
@@ -26,17 +27,18 @@ export interface NodeOptions {
   readonly id: string;
   readonly address: string;
   readonly peers: Readonly<Record<string, string>>;
-  /** Enters the cluster that runs, in place of beginning it. */
+  /** Joins an existing cluster instead of creating one. */
   readonly join?: JoinOptions & { readonly seeds: readonly string[] };
   readonly machines: Machines;
   readonly membership: boolean;
   readonly settings: Partial<HostSettings>;
+  readonly limits: Partial<RpcLimits>;
   readonly randomness: Randomness;
-  /** The process ended by itself: it could not start, or could not go on. */
+  /** Called when the process ended on its own, because it could not start or continue. */
   readonly onEnded: (node: SimulatedNode, error: unknown, phase: LifePhase) => void;
 }
 
-/** One life of a node: from the start of its process to its end. */
+/** One process of a node, from start to end. */
 interface Life {
   readonly number: number;
   readonly process: SimulatedProcess;
@@ -44,21 +46,24 @@ interface Life {
   node: DecoraftNode | undefined;
 }
 
-/** How far a process had come when it ended by itself. */
+/** Phase in which a process ended on its own. */
 export type LifePhase = 'starting' | 'running';
 
-/** A machine with a clock and a disk, and the Decoraft node that is started and killed on it. */
+/** A machine with a clock and a disk, and the Decoraft node that runs on it. */
 export class SimulatedNode {
   readonly id: string;
   readonly address: string;
   readonly clock: MachineClock;
   readonly disk: NodeDisk;
+  /** The machines of the next process. */
+  build: Machines;
   readonly #options: NodeOptions;
   readonly #random: Random;
+  #limits: Partial<RpcLimits>;
   #life: Life | undefined;
   #hasStarted = false;
   #isWiped = false;
-  /** Whether the disk that it lost may have known of a vote, or of an entry that it acknowledged. */
+  /** Whether the lost disk may have contained a vote or an acknowledged entry. */
   #hasForgotten = false;
   #isGone = false;
   #lives = 0;
@@ -68,6 +73,8 @@ export class SimulatedNode {
     this.#options = options;
     this.id = id;
     this.address = address;
+    this.build = options.machines;
+    this.#limits = options.limits;
     const clockRandom = randomness.fork(`clock of ${id}`);
     this.clock = new MachineClock(
       world.scheduler,
@@ -77,27 +84,27 @@ export class SimulatedNode {
     this.#random = randomness.fork(`node ${id}`);
   }
 
-  /** Counted from 1; 0 before the first start. */
+  /** Number of process starts. */
   get lives(): number {
     return this.#lives;
   }
 
-  /** The process of this life; `undefined` while there is none. */
+  /** The current process; `undefined` while the node is down. */
   get process(): SimulatedProcess | undefined {
     return this.#life?.process;
   }
 
-  /** Whether it ever came so far as to belong to the cluster. */
+  /** Whether the node ever became part of the cluster. */
   get hasStarted(): boolean {
     return this.#hasStarted;
   }
 
-  /** Whether it asks to be taken in, in place of having begun the cluster. */
+  /** Whether the node joined an existing cluster. */
   get isNewcomer(): boolean {
     return this.#options.join !== undefined;
   }
 
-  /** Whether its disk was lost: what runs under its name is somebody else, and must be refused by the others. */
+  /** Whether the node lost its disk. The other nodes must then reject it under its old ID. */
   get isWiped(): boolean {
     return this.#isWiped;
   }
@@ -106,17 +113,23 @@ export class SimulatedNode {
     return this.#life !== undefined;
   }
 
-  /** The group of this node; `undefined` until it has started. */
+  /** The node's Raft group; `undefined` until it has started. */
   get raft(): RaftService | undefined {
     return this.#life?.node?.raft;
   }
 
-  /** The user's own machines of this life. */
+  /** The user's machines in the current process. */
   get machines(): Readonly<Record<string, StateMachine>> {
     return this.#life?.machines ?? {};
   }
 
-  /** Starts a process; does nothing while one runs. */
+  /** Takes effect at the next start. */
+  doubleMessageLimit(): void {
+    const { maxMessageBytes = defaultLimits.maxMessageBytes } = this.#limits;
+    this.#limits = { ...this.#limits, maxMessageBytes: 2 * maxMessageBytes };
+  }
+
+  /** Starts a process, unless one is running. */
   start(): void {
     if (this.#life || this.#isGone) return;
     const { world } = this.#options;
@@ -126,16 +139,14 @@ export class SimulatedNode {
       random: this.#random,
       onUncaught: (error) => world.fail(error),
     });
-    const machines = Object.fromEntries(
-      Object.entries(this.#options.machines).map(([name, create]) => [name, create()]),
-    );
+    const machines = Object.fromEntries(Object.entries(this.build).map(([name, create]) => [name, create()]));
     const life: Life = { number: ++this.#lives, process, machines, node: undefined };
     this.#life = life;
     world.network.switchOn(this.id, this.address);
     process.schedule(0, 'start', () => void this.#run(life));
   }
 
-  /** Ends the process from outside: it has no chance to say goodbye. */
+  /** Ends the process without any cleanup. */
   kill(death: Death): void {
     const life = this.#life;
     if (!life) return;
@@ -146,13 +157,30 @@ export class SimulatedNode {
     this.#options.world.network.ended(life.process, this.id, death);
   }
 
-  /** Ends for good: the machine is given away. */
+  /** Closes the node gracefully, then ends its process. Calls `onClosed` unless the process ended before. */
+  close(onClosed: () => void): void {
+    const life = this.#life;
+    if (!life?.node) return this.kill('killed');
+    const ended = (): void => {
+      if (this.#life !== life) return;
+      this.kill('killed');
+      onClosed();
+    };
+    const { node, process } = life;
+    process.schedule(
+      0,
+      'close',
+      () => void node.close().then(ended, (error: unknown) => this.#options.world.fail(error)),
+    );
+  }
+
+  /** Ends the machine for good. */
   decommission(): void {
     this.kill('power-cut');
     this.#isGone = true;
   }
 
-  /** The disk breaks, and is replaced by an empty one. */
+  /** Replaces the disk with an empty one. */
   wipe(): void {
     const { raft } = this;
     this.#hasForgotten = !raft || raft.term > FIRST_TERM;
@@ -161,13 +189,13 @@ export class SimulatedNode {
     this.#isWiped = true;
   }
 
-  /** One that forgot what it promised may ask to take part under its old id, and must not. */
-  #mustWait(raft: RaftService): void {
-    const takesPart = (): void => {
-      this.#options.world.fail(new Error(`${this.id} takes part again, although it lost its disk`));
+  /** A node that lost votes or acknowledged entries must not take part under its old ID. */
+  #assertStaysOut(raft: RaftService): void {
+    const fail = (): void => {
+      this.#options.world.fail(new Error(`${this.id} takes part under its old ID although it lost its disk`));
     };
-    if (raft.status) takesPart();
-    else raft.once('membersChanged', takesPart);
+    if (raft.status) fail();
+    else raft.once('membersChanged', fail);
   }
 
   async #run(life: Life): Promise<void> {
@@ -188,7 +216,17 @@ export class SimulatedNode {
         logger: world.logger(id),
       });
       life.node = await assembleNode(
-        { id, peers, machines, membership, settings, listen: address, onFatal: ended, ...(join && { join }) },
+        {
+          id,
+          peers,
+          machines: { ...machines, [PROBE]: new ProgressProbe() },
+          membership,
+          settings,
+          limits: this.#limits,
+          listen: address,
+          onFatal: ended,
+          ...(join && { join }),
+        },
         {
           clock: process.clock,
           random: this.#random,
@@ -200,7 +238,7 @@ export class SimulatedNode {
         },
       );
       life.node.raft.on('commandDiffered', (differed) => world.fail(commandDiffered(id, differed)));
-      if (this.#hasForgotten) this.#mustWait(life.node.raft);
+      if (this.#hasForgotten) this.#assertStaysOut(life.node.raft);
       this.#hasStarted = true;
     } catch (error) {
       ended(error);

@@ -1,22 +1,19 @@
-import type { Random } from '@decoraft/base';
-import type { HostSettings } from '@decoraft/host';
-import type { Check, NodeProbe } from './check.js';
-import { probeOf, SimulatedCluster } from './cluster.js';
-import { equalState } from './equal-state.js';
-import { FaultConductor } from './fault-conductor.js';
-import { weightsOf } from './faults/menu.js';
-import { drawSchedule } from './faults/schedule.js';
-import { HistoryRecorder } from './history.js';
-import { NotHealed } from './not-healed.js';
+import { CodedError, type Random } from '@decoraft/base';
+import { DEFAULT_SETTINGS, type HostSettings } from '@decoraft/host';
+import { createEqualStateCheck, createRaftCheck, readRaftMessages } from './built-in-checks.js';
+import { HistoryRecorder } from './checkers/history.js';
+import { createProbe, SimulatedCluster, World } from './cluster.js';
+import type { FaultKind } from './faults/fault.js';
+import { drawSchedule, drawWeights, FaultInjector, type PlannedFault } from './faults/schedule.js';
+import { Maintenance } from './maintenance.js';
 import { Operator } from './operator.js';
-import type { SimulationOptions } from './options.js';
-import { integerBetween, Randomness } from './randomness.js';
-import type { SimulationReport } from './report.js';
-import { raftPromises } from './raft-promises.js';
-import { tapRaft } from './raft-tap.js';
+import type { Check, NodeProbe, SimulationOptions } from './options.js';
+import { NoProgress, Progress } from './progress.js';
+import { integerBetween, Randomness } from './scheduler.js';
+import type { SimulationReport } from './simulate.js';
 import { SimulatedClient } from './simulated-client.js';
+import { addStress } from './stress.js';
 import type { TraceEvent } from './trace.js';
-import { World } from './world.js';
 
 const DEFAULT_NODES = 3;
 const DEFAULT_CLIENTS = 2;
@@ -24,9 +21,14 @@ const DEFAULT_DURATION_MS = 20_000;
 const DEFAULT_HEALING_MS = 60_000;
 const DEFAULT_THINK_MS = 20;
 const DEFAULT_FAULT_EVERY_MS = 1_000;
-const REMEMBERED_EVENTS = 500;
+const MAX_REPORTED_EVENTS = 500;
+/** Faults pause about this often, to check that the group makes progress. */
+const PERIOD_MS = 10_000;
 
-/** Snapshots and checks so often that every run has some, and tails so short that some followers need them. */
+/**
+ * Draws settings that cause snapshots and state checks in every run, and log tails so short that some followers need
+ * a snapshot.
+ */
 function drawSettings(random: Random): Partial<HostSettings> {
   return {
     snapshotEntries: integerBetween(random, 20, 400),
@@ -34,12 +36,12 @@ function drawSettings(random: Random): Partial<HostSettings> {
     promotionLagEntries: integerBetween(random, 1, 40),
     snapshotBytes: integerBetween(random, 2_000, 200_000),
     stateCheckEntries: integerBetween(random, 20, 400),
-    // A node that differs ends, and that none may: see `SimulatedCluster`.
+    // A diverged node stops, and `SimulatedCluster` reports that as a failure.
     onDivergence: 'stop-minority',
   };
 }
 
-/** One run, in the making: a world with a cluster and clients in it. */
+/** One run: a simulated world with a cluster and clients. */
 export class Simulation {
   readonly #options: SimulationOptions;
   readonly #seed: number;
@@ -47,13 +49,16 @@ export class Simulation {
   readonly #cluster: SimulatedCluster;
   readonly #operator: Operator;
   readonly #clients: readonly SimulatedClient[];
-  readonly #conductor: FaultConductor;
+  readonly #faultInjector: FaultInjector;
   readonly #history: HistoryRecorder;
   readonly #checks: readonly Check[];
-  #plannedFaults = 0;
+  readonly #progress: Progress;
+  readonly #maintenance: Maintenance;
+  readonly #faults: readonly PlannedFault[];
   #stateHash: string | undefined;
 
-  constructor(options: SimulationOptions) {
+  constructor(given: SimulationOptions) {
+    const options = given.stress ? addStress(given) : given;
     const { checks = [], clients = DEFAULT_CLIENTS, nodes = DEFAULT_NODES, seed = 1 } = options;
     const { lastRound, thinkMs = DEFAULT_THINK_MS, tiedClients = 0, workload } = options;
     this.#options = options;
@@ -63,14 +68,24 @@ export class Simulation {
     this.#world = world;
     world.scheduler.trace.observe = options.onEvent;
     this.#history = new HistoryRecorder(() => world.nowMs);
-    const { machines, membership = false } = options;
+    const { limits = {}, machines, membership = false } = options;
     const settings = { ...drawSettings(randomness.fork('settings')), ...options.settings };
-    this.#cluster = new SimulatedCluster({ world, randomness, machines, membership, settings, nodes });
+    this.#cluster = new SimulatedCluster({
+      world,
+      randomness,
+      machines,
+      membership,
+      settings,
+      limits,
+      nodes,
+    });
+    if (options.stress)
+      for (const [at, node] of this.#cluster.nodes.entries()) if (at % 2 === 1) node.doubleMessageLimit();
     this.#operator = new Operator(world, this.#cluster);
     this.#clients = Array.from({ length: clients }, (_, at) => {
       const name = `client-${at + 1}`;
-      const tiedTo = at < tiedClients ? this.#tie(name, at) : undefined;
-      const addresses = (): readonly string[] => tiedTo ?? this.#cluster.addresses;
+      const tiedAddresses = at < tiedClients ? this.#tie(name, at) : undefined;
+      const addresses = (): readonly string[] => tiedAddresses ?? this.#cluster.addresses;
       return new SimulatedClient({
         world,
         name,
@@ -79,23 +94,43 @@ export class Simulation {
         workload,
         lastRound,
         thinkMs,
+        limits,
         addresses,
       });
     });
     const names = this.#clients.map(({ name }) => name);
-    this.#conductor = new FaultConductor({
+    this.#faultInjector = new FaultInjector({
       world,
       cluster: this.#cluster,
       operator: this.#operator,
       clients: names,
       randomness,
     });
-    this.#checks = [equalState(), raftPromises(), ...checks.map((create) => create())];
-    this.#listen();
-    this.#plan(randomness);
+    this.#progress = new Progress({
+      world,
+      cluster: this.#cluster,
+      operator: this.#operator,
+      clients: this.#clients,
+      settings: { ...DEFAULT_SETTINGS, ...settings },
+      until: (isDone) => this.#until(isDone),
+    });
+    this.#checks = [createEqualStateCheck(options), createRaftCheck(), ...checks.map((create) => create())];
+    this.#observeMessages();
+    const weights = drawWeights(randomness.fork('swarm'), options.faults);
+    this.#faults = this.#drawFaults(randomness, weights);
+    this.#maintenance = new Maintenance({
+      world,
+      cluster: this.#cluster,
+      operator: this.#operator,
+      clients: this.#clients,
+      progress: this.#progress,
+      faults: new Set([...weights].flatMap(([kind, weight]) => (weight > 0 ? [kind] : []))),
+      random: randomness.fork('maintenance'),
+      until: (isDone) => this.#until(isDone),
+    });
   }
 
-  /** From here on the client reaches one node only. Gives its address. */
+  /** Restricts a client to one node. Returns the address of that node. */
   #tie(client: string, at: number): readonly string[] {
     const { addresses, nodes } = this.#cluster;
     const tied = at % nodes.length;
@@ -104,16 +139,17 @@ export class Simulation {
     return addresses.slice(tied, tied + 1);
   }
 
-  /** All of it; to be called once. Rejects with whatever was not as it must be. */
+  /** Runs everything. Call it once. Rejects with the first violation. */
   async run(): Promise<SimulationReport> {
-    const leave = this.#world.enter();
+    const restoreGlobals = this.#world.enter();
     try {
       this.#cluster.startAll();
       for (const client of this.#clients) client.start();
-      await this.#underFaults();
-      await this.#heal();
+      await this.#runPeriods();
+      for (const deployment of this.#options.deployments ?? []) await this.#maintenance.deploy(deployment);
+      await this.#recover();
     } finally {
-      leave();
+      restoreGlobals();
     }
     const history = this.#history.operations();
     for (const check of this.#checks) check.ended?.(history);
@@ -130,8 +166,8 @@ export class Simulation {
       simulatedMs: Math.round(this.#world.nowMs),
       events: trace.count,
       operations,
-      faults: Object.fromEntries(this.#conductor.counts),
-      plannedFaults: this.#plannedFaults,
+      faults: Object.fromEntries(this.#faultInjector.counts),
+      plannedFaults: this.#faults.length,
       messages: { ...this.#world.network.counts },
       lives: this.#cluster.lives,
       endedByDisk: this.#cluster.endedByDisk,
@@ -140,83 +176,91 @@ export class Simulation {
     };
   }
 
-  /** The end of what happened so far. */
+  /** The latest events of the run. */
   lastEvents(): readonly TraceEvent[] {
-    return this.#world.scheduler.trace.last(REMEMBERED_EVENTS);
+    return this.#world.scheduler.trace.last(MAX_REPORTED_EVENTS);
   }
 
-  #listen(): void {
-    const listening = this.#checks.filter((check) => 'sent' in check);
+  #observeMessages(): void {
+    const observers = this.#checks.filter((check) => 'sent' in check);
     this.#world.network.onSent = (machine, bytes) => {
       const node = this.#cluster.node(machine);
       if (!node || node.isWiped) return;
-      tapRaft(bytes, (message) => {
-        for (const check of listening) check.sent?.(message);
+      readRaftMessages(bytes, (message) => {
+        for (const check of observers) check.sent?.(message);
       });
     };
   }
 
-  #plan(randomness: Randomness): void {
+  #drawFaults(randomness: Randomness, weights: ReadonlyMap<FaultKind, number>): readonly PlannedFault[] {
     const { durationMs = DEFAULT_DURATION_MS, faultEveryMs = DEFAULT_FAULT_EVERY_MS } = this.#options;
-    const planned = drawSchedule({
+    return drawSchedule({
       random: randomness.fork('schedule'),
-      weights: weightsOf(randomness.fork('swarm'), this.#options.faults),
+      weights,
       durationMs,
       everyMs: faultEveryMs,
     });
-    const without = new Set(this.#options.withoutFaults);
-    this.#plannedFaults = planned.length;
-    this.#conductor.plan(planned.filter(({ id }) => !without.has(id)));
   }
 
-  async #underFaults(): Promise<void> {
+  /** Alternates periods with faults and quiet periods in which the group must make progress. */
+  async #runPeriods(): Promise<void> {
     const { durationMs = DEFAULT_DURATION_MS, steps = Infinity } = this.#options;
     const { scheduler } = this.#world;
-    // So that there is an event then, even in a world where nothing happens.
-    this.#world.after(durationMs, 'end-of-faults', () => undefined);
-    await this.#until(() => this.#world.nowMs >= durationMs || scheduler.trace.count >= steps);
+    const periodMs = durationMs / Math.max(1, Math.round(durationMs / PERIOD_MS));
+    for (let fromMs = 0; fromMs < durationMs && scheduler.trace.count < steps; fromMs += periodMs) {
+      this.#operator.allowUnfinished();
+      await this.#runWithFaults(fromMs, periodMs);
+      this.#faultInjector.end();
+      this.#cluster.startAll();
+      this.#operator.finishChanges();
+      scheduler.note('world', 'quiet');
+      await this.#progress.check();
+      await this.#maintenance.run();
+    }
   }
 
-  /**
-   * No more faults, all nodes up. Then, within a limit: something new is committed and applied everywhere; the
-   * clients come to an end; all nodes are equal.
-   */
-  async #heal(): Promise<void> {
-    this.#conductor.end();
-    this.#cluster.startAll();
-    this.#operator.tidyUp();
-    this.#world.scheduler.note('world', 'healing');
+  async #runWithFaults(fromMs: number, periodMs: number): Promise<void> {
+    const { steps = Infinity, withoutFaults = [] } = this.#options;
+    const { scheduler } = this.#world;
+    const isNow = ({ atMs, id }: PlannedFault): boolean =>
+      atMs >= fromMs && atMs < fromMs + periodMs && !withoutFaults.includes(id);
+    this.#faultInjector.plan(this.#faults.filter(isNow), fromMs);
+    const endMs = this.#world.nowMs + periodMs;
+    // Guarantees an event at the end of the period, even if nothing else happens.
+    this.#world.after(periodMs, 'end-of-faults', () => undefined);
+    await this.#until(() => this.#world.nowMs >= endMs || scheduler.trace.count >= steps);
+  }
+
+  /** Stops the clients, and waits until all nodes have applied the same log. */
+  async #recover(): Promise<void> {
     const { healingMs = DEFAULT_HEALING_MS } = this.#options;
     const limitMs = this.#world.nowMs + healingMs;
-    const newest = Math.max(0, ...this.#cluster.probes.map(({ raft }) => raft.lastIndex));
-    await this.#within(limitMs, `a command behind entry ${newest} is committed and applied by all`, () =>
-      this.#areAll(({ raft }) => raft.appliedIndex > newest),
-    );
-    await this.#within(limitMs, 'who is to come or go has come or gone', () => this.#operator.isIdle);
     for (const client of this.#clients) client.stop();
-    await this.#within(limitMs, 'every client has an answer', () =>
+    await this.#waitFor(limitMs, 'every client has stopped', () =>
       this.#clients.every((client) => client.isStopped),
     );
-    await this.#within(limitMs, 'all nodes have applied the same', () => {
+    await this.#waitFor(limitMs, 'all nodes have applied the same log', () => {
       const last = Math.max(...this.#cluster.probes.map(({ raft }) => raft.lastIndex));
-      return this.#areAll(({ raft }) => raft.appliedIndex === last);
+      return this.#isEveryNode(({ raft }) => raft.appliedIndex === last);
     });
+    if (this.#clients.length > 0 && this.#clients.every(({ monitor }) => monitor.calls === 0))
+      throw new IdleWorkload();
     const nodes = this.#cluster.probes;
     this.#stateHash = nodes[0]?.raft.stateHash;
     for (const check of this.#checks) check.healed?.(nodes);
   }
 
-  /** Whether all nodes have started, and are as they should be. */
-  #areAll(isWell: (node: NodeProbe) => boolean): boolean {
+  /** Whether all nodes have started and fulfil the condition. */
+  #isEveryNode(isReady: (node: NodeProbe) => boolean): boolean {
     const { nodes, probes } = this.#cluster;
-    return probes.length === nodes.length && probes.every(isWell);
+    return probes.length === nodes.length && probes.every(isReady);
   }
 
-  async #within(limitMs: number, what: string, isDone: () => boolean): Promise<void> {
+  async #waitFor(limitMs: number, what: string, isDone: () => boolean): Promise<void> {
     await this.#until(() => {
       if (isDone()) return true;
       if (this.#world.nowMs < limitMs) return false;
-      throw new NotHealed(what, this.#cluster.nodes);
+      throw new NoProgress(`timed out before ${what}`, this.#cluster.nodes, this.#clients);
     });
   }
 
@@ -225,10 +269,23 @@ export class Simulation {
     return this.#world.run(() => {
       const name = scheduler.lastOwner;
       const node = name === undefined ? undefined : this.#cluster.node(name);
-      const probe = node && probeOf(node);
+      const probe = node && createProbe(node);
       if (probe) for (const check of this.#checks) check.stepped?.(probe);
       if (node?.isWiped) for (const check of this.#checks) check.steppedUnseen?.(node.id);
       return isDone();
     });
+  }
+}
+
+/** The workload called no machine or service, so the run tested nothing. */
+class IdleWorkload extends CodedError {
+  override name = 'IdleWorkload';
+
+  constructor() {
+    super(
+      'IdleWorkload',
+      'the workload called no machine and no service, so nothing was tested: call a generated client in `workload`, ' +
+        'and await the call',
+    );
   }
 }

@@ -3,8 +3,8 @@ import { simulate, SimulationFailed, type SimulationOptions } from '../src/index
 import { counterRun } from './support/counter-run.js';
 import { Counter } from './support/machines.js';
 
-/** What a run says that never began. */
-async function refusal(changes: Readonly<Record<string, unknown>>): Promise<string> {
+/** Returns the error of a run that was rejected before it started. */
+async function getOptionError(changes: Readonly<Record<string, unknown>>): Promise<string> {
   const options: unknown = { ...counterRun(), ...changes };
   const error = await simulate(options as SimulationOptions).then(
     () => undefined,
@@ -15,65 +15,65 @@ async function refusal(changes: Readonly<Record<string, unknown>>): Promise<stri
   return (error as Error).message;
 }
 
-describe('what makes no sense is refused before any world is made', () => {
+describe('invalid options are rejected before the run starts', () => {
   const numbers = ['seed', 'nodes', 'clients', 'durationMs', 'steps', 'healingMs', 'thinkMs', 'faultEveryMs'];
 
-  it.each(numbers)('as %s', async (name) => {
+  it.each(numbers)('%s', async (name) => {
     for (const value of [NaN, -1, Infinity, '3', null, {}, 1e300]) {
-      expect(await refusal({ [name]: value })).toContain(`simulate: ${name} is a`);
+      expect(await getOptionError({ [name]: value })).toContain(`simulate: ${name} must be a`);
     }
   });
 
   it.each([
-    [{ nodes: 0 }, 'nodes is a whole number from 1 to 9, not 0'],
-    [{ nodes: 1.5 }, 'nodes is a whole number from 1 to 9, not 1.5'],
-    [{ nodes: 10 }, 'nodes is a whole number from 1 to 9, not 10'],
-    [{ durationMs: 1e10, faultEveryMs: 1 }, 'faultEveryMs is not so short in so long a run'],
-    [{ workload: undefined }, 'workload is a function, not undefined'],
-    [{ checks: 'all' }, "checks is an array of functions, not 'all'"],
-    [{ checks: [{}] }, 'checks is an array of functions, not another object'],
-    [{ onEvent: 1 }, 'onEvent is a function, not 1'],
-    [{ settings: [] }, 'settings is an object, not another object'],
-    [{ settings: { ticks: 1 } }, 'there is no setting ticks; there are tickMs'],
-    [{ settings: { tickMs: NaN } }, 'settings.tickMs is a number of 0 or more, not NaN'],
-    [{ settings: { leaseReads: 'yes' } }, "settings.leaseReads is a boolean, not 'yes'"],
-    [{ withoutFaults: ['a'] }, 'withoutFaults is an array of places'],
-    [{ faults: 'all' }, "faults is an object of weights, or 'none', not 'all'"],
-    [{ faults: { meteor: 1 } }, 'there is no fault meteor; there are '],
-    [{ faults: { kill: -1 } }, 'faults.kill is a weight of 0 or more, not -1'],
-    [{ machines: undefined }, 'machines is an object of functions'],
-    [{ machines: {} }, 'machines is one machine at least'],
-    [{ machines: { counter: new Counter() } }, 'machines is an object of functions'],
-    [{ machines: { counter: () => undefined } }, 'machines.counter() is a state machine'],
-  ])('as %j', async (changes, words) => {
-    expect(await refusal(changes)).toContain(words);
+    [{ nodes: 0 }, 'nodes must be an integer from 1 to 9, got 0'],
+    [{ nodes: 1.5 }, 'nodes must be an integer from 1 to 9, got 1.5'],
+    [{ nodes: 10 }, 'nodes must be an integer from 1 to 9, got 10'],
+    [{ durationMs: 1e10, faultEveryMs: 1 }, 'faultEveryMs must be at least durationMs / 1000000, got 1'],
+    [{ workload: undefined }, 'workload must be a function, got undefined'],
+    [{ checks: 'all' }, "checks must be an array of functions, got 'all'"],
+    [{ checks: [{}] }, 'checks must be an array of functions, got an array'],
+    [{ onEvent: 1 }, 'onEvent must be a function, got 1'],
+    [{ settings: [] }, 'settings must be an object, got an array'],
+    [{ settings: { ticks: 1 } }, 'unknown setting ticks; use one of tickMs'],
+    [{ settings: { tickMs: NaN } }, 'settings.tickMs must be a number of at least 0, got NaN'],
+    [{ settings: { leaseReads: 'yes' } }, "settings.leaseReads must be a boolean, got 'yes'"],
+    [{ withoutFaults: ['a'] }, 'withoutFaults must be an array of fault IDs'],
+    [{ faults: 'all' }, "faults must be an object of weights, or 'none', got 'all'"],
+    [{ faults: { meteor: 1 } }, 'unknown fault meteor; use one of '],
+    [{ faults: { kill: -1 } }, 'faults.kill must be a number of at least 0, got -1'],
+    [{ machines: undefined }, 'machines must be an object of functions'],
+    [{ machines: {} }, 'machines must be an object with at least one machine'],
+    [{ machines: { counter: new Counter() } }, 'machines must be an object of functions'],
+    [{ machines: { counter: () => undefined } }, 'machines.counter() must be a new state machine'],
+  ])('%j', async (changes, message) => {
+    expect(await getOptionError(changes)).toContain(message);
   });
 
-  it('as a machine that no node would register', async () => {
+  it('a machine that cannot be registered', async () => {
     class Unknown extends Counter {
       override add(amount: number): number {
         return super.add(amount);
       }
     }
-    expect(await refusal({ machines: { counter: () => new Unknown() } })).toContain('Unknown');
+    expect(await getOptionError({ machines: { counter: () => new Unknown() } })).toContain('Unknown');
   });
 
-  it('as a machine that cannot be made', async () => {
+  it('a machine whose factory throws', async () => {
     const failing = (): never => {
       throw new RangeError('no counter today');
     };
-    expect(await refusal({ machines: { counter: failing } })).toContain(
+    expect(await getOptionError({ machines: { counter: failing } })).toContain(
       'machines.counter() threw: no counter today',
     );
   });
 
-  it('or at the first start of a node, where only a node can tell', async () => {
+  it('combinations of settings are checked when the first node starts', async () => {
     const run = simulate(counterRun({ faults: 'none', settings: { electionTicks: 1, heartbeatTicks: 5 } }));
     await expect(run).rejects.toThrow(/after \d{1,3} virtual ms: .*InvalidArgument/);
   });
 
-  it('and the next run begins all the same', async () => {
-    await refusal({ nodes: 0 });
+  it('a run after a rejected one works', async () => {
+    await getOptionError({ nodes: 0 });
     const { events } = await simulate(counterRun({ durationMs: 500, faults: 'none' }));
     expect(events).toBeGreaterThan(0);
   });

@@ -1,8 +1,8 @@
 import { seededRandom } from '@decoraft/base';
 import { expect, it } from 'vitest';
-import { EventHeap, type HeapEvent } from '../src/event-heap.js';
+import { EventHeap, type HeapEvent } from '../src/scheduler.js';
 
-it('gives what a sorted list would give, whatever is pushed, taken and cancelled between', () => {
+it('behaves like a sorted list, whatever is pushed, popped and cancelled', () => {
   for (let seed = 1; seed <= 20; seed++) {
     const random = seededRandom(seed);
     const heap = new EventHeap<HeapEvent>();

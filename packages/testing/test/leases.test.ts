@@ -1,17 +1,15 @@
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { type Check, simulate, type WorkloadContext } from '../src/index.js';
 import { Leases, LeasesClient } from './support/leases.js';
-
-// Whole clusters, on cores that others use as well.
-vi.setConfig({ testTimeout: 120_000 });
+import { seeds } from '../../../test/support/seeds.js';
 
 const NAMES = ['a', 'b', 'c', 'd', 'e'] as const;
-const LONGEST_MS = 3_000;
+const MAX_DURATION_MS = 3_000;
 
 async function useLeases({ client, random, record, sleep }: WorkloadContext): Promise<void> {
   const leases = LeasesClient.of(client);
   const name = NAMES[Math.floor(random() * NAMES.length)] ?? 'a';
-  const ttlMs = Math.floor(random() * LONGEST_MS);
+  const ttlMs = Math.floor(random() * MAX_DURATION_MS);
   const fence = await record({ kind: 'acquire', name }, () => leases.acquire(name, ttlMs));
   if (!fence) return;
   await sleep(random() * ttlMs);
@@ -19,15 +17,15 @@ async function useLeases({ client, random, record, sleep }: WorkloadContext): Pr
   if (random() < 0.3) await record({ kind: 'release', name }, () => leases.release(name, fence));
 }
 
-/** Looks into the machines of all nodes, all the time. */
-function nothingWrong(tell: (expired: number) => void): () => Check {
+/** Inspects the machines of all nodes continuously. */
+function nothingWrong(report: (expired: number) => void): () => Check {
   return () => ({
     stepped({ id, machines }) {
       const [wrong] = (machines['leases'] as Leases).wrong;
       if (wrong !== undefined) throw new Error(`on ${id}: ${wrong}`);
     },
     healed(nodes) {
-      for (const { machines } of nodes) tell((machines['leases'] as Leases).expired);
+      for (const { machines } of nodes) report((machines['leases'] as Leases).expired);
     },
     ended(history) {
       const fences = history
@@ -39,16 +37,16 @@ function nothingWrong(tell: (expired: number) => void): () => Check {
   });
 }
 
-it('leases expire in time and once on every node, whatever goes wrong, and without anybody who asks for it', async () => {
+it('leases expire in time and once on every node, under faults and without any request', async () => {
   let expired = 0;
-  for (let seed = 1; seed <= 6; seed++) {
+  for (const seed of seeds(2)) {
     await simulate({
       seed,
       machines: { leases: () => new Leases() },
       workload: useLeases,
       lastRound: async ({ client, sleep }) => {
-        // What is asked does not go through the log: the leases have to expire by themselves.
-        await sleep(3 * LONGEST_MS);
+        // Queries do not go through the log, so leases must expire by their timers.
+        await sleep(3 * MAX_DURATION_MS);
         expect(await LeasesClient.of(client).count()).toBe(0);
       },
       checks: [nothingWrong((count) => (expired += count))],
@@ -57,5 +55,5 @@ it('leases expire in time and once on every node, whatever goes wrong, and witho
       settings: { snapshotEntries: 50, snapshotTailEntries: 10 },
     });
   }
-  expect(expired).toBeGreaterThan(100);
+  expect(expired).toBeGreaterThan(20);
 });

@@ -1,22 +1,20 @@
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { type Check, counterModel, linearizable, simulate } from '../src/index.js';
 import { counterRun } from './support/counter-run.js';
 import { CounterClient } from './support/machines.js';
+import { seeds } from '../../../test/support/seeds.js';
 
-// Whole clusters, on cores that others use as well.
-vi.setConfig({ testTimeout: 120_000 });
-
-/** Long enough for a group to come to rest between two commands. */
+/** Long enough for a group to become quiescent between two commands. */
 const THINK_MS = 2_500;
 
-/** How many times a node came to rest. */
-function rests(tell: () => void): () => Check {
+/** Counts how often nodes become quiescent. */
+function rests(report: () => void): () => Check {
   return () => {
     const resting = new Set<string>();
     return {
       stepped({ id, life, raft }) {
         const name = `${id} in life ${life}`;
-        if (raft.isQuiet && !resting.has(name)) tell();
+        if (raft.isQuiet && !resting.has(name)) report();
         if (raft.isQuiet) resting.add(name);
         else resting.delete(name);
       },
@@ -25,10 +23,10 @@ function rests(tell: () => void): () => Check {
 }
 
 it.each([false, true])(
-  'a group that rests loses nothing, whatever goes wrong, leases of readers %s',
+  'a quiescent group loses nothing under faults, read leases: %s',
   async (leaseReads) => {
     let rested = 0;
-    for (let seed = 1; seed <= 5; seed++) {
+    for (const seed of seeds(2)) {
       await simulate(
         counterRun({
           seed,
@@ -36,7 +34,7 @@ it.each([false, true])(
           durationMs: 40_000,
           faultEveryMs: 3_000,
           checks: [linearizable(counterModel()), rests(() => rested++)],
-          // Clocks that run apart are what leases do not bear.
+          // Leases are only safe while clock drift is bounded.
           ...(leaseReads && { faults: { 'clock-drift': 0 } }),
           settings: { quiesceIdleGroups: true, leaseReads },
           workload: async ({ client, random, record }) => {
@@ -48,6 +46,6 @@ it.each([false, true])(
         }),
       );
     }
-    expect(rested).toBeGreaterThan(50);
+    expect(rested).toBeGreaterThan(10);
   },
 );

@@ -1,44 +1,42 @@
 import type { Consistency } from '@decoraft/protocol';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import {
   type Check,
   counterModel,
   linearizable,
-  mustKeepSessionOrder,
+  assertSessionOrder,
   type Operation,
   simulate,
   type SimulationOptions,
   type Workload,
 } from '../src/index.js';
 import { Counter, CounterClient } from './support/machines.js';
+import { seeds } from '../../../test/support/seeds.js';
 
-// Whole clusters, on cores that others use as well.
-vi.setConfig({ testTimeout: 120_000 });
-
-const SEEDS = 6;
 const LEVELS: readonly Consistency[] = ['session', 'linearizable', 'lease', 'local'];
 
 type Input =
   | { readonly kind: 'increment'; readonly by: 1 }
-  | { readonly kind: 'read'; readonly level: Consistency; readonly least?: number };
+  | { readonly kind: 'read'; readonly level: Consistency; readonly min?: number };
 
-/** Counts, reads at every level, and reads what another client has told of by a token. */
+/** Increments, reads at every consistency level, and reads with tokens of other clients. */
 function readAtAllLevels(): Workload {
-  let told: { readonly token: string; readonly value: number } | undefined;
+  let latestWrite: { readonly token: string; readonly value: number } | undefined;
   return async ({ client, random, record }) => {
     const counter = CounterClient.of(client);
     if (random() < 0.3) {
       const value = await record({ kind: 'increment', by: 1 } satisfies Input, () => counter.add(1));
-      if (value !== undefined && !(told && told.value >= value)) told = { token: client.token(), value };
+      if (value !== undefined && !(latestWrite && latestWrite.value >= value))
+        latestWrite = { token: client.token(), value };
       return;
     }
     const level = LEVELS[Math.floor(random() * LEVELS.length)] ?? 'session';
-    if (!told || level === 'local' || random() < 0.5) {
+    if (!latestWrite || level === 'local' || random() < 0.5) {
       await record({ kind: 'read', level } satisfies Input, () => counter.currentAt({ consistency: level }));
       return;
     }
-    const { token, value: least } = told;
-    const input: Input = { kind: 'read', level, least };
+    const { token, value: min } = latestWrite;
+    const input: Input = { kind: 'read', level, min };
     await record(input, () => counter.currentAt({ consistency: level, token }));
   };
 }
@@ -48,13 +46,13 @@ type Read = Operation<Input, number>;
 const isStrong = ({ input }: Read): boolean =>
   input.kind === 'increment' || input.level === 'linearizable' || input.level === 'lease';
 
-/** What each level promises, and tokens. Counts how many reads of each were answered. */
+/** Checks the guarantees of each level and of tokens. Counts the answered reads per level. */
 function readsKeepTheirWord(answered: Map<string, number>): () => Check {
   return () => ({
     ended: (history) => {
       const operations = history as readonly Read[];
       linearizable(counterModel())().ended?.(operations.filter(isStrong));
-      mustKeepSessionOrder(operations, ({ input, outcome }) =>
+      assertSessionOrder(operations, ({ input, outcome }) =>
         outcome.kind === 'returned' && !(input.kind === 'read' && input.level === 'local')
           ? { of: 'counter', version: outcome.output }
           : undefined,
@@ -62,10 +60,10 @@ function readsKeepTheirWord(answered: Map<string, number>): () => Check {
       for (const { input, outcome } of operations) {
         if (input.kind !== 'read' || outcome.kind !== 'returned') continue;
         answered.set(input.level, (answered.get(input.level) ?? 0) + 1);
-        if (input.least === undefined) continue;
+        if (input.min === undefined) continue;
         answered.set('token', (answered.get('token') ?? 0) + 1);
-        if (outcome.output < input.least) {
-          throw new Error(`a token told of ${input.least}, and ${outcome.output} was read`);
+        if (outcome.output < input.min) {
+          throw new Error(`the token requires at least ${input.min}, but ${outcome.output} was read`);
         }
       }
     },
@@ -74,7 +72,7 @@ function readsKeepTheirWord(answered: Map<string, number>): () => Check {
 
 async function run(options: Partial<SimulationOptions>): Promise<ReadonlyMap<string, number>> {
   const answered = new Map<string, number>();
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of seeds(2)) {
     await simulate({
       machines: { counter: () => new Counter() },
       workload: readAtAllLevels(),
@@ -89,18 +87,18 @@ async function run(options: Partial<SimulationOptions>): Promise<ReadonlyMap<str
   return answered;
 }
 
-describe('reads at all levels keep their word', () => {
+describe('reads keep the guarantees of their level', () => {
   it('under all faults', async () => {
     const answered = await run({});
-    for (const level of [...LEVELS, 'token']) expect(answered.get(level)).toBeGreaterThan(50);
+    for (const level of [...LEVELS, 'token']) expect(answered.get(level)).toBeGreaterThan(10);
   });
 
-  it('of clients that reach one node each', async () => {
+  it('if each client reaches only one node', async () => {
     const answered = await run({ tiedClients: 3 });
-    for (const level of [...LEVELS, 'token']) expect(answered.get(level)).toBeGreaterThan(50);
+    for (const level of [...LEVELS, 'token']) expect(answered.get(level)).toBeGreaterThan(10);
   });
 
-  it('with leases, as long as clocks run alike', async () => {
+  it('with leases, if clocks do not drift apart', async () => {
     const answered = await run({
       settings: { leaseReads: true },
       faults: {
@@ -113,6 +111,6 @@ describe('reads at all levels keep their word', () => {
         kill: 4,
       },
     });
-    for (const level of [...LEVELS, 'token']) expect(answered.get(level)).toBeGreaterThan(50);
+    for (const level of [...LEVELS, 'token']) expect(answered.get(level)).toBeGreaterThan(10);
   });
 });

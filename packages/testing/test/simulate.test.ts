@@ -1,14 +1,21 @@
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, vi } from 'vitest';
-import { FactBroken, FAULT_KINDS, simulate, SimulationFailed } from '../src/index.js';
+import {
+  InvariantViolated,
+  FAULT_KINDS,
+  simulate,
+  SimulationFailed,
+  type TraceEvent,
+  type Workload,
+} from '../src/index.js';
 import { countAndRead, counterRun } from './support/counter-run.js';
 import { ClockCounter, CounterClient, ForgetfulCounter, ProcessCounter } from './support/machines.js';
 
-// Whole clusters, on cores that others use as well.
-vi.setConfig({ testTimeout: 120_000 });
+// Simulates whole clusters on shared cores.
+vi.setConfig({ testTimeout: 300_000 });
 
-async function failureOf(options: Parameters<typeof simulate>[0]): Promise<SimulationFailed> {
+async function catchFailure(options: Parameters<typeof simulate>[0]): Promise<SimulationFailed> {
   try {
     await simulate(options);
   } catch (error) {
@@ -18,52 +25,72 @@ async function failureOf(options: Parameters<typeof simulate>[0]): Promise<Simul
   throw new Error('the run passed');
 }
 
-describe('one seed is one run', () => {
-  it('twice in one process', async () => {
+describe('a seed determines the run', () => {
+  it('when repeated in one process, and another seed gives another run', async () => {
     const first = await simulate(counterRun({ seed: 7, durationMs: 5_000 }));
     const second = await simulate(counterRun({ seed: 7, durationMs: 5_000 }));
+    const other = await simulate(counterRun({ seed: 1, durationMs: 5_000 }));
     expect(second).toEqual(first);
+    expect(other.traceHash).not.toBe(first.traceHash);
   });
 
-  it('in another process as well', async () => {
+  it('in another process', async () => {
     const here = await simulate(counterRun({ seed: 8, durationMs: 5_000 }));
     const script = fileURLToPath(new URL('support/trace-hash-process.ts', import.meta.url));
     const there = execFileSync(process.execPath, ['--import', 'tsx', script, '8'], { encoding: 'utf8' });
     expect(JSON.parse(there)).toEqual(here);
   });
-
-  it('and another seed another', async () => {
-    const [one, other] = [await simulate(counterRun({ seed: 1 })), await simulate(counterRun({ seed: 2 }))];
-    expect(one.traceHash).not.toBe(other.traceHash);
-  });
 });
 
-describe('a cluster in the simulated world', () => {
-  it('bears all kinds of faults over some seeds, and every kind really happens', async () => {
+describe('a simulated cluster', () => {
+  it('survives all kinds of faults over several seeds, and every kind occurs', async () => {
     const happened = new Map<string, number>();
-    for (let seed = 1; seed <= 12; seed++) {
-      const { faults } = await simulate(counterRun({ seed, faultEveryMs: 300 }));
+    for (let seed = 1; happened.size < FAULT_KINDS.length && seed <= 40; seed++) {
+      const { faults } = await simulate(counterRun({ seed, faultEveryMs: 300, thinkMs: 60 }));
       for (const [kind, count] of Object.entries(faults))
         happened.set(kind, (happened.get(kind) ?? 0) + count);
     }
     expect([...happened.keys()].toSorted()).toEqual([...FAULT_KINDS].toSorted());
   });
 
-  it('loses nothing where nothing goes wrong', async () => {
+  it('loses no message without faults', async () => {
     const report = await simulate(counterRun({ faults: 'none', durationMs: 5_000 }));
     expect(report.operations).toMatchObject({ unknown: 0, failed: 0 });
     expect(report.operations.returned).toBeGreaterThan(100);
     expect(report.lives).toBe(3);
   });
 
-  it('has any number of nodes', async () => {
+  it('makes progress with commands and events at the size limits', async () => {
+    const receivers = new Set<string>();
+    const onEvent = ({ detail, process }: TraceEvent): void => {
+      if (detail && detail.length > 200_000) receivers.add(process.replace(/-?\d+$/, ''));
+    };
+    const workload: Workload = async (context) => (context.round === 0 ? countAndRead(context) : undefined);
+    for (let seed = 2; receivers.size < 2 && seed < 20; seed++) {
+      await simulate(
+        counterRun({
+          seed,
+          stress: true,
+          nodes: 2,
+          durationMs: 1_200,
+          thinkMs: 2,
+          faults: 'none',
+          workload,
+          onEvent,
+        }),
+      );
+    }
+    expect([...receivers].toSorted()).toEqual(['client', 'n']);
+  });
+
+  it('can have any number of nodes', async () => {
     for (const nodes of [1, 5]) {
       const report = await simulate(counterRun({ nodes, seed: 3, durationMs: 5_000 }));
       expect(report.lives).toBeGreaterThanOrEqual(nodes);
     }
   });
 
-  it('loses, doubles and reorders messages of Raft in storms, and nothing else', async () => {
+  it('loses, duplicates and reorders only Raft messages in storms', async () => {
     const storms = { 'drop-storm': 1, 'duplicate-storm': 1, 'reorder-storm': 1 };
     const others = Object.fromEntries(FAULT_KINDS.map((kind) => [kind, 0]));
     const report = await simulate(counterRun({ seed: 4, faults: { ...others, ...storms } }));
@@ -73,8 +100,8 @@ describe('a cluster in the simulated world', () => {
 });
 
 describe('clients', () => {
-  const askedOf = async (tiedClients: number): Promise<Map<string, Set<string>>> => {
-    const asked = new Map<string, Set<string>>();
+  const findContactedNodes = async (tiedClients: number): Promise<Map<string, Set<string>>> => {
+    const requested = new Map<string, Set<string>>();
     await simulate(
       counterRun({
         tiedClients,
@@ -83,21 +110,21 @@ describe('clients', () => {
         workload: async (context) => {
           await countAndRead(context);
           const { node } = await context.client.info();
-          asked.set(context.name, (asked.get(context.name) ?? new Set()).add(node));
+          requested.set(context.name, (requested.get(context.name) ?? new Set()).add(node));
         },
       }),
     );
-    return asked;
+    return requested;
   };
 
-  it('that are tied reach one node only, each another; those that are free reach several', async () => {
-    expect(await askedOf(1)).toEqual(
+  it('that are tied reach one node each; others reach several', async () => {
+    expect(await findContactedNodes(1)).toEqual(
       new Map([
         ['client-1', new Set(['n1'])],
         ['client-2', new Set(['n1', 'n2', 'n3'])],
       ]),
     );
-    expect(await askedOf(2)).toEqual(
+    expect(await findContactedNodes(2)).toEqual(
       new Map([
         ['client-1', new Set(['n1'])],
         ['client-2', new Set(['n2'])],
@@ -105,7 +132,7 @@ describe('clients', () => {
     );
   });
 
-  it('have one last round when all is well again, and what it throws counts', async () => {
+  it('run a last round after all faults are healed, and its errors count', async () => {
     const last: string[] = [];
     let rounds = 0;
     await simulate(
@@ -125,55 +152,55 @@ describe('clients', () => {
     expect(rounds).toBeGreaterThan(10);
     expect(last.toSorted()).toEqual(['client-1', 'client-2']);
     const lastRound = async (): Promise<void> => Promise.reject(new RangeError('not what was promised'));
-    const failure = await failureOf(counterRun({ durationMs: 1_000, lastRound }));
+    const failure = await catchFailure(counterRun({ durationMs: 1_000, lastRound }));
     expect(failure.message).toContain('not what was promised');
   });
 });
 
-describe('mistakes are found', () => {
-  it('a machine that asks for the time in a command, in words that help', async () => {
-    const failure = await failureOf({
+describe('bugs are found', () => {
+  it('a machine that reads the clock in a command, with a helpful message', async () => {
+    const failure = await catchFailure({
       machines: { counter: () => new ClockCounter() },
       workload: countAndRead,
       durationMs: 3_000,
     });
     expect(failure.broken).toBe('state-hashes');
     expect(failure.message).toContain('a command is not deterministic');
-    expect(failure.message).toContain('again: simulate({ ...options, seed: 1');
+    expect(failure.message).toContain('reproduce with: simulate({ ...options, seed: 1');
   });
 
-  it('at the very entry at which replicas come to differ', async () => {
+  it('at the very entry at which states diverge', async () => {
     const machines = { counter: () => new ClockCounter() };
-    const failure = await failureOf({ machines, workload: countAndRead, faults: 'none' });
-    const first = failure.cause instanceof FactBroken ? failure.cause.indexes : [];
-    // Behind the leader's own entry, and the sessions of the clients.
+    const failure = await catchFailure({ machines, workload: countAndRead, faults: 'none' });
+    const first = failure.cause instanceof InvariantViolated ? failure.cause.indexes : [];
+    // After the leader's own entry and the clients' sessions.
     expect(first).toEqual([expect.any(Number)]);
     expect(first[0]).toBeLessThan(16);
   });
 
-  it('a command that does something else when it runs again, with nobody there to compare with', async () => {
+  it('a command that differs when repeated, even with a single node', async () => {
     const machines = { counter: () => new ProcessCounter() };
-    const failure = await failureOf({ machines, workload: countAndRead, faults: 'none', nodes: 1 });
+    const failure = await catchFailure({ machines, workload: countAndRead, faults: 'none', nodes: 1 });
     expect(failure.broken).toBe('repeatable-commands');
     expect(failure.message).toContain('counter.add at index ');
-    expect(failure.message).toContain('it gave other result: ');
+    expect(failure.message).toContain('its result changed from ');
   });
 
-  it('always in the same way', async () => {
+  it('with the same result in every run', async () => {
     const options = { machines: { counter: () => new ClockCounter() }, workload: countAndRead, seed: 5 };
-    const [first, second] = [await failureOf(options), await failureOf(options)];
+    const [first, second] = [await catchFailure(options), await catchFailure(options)];
     expect(second.report).toEqual(first.report);
     expect(second.message).toBe(first.message);
   });
 
-  it('answers that no order of the calls explains', async () => {
+  it('results that no order of the calls explains', async () => {
     const machines = { counter: () => new ForgetfulCounter() };
-    const failure = await failureOf(counterRun({ machines, faults: 'none', durationMs: 3_000 }));
+    const failure = await catchFailure(counterRun({ machines, faults: 'none', durationMs: 3_000 }));
     expect(failure.broken).toBe('linearizability');
   });
 
-  it('an error that the workload throws', async () => {
-    const failure = await failureOf(
+  it('an error thrown by the workload', async () => {
+    const failure = await catchFailure(
       counterRun({
         durationMs: 2_000,
         faults: 'none',
@@ -186,8 +213,8 @@ describe('mistakes are found', () => {
     expect(failure.message).toContain('more than I can bear');
   });
 
-  it('a check of the user that does not hold', async () => {
-    const failure = await failureOf(
+  it('a failed check of the user', async () => {
+    const failure = await catchFailure(
       counterRun({
         faults: 'none',
         checks: [
@@ -203,19 +230,29 @@ describe('mistakes are found', () => {
     expect(failure.trace.length).toBeGreaterThan(20);
   });
 
-  it('a cluster that makes no progress', async () => {
-    const failure = await failureOf(
+  it('a client that waits forever, with the pending operation of the client and of each node', async () => {
+    const failure = await catchFailure(
       counterRun({
         faults: 'none',
-        durationMs: 5_000,
-        healingMs: 5_000,
-        workload: async ({ client, sleep }) => {
-          await client.info();
-          await sleep(100);
+        durationMs: 1_000,
+        healingMs: 2_000,
+        workload: async (context) => {
+          await countAndRead(context);
+          if (context.name === 'client-2') await context.sleep(1e9);
         },
       }),
     );
-    expect(failure.broken).toBe('NotHealed');
-    expect(failure.message).toMatch(/n1 is \w+ in term \d+/);
+    expect(failure.broken).toBe('NoProgress');
+    expect(failure.message).toMatch(
+      /n1 \(life 1\) is \w+ in term \d+, leader n\d, voters n1 n2 n3, applied \d+, committed \d+, last \d+, waits for \w+/,
+    );
+    expect(failure.message).toMatch(/client-2 has ended 0 rounds/);
+  });
+
+  it('a workload without calls', async () => {
+    const workload: Workload = async ({ client }) => void (await client.info());
+    const failure = await catchFailure(counterRun({ faults: 'none', durationMs: 1_000, workload }));
+    expect(failure.broken).toBe('IdleWorkload');
+    expect(failure.message).toContain('call a generated client in `workload`');
   });
 });

@@ -4,8 +4,9 @@ import { cmd, defineOperations, qry, StateMachine } from '@decoraft/state-machin
 import { expect, it, vi } from 'vitest';
 import { type Check, counterModel, linearizable, simulate } from '../src/index.js';
 import { countAndRead, counterRun } from './support/counter-run.js';
+import { seeds } from '../../../test/support/seeds.js';
 
-vi.setConfig({ testTimeout: 120_000 });
+vi.setConfig({ testTimeout: 600_000 });
 
 const operation = (name: string, kind: Operation['kind'], ...parameters: string[]): Operation => ({
   id: stableHash(name),
@@ -38,7 +39,7 @@ class OneNumber extends StateMachine {
 }
 defineOperations(OneNumber, TABLE);
 
-/** The same to its callers, and another state. */
+/** Returns the same results but has a different state. */
 class ManyNumbers extends StateMachine {
   static override readonly version: number = 2;
   added: number[] = [];
@@ -68,12 +69,12 @@ class ManyNumbers extends StateMachine {
 }
 defineOperations(ManyNumbers, { ...TABLE, operations: [...TABLE.operations, operation('forget', 'cmd')] });
 
-/** The first lives of three nodes, and the look at the options before. */
+/** Machines created before the upgrade: for three nodes, and for checking the options. */
 const FIRST_LIVES = 4;
 
-it('nodes that are upgraded under faults, each when it starts again, stay equal and lose nothing', async () => {
+it('nodes upgraded one by one under faults keep equal states and lose nothing', async () => {
   const versions = new Set<number | undefined>();
-  for (let seed = 1; seed <= 8; seed++) {
+  for (const seed of seeds(3)) {
     let lives = 0;
     const counter = (): StateMachine => (++lives <= FIRST_LIVES ? new OneNumber() : new ManyNumbers());
     const seen = (): Check => ({
@@ -95,4 +96,38 @@ it('nodes that are upgraded under faults, each when it starts again, stay equal 
     expect(report.operations.returned).toBeGreaterThan(0);
   }
   expect(versions).toEqual(new Set([undefined, 1, 2]));
+});
+
+/** The same version with a new field. */
+class CountedNumber extends StateMachine {
+  additions = 0;
+  value = 0;
+
+  @cmd add(by: number): number {
+    this.additions += 1;
+    return (this.value += by);
+  }
+
+  @qry current(): number {
+    return this.value;
+  }
+}
+defineOperations(CountedNumber, TABLE);
+
+it('nodes upgraded under faults to a class with a new field keep equal states, and all of them get the field', async () => {
+  let max = 0;
+  for (const seed of seeds(2)) {
+    const upgraded: CountedNumber[] = [];
+    let lives = 0;
+    const counter = (): StateMachine => {
+      if (++lives <= FIRST_LIVES) return new OneNumber();
+      const machine = new CountedNumber();
+      upgraded.push(machine);
+      return machine;
+    };
+    await simulate(counterRun({ seed, machines: { counter }, workload: countAndRead, faultEveryMs: 600 }));
+    max = Math.max(max, ...upgraded.map(({ additions }) => additions));
+  }
+  // Until the group has agreed on the field, every command sees its initial value.
+  expect(max).toBeGreaterThan(1);
 });

@@ -1,8 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { MachineClock } from '../src/machine-clock.js';
-import { Randomness } from '../src/randomness.js';
+import { World } from '../src/cluster.js';
+import { MachineClock, Randomness } from '../src/scheduler.js';
 import type { SimulatedProcess } from '../src/simulated-process.js';
-import { World } from '../src/world.js';
 
 const REAL = { Date: globalThis.Date, random: Math.random, setTimeout: globalThis.setTimeout };
 
@@ -27,7 +26,7 @@ async function passTime(world: World, durationMs: number): Promise<void> {
 }
 
 describe('a simulated process', () => {
-  it('has its timers, and nothing else passes time', async () => {
+  it('runs its timers, and only they advance the time', async () => {
     const { newProcess, world } = worldWithProcess();
     const process = newProcess();
     const fired: number[] = [];
@@ -36,7 +35,7 @@ describe('a simulated process', () => {
     expect(fired).toEqual([10, 20, 30]);
   });
 
-  it('keeps its events while it is paused, and its clock goes on', async () => {
+  it('keeps its events while it is paused, and its clock continues', async () => {
     const { newProcess, world } = worldWithProcess();
     const process = newProcess();
     const fired: number[] = [];
@@ -50,7 +49,7 @@ describe('a simulated process', () => {
     expect(fired).toEqual([50]);
   });
 
-  it('has no events when it is dead', async () => {
+  it('runs no events after it was killed', async () => {
     const { newProcess, world } = worldWithProcess();
     const process = newProcess();
     let fired = 0;
@@ -71,7 +70,7 @@ describe('a simulated process', () => {
     expect(firedAtMs).toBeCloseTo(150);
   });
 
-  it('sees its wall clock jump, and its monotonic one not', () => {
+  it('may see its wall clock jump, but never its monotonic clock', () => {
     const { clock, newProcess } = worldWithProcess();
     const process = newProcess();
     const [wall, monotonic] = [process.clock.now(), process.clock.monotonicMs()];
@@ -81,8 +80,8 @@ describe('a simulated process', () => {
   });
 });
 
-describe('the globals', () => {
-  it('are those of the process whose code runs, across promises and timers', async () => {
+describe('global clocks and timers', () => {
+  it('belong to the process whose code runs, across promises and timers', async () => {
     const { newProcess, world } = worldWithProcess();
     const process = newProcess();
     const seen: unknown[] = [];
@@ -101,7 +100,7 @@ describe('the globals', () => {
     expect(seen).toEqual([1_000, 0, new Randomness(1).fork('p')()]);
   });
 
-  it('are the real ones again afterwards', () => {
+  it('are restored after the run', () => {
     const { world } = worldWithProcess();
     world.enter()();
     expect({ Date: globalThis.Date, setTimeout: globalThis.setTimeout }).toEqual({
@@ -112,15 +111,15 @@ describe('the globals', () => {
   });
 });
 
-it('a world in which no time passes any more is no run', async () => {
+it('a run fails if time stops advancing', async () => {
   const { newProcess, world } = worldWithProcess();
   const process = newProcess();
   const again = (): void => void process.schedule(0, 'again', again);
   again();
-  await expect(world.run(() => false)).rejects.toThrow('time stands still');
+  await expect(world.run(() => false)).rejects.toThrow('virtual time does not advance');
 }, 60_000);
 
-it('a world in which nothing is left to happen is no run', async () => {
+it('a run fails if no events are left', async () => {
   const { world } = worldWithProcess();
-  await expect(world.run(() => false)).rejects.toThrow('came to rest');
+  await expect(world.run(() => false)).rejects.toThrow('no events are left');
 });

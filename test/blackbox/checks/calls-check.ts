@@ -2,9 +2,9 @@ import {
   describeOperation,
   type IssuedCommand,
   issuedCommands,
-  mustBeLinearizable,
-  mustHappenExactlyOnce,
-  mustKeepSessionOrder,
+  assertLinearizable,
+  assertExactlyOnce,
+  assertSessionOrder,
   type Operation,
 } from '@decoraft/testing';
 import type { Entry, Witness } from '../processes/journal.machine.js';
@@ -18,9 +18,9 @@ import {
   type RecordedCommand,
 } from '../processes/calls.js';
 import { journalModel, type Shown } from './journal-model.js';
-import type { Truth } from './truth.js';
+import type { ChangeLog } from './change-log.js';
 
-/** Errors that faults may cause; whoever sees another one has found a fault of ours. */
+/** Errors that faults can cause. Any other error is a bug. */
 const EXPECTED_CODES = new Set([
   'Indeterminate',
   'SessionExpired',
@@ -33,21 +33,21 @@ const EXPECTED_CODES = new Set([
 ]);
 const MAX_STEPS = 20_000_000;
 
-/** Calls end as they may: with a result, or with an error that faults explain. */
+/** Checks that calls end with a result or an error that faults can cause. */
 export function unexpectedErrors(history: readonly Recorded[]): readonly string[] {
   return history
     .filter(({ outcome }) => outcome.kind !== 'returned' && !EXPECTED_CODES.has(outcome.reason))
     .map((operation) => `an error that no fault explains: ${describeOperation(operation)}`);
 }
 
-/** Acknowledged commands were applied once, those of unknown end at most once, refused ones never. */
-export function mustBeAppliedOnce(history: readonly Recorded[], witnesses: readonly Witness[]): void {
+/** Checks that acknowledged commands were applied once, unknown ones at most once, and rejected ones never. */
+export function assertAppliedOnce(history: readonly Recorded[], witnesses: readonly Witness[]): void {
   const effects = witnesses.flatMap(({ client, last, skipped, twice }) => {
     const missing = new Set(skipped);
     const applied = Array.from({ length: last }, (_, at) => at + 1).filter((number) => !missing.has(number));
     return [...applied, ...twice].map((number) => ({ id: commandName(client, number), index: number }));
   });
-  mustHappenExactlyOnce('the journal', issued(history), effects);
+  assertExactlyOnce('the journal', issued(history), effects);
 }
 
 function issued(history: readonly Recorded[]): readonly IssuedCommand[] {
@@ -56,76 +56,77 @@ function issued(history: readonly Recorded[]): readonly IssuedCommand[] {
     .flatMap((command) => issuedCommands([command], ({ number }) => commandName(command.process, number)));
 }
 
-/** The commands of one client were applied in the order in which it issued them. */
+/** Checks that the commands of each client were applied in the order in which it issued them. */
 export function outOfOrder(witnesses: readonly Witness[]): readonly string[] {
   return witnesses
     .filter(({ late }) => late.length > 0)
     .map(({ client, late }) => {
       const first = commandName(client, late[0] ?? 0);
-      return `${late.length} commands of ${client} were applied behind later ones, first ${first}`;
+      return `${late.length} commands of ${client} were applied after later ones, first ${first}`;
     });
 }
 
-/** What anybody saw of a key, at whatever level, is what stood there at that version. */
-export function untrueAnswers(history: readonly Recorded[], truth: Truth): readonly string[] {
+/** Checks that every read, at any consistency level, returned the value that the key had at that version. */
+export function findWrongResults(history: readonly Recorded[], changeLog: ChangeLog): readonly string[] {
   const isTrue = (key: string, { sum, text, version }: Entry): boolean => {
     if (version === 0) return sum === 0 && text === '';
-    const change = truth.of(key)[version - 1];
+    const change = changeLog.of(key)[version - 1];
     return change?.sum === sum && change.text === text;
   };
   return history
     .filter((operation) => isCommand(operation) || isRead(operation))
     .filter(({ input, outcome }) => outcome.kind === 'returned' && !isTrue(input.key, outcome.output))
-    .map((operation) => `never stood there: ${describeOperation<unknown, unknown>(operation)}`);
+    .map((operation) => `saw a state that never existed: ${describeOperation<unknown, unknown>(operation)}`);
 }
 
-/** A read that came with a token shows all that the one who gave it had seen. */
+/** Checks that reads with a token return at least the state that the token's owner had seen. */
 export function lessThanTokens(history: readonly Recorded[]): readonly string[] {
   return history
     .filter(isRead)
-    .filter(({ input, outcome }) => outcome.kind === 'returned' && outcome.output.index < input.least)
-    .map((read) => `less than its token says: ${describeOperation<unknown, unknown>(read)}`);
+    .filter(({ input, outcome }) => outcome.kind === 'returned' && outcome.output.index < input.min)
+    .map((read) => `older than its token: ${describeOperation<unknown, unknown>(read)}`);
 }
 
-/** Commands and linearizable reads could have happened one at a time. */
-export function mustHappenOneAtATime(history: readonly Recorded[], truth: Truth): void {
+/** Checks that commands and linearizable reads have a valid sequential order. */
+export function assertLinearizableCalls(history: readonly Recorded[], changeLog: ChangeLog): void {
   const calls = history.flatMap((operation): readonly Operation<CommandCall | ReadCall, Shown>[] => {
-    if (isCommand(operation)) return settled(operation, truth);
+    if (isCommand(operation)) return settled(operation, changeLog);
     if (!isRead(operation) || !['linearizable', 'lease'].includes(operation.input.level)) return [];
     const { outcome } = operation;
     if (outcome.kind !== 'returned') return [];
     return [{ ...operation, outcome: { ...outcome, output: { ...outcome.output, isDone: false } } }];
   });
-  const verdict = mustBeLinearizable(journalModel(), calls, { maxSteps: MAX_STEPS });
-  if (verdict.kind === 'undecided') throw new Error(`nobody knows whether ${verdict.part} is linearizable`);
+  const verdict = assertLinearizable(journalModel(), calls, { maxSteps: MAX_STEPS });
+  if (verdict.kind === 'undecided')
+    throw new Error(`could not decide whether ${verdict.part} is linearizable`);
 }
 
 /**
- * A command of unknown end that changed something returned what the truth says, at some time, for all that is known: then
- * no order has to be guessed. One that changed nothing need not have happened.
+ * If a command of unknown outcome changed something, the recorded changes show its result. It may have been applied
+ * at any later time. This avoids searching over all outcomes. Unknown commands without a change can be ignored.
  */
-function settled(command: RecordedCommand, truth: Truth): readonly Operation<CommandCall, Shown>[] {
+function settled(command: RecordedCommand, changeLog: ChangeLog): readonly Operation<CommandCall, Shown>[] {
   const { input, outcome, process } = command;
   if (outcome.kind !== 'unknown') return [{ ...command, outcome }];
-  const change = truth.by(process, input.number);
+  const change = changeLog.by(process, input.number);
   if (!change) return [];
   const { sum, text, version } = change;
   const at = { atMs: Infinity, sequence: Infinity };
   return [{ ...command, outcome: { kind: 'returned', at, output: { sum, text, version, isDone: true } } }];
 }
 
-/** Reads of a client never go back, except local ones, and show what it wrote and heard of before. */
-export function mustNotGoBack(history: readonly Recorded[]): void {
-  mustKeepSessionOrder(history.map(askedFor), ({ input, outcome }) => {
-    if (input.kind === 'heard') return { of: 'the journal', version: input.change.index };
+/** Checks that non-local reads of a client never go back, and include its writes and received events. */
+export function assertMonotonic(history: readonly Recorded[]): void {
+  assertSessionOrder(history.map(backdateEvent), ({ input, outcome }) => {
+    if (input.kind === 'received') return { of: 'the journal', version: input.change.index };
     if (outcome.kind !== 'returned' || !outcome.output) return undefined;
     if (input.kind === 'read' && input.level === 'local') return undefined;
     return { of: 'the journal', version: outcome.output.index };
   });
 }
 
-/** Nobody asks for an event at a certain time: it may tell of what is long known, and yet be news of its own. */
-function askedFor(operation: Recorded): Recorded {
-  if (operation.input.kind !== 'heard') return operation;
+/** An event may arrive long after its change and still be new to the subscriber. */
+function backdateEvent(operation: Recorded): Recorded {
+  if (operation.input.kind !== 'received') return operation;
   return { ...operation, invoked: { ...operation.invoked, sequence: -1 } };
 }

@@ -3,8 +3,8 @@ import type { Moment } from '@decoraft/testing';
 import type { Recorded } from '../processes/calls.js';
 
 /**
- * The histories of all processes as one. Their clock is the same, and so fine that hardly two things happen at once; what
- * does counts as overlapping, which asks less of the order. Times are counted from `startedMs` of that clock.
+ * Merges the histories of all processes. They share a clock, which is precise enough that events rarely coincide.
+ * Coinciding events count as concurrent, which relaxes the check. Times are relative to `startedMs` of that clock.
  */
 export async function readHistories(
   paths: readonly string[],

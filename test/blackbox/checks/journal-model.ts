@@ -3,13 +3,13 @@ import { type Model, sequentialModel } from '@decoraft/testing';
 import type { Entry } from '../processes/journal.machine.js';
 import type { CommandCall, ReadCall } from '../processes/calls.js';
 
-/** What a call of one key shows. */
+/** State of a key as returned by a call. */
 export interface Shown extends Entry {
-  /** Whether it changed the key. */
+  /** Whether the call changed the key. */
   readonly isDone: boolean;
 }
 
-/** A journal of one copy. Keys know nothing of each other, so that each is checked alone. */
+/** Sequential model of the journal, partitioned by key. */
 export function journalModel(): Model<Entry, CommandCall | ReadCall, Shown> {
   return sequentialModel<Entry, CommandCall | ReadCall, Shown>({
     name: 'journal',
@@ -41,7 +41,7 @@ export function journalModel(): Model<Entry, CommandCall | ReadCall, Shown> {
       left.sum === right.sum &&
       left.text === right.text,
     changesNothing: (_call, { isDone }) => !isDone,
-    // Versions only grow: what gave one of them came before all that follow.
+    // Versions only grow, so a call that returned a version came before all calls with later ones.
     isPast: (state, _call, { isDone, version }) => state.version > (isDone ? version - 1 : version),
     partOf: ({ key }) => key,
   });

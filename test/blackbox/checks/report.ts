@@ -1,6 +1,6 @@
 import { isCommand, type Recorded } from '../processes/calls.js';
 
-/** Operations by kind and end, a line each. */
+/** Formats operations by kind and outcome, one per line. */
 export function describeOperations(history: readonly Recorded[]): readonly string[] {
   const counts = new Map<string, Map<string, number>>();
   for (const { input, outcome } of history) {
@@ -15,7 +15,7 @@ export function describeOperations(history: readonly Recorded[]): readonly strin
   );
 }
 
-/** The longest time, within the given one, in which no command of anybody was answered. */
+/** Returns the longest period within the given one in which no client had a successful command. */
 export function longestSilence(
   history: readonly Recorded[],
   fromMs: number,

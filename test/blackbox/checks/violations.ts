@@ -1,38 +1,38 @@
-import { messageOf } from '@decoraft/base';
+import { getErrorMessage } from '@decoraft/base';
 import type { Witness } from '../processes/journal.machine.js';
 import type { Recorded } from '../processes/calls.js';
 import {
   lessThanTokens,
-  mustBeAppliedOnce,
-  mustHappenOneAtATime,
-  mustNotGoBack,
+  assertAppliedOnce,
+  assertLinearizableCalls,
+  assertMonotonic,
   outOfOrder,
   unexpectedErrors,
-  untrueAnswers,
+  findWrongResults,
 } from './calls-check.js';
 import { eventFaults } from './events-check.js';
-import type { Truth } from './truth.js';
+import type { ChangeLog } from './change-log.js';
 
-/** So many of one kind are told; one is enough to look for. */
+/** Violations reported of each kind. One is enough to investigate. */
 const SHOWN = 5;
 
 export interface Evidence {
   readonly history: readonly Recorded[];
-  readonly truth: Truth;
+  readonly changeLog: ChangeLog;
   readonly witnesses: readonly Witness[];
 }
 
-/** What does not hold of all that was promised, in words. */
-export function violationsIn({ history, truth, witnesses }: Evidence): readonly string[] {
+/** Collects descriptions of violated guarantees. */
+export function violationsIn({ history, changeLog, witnesses }: Evidence): readonly string[] {
   const checks: readonly (() => readonly string[] | void)[] = [
     () => unexpectedErrors(history),
-    () => mustBeAppliedOnce(history, witnesses),
+    () => assertAppliedOnce(history, witnesses),
     () => outOfOrder(witnesses),
-    () => untrueAnswers(history, truth),
+    () => findWrongResults(history, changeLog),
     () => lessThanTokens(history),
-    () => eventFaults(history, truth),
-    () => mustNotGoBack(history),
-    () => mustHappenOneAtATime(history, truth),
+    () => eventFaults(history, changeLog),
+    () => assertMonotonic(history),
+    () => assertLinearizableCalls(history, changeLog),
   ];
   return checks.flatMap((check) => {
     try {
@@ -40,7 +40,7 @@ export function violationsIn({ history, truth, witnesses }: Evidence): readonly 
       const more = found.length - SHOWN;
       return more > 0 ? [...found.slice(0, SHOWN), `(and ${more} more like these)`] : found;
     } catch (broken) {
-      return [messageOf(broken)];
+      return [getErrorMessage(broken)];
     }
   });
 }

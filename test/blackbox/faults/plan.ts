@@ -1,30 +1,30 @@
 import type { Random } from '@decoraft/base';
 
-/** Who a fault of a process meets. Who leads is known when it happens. */
+/** Target of a process fault. The leader is determined when the fault starts. */
 export type Victim = 'leader' | 'follower' | 'everybody';
 
-/** What happens to processes. */
+/** Process faults. */
 export type ProcessFault =
-  /** Killed, and started again on its disk after a while. */
+  /** Killed, and restarted with its disk after a while. */
   | { readonly kind: 'kill'; readonly victim: Victim; readonly forMs: number }
-  /** Stopped where it stands, and let go on. */
+  /** Paused, and resumed after a while. */
   | { readonly kind: 'pause'; readonly victim: Victim | 'clients'; readonly forMs: number };
 
-/** What happens between two parties, or between one and many. */
+/** Network faults between two parties, or between one and several. */
 export type NetworkMode =
-  /** What one says does not arrive, what it is told does. */
+  /** Messages in one direction are lost, those in the other arrive. */
   | { readonly kind: 'one-way'; readonly isOutgoing: boolean }
-  /** Connections stay, and carry nothing. */
+  /** Connections stay open but transfer nothing. */
   | { readonly kind: 'half-open' }
-  | { readonly kind: 'delay'; readonly mostMs: number }
-  /** Every connection breaks after some bytes, again and again. */
+  | { readonly kind: 'delay'; readonly maxMs: number }
+  /** Every connection breaks after some bytes, repeatedly. */
   | { readonly kind: 'drop'; readonly afterBytes: number }
-  /** Connections that are there break, once. */
+  /** Existing connections break once. */
   | { readonly kind: 'cut' }
-  /** None comes about. */
+  /** New connections are refused. */
   | { readonly kind: 'refuse' };
 
-/** `chance` chooses among those who are there when it happens. */
+/** `chance` selects one of the nodes that are present when the fault starts. */
 export type Between =
   | { readonly kind: 'two nodes'; readonly chance: number }
   | { readonly kind: 'the leader and the others' }
@@ -37,21 +37,21 @@ export interface NetworkFault {
   readonly between: Between;
   readonly mode: NetworkMode;
   readonly forMs: number;
-  /** What was held back arrives in the end, or is lost with its connections. */
+  /** Delayed data arrives at the end, or is lost with its connection. */
   readonly end: 'arrives' | 'is lost';
 }
 
-/** Long enough for elections, shorter than most callers wait. */
-const DOWN_MS = { least: 0, most: 3_000 };
-const SHORT_PAUSE_MS = { least: 50, most: 900 };
-const LONG_PAUSE_MS = { least: 1_000, most: 6_000 };
-const NETWORK_MS = { least: 200, most: 6_000 };
-/** Longer than the shortest of the clients' sessions live. */
-const CUT_OFF_MS = { least: 5_000, most: 10_000 };
-/** How often a client is cut off for so long. */
+/** Long enough for elections, shorter than the timeout of most calls. */
+const DOWN_MS = { min: 0, max: 3_000 };
+const SHORT_PAUSE_MS = { min: 50, max: 900 };
+const LONG_PAUSE_MS = { min: 1_000, max: 6_000 };
+const NETWORK_MS = { min: 200, max: 6_000 };
+/** Longer than the shortest session timeout of the clients. */
+const CUT_OFF_MS = { min: 5_000, max: 10_000 };
+/** Probability of such a long disconnection of a client. */
 const CUT_OFFS = 0.15;
-const MOST_DELAY_MS = 400;
-const MOST_BYTES = 20_000;
+const MAX_DELAY_MS = 400;
+const MAX_BYTES = 20_000;
 
 export function planProcessFault(random: Random): ProcessFault {
   const kind = random();
@@ -62,7 +62,7 @@ export function planProcessFault(random: Random): ProcessFault {
   return { kind: 'pause', victim: random() < 0.15 ? 'clients' : drawVictim(random), forMs };
 }
 
-/** @param whose Between nodes, or between clients and nodes. */
+/** @param whose Whether the fault is between nodes, or between clients and nodes. */
 export function planNetworkFault(random: Random, whose: 'nodes' | 'clients'): NetworkFault {
   return {
     between: whose === 'nodes' ? drawAmongNodes(random) : drawForClients(random),
@@ -97,11 +97,11 @@ function drawMode(random: Random): NetworkMode {
   const part = random();
   if (kind < 0.25) return { kind: 'one-way', isOutgoing: part < 0.5 };
   if (kind < 0.45) return { kind: 'half-open' };
-  if (kind < 0.6) return { kind: 'delay', mostMs: part * MOST_DELAY_MS };
-  if (kind < 0.75) return { kind: 'drop', afterBytes: Math.floor(part * MOST_BYTES) };
+  if (kind < 0.6) return { kind: 'delay', maxMs: part * MAX_DELAY_MS };
+  if (kind < 0.75) return { kind: 'drop', afterBytes: Math.floor(part * MAX_BYTES) };
   return kind < 0.9 ? { kind: 'cut' } : { kind: 'refuse' };
 }
 
-function between(random: Random, { least, most }: { readonly least: number; readonly most: number }): number {
-  return Math.round(least + random() * (most - least));
+function between(random: Random, { min, max }: { readonly min: number; readonly max: number }): number {
+  return Math.round(min + random() * (max - min));
 }

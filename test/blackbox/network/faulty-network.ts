@@ -1,19 +1,19 @@
 import type { Random } from '@decoraft/base';
-import type { Ways } from '../processes/names.js';
+import type { Routes } from '../processes/names.js';
 import { Link } from './link.js';
 import { Wire } from './wire.js';
 
 export interface FaultyNetworkOptions {
   /** Addresses of the nodes by id. */
   readonly nodes: Readonly<Record<string, string>>;
-  /** Who connects to the nodes, beside the nodes themselves. */
+  /** Parties other than nodes that connect to nodes. */
   readonly clients: readonly string[];
   readonly random: Random;
 }
 
 /**
- * A proxy between every two parties: each node reaches each other node, and each client each node, by a port of its own,
- * so that one pair can be parted alone, and in one direction alone.
+ * A proxy between each pair of parties. Nodes and clients reach each node through a separate port, so that a single
+ * pair can be disconnected, even in one direction only.
  */
 export class FaultyNetwork {
   readonly #nodes: Readonly<Record<string, string>>;
@@ -37,36 +37,36 @@ export class FaultyNetwork {
           back: network.wire(to, from),
           random,
         });
-        network.#links.set(keyOf(from, to), link);
+        network.#links.set(getKey(from, to), link);
       }
     }
     return network;
   }
 
-  /** How `from` reaches every node. */
-  waysOf(from: string): Ways {
+  /** Addresses through which `from` reaches each node. */
+  getRoutes(from: string): Routes {
     return Object.fromEntries(
       Object.entries(this.#nodes).flatMap(([to, address]) => {
-        const link = this.#links.get(keyOf(from, to));
+        const link = this.#links.get(getKey(from, to));
         return link ? [[address, link.address]] : [];
       }),
     );
   }
 
-  /** What goes from one party to another, whoever of the two has connected. */
+  /** The direction from one party to another, regardless of which one opened the connection. */
   wire(from: string, to: string): Wire {
-    const key = keyOf(from, to);
+    const key = getKey(from, to);
     const wire = this.#wires.get(key) ?? new Wire();
     this.#wires.set(key, wire);
     return wire;
   }
 
-  /** Ends all connections between two parties. */
+  /** Closes all connections between two parties. */
   reset(one: string, other: string): void {
     for (const link of this.#between(one, other)) link.reset();
   }
 
-  /** Lets no connection between two parties come about, or again. */
+  /** Refuses connections between two parties, or accepts them again. */
   refuse(one: string, other: string, isRefusing: boolean): void {
     for (const link of this.#between(one, other)) link.isRefusing = isRefusing;
     if (isRefusing) this.reset(one, other);
@@ -78,10 +78,10 @@ export class FaultyNetwork {
   }
 
   #between(one: string, other: string): readonly Link[] {
-    return [keyOf(one, other), keyOf(other, one)].flatMap((key) => this.#links.get(key) ?? []);
+    return [getKey(one, other), getKey(other, one)].flatMap((key) => this.#links.get(key) ?? []);
   }
 }
 
-function keyOf(from: string, to: string): string {
+function getKey(from: string, to: string): string {
   return `${from}→${to}`;
 }

@@ -4,15 +4,15 @@ import { Pipe } from './pipe.js';
 import type { Wire } from './wire.js';
 
 export interface LinkOptions {
-  /** Where the target really listens. */
+  /** Address on which the target listens. */
   readonly target: { readonly host: string; readonly port: number };
-  /** From the one who connects to the target, and back. */
+  /** Wires from the client to the target, and back. */
   readonly there: Wire;
   readonly back: Wire;
   readonly random: Random;
 }
 
-/** The proxy through which one party, and nobody else, connects to one node. */
+/** Proxy through which a single party connects to a single node. */
 export class Link {
   readonly #options: LinkOptions;
   readonly #server: Server;
@@ -37,12 +37,12 @@ export class Link {
     return `127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
   }
 
-  /** Ends whoever comes, at once, or lets them in again. */
+  /** Refuses new connections, or accepts them again. */
   set isRefusing(isRefusing: boolean) {
     this.#isRefusing = isRefusing;
   }
 
-  /** Ends every connection on both sides, without a word. */
+  /** Destroys all connections on both sides. */
   reset(): void {
     for (const socket of this.#sockets) socket.resetAndDestroy();
   }

@@ -2,16 +2,16 @@ import type { Socket } from 'node:net';
 import type { Random } from '@decoraft/base';
 import type { Wire } from './wire.js';
 
-/** Waits here at most; beyond that the sender has to wait, as with any network. */
+/** Maximum bytes buffered here. Beyond that, the sender must wait, as in any network. */
 const HELD_BYTES = 262_144;
 
 interface Held {
-  /** `undefined` is the end of the connection. */
+  /** `undefined` marks the end of the connection. */
   readonly chunk: Buffer | undefined;
   readonly dueMs: number;
 }
 
-/** Carries the bytes of one connection in one direction, as its wire allows. */
+/** Transfers the bytes of one connection in one direction, as its wire permits. */
 export class Pipe {
   readonly #source: Socket;
   readonly #target: Socket;
@@ -21,7 +21,7 @@ export class Pipe {
   readonly #held: Held[] = [];
   #heldBytes = 0;
   #lastDueMs = 0;
-  /** Since the wire began to drop. */
+  /** Bytes since the wire started to break connections. */
   #droppingAfter: number | undefined;
   #timer: NodeJS.Timeout | undefined;
   #isStopped = false;
@@ -40,7 +40,7 @@ export class Pipe {
     target.once('close', () => this.#stop());
   }
 
-  /** It lives as long as its sockets do. */
+  /** Exists as long as its sockets. */
   static lay(source: Socket, target: Socket, wire: Wire, random: Random): void {
     const pipe = new Pipe(source, target, wire, random);
     pipe.#wireChanged();
@@ -55,7 +55,7 @@ export class Pipe {
   #hold(chunk: Buffer | undefined): void {
     if (this.#isStopped) return;
     const { mode } = this.#wire;
-    const delayMs = mode.kind === 'delay' ? this.#random() * mode.mostMs : 0;
+    const delayMs = mode.kind === 'delay' ? this.#random() * mode.maxMs : 0;
     this.#lastDueMs = Math.max(this.#lastDueMs, performance.now() + delayMs);
     this.#held.push({ chunk, dueMs: this.#lastDueMs });
     this.#heldBytes += chunk?.length ?? 0;
@@ -95,7 +95,7 @@ export class Pipe {
     this.#isStopped = true;
     this.#unwatch();
     clearTimeout(this.#timer);
-    // Whoever still sends this way hears of it when the wire the other way lets it through.
+    // The other end notices a closed connection only when the opposite wire transfers data.
     this.#held.length = 0;
     this.#heldBytes = 0;
     this.#source.resume();

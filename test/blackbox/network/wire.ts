@@ -1,14 +1,14 @@
-/** What becomes of the bytes that go from one party to another, on every connection between the two. */
+/** Condition of one direction between two parties, on all their connections. */
 export type WireMode =
   | { readonly kind: 'pass' }
-  /** Later, each chunk by a time of its own; the order is kept. */
-  | { readonly kind: 'delay'; readonly mostMs: number }
-  /** Nothing comes through, not even that a connection is over; nothing is lost either. */
+  /** Delays each chunk separately, but keeps the order. */
+  | { readonly kind: 'delay'; readonly maxMs: number }
+  /** Transfers nothing, not even the end of a connection, and loses nothing. */
   | { readonly kind: 'stall' }
-  /** Every connection breaks behind so many bytes, in the middle of a frame or not. */
+  /** Breaks every connection after this many bytes, possibly within a frame. */
   | { readonly kind: 'drop'; readonly afterBytes: number };
 
-/** One direction between two parties: all that is sent that way goes by here. */
+/** One direction between two parties. All data in this direction passes through it. */
 export class Wire {
   readonly #onChange = new Set<() => void>();
   #mode: WireMode = { kind: 'pass' };
@@ -22,7 +22,7 @@ export class Wire {
     for (const changed of this.#onChange) changed();
   }
 
-  /** Calls `changed` after every change, until what this returns is called. */
+  /** Calls `changed` after every change. Returns a function that removes the listener. */
   watch(changed: () => void): () => void {
     this.#onChange.add(changed);
     return () => void this.#onChange.delete(changed);

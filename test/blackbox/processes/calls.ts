@@ -1,11 +1,11 @@
 import type { Operation } from '@decoraft/testing';
 import type { Change, Found, Written } from './journal.machine.js';
 
-/** How fresh a read was asked to be. */
+/** Consistency level of a read. */
 export const LEVELS = ['session', 'linearizable', 'lease', 'local'] as const;
 export type Level = (typeof LEVELS)[number];
 
-/** What a client asks to be changed. `number` is the client's own, in the order of issue. */
+/** A change requested by a client. `number` counts the client's commands in the order of issue. */
 export type CommandCall =
   | { readonly kind: 'increment'; readonly number: number; readonly key: string; readonly amount: number }
   | { readonly kind: 'set'; readonly number: number; readonly key: string; readonly text: string }
@@ -21,16 +21,16 @@ export interface ReadCall {
   readonly kind: 'read';
   readonly key: string;
   readonly level: Level;
-  /** The index that another client had seen, whose token came with the read; 0 without one. */
-  readonly least: number;
+  /** Index that the token sent with the read represents; 0 without a token. */
+  readonly min: number;
 }
 
-/** What a client did with subscriptions, and what it heard. Those that only tell something end as they begin. */
+/** Subscription events of a client. Notifications end when they begin. */
 export type SubscriptionCall =
   | { readonly kind: 'listen'; readonly subscription: string; readonly key: string }
-  | { readonly kind: 'heard'; readonly subscription: string; readonly change: Change }
+  | { readonly kind: 'received'; readonly subscription: string; readonly change: Change }
   | { readonly kind: 'stop'; readonly subscription: string }
-  /** The cluster ended it, for this reason. */
+  /** The cluster ended the subscription for this reason. */
   | { readonly kind: 'ended'; readonly subscription: string; readonly code: string };
 
 export type Call = CommandCall | ReadCall | SubscriptionCall;
@@ -48,7 +48,7 @@ export function isRead(operation: Recorded): operation is RecordedRead {
   return operation.input.kind === 'read';
 }
 
-/** The name of a command, over all clients. */
+/** Name of a command, unique among all clients. */
 export function commandName(client: string, number: number): string {
   return `${client}#${number}`;
 }

@@ -6,21 +6,21 @@ import { JournalClient } from './generated/journal.client.js';
 import type { Written } from './journal.machine.js';
 import { JOURNAL } from './names.js';
 import { type Answer, type Call, type CommandCall, commandName, LEVELS } from './calls.js';
-import { codeOf, Listener } from './listener.js';
+import { getErrorCode, Listener } from './listener.js';
 
-/** How many commands at once a client sends now and then, without waiting for any. */
+/** Number of commands that a client occasionally sends concurrently. */
 const BURST = 8;
 const BURSTS = 0.05;
 const THINKING_MS = 250;
-const LEAST_TIMEOUT_MS = 1_000;
-const MOST_TIMEOUT_MS = 8_000;
-const LEAST_LISTENING_MS = 1_000;
-const MOST_LISTENING_MS = 40_000;
-/** How often a read comes with what another client has seen. */
+const MIN_TIMEOUT_MS = 1_000;
+const MAX_TIMEOUT_MS = 8_000;
+const MIN_LISTENING_MS = 1_000;
+const MAX_LISTENING_MS = 40_000;
+/** Probability that a read uses the token of another client. */
 const TOKENS = 0.3;
-/** How long one waits before it asks for another subscription, or, where it does that itself, for a new session. */
+/** Delay before a client subscribes again or renews its session. */
 const RETURNING_MS = 500;
-/** A consumer that takes its time now and then. */
+/** A consumer that is occasionally slow. */
 const DIGESTING = 0.02;
 const DIGESTING_MS = 500;
 const POLL_MS = 50;
@@ -31,32 +31,32 @@ export interface ClientLoadOptions {
   readonly recorder: HistoryRecorder<Call, Answer>;
   readonly keys: readonly [string, ...string[]];
   readonly random: Random;
-  /** Whether a new session is asked for by hand, where the cluster has ended one. */
+  /** Whether the client renews expired sessions explicitly. */
   readonly renewsByHand: boolean;
-  /** What clients have seen last, by their names: for the others. */
+  /** Latest tokens of all clients by name, for use by other clients. */
   readonly tokens: Map<string, SeenToken>;
 }
 
-/** A token, and the index that it stands for at least. */
+/** A token, and the minimum index that it represents. */
 export interface SeenToken {
   readonly token: string;
   readonly index: number;
 }
 
 /**
- * One client: two lanes of commands, one of reads, and one subscription after another, all at once. What ends otherwise
- * than a call may ends the process.
+ * A client with two sequences of commands, one of reads, and one subscription after another, all concurrent.
+ * Unexpected outcomes end the process.
  */
 export class ClientLoad {
   readonly #options: ClientLoadOptions;
   readonly #journal: JournalClient;
-  /** Texts as this client has seen them last: what it expects when it compares. */
+  /** Latest texts seen by this client, used as the expected values of compare-and-set. */
   readonly #texts = new Map<string, string>();
   #issued = 0;
   #subscriptions = 0;
   #listener: Listener | undefined;
   #isFinishing = false;
-  /** The session has ended, and nobody has asked for a new one yet. */
+  /** The session has expired and was not renewed yet. */
   #hasExpired = false;
   #lanes: Promise<unknown> = Promise.resolve();
 
@@ -75,28 +75,32 @@ export class ClientLoad {
     ]);
   }
 
-  /** Begins nothing more, and resolves when nothing but the subscription is under way. */
+  /** Stops new calls. Resolves when only the subscription is active. */
   async finish(): Promise<void> {
     this.#isFinishing = true;
     await this.#lanes;
   }
 
-  /** One more command. @returns Why it was not answered, in words; nothing when it was. */
+  /**
+   * Sends one more command.
+   *
+   * @returns A description of the failure; nothing if the command succeeded.
+   */
   async settle(timeoutMs: number): Promise<string | undefined> {
     const began = performance.now();
     const code = await this.#command({ ...this.#next(), kind: 'increment', amount: 1 }, timeoutMs);
     if (code === undefined) return undefined;
     const tookMs = Math.round(performance.now() - began);
-    return `${this.#options.name} was not answered when all was well again: ${code} after ${tookMs} ms`;
+    return `${this.#options.name} received no reply after all faults ended: ${code} after ${tookMs} ms`;
   }
 
-  /** Resolves when the subscription has heard of all that there is, or is over, or when it is too late. */
+  /** Resolves when the subscription has received all changes, has ended, or the time limit passes. */
   async drain(versions: Readonly<Record<string, number>>, timeoutMs: number): Promise<void> {
     const deadline = performance.now() + timeoutMs;
     const listener = this.#listener;
     if (!listener) return;
-    const hasHeard = (): boolean => listener.isOver || listener.heard >= (versions[listener.key] ?? 0);
-    while (!hasHeard() && performance.now() < deadline) await pause(POLL_MS);
+    const hasReceived = (): boolean => listener.isEnded || listener.received >= (versions[listener.key] ?? 0);
+    while (!hasReceived() && performance.now() < deadline) await pause(POLL_MS);
   }
 
   async #lane(round: () => Promise<void>): Promise<void> {
@@ -106,13 +110,13 @@ export class ClientLoad {
     }
   }
 
-  /** A session that ended is not followed by another one before somebody asks for it. */
+  /** Expired sessions must be renewed explicitly. */
   async #renew(): Promise<void> {
     const { cluster, random } = this.#options;
     this.#hasExpired = true;
     await pause(random() * RETURNING_MS);
     this.#hasExpired = false;
-    // Where that takes too long, the next command begins it.
+    // If that takes too long, the next command opens a new session.
     await cluster.renewSession().catch(() => undefined);
   }
 
@@ -134,7 +138,7 @@ export class ClientLoad {
     return { number: ++this.#issued, key: this.#pick(this.#options.keys) };
   }
 
-  /** @returns The code of the error with which it ended; nothing when it was answered. */
+  /** @returns The error code; nothing if the call succeeded. */
   async #command(call: CommandCall, timeoutMs: number): Promise<string | undefined> {
     const { cluster, name, recorder, tokens } = this.#options;
     const open = recorder.invoke(name, call);
@@ -176,7 +180,7 @@ export class ClientLoad {
       level !== 'local' && random() < TOKENS
         ? [...tokens.values()][Math.floor(random() * tokens.size)]
         : undefined;
-    const open = recorder.invoke(name, { kind: 'read', key, level, least: seen?.index ?? 0 });
+    const open = recorder.invoke(name, { kind: 'read', key, level, min: seen?.index ?? 0 });
     const options = { timeoutMs: this.#timeoutMs(), consistency: level };
     const journal = this.#journal.with(seen ? { ...options, token: seen.token } : options);
     try {
@@ -184,11 +188,11 @@ export class ClientLoad {
       open.returned(found);
       if (level !== 'local') this.#texts.set(key, found.text);
     } catch (thrown) {
-      open.failed(codeOf(thrown));
+      open.failed(getErrorCode(thrown));
     }
   }
 
-  /** One subscription after another; the last one stays. */
+  /** Subscribes repeatedly and keeps the last subscription. */
   async #listening(): Promise<void> {
     const { keys, name, random, recorder } = this.#options;
     while (!this.#isFinishing) {
@@ -201,15 +205,15 @@ export class ClientLoad {
       const listener = new Listener({ journal, recorder, client: name, key, subscription, digest });
       this.#listener = listener;
       await listener.begin(random() < 0.5 ? 'callback' : 'loop');
-      const untilMs = performance.now() + LEAST_LISTENING_MS + random() * MOST_LISTENING_MS;
-      while (!this.#isFinishing && !listener.isOver && performance.now() < untilMs) await pause(POLL_MS);
+      const untilMs = performance.now() + MIN_LISTENING_MS + random() * MAX_LISTENING_MS;
+      while (!this.#isFinishing && !listener.isEnded && performance.now() < untilMs) await pause(POLL_MS);
       if (!this.#isFinishing) await listener.end();
       await pause(random() * RETURNING_MS);
     }
   }
 
   #timeoutMs(): number {
-    return LEAST_TIMEOUT_MS + this.#options.random() * (MOST_TIMEOUT_MS - LEAST_TIMEOUT_MS);
+    return MIN_TIMEOUT_MS + this.#options.random() * (MAX_TIMEOUT_MS - MIN_TIMEOUT_MS);
   }
 
   #pick<Value>(values: readonly [Value, ...Value[]]): Value {
@@ -217,7 +221,10 @@ export class ClientLoad {
   }
 }
 
-/** A retry may be the one that found the session gone: then the error says whether the first try may have been applied. */
+/**
+ * A retry may find that the session has expired. The error then says whether the first attempt may have been
+ * applied.
+ */
 function mayHaveHappened({ code, data }: DecoraftError): boolean {
   if (code === 'Indeterminate') return true;
   if (code !== 'SessionExpired') return false;

@@ -1,4 +1,4 @@
-/** Some clients of the black-box test, as a process: `node clients.js OPTIONS_AS_JSON`, and then as it is told. */
+/** Process with several clients of the black-box test: `node clients.js OPTIONS_AS_JSON`. Controlled by messages. */
 import { writeFile } from 'node:fs/promises';
 import { seededRandom, stableHash, unreachable } from '@decoraft/base';
 import { HistoryRecorder } from '@decoraft/testing';
@@ -22,8 +22,8 @@ await start().catch(fail);
 
 async function start(): Promise<void> {
   const { addresses, clients, keys, seed } = options;
-  for (const { name, renewsByHand, sessionTimeoutMs, ways } of clients) {
-    const transport = rewired(ways);
+  for (const { name, renewsByHand, sessionTimeoutMs, routes } of clients) {
+    const transport = rewired(routes);
     const cluster = await connect(addresses, {
       transport,
       sessionTimeoutMs,
@@ -34,30 +34,30 @@ async function start(): Promise<void> {
     loads.push(new ClientLoad({ name, cluster, recorder, keys, random, renewsByHand, tokens }));
   }
   for (const load of loads) load.start();
-  tell({ kind: 'connected' });
+  sendToParent({ kind: 'connected' });
 }
 
 async function obey(order: ToClients): Promise<void> {
   switch (order.kind) {
     case 'finish':
       await Promise.all(loads.map((load) => load.finish()));
-      return tell({ kind: 'finished' });
+      return sendToParent({ kind: 'finished' });
     case 'settle': {
       const ends = await Promise.all(loads.map((load) => load.settle(order.timeoutMs)));
-      return tell({ kind: 'settled', failures: ends.filter((end) => end !== undefined) });
+      return sendToParent({ kind: 'settled', failures: ends.filter((end) => end !== undefined) });
     }
     case 'drain': {
       await Promise.all(loads.map((load) => load.drain(order.versions, order.timeoutMs)));
       const lines = recorder.operations().map((operation) => JSON.stringify(operation));
       await writeFile(options.historyPath, lines.join('\n'));
-      return tell({ kind: 'written' });
+      return sendToParent({ kind: 'written' });
     }
     default:
       return unreachable(order);
   }
 }
 
-function tell(message: FromClients): void {
+function sendToParent(message: FromClients): void {
   process.send?.(message);
 }
 

@@ -1,66 +1,66 @@
 import { cmd, event, qry, StateMachine, sub } from 'decoraft';
 
-/** Who sent a command: a client, and its own number for it, counted from 1 in the order in which it issued them. */
+/** Origin of a command: the client, and its sequence number for the command, from 1 in the order of issue. */
 export interface Sender {
   client: string;
   number: number;
 }
 
-/** What stands under a key, and how it came there. */
+/** Value of a key and the command that set it. */
 export interface Entry {
-  /** How often the key was changed: a change gives the next whole number. */
+  /** Number of changes of the key. */
   version: number;
-  /** A counter's sum. */
+  /** Sum of a counter. */
   sum: number;
-  /** A text; empty until one is set. */
+  /** Text; empty until it is set. */
   text: string;
 }
 
-/** A change, as its subscribers hear of it. */
+/** A change, as published to subscribers. */
 export interface Change extends Entry {
   key: string;
   client: string;
   number: number;
-  /** The log index of the command. */
+  /** Log index of the command. */
   index: number;
 }
 
-/** What a command gives. */
+/** Result of a command. */
 export interface Written extends Entry {
-  /** A compare-and-set that met another text changed nothing. */
+  /** False if a compare-and-set found another text and changed nothing. */
   isDone: boolean;
   index: number;
 }
 
-/** What a query gives. */
+/** Result of a query. */
 export interface Found extends Entry {
-  /** The log index of the last command that this copy of the journal has applied. */
+  /** Log index of the last command applied by this replica of the journal. */
   index: number;
 }
 
-/** What a journal has seen of one client's commands. */
+/** Statistics about the commands of one client. */
 export interface Witness {
   client: string;
   /** The highest number. */
   last: number;
-  /** Numbers below it that never came. */
+  /** Lower numbers that never arrived. */
   skipped: number[];
-  /** Numbers that were applied again. */
+  /** Numbers that were applied more than once. */
   twice: number[];
-  /** Numbers that were applied behind a higher one. */
+  /** Numbers that were applied after a higher one. */
   late: number[];
 }
 
 /**
- * What the black-box test asks of Decoraft, in so little state that a snapshot costs nothing: texts, counters, events,
- * and for every client a witness of what was applied, how often and in which order.
+ * State machine of the black-box test: texts, counters and events, and for every client a record of which commands
+ * were applied, how often and in which order. Small enough that snapshots are cheap.
  */
 export class Journal extends StateMachine {
   private readonly entries = new Map<string, Entry>();
   private readonly witnesses = new Map<string, Witness>();
   private lastIndex = 0;
 
-  /** Every change of a key. */
+  /** Publishes every change of a key. */
   @sub onChanged = event<(key: string) => Change>();
 
   @cmd increment(sender: Sender, key: string, amount: number): Written {

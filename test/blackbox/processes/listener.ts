@@ -10,19 +10,19 @@ export interface ListenerOptions {
   readonly recorder: HistoryRecorder<Call, Answer>;
   readonly client: string;
   readonly key: string;
-  /** Tells it apart from all others. */
+  /** Unique name of the subscription. */
   readonly subscription: string;
-  /** Called before the next event is asked for. */
+  /** Called before the next event is requested. */
   readonly digest: () => Promise<void>;
 }
 
-/** One subscription, from its begin to its end, all of it written down. */
+/** One subscription from start to end. Records everything in the history. */
 export class Listener {
   readonly #options: ListenerOptions;
-  /** The highest version that was heard of. */
-  #heard = 0;
+  /** Highest version received. */
+  #received = 0;
   #stop: (() => Promise<void>) | undefined;
-  #isOver = false;
+  #isEnded = false;
 
   constructor(options: ListenerOptions) {
     this.#options = options;
@@ -32,33 +32,34 @@ export class Listener {
     return this.#options.key;
   }
 
-  get heard(): number {
-    return this.#heard;
+  get received(): number {
+    return this.#received;
   }
 
-  /** By the cluster, or because nobody wants it any more. */
-  get isOver(): boolean {
-    return this.#isOver;
+  /** Ended by the cluster or by the client. */
+  get isEnded(): boolean {
+    return this.#isEnded;
   }
 
-  /** With a callback, or as a loop. Resolves when the group has agreed on it, or refused it. */
+  /** Subscribes with a callback or a loop. Resolves when the group has accepted or rejected the subscription. */
   async begin(style: 'callback' | 'loop'): Promise<void> {
     const { client, journal, key, recorder, subscription } = this.#options;
     const open = recorder.invoke(client, { kind: 'listen', subscription, key });
     try {
-      if (style === 'callback') this.#listenTo(await journal.onChanged(key, (change) => this.#hear(change)));
+      if (style === 'callback')
+        this.#listenTo(await journal.onChanged(key, (change) => this.#receive(change)));
       else await this.#loopOver(journal.onChanged(key));
       open.returned(null);
     } catch (thrown) {
-      this.#isOver = true;
-      open.unknown(codeOf(thrown));
+      this.#isEnded = true;
+      open.unknown(getErrorCode(thrown));
     }
   }
 
-  /** Unsubscribes; what the cluster answers matters to nobody, but nothing may be heard from now on. */
+  /** Unsubscribes. Ignores the cluster's reply, but no event may arrive afterwards. */
   async end(): Promise<void> {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#isEnded) return;
+    this.#isEnded = true;
     const { client, recorder, subscription } = this.#options;
     recorder.invoke(client, { kind: 'stop', subscription }).returned(null);
     await this.#stop?.().catch(() => undefined);
@@ -78,7 +79,7 @@ export class Listener {
   async #consume(stream: Subscription<Change>): Promise<void> {
     try {
       for await (const change of stream) {
-        this.#hear(change);
+        this.#receive(change);
         await this.#options.digest();
       }
     } catch (thrown) {
@@ -86,20 +87,20 @@ export class Listener {
     }
   }
 
-  #hear(change: Change): void {
+  #receive(change: Change): void {
     const { client, recorder, subscription } = this.#options;
-    this.#heard = Math.max(this.#heard, change.version);
-    recorder.invoke(client, { kind: 'heard', subscription, change }).returned(null);
+    this.#received = Math.max(this.#received, change.version);
+    recorder.invoke(client, { kind: 'received', subscription, change }).returned(null);
   }
 
   #ended(reason: unknown): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.#isEnded) return;
+    this.#isEnded = true;
     const { client, recorder, subscription } = this.#options;
-    recorder.invoke(client, { kind: 'ended', subscription, code: codeOf(reason) }).returned(null);
+    recorder.invoke(client, { kind: 'ended', subscription, code: getErrorCode(reason) }).returned(null);
   }
 }
 
-export function codeOf(thrown: unknown): string {
+export function getErrorCode(thrown: unknown): string {
   return thrown instanceof DecoraftError ? thrown.code : String(thrown);
 }

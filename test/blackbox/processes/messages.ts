@@ -1,26 +1,29 @@
-import type { Ways } from './names.js';
+import type { Routes } from './names.js';
 
-/** What a process of clients is started with, as JSON. */
+/** Options of a client process, as JSON. */
 export interface ClientsOptions {
   readonly seed: number;
   readonly addresses: readonly string[];
   readonly clients: readonly {
     readonly name: string;
-    readonly ways: Ways;
+    readonly routes: Routes;
     readonly sessionTimeoutMs: number;
     readonly renewsByHand: boolean;
   }[];
   readonly keys: readonly [string, ...string[]];
-  /** Where the history goes, when it is over: one operation a line, as JSON. */
+  /** File for the history at the end: one operation per line, as JSON. */
   readonly historyPath: string;
 }
 
 export type ToClients =
-  /** Begin nothing more; what is under way ends. */
+  /** Start no new calls; complete those in flight. */
   | { readonly kind: 'finish' }
-  /** All faults are over: each client sends one more command, which has to be answered in time. */
+  /** All faults have ended: each client sends one more command, which must succeed in time. */
   | { readonly kind: 'settle'; readonly timeoutMs: number }
-  /** Wait until every subscription has heard of these versions, but no longer than so; then write the history and end. */
+  /**
+   * Wait until every subscription has received these versions, but no longer than the time limit. Then write the
+   * history and exit.
+   */
   | {
       readonly kind: 'drain';
       readonly versions: Readonly<Record<string, number>>;

@@ -1,4 +1,4 @@
-/** Milliseconds of a clock that all processes of this machine share, and that never goes back. */
+/** Milliseconds of a monotonic clock that all processes of this computer share. */
 export function monotonicMs(): number {
   return Number(process.hrtime.bigint()) / 1e6;
 }

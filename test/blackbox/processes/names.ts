@@ -1,15 +1,15 @@
-/** The name under which every node registers its journal. */
+/** Name of the journal machine on every node. */
 export const JOURNAL = 'journal';
 
-/** By the address of a node: that of the proxy through which it is to be reached. */
-export type Ways = Readonly<Record<string, string>>;
+/** Proxy addresses by node address. */
+export type Routes = Readonly<Record<string, string>>;
 
-/** What a node tells about itself, beside its machine. */
+/** Information about a node, besides its machine. */
 export interface NodeProbe {
   readonly applied: number;
   readonly hash: string;
   readonly term: number;
-  /** The last index that its newest snapshot covers. */
+  /** Last index in the latest snapshot. */
   readonly snapshot: number;
   readonly residentBytes: number;
 }

@@ -1,27 +1,31 @@
 /**
- * One node of the black-box test, as a process: `node --import tsx node.ts ID DATA_DIR PEERS_AS_JSON MORE_AS_JSON`.
- * It reaches the others by the ways that `more.ways` names, which lead through the proxies.
- *
- * Whatever ends it, or tells it apart from the others, is printed in a line that begins with `FAILED` or `DIVERGED`; a term
- * in which it leads in one with `LEADS`, and how many milliseconds it took to start in one with `STARTED`.
+ * Node process of the black-box test: `node --import tsx node.ts ID DATA_DIR PEERS_AS_JSON MORE_AS_JSON`. Connects
+ * to other nodes through the proxies in `more.routes`. Prints a line with `FAILED` or `DIVERGED` if the node fails or
+ * diverges, `LEADS` for each term in which it leads, and `STARTED` with the milliseconds that its start took.
  */
 import { durableStorage } from '@decoraft/storage';
-import { type HostSettings, RaftService, RpcServer, stderrLogger, valueService } from 'decoraft/server';
+import {
+  type HostSettings,
+  RaftService,
+  RpcServer,
+  stderrLogger,
+  createFunctionService,
+} from 'decoraft/server';
 import './generated/operations.js';
 import { Journal } from './journal.machine.js';
-import { JOURNAL, type NodeProbe, type Ways } from './names.js';
+import { JOURNAL, type NodeProbe, type Routes } from './names.js';
 import { endWithParent } from './parent.js';
 import { rewired } from './rewired-dialer.js';
 
 interface More {
   readonly settings: Partial<HostSettings>;
   readonly storage: { readonly segmentBytes?: number; readonly cacheBytes?: number };
-  readonly ways: Readonly<Record<string, Ways>>;
+  readonly routes: Readonly<Record<string, Routes>>;
 }
 
 const [id = '', dataDir = '', peersAsJson = '{}', moreAsJson = '{}'] = process.argv.slice(2);
 const peers = JSON.parse(peersAsJson) as Readonly<Record<string, string>>;
-const { settings, storage, ways } = JSON.parse(moreAsJson) as More;
+const { settings, storage, routes } = JSON.parse(moreAsJson) as More;
 
 endWithParent();
 const logger = stderrLogger(process.env['DECORAFT_BLACKBOX_LOG'] === 'debug' ? 'debug' : 'warn');
@@ -32,7 +36,7 @@ const raft = new RaftService({
   storage: durableStorage(dataDir, { ...storage, logger }),
   settings,
   logger,
-  transport: rewired(ways[id] ?? {}),
+  transport: rewired(routes[id] ?? {}),
 });
 raft.on('failed', fail);
 raft.on('roleChanged', ({ role }) => role === 'leader' && console.log(`LEADS ${raft.term}`));
@@ -47,7 +51,7 @@ const probe = (): NodeProbe => ({
   residentBytes: process.memoryUsage.rss(),
 });
 
-server.register('probe', valueService({ probe }));
+server.register('probe', createFunctionService({ probe }));
 try {
   await server.listen();
   await raft.bootstrap(peers);

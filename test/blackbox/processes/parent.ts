@@ -1,10 +1,10 @@
-const LOOK_MS = 1_000;
+const POLL_INTERVAL_MS = 1_000;
 
-/** Ends this process when the one that started it is gone: nothing stays behind a test that was killed. */
+/** Exits when the parent process is gone, so that a killed test leaves no processes. */
 export function endWithParent(): void {
   const parent = process.ppid;
-  const look = (): void => {
+  const checkParent = (): void => {
     if (process.ppid !== parent) process.exit(1);
   };
-  setInterval(look, LOOK_MS).unref();
+  setInterval(checkParent, POLL_INTERVAL_MS).unref();
 }

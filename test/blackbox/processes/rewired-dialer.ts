@@ -1,14 +1,14 @@
 import { type Dialer, webSocketDialer } from '@decoraft/rpc';
-import type { Ways } from './names.js';
+import type { Routes } from './names.js';
 
-/** Connects where `ways` say, whatever address it is given: everybody knows the nodes by the same addresses. */
-export function rewired(ways: Ways): Dialer {
+/** Connects through the addresses in `routes`. This lets all parties use the same addresses for the nodes. */
+export function rewired(routes: Routes): Dialer {
   const dialer = webSocketDialer();
   return {
     dial: (address, events, options) => {
-      const way = ways[address];
-      if (way === undefined) throw new Error(`no way leads to ${address}`);
-      return dialer.dial(way, events, options);
+      const route = routes[address];
+      if (route === undefined) throw new Error(`no route to ${address}`);
+      return dialer.dial(route, events, options);
     },
   };
 }

@@ -1,20 +1,20 @@
 import type { Mutation } from '../mutation.js';
 
-/** Replicas that must not differ: C46 to C50. */
+/** Determinism of replicas: C46 to C50. */
 export const DETERMINISM: readonly Mutation[] = [
   {
-    name: 'the chance of a command is that of its replica',
+    name: 'each replica seeds the random numbers of a command itself',
     point: 'C48',
     theme: 'everything',
-    file: 'packages/state-machine/src/command-runner.ts',
+    file: 'packages/state-machine/src/run-command.ts',
     find: 'random: seededRandom(seed) };\n',
     replace: 'random: seededRandom(Math.floor(Math.random() * 1e9)) };\n',
   },
   {
-    name: 'the time of a command is that of its replica',
+    name: 'a command reads the local clock of its replica',
     point: 'C48',
     theme: 'everything',
-    file: 'packages/state-machine/src/command-runner.ts',
+    file: 'packages/state-machine/src/run-command.ts',
     find: '    const context = { index, term, time, version, session,',
     replace: '    const context = { index, term, time: time && Date.now(), version, session,',
   },

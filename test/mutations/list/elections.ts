@@ -3,20 +3,20 @@ import type { Mutation } from '../mutation.js';
 /** Elections and terms: C1 to C10. */
 export const ELECTIONS: readonly Mutation[] = [
   {
-    name: 'a vote is not written down',
+    name: 'a vote is not persisted',
     point: 'C1',
     theme: 'disks',
     file: 'packages/raft/src/outbox.ts',
-    find: '  return state.toldHardState;\n',
-    replace: "  return { ...state.toldHardState, vote: '' as never };\n",
+    find: '  return state.reportedHardState;\n',
+    replace: "  return { ...state.reportedHardState, vote: '' as never };\n",
   },
   {
-    name: 'the term is forgotten in a restart',
+    name: 'the term is lost on restart',
     point: 'C1',
     theme: 'everything',
     file: 'packages/raft/src/state.ts',
     find: '    term: hardState.term,\n',
-    replace: '    term: term(1),\n',
+    replace: '    term: toTerm(1),\n',
   },
   {
     name: 'a vote is sent before it is durable',
@@ -28,20 +28,20 @@ export const ELECTIONS: readonly Mutation[] = [
       "    this.#send(ready.messages.concat(ready.responses.filter(({ kind }) => kind === 'vote-response')));\n",
   },
   {
-    name: 'stepping down in the same term frees the vote',
+    name: 'stepping down in the same term clears the vote',
     point: 'C2',
     theme: 'elections',
     file: 'packages/raft/src/roles.ts',
-    find: '    state.vote = NOBODY;\n  }\n',
-    replace: '  }\n  state.vote = NOBODY;\n',
+    find: '    state.vote = NO_NODE;\n  }\n',
+    replace: '  }\n  state.vote = NO_NODE;\n',
   },
   {
-    name: 'a vote is given to whoever asks',
+    name: 'a node votes for several candidates in one term',
     point: 'C2',
     theme: 'elections',
     file: 'packages/raft/src/election.ts',
-    find: 'return vote === candidate || (vote === NOBODY && leader === NOBODY);',
-    replace: 'return leader === NOBODY || vote === candidate;',
+    find: 'return vote === candidate || (vote === NO_NODE && leader === NO_NODE);',
+    replace: 'return leader === NO_NODE || vote === candidate;',
   },
   {
     name: 'logs are compared by length only',
@@ -60,41 +60,45 @@ export const ELECTIONS: readonly Mutation[] = [
     replace: 'return candidate.term >= last.term;',
   },
   {
-    name: 'a vote that arrives twice counts twice',
+    name: 'a duplicate vote counts twice',
     point: 'C4',
     theme: 'storms',
     file: 'packages/raft/src/tracker.ts',
     find: '    if (this.isVoter(from) && !this.#votes.has(from)) this.#votes.set(from, granted);\n',
     replace:
-      '    const other = [...this.#voters].find((id) => !this.#votes.has(id));\n' +
-      '    const counted = this.#votes.has(from) && granted ? (other ?? from) : from;\n' +
-      '    if (this.isVoter(from) && !this.#votes.has(counted)) this.#votes.set(counted, granted);\n',
+      '    const other = [...this.#voters].find((id) => !this.#votes.has(id));\n    const counted = this.#votes.has(from) && granted ? (other ?? from) : from;\n    if (this.isVoter(from) && !this.#votes.has(counted)) this.#votes.set(counted, granted);\n',
   },
   {
-    name: 'a pre-vote request makes others enter its term',
+    name: 'a pre-vote request advances the term of its receiver',
     point: 'C5',
     theme: 'storms',
     file: 'packages/raft/src/terms.ts',
     find: '      return !isInLease(state);\n',
     replace:
-      '      if (isInLease(state)) return false;\n' +
-      '      becomeFollower(state, message.term, NOBODY);\n' +
-      '      return true;\n',
+      '      if (isInLease(state)) return false;\n      becomeFollower(state, message.term, NO_NODE);\n      return true;\n',
   },
   {
-    name: 'a leader of an earlier term gets no answer',
+    name: 'a stale leader receives no response',
     point: 'C5',
     theme: 'stuck',
     file: 'packages/raft/src/terms.ts',
-    find: "  state.responses.push({ kind: 'append-response', ...head, rejected: false, matchIndex: index(0) });\n",
+    find: "  state.responses.push({ kind: 'append-response', ...envelope, rejected: false, matchIndex: toIndex(0) });\n",
     replace: '',
   },
   {
-    name: 'whoever hears a leader helps others to replace it',
+    name: 'a follower with a live leader grants votes',
     point: 'C6',
     theme: 'quiet',
     file: 'packages/raft/src/terms.ts',
-    find: '  return silentTicks > 0 || (leader !== NOBODY && electionElapsed < settings.electionTicks);\n',
+    find: '  return voteSuppressionTicks > 0 || (leader !== NO_NODE && electionElapsed < settings.electionTicks);\n',
     replace: '  return false;\n',
+  },
+  {
+    name: 'a vote request is dropped while its connection opens',
+    point: 'C10',
+    theme: 'maintenance',
+    file: 'packages/host/src/peers.ts',
+    find: '    if (!connections.connect(to) && !SENT_RELIABLY.has(message.kind)) return;\n',
+    replace: '    if (!connections.connect(to)) return;\n',
   },
 ];

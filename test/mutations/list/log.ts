@@ -1,13 +1,13 @@
 import type { Mutation } from '../mutation.js';
 
-/** The log, and what is committed of it: C11 to C20. */
+/** Log replication and commitment: C11 to C20. */
 export const LOG: readonly Mutation[] = [
   {
-    name: 'commit counts entries of any term',
+    name: 'a leader commits entries of earlier terms by counting replicas',
     point: 'C11',
     theme: 'disks',
     file: 'packages/raft/src/replication.ts',
-    find: '  if (committed < ownFrom || committed <= log.committed) return;\n',
+    find: '  if (committed < termStartIndex || committed <= log.committed) return;\n',
     replace: '  if (committed <= log.committed) return;\n',
   },
   {
@@ -19,33 +19,32 @@ export const LOG: readonly Mutation[] = [
     replace: 'entries.findIndex(() => true)',
   },
   {
-    name: 'an append is taken in wherever the log ends',
+    name: 'an append is accepted without checking the previous term',
     point: 'C12',
     theme: 'elections',
-    file: 'packages/raft/src/append-entries.ts',
+    file: 'packages/raft/src/follower.ts',
     find: '  if (!log.matches(previous)) {\n',
     replace: '  if (previousIndex > log.lastIndex) {\n',
   },
   {
-    name: 'a heartbeat commits what the peer may not have',
+    name: 'a heartbeat commits beyond the match index',
     point: 'C13',
     theme: 'elections',
     file: 'packages/raft/src/heartbeat.ts',
-    find: 'const commit = index(Math.min(match, state.log.committed));',
-    replace: 'const commit = index(Math.max(0 * match, state.log.committed));',
+    find: 'const commit = toIndex(Math.min(match, state.log.committed));',
+    replace: 'const commit = toIndex(Math.max(0 * match, state.log.committed));',
   },
   {
     name: 'a follower commits before it has compared logs',
     point: 'C13',
     theme: 'elections',
-    file: 'packages/raft/src/append-entries.ts',
+    file: 'packages/raft/src/follower.ts',
     find: '  const previous = { index: previousIndex, term: previousTerm };\n',
     replace:
-      '  const previous = { index: previousIndex, term: previousTerm };\n' +
-      '  log.commitTo(index(Math.min(request.commit, log.lastIndex)));\n',
+      '  const previous = { index: previousIndex, term: previousTerm };\n  log.commitTo(toIndex(Math.min(request.commit, log.lastIndex)));\n',
   },
   {
-    name: 'a majority is one too few',
+    name: 'the quorum size is one too small',
     point: 'C14',
     theme: 'everything',
     file: 'packages/raft/src/quorum.ts',
@@ -53,7 +52,7 @@ export const LOG: readonly Mutation[] = [
     replace: '  return Math.max(1, Math.floor(count / 2));\n',
   },
   {
-    name: 'a majority of four is two',
+    name: 'two of four voters form a quorum',
     point: 'C14',
     theme: 'members',
     file: 'packages/raft/src/quorum.ts',
@@ -61,7 +60,7 @@ export const LOG: readonly Mutation[] = [
     replace: '  return Math.ceil(count / 2);\n',
   },
   {
-    name: 'the commit index is the middle of what is not sorted',
+    name: 'the commit index is computed from unsorted match indexes',
     point: 'C14',
     theme: 'everything',
     file: 'packages/raft/src/quorum.ts',
@@ -94,7 +93,7 @@ export const LOG: readonly Mutation[] = [
     replace: 'if (tracker.progress.get(id)?.acknowledge(log.lastIndex, log.firstIndex)) maybeCommit(state);',
   },
   {
-    name: 'a lost append is never sent again',
+    name: 'a lost append is never resent',
     point: 'C19',
     theme: 'storms',
     file: 'packages/raft/src/heartbeat.ts',
@@ -102,7 +101,7 @@ export const LOG: readonly Mutation[] = [
     replace: '',
   },
   {
-    name: 'where logs conflict, the leader asks at the same place again',
+    name: 'the leader probes the same index again after a conflict',
     point: 'C20',
     theme: 'elections',
     file: 'packages/raft/src/progress.ts',
@@ -110,11 +109,19 @@ export const LOG: readonly Mutation[] = [
     replace: 'this.#retreatTo(Math.max(rejected + 1, hint + 1, this.match + 1));',
   },
   {
-    name: 'a rejected append is taken for acknowledged',
+    name: 'a rejected append counts as acknowledged',
     point: 'C20',
     theme: 'elections',
     file: 'packages/raft/src/replication.ts',
     find: '    progress.reject(response.rejectedIndex, next);\n',
     replace: '    progress.acknowledge(response.rejectedIndex, log.firstIndex);\n',
+  },
+  {
+    name: 'an entry above the message limit of a follower is sent in one piece',
+    point: 'C19',
+    theme: 'limits',
+    file: 'packages/host/src/large-appends.ts',
+    find: 'entriesSize(entries) > MAX_WHOLE_BYTES',
+    replace: 'false',
   },
 ];

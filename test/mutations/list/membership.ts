@@ -1,17 +1,17 @@
 import type { Mutation } from '../mutation.js';
 
-/** Who belongs to the cluster: C9, C21 to C25, C45. */
+/** Cluster membership: C9, C21 to C25, C45. */
 export const MEMBERSHIP: readonly Mutation[] = [
   {
-    name: 'a new leader takes a change before it has committed anything',
+    name: 'a new leader accepts a configuration change before its first commit',
     point: 'C21',
     theme: 'members',
     file: 'packages/raft/src/roles.ts',
-    find: '  state.pendingConfigurationIndex = state.ownFrom;\n',
+    find: '  state.pendingConfigurationIndex = state.termStartIndex;\n',
     replace: '',
   },
   {
-    name: 'two changes are under way at once',
+    name: 'two configuration changes are pending at once',
     point: 'C22',
     theme: 'members',
     file: 'packages/raft/src/configuration.ts',
@@ -19,7 +19,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
     replace: '',
   },
   {
-    name: 'nobody leaves the joint configuration',
+    name: 'the leader never leaves the joint configuration',
     point: 'C23',
     theme: 'members',
     file: 'packages/raft/src/configuration.ts',
@@ -27,7 +27,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
     replace: '',
   },
   {
-    name: 'while joint, an election takes the new half only',
+    name: 'a joint election ignores the outgoing voters',
     point: 'C23',
     theme: 'replacements',
     file: 'packages/raft/src/quorum.ts',
@@ -35,7 +35,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
     replace: '  if (outgoing.length < 9) return voteResult(incoming);\n',
   },
   {
-    name: 'while joint, commitment takes the new half only',
+    name: 'a joint commit ignores the outgoing voters',
     point: 'C23',
     theme: 'replacements',
     file: 'packages/raft/src/quorum.ts',
@@ -43,11 +43,11 @@ export const MEMBERSHIP: readonly Mutation[] = [
     replace: '  if (outgoing.length < 9) return majorityIndex(incoming);\n',
   },
   {
-    name: 'a leader that was removed leads on',
+    name: 'a removed leader does not step down',
     point: 'C24',
     theme: 'members',
     file: 'packages/raft/src/configuration.ts',
-    find: '    becomeFollower(state, term, NOBODY);\n',
+    find: '    becomeFollower(state, term, NO_NODE);\n',
     replace: '',
   },
   {
@@ -56,18 +56,18 @@ export const MEMBERSHIP: readonly Mutation[] = [
     theme: 'snapshots',
     file: 'packages/host/src/group-state.ts',
     find: 'configuration: this.#configuration },\n',
-    replace: 'configuration: configurationOf({ voters: [] }) },\n',
+    replace: 'configuration: createConfiguration({ voters: [] }) },\n',
   },
   {
     name: 'an installed snapshot does not change the configuration',
     point: 'C25',
     theme: 'members',
-    file: 'packages/raft/src/install-snapshot.ts',
-    find: '  switchTo(state, configuration);\n',
+    file: 'packages/raft/src/follower.ts',
+    find: '  switchToConfiguration(state, configuration);\n',
     replace: '',
   },
   {
-    name: 'a restored node begins with the configuration of nobody',
+    name: 'the configuration is not restored from the snapshot',
     point: 'C25',
     theme: 'snapshots',
     file: 'packages/host/src/group-state.ts',
@@ -83,11 +83,32 @@ export const MEMBERSHIP: readonly Mutation[] = [
     replace: '    void restored;\n',
   },
   {
-    name: 'a node that lost its disk is let in again',
+    name: 'a node that lost its disk is readmitted',
     point: 'C45',
     theme: 'members',
-    file: 'packages/host/src/admission.ts',
+    file: 'packages/host/src/bootstrap.ts',
     find: "  if (answers.some(({ answer }) => answer.kind === 'refused')) return { kind: 'refused' };\n",
     replace: '  return { kind: "admitted", countedOn: NO_DISKS };\n',
+  },
+  {
+    name: 'the leader leaves the joint configuration during a transfer',
+    point: 'C23',
+    theme: 'maintenance',
+    file: 'packages/raft/src/configuration.ts',
+    find: ' || leadTransferee !== NO_NODE) return;\n  if (pendingConfigurationIndex',
+    replace: ') return;\n  if (pendingConfigurationIndex',
+  },
+  {
+    name: 'the commit index of a membership change is not stored',
+    point: 'C22',
+    theme: 'maintenance',
+    file: 'packages/raft/src/outbox.ts',
+    find: " || committedEntries.some(({ kind }) => kind === 'configuration')",
+    replace: '',
+    also: {
+      file: 'packages/host/src/change-members.ts',
+      find: 'await this.#node.storeMembership();',
+      replace: '',
+    },
   },
 ];

@@ -3,7 +3,7 @@ import type { Mutation } from '../mutation.js';
 /** Reads and leases: C35 to C38. */
 export const READS: readonly Mutation[] = [
   {
-    name: 'a read is answered without asking anybody',
+    name: 'a read is served without confirmation by a quorum',
     point: 'C35',
     theme: 'reads',
     file: 'packages/raft/src/reads.ts',
@@ -15,15 +15,15 @@ export const READS: readonly Mutation[] = [
     point: 'C35',
     theme: 'tied',
     file: 'packages/raft/src/reads.ts',
-    find: "if (role !== 'leader' || waitingReads.length === 0 || log.committed < ownFrom) return false;",
+    find: "if (role !== 'leader' || waitingReads.length === 0 || log.committed < termStartIndex) return false;",
     replace:
-      "if (role !== 'leader' || waitingReads.length === 0 || log.committed < 0 * ownFrom) return false;",
+      "if (role !== 'leader' || waitingReads.length === 0 || log.committed < 0 * termStartIndex) return false;",
   },
   {
-    name: 'a session read does not wait for what its client has seen',
+    name: 'a session read ignores the last index that its client saw',
     point: 'C36',
     theme: 'elections',
-    file: 'packages/host/src/query-service.ts',
+    file: 'packages/host/src/execute-query.ts',
     find: '  return replica.appliedIndex >= minIndex;\n',
     replace: '  return replica.appliedIndex >= 0 * minIndex;\n',
   },
@@ -31,12 +31,12 @@ export const READS: readonly Mutation[] = [
     name: 'a read does not wait until its index is applied',
     point: 'C36',
     theme: 'tied',
-    file: 'packages/host/src/reads.ts',
-    find: '    await this.waitApplied(await confirmed);\n',
+    file: 'packages/host/src/execute-query.ts',
+    find: '    await this.waitApplied(await confirmed, caller);\n',
     replace: '    await confirmed;\n',
   },
   {
-    name: 'a lease is twice as long',
+    name: 'a lease lasts two election timeouts',
     point: 'C37',
     theme: 'leases',
     file: 'packages/raft/src/lease.ts',
@@ -44,7 +44,7 @@ export const READS: readonly Mutation[] = [
     replace: '  return electionTicks * 2;\n',
   },
   {
-    name: 'a lease holds without an answer of anybody',
+    name: 'a lease is renewed without confirmation by a quorum',
     point: 'C37',
     theme: 'leases',
     file: 'packages/raft/src/lease.ts',
@@ -52,11 +52,11 @@ export const READS: readonly Mutation[] = [
     replace: 'leaseRounds.findLast(({ sequence }) => sequence <= proven + 1_000_000)',
   },
   {
-    name: 'a lease is kept over a transfer',
+    name: 'a lease stays valid during a leadership transfer',
     point: 'C38',
     theme: 'leases',
     file: 'packages/raft/src/lease.ts',
-    find: "if (settings.readOnlyOption !== 'lease' || leaseIsOver || leadTransferee !== NOBODY) return false;",
+    find: "if (settings.readOnlyOption !== 'lease' || leaseRevoked || leadTransferee !== NO_NODE) return false;",
     replace: "if (settings.readOnlyOption !== 'lease') return false;",
   },
 ];

@@ -1,37 +1,38 @@
 import type { Mutation } from '../mutation.js';
 
-/** Snapshots, compaction, and what belongs into them: C28 to C34. */
+/** Snapshots, their contents, and compaction: C28 to C34. */
 export const SNAPSHOTS: readonly Mutation[] = [
   {
-    name: 'a snapshot leaves the conflicting log behind it',
+    name: 'installing a snapshot keeps conflicting entries',
     point: 'C29',
     theme: 'snapshots',
-    file: 'packages/storage/src/log-change.ts',
+    file: 'packages/storage/src/log/log-change.ts',
     find: 'keepsEntries: log.term(index) === term }',
     replace: 'keepsEntries: true }',
   },
   {
-    name: 'a snapshot says that it is one entry further than it is',
+    name: 'the index of a snapshot is one too high',
     point: 'C28',
     theme: 'snapshots',
     file: 'packages/host/src/group-state.ts',
     find: 'index: this.appliedIndex, term: ',
-    replace: 'index: index(this.appliedIndex + 1), term: ',
+    replace: 'index: toIndex(this.appliedIndex + 1), term: ',
   },
   {
-    name: 'a snapshot that was received is not installed in the machines',
+    name: 'a received snapshot is not installed in the machines',
     point: 'C30',
     theme: 'snapshots',
     file: 'packages/host/src/apply-loop.ts',
-    find: '        await group.restore(stored);\n',
+    find: '        await group.restore(stored, yieldToEventLoop);\n',
     replace: '',
   },
   {
     name: 'an older snapshot is installed',
     point: 'C31',
     theme: 'hasty',
-    file: 'packages/raft/src/install-snapshot.ts',
-    // Without this line alone it would hardly ever be: what is in the log already is not taken in again.
+    file: 'packages/raft/src/follower.ts',
+    // Without breaking this line, the mutation would have almost no effect: entries in the log are not appended
+    // again.
     find: '  if (index <= log.committed) return;\n',
     replace: '  if (index <= log.committed) return log.restore(snapshot);\n',
   },
@@ -44,7 +45,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
     replace: 'sessions: [],\n      // The subscriptions belong to them.\n',
   },
   {
-    name: 'answers are left out of the snapshot',
+    name: 'cached replies are left out of the snapshot',
     point: 'C32',
     theme: 'snapshots',
     file: 'packages/state-machine/src/replica.ts',
@@ -60,7 +61,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
     replace: '    this.subscriptions.restore({ ...subscriptions, topics: [] });\n',
   },
   {
-    name: 'the time of the log is not restored',
+    name: 'log time is not restored',
     point: 'C32',
     theme: 'snapshots',
     file: 'packages/state-machine/src/replica.ts',
@@ -72,8 +73,8 @@ export const SNAPSHOTS: readonly Mutation[] = [
     point: 'C32',
     theme: 'snapshots',
     file: 'packages/state-machine/src/replica.ts',
-    find: '    await this.machines.installLater(machines, giveWay);\n',
-    replace: '    void machines;\n    void giveWay;\n',
+    find: '    await this.machines.installLater(machines, yieldToEventLoop);\n',
+    replace: '    void machines;\n    void yieldToEventLoop;\n',
   },
   {
     name: 'pending events are left out of the snapshot',

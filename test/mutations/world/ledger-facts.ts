@@ -1,20 +1,20 @@
 import {
   type Check,
   type Effect as FoundEffect,
-  FactBroken,
+  InvariantViolated,
   issuedCommands,
   type KeyValueInput,
   keyValueModel,
   type KeyValueOutput,
-  mustBeLinearizable,
-  mustHappenExactlyOnce,
-  mustKeepIssueOrder,
-  mustKeepSessionOrder,
+  assertLinearizable,
+  assertExactlyOnce,
+  assertIssueOrder,
+  assertSessionOrder,
   type Operation,
 } from '@decoraft/testing';
 import type { Effect, LedgerState, Seen } from './ledger.js';
 
-/** What a client called, as the history has it. */
+/** A recorded call of a client. */
 export type LedgerInput =
   | {
       readonly kind: 'put';
@@ -29,7 +29,7 @@ export type LedgerInput =
 
 type LedgerOperation = Operation<LedgerInput, Effect | Seen | number | null>;
 
-/** Everything that the ledger and its clients know, held against each other at the end of a run. */
+/** Compares the final state of the ledger with the records of its clients. */
 export function ledgerFacts(): Check {
   let ledgers: readonly { readonly id: string; readonly state: LedgerState }[] = [];
   return {
@@ -41,40 +41,40 @@ export function ledgerFacts(): Check {
     },
     ended: (history) => {
       const operations = history as readonly LedgerOperation[];
-      const commands = issuedCommands(operations, commandOf);
+      const commands = issuedCommands(operations, getCommandId);
       for (const { id, state } of ledgers) {
-        mustHappenExactlyOnce(id, commands, effectsOf(state));
-        mustKeepIssueOrder(id, commands, effectsOf(state));
-        mustHaveGoneForward(id, state);
+        assertExactlyOnce(id, commands, listEffects(state));
+        assertIssueOrder(id, commands, listEffects(state));
+        assertMonotonicTime(id, state);
       }
-      mustKeepSessionOrder(operations, ({ input, outcome }) => {
+      assertSessionOrder(operations, ({ input, outcome }) => {
         if (outcome.kind !== 'returned' || input.kind === 'told' || typeof outcome.output !== 'object')
           return undefined;
         return outcome.output ? { of: 'ledger', version: outcome.output.version } : undefined;
       });
       const model = keyValueModel();
-      mustBeLinearizable(model, operations.flatMap(asKeyValue), { maxSteps: 300_000 });
+      assertLinearizable(model, operations.flatMap(asKeyValue), { maxSteps: 300_000 });
     },
   };
 }
 
-function commandOf(input: LedgerInput): string | undefined {
+function getCommandId(input: LedgerInput): string | undefined {
   return input.kind === 'put' || input.kind === 'refuse' ? `${input.client}/${input.number}` : undefined;
 }
 
-function effectsOf({ effects }: LedgerState): readonly FoundEffect[] {
+function listEffects({ effects }: LedgerState): readonly FoundEffect[] {
   return Object.entries(effects).flatMap(([client, numbers]) =>
     numbers.map((number, index) => ({ id: `${client}/${number}`, index })),
   );
 }
 
-function mustHaveGoneForward(node: string, { timeWentBack }: LedgerState): void {
+function assertMonotonicTime(node: string, { timeWentBack }: LedgerState): void {
   if (timeWentBack === 0) return;
-  const finding = `on ${node}, the time of the log went back ${timeWentBack} times`;
-  throw new FactBroken({ fact: 'log-time', finding, nodes: [node], indexes: [] });
+  const finding = `on ${node}, log time went backwards ${timeWentBack} times`;
+  throw new InvariantViolated({ fact: 'log-time', finding, nodes: [node], indexes: [] });
 }
 
-/** The part of the history that the key-value model understands. */
+/** The part of the history that the key-value model supports. */
 function asKeyValue(operation: LedgerOperation): readonly Operation<KeyValueInput, KeyValueOutput>[] {
   const { input, outcome } = operation;
   if (input.kind === 'put') {

@@ -3,15 +3,15 @@ import { type CallOptions, type Cluster, MachineClient, type Unsubscribe } from 
 import type { OperationId } from '@decoraft/protocol';
 import { cmd, defineOperations, event, qry, StateMachine, sub } from '@decoraft/state-machine';
 
-const REMEMBERED = 24;
-const idOf = (name: string): OperationId => stableHash(name) as OperationId;
+const STORED_VALUE_LENGTH = 24;
+const toOperationId = (name: string): OperationId => stableHash(name) as OperationId;
 
-/** What a command did: everything that must be the same on every replica goes into it. */
+/** Result of a command. Contains everything that must be equal on all replicas. */
 export interface Effect {
-  /** How many commands the machine has executed. */
+  /** Number of commands that the machine has executed. */
   readonly version: number;
   readonly index: number;
-  /** The value before the command; `null` where there was none. */
+  /** Value before the command; `null` if there was none. */
   readonly before: string | null;
 }
 
@@ -20,19 +20,22 @@ export interface Seen {
   readonly value: string | null;
 }
 
-/** `number` grows by one from event to event. */
-export interface Told {
+/** `number` increases by one with every event. */
+export interface PutEvent {
   readonly number: number;
   readonly index: number;
 }
 
 /**
- * A map from text to text that keeps books: which command of whom had its effect, when, by what chance, and how many
- * events it told. What goes wrong below it shows in one of its fields.
+ * A key-value store that records which client's command took effect, when, with which random number, and how many
+ * events it published. Faults in lower layers change one of these fields.
  */
 export class Ledger extends StateMachine {
+  /** A rollback would hide a rejected command that runs twice. */
+  static override readonly transactional = false;
+
   private values: Record<string, string> = {};
-  /** The numbers of the commands of each client, in the order of their effects. */
+  /** Command numbers of each client, in the order of execution. */
   private effects: Record<string, number[]> = {};
   private version = 0;
   private told = 0;
@@ -40,13 +43,13 @@ export class Ledger extends StateMachine {
   private latestTime = 0;
   private timeWentBack = 0;
 
-  @sub onPut = event<() => Told>();
+  @sub onPut = event<() => PutEvent>();
 
-  /** Two events a command: both arrive, or neither. */
+  /** Publishes two events per command: both must arrive, or neither. */
   @cmd put(client: string, number: number, key: string, value: string): Effect {
     const before = this.values[key] ?? null;
-    // What is told is remembered in short: some commands are large, to travel one by one.
-    this.values[key] = value.slice(0, REMEMBERED);
+    // Events contain a summary, because some commands are large enough to be sent separately.
+    this.values[key] = value.slice(0, STORED_VALUE_LENGTH);
     this.note(client, number);
     for (let count = 0; count < 2; count++) {
       this.told += 1;
@@ -55,7 +58,7 @@ export class Ledger extends StateMachine {
     return { version: this.version, index: this.context.index, before };
   }
 
-  /** Throws, always the same: a refusal is an answer, and an effect as well. */
+  /** Always throws the same error. A rejection is a result, and changes the state, too. */
   @cmd refuse(client: string, number: number): never {
     this.note(client, number);
     throw new RangeError(`command ${number} of ${client} is refused`);
@@ -78,7 +81,7 @@ export class Ledger extends StateMachine {
   }
 }
 
-/** What the checks read of a ledger; private to everybody else. */
+/** Private fields that the checks read. */
 export interface LedgerState {
   readonly effects: Readonly<Record<string, readonly number[]>>;
   readonly timeWentBack: number;
@@ -95,7 +98,7 @@ defineOperations(Ledger, {
   machine: 'Ledger',
   operations: [
     {
-      id: idOf('put'),
+      id: toOperationId('put'),
       name: 'put',
       kind: 'cmd',
       parameters: [
@@ -107,42 +110,48 @@ defineOperations(Ledger, {
       result: ANYTHING,
     },
     {
-      id: idOf('refuse'),
+      id: toOperationId('refuse'),
       name: 'refuse',
       kind: 'cmd',
       parameters: [parameter('client', TEXT), parameter('number', NUMBER)],
       result: ANYTHING,
     },
-    { id: idOf('get'), name: 'get', kind: 'qry', parameters: [parameter('key', TEXT)], result: ANYTHING },
-    { id: idOf('toldSoFar'), name: 'toldSoFar', kind: 'qry', parameters: [], result: NUMBER },
-    { id: idOf('onPut'), name: 'onPut', kind: 'sub', parameters: [], result: ANYTHING },
+    {
+      id: toOperationId('get'),
+      name: 'get',
+      kind: 'qry',
+      parameters: [parameter('key', TEXT)],
+      result: ANYTHING,
+    },
+    { id: toOperationId('toldSoFar'), name: 'toldSoFar', kind: 'qry', parameters: [], result: NUMBER },
+    { id: toOperationId('onPut'), name: 'onPut', kind: 'sub', parameters: [], result: ANYTHING },
   ],
   types: {},
 });
 
-/** Nearly as the generator writes it. */
+/** Almost identical to a generated client. */
 export class LedgerClient extends MachineClient {
   constructor(cluster: Cluster, options: CallOptions) {
     super(cluster, 'ledger', options);
   }
 
   put(client: string, number: number, key: string, value: string): Promise<Effect> {
-    return this.command(idOf('put'), 'put', [client, number, key, value]);
+    return this.command('put', [client, number, key, value]);
   }
 
   refuse(client: string, number: number): Promise<never> {
-    return this.command(idOf('refuse'), 'refuse', [client, number]);
+    return this.command('refuse', [client, number]);
   }
 
   get(key: string, consistency: 'linearizable' | 'lease' | 'session'): Promise<Seen> {
-    return this.query(idOf('get'), 'get', [key], consistency);
+    return this.query('get', [key], consistency);
   }
 
   toldSoFar(): Promise<number> {
-    return this.query(idOf('toldSoFar'), 'toldSoFar', [], 'linearizable');
+    return this.query('toldSoFar', [], 'linearizable');
   }
 
-  onPut(listener: (told: Told) => void): Promise<Unsubscribe> {
-    return this.subscribe<Told>(idOf('onPut'), 'onPut', [], listener) as Promise<Unsubscribe>;
+  onPut(listener: (event: PutEvent) => void): Promise<Unsubscribe> {
+    return this.subscribe<PutEvent>('onPut', [], listener) as Promise<Unsubscribe>;
   }
 }

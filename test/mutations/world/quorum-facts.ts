@@ -1,32 +1,34 @@
 import {
   type Configuration,
   type Entry,
-  index,
+  toIndex,
   type LogReader,
   type NodeId,
   type RaftStatus,
 } from '@decoraft/raft';
-import { type Check, FactBroken, type NodeProbe } from '@decoraft/testing';
+import { type Check, InvariantViolated, type NodeProbe } from '@decoraft/testing';
 
 interface Seen {
   readonly status: RaftStatus;
   readonly life: number;
 }
 
-/** The term with which every node is bootstrapped. */
+/** Term in which every node is bootstrapped. */
 const FIRST_TERM = 1;
 
 /**
- * What a majority is, counted once more by somebody who sees all nodes: whoever leads was voted for by a majority of
- * each half of its configuration; what a leader commits is an entry of its own term that a majority of each half has
- * written; a term begins with a candidate (§5.2, §5.4.2, §6). The facts of Raft would show the damage later, if it came
- * to any.
+ * Checks majorities independently, with a view of all nodes. A leader needs votes of a majority in each half of its
+ * configuration. It commits only entries of its own term that a majority of each half has written. A term begins
+ * with a candidate (§5.2, §5.4.2, §6). Raft's own checks would only detect resulting damage later.
  */
 export function quorumFacts(): Check {
   const seen = new Map<string, Seen>();
   const votes = new Votes();
   const holders = new Holders();
-  /** Who lost its disk before it had promised anything may take part, and nobody sees how. */
+  /**
+   * A node that lost its disk before it made any promise may participate. This check cannot tell, so it ignores
+   * them.
+   */
   const unseen = new Set<string>();
   let latestTerm = FIRST_TERM;
 
@@ -38,18 +40,18 @@ export function quorumFacts(): Check {
       const before = seen.get(node.id);
       seen.set(node.id, { status, life: node.life });
       const earlier = before?.life === node.life ? before.status : undefined;
-      votes.look(node.id, status, before?.status.term ?? 0);
-      holders.look(node);
+      votes.observe(node.id, status, before?.status.term ?? 0);
+      holders.observe(node);
       if (status.term > latestTerm) {
         latestTerm = status.term;
         const isBegun = status.role === 'candidate' || status.role === 'leader';
-        if (!isBegun && unseen.size === 0) throw noCandidate(node.id, status);
+        if (!isBegun && unseen.size === 0) throw noCandidateError(node.id, status);
       }
       if (status.role !== 'leader') return;
-      if (!mayLead(status)) throw withoutVote(status);
+      if (!mayLead(status)) throw notVoterError(status);
       const configurations = [status.configuration, ...(earlier ? [earlier.configuration] : [])];
       if (earlier?.role !== 'leader' || earlier.term !== status.term) {
-        mustDecide(
+        assertQuorum(
           'elected-by-a-majority',
           status,
           configurations,
@@ -60,18 +62,19 @@ export function quorumFacts(): Check {
       if (status.commit <= earlier.commit) return;
       const term = node.raft.log?.term(status.commit);
       if (term === undefined) return;
-      if (term !== status.term) throw ofAnotherTerm(status, term);
-      // What ends a configuration is still decided by that one, though the next may be in effect by the end of the step.
-      const change = changeAmong(node.raft.log, earlier.commit, status.commit);
+      if (term !== status.term) throw wrongTermError(status, term);
+      // The entry that ends a configuration is still decided by that configuration, even if the next one takes
+      // effect within the same step.
+      const change = findConfigurationChange(node.raft.log, earlier.commit, status.commit);
       if (change) {
-        mustDecide(
+        assertQuorum(
           'committed-by-a-majority',
           { ...status, commit: change.index },
           [earlier.configuration],
           (id) => unseen.has(id) || holders.has(id, change.index, change.term),
         );
       }
-      mustDecide(
+      assertQuorum(
         'committed-by-a-majority',
         status,
         configurations,
@@ -81,35 +84,39 @@ export function quorumFacts(): Check {
   };
 }
 
-/** The first change of the configuration behind `after`, up to `through`. */
-function changeAmong(log: LogReader | undefined, after: number, through: number): Entry | undefined {
+/** Returns the first configuration change after `after`, up to `through`. */
+function findConfigurationChange(
+  log: LogReader | undefined,
+  after: number,
+  through: number,
+): Entry | undefined {
   if (!log || after + 1 < log.firstIndex()) return undefined;
-  const entries = log.entries(index(after + 1), index(through + 1), Infinity);
+  const entries = log.entries(toIndex(after + 1), toIndex(through + 1), Infinity);
   return entries.find(({ kind }) => kind === 'configuration');
 }
 
-/** Who led until its own removal was applied steps down with it (thesis §4.2.2). */
+/** A node that led until its own removal was applied steps down at that entry (thesis §4.2.2). */
 function mayLead({ configuration: { voters, votersOutgoing }, id }: RaftStatus): boolean {
   return voters.includes(id) || votersOutgoing.includes(id);
 }
 
-function withoutVote({ id, term }: RaftStatus): FactBroken {
-  const finding = `${id} leads term ${term}, and has no vote any more`;
-  return new FactBroken({ fact: 'leaders-have-a-vote', finding, nodes: [id], indexes: [] });
+function notVoterError({ id, term }: RaftStatus): InvariantViolated {
+  const finding = `${id} leads term ${term} but is no longer a voter`;
+  return new InvariantViolated({ fact: 'leaders-have-a-vote', finding, nodes: [id], indexes: [] });
 }
 
-function noCandidate(id: string, { role, term }: RaftStatus): FactBroken {
-  const finding = `${id} is ${role} in term ${term}, for which nobody was a candidate`;
-  return new FactBroken({ fact: 'terms-begin-with-candidates', finding, nodes: [id], indexes: [] });
+function noCandidateError(id: string, { role, term }: RaftStatus): InvariantViolated {
+  const finding = `${id} is ${role} in term ${term}, which had no candidate`;
+  return new InvariantViolated({ fact: 'terms-begin-with-candidates', finding, nodes: [id], indexes: [] });
 }
 
-function ofAnotherTerm({ commit, id, term }: RaftStatus, found: number): FactBroken {
+function wrongTermError({ commit, id, term }: RaftStatus, found: number): InvariantViolated {
   const finding = `${id} leads term ${term} and committed up to entry ${commit} of term ${found}`;
-  return new FactBroken({ fact: 'commits-its-own-term', finding, nodes: [id], indexes: [commit] });
+  return new InvariantViolated({ fact: 'commits-its-own-term', finding, nodes: [id], indexes: [commit] });
 }
 
-/** Of one of the configurations that were in effect during the step, a majority of each half must be for it. */
-function mustDecide(
+/** Requires a majority of each half in one of the configurations that were in effect during the step. */
+function assertQuorum(
   fact: string,
   { commit, id, term }: RaftStatus,
   configurations: readonly Configuration[],
@@ -122,25 +129,25 @@ function mustDecide(
   const [{ voters, votersOutgoing } = { voters: [], votersOutgoing: [] }] = configurations;
   const all = [...new Set([...voters, ...votersOutgoing])].toSorted();
   const finding =
-    `${id} in term ${term}, with commit index ${commit}: of ${voters.join(' ')}, leaving ${votersOutgoing.join(' ')}, ` +
-    `only these are for it: ${all.filter(isFor).join(' ')}`;
-  throw new FactBroken({ fact, finding, nodes: [id], indexes: [commit] });
+    `${id} in term ${term}, with commit index ${commit}: no majority of voters ${voters.join(' ')} (outgoing: ${votersOutgoing.join(' ')}); ` +
+    `supported only by ${all.filter(isFor).join(' ')}`;
+  throw new InvariantViolated({ fact, finding, nodes: [id], indexes: [commit] });
 }
 
-/** Who voted for whom, as far as it was seen. */
+/** Observed votes by term. */
 class Votes {
   readonly #byTerm = new Map<number, Map<string, string>>();
 
-  look(id: string, { term, vote }: RaftStatus, termBefore: number): void {
-    // Within one step a node may have gone through a term unseen: what it voted there, nobody knows.
+  observe(id: string, { term, vote }: RaftStatus, termBefore: number): void {
+    // A node may pass through a term within one step. Its vote in that term is unknown.
     const from = termBefore > 0 ? termBefore : term;
-    for (let at = from; at < term; at++) this.#note(at, id, ANYBODY, false);
+    for (let at = from; at < term; at++) this.#note(at, id, UNKNOWN_VOTE, false);
     if (vote) this.#note(term, id, vote, true);
   }
 
   mayBeFor(id: string, term: number, candidate: string): boolean {
     const vote = this.#byTerm.get(term)?.get(id);
-    return vote === candidate || vote === ANYBODY;
+    return vote === candidate || vote === UNKNOWN_VOTE;
   }
 
   #note(term: number, id: string, vote: string, isCertain: boolean): void {
@@ -150,14 +157,14 @@ class Votes {
   }
 }
 
-const ANYBODY = '?';
+const UNKNOWN_VOTE = '?';
 
-/** Who has ever had which entry, in its log or below its snapshot. */
+/** Which nodes have ever had which entry, in the log or covered by a snapshot. */
 class Holders {
   readonly #byEntry = new Map<number, Map<number, Set<string>>>();
   readonly #compacted = new Map<string, number>();
 
-  look({ id, raft }: NodeProbe): void {
+  observe({ id, raft }: NodeProbe): void {
     const { log } = raft;
     if (!log) return;
     const first = log.firstIndex();
@@ -165,18 +172,18 @@ class Holders {
     for (let at = log.lastIndex(); at >= first; at--) {
       const term = log.term(at);
       if (term === undefined) return;
-      const holders = this.#of(at, term);
-      // Logs that agree on an entry agree on all before it: those were seen together with it.
+      const holders = this.#getHolders(at, term);
+      // Logs that agree on an entry agree on all earlier ones, which were observed with it.
       if (holders.has(id)) return;
       holders.add(id);
     }
   }
 
   has(id: string, at: number, term: number): boolean {
-    return (this.#compacted.get(id) ?? 0) >= at || this.#of(at, term).has(id);
+    return (this.#compacted.get(id) ?? 0) >= at || this.#getHolders(at, term).has(id);
   }
 
-  #of(at: number, term: number): Set<string> {
+  #getHolders(at: number, term: number): Set<string> {
     const byTerm = this.#byEntry.get(at) ?? new Map<number, Set<string>>();
     this.#byEntry.set(at, byTerm);
     const holders = byTerm.get(term) ?? new Set<string>();

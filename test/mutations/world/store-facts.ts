@@ -1,13 +1,13 @@
-import { type Check, FactBroken } from '@decoraft/testing';
+import { type Check, InvariantViolated } from '@decoraft/testing';
 
-/** Between two events, the core and its store agree on where the log ends: what is ready was handed over. */
+/** Checks that the core and its storage agree on the end of the log between events, when all output was processed. */
 export function storeFacts(): Check {
   return {
     stepped: ({ id, raft: { log, status } }) => {
       if (!log || !status || status.lastIndex === log.lastIndex()) return;
       const stored = log.lastIndex();
-      const finding = `the log of ${id} ends at ${status.lastIndex}, and in its store at ${stored}`;
-      throw new FactBroken({
+      const finding = `the log of ${id} ends at ${status.lastIndex}, but its store ends at ${stored}`;
+      throw new InvariantViolated({
         fact: 'log-ends-where-its-store-ends',
         finding,
         nodes: [id],

@@ -1,7 +1,7 @@
 import type { HostSettings } from '@decoraft/host';
 import { FAULT_KINDS, type FaultWeights } from '@decoraft/testing';
 
-/** A kind of world. Mistakes come out where the faults that they need come close together. */
+/** A kind of simulated world. Each makes certain faults frequent, to reveal certain bugs. */
 export type Theme =
   | 'everything'
   | 'reads'
@@ -17,61 +17,66 @@ export type Theme =
   | 'tied'
   | 'stuck'
   | 'replacements'
+  | 'maintenance'
+  | 'limits'
   | 'hasty'
   | 'quiet';
 
 export interface ThemeOptions {
-  /** How often each kind strikes; what is not named has the swarm's own weight. */
+  /** Weight of each fault kind. Kinds that are not listed have the default weight. */
   readonly faults: FaultWeights;
   readonly nodes: readonly number[];
-  /** What is the same in all worlds of the theme, whatever is drawn. */
+  /** Settings that are equal in all worlds of the theme. */
   readonly settings: Partial<HostSettings>;
   readonly snapshotEntries: readonly number[];
-  /** How many of the commands are large. */
+  /** Fraction of commands that are large. */
   readonly largeShare: number;
-  /** So many of the clients do nothing but read: they stay with a node that has lost its leadership. */
+  /** See the option of `simulate`. */
+  readonly stress: boolean;
+  /** Number of clients that only read. They stay with a node that has lost its leadership. */
   readonly readers: number;
-  /** So many of the clients, the readers first, reach one node only, be it a follower. */
+  /** Number of clients, readers first, that connect to a single node, which may be a follower. */
   readonly tiedClients: number;
-  /** How many of the rounds are commands that throw. */
+  /** Fraction of rounds with commands that throw. */
   readonly refusedShare: number;
-  /** Whether everybody has to hear all events in the end. */
-  readonly hearsAll: boolean;
-  /** How long a client waits for an answer: one that is patient stays with a leader that nobody follows any more. */
-  readonly patienceMs: number;
-  /** Between two faults, on average. */
+  /** Whether every client must receive all events by the end. */
+  readonly expectsAllEvents: boolean;
+  /** Timeout of client calls. With a long one, clients stay with a leader that has lost its followers. */
+  readonly timeoutMs: number;
+  /** Average time between two faults. */
   readonly faultEveryMs: readonly number[];
   readonly durationMs: number;
-  /** Between two rounds of a client, on average. */
+  /** Average time between two rounds of a client. */
   readonly thinkMs: readonly number[];
 }
 
-/** Only what is named goes wrong. */
+/** Enables only the given faults. */
 function only(faults: FaultWeights): FaultWeights {
   return { ...Object.fromEntries(FAULT_KINDS.map((kind) => [kind, 0])), ...faults };
 }
 
-const USUAL: ThemeOptions = {
+const DEFAULTS: ThemeOptions = {
   faults: {},
   nodes: [3, 3, 3, 5],
   settings: {},
   snapshotEntries: [20, 60, 200, 100_000],
   largeShare: 0,
+  stress: false,
   readers: 0,
   tiedClients: 0,
   refusedShare: 0.03,
-  hearsAll: false,
-  patienceMs: 10_000,
+  expectsAllEvents: false,
+  timeoutMs: 10_000,
   faultEveryMs: [250, 500, 1_000],
   durationMs: 6_000,
   thinkMs: [15, 40, 80],
 };
 
-/** Whoever lost the leadership and does not know it is asked, and so is whoever has it. */
+/** Clients read from both the current leader and a former one that does not know of its successor. */
 const READS: ThemeOptions = {
-  ...USUAL,
+  ...DEFAULTS,
   readers: 2,
-  patienceMs: 250,
+  timeoutMs: 250,
   faultEveryMs: [1_000, 2_000],
   faults: only({
     isolation: 10,
@@ -86,9 +91,9 @@ const READS: ThemeOptions = {
 };
 
 export const THEMES: Readonly<Record<Theme, ThemeOptions>> = {
-  everything: { ...USUAL, nodes: [3, 3, 3, 5, 5, 4, 1] },
+  everything: { ...DEFAULTS, nodes: [3, 3, 3, 5, 5, 4, 1] },
   disks: {
-    ...USUAL,
+    ...DEFAULTS,
     nodes: [3, 3, 5, 1],
     faults: only({
       'slow-disk': 8,
@@ -102,7 +107,7 @@ export const THEMES: Readonly<Record<Theme, ThemeOptions>> = {
     }),
   },
   elections: {
-    ...USUAL,
+    ...DEFAULTS,
     faults: only({
       isolation: 6,
       split: 4,
@@ -115,8 +120,8 @@ export const THEMES: Readonly<Record<Theme, ThemeOptions>> = {
     }),
   },
   storms: {
-    ...USUAL,
-    // Among three, one vote more than the own is a majority already, however often it is counted.
+    ...DEFAULTS,
+    // With three nodes, a single counted vote besides the node's own is a majority, so miscounting shows.
     nodes: [3, 4, 5, 5],
     snapshotEntries: [20, 60],
     faults: only({
@@ -130,7 +135,7 @@ export const THEMES: Readonly<Record<Theme, ThemeOptions>> = {
     }),
   },
   members: {
-    ...USUAL,
+    ...DEFAULTS,
     nodes: [3, 3, 4],
     faults: only({
       join: 8,
@@ -146,10 +151,10 @@ export const THEMES: Readonly<Record<Theme, ThemeOptions>> = {
     }),
   },
   reads: READS,
-  // Leases are promised only to whoever can vouch for the clocks.
+  // Leases require reliable clocks.
   leases: { ...READS, settings: { leaseReads: true } },
   snapshots: {
-    ...USUAL,
+    ...DEFAULTS,
     snapshotEntries: [10, 20, 40],
     faults: only({
       isolation: 6,
@@ -163,49 +168,49 @@ export const THEMES: Readonly<Record<Theme, ThemeOptions>> = {
       'broken-connection': 3,
     }),
   },
-  // What is written fills segment after segment.
+  // Writes fill many segments.
   large: {
-    ...USUAL,
+    ...DEFAULTS,
     largeShare: 0.3,
     faults: only({ 'power-cut': 8, kill: 2, isolation: 2, 'slow-disk': 2 }),
   },
-  // Who listens is cut off while much is told, and comes back to a leader that was restored meanwhile.
+  // Subscribers are disconnected during many events, and return to a leader restored from a snapshot.
   events: {
-    ...USUAL,
+    ...DEFAULTS,
     nodes: [3],
-    hearsAll: true,
+    expectsAllEvents: true,
     snapshotEntries: [5, 10],
     faultEveryMs: [200, 400],
     faults: only({ split: 10, kill: 8, 'power-cut': 2, transfer: 4, flapping: 4, 'half-open': 2 }),
   },
-  // Answers are lost, those of commands that throw as well.
+  // Replies are lost, including those of commands that throw.
   retries: {
-    ...USUAL,
+    ...DEFAULTS,
     nodes: [3],
     refusedShare: 0.2,
     faultEveryMs: [100, 200],
     faults: only({ 'broken-connection': 10, 'half-open': 4, kill: 4, transfer: 2 }),
   },
-  // Followers are asked, too; what they have written is slow to get to their disks.
+  // Clients also call followers, whose disks are slow.
   tied: {
-    ...USUAL,
+    ...DEFAULTS,
     nodes: [3],
     readers: 2,
     tiedClients: 2,
-    patienceMs: 1_000,
+    timeoutMs: 1_000,
     faultEveryMs: [200, 400],
     faults: only({ 'slow-disk': 8, 'slow-link': 8, isolation: 6, split: 3, kill: 3, transfer: 3 }),
   },
-  // Who was asked to lead begins a term, and nobody hears of it.
+  // The target of a leadership transfer starts a term, but its messages are lost.
   stuck: {
-    ...USUAL,
+    ...DEFAULTS,
     nodes: [3],
     faultEveryMs: [150, 250],
     faults: only({ 'drop-storm': 8, transfer: 14, 'slow-disk': 3, kill: 2 }),
   },
-  // A machine is lost and replaced in one step, again and again, while those that remain are slow.
+  // A node is repeatedly lost and replaced in one step, while the others are slow.
   replacements: {
-    ...USUAL,
+    ...DEFAULTS,
     nodes: [3],
     settings: { tickMs: 20, promotionLagEntries: 50 },
     thinkMs: [100, 200],
@@ -213,19 +218,35 @@ export const THEMES: Readonly<Record<Theme, ThemeOptions>> = {
     faultEveryMs: [300, 600],
     faults: only({ replace: 12, 'slow-disk': 4, 'slow-link': 2, transfer: 4, isolation: 3, kill: 2 }),
   },
-  // Leaders are given up so soon that what they wrote is still on its way to their disks.
+  // Few faults. Operators change a healthy group of four nodes between them.
+  maintenance: {
+    ...DEFAULTS,
+    nodes: [4],
+    durationMs: 2_000,
+    faultEveryMs: [2_000],
+    faults: only({ transfer: 1, kill: 1, replace: 1, remove: 1 }),
+  },
+  // Commands and events are as large as the message limits, which differ between the nodes.
+  limits: {
+    ...DEFAULTS,
+    nodes: [3],
+    stress: true,
+    durationMs: 3_000,
+    faults: only({ transfer: 2, kill: 1 }),
+  },
+  // Leaders are replaced so quickly that their entries are not yet durable.
   hasty: {
-    ...USUAL,
+    ...DEFAULTS,
     nodes: [3],
     snapshotEntries: [5, 10, 60],
     settings: { tickMs: 10 },
-    patienceMs: 250,
+    timeoutMs: 250,
     faultEveryMs: [150, 300],
     faults: only({ 'slow-disk': 8, 'slow-link': 10, isolation: 2, pause: 2, 'broken-connection': 4 }),
   },
-  // So little is written that whoever is cut off from the leader alone lacks nothing, and could be elected.
+  // Few writes, so that a node disconnected only from the leader has an up-to-date log and could be elected.
   quiet: {
-    ...USUAL,
+    ...DEFAULTS,
     nodes: [3],
     settings: { tickMs: 20 },
     thinkMs: [1_000, 2_000],

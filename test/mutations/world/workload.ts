@@ -2,47 +2,47 @@ import type { Unsubscribe } from '@decoraft/client';
 import { DecoraftError } from '@decoraft/protocol';
 import type { Workload, WorkloadContext } from '@decoraft/testing';
 import { type LedgerInput } from './ledger-facts.js';
-import { type Effect, LedgerClient, type Told } from './ledger.js';
+import { type Effect, LedgerClient, type PutEvent } from './ledger.js';
 
 const KEYS = ['a', 'b', 'c'] as const;
-/** Some wait this long for what they were promised: longer than any fault, shorter than healing may take. */
-const PATIENCE_MS = 40_000;
-/** When nothing goes wrong any more, an event comes at once; a client that lost its connection begins anew. */
-const LAST_PATIENCE_MS = 15_000;
-const LOOK_MS = 100;
-/** Several of these fill a message of Raft, so that what lies behind travels in pieces. */
+/** Long timeout for some promised results: longer than any fault, shorter than the recovery phase. */
+const EVENT_TIMEOUT_MS = 40_000;
+/** Without faults, events arrive immediately. A client that lost its connection subscribes again. */
+const FINAL_EVENT_TIMEOUT_MS = 15_000;
+const POLL_INTERVAL_MS = 100;
+/** Several of these exceed a Raft message, so that later entries are sent in parts. */
 const LARGE_BYTES = 300_000;
 
 export interface WorkloadOptions {
-  /** How many of the commands are large; 0 for none. */
+  /** Fraction of commands that are large; 0 for none. */
   readonly largeShare: number;
-  /** So many of the clients do nothing but read. */
+  /** Number of clients that only read. */
   readonly readers: number;
-  /** How many of the rounds are commands that throw. */
+  /** Fraction of rounds with commands that throw. */
   readonly refusedShare: number;
-  /** At which level they ask for what nobody may have overtaken. */
+  /** Consistency level of reads that must not be stale. */
   readonly exact: 'linearizable' | 'lease';
-  /** How long they wait for an answer. */
-  readonly patienceMs: number;
+  /** Timeout of client calls. */
+  readonly timeoutMs: number;
 }
 
 export interface LedgerWorkload {
   readonly workload: Workload;
-  /** What was told by then has been heard when it ends. */
+  /** Events published by then must have been received at the end. */
   readonly lastRound: Workload;
 }
 
-/** Clients that put, get, are refused and listen; each remembers what it did over its rounds. */
+/** Clients that write, read, get errors and subscribe. Each remembers its results across rounds. */
 export function ledgerWorkload(options: WorkloadOptions): LedgerWorkload {
   const users = new Map<string, LedgerUser>();
-  const userOf = (context: WorkloadContext): LedgerUser => {
+  const getUser = (context: WorkloadContext): LedgerUser => {
     const user = users.get(context.name) ?? new LedgerUser(context, options);
     users.set(context.name, user);
     return user;
   };
   return {
-    workload: (context) => userOf(context).round(context.random()),
-    lastRound: (context) => userOf(context).lastRound(),
+    workload: (context) => getUser(context).round(context.random()),
+    lastRound: (context) => getUser(context).lastRound(),
   };
 }
 
@@ -55,19 +55,19 @@ class LedgerUser {
   #listener: EventListener | undefined;
   #unsubscribe: Unsubscribe | undefined;
   #isExpecting = false;
-  #broken: { readonly thrown: unknown } | undefined;
+  #failure: { readonly thrown: unknown } | undefined;
 
   constructor(context: WorkloadContext, options: WorkloadOptions) {
     this.#context = context;
     this.#options = options;
-    this.#ledger = new LedgerClient(context.client, { timeoutMs: options.patienceMs });
+    this.#ledger = new LedgerClient(context.client, { timeoutMs: options.timeoutMs });
     this.#isReader = Number(context.name.replace('client-', '')) <= options.readers;
   }
 
   async round(ticket: number): Promise<void> {
     if (this.#isReader) return this.#get(this.#options.exact);
-    this.#listener?.mustBeWhole();
-    if (this.#broken) throw this.#broken.thrown;
+    this.#listener?.assertComplete();
+    if (this.#failure) throw this.#failure.thrown;
     if (!this.#unsubscribe) await this.#listen();
     if (ticket < 0.45) await this.#put();
     else if (ticket < 0.55) await Promise.all([this.#put(), this.#put(), this.#put(), this.#put()]);
@@ -78,25 +78,27 @@ class LedgerUser {
     else await this.#stopListening();
   }
 
-  /** One more command: what it tells, and everything before it, must be heard. */
+  /** Sends one more command. Its events, and all before, must be received. */
   async lastRound(): Promise<void> {
     const listener = this.#listener;
-    // An event of its own comes last: those before the subscription were never meant for it.
+    // The last event must be the client's own: earlier ones may precede the subscription.
     if (!listener || !(await this.#put())) return;
-    await this.#hearAll(listener, LAST_PATIENCE_MS);
-    listener.mustBeWhole();
+    await this.#waitForAllEvents(listener, FINAL_EVENT_TIMEOUT_MS);
+    listener.assertComplete();
   }
 
-  /** Whether it was answered. */
+  /** Returns whether the command succeeded. */
   async #put(): Promise<boolean> {
     const { name: client, random, record } = this.#context;
     const number = ++this.#lastNumber;
-    const key = this.#anyKey();
+    const key = this.#randomKey();
     const value = `${client}:${number}`;
     const isLarge = random() < this.#options.largeShare;
     const sent = isLarge ? value.padEnd(LARGE_BYTES) : value.padEnd(24);
     const input: LedgerInput = { kind: 'put', client, number, key, value: value.padEnd(24) };
-    const effect = await record<Effect>(input, () => alive(this.#ledger.put(client, number, key, sent)));
+    const effect = await record<Effect>(input, () =>
+      failOnSessionExpiry(this.#ledger.put(client, number, key, sent)),
+    );
     return effect !== undefined;
   }
 
@@ -104,7 +106,7 @@ class LedgerUser {
     const { name: client, record } = this.#context;
     const number = ++this.#lastNumber;
     await record({ kind: 'refuse', client, number }, () =>
-      alive(this.#ledger.refuse(client, number)).catch((thrown: unknown) => {
+      failOnSessionExpiry(this.#ledger.refuse(client, number)).catch((thrown: unknown) => {
         if (thrown instanceof DecoraftError && thrown.code === 'CommandRejected') return null;
         throw thrown;
       }),
@@ -112,39 +114,39 @@ class LedgerUser {
   }
 
   async #get(consistency: 'linearizable' | 'lease' | 'session'): Promise<void> {
-    const key = this.#anyKey();
+    const key = this.#randomKey();
     const input: LedgerInput = { kind: 'get', consistency, key };
-    await this.#context.record(input, () => alive(this.#ledger.get(key, consistency)));
+    await this.#context.record(input, () => failOnSessionExpiry(this.#ledger.get(key, consistency)));
   }
 
   async #listen(): Promise<void> {
-    const before = await this.#told();
+    const before = await this.#countPublished();
     if (before === undefined) return;
     const listener = new EventListener(this.#context.name, before);
-    this.#unsubscribe = await this.#ledger.onPut((told) => listener.hear(told));
+    this.#unsubscribe = await this.#ledger.onPut((event) => listener.receive(event));
     this.#listener = listener;
-    const after = await this.#told();
-    if (after !== undefined) listener.mustHaveBegunBy(after + 1);
+    const after = await this.#countPublished();
+    if (after !== undefined) listener.expectFirstEventBy(after + 1);
   }
 
-  /** Whoever listens hears everything in the end; meanwhile the client goes on. */
+  /** Awaits all events in the background while the client continues. */
   #expectAll(): void {
     const listener = this.#listener;
     if (!listener || this.#isExpecting) return;
     this.#isExpecting = true;
-    this.#hearAll(listener, PATIENCE_MS)
-      .catch((thrown: unknown) => void (this.#broken ??= { thrown }))
+    this.#waitForAllEvents(listener, EVENT_TIMEOUT_MS)
+      .catch((thrown: unknown) => void (this.#failure ??= { thrown }))
       .finally(() => (this.#isExpecting = false));
   }
 
-  async #hearAll(listener: EventListener, patienceMs: number): Promise<void> {
-    const told = await this.#told();
-    if (told === undefined) return;
-    for (let waitedMs = 0; listener.last < told; waitedMs += LOOK_MS) {
+  async #waitForAllEvents(listener: EventListener, timeoutMs: number): Promise<void> {
+    const published = await this.#countPublished();
+    if (published === undefined) return;
+    for (let waitedMs = 0; listener.last < published; waitedMs += POLL_INTERVAL_MS) {
       if (this.#listener !== listener) return;
-      if (waitedMs > patienceMs)
-        throw new EventOrderBroken(`event ${told} did not arrive, the last was ${listener.last}`);
-      await this.#context.sleep(LOOK_MS);
+      if (waitedMs > timeoutMs)
+        throw new EventOrderBroken(`event ${published} did not arrive, the last was ${listener.last}`);
+      await this.#context.sleep(POLL_INTERVAL_MS);
     }
   }
 
@@ -155,56 +157,58 @@ class LedgerUser {
     await unsubscribe?.();
   }
 
-  #told(): Promise<number | undefined> {
-    return this.#context.record<number>({ kind: 'told' }, () => alive(this.#ledger.toldSoFar()));
+  #countPublished(): Promise<number | undefined> {
+    return this.#context.record<number>({ kind: 'told' }, () =>
+      failOnSessionExpiry(this.#ledger.toldSoFar()),
+    );
   }
 
-  #anyKey(): string {
+  #randomKey(): string {
     return KEYS[Math.floor(this.#context.random() * KEYS.length)] ?? KEYS[0];
   }
 }
 
-/** Hears numbered events: each once, in order, with none left out. */
+/** Checks that numbered events arrive once, in order and without gaps. */
 class EventListener {
   readonly #name: string;
   #last: number;
   #first: number | undefined;
-  #mustBeginBy = Infinity;
-  #broken: EventOrderBroken | undefined;
+  #maxFirstEvent = Infinity;
+  #failure: EventOrderBroken | undefined;
 
-  /** @param told How many events there were before the subscription. */
-  constructor(name: string, told: number) {
+  /** @param published Number of events before the subscription. */
+  constructor(name: string, published: number) {
     this.#name = name;
-    this.#last = told;
+    this.#last = published;
   }
 
   get last(): number {
     return this.#last;
   }
 
-  /** May not throw: it is called by the client, and what it threw would be nobody's. */
-  hear({ number }: Told): void {
+  /** Must not throw: the client calls this method and no code would catch the error. */
+  receive({ number }: PutEvent): void {
     const isNext = this.#first === undefined ? number > this.#last : number === this.#last + 1;
-    if (!isNext) this.#breaks(`event ${number} behind ${this.#last}`);
+    if (!isNext) this.#fail(`event ${number} after ${this.#last}`);
     this.#first ??= number;
     this.#last = number;
   }
 
-  /** The subscription was there before this event. */
-  mustHaveBegunBy(number: number): void {
-    this.#mustBeginBy = number;
+  /** The subscription was confirmed before this event. */
+  expectFirstEventBy(number: number): void {
+    this.#maxFirstEvent = number;
   }
 
-  /** Throws when something was heard that should not have been, or not heard. */
-  mustBeWhole(): void {
-    if (this.#first !== undefined && this.#first > this.#mustBeginBy) {
-      this.#breaks(`event ${this.#first} first, and ${this.#mustBeginBy} concerned it`);
+  /** Throws if an event is missing or was unexpected. */
+  assertComplete(): void {
+    if (this.#first !== undefined && this.#first > this.#maxFirstEvent) {
+      this.#fail(`event ${this.#first} first, but was subscribed before event ${this.#maxFirstEvent}`);
     }
-    if (this.#broken) throw this.#broken;
+    if (this.#failure) throw this.#failure;
   }
 
-  #breaks(what: string): void {
-    this.#broken ??= new EventOrderBroken(`${this.#name} heard ${what}`);
+  #fail(description: string): void {
+    this.#failure ??= new EventOrderBroken(`${this.#name} received ${description}`);
   }
 }
 
@@ -212,8 +216,8 @@ class EventOrderBroken extends Error {
   override name = 'EventOrderBroken';
 }
 
-/** No run is long enough for a session to be silent until it ends: one that ends was lost, or ended too early. */
-async function alive<Result>(call: Promise<Result>): Promise<Result> {
+/** Runs are too short for a session to expire, so one that ends was lost or ended too early. */
+async function failOnSessionExpiry<Result>(call: Promise<Result>): Promise<Result> {
   try {
     return await call;
   } catch (thrown) {

@@ -11,18 +11,19 @@ import { type Theme, THEMES } from './themes.js';
 import { ledgerWorkload } from './workload.js';
 
 /**
- * The run of a seed in worlds of one theme. Each is another: three nodes or five, few snapshots or many, hasty clients
- * or slow ones; mistakes hide where all worlds are alike.
+ * Creates the world for a theme and seed. Worlds differ in node count, snapshot interval and client speed, because
+ * uniform worlds hide bugs.
  */
-export function worldOf(theme: Theme, seed: number): SimulationOptions {
+export function createWorld(theme: Theme, seed: number): SimulationOptions {
   const {
     durationMs,
     faultEveryMs,
     faults,
-    hearsAll,
+    expectsAllEvents,
     nodes,
     settings,
     snapshotEntries,
+    stress,
     tiedClients,
     thinkMs,
     ...work
@@ -41,11 +42,12 @@ export function worldOf(theme: Theme, seed: number): SimulationOptions {
     seed,
     machines: { ledger: () => new Ledger() },
     workload,
-    ...(hearsAll && { lastRound }),
+    ...(expectsAllEvents && { lastRound }),
     checks: [quorumFacts, readFacts, storeFacts, () => loyaltyFacts(() => nowMs, loyalForMs), ledgerFacts],
     onEvent: ({ timeMs }) => void (nowMs = timeMs),
     nodes: choose(nodes),
     clients: choose([3, 5]),
+    stress,
     tiedClients,
     durationMs,
     thinkMs: choose(thinkMs),

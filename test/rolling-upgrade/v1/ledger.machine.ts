@@ -1,11 +1,15 @@
 import { cmd, qry, StateMachine } from 'decoraft';
 
-/** What was added, as the first version keeps it: one sum, and how often each addition came. */
+/** Version 1 stores a single sum, and how often each addition was applied. */
 export class Ledger extends StateMachine {
   private total = 0;
   private readonly times = new Map<string, number>();
 
-  /** Adds once what has this id. @returns The sum. */
+  /**
+   * Adds an amount once per id.
+   *
+   * @returns The sum.
+   */
   @cmd add(id: string, amount: number): number {
     this.times.set(id, (this.times.get(id) ?? 0) + 1);
     this.total += amount;
@@ -16,7 +20,7 @@ export class Ledger extends StateMachine {
     return this.total;
   }
 
-  /** Of all that was added, how often it was. */
+  /** How often each addition was applied. */
   @qry additions(): Map<string, number> {
     return this.times;
   }

@@ -3,4 +3,4 @@ import { runNode } from '../node.js';
 import './generated/operations.js';
 import { Ledger } from './ledger.machine.js';
 
-await runNode(new Ledger());
+await runNode({ ledger: new Ledger() });

@@ -1,13 +1,13 @@
 import { cmd, qry, StateMachine } from 'decoraft';
 import { Ledger as FirstLedger } from '../v1/ledger.machine.js';
 
-/** What the first version was, when its state is taken over. */
+/** State of version 1, for the migration. */
 interface FirstState {
   readonly total: number;
   readonly times: Map<string, number>;
 }
 
-/** What was added, as the second version keeps it: a sum for each account, and how often each addition came. */
+/** Version 2 stores a sum for each account, and how often each addition was applied. */
 export class Ledger extends StateMachine {
   static override readonly version = 2;
   private totals = new Map<string, number>();
@@ -21,7 +21,11 @@ export class Ledger extends StateMachine {
     return { totals: new Map([['all', total]]), times };
   }
 
-  /** Adds once what has this id, to an account. @returns The sum of the account. */
+  /**
+   * Adds an amount to an account once per id.
+   *
+   * @returns The sum of the account.
+   */
   @cmd add(id: string, amount: number, account = 'all'): number {
     this.times.set(id, (this.times.get(id) ?? 0) + 1);
     const total = (this.totals.get(account) ?? 0) + amount;
@@ -29,7 +33,11 @@ export class Ledger extends StateMachine {
     return total;
   }
 
-  /** Moves an amount from one account to another. @returns The sum of the other. */
+  /**
+   * Moves an amount from one account to another.
+   *
+   * @returns The new sum of the target account.
+   */
   @cmd move(from: string, to: string, amount: number): number {
     this.totals.set(from, (this.totals.get(from) ?? 0) - amount);
     const total = (this.totals.get(to) ?? 0) + amount;
@@ -41,7 +49,7 @@ export class Ledger extends StateMachine {
     return this.totals.get(account) ?? 0;
   }
 
-  /** Of all that was added, how often it was. */
+  /** How often each addition was applied. */
   @qry additions(): Map<string, number> {
     return this.times;
   }

@@ -3,4 +3,4 @@ import '../v1/generated/operations.js';
 import './generated/operations.js';
 import { Ledger } from './ledger.machine.js';
 
-await runNode(new Ledger());
+await runNode({ ledger: new Ledger() });

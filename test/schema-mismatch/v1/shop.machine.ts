@@ -5,7 +5,7 @@ export interface Wish {
   readonly ttl?: number;
 }
 
-/** A machine as it was: the class of the same name in `v2` is what it became. Each command counts. */
+/** Version 1 of a machine; `v2` has the next one. Each command is counted. */
 export class Shop extends StateMachine {
   private calls = 0;
 

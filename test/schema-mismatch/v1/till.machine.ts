@@ -1,6 +1,6 @@
 import { cmd, qry, StateMachine } from 'decoraft';
 
-/** A machine whose next version takes all that stands in its log. */
+/** Version 1 of a machine whose next version accepts all its log entries. */
 export class Till extends StateMachine {
   private sum = 0;
 

@@ -5,7 +5,7 @@ export interface Wish {
   readonly lifetime: number;
 }
 
-/** What the class of the same name in `v1` became. */
+/** Version 2 of the machine in `v1`. */
 export class Shop extends StateMachine {
   private calls = 0;
 

@@ -1,6 +1,6 @@
 import { cmd, qry, StateMachine } from 'decoraft';
 
-/** Takes all that stands in the log of the one in `v1`. */
+/** Version 2 accepts all log entries of the machine in `v1`. */
 export class Till extends StateMachine {
   private sum = 0;
 

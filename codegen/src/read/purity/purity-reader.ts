@@ -1,5 +1,4 @@
-import type { ClassDeclaration, Project, SourceFile } from 'ts-morph';
-import { Node, ts } from 'ts-morph';
+import { type ClassDeclaration, Node, type Project, type SourceFile, ts } from 'ts-morph';
 import type {
   AllowanceModel,
   DecoratorName,
@@ -8,22 +7,26 @@ import type {
   ImpurityModel,
   StepModel,
 } from '../../model.js';
-import { type ClassChain, type FacingMember, nameOfMember } from '../class-chain.js';
-import { type Place, placeFrom } from '../positions.js';
-import { readAllowances } from './allowances.js';
-import { Changes } from './changes.js';
-import { type Classes, constructionOf, runsAs } from './class-members.js';
-import { DeclaredNames } from './declared-names.js';
-import { GlobalPaths } from './global-paths.js';
-import { type Entry, type Found, type Guide, Journey, type Step, type Stop } from './journey.js';
-import { effectsOf } from './query-effects.js';
-import { localNamesOf, References } from './references.js';
-import { Summarizer } from './summarizer.js';
-import type { Summary } from './summary.js';
-import { Symbols } from './symbols.js';
-import { Variables } from './variables.js';
+import { type ClassChain, getMemberName, type PublicMember } from '../class-chain.js';
+import { type LocateNode, locateNodeFrom } from '../positions.js';
+import { GlobalPaths } from './impure-apis.js';
+import { MutationFinder, Variables } from './mutations.js';
+import { Summarizer, type Summary } from './summarizer.js';
+import { DeclaredNames, findFieldUses, References, Symbols } from './symbols.js';
+import { getPropertyName, hasOwnThis, isMemberOf, isType } from './syntax.js';
+import {
+  CallGraphTraversal,
+  type Classes,
+  type Entry,
+  findMemberCode,
+  type Found,
+  getConstructionCode,
+  type Step,
+  type TraversalOptions,
+  type VisitedCode,
+} from './traversal.js';
 
-/** What a machine's code does that is not the same on every replica, and what its author allows. */
+/** Code of a machine that may differ between replicas, and what its author allows. */
 export interface PurityModel {
   readonly impurities: readonly ImpurityModel[];
   readonly effects: readonly EffectModel[];
@@ -32,27 +35,32 @@ export interface PurityModel {
 
 export const PURE: PurityModel = { impurities: [], effects: [], allowances: [] };
 
-/** What Decoraft calls by itself. Those that stream a snapshot may wait. */
-const HOOKS: readonly { readonly name: string; readonly mayWait: boolean }[] = [
-  { name: 'sessionEnded', mayWait: false },
-  { name: 'restored', mayWait: false },
-  { name: 'previous', mayWait: false },
-  { name: 'migrate', mayWait: false },
-  { name: 'snapshot', mayWait: true },
-  { name: 'restore', mayWait: true },
+/** Hooks that Decoraft calls. Hooks that stream a snapshot may be async. */
+const HOOKS: readonly { readonly name: string; readonly mayBeAsync: boolean }[] = [
+  { name: 'sessionEnded', mayBeAsync: false },
+  { name: 'restored', mayBeAsync: false },
+  { name: 'previous', mayBeAsync: false },
+  { name: 'migrate', mayBeAsync: false },
+  { name: 'snapshot', mayBeAsync: true },
+  { name: 'restore', mayBeAsync: true },
 ];
 
-/** Looks for impure code from each operation of a machine on. Good for one state of the files. */
+/**
+ * Finds impure code that the operations and hooks of a machine reach, as far as names and types show which
+ * functions are called. Calls through interfaces, parameters or `any`, and the code of packages, are not
+ * followed. In development, nodes catch more at run time: they watch the state during queries and run
+ * commands twice. Caches what it reads, so create a new one when files change.
+ */
 export class PurityReader {
   readonly #symbols: Symbols;
   readonly #summarizer: Summarizer;
   readonly #references: References;
-  readonly #changes: Changes;
+  readonly #changes: MutationFinder;
   readonly #variables: Variables;
-  readonly #place: Place;
+  readonly #locate: LocateNode;
   readonly #files = new Map<SourceFile, readonly ts.SourceFile[]>();
 
-  /** @param cwd What positions are relative to. */
+  /** @param cwd Directory that positions are relative to. */
   constructor(project: Project, cwd: string) {
     this.#symbols = new Symbols(project);
     this.#summarizer = new Summarizer(
@@ -61,90 +69,90 @@ export class PurityReader {
       new DeclaredNames(project, this.#symbols),
     );
     this.#references = new References(this.#symbols);
-    this.#changes = new Changes(this.#symbols, this.#references);
+    this.#changes = new MutationFinder(this.#symbols, this.#references);
     this.#variables = new Variables(this.#symbols, this.#references, this.#changes);
-    this.#place = placeFrom(cwd);
+    this.#locate = locateNodeFrom(cwd);
   }
 
-  /** @param derived Names of fields that are marked with @derived. */
+  /** @param derived Names of fields decorated with @derived. */
   read(
     declaration: ClassDeclaration,
     { classes }: ClassChain,
-    facing: readonly FacingMember[],
+    publicMembers: readonly PublicMember[],
     derived: ReadonlySet<string>,
   ): PurityModel {
     const machine = classes.map(({ compilerNode }) => compilerNode);
-    const guide: Guide = {
+    const options: TraversalOptions = {
       symbols: this.#symbols,
-      summaryOf: (code): Summary => this.#summarizer.of(code),
-      faultsOf: ({ node, target }) =>
-        this.#variables.faultsOf(target, node, this.#filesBehind(declaration.getSourceFile())),
+      getSummary: (code): Summary => this.#summarizer.summarize(code),
+      getFaults: ({ node, target }) =>
+        this.#variables.getFaults(target, node, this.#getFilesReachedFrom(declaration.getSourceFile())),
       derived,
-      placesOf: (part) => localNamesOf(part, this.#references),
-      isClosed: () => false,
+      getFieldUses: (part) => findFieldUses(part, this.#references),
+      shouldSkip: () => false,
     };
-    const entries = [...entriesOf(machine, facing)];
-    const journey = new Journey(machine, guide);
-    // Who must not wait goes first: what is found on the way is then told of.
-    journey.from(entries.filter(({ mayWait }) => !mayWait));
-    journey.from(entries.filter(({ mayWait }) => mayWait));
+    const entries = [...getEntries(machine, publicMembers)];
+    const traversal = new CallGraphTraversal(machine, options);
+    // Synchronous code first: code that both kinds reach must not be async.
+    traversal.traverse(entries.filter(({ mayBeAsync }) => !mayBeAsync));
+    traversal.traverse(entries.filter(({ mayBeAsync }) => mayBeAsync));
     return {
-      impurities: journey.found.map((found) => this.#model(found)),
-      effects: this.#readEffects(machine, entries, facing, guide),
-      allowances: readAllowances(declaration.compilerNode, journey.stops, this.#place),
+      impurities: traversal.found.map((found) => this.#createImpurity(found)),
+      effects: this.#readEffects(machine, entries, publicMembers, options),
+      allowances: readAllowances(declaration.compilerNode, traversal.visitedCode, this.#locate),
     };
   }
 
-  /** A journey of its own, from queries alone: what commands may do, a query may not. */
+  /** Traverses again from queries only: commands may do what queries may not. */
   #readEffects(
     machine: Classes,
     entries: readonly Entry[],
-    facing: readonly FacingMember[],
-    guide: Guide,
+    publicMembers: readonly PublicMember[],
+    options: TraversalOptions,
   ): readonly EffectModel[] {
-    const own = { commands: namesOf('cmd', facing), events: namesOf('sub', facing) };
-    const journey = new Journey(machine, {
-      ...guide,
-      isClosed: (lead) =>
-        lead.kind !== 'own' && lead.kind !== 'super' ? false : own.commands.has(lead.name),
+    const own = { commands: getNames('cmd', publicMembers), events: getNames('sub', publicMembers) };
+    const traversal = new CallGraphTraversal(machine, {
+      ...options,
+      shouldSkip: (reference) =>
+        reference.kind !== 'own' && reference.kind !== 'super' ? false : own.commands.has(reference.name),
     });
-    journey.from(entries.filter(({ model }) => model.role === 'query'));
-    return journey.stops.flatMap((stop) =>
-      stop.self[0] === machine[0]
-        ? effectsOf(stop, own, this.#changes).map(({ kind, node }) => ({
+    traversal.traverse(entries.filter(({ model }) => model.role === 'query'));
+    return traversal.visitedCode.flatMap((visited) =>
+      visited.thisClasses[0] === machine[0]
+        ? findEffects(visited, own, this.#changes).map(({ kind, node }) => ({
             kind,
-            ...this.#described(node, stop),
+            ...this.#describe(node, visited),
           }))
         : [],
     );
   }
 
-  #model({ offence: { kind, node }, stop }: Found): ImpurityModel {
-    return { kind, ...this.#described(node, stop) };
+  #createImpurity({ impurity: { kind, node }, visited }: Found): ImpurityModel {
+    return { kind, ...this.#describe(node, visited) };
   }
 
-  #described(node: ts.Node, stop: Stop): Omit<ImpurityModel, 'kind'> {
+  #describe(node: ts.Node, visited: VisitedCode): Omit<ImpurityModel, 'kind'> {
     return {
-      text: textOf(node),
-      position: this.#place(node),
-      entry: stop.entry.model,
-      way: stop.way.map((step) => this.#step(step)),
+      text: getText(node),
+      position: this.#locate(node),
+      entry: visited.entry.model,
+      path: visited.path.map((step) => this.#createStep(step)),
     };
   }
 
-  #step({ declaration, name }: Step): StepModel {
+  #createStep({ declaration, name }: Step): StepModel {
     const named = (declaration as { readonly name?: ts.Node }).name;
-    return { name, position: this.#place(named ?? declaration) };
+    return { name, position: this.#locate(named ?? declaration) };
   }
 
-  /** A file and those of the user's that its imports lead to. */
-  #filesBehind(source: SourceFile): readonly ts.SourceFile[] {
+  /** Returns a file and the user's files that it imports, directly or not. */
+  #getFilesReachedFrom(source: SourceFile): readonly ts.SourceFile[] {
     let files = this.#files.get(source);
     if (!files) {
       const found = new Set([source]);
       for (const file of found) {
         for (const next of file.getReferencedSourceFiles()) {
-          if (this.#symbols.isUsers(next.compilerNode)) found.add(next);
+          if (this.#symbols.isUserCode(next.compilerNode)) found.add(next);
         }
       }
       files = [...found].map(({ compilerNode }) => compilerNode);
@@ -154,33 +162,34 @@ export class PurityReader {
   }
 }
 
-/** Where Decoraft comes in: operations, then hooks, then what makes an instance. */
-function* entriesOf(machine: Classes, facing: readonly FacingMember[]): Iterable<Entry> {
-  for (const { decorators, node } of facing) {
-    const name = nameOfMember(node);
+/** Yields the code that Decoraft runs: operations, construction, then hooks. */
+function* getEntries(machine: Classes, publicMembers: readonly PublicMember[]): Iterable<Entry> {
+  for (const { decorators, node } of publicMembers) {
+    const name = getMemberName(node);
     const isQuery = decorators.some((decorator) => decorator.name === 'qry');
     const isOperation = isQuery || decorators.some((decorator) => decorator.name === 'cmd');
     if (!isOperation || !Node.isMethodDeclaration(node)) continue;
-    yield entry({ role: isQuery ? 'query' : 'command', name }, node.compilerNode);
+    yield createEntry({ role: isQuery ? 'query' : 'command', name }, node.compilerNode);
   }
-  for (const code of constructionOf(machine)) {
+  for (const code of getConstructionCode(machine)) {
     const name = ts.isConstructorDeclaration(code) ? 'constructor' : code.name.getText();
     if (ts.isConstructorDeclaration(code) || code.initializer)
-      yield entry({ role: 'constructor', name }, code);
+      yield createEntry({ role: 'constructor', name }, code);
   }
-  for (const { mayWait, name } of HOOKS) {
-    for (const code of hooksOf(machine, name)) yield { ...entry({ role: 'hook', name }, code), mayWait };
+  for (const { mayBeAsync, name } of HOOKS) {
+    for (const code of getHooks(machine, name))
+      yield { ...createEntry({ role: 'hook', name }, code), mayBeAsync };
   }
 }
 
-function namesOf(decorator: DecoratorName, facing: readonly FacingMember[]): ReadonlySet<string> {
-  const named = facing.filter(({ decorators }) => decorators.some(({ name }) => name === decorator));
-  return new Set(named.map(({ node }) => nameOfMember(node)));
+function getNames(decorator: DecoratorName, publicMembers: readonly PublicMember[]): ReadonlySet<string> {
+  const named = publicMembers.filter(({ decorators }) => decorators.some(({ name }) => name === decorator));
+  return new Set(named.map(({ node }) => getMemberName(node)));
 }
 
-/** Static ones as well: `migrate` has no instance yet. */
-function hooksOf(machine: Classes, name: string): readonly ts.FunctionLikeDeclaration[] {
-  const [hook] = runsAs(machine, name);
+/** Includes static methods: `migrate` runs without an instance. */
+function getHooks(machine: Classes, name: string): readonly ts.FunctionLikeDeclaration[] {
+  const [hook] = findMemberCode(machine, name);
   if (hook) return [hook];
   const members = machine.flatMap((declaration) => [...declaration.members]);
   const found = members.find(
@@ -189,12 +198,156 @@ function hooksOf(machine: Classes, name: string): readonly ts.FunctionLikeDeclar
   return found ? [found as ts.MethodDeclaration] : [];
 }
 
-function entry(model: EntryModel, code: ts.Node): Entry {
-  return { model, code, mayWait: false };
+function createEntry(model: EntryModel, code: ts.Node): Entry {
+  return { model, code, mayBeAsync: false };
 }
 
-/** One line of it, not too long to be read in a message. */
-function textOf(node: ts.Node): string {
+/** Returns the first line of a node's text, at most 80 characters. */
+function getText(node: ts.Node): string {
   const [line = ''] = node.getText().split('\n', 1);
   return line.length > 80 ? `${line.slice(0, 79)}…` : line;
+}
+
+/** Matches the codes, then `:` or `--` and the reason. */
+const ALLOWANCE = /^\s*([\w-]*(?:\s*,\s*[\w-]+)*?)\s*(?::|--|$)\s*(.*?)\s*$/;
+
+/**
+ * Reads comments such as `// decoraft-allow impure-clock: only logged, never stored`: those in the machine's
+ * file, and those in code of other files that the machine reaches.
+ */
+function readAllowances(
+  machine: ts.ClassDeclaration,
+  visitedCode: readonly VisitedCode[],
+  locate: LocateNode,
+): readonly AllowanceModel[] {
+  const own = machine.getSourceFile();
+  const reached = new Map<ts.SourceFile, ts.Node[]>([[own, [own]]]);
+  for (const { code } of visitedCode) {
+    const file = code.getSourceFile();
+    const visitedNodes = reached.get(file);
+    if (visitedNodes) visitedNodes.push(code);
+    else reached.set(file, [code]);
+  }
+  return [...reached].flatMap(([file, visitedNodes]) =>
+    findComments(file)
+      .filter(({ at }) => visitedNodes.some((code) => code.getFullStart() <= at && at < code.end))
+      .map((comment) => createAllowance(comment, file, locate)),
+  );
+}
+
+interface Comment {
+  readonly at: number;
+  /** The text after `decoraft-allow`. */
+  readonly text: string;
+}
+
+const commentsByFile = new WeakMap<ts.SourceFile, readonly Comment[]>();
+
+function findComments(file: ts.SourceFile): readonly Comment[] {
+  const before = commentsByFile.get(file);
+  if (before) return before;
+  const comments: Comment[] = [];
+  for (const match of file.text.matchAll(/\/[/*]+\s*decoraft-allow\b([^\n]*)/g)) {
+    const at = match.index;
+    const text = (match[1] ?? '').replace(/\*\/.*$/, '');
+    if (!isWithinLiteral(file, at)) comments.push({ at, text });
+  }
+  commentsByFile.set(file, comments);
+  return comments;
+}
+
+function createAllowance({ at, text }: Comment, file: ts.SourceFile, locate: LocateNode): AllowanceModel {
+  const form = ALLOWANCE.exec(text);
+  const codes = (form?.[1] ?? '').split(',').map((code) => code.trim());
+  return {
+    codes: codes.filter((code) => code !== ''),
+    reason: form?.[2] ?? '',
+    position: locate(file, at),
+    line: getAllowedLine(file, at),
+  };
+}
+
+/** Returns the line of the comment or, if it is on a line of its own, the next line with code. */
+function getAllowedLine(file: ts.SourceFile, at: number): number {
+  const lines = file.text.split('\n');
+  let { line } = file.getLineAndCharacterOfPosition(at);
+  if (!isComment(lines[line] ?? '')) return line + 1;
+  while (line < lines.length && isComment(lines[line] ?? '')) line++;
+  return line + 1;
+}
+
+function isComment(line: string): boolean {
+  return /^\s*(?:\/\/.*|\/\*.*\*\/\s*)$/.test(line);
+}
+
+function isWithinLiteral(file: ts.SourceFile, at: number): boolean {
+  const find = (node: ts.Node): ts.Node =>
+    ts.forEachChild(node, (child) => (child.getStart() <= at && at < child.end ? find(child) : undefined)) ??
+    node;
+  const deepest = find(file);
+  return (
+    ts.isStringLiteralLike(deepest) ||
+    ts.isTemplateHead(deepest) ||
+    ts.isTemplateMiddleOrTemplateTail(deepest) ||
+    ts.isRegularExpressionLiteral(deepest)
+  );
+}
+
+/** The machine's operations, by name. */
+interface OwnMembers {
+  readonly commands: ReadonlySet<string>;
+  readonly events: ReadonlySet<string>;
+}
+
+interface Effect {
+  readonly kind: EffectModel['kind'];
+  readonly node: ts.Node;
+}
+
+/**
+ * Finds side effects in code that a query reaches: changes to `this` or to values taken from it, directly or
+ * in a called function; calls of commands; notifications; timers.
+ */
+function findEffects({ code }: VisitedCode, own: OwnMembers, changes: MutationFinder): readonly Effect[] {
+  const effects = new Map<ts.Node, EffectModel['kind']>();
+  const visit = (node: ts.Node): void => {
+    if (isType(node) || ts.isDecorator(node) || hasOwnThis(node)) return;
+    if (node.kind === ts.SyntaxKind.ThisKeyword) {
+      for (const change of changes.find(node)) {
+        // Changes in the machine's own methods are reported in these methods.
+        if (!isOwnCall(change)) effects.set(change, ts.isCallExpression(change) ? 'mutates' : 'assigns');
+      }
+    }
+    const kind = ts.isCallExpression(node) ? getCallEffect(node, own) : undefined;
+    if (kind) effects.set(node, kind);
+    ts.forEachChild(node, visit);
+  };
+  ts.forEachChild(code, visit);
+  return [...effects].map(([node, kind]) => ({ kind, node }));
+}
+
+function getCallEffect({ expression }: ts.CallExpression, own: OwnMembers): EffectModel['kind'] | undefined {
+  if (!ts.isPropertyAccessExpression(expression) && !ts.isElementAccessExpression(expression))
+    return undefined;
+  const name = getPropertyName(expression);
+  if (name === undefined) return undefined;
+  const target = expression.expression;
+  if (target.kind === ts.SyntaxKind.ThisKeyword) {
+    if (name === 'schedule' || name === 'cancel') return 'schedules';
+    return own.commands.has(name) ? 'calls-command' : undefined;
+  }
+  if (name !== 'notify' || !ts.isCallExpression(target)) return undefined;
+  const source = target.expression;
+  const isEvent = ts.isPropertyAccessExpression(source) && own.events.has(source.name.text);
+  return isEvent && source.expression.kind === ts.SyntaxKind.ThisKeyword ? 'notifies' : undefined;
+}
+
+/** Whether a node is a call such as `this.bump()`. */
+function isOwnCall(node: ts.Node): boolean {
+  if (!ts.isCallExpression(node)) return false;
+  const { expression } = node;
+  if (!ts.isPropertyAccessExpression(expression) && !ts.isElementAccessExpression(expression)) return false;
+  return (
+    expression.expression.kind === ts.SyntaxKind.ThisKeyword && isMemberOf(expression, expression.expression)
+  );
 }

@@ -1,13 +1,20 @@
 import { ts } from 'ts-morph';
 import type { ImpurityKind } from '../../model.js';
-import { type GlobalPath, type GlobalPaths, isNamespace, variableOf, verdictOf } from './global-paths.js';
-import type { DeclaredNames } from './declared-names.js';
-import { impurityOfConstruction, impurityOfDateCall } from './dates.js';
-import { changesFirstArgument } from './mutators.js';
-import { impurityOfOperator, impurityOfText, isExactPower } from './operators.js';
 import {
-  assignmentOf,
-  functionOf,
+  getVariableDeclaration,
+  getVerdict,
+  type GlobalPath,
+  type GlobalPaths,
+  isNamespace,
+  METHOD_NAMES,
+  getMethodVerdict,
+} from './impure-apis.js';
+import { changesFirstArgument } from './mutations.js';
+import { type DeclaredNames, isAlias, type Symbols } from './symbols.js';
+import {
+  findAssignment,
+  getFunction,
+  getPropertyName,
   hasOwnThis,
   isAsync,
   isAwaitUsing,
@@ -19,15 +26,40 @@ import {
   isStatic,
   isType,
   type Member,
-  nameOf,
   unwrap,
 } from './syntax.js';
-import { isUnstableSort } from './comparators.js';
-import type { Lead, Offence, Summary } from './summary.js';
-import { isAlias, type Symbols } from './symbols.js';
-import { METHOD_NAMES, verdictOfMethod } from './verdicts.js';
 
-/** Reads pieces of code, each once. */
+/**
+ * Impure expressions and references of a piece of code. Does not depend on the caller, so it is computed
+ * once.
+ */
+export interface Summary {
+  readonly impurities: readonly ImpureExpression[];
+  readonly references: readonly CodeReference[];
+}
+
+/** An expression that may differ between replicas. */
+export interface ImpureExpression {
+  readonly kind: ImpurityKind;
+  readonly node: ts.Node;
+}
+
+/** User code that a piece of code refers to and may run. */
+export type CodeReference =
+  /** `this.name`, resolved in the class of the instance. */
+  | { readonly kind: 'own'; readonly name: string; readonly node: ts.Node }
+  /** `super.name`, resolved in the base classes of the class that contains the code. */
+  | { readonly kind: 'super'; readonly name: string; readonly node: ts.Node }
+  /** A function, method or accessor of the user. */
+  | { readonly kind: 'function'; readonly target: ts.FunctionLikeDeclaration; readonly node: ts.Node }
+  /** A user class that is instantiated. */
+  | { readonly kind: 'class'; readonly target: ts.ClassLikeDeclaration; readonly node: ts.Node }
+  /** A module variable or static field. */
+  | { readonly kind: 'variable'; readonly target: ModuleVariable; readonly node: ts.Node };
+
+export type ModuleVariable = ts.VariableDeclaration | ts.PropertyDeclaration;
+
+/** Summarises pieces of code, and caches the results. */
 export class Summarizer {
   readonly #symbols: Symbols;
   readonly #paths: GlobalPaths;
@@ -40,27 +72,27 @@ export class Summarizer {
     this.#names = names;
   }
 
-  of(code: ts.Node): Summary {
+  summarize(code: ts.Node): Summary {
     let summary = this.#summaries.get(code);
     if (!summary) {
-      const walk = new Walk(this.#symbols, this.#paths, this.#names);
-      walk.enter(code);
-      summary = { offences: walk.offences, leads: walk.leads };
+      const walker = new CodeWalker(this.#symbols, this.#paths, this.#names);
+      walker.enter(code);
+      summary = { impurities: walker.impurities, references: walker.references };
       this.#summaries.set(code, summary);
     }
     return summary;
   }
 }
 
-/** One way through a piece of code, with the functions that stand in it: they are taken for called. */
-class Walk {
-  readonly offences: Offence[] = [];
-  readonly leads: Lead[] = [];
+/** Walks a piece of code, including nested functions, which are assumed to be called. */
+class CodeWalker {
+  readonly impurities: ImpureExpression[] = [];
+  readonly references: CodeReference[] = [];
   readonly #symbols: Symbols;
   readonly #paths: GlobalPaths;
   readonly #names: DeclaredNames;
-  /** How many functions with a `this` of their own are around. */
-  #ownThis = 0;
+  /** Depth of nested functions with their own `this`. */
+  #thisDepth = 0;
 
   constructor(symbols: Symbols, paths: GlobalPaths, names: DeclaredNames) {
     this.#symbols = symbols;
@@ -69,8 +101,8 @@ class Walk {
   }
 
   enter(code: ts.Node): void {
-    // There `this` is the class, which the compiler knows.
-    if (isStatic(code)) this.#ownThis++;
+    // In static members `this` is the class, which the compiler resolves.
+    if (isStatic(code)) this.#thisDepth++;
     if (ts.isFunctionLike(code)) {
       for (const parameter of code.parameters) this.#visit(parameter);
       if ('body' in code && code.body) this.#visit(code.body);
@@ -82,141 +114,142 @@ class Walk {
   readonly #visit = (node: ts.Node): void => {
     if (isType(node) || ts.isDecorator(node)) return;
     if (hasOwnThis(node)) {
-      this.#ownThis++;
-      this.#function(node);
-      this.#ownThis--;
+      this.#thisDepth++;
+      this.#visitFunction(node);
+      this.#thisDepth--;
     } else {
-      this.#step(node);
+      this.#visitNode(node);
     }
   };
 
-  /** An asynchronous one is told of by what it waits for, or else by itself. */
-  #function(node: ts.Node): void {
-    const before = this.offences.length;
-    this.#children(node);
-    const told = this.offences.slice(before).some(({ kind }) => kind === 'await');
-    if (isAsync(node) && !told) this.#offend('await', node);
+  /** Reports an async function by its first `await`, or by itself if it has none. */
+  #visitFunction(node: ts.Node): void {
+    const before = this.impurities.length;
+    this.#visitChildren(node);
+    const reported = this.impurities.slice(before).some(({ kind }) => kind === 'await');
+    if (isAsync(node) && !reported) this.#report('await', node);
   }
 
-  #step(node: ts.Node): void {
+  #visitNode(node: ts.Node): void {
     switch (node.kind) {
       case ts.SyntaxKind.Identifier:
-        return this.#identifier(node as ts.Identifier);
+        return this.#visitIdentifier(node as ts.Identifier);
       case ts.SyntaxKind.PropertyAccessExpression:
       case ts.SyntaxKind.ElementAccessExpression:
-        return this.#member(node as Member);
+        return this.#visitMember(node as Member);
       case ts.SyntaxKind.CallExpression:
-        return this.#call(node as ts.CallExpression);
+        return this.#visitCall(node as ts.CallExpression);
       case ts.SyntaxKind.NewExpression:
-        return this.#construction(node as ts.NewExpression);
+        return this.#visitConstruction(node as ts.NewExpression);
       case ts.SyntaxKind.ArrowFunction:
-        return this.#function(node);
+        return this.#visitFunction(node);
       case ts.SyntaxKind.VariableDeclaration:
-        return this.#variable(node as ts.VariableDeclaration);
+        return this.#visitVariable(node as ts.VariableDeclaration);
       case ts.SyntaxKind.BinaryExpression:
-        return this.#binary(node as ts.BinaryExpression);
+        return this.#visitBinary(node as ts.BinaryExpression);
       case ts.SyntaxKind.TypeOfExpression:
-        return this.#typeOf(node as ts.TypeOfExpression);
+        return this.#visitTypeOf(node as ts.TypeOfExpression);
       default:
-        this.#syntax(node);
-        return this.#children(node);
+        this.#checkSyntax(node);
+        return this.#visitChildren(node);
     }
   }
 
-  #syntax(node: ts.Node): void {
+  #checkSyntax(node: ts.Node): void {
     const isWaiting =
       ts.isAwaitExpression(node) ||
       (ts.isForOfStatement(node) && node.awaitModifier !== undefined) ||
       (ts.isVariableDeclarationList(node) && isAwaitUsing(node));
-    if (isWaiting) this.#offend('await', node);
+    if (isWaiting) this.#report('await', node);
     if (ts.isMetaProperty(node) && node.keywordToken === ts.SyntaxKind.ImportKeyword) {
-      this.#offend('environment', node);
+      this.#report('environment', node);
     }
-    const kind = impurityOfOperator(node, this.#symbols) ?? impurityOfText(node, this.#symbols);
-    if (kind) this.#offend(kind, ts.isTemplateSpan(node) ? node.expression : node);
-    if (ts.isForOfStatement(node) || ts.isSpreadElement(node)) this.#iteration(node.expression);
+    const kind = getOperatorImpurity(node, this.#symbols) ?? getStringConversionImpurity(node, this.#symbols);
+    if (kind) this.#report(kind, ts.isTemplateSpan(node) ? node.expression : node);
+    if (ts.isForOfStatement(node) || ts.isSpreadElement(node)) this.#followIterator(node.expression);
   }
 
-  #children(node: ts.Node): void {
+  #visitChildren(node: ts.Node): void {
     ts.forEachChild(node, this.#visit);
   }
 
-  #identifier(node: ts.Identifier): void {
+  #visitIdentifier(node: ts.Identifier): void {
     if (!isReference(node)) return;
-    const path = this.#paths.of(node);
-    if (path) return this.#path(path, node);
-    const symbol = this.#symbols.of(node);
-    if (symbol) this.#symbol(symbol, node);
+    const path = this.#paths.find(node);
+    if (path) return void this.#reportGlobal(path, node);
+    const symbol = this.#symbols.find(node);
+    if (symbol) this.#followSymbol(symbol, node);
   }
 
-  #member(node: Member): void {
-    const path = this.#paths.of(node);
-    if (path && this.#isTold(path, node)) return;
+  #visitMember(node: Member): void {
+    const path = this.#paths.find(node);
+    if (path && this.#reportGlobal(path, node)) return;
     if (ts.isElementAccessExpression(node)) this.#visit(node.argumentExpression);
     const owner = unwrap(node.expression);
-    const name = nameOf(node);
+    const name = getPropertyName(node);
     if (owner.kind === ts.SyntaxKind.ThisKeyword || owner.kind === ts.SyntaxKind.SuperKeyword) {
       const kind = owner.kind === ts.SyntaxKind.ThisKeyword ? 'own' : 'super';
-      if (name !== undefined && this.#ownThis === 0) return void this.leads.push({ kind, name, node });
+      if (name !== undefined && this.#thisDepth === 0) return void this.references.push({ kind, name, node });
     }
-    if (!path) this.#memberOf(node, name);
+    if (!path) this.#resolveMember(node, name);
     this.#visit(node.expression);
   }
 
-  /** What the type of the receiver says that the member is. */
-  #memberOf(node: Member, name: string | undefined): void {
+  /** Resolves a member by the type of its receiver. */
+  #resolveMember(node: Member, name: string | undefined): void {
     if (name === undefined || !(METHOD_NAMES.has(name) || this.#names.has(name))) return;
-    const symbol = this.#symbols.of(
+    const symbol = this.#symbols.find(
       ts.isPropertyAccessExpression(node) ? node.name : node.argumentExpression,
     );
     if (!symbol) return;
-    if (!METHOD_NAMES.has(name) || !this.#symbols.isOfLibrary(symbol)) return this.#symbol(symbol, node);
-    const owner = this.#symbols.ownerOf(symbol);
-    const verdict = owner === undefined ? undefined : verdictOfMethod(owner, name);
-    if (verdict) this.#offend(verdict.kind, node);
+    if (!METHOD_NAMES.has(name) || !this.#symbols.isLibrarySymbol(symbol))
+      return this.#followSymbol(symbol, node);
+    const owner = this.#symbols.findOwner(symbol);
+    const verdict = owner === undefined ? undefined : getMethodVerdict(owner, name);
+    if (verdict) this.#report(verdict.kind, node);
   }
 
-  #call(node: ts.CallExpression): void {
+  #visitCall(node: ts.CallExpression): void {
     const { expression: callee } = node;
-    if (callee.kind === ts.SyntaxKind.ImportKeyword) this.#offend('io', node);
+    if (callee.kind === ts.SyntaxKind.ImportKeyword) this.#report('io', node);
     if (callee.kind === ts.SyntaxKind.SuperKeyword) return node.arguments.forEach(this.#visit);
-    const path = this.#paths.of(callee);
+    const path = this.#paths.find(callee);
     if (path) {
       const kind = isExactPower(path, node, this.#symbols)
         ? 'none'
-        : impurityOfDateCall(path, node, this.#symbols);
+        : getDateCallImpurity(path, node, this.#symbols);
       if (kind) {
-        if (kind !== 'none') this.#offend(kind, node);
+        if (kind !== 'none') this.#report(kind, node);
         return node.arguments.forEach(this.#visit);
       }
     }
     const [target] = node.arguments;
-    if (target && changesFirstArgument(node) && this.#paths.of(target)) this.#offend('global', node);
-    const text = impurityOfText(node, this.#symbols);
-    if (text) this.#offend(text, node);
-    if (isUnstableSort(node, this.#symbols)) this.#offend('order', node);
+    if (target && changesFirstArgument(node) && this.#paths.find(target)) this.#report('global', node);
+    const text = getStringConversionImpurity(node, this.#symbols);
+    if (text) this.#report(text, node);
+    if (isUnstableSort(node, this.#symbols)) this.#report('order', node);
     this.#visit(callee);
     node.arguments.forEach(this.#visit);
-    if (this.#isForeignPromise(node, path)) this.#offend('await', callee);
+    if (this.#isForeignPromise(node, path)) this.#report('await', callee);
   }
 
-  /** What somebody else's function gives: their bodies are not looked into. */
+  /** Whether a function of a package returns a promise. The bodies of such functions are not read. */
   #isForeignPromise(node: ts.CallExpression, path: GlobalPath | undefined): boolean {
-    // What the library itself gives is told of by its own name.
-    if (path) return verdictOf(path)?.kind === 'io' && this.#symbols.libraryTypeOf(node) === 'Promise';
+    // Library functions are reported by their name.
+    if (path) return getVerdict(path)?.kind === 'io' && this.#symbols.findLibraryType(node) === 'Promise';
     const callee = unwrap(node.expression);
-    const declaration = this.#calleeOf(callee)?.valueDeclaration;
-    if (!declaration || this.#symbols.isLibrary(declaration.getSourceFile())) return false;
-    if (this.#symbols.isUsers(declaration) && functionOf(declaration)?.body) return false;
-    return this.#symbols.libraryTypeOf(node) === 'Promise';
+    const declaration = this.#findCallee(callee)?.valueDeclaration;
+    if (!declaration || this.#symbols.isLibraryFile(declaration.getSourceFile())) return false;
+    if (this.#symbols.isUserCode(declaration) && getFunction(declaration)?.body) return false;
+    return this.#symbols.findLibraryType(node) === 'Promise';
   }
 
-  /** What is called, where that may be neither the library's nor one's own. */
-  #calleeOf(callee: ts.Node): ts.Symbol | undefined {
-    if (ts.isIdentifier(callee)) return this.#symbols.of(callee);
+  /** Returns the called function, if it may belong to the user or a package. */
+  #findCallee(callee: ts.Node): ts.Symbol | undefined {
+    if (ts.isIdentifier(callee)) return this.#symbols.find(callee);
     if (!ts.isPropertyAccessExpression(callee)) return undefined;
     const isKnown = this.#names.has(callee.name.text) || this.#isImported(callee.expression);
-    return isKnown ? this.#symbols.of(callee.name) : undefined;
+    return isKnown ? this.#symbols.find(callee.name) : undefined;
   }
 
   #isImported(written: ts.Expression): boolean {
@@ -224,119 +257,276 @@ class Walk {
     if (ts.isPropertyAccessExpression(node) || ts.isCallExpression(node) || ts.isNewExpression(node)) {
       return this.#isImported(node.expression);
     }
-    const symbol = ts.isIdentifier(node) ? this.#symbols.direct(node) : undefined;
+    const symbol = ts.isIdentifier(node) ? this.#symbols.findDirect(node) : undefined;
     return symbol !== undefined && isAlias(symbol);
   }
 
-  #construction(node: ts.NewExpression): void {
-    const path = this.#paths.of(node.expression);
+  #visitConstruction(node: ts.NewExpression): void {
+    const path = this.#paths.find(node.expression);
     if (path) {
-      const kind = impurityOfConstruction(path, node, this.#symbols);
-      if (kind) this.#offend(kind, node);
-      if (kind || verdictOf(path) === undefined) return node.arguments?.forEach(this.#visit);
+      const kind = getDateConstructionImpurity(path, node, this.#symbols);
+      if (kind) this.#report(kind, node);
+      if (kind || getVerdict(path) === undefined) return node.arguments?.forEach(this.#visit);
     }
-    this.#children(node);
+    this.#visitChildren(node);
   }
 
-  /** `const now = Date.now`: told of where it is called. */
-  #variable(node: ts.VariableDeclaration): void {
+  /** Skips `const now = Date.now`, which is reported where `now` is called. */
+  #visitVariable(node: ts.VariableDeclaration): void {
     const { initializer, name } = node;
     if (ts.isIdentifier(name) && this.#paths.isAlias(node)) return;
-    if (!initializer || !ts.isObjectBindingPattern(name)) return this.#children(node);
-    const path = this.#paths.of(initializer);
-    if (initializer.kind === ts.SyntaxKind.ThisKeyword && this.#ownThis === 0) {
+    if (!initializer || !ts.isObjectBindingPattern(name)) return this.#visitChildren(node);
+    const path = this.#paths.find(initializer);
+    if (initializer.kind === ts.SyntaxKind.ThisKeyword && this.#thisDepth === 0) {
       for (const element of name.elements) {
         const key = element.propertyName ?? element.name;
-        if (ts.isIdentifier(key)) this.leads.push({ kind: 'own', name: key.text, node: element });
+        if (ts.isIdentifier(key)) this.references.push({ kind: 'own', name: key.text, node: element });
       }
     }
-    if (!path || !isNamespace(path)) return this.#children(node);
+    if (!path || !isNamespace(path)) return this.#visitChildren(node);
     for (const element of name.elements) {
-      if (!this.#paths.isAlias(element)) this.#taken(path, element);
+      if (!this.#paths.isAlias(element)) this.#checkDestructured(path, element);
     }
   }
 
-  /** `const { pid } = process` */
-  #taken(path: GlobalPath, element: ts.BindingElement): void {
+  /** Checks destructured globals: `const { pid } = process`. */
+  #checkDestructured(path: GlobalPath, element: ts.BindingElement): void {
     const key = element.propertyName ?? element.name;
     const name = ts.isIdentifier(key) || ts.isStringLiteral(key) ? [key.text] : [];
-    this.#isTold({ ...path, names: [...path.names, ...name] }, element);
+    this.#reportGlobal({ ...path, names: [...path.names, ...name] }, element);
   }
 
-  #binary(node: ts.BinaryExpression): void {
-    this.#syntax(node);
+  #visitBinary(node: ts.BinaryExpression): void {
+    this.#checkSyntax(node);
     const isTest = node.operatorToken.kind === ts.SyntaxKind.InstanceOfKeyword;
-    if (!isTest || !this.#paths.of(node.right)) return this.#children(node);
+    if (!isTest || !this.#paths.find(node.right)) return this.#visitChildren(node);
     this.#visit(node.left);
   }
 
-  /** To ask whether something is there is no use of it. */
-  #typeOf({ expression }: ts.TypeOfExpression): void {
+  /** `typeof name` does not use the value. */
+  #visitTypeOf({ expression }: ts.TypeOfExpression): void {
     if (!ts.isIdentifier(expression)) this.#visit(expression);
   }
 
-  /** What is gone through by an iterator of the user's own. */
-  #iteration(expression: ts.Expression): void {
+  /** Follows iterators that the user defines. */
+  #followIterator(expression: ts.Expression): void {
     if (!this.#names.hasIterators) return;
-    const iterator = this.#symbols.typeOf(expression).getProperties().find(isIterator);
-    const declaration = iterator?.declarations?.find((each) => this.#symbols.isUsers(each));
-    const target = declaration && functionOf(declaration);
-    if (target) this.leads.push({ kind: 'function', target, node: expression });
+    const iterator = this.#symbols.getType(expression).getProperties().find(isIterator);
+    const declaration = iterator?.declarations?.find((each) => this.#symbols.isUserCode(each));
+    const target = declaration && getFunction(declaration);
+    if (target) this.references.push({ kind: 'function', target, node: expression });
   }
 
-  #path(path: GlobalPath, node: ts.Node): void {
-    this.#isTold(path, node);
-  }
-
-  #isTold(path: GlobalPath, node: ts.Node): boolean {
-    const isWritten = path.names.length > 0 && assignmentOf(node) !== undefined;
-    const verdict = verdictOf(path);
-    const isOwn = path.isOfRoot && path.names.length === 1 && !verdict && !this.#isOfLibrary(node);
+  /** Reports an impure use of a global. Returns whether it did. */
+  #reportGlobal(path: GlobalPath, node: ts.Node): boolean {
+    const isWritten = path.names.length > 0 && findAssignment(node) !== undefined;
+    const verdict = getVerdict(path);
+    const isOwn =
+      path.isGlobalProperty && path.names.length === 1 && !verdict && !this.#isLibraryMember(node);
     if (isWritten || isOwn) {
-      this.#offend('global', node);
+      this.#report('global', node);
       return true;
     }
-    if (!verdict) return this.#isUserGlobal(path, node);
-    this.#offend(verdict.kind, node);
+    if (!verdict) return this.#reportUserGlobal(path, node);
+    this.#report(verdict.kind, node);
     return true;
   }
 
-  /** `declare var counter: number` */
-  #isUserGlobal(path: GlobalPath, node: ts.Node): boolean {
+  /** Reports user globals: `declare var counter: number`. */
+  #reportUserGlobal(path: GlobalPath, node: ts.Node): boolean {
     if (!ts.isIdentifier(node) || path.names.length !== 1) return false;
-    const declaration = this.#symbols.of(node)?.valueDeclaration;
+    const declaration = this.#symbols.find(node)?.valueDeclaration;
     if (!declaration || !ts.isVariableDeclaration(declaration)) return false;
-    if (this.#symbols.isLibrary(declaration.getSourceFile())) return false;
+    if (this.#symbols.isLibraryFile(declaration.getSourceFile())) return false;
     if ((ts.getCombinedNodeFlags(declaration) & ts.NodeFlags.Const) !== 0) return false;
-    this.#offend('global', node);
+    this.#report('global', node);
     return true;
   }
 
-  #isOfLibrary(node: ts.Node): boolean {
+  #isLibraryMember(node: ts.Node): boolean {
     const name = ts.isPropertyAccessExpression(node) ? node.name : node;
-    const symbol = this.#symbols.of(name);
-    return symbol !== undefined && this.#symbols.isOfLibrary(symbol);
+    const symbol = this.#symbols.find(name);
+    return symbol !== undefined && this.#symbols.isLibrarySymbol(symbol);
   }
 
-  #symbol(symbol: ts.Symbol, node: ts.Node): void {
+  #followSymbol(symbol: ts.Symbol, node: ts.Node): void {
     for (const declaration of symbol.declarations ?? []) {
-      if (!this.#symbols.isUsers(declaration)) continue;
-      const target = functionOf(declaration);
-      if (target) this.leads.push({ kind: 'function', target, node });
+      if (!this.#symbols.isUserCode(declaration)) continue;
+      const target = getFunction(declaration);
+      if (target) this.references.push({ kind: 'function', target, node });
       if (ts.isClassLike(declaration) && isConstructed(node)) {
-        this.leads.push({ kind: 'class', target: declaration, node });
+        this.references.push({ kind: 'class', target: declaration, node });
       }
-      // `next.count = 0` behind `function next() {}`
+      // A property added to a function: `next.count = 0` after `function next() {}`.
       const isAddition = ts.isBinaryExpression(declaration) || ts.isPropertyAccessExpression(declaration);
-      if (isAddition && assignmentOf(node)) this.#offend('global', node);
-      const variable = variableOf(declaration);
+      if (isAddition && findAssignment(node)) this.#report('global', node);
+      const variable = getVariableDeclaration(declaration);
       if (isModuleVariable(variable) && !(target && isConstant(variable))) {
-        this.leads.push({ kind: 'variable', target: variable, node });
+        this.references.push({ kind: 'variable', target: variable, node });
       }
     }
   }
 
-  #offend(kind: ImpurityKind, node: ts.Node): void {
-    this.offences.push({ kind, node });
+  #report(kind: ImpurityKind, node: ts.Node): void {
+    this.impurities.push({ kind, node });
   }
+}
+
+/** Date strings with a time zone, and plain dates, which are parsed as UTC. */
+const UTC_OR_ZONED = /^[+-]?\d{4,6}(?:-\d\d(?:-\d\d)?)?$|(?:Z|GMT|UTC|[+-]\d\d:?\d\d)$/;
+
+/** Checks `Date()` and `Date.parse(…)`. Returns `none` if the call is pure. */
+function getDateCallImpurity(
+  { module, names }: GlobalPath,
+  call: ts.CallExpression,
+  symbols: Symbols,
+): ImpurityKind | 'none' | undefined {
+  const [text] = call.arguments;
+  const isReflected = names.join('.') === 'Reflect.construct' && text?.getText() === 'Date';
+  if (isReflected) return 'clock';
+  if (module !== undefined || names[0] !== 'Date') return undefined;
+  if (names.length === 1) return 'clock';
+  if (names[1] !== 'parse' || !text) return undefined;
+  return isZoned(text, symbols) ? 'none' : 'locale';
+}
+
+/** Checks `new Date()`, and `new Date(…)` with arguments that are interpreted in the node's time zone. */
+function getDateConstructionImpurity(
+  { module, names }: GlobalPath,
+  { arguments: given = [] }: { readonly arguments?: readonly ts.Expression[] },
+  symbols: Symbols,
+): ImpurityKind | undefined {
+  if (module !== undefined || names.length !== 1 || names[0] !== 'Date') return undefined;
+  const [first] = given;
+  if (!first) return 'clock';
+  if (given.length > 1) return 'locale';
+  if (ts.isSpreadElement(first)) return 'clock';
+  const isText = (symbols.getType(first).flags & ts.TypeFlags.StringLike) !== 0;
+  return isText && !isZoned(first, symbols) ? 'locale' : undefined;
+}
+
+function isZoned(text: ts.Expression, symbols: Symbols): boolean {
+  const type = symbols.checker.getTypeAtLocation(text);
+  if (type.isStringLiteral()) return UTC_OR_ZONED.test(type.value);
+  // For example `${day}T00:00:00Z`.
+  if (ts.isTemplateExpression(text)) return UTC_OR_ZONED.test(text.templateSpans.at(-1)?.literal.text ?? '');
+  const isJoined = ts.isBinaryExpression(text) && ts.isStringLiteralLike(text.right);
+  if (isJoined) return UTC_OR_ZONED.test((text.right as ts.StringLiteral).text);
+  // `toISOString` and `toJSON` include the time zone.
+  return ts.isCallExpression(text) && /\.to(?:ISOString|JSON)$/.test(text.expression.getText());
+}
+
+/** Checks `**`, whose last bits depend on the engine, and `+` that converts an object to a string. */
+function getOperatorImpurity(node: ts.Node, symbols: Symbols): ImpurityKind | undefined {
+  if (!ts.isBinaryExpression(node)) return undefined;
+  const { left, operatorToken, right } = node;
+  switch (operatorToken.kind) {
+    case ts.SyntaxKind.AsteriskAsteriskToken:
+    case ts.SyntaxKind.AsteriskAsteriskEqualsToken:
+      return isExact(left, right, symbols) ? undefined : 'float';
+    case ts.SyntaxKind.PlusToken:
+    case ts.SyntaxKind.PlusEqualsToken:
+      // Without a string operand, `+` usually adds numbers: skip the expensive type lookup.
+      return isStringExpression(left) || isStringExpression(right)
+        ? (findTextConversion(left, symbols) ?? findTextConversion(right, symbols))
+        : undefined;
+    default:
+      return undefined;
+  }
+}
+
+/** Checks `${date}` and `String(date)`, which use the node's time zone. */
+function getStringConversionImpurity(node: ts.Node, symbols: Symbols): ImpurityKind | undefined {
+  if (ts.isTemplateSpan(node)) return findTextConversion(node.expression, symbols);
+  if (!ts.isCallExpression(node) || !ts.isIdentifier(node.expression)) return undefined;
+  const [first] = node.arguments;
+  return node.expression.text === 'String' && first ? findTextConversion(first, symbols) : undefined;
+}
+
+/** Whether a call such as `Math.pow(2, 10)` is exact. */
+function isExactPower({ names }: GlobalPath, call: ts.CallExpression, symbols: Symbols): boolean {
+  const [base, exponent] = call.arguments;
+  return names.join('.') === 'Math.pow' && base && exponent ? isExact(base, exponent, symbols) : false;
+}
+
+function findTextConversion(node: ts.Expression, symbols: Symbols): ImpurityKind | undefined {
+  if (ts.isLiteralExpression(node) || ts.isTemplateExpression(node)) return undefined;
+  const type = symbols.getType(node);
+  if ((type.flags & ts.TypeFlags.Object) === 0) return undefined;
+  if (type.getCallSignatures().length > 0) return 'code';
+  const symbol = type.getSymbol();
+  return symbol?.name === 'Date' && symbols.isLibrarySymbol(symbol) ? 'locale' : undefined;
+}
+
+/** Whether the syntax shows that an expression is a string: `'on ' + date`. */
+function isStringExpression(node: ts.Expression): boolean {
+  if (ts.isStringLiteralLike(node) || ts.isTemplateExpression(node)) return true;
+  return ts.isBinaryExpression(node) && (isStringExpression(node.left) || isStringExpression(node.right));
+}
+
+/** True for integer literals and bigints. */
+function isExact(base: ts.Expression, exponent: ts.Expression, symbols: Symbols): boolean {
+  const isBig = (symbols.getType(base).flags & ts.TypeFlags.BigIntLike) !== 0;
+  return isBig || (isWholeLiteral(base, symbols) && isWholeLiteral(exponent, symbols));
+}
+
+function isWholeLiteral(node: ts.Expression, symbols: Symbols): boolean {
+  const type = symbols.checker.getTypeAtLocation(node);
+  return type.isNumberLiteral() && Number.isSafeInteger(type.value) && type.value >= 0;
+}
+
+/**
+ * Finds comparators such as `(a, b) => a > b`: if a comparator is inconsistent, the order depends on the
+ * engine.
+ */
+function isUnstableSort({ arguments: given, expression }: ts.CallExpression, symbols: Symbols): boolean {
+  if (!ts.isPropertyAccessExpression(expression)) return false;
+  const name = expression.name.text;
+  const [first] = given;
+  if (!first || (name !== 'sort' && name !== 'toSorted')) return false;
+  const comparator = findComparator(first, symbols);
+  const results = comparator ? getReturnedExpressions(comparator) : [];
+  return results.length > 0 && isInconsistent(results, symbols);
+}
+
+function findComparator(written: ts.Expression, symbols: Symbols): ts.FunctionLikeDeclaration | undefined {
+  const node = unwrap(written);
+  if (ts.isArrowFunction(node) || ts.isFunctionExpression(node)) return node;
+  const declaration = ts.isIdentifier(node) ? symbols.find(node)?.valueDeclaration : undefined;
+  return declaration && symbols.isUserCode(declaration) ? getFunction(declaration) : undefined;
+}
+
+/** Returns all expressions that a function may return. */
+function getReturnedExpressions({ body }: ts.FunctionLikeDeclaration): readonly ts.Expression[] {
+  if (!body) return [];
+  if (!ts.isBlock(body)) return getBranches(body);
+  const results: ts.Expression[] = [];
+  const visit = (node: ts.Node): void => {
+    if (ts.isFunctionLike(node)) return;
+    if (ts.isReturnStatement(node) && node.expression) results.push(...getBranches(node.expression));
+    ts.forEachChild(node, visit);
+  };
+  visit(body);
+  return results;
+}
+
+function getBranches(written: ts.Expression): readonly ts.Expression[] {
+  const node = unwrap(written) as ts.Expression;
+  if (!ts.isConditionalExpression(node)) return [node];
+  return [...getBranches(node.whenTrue), ...getBranches(node.whenFalse)];
+}
+
+/** Whether a comparator returns only booleans, or lacks one of the three signs it needs. */
+function isInconsistent(results: readonly ts.Expression[], symbols: Symbols): boolean {
+  const isBoolean = results.every((result) => {
+    const given =
+      ts.isCallExpression(result) && result.expression.getText() === 'Number' ? result.arguments[0] : result;
+    return given !== undefined && (symbols.getType(given).flags & ts.TypeFlags.BooleanLike) !== 0;
+  });
+  if (isBoolean) return true;
+  const texts = new Set(results.map((result) => result.getText()));
+  const isWritten = [...texts].every((text) => /^-?\d+$/.test(text));
+  if (!isWritten) return false;
+  const signs = new Set([...texts].map((text) => Math.sign(Number(text))));
+  return !signs.has(0) ? signs.size === 1 : signs.size === 2;
 }

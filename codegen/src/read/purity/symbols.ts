@@ -1,16 +1,18 @@
 import { type Project, ts } from 'ts-morph';
-import { nodeModuleOf } from './node-modules.js';
+import { getNodeModule } from './impure-apis.js';
+import { getFunction, isIteratorName, isStatic } from './syntax.js';
 
-/** What an imported name stands for, where that is not the user's. */
+/** An import from one of Node's modules. */
 export interface Import {
   readonly module: string;
-  /** `undefined` for the module as a whole. */
+  /** `undefined` for the whole module. */
   readonly name: string | undefined;
 }
 
 /**
- * Names to what they stand for. Works on the compiler's own nodes: all bodies that operations reach are walked, and to wrap
- * every node would take longer than all the rest. Good for one state of the files.
+ * Resolves names to symbols. Uses the compiler's own nodes: wrapping every node of all reachable code in
+ * ts-morph objects would take longer than the analysis. Caches results, so create a new one when files
+ * change.
  */
 export class Symbols {
   readonly #project: Project;
@@ -20,19 +22,19 @@ export class Symbols {
     this.#project = project;
   }
 
-  /** Made when it is first asked for: a run that reads no file anew needs none. */
+  /** Created on first use: a run without changed files does not need it. */
   get checker(): ts.TypeChecker {
     return this.#project.getTypeChecker().compilerObject;
   }
 
-  /** Behind all imports and exports, as far as they can be resolved. */
-  of(node: ts.Node): ts.Symbol | undefined {
-    const symbol = this.direct(node);
-    return symbol && this.target(symbol);
+  /** Returns the declared symbol of a name, with imports and exports resolved as far as possible. */
+  find(node: ts.Node): ts.Symbol | undefined {
+    const symbol = this.findDirect(node);
+    return symbol && this.resolve(symbol);
   }
 
-  /** As the name is in its own scope: an import is an alias. */
-  direct(node: ts.Node): ts.Symbol | undefined {
+  /** Returns the symbol in the scope of the name: an alias if it is imported. */
+  findDirect(node: ts.Node): ts.Symbol | undefined {
     const { parent } = node;
     if (ts.isShorthandPropertyAssignment(parent) && parent.name === node) {
       return this.checker.getShorthandAssignmentValueSymbol(parent);
@@ -40,15 +42,15 @@ export class Symbols {
     return this.checker.getSymbolAtLocation(node);
   }
 
-  target(symbol: ts.Symbol): ts.Symbol {
+  resolve(symbol: ts.Symbol): ts.Symbol {
     return isAlias(symbol) ? this.checker.getAliasedSymbol(symbol) : symbol;
   }
 
-  /** Where a name was imported from one of Node's modules, directly or through the user's own. */
-  importOf(symbol: ts.Symbol): Import | undefined {
+  /** Returns the Node import that a name comes from, directly or through user modules. */
+  findImport(symbol: ts.Symbol): Import | undefined {
     for (let hop: ts.Symbol | undefined = symbol; hop && isAlias(hop);) {
       for (const declaration of hop.declarations ?? []) {
-        const found = importAt(declaration);
+        const found = getNodeImport(declaration);
         if (found) return found;
       }
       hop = this.checker.getImmediateAliasedSymbol(hop);
@@ -56,18 +58,18 @@ export class Symbols {
     return undefined;
   }
 
-  /** What the language, the browser or Node declares, and what users declare to be there without making it. */
+  /** Whether a symbol is a global of the language, the browser, Node or the user (`declare`). */
   isGlobal(symbol: ts.Symbol): boolean {
     const { declarations = [] } = symbol;
     return declarations.length > 0 && declarations.every((declaration) => this.#isAmbient(declaration));
   }
 
-  /** Whether the language's library, or that of Node, declares it. */
-  isOfLibrary(symbol: ts.Symbol): boolean {
-    return (symbol.declarations ?? []).some((declaration) => this.isLibrary(declaration.getSourceFile()));
+  /** Whether the standard library or Node declares a symbol. */
+  isLibrarySymbol(symbol: ts.Symbol): boolean {
+    return (symbol.declarations ?? []).some((declaration) => this.isLibraryFile(declaration.getSourceFile()));
   }
 
-  isLibrary(file: ts.SourceFile): boolean {
+  isLibraryFile(file: ts.SourceFile): boolean {
     let known = this.#libraries.get(file);
     if (known === undefined) {
       known =
@@ -78,36 +80,39 @@ export class Symbols {
     return known;
   }
 
-  /** Whether it stands in a file of the user's that has bodies. */
-  isUsers(node: ts.Node): boolean {
+  /** Whether a node is in a user file with function bodies. */
+  isUserCode(node: ts.Node): boolean {
     const file = node.getSourceFile();
     return !file.isDeclarationFile && !file.fileName.includes('/node_modules/');
   }
 
-  /** The library's type of which a member is: `Date` of `date.getHours`. */
-  ownerOf(member: ts.Symbol): string | undefined {
+  /** Returns the name of the library type that declares a member: `Date` for `getHours`. */
+  findOwner(member: ts.Symbol): string | undefined {
     for (const declaration of member.declarations ?? []) {
       const { parent } = declaration;
       if (!ts.isInterfaceDeclaration(parent) && !ts.isClassDeclaration(parent)) continue;
-      if (parent.name && this.isLibrary(parent.getSourceFile())) return parent.name.text;
+      if (parent.name && this.isLibraryFile(parent.getSourceFile())) return parent.name.text;
     }
     return undefined;
   }
 
-  /** The name of a library's type: `Date`, `Map`; `undefined` for any other. */
-  libraryTypeOf(node: ts.Node): string | undefined {
-    const symbol = this.typeOf(node).getSymbol();
-    return symbol && this.isOfLibrary(symbol) ? symbol.name : undefined;
+  /**
+   * Returns the name of an expression's type if it is a library type, such as `Date` or `Map`; otherwise
+   * `undefined`.
+   */
+  findLibraryType(node: ts.Node): string | undefined {
+    const symbol = this.getType(node).getSymbol();
+    return symbol && this.isLibrarySymbol(symbol) ? symbol.name : undefined;
   }
 
-  typeOf(node: ts.Node): ts.Type {
+  getType(node: ts.Node): ts.Type {
     return this.checker.getNonNullableType(this.checker.getTypeAtLocation(node));
   }
 
   #isAmbient(declaration: ts.Declaration): boolean {
     const file = declaration.getSourceFile();
-    if (this.isLibrary(file) || isWithinGlobal(declaration)) return true;
-    // What a package declares for those who import it is nobody's global.
+    if (this.isLibraryFile(file) || isWithinGlobal(declaration)) return true;
+    // Declarations of a package are not global: they must be imported.
     if (file.isDeclarationFile && ts.isExternalModule(file)) return false;
     const flags = ts.getCombinedModifierFlags(declaration);
     return (flags & ts.ModifierFlags.Ambient) !== 0 && (flags & ts.ModifierFlags.Export) === 0;
@@ -125,18 +130,18 @@ function isWithinGlobal(declaration: ts.Declaration): boolean {
   return false;
 }
 
-function importAt(declaration: ts.Declaration): Import | undefined {
+function getNodeImport(declaration: ts.Declaration): Import | undefined {
   const name =
     ts.isImportSpecifier(declaration) || ts.isExportSpecifier(declaration)
       ? (declaration.propertyName ?? declaration.name).text
       : undefined;
-  const specifier = specifierOf(declaration);
-  const module = specifier === undefined ? undefined : nodeModuleOf(specifier);
+  const specifier = findSpecifier(declaration);
+  const module = specifier === undefined ? undefined : getNodeModule(specifier);
   return module === undefined ? undefined : { module, name: name === 'default' ? undefined : name };
 }
 
-/** The text behind `from`. */
-function specifierOf(declaration: ts.Node): string | undefined {
+/** Returns the module specifier of an import or export. */
+function findSpecifier(declaration: ts.Node): string | undefined {
   for (let node: ts.Node | undefined = declaration; node && !ts.isSourceFile(node); node = node.parent) {
     if (ts.isImportDeclaration(node) || ts.isExportDeclaration(node)) {
       return node.moduleSpecifier && ts.isStringLiteral(node.moduleSpecifier)
@@ -150,4 +155,181 @@ function specifierOf(declaration: ts.Node): string | undefined {
     }
   }
   return undefined;
+}
+
+/** Finds references to declarations. Indexes each file once, and resolves names on demand. */
+export class References {
+  readonly #symbols: Symbols;
+
+  constructor(symbols: Symbols) {
+    this.#symbols = symbols;
+  }
+
+  /** Returns the references in `file`, without the declaration and imports. */
+  find(declaration: ts.NamedDeclaration, file: ts.SourceFile): readonly NameNode[] {
+    const { name } = declaration;
+    if (!name || !isName(name)) return [];
+    const symbol = this.#symbols.findDirect(name);
+    if (!symbol) return [];
+    const texts = file === declaration.getSourceFile() ? [name.text] : this.#findLocalNames(file, name.text);
+    return texts.flatMap((text) =>
+      (getIdentifiers(file).get(text) ?? []).filter(
+        (node) => node !== name && !isImport(node) && this.#symbols.find(node) === symbol,
+      ),
+    );
+  }
+
+  /** Returns the name, and other names that imports of the file give it. */
+  #findLocalNames(file: ts.SourceFile, text: string): readonly string[] {
+    const renamed = (getIdentifiers(file).get(text) ?? []).flatMap(({ parent }) =>
+      ts.isImportSpecifier(parent) && parent.propertyName ? [parent.name.text] : [],
+    );
+    return [...new Set([text, ...renamed])];
+  }
+}
+
+/** Valid as long as the compiler keeps the syntax tree. */
+const identifiersByFile = new WeakMap<ts.SourceFile, ReadonlyMap<string, readonly NameNode[]>>();
+
+function getIdentifiers(file: ts.SourceFile): ReadonlyMap<string, readonly NameNode[]> {
+  const before = identifiersByFile.get(file);
+  if (before) return before;
+  const names = new Map<string, NameNode[]>();
+  const visit = (node: ts.Node): void => {
+    if (isName(node)) {
+      const known = names.get(node.text);
+      if (known) known.push(node);
+      else names.set(node.text, [node]);
+    }
+    ts.forEachChild(node, visit);
+  };
+  visit(file);
+  identifiersByFile.set(file, names);
+  return names;
+}
+
+/** Returns the references to a local `const` that `part` is assigned to, otherwise `part` itself. */
+export function findFieldUses(part: ts.Node, references: References): readonly ts.Node[] {
+  const declaration = ts.isBindingElement(part) ? part : part.parent;
+  const isNamed =
+    ts.isBindingElement(declaration) ||
+    (ts.isVariableDeclaration(declaration) && declaration.initializer === part);
+  return isNamed ? references.find(declaration, part.getSourceFile()) : [part];
+}
+
+export type NameNode = ts.Identifier | ts.PrivateIdentifier;
+
+function isName(node: ts.Node): node is NameNode {
+  return ts.isIdentifier(node) || ts.isPrivateIdentifier(node);
+}
+
+function isImport({ parent }: NameNode): boolean {
+  return ts.isImportSpecifier(parent) || ts.isImportClause(parent) || ts.isExportSpecifier(parent);
+}
+
+/**
+ * Names of all functions, accessors and variables that the user declares. Getting the type of a receiver is
+ * expensive, so `list.filter(…)` is only resolved if the user declares a `filter`.
+ */
+export class DeclaredNames {
+  readonly #project: Project;
+  readonly #symbols: Symbols;
+  #cached: FileNames | undefined;
+
+  constructor(project: Project, symbols: Symbols) {
+    this.#project = project;
+    this.#symbols = symbols;
+  }
+
+  has(name: string): boolean {
+    return this.#names.names.has(name);
+  }
+
+  /** Whether a user class defines `[Symbol.iterator]`. */
+  get hasIterators(): boolean {
+    return this.#names.hasIterators;
+  }
+
+  get #names(): FileNames {
+    this.#cached ??= this.#read();
+    return this.#cached;
+  }
+
+  #read(): FileNames {
+    const files = this.#project.getProgram().compilerObject.getSourceFiles();
+    const found = files.filter((file) => this.#symbols.isUserCode(file)).map(getNames);
+    return {
+      names: new Set(found.flatMap(({ names }) => [...names])),
+      hasIterators: found.some(({ hasIterators }) => hasIterators),
+    };
+  }
+}
+
+interface FileNames {
+  readonly names: ReadonlySet<string>;
+  readonly hasIterators: boolean;
+}
+
+/** Valid as long as the compiler keeps the syntax tree. */
+const namesByFile = new WeakMap<ts.SourceFile, FileNames>();
+
+function getNames(file: ts.SourceFile): FileNames {
+  let found = namesByFile.get(file);
+  if (!found) {
+    found = readNames(file);
+    namesByFile.set(file, found);
+  }
+  return found;
+}
+
+function readNames(file: ts.SourceFile): FileNames {
+  const names = new Set<string>();
+  let hasIterators = false;
+  const visit = (node: ts.Node): void => {
+    const isElement = ts.isClassElement(node) || ts.isObjectLiteralElement(node) || ts.isTypeElement(node);
+    const name = isElement ? node.name : undefined;
+    if (name && ts.isComputedPropertyName(name)) hasIterators ||= isIteratorName(name);
+    else if (name && hasCode(node)) names.add(name.getText().replaceAll(/^['"]|['"]$/g, ''));
+    ts.forEachChild(node, visit);
+  };
+  visit(file);
+  for (const statement of file.statements) readStatement(statement, names);
+  return { names, hasIterators };
+}
+
+/**
+ * Adds names at module level: `import * as` makes them properties. Also adds properties that are assigned to
+ * functions.
+ */
+function readStatement(statement: ts.Statement, names: Set<string>): void {
+  if (ts.isVariableStatement(statement)) {
+    for (const { name } of statement.declarationList.declarations) {
+      if (ts.isIdentifier(name)) names.add(name.text);
+    }
+  }
+  // Covers `export { since as later }` and `export * as clock`; each module may have a default export.
+  names.add('default');
+  const exported = ts.isExportDeclaration(statement) ? statement.exportClause : undefined;
+  if (exported && ts.isNamedExports(exported)) {
+    for (const { name } of exported.elements) names.add(name.text);
+  } else if (exported) {
+    names.add(exported.name.text);
+  }
+  const isNamed = ts.isFunctionDeclaration(statement) || ts.isClassDeclaration(statement);
+  if (isNamed && statement.name) names.add(statement.name.text);
+  if (ts.isModuleDeclaration(statement) && statement.body && ts.isModuleBlock(statement.body)) {
+    for (const inner of statement.body.statements) readStatement(inner, names);
+  }
+  const assigned = ts.isExpressionStatement(statement) ? statement.expression : undefined;
+  if (assigned && ts.isBinaryExpression(assigned) && ts.isPropertyAccessExpression(assigned.left)) {
+    names.add(assigned.left.name.text);
+  }
+}
+
+/** Whether a member has code, or can hold a function. */
+function hasCode(node: ts.Node): boolean {
+  if (ts.isMethodSignature(node) || ts.isMethodDeclaration(node) || ts.isAccessor(node)) return true;
+  if (ts.isPropertySignature(node)) return node.type !== undefined && ts.isFunctionTypeNode(node.type);
+  if (ts.isPropertyDeclaration(node) && isStatic(node)) return true;
+  return getFunction(node) !== undefined;
 }

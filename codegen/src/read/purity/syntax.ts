@@ -1,16 +1,16 @@
 import { ts } from 'ts-morph';
-import type { ModuleVariable } from './summary.js';
+import type { ModuleVariable } from './summarizer.js';
 
 export type Member = ts.PropertyAccessExpression | ts.ElementAccessExpression;
 
-/** The name that is asked for; `undefined` for one that is computed. */
-export function nameOf(member: Member): string | undefined {
+/** Returns the accessed property name; `undefined` if it is computed. */
+export function getPropertyName(member: Member): string | undefined {
   if (ts.isPropertyAccessExpression(member)) return member.name.text;
   const { argumentExpression: key } = member;
   return ts.isStringLiteralLike(key) ? key.text : undefined;
 }
 
-/** What is gone when the program runs. */
+/** Whether a node exists only at compile time. */
 export function isType(node: ts.Node): boolean {
   if (ts.isExpressionWithTypeArguments(node)) return ts.isHeritageClause(node.parent);
   return (
@@ -21,7 +21,7 @@ export function isType(node: ts.Node): boolean {
   );
 }
 
-/** Whether an identifier stands for a value, and is not the name of what is being declared or asked for. */
+/** Whether an identifier refers to a value, and is not the name of a declaration or property. */
 export function isReference(node: ts.Identifier): boolean {
   const { parent } = node;
   if (ts.isPropertyAccessExpression(parent)) return parent.expression === node;
@@ -42,20 +42,20 @@ export function isAsync(node: ts.Node): boolean {
   return node.modifiers?.some(({ kind }) => kind === ts.SyntaxKind.AsyncKeyword) ?? false;
 }
 
-/** `await using file = …` */
+/** Whether a declaration is `await using file = …`. */
 export function isAwaitUsing(list: ts.VariableDeclarationList): boolean {
   return /^await\b/.test(list.getText());
 }
 
-/** Whether a class is made an instance of there, and not only named. */
+/** Whether a class is instantiated, or passed to a function that may do it. */
 export function isConstructed(node: ts.Node): boolean {
   const { parent } = node;
   if (ts.isNewExpression(parent)) return parent.expression === node;
-  // As an argument it may be: `build(Counter)`.
+  // `build(Counter)` may create an instance.
   return ts.isCallExpression(parent) && parent.expression !== node;
 }
 
-/** A variable that lives as long as its module does. */
+/** Whether a variable exists as long as its module: a module variable or static field. */
 export function isModuleVariable(declaration: ts.Node): declaration is ModuleVariable {
   if (ts.isPropertyDeclaration(declaration)) return isStatic(declaration);
   if (ts.isBindingElement(declaration)) return false;
@@ -77,18 +77,21 @@ export function isConstant(variable: ModuleVariable): boolean {
   return (ts.getCombinedNodeFlags(variable) & ts.NodeFlags.Const) !== 0;
 }
 
-/** How the compiler names `[Symbol.iterator]`. */
+/** Whether a symbol is `[Symbol.iterator]`, whose name in the compiler starts with `__@iterator`. */
 export function isIterator({ escapedName }: ts.Symbol): boolean {
   return escapedName.toString().startsWith('__@iterator');
 }
 
-/** `[Symbol.iterator]` */
+/** Whether a name is written as `[Symbol.iterator]`. */
 export function isIteratorName({ expression }: ts.ComputedPropertyName): boolean {
   return ts.isPropertyAccessExpression(expression) && expression.name.text === 'iterator';
 }
 
-/** The nearest function that `node` stands in; `undefined` for what runs when its module is loaded. */
-export function functionAround(node: ts.Node): ts.Node | undefined {
+/**
+ * Returns the function or field initialiser that contains a node; `undefined` if the node runs when the
+ * module loads.
+ */
+export function getEnclosingCode(node: ts.Node): ts.Node | undefined {
   for (let outer = node.parent; outer; outer = outer.parent) {
     if (ts.isFunctionLike(outer)) return outer;
     if (ts.isPropertyDeclaration(outer) && !isStatic(outer)) return outer;
@@ -103,7 +106,7 @@ export function isMemberOf(parent: ts.Node, node: ts.Node): parent is Member {
   );
 }
 
-/** What has the value of `node`, or may have it. */
+/** Whether `parent` evaluates to the value of `node`, at least in some cases. */
 export function isTransparent(parent: ts.Node, node: ts.Node): boolean {
   if (
     ts.isParenthesizedExpression(parent) ||
@@ -122,8 +125,11 @@ export function isTransparent(parent: ts.Node, node: ts.Node): boolean {
   );
 }
 
-/** The expression that writes to `node`: the left side of an assignment, also within a pattern, and what is counted or deleted. */
-export function assignmentOf(node: ts.Node): ts.Node | undefined {
+/**
+ * Returns the expression that writes to `node`: an assignment, also by destructuring, `++`, `--`, `delete` or
+ * a loop variable.
+ */
+export function findAssignment(node: ts.Node): ts.Node | undefined {
   const { parent } = node;
   if (ts.isBinaryExpression(parent)) {
     const { kind } = parent.operatorToken;
@@ -139,7 +145,7 @@ export function assignmentOf(node: ts.Node): ts.Node | undefined {
   if (ts.isForOfStatement(parent) || ts.isForInStatement(parent)) {
     return parent.initializer === node ? node : undefined;
   }
-  return isWithinPattern(parent, node) ? assignmentOf(parent) : undefined;
+  return isWithinPattern(parent, node) ? findAssignment(parent) : undefined;
 }
 
 function isWithinPattern(parent: ts.Node, node: ts.Node): boolean {
@@ -153,8 +159,8 @@ function isWithinPattern(parent: ts.Node, node: ts.Node): boolean {
   );
 }
 
-/** The function that a declaration gives a name to. */
-export function functionOf(declaration: ts.Node): ts.FunctionLikeDeclaration | undefined {
+/** Returns the function that a declaration names. */
+export function getFunction(declaration: ts.Node): ts.FunctionLikeDeclaration | undefined {
   if (ts.isFunctionLike(declaration) && 'body' in declaration) {
     return declaration;
   }
@@ -169,13 +175,13 @@ export function functionOf(declaration: ts.Node): ts.FunctionLikeDeclaration | u
     : undefined;
 }
 
-export function nameNodeOf(expression: ts.Expression): ts.Node {
+export function getNameNode(expression: ts.Expression): ts.Node {
   const callee = unwrap(expression);
   return ts.isPropertyAccessExpression(callee) ? callee.name : callee;
 }
 
-/** Whether any `this` of a function, in its arrow functions as well, is such. */
-export function someOfThis(root: ts.Node, test: (node: ts.Node) => boolean): boolean {
+/** Whether `test` returns true for any `this` of a function, including those in its arrow functions. */
+export function someThisReference(root: ts.Node, test: (node: ts.Node) => boolean): boolean {
   const visit = (node: ts.Node): boolean => {
     if (node.kind === ts.SyntaxKind.ThisKeyword) return test(node);
     if (ts.isTypeNode(node) || hasOwnThis(node)) return false;
@@ -194,7 +200,7 @@ export function hasOwnThis(node: ts.Node): boolean {
   );
 }
 
-/** An expression without what changes nothing about its value. */
+/** Removes parentheses, type assertions and the left side of comma expressions. */
 export function unwrap(node: ts.Node): ts.Node {
   let inner = node;
   while (

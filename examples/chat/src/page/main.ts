@@ -1,18 +1,18 @@
-/** The page: `/#ROOM`. It stands on the generated client alone; which server it talks to, it never asks. */
+/** The page of one room: `/#ROOM`. It only uses the generated client, which chooses a server. */
 import { type Cluster, connect, DecoraftError } from 'decoraft/client';
 import type { Message } from '../chat-room.machine.js';
 import { ChatRoomClient } from '../generated/chat-room.client.js';
 import { View } from './view.js';
 
-/** A message is tried for so long: a cluster that has lost its leader has another one long before. */
-const PATIENCE_MS = 60_000;
+/** How long to try to send a message. The cluster elects a new leader in much less time. */
+const TIMEOUT_MS = 60_000;
 const PAGE = 50;
 
 const room = decodeURIComponent(location.hash.slice(1)) || 'lobby';
 const view = new View(room);
 const addresses = (await (await fetch('/cluster.json')).json()) as readonly string[];
 const cluster = await connect(addresses);
-const chat = new ChatRoomClient(cluster, 'chat').with({ timeoutMs: PATIENCE_MS });
+const chat = new ChatRoomClient(cluster, 'chat').with({ timeoutMs: TIMEOUT_MS });
 
 showConnection(cluster);
 view.showStatus('connected', true);
@@ -20,7 +20,7 @@ view.onEnter((name) => void enter(name));
 view.onSay((text) => void say(text));
 view.onOlder(() => void attempt(older));
 addEventListener('hashchange', () => location.reload());
-// Whoever closes the page has left at once; whoever is cut off, when the session ends.
+// Closing the page ends the session at once. After a lost connection, the session times out.
 addEventListener('pagehide', () => void cluster.close());
 
 async function enter(name: string): Promise<void> {
@@ -29,7 +29,7 @@ async function enter(name: string): Promise<void> {
   await attempt(() => open(name));
 }
 
-/** What fails for good is shown: loading the page again is all that is left. */
+/** Shows permanent errors. The user must reload the page. */
 async function attempt(work: () => Promise<void>): Promise<void> {
   try {
     await work();
@@ -38,7 +38,7 @@ async function attempt(work: () => Promise<void>): Promise<void> {
   }
 }
 
-/** Listens first and reads then: what is said in between comes twice, and is shown once. */
+/** Subscribes before loading the history, so that no message is missed. Messages received twice are shown once. */
 async function open(name: string): Promise<void> {
   const messages = chat.onMessage(room);
   messages.onStatusChanged(({ kind }) => {
@@ -51,7 +51,7 @@ async function open(name: string): Promise<void> {
   for (const message of await chat.history(room, PAGE)) view.showMessage(message);
 }
 
-/** To its end: what ended it is told elsewhere. */
+/** Shows new messages until the subscription ends. */
 async function follow(messages: AsyncIterable<Message>): Promise<void> {
   try {
     for await (const message of messages) view.showMessage(message);
@@ -60,7 +60,7 @@ async function follow(messages: AsyncIterable<Message>): Promise<void> {
   }
 }
 
-/** The page was cut off for so long that the cluster has forgotten it: it comes as a new one. */
+/** Starts a new session after the cluster has ended the old one, because the page was disconnected for too long. */
 async function reopen(name: string): Promise<void> {
   view.showStatus('reconnecting', false);
   await cluster.renewSession();
@@ -68,7 +68,7 @@ async function reopen(name: string): Promise<void> {
   view.showStatus('connected', true);
 }
 
-/** Commands of one client are applied in the order in which they were called, each of them once. */
+/** The cluster applies the commands of a client in order, and each exactly once. */
 async function say(text: string): Promise<void> {
   const ended = view.showUnsent(text);
   try {

@@ -1,9 +1,9 @@
 import type { Message } from '../chat-room.machine.js';
 
-/** The page's elements. What users wrote comes in as text, never as HTML. */
+/** The elements of the page. Shows user input as text, never as HTML. */
 export class View {
   readonly #messages = element('messages');
-  /** By id, ascending: an event and a page of the history may bring the same message. */
+  /** By ID, ascending. Detects messages received both as an event and in the history. */
   readonly #shown: { readonly id: number; readonly item: HTMLElement }[] = [];
 
   constructor(room: string) {
@@ -36,8 +36,8 @@ export class View {
     input('text').focus();
   }
 
-  showStatus(words: string, isLive: boolean): void {
-    element('status').textContent = words;
+  showStatus(content: string, isLive: boolean): void {
+    element('status').textContent = content;
     element('status').dataset['live'] = String(isLive);
   }
 
@@ -45,7 +45,7 @@ export class View {
     element('present').replaceChildren(...names.map((name) => item(name)));
   }
 
-  /** Puts it where it belongs, unless it is there. */
+  /** Inserts a message in order, unless it is shown already. */
   showMessage({ author, id, text, time }: Message): void {
     let at = this.#shown.length;
     while (at > 0 && (this.#shown[at - 1]?.id ?? 0) > id) at--;
@@ -62,12 +62,12 @@ export class View {
     this.showOlder();
   }
 
-  /** Whether there may be messages that are not shown. */
+  /** Shows the button for older messages if there may be any. */
   showOlder(): void {
     element('older').hidden = (this.oldestId ?? 1) <= 1;
   }
 
-  /** A message on its way. @returns Changes what is said of it; nothing takes it away. */
+  /** Shows a message that is being sent. Returns a function that removes it, or marks it with a problem. */
   showUnsent(text: string): (problem: string | undefined) => void {
     const line = item(text);
     element('unsent').append(line);

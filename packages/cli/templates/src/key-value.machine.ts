@@ -1,18 +1,18 @@
 import { cmd, event, qry, StateMachine, sub } from 'decoraft';
 
-/** A map from text to text. Every node has a copy of its fields, and all are equal. */
+/** A replicated key-value store. Every node holds an identical copy of its fields. */
 export class KeyValue extends StateMachine {
   private readonly items = new Map<string, string>();
 
-  /** Whenever a key has got a value: the value. */
+  /** Publishes every new value of a key. */
   @sub onSet = event<(key: string) => string>();
 
-  /** Sets the value of a key; what it was before. */
+  /** Sets the value of a key and returns the previous one. */
   @cmd set(key: string, value: string): string | null {
-    const before = this.items.get(key) ?? null;
+    const previous = this.items.get(key) ?? null;
     this.items.set(key, value);
     this.onSet(key).notify(value);
-    return before;
+    return previous;
   }
 
   @qry get(key: string): string | null {

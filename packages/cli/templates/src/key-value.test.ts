@@ -1,14 +1,13 @@
 import { test } from 'node:test';
 import { keyValueModel, linearizable, simulate } from 'decoraft/testing';
 import { KeyValueClient } from './generated/key-value.client.js';
-import './generated/operations.js';
-import { KeyValue } from './key-value.machine.js';
+import { KeyValue } from './generated/operations.js';
 
-/** Seeds decide what breaks and when: the same seed gives the same run, on every machine. */
+/** A seed determines all faults: the same seed repeats the same run on every computer. */
 const SEEDS = [1, 2, 3];
 
 for (const seed of SEEDS) {
-  void test(`every answer is right, whatever breaks, with seed ${seed}`, async () => {
+  void test(`stays linearizable under faults, seed ${seed}`, async () => {
     await simulate({
       seed,
       machines: { store: () => new KeyValue() },

@@ -1,4 +1,4 @@
-/** Where the nodes listen, by their ids: the same on all of them, and what clients connect to. */
+/** Node addresses by id. All nodes and clients use the same list. */
 export const peers = {
   a: '127.0.0.1:2101',
   b: '127.0.0.1:2102',

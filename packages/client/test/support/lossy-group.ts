@@ -4,30 +4,30 @@ import {
   DecoraftError,
   encodeReply,
   type ErrorCode,
-  type Origin,
+  type RequestId,
   type Outcome,
   type Reply,
 } from '@decoraft/protocol';
 import { type CallOptions, type Channel, encodeValue, RpcError } from '@decoraft/rpc';
-import type { Nodes, Route } from '../../src/nodes.js';
+import type { NodeRouter, Route } from '../../src/nodes.js';
 
 const NO_BYTES = new Uint8Array(0);
 
 /**
- * A group behind a network that loses questions and answers, delays them, and refuses: with the naive idea of what
- * replicas promise. Each command's argument stands for it in `applied`.
+ * A simple model of a group and a network that loses, delays and rejects requests and replies. The argument of each
+ * command identifies it in `applied`.
  */
 export class LossyGroup {
-  /** The arguments of all that was applied, in order. */
+  /** The arguments of all applied commands, in order. */
   readonly applied: string[] = [];
   readonly sessions = new Map<number, { last: number; acknowledged: number; replies: Map<number, Reply> }>();
-  /** How much goes wrong, from 0 to 1. */
-  trouble = 0;
-  /** Answers that a session may leave unacknowledged. */
+  /** Fault rate, from 0 to 1. */
+  faultRate = 0;
+  /** Limit of unacknowledged replies per session. */
   repliesLimit = Infinity;
-  /** So many of the next questions are lost, and nobody hears of it. */
-  toLose = 0;
-  /** Commands that came, whatever became of them. */
+  /** Number of next requests to lose without an error. */
+  requestsToLose = 0;
+  /** Number of received commands, applied or not. */
   received = 0;
   readonly #clock: VirtualClock;
   readonly #random: Random;
@@ -38,26 +38,30 @@ export class LossyGroup {
     this.#random = random;
   }
 
-  /** As far as commands use it. */
-  get nodes(): Nodes {
-    const route: Route = { address: 'a:1', channel: { call: this.#call } as unknown as Channel };
+  /** The part of NodeRouter that commands use. */
+  get nodes(): NodeRouter {
+    const route: Route = {
+      address: 'a:1',
+      channel: { call: this.#call, closeWhenIdle: () => undefined } as unknown as Channel,
+    };
     const find = async (): Promise<Route> => {
       await this.#after(this.#random() * 30);
       if (this.#happens()) throw new DecoraftError('Unavailable', 'x', { data: { appended: false } });
       return route;
     };
-    const nodes: Partial<Nodes> = {
+    const nodes: Partial<NodeRouter> = {
       noteLeader: () => undefined,
       doubtLeader: () => undefined,
       noteSilent: () => undefined,
+      noteError: () => undefined,
       toAny: find,
       toLeader: find,
     };
     Object.defineProperty(nodes, 'connectedLeader', { get: () => (this.#happens() ? undefined : route) });
-    return nodes as Nodes;
+    return nodes as NodeRouter;
   }
 
-  /** The group ends the sessions that it has. */
+  /** Ends all sessions. */
   expire(): void {
     this.sessions.clear();
   }
@@ -80,8 +84,8 @@ export class LossyGroup {
   };
 
   async #exchange(payload: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
-    if (this.toLose > 0) {
-      this.toLose--;
+    if (this.requestsToLose > 0) {
+      this.requestsToLose--;
       await this.#after(timeoutMs);
       throw new RpcError('DeadlineExceeded', 'x', { sent: true });
     }
@@ -89,14 +93,14 @@ export class LossyGroup {
     if (this.#happens(0.1)) return this.#comesLate(payload, timeoutMs);
     await this.#after(1);
     if (this.#happens(0.3)) throw refusal(this.#random);
-    if (this.#happens(0.3)) throw new RpcError('Unavailable', 'lost on its way', { sent: true });
+    if (this.#happens(0.3)) throw new RpcError('Unavailable', 'the request was lost', { sent: true });
     const reply = this.#apply(payload);
     await this.#after(1);
-    if (this.#happens(0.3)) throw new RpcError('Unavailable', 'its answer was lost', { sent: true });
+    if (this.#happens(0.3)) throw new RpcError('Unavailable', 'the reply was lost', { sent: true });
     return encodeReply(reply);
   }
 
-  /** Nobody waits for it any more when it arrives, perhaps; or it never does. */
+  /** Applies the request after its deadline, or never. */
   async #comesLate(payload: Uint8Array, timeoutMs: number): Promise<never> {
     if (this.#random() < 0.7) this.#clock.after(this.#random() * 5_000, () => void this.#apply(payload));
     await this.#after(timeoutMs);
@@ -124,7 +128,7 @@ export class LossyGroup {
     });
   }
 
-  #once(origin: Origin, reply: (outcome: Outcome) => Reply, execute: () => Reply): Reply {
+  #once(origin: RequestId, reply: (outcome: Outcome) => Reply, execute: () => Reply): Reply {
     const refused = (code: ErrorCode, data?: unknown): Reply =>
       reply({ kind: 'error', code, message: code, data: data === undefined ? NO_BYTES : encodeValue(data) });
     const session = this.sessions.get(origin.session);
@@ -147,7 +151,7 @@ export class LossyGroup {
   }
 
   #happens(share = 1): boolean {
-    return this.trouble > 0 && this.#random() < this.trouble * share;
+    return this.faultRate > 0 && this.#random() < this.faultRate * share;
   }
 
   #after(delayMs: number): Promise<void> {

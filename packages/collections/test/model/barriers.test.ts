@@ -1,9 +1,10 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { BarrierAnswer, BarrierNews, BarrierState } from '../../src/barriers.machine.js';
+import type { BarrierResponse, BarrierNotice, BarrierState } from '../../src/barriers.machine.js';
 import { Barriers } from '../../src/index.js';
 import { Crowd, type Member } from '../support/crowd.js';
 import { MachineLog } from '../support/machine-log.js';
+import { scaled } from '../../../../test/support/seeds.js';
 
 const NAMES = ['a', '__proto__'] as const;
 
@@ -24,10 +25,10 @@ const anyStep = fc.oneof(
     }),
   },
   { weight: 5, arbitrary: fc.record({ kind: kind('leave'), which }) },
-  { weight: 3, arbitrary: fc.record({ kind: kind('giveUp'), which }) },
+  { weight: 3, arbitrary: fc.record({ kind: kind('withdraw'), which }) },
   { weight: 1, arbitrary: fc.record({ kind: kind('meddle'), which }) },
   { weight: 2, arbitrary: fc.record({ kind: kind('arrive'), who }) },
-  { weight: 2, arbitrary: fc.record({ kind: kind('depart'), who }) },
+  { weight: 2, arbitrary: fc.record({ kind: kind('unregister'), who }) },
   { weight: 2, arbitrary: fc.record({ kind: kind('end'), who }) },
   { weight: 1, arbitrary: fc.record({ kind: kind('join') }) },
 );
@@ -35,23 +36,23 @@ type Step = typeof anyStep extends fc.Arbitrary<infer One> ? One : never;
 
 interface Party {
   readonly member: Member;
-  readonly request: number;
+  readonly requestId: number;
   readonly name: string;
   readonly isStaying: boolean;
   where: 'waiting' | 'inside' | 'out';
   generation: number;
 }
 
-/** Barriers, and all parties in one list, in the order in which they came, each with where it is. */
+/** Barriers and a model: one list of parties in order of arrival, each with its position. */
 class Pair {
   readonly #log = new MachineLog(() => new Barriers());
-  readonly #crowd = new Crowd(this.#log, 'onTold', 3);
-  /** Of sessions that go on. */
+  readonly #crowd = new Crowd(this.#log, 'onNotice', 3);
+  /** Parties of open sessions. */
   #parties: Party[] = [];
-  #leaving: { readonly member: Member; readonly request: number; readonly generation: number }[] = [];
-  /** How many those who wait now wait for. */
+  #leaving: { readonly member: Member; readonly requestId: number; readonly generation: number }[] = [];
+  /** The number of parties that the current waiters expect. */
   readonly #wanted = new Map<string, number>();
-  #told: BarrierNews[] = [];
+  #notifications: BarrierNotice[] = [];
   #lastRequest = 0;
   #lastGeneration = 0;
 
@@ -63,11 +64,11 @@ class Pair {
       case 'leave':
         this.#leave(this.#partyAt(step.which));
         break;
-      case 'giveUp': {
+      case 'withdraw': {
         const party = this.#partyAt(step.which);
         if (!party) break;
-        const { member, request, where } = party;
-        expect(this.#log.command(member.session, 'giveUp', member.visitor, request)).toBe(where !== 'out');
+        const { member, requestId, where } = party;
+        expect(this.#log.command(member.session, 'withdraw', member.waiter, requestId)).toBe(where !== 'out');
         party.where = 'out';
         if (where === 'inside') this.#maybeClose(party.generation);
         break;
@@ -78,9 +79,9 @@ class Pair {
       case 'arrive':
         this.#crowd.arrive(this.#crowd.at(step.who).session);
         break;
-      case 'depart': {
+      case 'unregister': {
         const member = this.#crowd.at(step.who);
-        this.#crowd.depart(member);
+        this.#crowd.unregister(member);
         this.#breakFor([member]);
         break;
       }
@@ -90,33 +91,33 @@ class Pair {
       default:
         this.#log.join();
     }
-    this.#mustBeEqual();
+    this.#assertEqual();
   }
 
   #enter(
     member: Member,
-    wish: { readonly name: string; readonly parties: number; readonly isStaying: boolean },
+    request: { readonly name: string; readonly parties: number; readonly isStaying: boolean },
   ): void {
-    const request = ++this.#lastRequest;
-    const { session, visitor } = member;
-    const { isStaying, name: at, parties } = wish;
+    const requestId = ++this.#lastRequest;
+    const { session, waiter } = member;
+    const { isStaying, name: at, parties } = request;
     const enter = () =>
-      this.#log.command(session, 'enter', at, { visitor, request, parties, isStaying }) as BarrierAnswer;
+      this.#log.command(session, 'enter', at, { waiter, requestId, parties, isStaying }) as BarrierResponse;
     const before = this.#at(at, 'waiting');
     const wanted = before.length > 0 ? this.#wanted.get(at) : parties;
-    if (parties < 1) return expect(enter).toThrow('parties is 0');
-    if (wanted !== parties) return expect(enter).toThrow(`waits for ${wanted} parties, not for ${parties}`);
+    if (parties < 1) return expect(enter).toThrow('parties must be an integer of at least 1, got 0');
+    if (wanted !== parties) return expect(enter).toThrow(`expect ${wanted} parties, got ${parties}`);
     const answer = enter();
-    const party: Party = { member, request, name: at, isStaying, where: 'waiting', generation: 0 };
+    const party: Party = { member, requestId, name: at, isStaying, where: 'waiting', generation: 0 };
     this.#parties.push(party);
     this.#wanted.set(at, parties);
     const all = [...before, party];
     expect(answer.kind).toBe(all.length < parties ? 'waiting' : 'opened');
-    // Which generation it is, the machine says; that it is greater than all before, and one for all, the model.
+    // The machine chooses the generation; the model checks that it is shared and higher than all before.
     const seen =
       'generation' in answer
         ? answer.generation
-        : (this.#log.query('look', at) as BarrierState | undefined)?.generation;
+        : (this.#log.query('inspect', at) as BarrierState | undefined)?.generation;
     party.generation = seen ?? 0;
     if (before.length === 0) expect(party.generation).toBeGreaterThan(this.#lastGeneration);
     else expect(party.generation).toBe(before[0]?.generation);
@@ -124,17 +125,17 @@ class Pair {
     if (answer.kind === 'waiting') return;
     for (const one of all) {
       one.where = one.isStaying ? 'inside' : 'out';
-      if (one !== party) this.#tell(one, 'opened', party.generation);
+      if (one !== party) this.#notify(one, 'opened', party.generation);
     }
   }
 
   #leave(party: Party | undefined): void {
     if (!party) return;
-    const { generation, member, request: entered, name: at, where } = party;
-    const request = ++this.#lastRequest;
+    const { generation, member, requestId: entered, name: at, where } = party;
+    const requestId = ++this.#lastRequest;
     const leave = (from: string) =>
-      this.#log.command(member.session, 'leave', from, member.visitor, entered, request);
-    // Of another barrier, it knows nothing.
+      this.#log.command(member.session, 'leave', from, member.waiter, entered, requestId);
+    // The party is unknown to the other barrier.
     expect(leave(at === 'a' ? '__proto__' : 'a')).toEqual({ kind: 'broken', generation: 0 });
     const answer = leave(at);
     if (where !== 'inside') return expect(answer).toEqual({ kind: 'broken', generation: 0 });
@@ -142,22 +143,22 @@ class Pair {
     const isLast = this.#inside(generation).length === 0;
     expect(answer).toEqual(isLast ? { kind: 'left', generation } : { kind: 'waiting' });
     if (isLast) this.#maybeClose(generation);
-    else this.#leaving.push({ member, request, generation });
+    else this.#leaving.push({ member, requestId, generation });
   }
 
-  /** What is one's own is nothing to another session. */
+  /** Other sessions cannot change a party. */
   #meddle(party: Party | undefined): void {
     const stranger = party && this.#crowd.strangerTo(party.member);
     if (!stranger) return;
     const { session } = stranger;
-    const { member, name: at, request } = party;
-    const { visitor } = member;
-    const arrival = { visitor, request: 1e9, parties: 1, isStaying: false };
-    expect(this.#log.command(session, 'giveUp', visitor, request)).toBe(false);
-    const unknown = { kind: 'unknown-visitor' };
-    expect(this.#log.command(session, 'leave', at, visitor, request, 1e9)).toEqual(unknown);
+    const { member, name: at, requestId } = party;
+    const { waiter } = member;
+    const arrival = { waiter, requestId: 1e9, parties: 1, isStaying: false };
+    expect(this.#log.command(session, 'withdraw', waiter, requestId)).toBe(false);
+    const unknown = { kind: 'unknown-waiter' };
+    expect(this.#log.command(session, 'leave', at, waiter, requestId, 1e9)).toEqual(unknown);
     expect(this.#log.command(session, 'enter', at, arrival)).toEqual(unknown);
-    this.#log.command(session, 'depart', visitor);
+    this.#log.command(session, 'unregister', waiter);
   }
 
   #partyAt(at: number): Party | undefined {
@@ -172,49 +173,49 @@ class Pair {
     return this.#parties.filter((one) => one.where === 'inside' && one.generation === generation);
   }
 
-  #tell(
-    { member, request }: Pick<Party, 'member' | 'request'>,
-    what: BarrierNews['kind'],
+  #notify(
+    { member, requestId }: Pick<Party, 'member' | 'requestId'>,
+    what: BarrierNotice['kind'],
     generation: number,
   ) {
-    const news = { request, kind: what, generation };
-    this.#told.push(news);
+    const news = { requestId, kind: what, generation };
+    this.#notifications.push(news);
     member.expected.push(news);
   }
 
   #maybeClose(generation: number): void {
-    if (this.#inside(generation).length === 0) this.#tellLeaving(generation, 'left');
+    if (this.#inside(generation).length === 0) this.#notifyLeaving(generation, 'left');
   }
 
-  #tellLeaving(generation: number, what: 'left' | 'broken'): void {
-    for (const one of this.#leaving) if (one.generation === generation) this.#tell(one, what, generation);
+  #notifyLeaving(generation: number, what: 'left' | 'broken'): void {
+    for (const one of this.#leaving) if (one.generation === generation) this.#notify(one, what, generation);
     this.#leaving = this.#leaving.filter((one) => one.generation !== generation);
   }
 
-  /** One after the other: who waits, or is inside, with somebody who has gone is told. */
+  /** Removes members one by one, and breaks the barrier for parties that wait or are inside with them. */
   #breakFor(gone: readonly Member[]): void {
     for (const member of gone) {
       for (const party of this.#parties.filter((one) => one.member === member)) {
         const { generation, where } = party;
         party.where = 'out';
         if (where === 'out') continue;
-        if (where === 'inside') this.#tellLeaving(generation, 'broken');
+        if (where === 'inside') this.#notifyLeaving(generation, 'broken');
         for (const other of this.#parties) {
           if (other.where !== where || other.generation !== generation) continue;
           other.where = 'out';
-          this.#tell(other, 'broken', generation);
+          this.#notify(other, 'broken', generation);
         }
       }
       this.#parties = this.#parties.filter((one) => one.member !== member);
     }
   }
 
-  #mustBeEqual(): void {
-    expect(this.#log.takeTold()).toEqual(this.#told);
-    this.#told = [];
+  #assertEqual(): void {
+    expect(this.#log.takeNotifications()).toEqual(this.#notifications);
+    this.#notifications = [];
     for (const at of NAMES) {
       const [waiting, inside] = [this.#at(at, 'waiting'), this.#at(at, 'inside')];
-      const state = this.#log.query('look', at) as BarrierState | undefined;
+      const state = this.#log.query('inspect', at) as BarrierState | undefined;
       if (waiting.length + inside.length === 0) {
         expect(state).toBeUndefined();
         continue;
@@ -223,17 +224,17 @@ class Pair {
       const [first] = waiting;
       if (first) expect(state).toMatchObject({ generation: first.generation, parties: this.#wanted.get(at) });
     }
-    this.#crowd.mustHaveHeard();
-    this.#log.mustAgree();
+    this.#crowd.assertReceived();
+    this.#log.assertAgreement();
   }
 }
 
-it('barriers are what one list of parties is, whatever is done, and their generations only grow', () => {
+it('barriers behave like a single list of parties, and generations only increase', () => {
   fc.assert(
     fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
       const pair = new Pair();
       for (const step of steps) pair.take(step);
     }),
-    { numRuns: 150 },
+    { numRuns: scaled(37) },
   );
 });

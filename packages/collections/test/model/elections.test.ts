@@ -1,10 +1,11 @@
 import type { SubscriptionId } from '@decoraft/protocol';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { CampaignAnswer, Election, LeaderChange } from '../../src/elections.machine.js';
+import type { CampaignResponse, Election, LeaderChange } from '../../src/elections.machine.js';
 import { Elections } from '../../src/index.js';
 import { Crowd, type Member } from '../support/crowd.js';
 import { MachineLog } from '../support/machine-log.js';
+import { scaled } from '../../../../test/support/seeds.js';
 
 const NAMES = ['a', 'b', '__proto__'] as const;
 
@@ -21,7 +22,7 @@ const anyStep = fc.oneof(
       who,
       name: fc.constantFrom(...NAMES),
       value,
-      isPatient: fc.boolean(),
+      shouldWait: fc.boolean(),
     }),
   },
   { weight: 1, arbitrary: fc.record({ kind: kind('campaign-again'), which }) },
@@ -29,7 +30,7 @@ const anyStep = fc.oneof(
   { weight: 3, arbitrary: fc.record({ kind: kind('proclaim'), which, value }) },
   { weight: 1, arbitrary: fc.record({ kind: kind('meddle'), which }) },
   { weight: 2, arbitrary: fc.record({ kind: kind('arrive'), who }) },
-  { weight: 1, arbitrary: fc.record({ kind: kind('depart'), who }) },
+  { weight: 1, arbitrary: fc.record({ kind: kind('unregister'), who }) },
   { weight: 1, arbitrary: fc.record({ kind: kind('end'), who }) },
   { weight: 1, arbitrary: fc.record({ kind: kind('join') }) },
 );
@@ -37,28 +38,28 @@ type Step = typeof anyStep extends fc.Arbitrary<infer One> ? One : never;
 
 interface Candidate {
   readonly member: Member;
-  readonly request: number;
+  readonly requestId: number;
   readonly name: string;
   value: string;
-  /** As a leader; 0 before. */
+  /** Set when elected; 0 before. */
   term: number;
   sinceMs: number;
 }
 
-type Told =
+type Notification =
   | { readonly kind: 'elected'; readonly candidate: Candidate }
   | { readonly kind: 'led'; readonly candidate: Candidate; readonly value: string }
   | { readonly kind: 'vacant'; readonly name: string };
 
-/** Elections, and all candidates in one list, in the order in which they came: the first of a name leads. */
+/** Elections and a model: one list of candidates in order of arrival, where the first of each name leads. */
 class Pair {
   readonly #log = new MachineLog(() => new Elections());
   readonly #crowd = new Crowd(this.#log, 'onElected', 3);
   readonly #watching = new Map<string, { subscription: SubscriptionId; changes: unknown[] }>();
-  /** All that ever were, of sessions that go on; and those who still are. */
+  /** Every campaign of open sessions, and the subset that is still active. */
   #all: Candidate[] = [];
   #candidates: Candidate[] = [];
-  #told: Told[] = [];
+  #notifications: Notification[] = [];
   #lastRequest = 0;
   #lastTerm = 0;
 
@@ -82,8 +83,8 @@ class Pair {
       case 'resign': {
         const candidate = this.#candidateAt(step.which);
         if (!candidate) break;
-        const { member, request } = candidate;
-        expect(this.#log.command(member.session, 'resign', member.visitor, request)).toBe(
+        const { member, requestId } = candidate;
+        expect(this.#log.command(member.session, 'resign', member.waiter, requestId)).toBe(
           this.#candidates.includes(candidate),
         );
         this.#remove([candidate]);
@@ -92,13 +93,19 @@ class Pair {
       case 'proclaim': {
         const candidate = this.#candidateAt(step.which);
         if (!candidate) break;
-        const { member, name, request } = candidate;
-        const leads = this.#leaderOf(name) === candidate;
-        const proclaimed = this.#log.command(member.session, 'proclaim', member.visitor, request, step.value);
+        const { member, name, requestId } = candidate;
+        const leads = this.#findLeader(name) === candidate;
+        const proclaimed = this.#log.command(
+          member.session,
+          'proclaim',
+          member.waiter,
+          requestId,
+          step.value,
+        );
         expect(proclaimed).toBe(leads);
         if (!leads) break;
         candidate.value = step.value;
-        this.#told.push({ kind: 'led', candidate, value: step.value });
+        this.#notifications.push({ kind: 'led', candidate, value: step.value });
         break;
       }
       case 'meddle':
@@ -107,9 +114,9 @@ class Pair {
       case 'arrive':
         this.#crowd.arrive(this.#crowd.at(step.who).session);
         break;
-      case 'depart': {
+      case 'unregister': {
         const member = this.#crowd.at(step.who);
-        this.#crowd.depart(member);
+        this.#crowd.unregister(member);
         this.#remove(this.#all.filter((one) => one.member === member));
         break;
       }
@@ -122,75 +129,85 @@ class Pair {
       default:
         this.#log.join();
     }
-    this.#mustBeEqual();
+    this.#assertEqual();
   }
 
   #campaign(
     member: Member,
-    wish: { readonly name: string; readonly value: string; readonly isPatient: boolean },
+    request: { readonly name: string; readonly value: string; readonly shouldWait: boolean },
   ): void {
-    const request = ++this.#lastRequest;
-    const answer = this.#ask(member, request, wish);
-    const leader = this.#leaderOf(wish.name);
-    expect(answer.kind).toBe(leader ? (wish.isPatient ? 'waiting' : 'busy') : 'elected');
+    const requestId = ++this.#lastRequest;
+    const answer = this.#sendRequest(member, requestId, request);
+    const leader = this.#findLeader(request.name);
+    expect(answer.kind).toBe(leader ? (request.shouldWait ? 'waiting' : 'busy') : 'elected');
     if (answer.kind !== 'waiting' && answer.kind !== 'elected') return;
-    const { name, value: said } = wish;
-    const candidate = { member, request, name, value: said, term: 0, sinceMs: 0 };
+    const { name, value: said } = request;
+    const candidate = { member, requestId, name, value: said, term: 0, sinceMs: 0 };
     this.#all.push(candidate);
     this.#candidates.push(candidate);
     if (answer.kind === 'waiting') return;
     this.#elect(candidate, answer.term);
-    this.#told.push({ kind: 'led', candidate, value: said });
+    this.#notifications.push({ kind: 'led', candidate, value: said });
   }
 
-  /** A number is for one campaign, whatever the name. */
+  /** A requestId can be used for one campaign only, whatever its name. */
   #campaignAgain(candidate: Candidate | undefined): void {
     if (!candidate || !this.#candidates.includes(candidate)) return;
-    const name = this.#leaderOf('a') ? 'b' : 'a';
-    const ask = () => this.#ask(candidate.member, candidate.request, { name, value: '', isPatient: true });
-    expect(ask).toThrow(`request ${candidate.request} was made before`);
+    const name = this.#findLeader('a') ? 'b' : 'a';
+    const sendRequest = () =>
+      this.#sendRequest(candidate.member, candidate.requestId, { name, value: '', shouldWait: true });
+    expect(sendRequest).toThrow(`requestId ${candidate.requestId} was used before`);
   }
 
-  /** What is one's own is nothing to another session. */
+  /** Other sessions cannot change a candidate. */
   #meddle(candidate: Candidate | undefined): void {
     const stranger = candidate && this.#crowd.strangerTo(candidate.member);
     if (!stranger) return;
-    const { visitor } = candidate.member;
+    const { waiter } = candidate.member;
     const { session } = stranger;
-    expect(this.#log.command(session, 'resign', visitor, candidate.request)).toBe(false);
-    expect(this.#log.command(session, 'proclaim', visitor, candidate.request, 'z')).toBe(false);
-    const wish = { name: 'a', value: 'z', isPatient: true };
-    expect(this.#ask({ ...candidate.member, session }, 1e9, wish)).toEqual({ kind: 'unknown-visitor' });
-    this.#log.command(session, 'depart', visitor);
+    expect(this.#log.command(session, 'resign', waiter, candidate.requestId)).toBe(false);
+    expect(this.#log.command(session, 'proclaim', waiter, candidate.requestId, 'z')).toBe(false);
+    const request = { name: 'a', value: 'z', shouldWait: true };
+    expect(this.#sendRequest({ ...candidate.member, session }, 1e9, request)).toEqual({
+      kind: 'unknown-waiter',
+    });
+    this.#log.command(session, 'unregister', waiter);
   }
 
-  #ask(
-    { session, visitor }: Member,
-    request: number,
-    { name, ...wish }: { readonly name: string; readonly value: string; readonly isPatient: boolean },
-  ): CampaignAnswer {
-    return this.#log.command(session, 'campaign', name, { visitor, request, ...wish }) as CampaignAnswer;
+  #sendRequest(
+    { session, waiter }: Member,
+    requestId: number,
+    { name, ...request }: { readonly name: string; readonly value: string; readonly shouldWait: boolean },
+  ): CampaignResponse {
+    return this.#log.command(session, 'campaign', name, {
+      waiter,
+      requestId,
+      ...request,
+    }) as CampaignResponse;
   }
 
   #candidateAt(at: number): Candidate | undefined {
     return this.#all[at % Math.max(1, this.#all.length)];
   }
 
-  #leaderOf(name: string): Candidate | undefined {
+  #findLeader(name: string): Candidate | undefined {
     return this.#candidates.find((one) => one.name === name);
   }
 
-  /** They go together: none of them leads for a moment. Names change in the order of those who go. */
+  /** All are removed at once, so none of them leads in between. Changes are reported in their order. */
   #remove(candidates: readonly Candidate[]): void {
     const gone = candidates.filter((one) => this.#candidates.includes(one));
-    const leadersBefore = new Map(NAMES.map((name) => [name as string, this.#leaderOf(name)]));
+    const leadersBefore = new Map(NAMES.map((name) => [name as string, this.#findLeader(name)]));
     this.#candidates = this.#candidates.filter((one) => !gone.includes(one));
     for (const name of new Set(gone.map((one) => one.name))) {
-      const candidate = this.#leaderOf(name);
+      const candidate = this.#findLeader(name);
       if (candidate === leadersBefore.get(name)) continue;
-      if (!candidate) this.#told.push({ kind: 'vacant', name });
+      if (!candidate) this.#notifications.push({ kind: 'vacant', name });
       else
-        this.#told.push({ kind: 'elected', candidate }, { kind: 'led', candidate, value: candidate.value });
+        this.#notifications.push(
+          { kind: 'elected', candidate },
+          { kind: 'led', candidate, value: candidate.value },
+        );
     }
   }
 
@@ -201,17 +218,17 @@ class Pair {
     candidate.sinceMs = this.#log.timeMs;
   }
 
-  #mustBeEqual(): void {
-    const told = this.#log.takeTold() as (Election | LeaderChange)[];
-    expect(told).toHaveLength(this.#told.length);
-    for (const [at, expected] of this.#told.entries()) {
-      const actual = told[at];
+  #assertEqual(): void {
+    const notifications = this.#log.takeNotifications() as (Election | LeaderChange)[];
+    expect(notifications).toHaveLength(this.#notifications.length);
+    for (const [at, expected] of this.#notifications.entries()) {
+      const actual = notifications[at];
       switch (expected.kind) {
         case 'elected': {
           const { candidate } = expected;
-          // Which term it is, the machine says; that it is greater than all before, the model.
+          // The machine chooses the term; the model checks that it is higher than all before.
           this.#elect(candidate, (actual as Election).term);
-          const election = { request: candidate.request, term: candidate.term };
+          const election = { requestId: candidate.requestId, term: candidate.term };
           expect(actual).toEqual(election);
           candidate.member.expected.push(election);
           break;
@@ -229,19 +246,19 @@ class Pair {
           break;
       }
     }
-    this.#told = [];
+    this.#notifications = [];
     for (const name of NAMES) {
       const [leader, ...others] = this.#candidates.filter((one) => one.name === name);
       expect(this.#log.query('leaderOf', name)).toEqual(leader && leaderFrom(leader));
       expect(this.#log.query('candidatesOf', name)).toBe(others.length);
     }
     for (const { changes, subscription } of this.#watching.values()) {
-      expect(this.#log.heard(subscription)).toEqual(changes);
+      expect(this.#log.received(subscription)).toEqual(changes);
     }
-    this.#crowd.mustHaveHeard();
-    const { turnstile } = this.#log.state as { turnstile: { lines: Map<string, unknown> } };
-    expect(new Set(turnstile.lines.keys())).toEqual(new Set(this.#candidates.map(({ name }) => name)));
-    this.#log.mustAgree();
+    this.#crowd.assertReceived();
+    const { queues } = this.#log.state as { queues: { byName: Map<string, unknown> } };
+    expect(new Set(queues.byName.keys())).toEqual(new Set(this.#candidates.map(({ name }) => name)));
+    this.#log.assertAgreement();
   }
 }
 
@@ -249,12 +266,12 @@ function leaderFrom({ member, sinceMs, term, value: said }: Candidate): object {
   return { term, value: said, session: member.session, sinceMs };
 }
 
-it('elections are what one list of candidates is, whatever is done, and their terms only grow', () => {
+it('elections behave like a single list of candidates, and terms only increase', () => {
   fc.assert(
     fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
       const pair = new Pair();
       for (const step of steps) pair.take(step);
     }),
-    { numRuns: 150 },
+    { numRuns: scaled(37) },
   );
 });

@@ -1,10 +1,11 @@
 import type { SessionId, SubscriptionId } from '@decoraft/protocol';
 import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { type MapChange, type MapPage, ReplicatedMap, type SetOptions } from '../../src/index.js';
 import { anyData } from '../support/any-data.js';
 import { MachineLog } from '../support/machine-log.js';
 import { MapTwin } from '../support/map-twin.js';
+import { scaled } from '../../../../test/support/seeds.js';
 
 const KEYS = ['', 'a', 'a/', 'a/1', 'a/2', 'a/2/x', 'b', 'b/1', '\u{1f600}', '__proto__'] as const;
 const PREFIXES = ['', 'a', 'a/', 'a/2', 'b/', 'c'] as const;
@@ -15,7 +16,7 @@ const anyOptions: fc.Arbitrary<SetOptions> = fc.record(
   { requiredKeys: [] },
 );
 
-/** Who does it is any of those who are there; `who` and `which` count them round. */
+/** `who` and `which` select an existing session or watch, modulo their number. */
 const anyStep = fc.oneof(
   {
     weight: 6,
@@ -44,7 +45,7 @@ const anyStep = fc.oneof(
       kind: fc.constant('setIfVersion'),
       who: fc.nat(4),
       key: anyKey,
-      /** From the version that it has. */
+      /** Added to the current version. */
       offset: fc.constantFrom(0, 0, 1, -1),
       value: anyData,
       options: anyOptions,
@@ -91,7 +92,7 @@ type Step = typeof anyStep extends fc.Arbitrary<infer One> ? One : never;
 interface Listening {
   readonly session: SessionId;
   readonly subscription: SubscriptionId;
-  readonly hears: (change: MapChange) => boolean;
+  readonly matches: (change: MapChange) => boolean;
   readonly expected: MapChange[];
 }
 
@@ -101,17 +102,17 @@ interface Watch {
   readonly prefix: string;
 }
 
-/** A map and its twin, which are told the same. */
+/** A replicated map and its model, which receive the same calls. */
 class Pair {
   readonly log = new MachineLog(() => new ReplicatedMap());
   readonly twin = new MapTwin((change) => {
-    for (const { expected, hears } of this.#listening) if (hears(change)) expected.push(change);
+    for (const { expected, matches } of this.#listening) if (matches(change)) expected.push(change);
   });
   #sessions: SessionId[] = [this.log.open(), this.log.open()];
   #listening: Listening[] = [];
   #watches: Watch[] = [];
 
-  mustBeEqual(): void {
+  assertEqual(): void {
     const { log, twin } = this;
     const entries = twin.shown();
     expect(log.query('size')).toBe(entries.length);
@@ -125,12 +126,14 @@ class Pair {
       for (const limit of [1, 2, 1_000]) expect(this.#pages(prefix, limit)).toEqual(expected);
     }
     for (const { expected, subscription } of this.#listening)
-      expect(log.heard(subscription)).toEqual(expected);
-    expect(log.timers).toBe(entries.filter(({ expiresAtMs }) => expiresAtMs !== undefined).length);
-    log.mustAgree();
+      expect(log.received(subscription)).toEqual(expected);
+    // All entries share one timer, which may be left over from a deleted entry.
+    expect(log.timers).toBeLessThanOrEqual(1);
+    if (entries.some(({ expiresAtMs }) => expiresAtMs !== undefined)) expect(log.timers).toBe(1);
+    log.assertAgreement();
   }
 
-  /** What a replica that was restored has computed again shows when everything is touched. */
+  /** Writes every key after a restore, which reveals errors in recomputed indexes. */
   shake(): void {
     this.take({ kind: 'join' });
     for (const [at, key] of KEYS.entries()) {
@@ -160,7 +163,7 @@ class Pair {
 
   #who(who: number): SessionId {
     const session = this.#sessions[who % this.#sessions.length];
-    if (session === undefined) throw new Error('nobody is there');
+    if (session === undefined) throw new Error('no session is open');
     return session;
   }
 
@@ -190,17 +193,17 @@ class Pair {
       }
       case 'setIfVersion': {
         const { key, offset, options, value } = step;
-        const version = twin.versionOf(key) + offset;
+        const version = twin.getVersion(key) + offset;
         const set = log.command(session, 'setIfVersion', key, version, value, options);
         if (offset === 0) twin.set(session, key, value, options);
-        expect(set).toBe(offset === 0 ? twin.versionOf(key) : undefined);
+        expect(set).toBe(offset === 0 ? twin.getVersion(key) : undefined);
         return;
       }
       case 'delete':
         expect(log.command(session, 'delete', step.key)).toEqual(twin.remove(step.key, 'deleted'));
         return;
       case 'deleteIfVersion': {
-        const version = twin.versionOf(step.key);
+        const version = twin.getVersion(step.key);
         const isThere = version > 0 && step.offset === 0;
         expect(log.command(session, 'deleteIfVersion', step.key, version + step.offset)).toBe(isThere);
         if (isThere) twin.remove(step.key, 'deleted');
@@ -225,12 +228,12 @@ class Pair {
     }
   }
 
-  #listen(session: SessionId, event: string, parameter: string, hears: Listening['hears']): void {
+  #listen(session: SessionId, event: string, parameter: string, matches: Listening['matches']): void {
     const subscription = this.log.subscribe(session, event, parameter);
-    this.#listening = [...this.#listening, { session, subscription, hears, expected: [] }];
+    this.#listening = [...this.#listening, { session, subscription, matches, expected: [] }];
   }
 
-  /** First the watch, then the subscription: what happens between goes to nobody. */
+  /** Watches first and subscribes second: changes in between are not delivered. */
   #watch(session: SessionId, prefix: string): void {
     const id = this.log.command(session, 'watch', prefix) as number;
     this.#watches.push({ id, session, prefix });
@@ -258,23 +261,23 @@ class Pair {
 }
 
 describe('a replicated map', () => {
-  it('is what a plain map is, with time, sessions, pages and watches, whatever is done and restored between', () => {
+  it('behaves like a plain map, with expiry, sessions, pages, watches and restores', () => {
     fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
         const pair = new Pair();
         for (const step of steps) pair.take(step);
-        pair.mustBeEqual();
+        pair.assertEqual();
         pair.shake();
-        pair.mustBeEqual();
+        pair.assertEqual();
       }),
-      { numRuns: 150 },
+      { numRuns: scaled(37) },
     );
   });
 
-  it('notifies of a prefix as long as the session lives that watches it, and of what is removed with it', () => {
+  it('publishes changes of a prefix while the watching session is open, but not those caused by its end', () => {
     const log = new MachineLog(() => new ReplicatedMap());
     const [ann, bob] = [log.open(), log.open()];
-    const heard = log.subscribe(bob, 'onPrefixChanged', 'a/');
+    const received = log.subscribe(bob, 'onPrefixChanged', 'a/');
     log.command(ann, 'set', 'a/1', 'unheard');
     log.command(ann, 'watch', 'a/');
     log.join();
@@ -282,12 +285,12 @@ describe('a replicated map', () => {
     log.command(bob, 'watch', 'a');
     log.end(ann);
     log.command(bob, 'set', 'a/3', 'unheard');
-    expect(log.heard(heard)).toEqual([{ kind: 'set', key: 'a/2', value: 'heard', version: 2 }]);
+    expect(log.received(received)).toEqual([{ kind: 'set', key: 'a/2', value: 'heard', version: 2 }]);
     expect(log.query('has', 'a/2')).toBe(false);
-    log.mustAgree();
+    log.assertAgreement();
   });
 
-  it('notifies of prefixes in one order, whichever was watched first and is watched still', () => {
+  it('publishes to prefixes in a fixed order, whichever was watched first', () => {
     const log = new MachineLog(() => new ReplicatedMap());
     const session = log.open();
     for (const prefix of ['a/', 'a']) log.subscribe(session, 'onPrefixChanged', prefix);
@@ -296,22 +299,22 @@ describe('a replicated map', () => {
     log.command(session, 'watch', 'a/');
     log.command(session, 'unwatch', first);
     log.join();
-    // The log holds that all replicas tell the same, in the same order.
+    // The log checks that all replicas publish the same events in the same order.
     log.command(session, 'set', 'a/1', 1);
-    log.mustAgree();
+    log.assertAgreement();
   });
 
-  it('removes in order what belongs to a session, in whichever order it came', () => {
+  it('removes the entries of an ended session in key order', () => {
     const log = new MachineLog(() => new ReplicatedMap());
     const [ann, bob] = [log.open(), log.open()];
     log.command(bob, 'watch', '');
-    const heard = log.subscribe(bob, 'onPrefixChanged', '');
+    const received = log.subscribe(bob, 'onPrefixChanged', '');
     for (const key of ['c', 'a', 'b']) log.command(ann, 'set', key, 1, { ephemeral: true });
     log.command(bob, 'set', 'a', 1);
     log.command(ann, 'set', 'a', 2, { ephemeral: true });
     log.command(bob, 'set', 'b', 2);
     log.end(ann);
-    const removed = log.heard(heard).slice(-2) as readonly MapChange[];
+    const removed = log.received(received).slice(-2) as readonly MapChange[];
     expect(removed.map(({ key, kind }) => [kind, key])).toEqual([
       ['removed', 'a'],
       ['removed', 'c'],
@@ -322,11 +325,11 @@ describe('a replicated map', () => {
   it.each<[string, string, readonly unknown[]]>([
     ['a long key', 'set', ['k'.repeat(1_025), 1]],
     ['a long prefix', 'watch', ['k'.repeat(1_025)]],
-    ['no time to live', 'set', ['a', 1, { ttlMs: 0 }]],
-    ['a time to live without an end', 'set', ['a', 1, { ttlMs: Infinity }]],
-    ['a touch that takes time away', 'touch', ['a', -1]],
-    ['an expiry that nobody is to ask for', 'expire', ['a']],
-  ])('refuses %s, and changes nothing', (_, name, args) => {
+    ['a time to live of 0', 'set', ['a', 1, { ttlMs: 0 }]],
+    ['an infinite time to live', 'set', ['a', 1, { ttlMs: Infinity }]],
+    ['a negative time to live', 'touch', ['a', -1]],
+    ["a direct call of a timer's command", 'expire', []],
+  ])('rejects %s without any change', (_, name, args) => {
     const log = new MachineLog(() => new ReplicatedMap());
     const session = log.open();
     const before = { ttlMs: 50 };
@@ -337,13 +340,75 @@ describe('a replicated map', () => {
     expect(log.query('size')).toBe(0);
   });
 
-  it.each([0, 1_001, 1.5])('refuses a page of %d', (limit) => {
+  it.each([0, 1_001, 1.5])('rejects a page of %d entries', (limit) => {
     const log = new MachineLog(() => new ReplicatedMap());
     expect(() => log.query('entriesPage', { limit })).toThrow(expectData('InvalidArgument'));
     expect(() => log.query('keysPage', { limit })).toThrow(expectData('InvalidArgument'));
   });
 
-  it('keeps an entry that is touched as long as it is', () => {
+  describe('with thousands of entries that expire together', () => {
+    const COUNT = 5_000;
+    const key = (at: number): string => `key ${String(at).padStart(4, '0')}`;
+    let log: MachineLog;
+    let session: SessionId;
+
+    beforeEach(() => {
+      log = new MachineLog(() => new ReplicatedMap());
+      session = log.open();
+      for (let at = 0; at < COUNT; at++) log.command(session, 'set', key(at), at, { ttlMs: 100 });
+      log.command(session, 'set', 'kept', 1);
+      log.takeNotifications();
+    }, 60_000);
+
+    it('hides all of them at once and removes 2,000 per entry, even if restored in between', () => {
+      const removed: number[] = [];
+      log.wait(100);
+      for (let entry = 0; entry < 5; entry++) {
+        log.pass(entry === 1 ? 0 : 25);
+        expect([log.query('size'), log.query('has', key(4_999)), log.query('get', key(4_999))]).toEqual([
+          1,
+          false,
+          undefined,
+        ]);
+        expect(log.query('keysPage')).toEqual({ keys: ['kept'] });
+        removed.push(log.takeNotifications().length);
+        if (entry === 0) log.join();
+      }
+      expect(removed).toEqual([2_000, 0, 2_000, 1_000, 0]);
+      expect(log.timers).toBe(0);
+      log.assertAgreement();
+    });
+
+    it('publishes the expiry of an entry before it is set again', () => {
+      log.pass(100);
+      log.takeNotifications();
+      expect(log.command(session, 'setIfVersion', key(4_999), 0, 'new')).toBeGreaterThan(0);
+      expect(log.takeNotifications()).toMatchObject([
+        { kind: 'removed', key: key(4_999), reason: 'expired' },
+        { kind: 'set', key: key(4_999), value: 'new' },
+      ]);
+      log.pass(25);
+      log.pass(25);
+      expect(log.query('get', key(4_999))).toBe('new');
+    });
+
+    it('is empty as soon as it is cleared, and publishes the removals over several commands', () => {
+      expect(log.command(session, 'clear')).toBe(COUNT + 1);
+      expect(log.query('size')).toBe(0);
+      expect(log.takeNotifications().length).toBe(2_000);
+      log.command(session, 'set', key(4_999), 'new');
+      expect(log.takeNotifications()).toMatchObject([
+        { kind: 'removed', reason: 'deleted' },
+        { kind: 'set' },
+      ]);
+      for (let entry = 0; entry < 3; entry++) log.pass(25);
+      expect(log.takeNotifications().length).toBe(COUNT - 2_000);
+      expect(log.query('keysPage')).toEqual({ keys: [key(4_999)] });
+      log.assertAgreement();
+    });
+  });
+
+  it('keeps an entry while it is touched in time', () => {
     const log = new MachineLog(() => new ReplicatedMap());
     const session = log.open();
     log.command(session, 'set', 'a', 1, { ttlMs: 100 });

@@ -1,14 +1,11 @@
 import { canonicalKey } from 'decoraft';
 import { linearizable, sequentialModel, simulate } from 'decoraft/testing';
 import fc from 'fast-check';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { ReplicatedSetClient } from '../../src/client.js';
 import { type Data, ReplicatedSet, type ValuePage } from '../../src/index.js';
 import { anyData } from '../support/any-data.js';
 import { MachineLog } from '../support/machine-log.js';
-
-// Whole clusters, on cores that others use as well.
-vi.setConfig({ testTimeout: 120_000 });
 
 const anyStep = fc.oneof(
   { weight: 6, arbitrary: fc.record({ kind: fc.constantFrom('add', 'delete', 'has'), value: anyData }) },
@@ -18,20 +15,20 @@ const anyStep = fc.oneof(
   },
 );
 
-function allOf(log: MachineLog, limit: number): readonly Data[] {
+function collectAll(log: MachineLog, limit: number): readonly Data[] {
   const found: Data[] = [];
-  let after: { after?: string } = {};
+  let after: { after?: Data } = {};
   for (;;) {
-    const { next, values } = log.query('valuesPage', { limit, ...after }) as ValuePage;
+    const { hasMore, values } = log.query('valuesPage', { limit, ...after }) as ValuePage;
     expect(values.length).toBeLessThanOrEqual(limit);
     found.push(...values);
-    if (next === undefined) return found;
-    after = { after: next };
+    if (!hasMore) return found;
+    after = { after: values.at(-1) ?? null };
   }
 }
 
 describe('a replicated set', () => {
-  it('is what a map by canonical keys is, with events and pages', () => {
+  it('behaves like a map by canonical keys, including events and pages', () => {
     fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
         const log = new MachineLog(() => new ReplicatedSet());
@@ -59,21 +56,21 @@ describe('a replicated set', () => {
             twin.delete(key);
           } else {
             expect(log.command(session, 'clear')).toBe(twin.size);
-            removed.push(...values());
+            removed.push(...twin.values());
             twin.clear();
           }
         }
         expect(log.query('size')).toBe(twin.size);
-        for (const limit of [1, 2, 1_000]) expect(allOf(log, limit)).toEqual(values());
-        expect(log.heard(onAdded)).toEqual(added);
-        expect(log.heard(onRemoved)).toEqual(removed);
-        log.mustAgree();
+        for (const limit of [1, 2, 1_000]) expect(collectAll(log, limit)).toEqual(values());
+        expect(log.received(onAdded)).toEqual(added);
+        expect(log.received(onRemoved)).toEqual(removed);
+        log.assertAgreement();
       }),
       { numRuns: 150 },
     );
   });
 
-  it('is linearizable, whatever goes wrong', async () => {
+  it('is linearizable under faults', async () => {
     type Input = { readonly kind: 'add' | 'delete' | 'has'; readonly value: number };
     const model = sequentialModel<boolean, Input, boolean>({
       name: 'set',

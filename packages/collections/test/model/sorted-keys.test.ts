@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { SortedKeys } from '../../src/sorted-keys.js';
+import { SortedKeys } from '../../src/map-index.js';
 
 const inOrder = (keys: Iterable<string>): string[] =>
   Array.from(keys).toSorted((left, right) => (left < right ? -1 : 1));
 
-it('keys come in order, from wherever they are asked for, as from an array that is sorted every time', () => {
+it('keys are iterated in order from any start, like a sorted array', () => {
   const anyKey = fc.integer({ min: 0, max: 4_000 }).map(String);
   fc.assert(
     fc.property(
@@ -32,7 +32,7 @@ it('keys come in order, from wherever they are asked for, as from an array that 
   );
 });
 
-it('keys that all come at one end, and all go at the other, leave nothing behind', () => {
+it('keys added at one end and deleted at the other leave no empty blocks', () => {
   const keys = new SortedKeys();
   const names = Array.from({ length: 5_000 }, (_, at) => String(at).padStart(5, '0'));
   for (const name of names) keys.add(name);

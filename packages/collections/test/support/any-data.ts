@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import type { Data } from '../../src/index.js';
 
-/** Data of all kinds, small, and often equal. */
+/** Small data of all kinds, often equal. */
 export const anyData: fc.Arbitrary<Data> = fc.letrec<{ data: Data }>((tie) => ({
   data: fc.oneof(
     { depthSize: 'small', withCrossShrink: true },

@@ -2,22 +2,22 @@ import type { SessionId, SubscriptionId } from '@decoraft/protocol';
 import { expect } from 'vitest';
 import type { MachineLog } from './machine-log.js';
 
-/** A visitor of a machine, who listens to what it is told. */
+/** A registered waiter and its subscription. */
 export interface Member {
   readonly session: SessionId;
-  readonly visitor: number;
+  readonly waiter: number;
   readonly subscription: SubscriptionId;
-  /** All that it should have heard. */
+  /** All events that it should have received. */
   readonly expected: unknown[];
 }
 
-/** Those who visit a machine. One session may be several of them. */
+/** The waiters of a machine. A session may have several. */
 export class Crowd {
   readonly #log: MachineLog;
   readonly #topic: string;
   #members: Member[] = [];
 
-  /** @param topic The event that tells a visitor something. */
+  /** @param topic The event that notifies waiters. */
   constructor(log: MachineLog, topic: string, sessions: number) {
     this.#log = log;
     this.#topic = topic;
@@ -25,31 +25,31 @@ export class Crowd {
   }
 
   arrive(session: SessionId): void {
-    const visitor = this.#log.command(session, 'attend') as number;
-    const subscription = this.#log.subscribe(session, this.#topic, visitor);
-    this.#members.push({ session, visitor, subscription, expected: [] });
+    const waiter = this.#log.command(session, 'register') as number;
+    const subscription = this.#log.subscribe(session, this.#topic, waiter);
+    this.#members.push({ session, waiter, subscription, expected: [] });
   }
 
-  /** Counts round. */
+  /** @param who Taken modulo the number of members. */
   at(who: number): Member {
     const member = this.#members[who % this.#members.length];
-    if (!member) throw new Error('nobody is there');
+    if (!member) throw new Error('there are no members');
     return member;
   }
 
-  /** Somebody of another session, if there is one. */
+  /** A member of another session, if there is one. */
   strangerTo({ session }: Member): Member | undefined {
     return this.#members.find((other) => other.session !== session);
   }
 
-  /** The visitor says good-bye. Somebody else comes, under the same session. */
-  depart(member: Member): void {
-    this.#log.command(member.session, 'depart', member.visitor);
+  /** Unregisters a member and registers a new one with the same session. */
+  unregister(member: Member): void {
+    this.#log.command(member.session, 'unregister', member.waiter);
     this.#members = this.#members.filter((other) => other !== member);
     this.arrive(member.session);
   }
 
-  /** Ends a session. Somebody else comes. @returns Those who were of it, in the order in which they came. */
+  /** Ends a session and registers a member with a new one. @returns The removed members in order of arrival. */
   end(session: SessionId): readonly Member[] {
     this.#log.end(session);
     const gone = this.#members.filter((other) => other.session === session);
@@ -58,9 +58,9 @@ export class Crowd {
     return gone;
   }
 
-  mustHaveHeard(): void {
+  assertReceived(): void {
     for (const { expected, subscription } of this.#members) {
-      expect(this.#log.heard(subscription)).toEqual(expected);
+      expect(this.#log.received(subscription)).toEqual(expected);
     }
   }
 }

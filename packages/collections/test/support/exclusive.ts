@@ -8,11 +8,10 @@ interface Hold {
 }
 
 /**
- * The times for which clients certainly had something: from the moment they heard so to the one in which they gave it
- * back, where they were told that they had it until then. Throws where two of them meet, or where the later one has no
- * greater token.
+ * Checks the periods in which clients certainly held something: from the reply to `acquire` to the call of a successful
+ * `release`. Throws if two overlap, or if a later one does not have a greater token.
  *
- * @returns How many there were.
+ * @returns The number of periods.
  */
 export function exclusive(history: readonly Operation[]): number {
   const began = new Map<string, number>();
@@ -22,11 +21,11 @@ export function exclusive(history: readonly Operation[]): number {
     if (outcome.kind !== 'returned') continue;
     if (kind === 'acquire') {
       const key = `${name} ${(outcome.output as { token: number }).token}`;
-      if (began.has(key)) throw new Error(`two were given one token: ${key}`);
+      if (began.has(key)) throw new Error(`two holders received the same token: ${key}`);
       began.set(key, outcome.at.sequence);
     } else if (outcome.output === true) {
       const from = began.get(`${name} ${token}`);
-      if (from === undefined) throw new Error(`${name} ${token} was given back and never had`);
+      if (from === undefined) throw new Error(`${name} ${token} was released but never acquired`);
       holds.push({ name, token, from, to: invoked.sequence });
     }
   }
@@ -37,7 +36,7 @@ export function exclusive(history: readonly Operation[]): number {
     for (const [at, hold] of ordered.entries()) {
       const next = ordered[at + 1];
       if (next && (next.from < hold.to || next.token <= hold.token)) {
-        throw new Error(`two had ${name}: ${JSON.stringify([hold, next])}`);
+        throw new Error(`${name} had two holders: ${JSON.stringify([hold, next])}`);
       }
     }
   }

@@ -7,7 +7,7 @@ import {
   type Outcome,
   type Proposal,
   type SessionId,
-  stampProposal,
+  encodeTimestampedProposal,
   type SubscriptionId,
 } from '@decoraft/protocol';
 import { decodeValue, encodeValue } from '@decoraft/rpc';
@@ -15,12 +15,12 @@ import { type Applied, Replica, type StateMachine } from '@decoraft/state-machin
 
 const NAME = 'machine';
 
-/** What a command or a query was refused with. */
+/** The error of a rejected command or query. */
 export class Refused extends Error {
   constructor(
     readonly code: string,
     message: string,
-    /** What the machine's own error said. */
+    /** Data of the error thrown by the machine. */
     readonly data: unknown,
   ) {
     super(`${code}: ${message}`);
@@ -28,42 +28,42 @@ export class Refused extends Error {
 }
 
 /**
- * One log that is applied to replicas of one machine as it is written, without a cluster: what a model is compared
- * with, command by command. After every entry, all replicas have said the same.
+ * A log that applies each entry at once to several replicas of one machine, without a cluster. Models are compared with
+ * it command by command. It checks that all replicas produce the same results.
  */
 export class MachineLog {
   readonly #make: () => StateMachine;
   readonly #replicas: Replica[] = [];
   #machine!: StateMachine;
-  /** What each replica notified since it was asked last. */
-  readonly #told = new WeakMap<Replica, unknown[]>();
+  /** Events that each replica published since the last call of takeNotifications(). */
+  readonly #notifications = new WeakMap<Replica, unknown[]>();
   readonly #sequences = new Map<SessionId, number>();
   #index = 0;
   #timeMs = 1_000_000;
 
-  /** @param make Makes the machine of a replica. There are two from the beginning. */
+  /** @param make Creates the machine of a replica. Two replicas exist from the start. */
   constructor(make: () => StateMachine) {
     this.#make = make;
     this.join();
     this.join();
   }
 
-  /** Of the last entry. */
+  /** Index of the last entry. */
   get index(): number {
     return this.#index;
   }
 
-  /** Of the last entry, and of the next one. */
+  /** Time of the last and the next entry. */
   get timeMs(): number {
     return this.#timeMs;
   }
 
-  /** Timers that wait, of all replicas alike. */
+  /** Number of pending timers. */
   get timers(): number {
     return this.#first.timers.count;
   }
 
-  /** What the first replica's machine has in its fields, as plain data: its part of the state. */
+  /** The fields of the first replica's machine, as plain data. */
   get state(): unknown {
     const fields = Object.entries(this.#machine).filter(([, value]) => typeof value !== 'function');
     return structuredClone(Object.fromEntries(fields));
@@ -75,7 +75,7 @@ export class MachineLog {
     return first;
   }
 
-  /** One more replica, restored from a snapshot of the first; the oldest but the first leaves when there are many. */
+  /** Adds a replica restored from a snapshot of the first. Above four, removes the oldest except the first. */
   join(): void {
     const replica = new Replica({ encode: encodeValue, decode: decodeValue });
     const machine = this.#make();
@@ -89,11 +89,11 @@ export class MachineLog {
   }
 
   #listen(replica: Replica): void {
-    const told = [...(this.#told.get(this.#replicas[0] ?? replica) ?? [])];
-    this.#told.set(replica, told);
-    replica.subscriptions.tap = {
-      isHeard: () => true,
-      take: (_key, _position, value) => void told.push(decodeValue(value)),
+    const notifications = [...(this.#notifications.get(this.#replicas[0] ?? replica) ?? [])];
+    this.#notifications.set(replica, notifications);
+    replica.subscriptions.localListener = {
+      isObserved: () => true,
+      take: (_key, _position, value) => void notifications.push(decodeValue(value)),
       lost: (_machine, _operation, thrown) => {
         throw thrown;
       },
@@ -101,12 +101,12 @@ export class MachineLog {
     };
   }
 
-  /** Later entries are of a later time; what is due happens with the next one. */
+  /** Advances the time of later entries. Timers that are due fire with the next entry. */
   wait(durationMs: number): void {
     this.#timeMs += durationMs;
   }
 
-  /** Time passes, and the leader says so: what is due happens. */
+  /** Advances the time with an entry, so that due timers fire. */
   pass(durationMs: number): void {
     this.wait(durationMs);
     this.#append({ kind: 'advance-time' });
@@ -124,16 +124,17 @@ export class MachineLog {
 
   /** @throws Refused */
   command(session: SessionId, name: string, ...args: readonly unknown[]): unknown {
-    return valueOf(
-      this.#append({ kind: 'command', origin: this.#origin(session), ...callOf(name, args) }).outcome,
+    return getValue(
+      this.#append({ kind: 'command', origin: this.#origin(session), ...createCall(name, args) }).outcome,
     );
   }
 
   /** @throws Refused */
   query(name: string, ...args: readonly unknown[]): unknown {
-    const request = { consistency: 'local', minIndex: 0, ...callOf(name, args) } as const;
-    const [first, ...others] = this.#replicas.map((replica) => valueOf(replica.query(request)));
-    for (const other of others) mustBeEqual(other, first, `two replicas answer ${name} differently`);
+    const request = { consistency: 'local', minIndex: 0, ...createCall(name, args) } as const;
+    const [first, ...others] = this.#replicas.map((replica) => getValue(replica.query(request)));
+    for (const other of others)
+      assertEqual(other, first, `two replicas return different results for ${name}`);
     return first;
   }
 
@@ -141,58 +142,58 @@ export class MachineLog {
     const proposal = {
       kind: 'subscribe',
       origin: this.#origin(session),
-      ...callOf(name, parameters),
+      ...createCall(name, parameters),
     } as const;
     const { index, outcome } = this.#append(proposal);
-    valueOf(outcome);
+    getValue(outcome);
     return index as SubscriptionId;
   }
 
-  /** What was notified since this was asked last, whoever it is for. */
-  takeTold(): readonly unknown[] {
-    const [first, ...others] = this.#replicas.map((replica) => this.#told.get(replica)?.splice(0));
-    for (const other of others) mustBeEqual(other, first, 'two replicas notify differently');
+  /** Returns all events published since the last call, for any subscription. */
+  takeNotifications(): readonly unknown[] {
+    const [first, ...others] = this.#replicas.map((replica) => this.#notifications.get(replica)?.splice(0));
+    for (const other of others) assertEqual(other, first, 'two replicas published different events');
     return first ?? [];
   }
 
-  /** All that a subscription was notified of since it began. */
-  heard(subscription: SubscriptionId): readonly unknown[] {
+  /** All events delivered to a subscription so far. */
+  received(subscription: SubscriptionId): readonly unknown[] {
     const [first, ...others] = this.#replicas.map((replica) =>
       replica.subscriptions.get(subscription)?.pending.map(({ value }) => decodeValue(value)),
     );
-    for (const other of others) mustBeEqual(other, first, 'two replicas notify differently');
+    for (const other of others) assertEqual(other, first, 'two replicas published different events');
     return first ?? [];
   }
 
-  /** @throws Error when two replicas are not in the same state. */
-  mustAgree(): void {
+  /** @throws Error if replicas have different states. */
+  assertAgreement(): void {
     const hashes = this.#replicas.map((replica) => replica.stateHash());
-    mustBeEqual(new Set(hashes).size, 1, 'the replicas are in different states');
+    assertEqual(new Set(hashes).size, 1, 'the replicas are in different states');
   }
 
   #origin(session: SessionId) {
     const sequence = (this.#sequences.get(session) ?? 0) + 1;
     this.#sequences.set(session, sequence);
-    // As a client does that waits for each answer.
+    // Like a client that awaits each reply.
     return { session, sequence, acknowledged: sequence - 1 };
   }
 
   #append(proposal: Proposal): Applied {
     this.#index += 1;
-    const data = stampProposal(this.#timeMs, encodeProposal(proposal));
+    const data = encodeTimestampedProposal(this.#timeMs, encodeProposal(proposal));
     const entry = { index: this.#index, term: 1, data };
     const applied = this.#first.apply(entry);
     for (const other of this.#replicas.slice(1)) {
-      mustBeEqual(other.apply(entry), applied, 'two replicas make something else of an entry');
+      assertEqual(other.apply(entry), applied, 'two replicas returned different results for an entry');
     }
     for (const effect of applied.effects ?? []) {
-      throw new Error(`what ran by itself has failed: ${JSON.stringify(effect)}`);
+      throw new Error(`a timer or sessionEnded() failed: ${JSON.stringify(effect)}`);
     }
     return applied;
   }
 }
 
-function callOf(name: string, args: readonly unknown[]) {
+function createCall(name: string, args: readonly unknown[]) {
   return {
     machine: machineId(NAME),
     operation: stableHash(name) as OperationId,
@@ -200,12 +201,12 @@ function callOf(name: string, args: readonly unknown[]) {
   };
 }
 
-function valueOf(outcome: Outcome): unknown {
+function getValue(outcome: Outcome): unknown {
   if (outcome.kind === 'value') return outcome.value.length === 0 ? undefined : decodeValue(outcome.value);
   const data = outcome.data.length === 0 ? undefined : decodeValue(outcome.data);
   throw new Refused(outcome.code, outcome.message, data);
 }
 
-function mustBeEqual(actual: unknown, expected: unknown, what: string): void {
+function assertEqual(actual: unknown, expected: unknown, what: string): void {
   if (!isDeepStrictEqual(actual, expected)) throw new Error(what);
 }

@@ -4,8 +4,6 @@ import type { Data, MapChange, MapEntry, RemovalReason, SetOptions } from '../..
 interface Life {
   readonly ttlMs: number;
   readonly endsAtMs: number;
-  /** When it was begun, among all. */
-  readonly turn: number;
 }
 
 interface TwinEntry {
@@ -15,25 +13,24 @@ interface TwinEntry {
   readonly owner: number | undefined;
 }
 
-/** What a map should be and say, by the plainest means: everything is looked through, every time. */
+/** A naive model of a replicated map, which scans all entries for every call. */
 export class MapTwin {
   readonly entries = new Map<string, TwinEntry>();
-  readonly #tell: (change: MapChange) => void;
+  readonly #notify: (change: MapChange) => void;
   #version = 0;
-  #turn = 0;
   #nowMs = 0;
 
-  /** @param tell Told of every change when it happens. */
-  constructor(tell: (change: MapChange) => void) {
-    this.#tell = tell;
+  /** @param notify Called for every change. */
+  constructor(notify: (change: MapChange) => void) {
+    this.#notify = notify;
   }
 
-  /** It is that late now: what has had its time is removed, in the order in which it was up. */
+  /** Advances the time and removes expired entries in order of expiry. */
   advance(nowMs: number): void {
     this.#nowMs = nowMs;
     const due = [...this.entries]
       .flatMap(([key, { life }]) => (life && life.endsAtMs <= nowMs ? [{ key, ...life }] : []))
-      .toSorted((left, right) => left.endsAtMs - right.endsAtMs || left.turn - right.turn);
+      .toSorted((left, right) => left.endsAtMs - right.endsAtMs || (left.key < right.key ? -1 : 1));
     for (const { key } of due) this.remove(key, 'expired');
   }
 
@@ -49,7 +46,7 @@ export class MapTwin {
     const life = ttlMs === undefined ? undefined : this.#begin(ttlMs);
     this.#version += 1;
     this.entries.set(key, { value, version: this.#version, life, owner: ephemeral ? session : undefined });
-    this.#tell({ kind: 'set', key, value, version: this.#version });
+    this.#notify({ kind: 'set', key, value, version: this.#version });
     return previous;
   }
 
@@ -57,7 +54,7 @@ export class MapTwin {
     return canonicalKey(this.entries.get(key)?.value) === canonicalKey(expected);
   }
 
-  versionOf(key: string): number {
+  getVersion(key: string): number {
     return this.entries.get(key)?.version ?? 0;
   }
 
@@ -73,17 +70,17 @@ export class MapTwin {
     const value = this.entries.get(key)?.value;
     if (!this.entries.delete(key)) return undefined;
     this.#version += 1;
-    this.#tell({ kind: 'removed', key, version: this.#version, reason });
+    this.#notify({ kind: 'removed', key, version: this.#version, reason });
     return value;
   }
 
   clear(): number {
-    const keys = inOrder([...this.entries.keys()]);
+    const keys = [...this.entries.keys()];
     for (const key of keys) this.remove(key, 'deleted');
     return keys.length;
   }
 
-  /** All entries in order, as they are shown. */
+  /** All entries in key order, as the map returns them. */
   shown(): readonly MapEntry[] {
     return inOrder([...this.entries.keys()]).flatMap((key) => {
       const entry = this.entries.get(key);
@@ -102,7 +99,7 @@ export class MapTwin {
   }
 
   #begin(ttlMs: number): Life {
-    return { ttlMs, endsAtMs: this.#nowMs + ttlMs, turn: this.#turn++ };
+    return { ttlMs, endsAtMs: this.#nowMs + ttlMs };
   }
 }
 

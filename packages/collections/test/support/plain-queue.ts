@@ -1,7 +1,7 @@
-/** Somebody waits for items, or has them. */
+/** A client that waits for items or holds some. */
 interface Who {
   readonly who: number;
-  readonly request: number;
+  readonly requestId: number;
   readonly visibilityMs: number;
 }
 
@@ -10,21 +10,21 @@ interface Item {
   attempts: number;
 }
 
-/** An item that is with somebody, or not to be seen yet, until a time. */
+/** An item that is held by a receiver or delayed until a time. */
 interface Away {
   readonly item: Item;
   readonly dueMs: number;
-  /** Of two that are due together, the one that went first comes back first. */
+  /** Breaks ties between items that are due together: the earlier one returns first. */
   readonly turn: number;
   readonly holder?: Who & { readonly receipt: number };
 }
 
 export interface Given {
-  readonly request: number;
+  readonly requestId: number;
   readonly items: readonly { readonly id: number; readonly attempts: number }[];
 }
 
-/** What a queue is, in the plainest words: a list of what is there, a list of what is away, and a list of who waits. */
+/** A model of a queue: lists of ready items, unavailable items and waiting receivers. */
 export class PlainQueue {
   nowMs = 0;
   ready: Item[] = [];
@@ -52,14 +52,14 @@ export class PlainQueue {
     });
   }
 
-  /** Puts items where others see them, one after the other. */
+  /** Makes items available one by one. */
   show(items: readonly Item[]): Given[] {
     return items.flatMap((item) => {
       this.ready.push(item);
       const [first] = this.receivers;
       if (!first) return [];
       this.receivers.shift();
-      return [{ request: first.request, items: this.take(first) }];
+      return [{ requestId: first.requestId, items: this.take(first) }];
     });
   }
 

@@ -2,12 +2,12 @@ import { stableHash } from '@decoraft/base';
 import { type Cluster, MachineClient } from '@decoraft/client';
 import { cmd, defineOperations, StateMachine } from '@decoraft/state-machine';
 
-/** What fencing tokens protect: it takes no work with a smaller one than it has seen, and writes down what it took. */
+/** A resource protected by fencing tokens: rejects work with a token lower than the highest seen. */
 export class Vault extends StateMachine {
   private readonly seen = new Map<string, number>();
   readonly accepted: { name: string; token: number; by: string }[] = [];
 
-  /** Gives whether the work was taken. */
+  /** @returns Whether the work was accepted. */
   @cmd work(name: string, token: number, by: string): boolean {
     if (token < (this.seen.get(name) ?? 0)) return false;
     this.seen.set(name, token);
@@ -38,17 +38,17 @@ export class VaultClient extends MachineClient {
   }
 
   work(name: string, token: number, by: string): Promise<boolean> {
-    return this.command(stableHash('work'), 'work', [name, token, by]);
+    return this.command('work', [name, token, by]);
   }
 }
 
-/** Throws where two were in at once under one token, or one with an old token was let in after one with a newer. */
-export function mustBeFenced({ accepted }: Vault): void {
+/** Throws if two clients used the same token, or if a lower token was accepted after a higher one. */
+export function assertFenced({ accepted }: Vault): void {
   const last = new Map<string, { token: number; by: string }>();
   for (const { by, name, token } of accepted) {
     const before = last.get(name);
     if (before && token < before.token)
-      throw new Error(`${name}: ${token} was let in behind ${before.token}`);
+      throw new Error(`${name}: token ${token} was accepted after ${before.token}`);
     if (before?.token === token && before.by !== by) {
       throw new Error(`${name}: ${by} and ${before.by} share the token ${token}`);
     }

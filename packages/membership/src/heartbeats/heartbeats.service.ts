@@ -1,22 +1,51 @@
 import { DecoraftError } from '@decoraft/protocol';
+import type { Service } from '@decoraft/rpc';
 import { rpc, RpcService } from '@decoraft/service';
-import type { Life, MemberRecord } from '../records.js';
+import type { StateMachine } from '@decoraft/state-machine';
+import type { HeartbeatResponse, MemberIncarnation, MemberRecord } from '../records.js';
 import type { MemberRegistry } from '../registry/member-registry.machine.js';
-import type { BeatAnswer } from './beat.js';
-import type { HostRaft } from './hosts.js';
-import type { Vigil } from './vigil.js';
+import type { FailureDetector } from './failure-detector.js';
 
-export interface HeartbeatsOptions {
-  readonly raft: HostRaft;
-  readonly registry: Pick<MemberRegistry, 'record' | 'version'>;
-  readonly vigil: Vigil;
-  /** Has the group agree that this life is there again. */
-  readonly bringBack: (term: number, life: Life) => Promise<void>;
-  /** Brings a beat to the node with this address, which leads, as far as is known here. */
-  readonly passOn: (address: string, life: Life) => Promise<BeatAnswer>;
+/** The server that a membership runs on; implemented by `RpcServer`. */
+export interface MembershipServer {
+  /** Address of this server, reachable from this process. */
+  readonly address: string;
+  register(name: string, service: Service): void;
+  unregister(name: string): void;
 }
 
-/** What members say to the nodes, again and again: that they live. No beat is a reason for a log entry. */
+/** The Raft group that keeps a membership; implemented by `RaftService`. */
+export interface MembershipRaft {
+  readonly group: string;
+  /** Whether this node is the leader, as far as it knows. */
+  readonly isLeader: boolean;
+  readonly term: number;
+  /** The current log time, in milliseconds since 1970. */
+  readonly logTimeMs: number;
+  /** ID of the leader, if known. */
+  readonly leader: string | undefined;
+  readonly members: readonly { readonly id: string; readonly address: string }[];
+  register(name: string, machine: StateMachine): void;
+  /**
+   * Resolves with the term once this node was the leader at some time after the call and has applied all entries committed
+   * before it.
+   *
+   * @throws DecoraftError `NotLeader`, among others.
+   */
+  confirmLeadership(): Promise<number>;
+}
+
+export interface HeartbeatsOptions {
+  readonly raft: MembershipRaft;
+  readonly registry: Pick<MemberRegistry, 'record' | 'version'>;
+  readonly failureDetector: FailureDetector;
+  /** Proposes to bring a member back online. */
+  readonly markOnline: (term: number, member: MemberIncarnation) => Promise<void>;
+  /** Forwards a heartbeat to the leader's address. */
+  readonly forward: (address: string, member: MemberIncarnation) => Promise<HeartbeatResponse>;
+}
+
+/** Receives the heartbeats of members. Heartbeats only create a log entry when an offline member returns. */
 export class Heartbeats extends RpcService {
   readonly #options: HeartbeatsOptions;
 
@@ -25,60 +54,62 @@ export class Heartbeats extends RpcService {
     this.#options = options;
   }
 
-  override get readsNoBindings(): boolean {
+  override get ignoresContext(): boolean {
     return true;
   }
 
-  /** A beat for whoever leads: who does not passes it on, once. */
-  @rpc async beat(life: Life): Promise<BeatAnswer> {
-    const { passOn, raft } = this.#options;
-    if (raft.isLeader) return this.beatHere(life);
-    const address = this.#leaderAddress();
-    if (address === undefined) throw this.#notLeader();
-    return passOn(address, life);
+  /** Handles a heartbeat on the leader. Other nodes forward it once. */
+  @rpc async beat(member: MemberIncarnation): Promise<HeartbeatResponse> {
+    const { forward, raft } = this.#options;
+    if (raft.isLeader) return this.beatHere(member);
+    const address = this.#getLeaderAddress();
+    if (address === undefined) throw this.#createNotLeaderError();
+    return forward(address, member);
   }
 
   /**
-   * A beat for this node. An answer is a promise for as long as the member's timeout, so it is given only by who led
-   * after the beat was sent: a later leader begins with a full period. What was being decided about the member is known
-   * by then as well.
+   * Handles a heartbeat on this node only. The response extends the member's lease, so this node must have been the leader
+   * after the heartbeat was sent: later leaders allow every member a full timeout. Waits for pending reports about the member.
    */
-  @rpc async beatHere(life: Life): Promise<BeatAnswer> {
-    const { raft, registry, vigil } = this.#options;
-    if (!raft.isLeader) throw this.#notLeader();
-    await vigil.heard(life);
+  @rpc async beatHere(member: MemberIncarnation): Promise<HeartbeatResponse> {
+    const { failureDetector, raft, registry } = this.#options;
+    if (!raft.isLeader) throw this.#createNotLeaderError();
+    await failureDetector.recordHeartbeat(member);
     const term = await raft.confirmLeadership();
-    // In the term that was confirmed, and behind what had to be decided before.
-    await vigil.heard(life);
-    if (!raft.isLeader || raft.term !== term) throw this.#notLeader();
+    // Again, because the first call may have belonged to an earlier term, or a report may have started since.
+    await failureDetector.recordHeartbeat(member);
+    if (!raft.isLeader || raft.term !== term) throw this.#createNotLeaderError();
     const { version } = registry;
-    const member = registry.record(life.id);
-    if (!member) return { kind: 'gone', version };
-    if (member.incarnation !== life.incarnation) return { kind: 'replaced', version };
-    const { onlineVersion } = member.isOnline ? member : await this.#bringBack(term, life);
-    return { kind: 'heard', version: registry.version, onlineVersion, leader: this.#leaderAddress() ?? '' };
+    const record = registry.record(member.id);
+    if (!record) return { kind: 'gone', version };
+    if (record.incarnation !== member.incarnation) return { kind: 'replaced', version };
+    const { onlineVersion } = record.isOnline ? record : await this.#bringOnline(term, member);
+    const leader = this.#getLeaderAddress() ?? '';
+    return { kind: 'heard', version: registry.version, onlineVersion, leader };
   }
 
-  async #bringBack(term: number, life: Life): Promise<MemberRecord> {
-    const { bringBack, registry } = this.#options;
-    await bringBack(term, life);
-    const member = registry.record(life.id);
-    if (member?.isOnline && member.incarnation === life.incarnation) return member;
-    throw new DecoraftError('Unavailable', `${life.id} is not online yet: the next beat may bring it back`);
-  }
-
-  #notLeader(): DecoraftError {
-    const leaderAddress = this.#leaderAddress();
-    return new DecoraftError(
-      'NotLeader',
-      `this node does not lead; ${leaderAddress ?? 'nobody known'} does`,
-      {
-        data: leaderAddress === undefined ? {} : { leaderAddress },
-      },
+  async #bringOnline(term: number, member: MemberIncarnation): Promise<MemberRecord> {
+    const { markOnline, registry } = this.#options;
+    await markOnline(term, member);
+    const record = registry.record(member.id);
+    if (record?.isOnline && record.incarnation === member.incarnation) return record;
+    throw new DecoraftError(
+      'Unavailable',
+      `member ${member.id} is still offline; the next heartbeat retries`,
     );
   }
 
-  #leaderAddress(): string | undefined {
+  #createNotLeaderError(): DecoraftError {
+    const leaderAddress = this.#getLeaderAddress();
+    if (leaderAddress === undefined) {
+      const message = 'this node is not the leader, and no leader is known; retry later';
+      return new DecoraftError('NotLeader', message, { data: {} });
+    }
+    const message = `this node is not the leader; retry at ${leaderAddress}`;
+    return new DecoraftError('NotLeader', message, { data: { leaderAddress } });
+  }
+
+  #getLeaderAddress(): string | undefined {
     const { leader, members } = this.#options.raft;
     return members.find(({ id }) => id === leader)?.address;
   }

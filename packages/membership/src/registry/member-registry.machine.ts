@@ -6,29 +6,33 @@ import type {
   GroupLeaderChange,
   GroupMemberChange,
   GroupRecord,
-  JoinAnswer,
+  JoinResponse,
   JoinRequest,
-  Life,
   MemberChange,
+  MemberIncarnation,
   MemberRecord,
-  MembershipAnswer,
+  MembershipResponse,
   MembershipChange,
   MembershipChanges,
   MembershipView,
-  Silence,
+  SilentMember,
 } from '../records.js';
-import * as decisions from './decisions.js';
+import * as decisions from './membership-state.js';
 import {
   checkJoin,
   checkName,
   checkRoomForGroups,
   checkRoomForMember,
-  MOST_GROUPS_OF_MEMBER,
-} from './limits.js';
-import { createState, viewOf } from './state.js';
+  createState,
+  getMembershipView,
+  MAX_GROUPS_PER_MEMBER,
+} from './membership-state.js';
 
-/** Who is there, in which groups, and who leads them. All that decides anything is in here. */
+/** Keeps members, their groups and the leader of each group, and makes all decisions about them. */
 export class MemberRegistry extends StateMachine {
+  /** Every command checks its conditions before its first change. */
+  static override readonly transactional: boolean = false;
+
   private readonly state = createState();
 
   @sub onAnyMemberJoined = event<() => MemberChange>();
@@ -43,70 +47,72 @@ export class MemberRegistry extends StateMachine {
   @sub onAnyGroupCreated = event<() => GroupChange>();
   @sub onAnyGroupDeleted = event<() => GroupChange>();
 
-  /** Everything that happens, all changes of one command together: what an observer follows. */
+  /** Sends all changes of each command together. Used by `Observer`. */
   @sub onChanges = event<() => MembershipChanges>();
 
   /**
-   * A process becomes a member, online, in the groups that it names, which are created where they are missing. Under an
-   * id that is a member's already, a new life of that member begins: the last one is offline from this moment on, its
-   * beats and its calls count no more.
+   * Adds a member, online and in exactly the given groups; missing groups are created. If the ID already belongs to a
+   * member, the new process replaces the old one, whose heartbeats and commands are rejected from now on.
    */
-  @cmd join(request: JoinRequest): JoinAnswer {
+  @cmd join(request: JoinRequest): JoinResponse {
     checkJoin(request);
     const { index } = this.context;
     const { groups, id = `member-${index}` } = request;
     if (!this.state.members.has(id)) checkRoomForMember(this.state);
     checkRoomForGroups(this.state, groups);
-    const member = this.change((transaction) =>
+    const member = this.transact((transaction) =>
       decisions.join(transaction, request, { id, incarnation: index }),
     );
     return { version: this.state.version, member };
   }
 
-  /** The member is one no more. Of no effect for a life that is over; without an incarnation, whichever it is. */
-  @cmd leave(id: string, incarnation?: number): MembershipAnswer {
+  /** Removes a member from the membership and all groups. Has no effect if `incarnation` is given and outdated. */
+  @cmd leave(id: string, incarnation?: number): MembershipResponse {
     const member = this.state.members.get(id);
-    const isMeant = member && (incarnation === undefined || member.incarnation === incarnation);
-    return this.answer((transaction) => {
-      if (isMeant) decisions.leave(transaction, id);
+    const isCurrent = member && (incarnation === undefined || member.incarnation === incarnation);
+    return this.respond((transaction) => {
+      if (isCurrent) decisions.leave(transaction, id);
     });
   }
 
-  @cmd createGroup(group: string): MembershipAnswer {
-    checkName('the name of a group', group);
+  @cmd createGroup(group: string): MembershipResponse {
+    checkName('group name', group);
     checkRoomForGroups(this.state, [group]);
-    return this.answer((transaction) => decisions.createGroup(transaction, group));
+    return this.respond((transaction) => decisions.createGroup(transaction, group));
   }
 
-  /** All of its members leave it. */
-  @cmd deleteGroup(group: string): MembershipAnswer {
-    return this.answer((transaction) => decisions.deleteGroup(transaction, group));
+  /** Removes all members from a group and deletes it. */
+  @cmd deleteGroup(group: string): MembershipResponse {
+    return this.respond((transaction) => decisions.deleteGroup(transaction, group));
   }
 
-  /** Creates the group where it is missing. */
-  @cmd joinGroup(life: Life, group: string): MembershipAnswer {
-    const { groups } = this.living(life);
-    checkName('the name of a group', group);
+  /** Adds a member to a group, which is created if it is missing. */
+  @cmd joinGroup(member: MemberIncarnation, group: string): MembershipResponse {
+    const { groups } = this.getCurrentRecord(member);
+    checkName('group name', group);
     checkRoomForGroups(this.state, [group]);
-    if (groups.length >= MOST_GROUPS_OF_MEMBER && !groups.includes(group)) {
-      throw new DecoraftError('Overloaded', `${life.id} is in ${groups.length} groups already`);
+    if (groups.length >= MAX_GROUPS_PER_MEMBER && !groups.includes(group)) {
+      throw new DecoraftError(
+        'Overloaded',
+        `member ${member.id} is in ${groups.length} groups, which is the maximum; leave another group first`,
+      );
     }
-    return this.answer((transaction) => decisions.joinGroup(transaction, life.id, group));
+    return this.respond((transaction) => decisions.joinGroup(transaction, member.id, group));
   }
 
-  @cmd leaveGroup(life: Life, group: string): MembershipAnswer {
-    this.living(life);
-    return this.answer((transaction) => decisions.leaveGroup(transaction, life.id, group));
+  @cmd leaveGroup(member: MemberIncarnation, group: string): MembershipResponse {
+    this.getCurrentRecord(member);
+    return this.respond((transaction) => decisions.leaveGroup(transaction, member.id, group));
   }
 
   /**
-   * Takes members offline that were silent for their whole timeout. Proposed by the leader only, which says in which
-   * term it missed them: under another one, others may have heard of them. Nobody goes who has come back meanwhile, or
-   * whose time is not up by the time of the log.
+   * Takes members offline that sent no heartbeat for their whole timeout. Only proposed by the leader. Ignored if `term` has
+   * ended, because a newer leader may have received heartbeats. Skips members that have returned since, and those whose
+   * timeout has not passed in log time.
    */
-  @cmd markOffline(term: number, silent: readonly Silence[]): MembershipAnswer {
+  @cmd markOffline(term: number, silent: readonly SilentMember[]): MembershipResponse {
     const { term: currentTerm, time } = this.context;
-    return this.answer((transaction) => {
+    return this.respond((transaction) => {
       if (term !== currentTerm) return;
       for (const { id, incarnation, lastSeenMs, onlineVersion } of silent) {
         const member = this.state.members.get(id);
@@ -117,12 +123,12 @@ export class MemberRegistry extends StateMachine {
     });
   }
 
-  /** Brings members back who beat again. Proposed by the leader only, in the term in which it heard of them. */
-  @cmd markOnline(term: number, heard: readonly Life[]): MembershipAnswer {
+  /** Brings offline members back that sent a heartbeat. Only proposed by the leader; ignored if `term` has ended. */
+  @cmd markOnline(term: number, returning: readonly MemberIncarnation[]): MembershipResponse {
     const { term: currentTerm } = this.context;
-    return this.answer((transaction) => {
+    return this.respond((transaction) => {
       if (term !== currentTerm) return;
-      for (const { id, incarnation } of heard) {
+      for (const { id, incarnation } of returning) {
         const member = this.state.members.get(id);
         if (member && !member.isOnline && member.incarnation === incarnation) {
           decisions.bringOnline(transaction, member);
@@ -131,13 +137,13 @@ export class MemberRegistry extends StateMachine {
     });
   }
 
-  /** All of it at one version. */
+  /** Returns the whole membership at one version. */
   @qry view(): MembershipView {
-    return viewOf(this.state);
+    return getMembershipView(this.state);
   }
 
   @qry members(): { version: number; members: readonly MemberRecord[] } {
-    const { members, version } = viewOf(this.state);
+    const { members, version } = getMembershipView(this.state);
     return { version, members };
   }
 
@@ -147,24 +153,24 @@ export class MemberRegistry extends StateMachine {
   }
 
   @qry groups(): { version: number; groups: readonly GroupRecord[] } {
-    const { groups, version } = viewOf(this.state);
+    const { groups, version } = getMembershipView(this.state);
     return { version, groups };
   }
 
-  /** In the order of their ids; none in a group that there is not. */
+  /** Returns the members of a group, sorted by ID; none if the group does not exist. */
   @qry groupMembers(group: string): { version: number; members: readonly MemberRecord[] } {
     const { groups, members, version } = this.state;
     const ids = (groups.get(group)?.members ?? []).toSorted(compareText);
     return { version, members: ids.flatMap((id) => members.get(id) ?? []) };
   }
 
-  /** Who leads the group; nobody where none of its members is online. */
+  /** Returns the leader of a group; `undefined` if none of its members is online. */
   @qry groupLeader(group: string): { version: number; leader: MemberRecord | undefined } {
     const { groups, members, version } = this.state;
     return { version, leader: members.get(groups.get(group)?.leader ?? '') };
   }
 
-  /** For the leader, in its own process. */
+  /** Version of this replica. Like the two methods below, for the leader's own process. */
   get version(): number {
     return this.state.version;
   }
@@ -173,37 +179,36 @@ export class MemberRegistry extends StateMachine {
     return this.state.members.get(id);
   }
 
-  /** The members whose beats are to be watched. */
   online(): readonly MemberRecord[] {
     return [...this.state.members.values()].filter(({ isOnline }) => isOnline);
   }
 
-  private living({ id, incarnation }: Life): MemberRecord {
+  private getCurrentRecord({ id, incarnation }: MemberIncarnation): MemberRecord {
     const member = this.state.members.get(id);
     if (member?.incarnation === incarnation) return member;
     throw new DecoraftError(
       'NotFound',
-      `${id} is no member any more in the life that began at ${incarnation}`,
+      `member ${id} with incarnation ${incarnation} was replaced or removed; join again`,
     );
   }
 
-  private answer(decide: (transaction: decisions.Transaction) => void): MembershipAnswer {
+  private respond(decide: (transaction: decisions.MembershipTransaction) => void): MembershipResponse {
     const before = this.state.version;
-    this.change(decide);
+    this.transact(decide);
     const { version } = this.state;
     return { version, changed: version !== before };
   }
 
-  private change<Result>(decide: (transaction: decisions.Transaction) => Result): Result {
-    const transaction = new decisions.Transaction(this.state, this.context.time);
+  private transact<Result>(decide: (transaction: decisions.MembershipTransaction) => Result): Result {
+    const transaction = new decisions.MembershipTransaction(this.state, this.context.time);
     const result = decide(transaction);
     const { changes } = transaction;
-    for (const change of changes) this.tell(change);
+    for (const change of changes) this.notify(change);
     if (changes.length > 0) this.onChanges().notify({ version: this.state.version, changes });
     return result;
   }
 
-  private tell(change: MembershipChange): void {
+  private notify(change: MembershipChange): void {
     switch (change.kind) {
       case 'member-joined':
         return this.onAnyMemberJoined().notify(change);

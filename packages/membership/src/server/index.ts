@@ -1,9 +1,11 @@
 /**
  * # Membership on the nodes
  *
- * What the nodes of a group run so that processes can be members: `membership.ts` attaches it, `heartbeats.service.ts`
- * is the service that takes the beats, `vigil.ts` the leader's watch over them, both in `../heartbeats`. What is decided
- * is decided by the machine.
+ * Runs on the nodes of the Raft group that keeps the membership.
+ *
+ * 1. `membership.ts`: registers the state machine and the heartbeat service on a node.
+ * 2. `../heartbeats/heartbeats.service.ts`: receives heartbeats, and forwards them to the leader.
+ * 3. `../heartbeats/failure-detector.ts`: finds silent members on the leader.
  */
 export { Membership, type MembershipOptions } from './membership.js';
-export type { HostRaft, HostServer } from '../heartbeats/hosts.js';
+export type { MembershipRaft, MembershipServer } from '../heartbeats/heartbeats.service.js';

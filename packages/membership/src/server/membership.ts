@@ -1,92 +1,93 @@
-import {
-  type Clock,
-  type Logger,
-  type Random,
-  silentLogger,
-  systemClock,
-  systemRandom,
-} from '@decoraft/base';
+import { type Clock, type Logger, noopLogger, type Random, systemClock, systemRandom } from '@decoraft/base';
 import { type Cluster, connect } from '@decoraft/client';
-import type { BeatAnswer } from '../heartbeats/beat.js';
 import { DecoraftError } from '@decoraft/protocol';
 import type { Dialer } from '@decoraft/rpc';
+import { FailureDetector } from '../heartbeats/failure-detector.js';
 import { HeartbeatsClient } from '../heartbeats/generated/heartbeats.client.js';
 import '../heartbeats/generated/operations.js';
-import { Heartbeats } from '../heartbeats/heartbeats.service.js';
-import { Vigil } from '../heartbeats/vigil.js';
-import { heartbeatServiceName, REGISTRY } from '../names.js';
-import type { Life, Silence } from '../records.js';
+import { Heartbeats, type MembershipRaft, type MembershipServer } from '../heartbeats/heartbeats.service.js';
+import {
+  type HeartbeatResponse,
+  heartbeatServiceName,
+  MEMBER_REGISTRY_NAME,
+  type MemberIncarnation,
+  type SilentMember,
+} from '../records.js';
 import { MemberRegistryClient } from '../registry/generated/member-registry.client.js';
 import '../registry/generated/operations.js';
 import { MemberRegistry } from '../registry/member-registry.machine.js';
-import type { HostRaft, HostServer } from '../heartbeats/hosts.js';
 
 /** Options of {@link Membership.attach}; all have defaults. */
 export interface MembershipOptions {
   readonly clock?: Clock;
   readonly random?: Random;
   readonly logger?: Logger;
-  /** How nodes are reached, this one by itself among them; a WebSocket by default. */
+  /** Opens connections to all nodes, including this one. Default: WebSockets. */
   readonly transport?: Dialer | undefined;
 }
 
-/** So long it is tried to have the group agree: until then, or until this node leads no more, nobody knows the end. */
-const DECISION_TIMEOUT_MS = 60 * 60 * 1_000;
-/** A member tries again with its next beat. */
-const BEAT_TIMEOUT_MS = 3_000;
+/** Limits retries of a report while this node stays the leader. Long, because the outcome is unknown until it settles. */
+const REPORT_TIMEOUT_MS = 60 * 60 * 1_000;
+/** Short, because members retry with their next heartbeat. */
+const HEARTBEAT_TIMEOUT_MS = 3_000;
+/** How often a pending report checks that this node is still the leader. */
+const LEADERSHIP_CHECK_INTERVAL_MS = 100;
 
 /**
- * A membership on one node of the group that keeps it: its machine, and the service that takes the beats. Attached to
- * all nodes of the group, before they start.
+ * Runs a membership on one node: its state machine and the service that receives heartbeats. Attach one to every node of the
+ * Raft group, before the group starts.
  */
 export class Membership {
   readonly #options: Required<MembershipOptions>;
-  readonly #server: HostServer;
-  readonly #raft: HostRaft;
+  readonly #server: MembershipServer;
+  readonly #raft: MembershipRaft;
   readonly #registry = new MemberRegistry();
   readonly #service: string;
-  readonly #vigil: Vigil;
+  readonly #failureDetector: FailureDetector;
   readonly #closing = new AbortController();
-  /** To the own group, through the own server: what is proposed goes the way of everybody's commands. */
+  /** Client of this group, through this node's own server: proposals are ordinary commands. */
   #cluster: Promise<Cluster> | undefined;
 
-  private constructor(server: HostServer, raft: HostRaft, options: MembershipOptions) {
-    const { clock = systemClock, random = systemRandom, logger = silentLogger, transport } = options;
+  private constructor(server: MembershipServer, raft: MembershipRaft, options: MembershipOptions) {
+    const { clock = systemClock, random = systemRandom, logger = noopLogger, transport } = options;
     this.#options = { clock, random, logger, transport };
     this.#server = server;
     this.#raft = raft;
     this.#service = heartbeatServiceName(raft.group);
     const registry = this.#registry;
-    const report = (term: number, silent: readonly Silence[]): Promise<void> => this.#report(term, silent);
-    this.#vigil = new Vigil({ raft, registry, clock, logger, report });
+    const report = (term: number, silent: readonly SilentMember[]): Promise<void> =>
+      this.#report(term, silent);
+    this.#failureDetector = new FailureDetector({ raft, registry, clock, logger, report });
     const heartbeats = new Heartbeats({
       raft,
       registry,
-      vigil: this.#vigil,
-      bringBack: (term, life) => this.#bringBack(term, life),
-      passOn: (address, life) => this.#passOn(address, life),
+      failureDetector: this.#failureDetector,
+      markOnline: (term, member) => this.#markOnline(term, member),
+      forward: (address, member) => this.#forward(address, member),
     });
-    raft.register(REGISTRY, registry);
+    raft.register(MEMBER_REGISTRY_NAME, registry);
     server.register(this.#service, heartbeats);
-    this.#vigil.start();
+    this.#failureDetector.start();
   }
 
   /**
-   * Registers the machine of the membership, under the name `membership`, and the service that takes the beats.
+   * Registers the state machine `membership` and the service that receives heartbeats.
    *
-   * @param server Where the group is reached; it need not listen yet.
-   * @param raft The group that keeps it, before it is started.
-   * @throws DecoraftError `InvalidArgument` when the group was started, or has a machine of that name.
+   * @param server Server of the group; need not listen yet.
+   * @param raft Raft group that keeps the membership; must not be started yet.
+   * @throws DecoraftError `InvalidArgument` if the group was started or already has a machine named `membership`.
    */
-  static attach(server: HostServer, raft: HostRaft, options: MembershipOptions = {}): Membership {
+  static attach(server: MembershipServer, raft: MembershipRaft, options: MembershipOptions = {}): Membership {
     return new Membership(server, raft, options);
   }
 
-  /** Takes no beats any more. To be called before the group is closed; the members stay what they are. */
+  /** Stops receiving heartbeats. Call it before you close the group. Does not change the members. */
   async close(): Promise<void> {
     if (this.#closing.signal.aborted) return;
-    this.#closing.abort(new DecoraftError('Cancelled', 'the membership was closed on this node'));
-    this.#vigil.close();
+    this.#closing.abort(
+      new DecoraftError('Cancelled', 'the membership on this node was closed; retry on another node'),
+    );
+    this.#failureDetector.close();
     this.#server.unregister(this.#service);
     const cluster = await this.#cluster?.catch(() => undefined);
     await cluster?.close();
@@ -97,42 +98,43 @@ export class Membership {
   }
 
   /**
-   * A proposal of this kind is held to its term by the machine; within the term it is tried until its end is known,
-   * because a member that beats meanwhile must not be told that all is well.
+   * Proposes to take silent members offline. Retries for as long as this node leads the term: the state machine ignores the
+   * proposal in later terms, and the members' heartbeats may only be acknowledged once the outcome is known.
    */
-  async #report(term: number, silent: readonly Silence[]): Promise<void> {
+  async #report(term: number, silent: readonly SilentMember[]): Promise<void> {
     const { clock } = this.#options;
-    const isOver = new AbortController();
+    const leadership = new AbortController();
     const check = (): void => {
-      if (this.#raft.isLeader && this.#raft.term === term) timer = clock.after(100, check);
-      else isOver.abort(new DecoraftError('NotLeader', `the term ${term} is over`));
+      if (this.#raft.isLeader && this.#raft.term === term)
+        timer = clock.after(LEADERSHIP_CHECK_INTERVAL_MS, check);
+      else leadership.abort(new DecoraftError('NotLeader', `this node no longer leads term ${term}`));
     };
-    let timer = clock.after(100, check);
+    let timer = clock.after(LEADERSHIP_CHECK_INTERVAL_MS, check);
     try {
-      const client = await this.#client();
-      const options = { timeoutMs: DECISION_TIMEOUT_MS, signal: isOver.signal };
+      const client = await this.#createRegistryClient();
+      const options = { timeoutMs: REPORT_TIMEOUT_MS, signal: leadership.signal };
       await client.with(options).markOffline(term, silent);
     } finally {
       timer.cancel();
     }
   }
 
-  async #bringBack(term: number, life: Life): Promise<void> {
-    const client = await this.#client();
-    await client.with({ timeoutMs: BEAT_TIMEOUT_MS }).markOnline(term, [life]);
+  async #markOnline(term: number, member: MemberIncarnation): Promise<void> {
+    const client = await this.#createRegistryClient();
+    await client.with({ timeoutMs: HEARTBEAT_TIMEOUT_MS }).markOnline(term, [member]);
   }
 
-  async #passOn(address: string, life: Life): Promise<BeatAnswer> {
-    const cluster = await this.#connected();
-    const options = { timeoutMs: BEAT_TIMEOUT_MS };
-    return new HeartbeatsClient(cluster.node(address), this.#service, options).beatHere(life);
+  async #forward(address: string, member: MemberIncarnation): Promise<HeartbeatResponse> {
+    const cluster = await this.#getCluster();
+    const options = { timeoutMs: HEARTBEAT_TIMEOUT_MS };
+    return new HeartbeatsClient(cluster.node(address), this.#service, options).beatHere(member);
   }
 
-  async #client(): Promise<MemberRegistryClient> {
-    return new MemberRegistryClient(await this.#connected(), REGISTRY);
+  async #createRegistryClient(): Promise<MemberRegistryClient> {
+    return new MemberRegistryClient(await this.#getCluster(), MEMBER_REGISTRY_NAME);
   }
 
-  async #connected(): Promise<Cluster> {
+  async #getCluster(): Promise<Cluster> {
     const { signal } = this.#closing;
     const { clock, logger, random, transport } = this.#options;
     signal.throwIfAborted();
@@ -145,10 +147,11 @@ export class Membership {
       signal,
       ...(transport && { transport }),
     });
-    const opening = this.#cluster;
-    opening.catch(() => {
-      if (this.#cluster === opening) this.#cluster = undefined;
+    const connecting = this.#cluster;
+    connecting.catch(() => {
+      // The next call connects again.
+      if (this.#cluster === connecting) this.#cluster = undefined;
     });
-    return opening;
+    return connecting;
   }
 }

@@ -7,7 +7,7 @@ import {
   type Outcome,
   type Proposal,
   type SessionId,
-  stampProposal,
+  encodeTimestampedProposal,
   type SubscriptionId,
 } from '@decoraft/protocol';
 import { decodeValue, encodeValue } from '@decoraft/rpc';
@@ -19,7 +19,7 @@ import { MemberRegistry } from '../../src/registry/member-registry.machine.js';
 const NAME = 'membership';
 const SESSION = 1 as SessionId;
 
-/** A registry on two replicas of one log, without a cluster around it. */
+/** Applies one log to two replicas of a registry, without a cluster. */
 export class RegistryLog {
   term = 1;
   timeMs = 1_000_000;
@@ -36,7 +36,7 @@ export class RegistryLog {
     return this.#index;
   }
 
-  /** One of the replicas is a new one from now on, restored from a snapshot of the other. */
+  /** Replaces one replica with a new one, restored from a snapshot of the other. */
   restart(): void {
     const [first] = this.#replicas;
     if (!first) return;
@@ -45,36 +45,36 @@ export class RegistryLog {
     this.#replicas = [replica, first];
   }
 
-  /** @throws DecoraftError What the command threw. */
+  /** @throws DecoraftError The error of the command. */
   command(name: string, ...args: readonly unknown[]): unknown {
     const origin = { session: SESSION, sequence: ++this.#sequence, acknowledged: this.#sequence - 1 };
-    return valueOf(this.#append({ kind: 'command', origin, ...callOf(name, args) }).outcome);
+    return getValue(this.#append({ kind: 'command', origin, ...encodeCall(name, args) }).outcome);
   }
 
   query(name: string, ...args: readonly unknown[]): unknown {
-    const request = { consistency: 'local', minIndex: 0, ...callOf(name, args) } as const;
-    const [one, other] = this.#replicas.map((replica) => valueOf(replica.query(request)));
-    expect(other).toEqual(one);
-    return one;
+    const request = { consistency: 'local', minIndex: 0, ...encodeCall(name, args) } as const;
+    const [first, second] = this.#replicas.map((replica) => getValue(replica.query(request)));
+    expect(second).toEqual(first);
+    return first;
   }
 
   subscribe(name: string, ...parameters: readonly unknown[]): SubscriptionId {
     const origin = { session: SESSION, sequence: ++this.#sequence, acknowledged: this.#sequence - 1 };
-    const { index, outcome } = this.#append({ kind: 'subscribe', origin, ...callOf(name, parameters) });
-    valueOf(outcome);
+    const { index, outcome } = this.#append({ kind: 'subscribe', origin, ...encodeCall(name, parameters) });
+    getValue(outcome);
     return index as SubscriptionId;
   }
 
-  /** All that a subscription was notified of. */
-  heard(subscription: SubscriptionId): readonly unknown[] {
-    const [one, other] = this.#replicas.map((replica) =>
+  /** Returns all events of a subscription. */
+  getEvents(subscription: SubscriptionId): readonly unknown[] {
+    const [first, second] = this.#replicas.map((replica) =>
       replica.subscriptions.get(subscription)?.pending.map(({ value }) => decodeValue(value)),
     );
-    expect(other).toEqual(one);
-    return one ?? [];
+    expect(second).toEqual(first);
+    return first ?? [];
   }
 
-  mustAgree(): void {
+  assertReplicasAgree(): void {
     expect(new Set(this.#replicas.map((replica) => replica.stateHash())).size).toBe(1);
   }
 
@@ -86,21 +86,21 @@ export class RegistryLog {
 
   #append(proposal: Proposal): Applied {
     this.#index += 1;
-    const data = stampProposal(this.timeMs, encodeProposal(proposal));
+    const data = encodeTimestampedProposal(this.timeMs, encodeProposal(proposal));
     const entry = { index: this.#index, term: this.term, data };
-    const [one, other] = this.#replicas.map((replica): Applied => replica.apply(entry));
-    expect(other).toEqual(one);
-    if (!one) throw new Error('there are two replicas');
-    return one;
+    const [first, second] = this.#replicas.map((replica): Applied => replica.apply(entry));
+    expect(second).toEqual(first);
+    if (!first) throw new Error('there are two replicas');
+    return first;
   }
 }
 
-function callOf(name: string, args: readonly unknown[]) {
+function encodeCall(name: string, args: readonly unknown[]) {
   const operation = stableHash(name) as OperationId;
   return { machine: machineId(NAME), operation, args: encodeValue(args) };
 }
 
-function valueOf(outcome: Outcome): unknown {
+function getValue(outcome: Outcome): unknown {
   if (outcome.kind === 'value') return outcome.value.length === 0 ? undefined : decodeValue(outcome.value);
   throw new DecoraftError(outcome.code, outcome.message);
 }

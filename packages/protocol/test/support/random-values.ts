@@ -1,11 +1,11 @@
 import { type Random, unreachable } from '@decoraft/base';
 import type { Operation, Schema } from '../../src/index.js';
-import { resolveType, type Types } from '../../src/types.js';
+import { getNamedType, type NamedTypes } from '../../src/schema.js';
 
 /** The arguments of an operation, and the types that they refer to. */
 export interface RandomOperation {
   readonly operation: Pick<Operation, 'name' | 'parameters' | 'rest'>;
-  readonly types: Types;
+  readonly types: NamedTypes;
 }
 
 const LEAVES: readonly Schema[] = [
@@ -22,7 +22,7 @@ const LITERALS = ['a', 'b', '', "it's", 0, 1, -1.5, true, false, 7n, -7n];
 const NAMES = ['id', 'kind', 'value', 'odd-name', '__proto__', 'constructor', '2', 'next'];
 const TYPE_NAMES = ['Tree', 'Item', 'Choice'];
 
-/** Picks one. */
+/** Picks a random item. */
 export function pick<Value>(random: Random, values: readonly Value[]): Value {
   return values.at(Math.floor(random() * values.length)) as Value;
 }
@@ -43,7 +43,7 @@ export function randomOperation(random: Random): RandomOperation {
   return { operation: { name: 'run', parameters, ...(hasRest ? { rest } : {}) }, types };
 }
 
-/** What has a name has a container in it, so that it ends somewhere. */
+/** Named types contain a container, so that recursive values can be finite. */
 function randomType(random: Random): Schema {
   const schema = randomObject(random, 2);
   if (random() < 0.6) return schema;
@@ -88,7 +88,7 @@ function randomSchema(random: Random, depth: number): Schema {
 function randomObject(random: Random, depth: number): Schema {
   const properties = NAMES.filter(() => random() < 0.35).map((name) => {
     const optional = random() < 0.4;
-    // What is always there must not go on for ever.
+    // Required parts must not recurse forever.
     const schema = optional || random() < 0.3 ? randomSchema(random, depth - 1) : randomLeaf(random);
     return { name, schema: optional ? schema : withoutReference(schema), optional };
   });
@@ -124,7 +124,6 @@ const NUMBERS = [
   -(2 ** 47) - 1,
   1.5,
   -0.1,
-  Number.NaN,
   Infinity,
   -Infinity,
   2 ** 53,
@@ -160,10 +159,10 @@ const TEXTS = [
   'x'.repeat(248),
   'x'.repeat(70_000),
 ];
-const DATES = [0, 1, -1, 1_700_000_000_000, -8.64e15, 8.64e15, Number.NaN];
+const DATES = [0, 1, -1, 1_700_000_000_000, -8.64e15, 8.64e15];
 
-/** A value that fits. @param depth How much deeper it may go where it has a choice. */
-export function randomValue(random: Random, schema: Schema, types: Types, depth = 6): unknown {
+/** Creates a matching value. @param depth Remaining depth for optional nesting. */
+export function randomValue(random: Random, schema: Schema, types: NamedTypes, depth = 6): unknown {
   const some = (element: Schema): unknown[] =>
     times(depth <= 0 ? 0 : Math.floor(random() * 4), () => randomValue(random, element, types, depth - 1));
   switch (schema.kind) {
@@ -232,7 +231,7 @@ export function randomValue(random: Random, schema: Schema, types: Types, depth 
       );
     }
     case 'reference':
-      return randomValue(random, resolveType(types, schema.name), types, depth - 1);
+      return randomValue(random, getNamedType(types, schema.name), types, depth - 1);
     case 'unknown':
       return pick<unknown>(random, [1, 'a', null]);
     default:
@@ -265,6 +264,8 @@ const STRANGERS: readonly unknown[] = [
   9n,
   2n ** 9000n,
   new Date(5),
+  Number.NaN,
+  new Date(Number.NaN),
   [],
   [undefined],
   {},
@@ -283,7 +284,7 @@ const STRANGERS: readonly unknown[] = [
   { [Symbol('s')]: 1 },
 ];
 
-/** The same with something in it replaced, left out or added, which may or may not fit. */
+/** Replaces, removes or adds a part of the value. The result may still match its schema. */
 export function disturbed(random: Random, value: unknown): unknown {
   if (random() < 0.25) return pick(random, STRANGERS);
   if (Array.isArray(value) && value.length > 0) {
@@ -307,7 +308,7 @@ export function disturbed(random: Random, value: unknown): unknown {
   return Object.fromEntries(entries.with(at, [key, disturbed(random, element)]));
 }
 
-/** Bytes of which some are others, or missing. */
+/** Changes or removes some of the bytes. */
 export function mutated(random: Random, bytes: Uint8Array): Uint8Array {
   let changed = bytes.slice();
   for (let count = 1 + Math.floor(random() * 3); count > 0; count--) {

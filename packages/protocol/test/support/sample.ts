@@ -1,6 +1,6 @@
 import type { Random } from '@decoraft/base';
-import { resolved, type Types } from '../../src/types.js';
 import type { PropertySchema, Schema } from '../../src/index.js';
+import { type NamedTypes, resolveSchema } from '../../src/schema.js';
 
 const DEEP = 5;
 export const STRINGS = ['red', 'blue', 's'];
@@ -8,9 +8,9 @@ export const NUMBERS = [0, 1, 2];
 /** The names of all properties. */
 const KEYS = ['a', 'b', 'c', 'd', 'value', 'next', 'other', 'children', 'inner'];
 
-/** A random value of a schema: small ones, so that two schemas meet in them. */
-export function sample(schema: Schema, types: Types, random: Random, depth = 0): unknown {
-  const shape = resolved(schema, types);
+/** A random value of a schema. Values are small, so that they often match other schemas too. */
+export function sample(schema: Schema, types: NamedTypes, random: Random, depth = 0): unknown {
+  const shape = resolveSchema(schema, types);
   const pick = <Item>(items: readonly Item[]): Item => items.at(Math.floor(random() * items.length)) as Item;
   const inner = (of: Schema): unknown => sample(of, types, random, depth + 1);
   const several = (of: Schema): readonly unknown[] =>

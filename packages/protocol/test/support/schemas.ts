@@ -1,6 +1,6 @@
 import type { PropertySchema, Schema } from '../../src/index.js';
 
-/** Schemas in few words, for tests. */
+/** Shorthands for schemas in tests. */
 export const number: Schema = { kind: 'number' };
 export const string: Schema = { kind: 'string' };
 export const VOID: Schema = { kind: 'void' };
@@ -10,7 +10,7 @@ export const array = (element: Schema): Schema => ({ kind: 'array', element });
 export const union = (...options: readonly Schema[]): Schema => ({ kind: 'union', options });
 export const reference = (name: string): Schema => ({ kind: 'reference', name });
 
-/** A name that ends in `?` is that of an optional property. */
+/** A name that ends in `?` marks an optional property. */
 export function object(properties: Readonly<Record<string, Schema>>): Schema {
   const read = ([name, schema]: [string, Schema]): PropertySchema => ({
     name: name.replace(/\?$/, ''),

@@ -1,22 +1,22 @@
 import { termAt } from '../support/memory-log.js';
 import type { Server } from '../support/server.js';
-import { type Fact, must } from './fact.js';
+import { type Fact, assertFact } from './fact.js';
 import { hasQuorum } from './quorums.js';
 
 /**
- * A leader moves its commit index to entries of its own term only; older ones come along (§5.4.2, figure 8). And only
- * to what is durable on majorities of its configuration, on both halves of a joint one (§6).
+ * A leader advances its commit index only to entries of its own term; older ones are committed with them (§5.4.2,
+ * figure 8). These entries are durable on a majority of its configuration, in both halves of a joint one (§6).
  */
 export function commitment(): Fact {
   const first = new Map<string, number>();
   const latest = new Map<string, number>();
-  const nameOf = ({ id, incarnation, status }: Server): string =>
+  const getName = ({ id, incarnation, status }: Server): string =>
     `${id} in term ${status.term} and life ${incarnation}`;
   return {
     stepped: (server, servers) => {
       const { commit, role } = server.status;
       if (role !== 'leader') return;
-      const leadership = nameOf(server);
+      const leadership = getName(server);
       const before = latest.get(leadership);
       if (before === undefined) first.set(leadership, commit);
       else if (commit > before) checkQuorum(server, servers);
@@ -24,11 +24,11 @@ export function commitment(): Fact {
     },
     taken: (server) => {
       const { id, log, status } = server;
-      const before = first.get(nameOf(server)) ?? status.commit;
+      const before = first.get(getName(server)) ?? status.commit;
       if (status.role !== 'leader' || status.commit === before) return;
-      must(
+      assertFact(
         log.term(status.commit) === status.term,
-        `leader ${id} counts for entry ${status.commit}, which is of its own term ${status.term}`,
+        `leader ${id} commits entry ${status.commit} of its own term ${status.term}`,
       );
     },
   };
@@ -36,10 +36,13 @@ export function commitment(): Fact {
 
 function checkQuorum({ id, status }: Server, servers: readonly Server[]): void {
   const { commit, configuration, term } = status;
-  // What was compacted had been applied, hence committed.
+  // Compacted entries were applied, so they were committed.
   const isDurableOn = (at: string): boolean => {
     const disk = servers.find((server) => server.id === at)?.log.disk;
     return disk !== undefined && (termAt(disk, commit) === term || (disk.compacted?.index ?? 0) > commit);
   };
-  must(hasQuorum(configuration, isDurableOn), `what ${id} commits at ${commit} is durable on its majorities`);
+  assertFact(
+    hasQuorum(configuration, isDurableOn),
+    `entry ${commit}, committed by ${id}, is durable on its majorities`,
+  );
 }

@@ -1,9 +1,9 @@
 import { lastIndexOf } from '../support/memory-log.js';
-import { type Fact, must } from './fact.js';
+import { type Fact, assertFact } from './fact.js';
 
 /**
- * Who acknowledges, votes or campaigns has on disk what it says (figure 2; thesis §3.8). With a later term on disk
- * nothing of the earlier one can be taken back any more: that is as good.
+ * A server that acknowledges, votes or campaigns has the corresponding state on disk (figure 2; thesis §3.8). A later
+ * term on disk is enough, because nothing of the earlier term can be revoked then.
  */
 export function durability(): Fact {
   return {
@@ -14,17 +14,20 @@ export function durability(): Fact {
       if (hardState.term > term) return;
       const what = `${kind} of ${id} in term ${term}`;
       if (kind === 'append-response' && !message.rejected) {
-        must(hardState.term === term, `the ${what} speaks for a durable term`);
-        must(lastIndex >= message.matchIndex, `the ${what} acknowledges what is durable`);
+        assertFact(hardState.term === term, `the ${what} speaks for a durable term`);
+        assertFact(lastIndex >= message.matchIndex, `the ${what} acknowledges what is durable`);
       }
       if (kind === 'vote-response' && message.granted) {
-        must(hardState.term === term && hardState.vote === message.to, `the ${what} is durable`);
+        assertFact(hardState.term === term && hardState.vote === message.to, `the ${what} is durable`);
       }
       if (kind === 'vote-request') {
-        must(hardState.term === term && hardState.vote === id, `the own vote of the ${what} is durable`);
-        // Who follows already, and was made shorter by its leader, counts no votes any more.
+        assertFact(
+          hardState.term === term && hardState.vote === id,
+          `the own vote of the ${what} is durable`,
+        );
+        // A server that already follows a leader, which truncated its log, no longer counts votes.
         const isCandidate = status.role === 'candidate';
-        must(!isCandidate || lastIndex >= message.lastIndex, `the log of the ${what} is durable`);
+        assertFact(!isCandidate || lastIndex >= message.lastIndex, `the log of the ${what} is durable`);
       }
     },
   };

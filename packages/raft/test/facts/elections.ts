@@ -1,7 +1,7 @@
-import { type Fact, must } from './fact.js';
+import { type Fact, assertFact } from './fact.js';
 import { hasQuorum } from './quorums.js';
 
-/** Who becomes leader was given the votes of a majority of its configuration, of both halves of a joint one (§6). */
+/** Every new leader has the votes of a majority of its configuration, in both halves of a joint one (§6). */
 export function elections(): Fact {
   const votes = new Set<string>();
   const leaderships = new Set<string>();
@@ -17,7 +17,7 @@ export function elections(): Fact {
       if (role !== 'leader' || leaderships.has(leadership)) return;
       leaderships.add(leadership);
       const votedFor = (voter: string): boolean => voter === id || votes.has(`${voter} for ${leadership}`);
-      must(hasQuorum(configuration, votedFor), `${leadership} was elected by its majorities`);
+      assertFact(hasQuorum(configuration, votedFor), `${leadership} was elected by its majorities`);
     },
   };
 }

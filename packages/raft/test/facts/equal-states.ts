@@ -1,15 +1,15 @@
-import { configurationWords } from '../support/configuration-words.js';
+import { formatConfiguration } from '../support/configuration-text.js';
 import type { MachineState } from '../support/machine.js';
-import { type Fact, must } from './fact.js';
+import { type Fact, assertFact } from './fact.js';
 
-/** At equal applied index all state machines are equal, whether they applied or were restored from a snapshot. */
+/** State machines with the same applied index are equal, whether they applied entries or restored a snapshot. */
 export function equalStates(): Fact {
   const known = new Map<number, MachineState>();
   return {
     stepped: ({ id, machine }) => {
       const { state } = machine;
       const before = known.get(state.index) ?? state;
-      must(isSame(before, state), `the machine of ${id} at ${state.index} is that of all others`);
+      assertFact(isSame(before, state), `the state machine of ${id} at ${state.index} equals all others`);
       known.set(state.index, before);
     },
   };
@@ -20,6 +20,6 @@ function isSame(left: MachineState, right: MachineState): boolean {
     left === right ||
     (left.term === right.term &&
       left.hash === right.hash &&
-      configurationWords(left.configuration) === configurationWords(right.configuration))
+      formatConfiguration(left.configuration) === formatConfiguration(right.configuration))
   );
 }

@@ -1,18 +1,18 @@
 import type { Message } from '../../src/index.js';
 import type { Server } from '../support/server.js';
 
-/** A fact that must hold at every moment; each method throws when it does not. */
+/** A fact that must always hold. Each method throws if it does not. */
 export interface Fact {
-  /** A server took a ready: its log as shown is the core's log now. */
+  /** Called after a server took a ready: its stored log now equals the core's log. */
   taken?(server: Server, servers: readonly Server[]): void;
-  /** A server is about to send this. */
+  /** Called before a server sends a message. */
   sent?(server: Server, message: Message): void;
-  /** Anything happened to a server. */
+  /** Called after every step of a server. */
   stepped?(server: Server, servers: readonly Server[]): void;
-  /** A server is asked for a read; it answers that it will try. */
-  readAsked?(server: Server, context: number, servers: readonly Server[]): void;
+  /** Called when a server accepts a read. */
+  readRequested?(server: Server, context: number, servers: readonly Server[]): void;
 }
 
-export function must(condition: boolean, fact: string): asserts condition {
+export function assertFact(condition: boolean, fact: string): asserts condition {
   if (!condition) throw new Error(`broken: ${fact}`);
 }

@@ -13,7 +13,7 @@ import { stateMachineSafety } from './state-machine-safety.js';
 import { votersCampaign } from './voters-campaign.js';
 import { votes } from './votes.js';
 
-/** All that must hold after every step. */
+/** All facts that must hold after every step. */
 export function allFacts(): readonly Fact[] {
   return [
     electionSafety(),

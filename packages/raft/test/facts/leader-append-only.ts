@@ -1,7 +1,7 @@
 import { entryAt, type LogContent } from '../support/memory-log.js';
-import { type Fact, must } from './fact.js';
+import { type Fact, assertFact } from './fact.js';
 
-/** A leader's log never shrinks and never changes (figure 3), but for what is compacted. */
+/** A leader's log never shrinks or changes (figure 3), except by compaction. */
 export function leaderAppendOnly(): Fact {
   const logs = new Map<string, { readonly leadership: string; readonly content: LogContent }>();
   return {
@@ -17,7 +17,7 @@ export function leaderAppendOnly(): Fact {
         const kept = before.content.entries.every(
           (entry) => entry.index < first || entryAt(log.content, entry.index) === entry,
         );
-        must(kept, `leader ${id} keeps its log through term ${leadership}`);
+        assertFact(kept, `leader ${id} keeps its log through term ${leadership}`);
       }
       logs.set(id, { leadership, content: log.content });
     },

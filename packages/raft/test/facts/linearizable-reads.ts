@@ -1,17 +1,17 @@
-import { type Fact, must } from './fact.js';
+import { type Fact, assertFact } from './fact.js';
 
-/** A read sees all that anybody knew to be committed when it was asked for (thesis §6.4). */
+/** A read includes every entry that any server knew to be committed when the read was requested (thesis §6.4). */
 export function linearizableReads(): Fact {
-  const least = new Map<number, number>();
+  const min = new Map<number, number>();
   return {
-    readAsked: (_server, context, servers) => {
-      least.set(context, Math.max(...servers.map(({ status }) => status.commit)));
+    readRequested: (_server, context, servers) => {
+      min.set(context, Math.max(...servers.map(({ status }) => status.commit)));
     },
     taken: ({ id, reads }) => {
       for (const { context, index } of reads) {
-        const needed = least.get(context);
-        must(needed !== undefined, `${id} was asked for read ${context}`);
-        must(index >= needed, `read ${context} of ${id} at ${index} sees entry ${needed}`);
+        const needed = min.get(context);
+        assertFact(needed !== undefined, `read ${context} of ${id} was requested`);
+        assertFact(index >= needed, `read ${context} of ${id} at ${index} sees entry ${needed}`);
       }
     },
   };

@@ -1,7 +1,7 @@
 import { entryAt, lastIndexOf, type LogContent } from '../support/memory-log.js';
-import { type Fact, must } from './fact.js';
+import { type Fact, assertFact } from './fact.js';
 
-/** Logs that agree on an index and its term agree on all before it (figure 3), as far as both have it. */
+/** Logs that have the same term at an index agree on all earlier entries that both have (figure 3). */
 export function logMatching(): Fact {
   return {
     taken: (server, servers) => {
@@ -18,6 +18,6 @@ function check(left: LogContent, right: LogContent, who: string): void {
   while (at >= first && entryAt(left, at)?.term !== entryAt(right, at)?.term) at--;
   for (; at >= first; at--) {
     const [one, other] = [entryAt(left, at), entryAt(right, at)];
-    must(one?.term === other?.term && one?.data === other?.data, `the logs of ${who} match at ${at}`);
+    assertFact(one?.term === other?.term && one?.data === other?.data, `the logs of ${who} match at ${at}`);
   }
 }

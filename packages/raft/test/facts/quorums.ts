@@ -1,6 +1,6 @@
 import type { Configuration, NodeId } from '../../src/index.js';
 
-/** Whether those of whom it is true are a majority of each half. Written anew, not taken from what is tested. */
+/** Whether `isTrue` holds for a majority of each half. Independent of the code under test. */
 export function hasQuorum(configuration: Configuration, isTrue: (id: NodeId) => boolean): boolean {
   const { voters, votersOutgoing } = configuration;
   return [voters, votersOutgoing].every(

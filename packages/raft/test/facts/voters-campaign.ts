@@ -1,6 +1,6 @@
-import { type Fact, must } from './fact.js';
+import { type Fact, assertFact } from './fact.js';
 
-/** Who has no vote in its own configuration never begins to campaign (thesis §4.2.1, §4.2.2). */
+/** A server that is not a voter in its own configuration never campaigns (thesis §4.2.1, §4.2.2). */
 export function votersCampaign(): Fact {
   const followers = new Set<string>();
   return {
@@ -9,7 +9,10 @@ export function votersCampaign(): Fact {
       const { voters, votersOutgoing } = configuration;
       if (role === 'follower') followers.add(id);
       else if (followers.delete(id)) {
-        must(voters.includes(id) || votersOutgoing.includes(id), `${id} campaigns, hence it has a vote`);
+        assertFact(
+          voters.includes(id) || votersOutgoing.includes(id),
+          `${id} campaigns only if it is a voter`,
+        );
       }
     },
   };

@@ -1,14 +1,14 @@
-import { NOBODY } from '../../src/index.js';
-import { type Fact, must } from './fact.js';
+import { NO_NODE } from '../../src/index.js';
+import { type Fact, assertFact } from './fact.js';
 
-/** A vote never changes within a term: neither in memory, nor on disk, nor towards others, nor over a crash. */
+/** A vote never changes within a term: not in memory, on disk, in messages or after a crash. */
 export function votes(): Fact {
   const given = new Map<string, string>();
   const running = new Map<string, string>();
   const check = (known: Map<string, string>, key: string, vote: string): void => {
-    if (vote === NOBODY) return;
+    if (vote === NO_NODE) return;
     const before = known.get(key) ?? vote;
-    must(before === vote, `one vote a term: ${key} for ${before} and for ${vote}`);
+    assertFact(before === vote, `one vote a term: ${key} for ${before} and for ${vote}`);
     known.set(key, vote);
   };
   return {

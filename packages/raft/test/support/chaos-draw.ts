@@ -2,7 +2,7 @@ import type { Random } from '@decoraft/base';
 import { type ConfigurationChange, nodeId, type SingleChange } from '../../src/index.js';
 import type { ClusterOptions, Company } from './cluster.js';
 
-/** Draws from a seed what a random run begins with and what is asked of it. */
+/** Draws the initial state and the steps of a random run from a seed. */
 export class Draw {
   readonly random: Random;
 
@@ -30,7 +30,7 @@ export class Draw {
     return Math.floor(this.random() * (limit + 1));
   }
 
-  /** Options that any cluster may have; small limits, so that all of them are met. */
+  /** Random options, with small limits, so that runs reach all of them. */
   options(): ClusterOptions {
     const checkQuorum = this.oneOf([true, true, false]);
     const isLease = checkQuorum && this.chance(0.3);
@@ -40,8 +40,7 @@ export class Draw {
       preVote: this.oneOf([true, true, false]),
       checkQuorum,
       readOnlyOption: isLease ? 'lease' : 'safe',
-      asyncStorageWrites: this.chance(0.3),
-      proposalForwarding: this.chance(0.2),
+      delayedApply: this.chance(0.3),
       maxMessageBytes: this.oneOf([1, 8, 1024]),
       maxInflightMessages: this.oneOf([1, 3, 256]),
       maxUncommittedBytes: this.oneOf([16, 1024]),
@@ -49,7 +48,7 @@ export class Draw {
     };
   }
 
-  /** Who else there is, and who has a priority. */
+  /** Random learners, spare servers and priorities. */
   company(voters: readonly string[]): Company {
     const [first = 'f', ...others] = ['f', 'g'].slice(0, 1 + this.upTo(1));
     const learners = this.chance(0.3) ? [first] : [];

@@ -4,51 +4,54 @@ import type { Fact } from '../facts/fact.js';
 import { allFacts } from '../facts/index.js';
 import { Draw } from './chaos-draw.js';
 import { bytes, Cluster } from './cluster.js';
-import { configurationWords } from './configuration-words.js';
+import { formatConfiguration } from './configuration-text.js';
 import type { Server } from './server.js';
 import { statusLine } from './trace.js';
 
-/** What a run reached, so that a test can see that it was not idle. */
+/** Counters of a run, with which a test verifies that it was not idle. */
 export interface Reached {
   readonly committed: number;
   readonly terms: number;
   readonly reads: number;
   readonly crashes: number;
-  /** Configurations that took effect. */
+  /** Number of configurations that took effect. */
   readonly configurations: number;
-  /** Snapshots of a leader that were installed. */
+  /** Number of installed snapshots. */
   readonly installed: number;
-  /** Leaderships that began by a transfer. */
+  /** Number of elections won through a leadership transfer. */
   readonly transfers: number;
-  /** How many times a server came to rest. */
+  /** Number of times a server became quiescent. */
   readonly rests: number;
 }
 
-/** Messages that the network holds at most; the oldest are lost then. */
+/** Maximum messages in flight; the oldest are dropped above this. */
 const MAX_IN_FLIGHT = 400;
 const MAX_WRITES = 8;
 const NAMES = ['a', 'b', 'c', 'd', 'e'];
 
 /**
- * A cluster under a seed: messages are lost, repeated and overtaken, servers are cut off, are slow to write, stand
- * still, and crash with what was not durable; members come and go, leaders hand over, logs are compacted. All facts
- * are checked after every step.
+ * A cluster with random faults drawn from a seed: messages are lost, repeated and reordered; servers are partitioned,
+ * write slowly, are suspended, and lose unwritten data in crashes; members join and leave, leadership is transferred,
+ * logs are compacted. Checks all facts after every step.
  */
 export class Chaos {
   readonly #draw: Draw;
   readonly #facts: readonly Fact[] = allFacts();
   readonly #cluster: Cluster;
-  /** Leases hold by time (thesis §6.4.1): then all clocks tick together, and who stood still is told so. */
+  /**
+   * Whether leases are enabled. They depend on time (thesis §6.4.1), so all clocks tick together and suspended servers
+   * are notified.
+   */
   readonly #hasLeases: boolean;
   readonly #electionTicks: number;
   readonly #keepsPeace: boolean;
-  /** Nobody reaches them, and they reach nobody. */
+  /** Partitioned servers, which neither receive nor send. */
   #cutOff: readonly string[] = [];
-  /** How likely a message is lost, changing from time to time. */
+  /** Probability that a message is lost. Changes during the run. */
   #loss = 0;
-  /** Who is away, until which tick, and what it is told when it is back. */
+  /** Suspended servers, with the tick at which they resume and the input they receive then. */
   readonly #away = new Map<string, { readonly until: number; readonly back: () => void }>();
-  /** With leases: who has not ticked in this round of all clocks. */
+  /** With leases: servers that have not ticked in the current round. */
   #round: Server[] = [];
   #now = 0;
   #context = 0;
@@ -69,20 +72,20 @@ export class Chaos {
     for (let step = 0; step < steps; step++) this.#step();
   }
 
-  /** All obstacles end. @throws when no proposal gets through to all members within `ticks` ticks. */
+  /** Ends all faults. Throws if no proposal reaches all members within `ticks` ticks. */
   heal(ticks: number): Reached {
     this.#cutOff = [];
     this.#loss = 0;
     for (const { back } of this.#away.values()) back();
     this.#away.clear();
-    // A duty of drivers: nobody rests for ever.
+    // A duty of drivers: no server stays quiescent forever.
     for (const { raft } of this.#cluster.servers) raft.wake();
     let proposed = -1;
     for (let tick = 0; tick < ticks; tick++) {
       this.#tick(this.#running);
       this.#workAll();
       const { leader } = this.#cluster;
-      // A duty of drivers: a newcomer is sent no snapshot that does not know it.
+      // A duty of drivers: never send a new member a snapshot that does not include it.
       leader?.snapshot();
       if (leader && proposed < 0) {
         const result = leader.raft.propose([bytes('healed')]);
@@ -91,11 +94,11 @@ export class Chaos {
       }
       const isDone = this.#members.every(({ status }) => status.applied >= proposed);
       if (proposed >= 0 && isDone) return this.#reached();
-      // The proposal may have gone down with its leader.
+      // The proposal may have been lost with its leader.
       if (tick % 20 === 19) proposed = -1;
     }
     const states = this.#cluster.servers.map(({ status }) => {
-      return `${statusLine(status)} members ${configurationWords(status.configuration)}`;
+      return `${statusLine(status)} members ${formatConfiguration(status.configuration)}`;
     });
     throw new Error([`no progress within ${ticks} ticks after healing`, ...states].join('\n'));
   }
@@ -109,22 +112,22 @@ export class Chaos {
     };
   }
 
-  /** By the newest configuration that is in effect anywhere. Who was removed may never hear of it. */
+  /** Members by the newest configuration in effect on any server. A removed server may never learn of it. */
   get #members(): readonly Server[] {
     const states = this.#cluster.servers.map(({ machine }) => machine.state);
     const newest = states.reduce((best, state) => (state.index > best.index ? state : best));
-    return this.#serversOf(newest.configuration);
+    return this.#getServers(newest.configuration);
   }
 
-  /** Members, and those whom a member still needs. Others are shut down, unless nobody minds them. */
+  /** Members, and servers whose vote a member may still need. Others are shut down, unless that affects no member. */
   get #running(): readonly Server[] {
     if (this.#keepsPeace) return this.#cluster.servers;
     return this.#cluster.servers.filter((server) =>
-      this.#members.some((member) => this.#serversOf(member.machine.state.configuration).includes(server)),
+      this.#members.some((member) => this.#getServers(member.machine.state.configuration).includes(server)),
     );
   }
 
-  #serversOf({ learners, voters, votersOutgoing }: Configuration): readonly Server[] {
+  #getServers({ learners, voters, votersOutgoing }: Configuration): readonly Server[] {
     const ids = [...voters, ...votersOutgoing, ...learners];
     return this.#cluster.servers.filter(({ id }) => ids.includes(id));
   }
@@ -152,7 +155,7 @@ export class Chaos {
     else if (chance < 0.978) this.#input(server, () => server.raft.wake());
   }
 
-  /** For a while everybody hears everybody, and nothing is asked for: then some rest where their leader may. */
+  /** Lets all servers communicate for a while without new input. Then some become quiescent if their leader may. */
   #calm(): void {
     const { servers } = this.#cluster;
     for (let tick = 0; tick < 2 * this.#electionTicks + 2; tick++) {
@@ -163,9 +166,9 @@ export class Chaos {
     for (const server of servers) if (!this.#away.has(server.id)) this.#rest(server);
   }
 
-  /** Safety must depend neither on who agreed to it, nor on how long they rest. */
+  /** Safety must not depend on which servers agreed, or on how long they are quiescent. */
   #rest({ raft: leader }: Server): void {
-    const at = leader.restingPoint;
+    const at = leader.quiescentPoint;
     if (!at) return;
     for (const { id, raft } of this.#cluster.servers) {
       if (!this.#away.has(id) && this.#draw.random() < 0.7 && raft.quiesce(at)) this.#counts.rests++;
@@ -176,7 +179,7 @@ export class Chaos {
     if (this.#away.has(server.id)) return;
     act();
     this.#check(server);
-    // Most drivers take what is ready at once; some inputs meet before.
+    // Most drivers take a ready immediately; some handle several inputs first.
     if (this.#draw.chance(0.7)) this.#take(server);
   }
 
@@ -184,7 +187,7 @@ export class Chaos {
     for (const fact of this.#facts) fact.stepped?.(server, this.#cluster.servers);
   }
 
-  /** Clocks go as they like; where leases need them to go together, none gets more than a tick ahead of another. */
+  /** Clocks advance randomly. With leases, no clock gets more than one tick ahead of another. */
   #clock(server: Server): void {
     if (!this.#hasLeases) return this.#tick([server]);
     if (this.#round.length === 0) this.#round = this.#draw.shuffled(this.#cluster.servers);
@@ -210,11 +213,11 @@ export class Chaos {
   #deliverOne(): void {
     const { inFlight } = this.#cluster;
     if (inFlight.length === 0) return;
-    // Mostly in order; else any overtakes.
+    // Usually in order; otherwise a random message overtakes others.
     const at = this.#draw.chance(0.7) ? 0 : Math.floor(this.#draw.random() * inFlight.length);
     const message = inFlight[at];
     if (!message) return;
-    // One that stays is delivered again later.
+    // If it stays in flight, it is delivered again later.
     if (this.#draw.chance(0.95)) inFlight.splice(at, 1);
     const isCut = this.#cutOff.includes(message.from) || this.#cutOff.includes(message.to);
     if (isCut || this.#away.has(message.to) || this.#draw.chance(this.#loss)) return this.#report(message, 0);
@@ -227,7 +230,7 @@ export class Chaos {
     this.#input(receiver, () => receiver.raft.step(message));
   }
 
-  /** Whoever carries a snapshot tells its sender what became of it, and is wrong now and then. */
+  /** The driver reports the outcome of each snapshot transfer, sometimes incorrectly. */
   #report(message: Message, finished: number): void {
     if (message.kind !== 'install-snapshot-request') return;
     const sender = this.#cluster.server(message.from);
@@ -280,7 +283,7 @@ export class Chaos {
 
   #read(server: Server): void {
     const context = ++this.#context;
-    for (const fact of this.#facts) fact.readAsked?.(server, context, this.#cluster.servers);
+    for (const fact of this.#facts) fact.readRequested?.(server, context, this.#cluster.servers);
     const proof = this.#hasLeases ? this.#draw.oneOf(['lease', 'lease', 'round'] as const) : 'round';
     this.#input(server, () => server.raft.readIndex(context, proof));
   }
@@ -291,7 +294,7 @@ export class Chaos {
     this.#check(server);
   }
 
-  /** It stands still, with all that it knows, for some time; then it is told, before anything else. */
+  /** Suspends a server for some time. It is notified before it resumes. */
   #pause(server: Server): void {
     if (!this.#hasLeases) return this.#input(server, () => server.raft.paused());
     const ticks = this.#draw.upTo(3 * this.#electionTicks);
@@ -299,7 +302,7 @@ export class Chaos {
     this.#away.set(server.id, { until, back: () => server.raft.paused() });
   }
 
-  /** Asked of a leader mostly; a change that the configuration does not allow is refused. */
+  /** Usually proposed to a leader. Invalid changes are rejected. */
   #changeMembers(): void {
     const { leader, servers } = this.#cluster;
     const server = this.#draw.chance(0.9) && leader ? leader : this.#draw.oneOf(servers);
@@ -331,19 +334,19 @@ export class Chaos {
     this.#input(server, () => server.raft.reportUnreachable(this.#draw.oneOf(this.#cluster.servers).id));
   }
 
-  /** The network changes its mood. */
+  /** Changes the network's behaviour. */
   #weather(): void {
     this.#loss = this.#draw.oneOf([0, 0, 0.05, 0.3]);
     const { leader, servers } = this.#cluster;
-    const anybody = this.#draw.oneOf(servers).id;
-    // What a leader does that nobody hears is worth a look of its own.
+    const anyServer = this.#draw.oneOf(servers).id;
+    // A leader whose messages are all lost is an interesting case of its own.
     const whole: readonly string[] = [];
     this.#cutOff = this.#draw.oneOf([
       whole,
       whole,
-      [anybody],
-      [anybody, this.#draw.oneOf(servers).id],
-      [leader?.id ?? anybody],
+      [anyServer],
+      [anyServer, this.#draw.oneOf(servers).id],
+      [leader?.id ?? anyServer],
     ]);
   }
 

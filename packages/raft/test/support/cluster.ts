@@ -1,24 +1,24 @@
 import { seededRandom } from '@decoraft/base';
-import type { Configuration, Message, RaftOptions } from '../../src/index.js';
-import { configurationOf, nodeId } from '../../src/index.js';
+import type { Configuration, Message } from '../../src/index.js';
+import { createConfiguration, nodeId } from '../../src/index.js';
 import type { Image } from './machine.js';
 import type { Disk } from './memory-log.js';
 import { Server, type ServerOptions, type Snapshots } from './server.js';
 
-export { bytes, textOf } from './words.js';
+export { bytes, getText } from './words.js';
 
-export type ClusterOptions = Partial<Omit<RaftOptions, 'id' | 'log' | 'hardState'>>;
+export type ClusterOptions = Partial<ServerOptions>;
 
-/** Beside the voters. */
+/** Options of a cluster, in addition to its voters. */
 export interface Company {
   readonly learners?: readonly string[];
-  /** Servers that know the others, and are no members yet. */
+  /** Servers that know the members but are not members yet. */
   readonly spares?: readonly string[];
   /** Options of single servers. */
   readonly own?: Readonly<Record<string, ClusterOptions>>;
 }
 
-/** Rounds until a cluster that is left alone must have come to rest. */
+/** Maximum rounds until a cluster without input has nothing left to do. */
 const SETTLE_LIMIT = 200;
 
 /** Servers and the messages between them, in the order in which they were sent. */
@@ -30,7 +30,7 @@ export class Cluster {
   readonly #snapshots: Snapshots = new Map<string, Image>();
   inFlight: Message[] = [];
 
-  /** @param names The voters, unless the options have a configuration. */
+  /** @param names The voters, unless the options contain a configuration. */
   constructor(
     names: readonly string[],
     options: ClusterOptions = {},
@@ -41,12 +41,12 @@ export class Cluster {
     const plain = { voters: names.map(nodeId), learners: learners.map(nodeId) };
     this.#options = options;
     this.#company = company;
-    this.#configuration = options.configuration ?? configurationOf(plain);
+    this.#configuration = options.configuration ?? createConfiguration(plain);
     const all = [...names, ...learners, ...spares];
     this.servers = all.map((name, at) => this.#create(name, at, disks[name]));
   }
 
-  /** Starts a server that has nothing but the configuration with which the log begins. */
+  /** Starts a server with only the initial configuration. */
   join(name: string): Server {
     const server = this.#create(name, this.servers.length);
     this.servers.push(server);
@@ -71,7 +71,7 @@ export class Cluster {
     return server;
   }
 
-  /** Takes all readies of a server and finishes its writes; what it has to say is in flight then. */
+  /** Takes all readies of a server and finishes its writes. Its messages are in flight afterwards. */
   work(name: string): void {
     const server = this.server(name);
     while (server.isBusy) {
@@ -81,14 +81,14 @@ export class Cluster {
     }
   }
 
-  /** Takes the messages in flight that are chosen off the network. */
+  /** Removes the selected messages in flight from the network. */
   pick(chosen: (message: Message) => boolean = () => true): readonly Message[] {
     const picked = this.inFlight.filter(chosen);
     this.inFlight = this.inFlight.filter((message) => !picked.includes(message));
     return picked;
   }
 
-  /** Delivers the messages in flight that are chosen, and not those that they cause. */
+  /** Delivers the selected messages in flight, but not the ones that they cause. */
   deliver(chosen?: (message: Message) => boolean): void {
     for (const message of this.pick(chosen)) this.server(message.to).raft.step(message);
   }
@@ -97,7 +97,7 @@ export class Cluster {
     this.pick(chosen);
   }
 
-  /** Lets all work and deliver until nothing is left to do. Those that are cut off neither send nor receive. */
+  /** Processes and delivers everything until nothing is left to do. Partitioned servers neither send nor receive. */
   settle(cutOff: readonly string[] = []): void {
     const isLost = ({ from, to }: Message): boolean => cutOff.includes(from) || cutOff.includes(to);
     for (let round = 0; round < SETTLE_LIMIT; round++) {
@@ -106,7 +106,7 @@ export class Cluster {
       if (this.inFlight.length === 0) return;
       this.deliver();
     }
-    throw new Error(`the cluster did not come to rest within ${SETTLE_LIMIT} rounds`);
+    throw new Error(`the cluster still has work after ${SETTLE_LIMIT} rounds`);
   }
 
   /** Makes a server leader. */

@@ -1,14 +1,18 @@
 /**
- * What is compared of a script's output. Left out: what etcd's core only logs, but for configurations; whether a ready
- * must be synced; what the threads of one server say to each other; the commit index in answers and of a peer's
- * progress, which came later there and decide nothing here; that a change of one member has two formats there.
+ * Normalizes a script's output for comparison. Omits:
+ *
+ * - log messages of etcd's core, except for configurations,
+ * - whether a ready must be synced,
+ * - messages between the threads of one server,
+ * - the commit index in responses and in a peer's progress, which etcd added later and which affects nothing here,
+ * - the difference between etcd's two formats for a change of one member.
  */
 export function comparable(output: readonly string[]): readonly string[] {
   const lines: string[] = [];
   let isFromThread = false;
   for (const raw of joined(output)) {
     if (raw.startsWith('> ')) isFromThread = false;
-    // The same messages follow, as those that a thread sends.
+    // The thread sends the same messages afterwards.
     if (raw === 'Processing:') isFromThread = true;
     if (raw === 'Responses:') isFromThread = false;
     if (!isFromThread && !isLeftOut(raw)) lines.push(tidied(raw));
@@ -16,16 +20,16 @@ export function comparable(output: readonly string[]): readonly string[] {
   return byReceiver(lines).filter((line, at, all) => !isEmptyHeading(line, all[at + 1]));
 }
 
-/** In what order one server writes to several others means nothing, and is not the same everywhere. */
+/** The order of messages from one server to several others has no meaning and varies. */
 function byReceiver(lines: readonly string[]): readonly string[] {
   const sorted: string[] = [];
   let run: string[] = [];
-  const receiverOf = (line: string): number => Number(line.slice(line.indexOf('>') + 1).split(' ')[0]);
-  const senderOf = (line: string | undefined): string | undefined => /^(\d+)->\d/.exec(line ?? '')?.[1];
+  const getReceiver = (line: string): number => Number(line.slice(line.indexOf('>') + 1).split(' ')[0]);
+  const getSender = (line: string | undefined): string | undefined => /^(\d+)->\d/.exec(line ?? '')?.[1];
   for (const line of [...lines, '']) {
-    const sender = senderOf(line);
-    if (sender === undefined || sender !== senderOf(run[0])) {
-      sorted.push(...run.toSorted((left, right) => receiverOf(left) - receiverOf(right)));
+    const sender = getSender(line);
+    if (sender === undefined || sender !== getSender(run[0])) {
+      sorted.push(...run.toSorted((left, right) => getReceiver(left) - getReceiver(right)));
       run = [];
     }
     if (sender === undefined) sorted.push(line);
@@ -34,7 +38,7 @@ function byReceiver(lines: readonly string[]): readonly string[] {
   return sorted.slice(0, -1);
 }
 
-/** Lists over several lines become one line. */
+/** Joins lists of several lines. */
 function joined(output: readonly string[]): readonly string[] {
   const lines: string[] = [];
   let depth = 0;
@@ -72,14 +76,14 @@ function isEmptyHeading(line: string, next: string | undefined): boolean {
   return line.startsWith('> ') && (next === undefined || next.startsWith('> '));
 }
 
-/** A block that was run: its commands, and what was said to them. */
+/** A block of commands and their output. */
 export interface Said {
   readonly commands: readonly string[];
   readonly lines: readonly string[];
 }
 
-/** What a script leaves behind: the last role, hard state and configuration of every server, by server and kind. */
-export function endOf(blocks: readonly Said[]): Readonly<Record<string, string>> {
+/** The final state of a script: the last role, hard state and configuration of every server. */
+export function getFinalState(blocks: readonly Said[]): Readonly<Record<string, string>> {
   const end: Record<string, string> = {};
   for (const { commands, lines } of blocks) {
     let node = commands.at(-1)?.split(' ')[1] ?? '';

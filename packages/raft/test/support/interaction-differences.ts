@@ -1,21 +1,20 @@
-/** Where our core differs from etcd's in one of its published scripts, and why. */
+/** A difference between our core and etcd's in one of its published scripts. */
 export interface KnownDifference {
   readonly because: string;
   /**
-   * Commands whose output is not compared line by line: only what they leave behind, at the end of the script. Without
-   * them the script is not run: it asks for what our core has not.
+   * Commands whose output differs: only the final state is compared. If absent, the script is not run, because it needs
+   * features that our core does not have.
    */
   readonly commands?: readonly string[];
 }
 
 const EARLY_CHANGE =
-  'a new leader takes no change before its first entry is applied: the adapter keeps it until then';
+  'a new leader accepts no change before its first entry is applied: the adapter delays it until then';
 const ONE_REQUEST =
-  'requests are written when a ready is taken: what is appended and who is added by the same input leaves in one';
-const NOTHING_TWICE =
-  'some versions tell a peer that has just caught up what is committed once more, though it was told';
+  'requests are created when a ready is taken: entries and new members of one input share a request';
+const NOTHING_TWICE = 'some versions send the commit index again to a peer that has just caught up';
 
-/** By the names of the files. */
+/** Known differences by file name. */
 export const KNOWN_DIFFERENCES: Readonly<Record<string, KnownDifference>> = {
   'async_storage_writes_apply_nonlocally_committed.txt': {
     because: 'nothing is applied before it is durable here, and no option changes that',
@@ -27,7 +26,7 @@ export const KNOWN_DIFFERENCES: Readonly<Record<string, KnownDifference>> = {
       'it makes a disk lose what was durable, by an option that was only proposed for etcd, as far as we know',
   },
   'confchange_disable_validation.txt': {
-    because: 'what a change would be is always tried first: an impossible one would stop every server',
+    because: 'changes are always validated first: an invalid one would stop every server',
   },
   'confchange_v1_add_single.txt': { because: EARLY_CHANGE, commands: ['stabilize'] },
   'confchange_v2_add_double_auto.txt': {
@@ -41,8 +40,7 @@ export const KNOWN_DIFFERENCES: Readonly<Record<string, KnownDifference>> = {
   'confchange_v2_add_single_auto.txt': { because: EARLY_CHANGE, commands: ['stabilize'] },
   'confchange_v2_add_single_explicit.txt': { because: EARLY_CHANGE, commands: ['stabilize 1 2'] },
   'heartbeat_resp_recovers_from_probing.txt': {
-    because:
-      'in some versions a probe leaves with a heartbeat, in others, as in ours, when that was answered',
+    because: 'some versions send a probe with a heartbeat, others, like ours, after its response',
     commands: ['stabilize'],
   },
   'probe_and_replicate.txt': {
@@ -50,7 +48,7 @@ export const KNOWN_DIFFERENCES: Readonly<Record<string, KnownDifference>> = {
     commands: ['stabilize 1 3', 'stabilize 1 5', 'stabilize 1 6', 'stabilize 1 7'],
   },
   'snapshot_succeed_via_app_resp.txt': {
-    because: `${NOTHING_TWICE}, and do not count what a snapshot under way brings`,
+    because: `${NOTHING_TWICE}, and ignore the entries of a snapshot in transfer`,
     commands: ['status 1', 'stabilize 1', 'stabilize'],
   },
 };

@@ -1,31 +1,38 @@
 import type { Configuration, ConfigurationChange, Entry, Message } from '../../src/index.js';
-import { configurationOf, index, type NodeId, Raft, term } from '../../src/index.js';
-import type { RaftOptions, Ready, StorageAppend, StorageApply } from '../../src/index.js';
+import { createConfiguration, toIndex, type NodeId, Raft, toTerm } from '../../src/index.js';
+import type { RaftOptions, Ready } from '../../src/index.js';
 import {
   describeConfiguration,
   describeEntry,
   describeMessage,
   describeSnapshot,
-} from './interaction-words.js';
-import { nodeName, roleName } from './interaction-words.js';
+} from './interaction-text.js';
+import { nodeName, roleName } from './interaction-text.js';
 import { type Disk, EMPTY_DISK, MemoryLog, type WholeBatch } from './memory-log.js';
 
 export interface NodeOptions extends Partial<Omit<RaftOptions, 'id' | 'log' | 'hardState'>> {
   readonly voters: readonly NodeId[];
   readonly learners: readonly NodeId[];
-  /** The index of the snapshot that the node begins with; 0: with nothing, and as a member of nothing. */
+  /** Index of the node's initial snapshot; 0 if it starts empty and is not a member. */
   readonly from: number;
+  /** Whether writing and applying are separate steps, as with etcd's storage threads. */
+  readonly isAsync: boolean;
+}
+
+/** The writes of several readies, up to `last`. */
+interface Write extends Pick<Ready, 'entries' | 'hardState' | 'responses' | 'snapshot'> {
+  readonly last: Ready;
 }
 
 const NO_DATA = new Uint8Array(0);
 
 /**
- * One core as etcd's harness has it. Its core makes a message when something happens, and keeps all until a ready is
- * asked for; ours writes them when a ready is taken. So a ready is taken here after every input, and all that were
- * taken since are handled, and shown, as one.
+ * Adapts one core to etcd's test harness. etcd's core creates messages immediately and keeps them until a ready is
+ * taken; ours creates them when a ready is taken. So this takes a ready after every input, and later handles and prints
+ * all of them as one.
  *
- * Where our core differs on purpose, and a script needs it that the other way, this helps: changes that come too early
- * wait, who campaigns writes at once, and whoever trusts leases has been up for long.
+ * If a script depends on etcd's behaviour where our core differs on purpose, this compensates: early changes are
+ * delayed, a candidate writes immediately, and servers with lease reads start long after their vote suppression.
  */
 export class InteractionNode {
   readonly id: NodeId;
@@ -34,40 +41,41 @@ export class InteractionNode {
   readonly maxInflight: number;
   readonly electionTicks: number;
   readonly isAsync: boolean;
-  readonly appendWork: StorageAppend[] = [];
-  readonly applyWork: StorageApply[] = [];
-  /** What the next election timeout is drawn from. */
+  readonly appendWork: Write[] = [];
+  readonly applyWork: (readonly Entry[])[] = [];
+  /** The random value for the next election timeout. */
   draw = 0.99;
   #taken: Ready[] = [];
+  /** Readies handed to the append thread and not advanced yet, oldest first. */
+  readonly #outstanding: Ready[] = [];
   #early: ConfigurationChange[] = [];
-  /** As a leader: its first entry. */
-  #ownFrom = 0;
+  /** On a leader: the index of its first entry. */
+  #termStartIndex = 0;
   #shownSoft: string;
   #shownHard: string;
   readonly #say: (line: string) => void;
 
   constructor(id: NodeId, options: NodeOptions, say: (line: string) => void) {
-    const { from, learners, voters, ...rest } = options;
-    const configuration = configurationOf({ voters, learners });
+    const { from, isAsync, learners, voters, ...rest } = options;
+    const configuration = createConfiguration({ voters, learners });
     this.id = id;
     this.#say = say;
     this.log = new MemoryLog(from === 0 ? EMPTY_DISK : diskAt(from, configuration));
     this.maxInflight = rest.maxInflightMessages ?? 256;
     this.electionTicks = rest.electionTicks ?? 3;
-    this.isAsync = rest.asyncStorageWrites ?? false;
+    this.isAsync = isAsync;
     this.raft = new Raft({
       electionTicks: this.electionTicks,
       heartbeatTicks: 1,
       preVote: false,
       checkQuorum: false,
-      proposalForwarding: true,
       ...rest,
       configuration,
       id,
       log: this.log,
       hardState: this.log.disk.hardState,
       random: () => this.draw,
-      logger: { log: (_level, words, fields) => this.#note(words, fields) },
+      logger: { log: (_level, message, fields) => this.#note(message, fields) },
     });
     if (rest.readOnlyOption === 'lease') this.#endSilence();
     this.#shownSoft = this.#soft();
@@ -75,24 +83,24 @@ export class InteractionNode {
     say(`INFO ${id} switched to configuration ${describeConfiguration(configuration)}`);
   }
 
-  /** Any input. What it makes ready is taken at once. */
+  /** Applies an input and immediately takes the resulting ready. */
   input<Result>(act: (raft: Raft) => Result): Result {
     const result = act(this.raft);
     this.#collect();
     return result;
   }
 
-  /** A server that trusts leases votes for nobody right after its start. */
+  /** A server with lease reads grants no votes right after its start. */
   #endSilence(): void {
     for (let tick = 0; tick < this.electionTicks; tick++) this.raft.tick();
     this.raft.paused();
   }
 
   /**
-   * A new leader takes no change before its first entry is applied: it waits until then. In the place of any other that
-   * cannot be, etcd's core appends an empty entry.
+   * Proposes a change. A new leader accepts none before its first entry is applied, so the change waits until then. For
+   * an invalid change, etcd's core appends an empty entry instead.
    *
-   * @returns What its harness says to a proposal that is dropped.
+   * @returns The harness's output for a dropped proposal.
    */
   proposeChange(change: ConfigurationChange): string | undefined {
     if (this.#isNewLeader) {
@@ -100,7 +108,7 @@ export class InteractionNode {
       return undefined;
     }
     const result = this.input((raft) => raft.proposeConfigurationChange(change));
-    if (result.ok || result.reason === 'Forwarded') return undefined;
+    if (result.ok) return undefined;
     if (this.raft.status().role !== 'leader') return 'raft proposal dropped';
     this.input((raft) => raft.propose([NO_DATA]));
     return undefined;
@@ -108,7 +116,7 @@ export class InteractionNode {
 
   get #isNewLeader(): boolean {
     const { applied, role } = this.raft.status();
-    return role === 'leader' && applied < this.#ownFrom;
+    return role === 'leader' && applied < this.#termStartIndex;
   }
 
   get hasReady(): boolean {
@@ -116,7 +124,7 @@ export class InteractionNode {
     return this.#soft() !== this.#shownSoft || this.#hard() !== this.#shownHard;
   }
 
-  /** Handles all that is ready. @returns What leaves. */
+  /** Handles everything that is ready and returns the messages to send. */
   processReady(): readonly Message[] {
     if (!this.hasReady) {
       this.#say('<empty Ready>');
@@ -136,7 +144,7 @@ export class InteractionNode {
       if (ready.snapshot) this.raft.applied(ready.snapshot.index);
     }
     this.#collect();
-    // What may be applied only now that it is durable belongs to this ready, as it does there.
+    // Entries that can only be applied after this write belong to this ready, as in etcd.
     const committed = [...readies, ...this.#taken]
       .flatMap((ready) => ready.committedEntries)
       .filter((entry) => entry.index <= commit && entry.index > this.raft.status().applied);
@@ -151,7 +159,7 @@ export class InteractionNode {
     this.#list('CommittedEntries:', committed.map(describeEntry));
     const messages = [...readies.flatMap((ready) => ready.messages), ...readies.flatMap((r) => r.responses)];
     this.#list('Messages:', messages.map(describeMessage));
-    this.#apply(committed);
+    this.apply(committed);
     return messages;
   }
 
@@ -168,13 +176,9 @@ export class InteractionNode {
   #processAsync(): readonly Message[] {
     const readies = this.#taken;
     this.#taken = [];
-    const applies: StorageApply[] = [];
-    const appends: StorageAppend[] = [];
-    for (const work of readies.flatMap((ready) => ready.storage)) {
-      if (work.kind === 'storage-append') appends.push(work);
-      else applies.push(work);
-    }
-    const joined = joinAppends(appends);
+    this.#outstanding.push(...readies);
+    const applies = readies.map((ready) => ready.committedEntries).filter(({ length }) => length > 0);
+    const joined = joinWrites(readies.filter(hasWrite));
     const isCampaign = joined?.responses.some(({ kind }) => kind === 'vote-request') === true;
     const requests =
       joined && isCampaign && this.appendWork.length === 0 ? this.#writeAtOnce(joined) : undefined;
@@ -183,24 +187,21 @@ export class InteractionNode {
     const messages = [...readies.flatMap((ready) => ready.messages), ...(requests ?? [])];
     this.#list(
       'Entries:',
-      appends.flatMap(({ entries }) => entries.map(describeEntry)),
+      readies.flatMap(({ entries }) => entries.map(describeEntry)),
     );
-    this.#list(
-      'CommittedEntries:',
-      applies.flatMap(({ entries }) => entries.map(describeEntry)),
-    );
+    this.#list('CommittedEntries:', applies.flat().map(describeEntry));
     this.#list('Messages:', messages.map(describeMessage));
     return messages;
   }
 
-  #writeAtOnce(work: StorageAppend): readonly Message[] {
+  #writeAtOnce(work: Write): readonly Message[] {
     this.#write(work);
-    this.input((raft) => raft.step(work.reply));
+    this.advanceThrough(work.last);
     return work.responses;
   }
 
-  /** The oldest write is done. */
-  processAppend(): StorageAppend | undefined {
+  /** Finishes the oldest write. */
+  processAppend(): Write | undefined {
     const work = this.appendWork.shift();
     if (!work) return undefined;
     this.#write(work);
@@ -208,20 +209,19 @@ export class InteractionNode {
     return work;
   }
 
-  processApply(): StorageApply | undefined {
+  /** Reports all readies up to `last` as durable. */
+  advanceThrough(last: Ready): void {
+    const durable = this.#outstanding.splice(0, this.#outstanding.indexOf(last) + 1);
+    for (const ready of durable) this.raft.advance(ready);
+    this.#collect();
+  }
+
+  processApply(): readonly Entry[] | undefined {
     return this.applyWork.shift();
   }
 
-  /** The thread that applies has done its work, and says so. */
-  applyThrough({ entries, reply }: StorageApply): void {
-    this.raft.step(reply);
-    const last = entries.at(-1);
-    if (last) this.#saveSnapshot(last);
-    this.#afterApplying();
-  }
-
-  /** Entry by entry; each state is a snapshot that a follower may be sent, as in etcd's harness. */
-  #apply(entries: readonly Entry[]): void {
+  /** Applies entries one by one. Each state is a snapshot that a follower may receive, as in etcd's harness. */
+  apply(entries: readonly Entry[]): void {
     for (const entry of entries) {
       this.raft.applied(entry.index);
       this.#saveSnapshot(entry);
@@ -244,16 +244,16 @@ export class InteractionNode {
 
   #collect(): void {
     const { lastIndex, role } = this.raft.status();
-    if (role !== 'leader') this.#ownFrom = 0;
-    else if (this.#ownFrom === 0) this.#ownFrom = lastIndex;
+    if (role !== 'leader') this.#termStartIndex = 0;
+    else if (this.#termStartIndex === 0) this.#termStartIndex = lastIndex;
     while (this.raft.hasReady()) {
       const ready = this.raft.ready();
       this.#taken.push(ready);
     }
   }
 
-  #note(words: string, fields: Readonly<Record<string, unknown>> | undefined): void {
-    if (words !== 'the configuration changed' || !fields) return;
+  #note(message: string, fields: Readonly<Record<string, unknown>> | undefined): void {
+    if (message !== 'configuration changed' || !fields) return;
     const configuration = fields as unknown as Configuration;
     this.#say(`INFO ${this.id} switched to configuration ${describeConfiguration(configuration)}`);
   }
@@ -289,27 +289,29 @@ export class InteractionNode {
 }
 
 function saysAnything(ready: Ready, applied: number): boolean {
-  const { committedEntries, entries, hardState, messages, responses, snapshot, storage } = ready;
-  if (hardState || snapshot || committedEntries.some((entry) => entry.index > applied)) return true;
-  return [entries, messages, responses, storage].some(({ length }) => length > 0);
+  const { committedEntries, messages } = ready;
+  return hasWrite(ready) || messages.length > 0 || committedEntries.some((entry) => entry.index > applied);
 }
 
-/** Writes that were taken together, as one: the last one's number speaks for all. */
-function joinAppends(appends: readonly StorageAppend[]): StorageAppend | undefined {
-  const last = appends.at(-1);
+function hasWrite({ entries, hardState, responses, snapshot }: Ready): boolean {
+  return hardState !== undefined || snapshot !== undefined || entries.length > 0 || responses.length > 0;
+}
+
+function joinWrites(readies: readonly Ready[]): Write | undefined {
+  const last = readies.at(-1);
   if (!last) return undefined;
-  const hardState = appends.findLast((append) => append.hardState)?.hardState;
-  const snapshot = appends.findLast((append) => append.snapshot)?.snapshot;
+  const hardState = readies.findLast((ready) => ready.hardState)?.hardState;
+  const snapshot = readies.findLast((ready) => ready.snapshot)?.snapshot;
   return {
-    ...last,
+    last,
     ...(hardState && { hardState }),
     ...(snapshot && { snapshot }),
-    entries: appends.flatMap(({ entries }) => entries),
-    responses: appends.flatMap(({ responses }) => responses),
+    entries: readies.flatMap(({ entries }) => entries),
+    responses: readies.flatMap(({ responses }) => responses),
   };
 }
 
 function diskAt(from: number, configuration: Configuration): Disk {
-  const place = { index: index(from), term: term(1) };
+  const place = { index: toIndex(from), term: toTerm(1) };
   return { ...EMPTY_DISK, compacted: place, snapshot: { ...place, configuration, data: NO_DATA } };
 }

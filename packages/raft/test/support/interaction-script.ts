@@ -1,15 +1,15 @@
 import { nodeId, type NodeId } from '../../src/index.js';
 import type { NodeOptions } from './interaction-node.js';
 
-/** How etcd's interaction scripts are written: blocks of commands, each with what is said to them. */
+/** Parses etcd's interaction scripts: blocks of commands with their expected output. */
 
-/** One block of a script: commands, and what etcd's core says to them. */
+/** A block of a script: commands and the output of etcd's core. */
 export interface Block {
   readonly commands: readonly string[];
   readonly expected: readonly string[];
 }
 
-/** Blocks are commands, `----`, output, an empty line. Comments are dropped. */
+/** Parses a script. A block consists of commands, `----`, output and an empty line. Drops comments. */
 export function readBlocks(script: string): readonly Block[] {
   const blocks: Block[] = [];
   let commands: string[] = [];
@@ -37,24 +37,24 @@ export interface Command {
   readonly options: ReadonlyMap<string, readonly string[]>;
 }
 
-/** `v2 r3`: a line below `propose-conf-change`. */
+/** Parses a line after `propose-conf-change`, such as `v2 r3`. */
 export const isChange = (line: string): boolean => /^([vlr]\d+ ?)+$/.test(line.trim());
 
 export function parse(line: string): Command {
-  const [name = '', ...words] = line.trim().split(/\s+/);
-  // What is proposed is taken as it is.
-  if (name === 'propose') return { name, values: words, options: new Map() };
-  const pairs = words
+  const [name = '', ...message] = line.trim().split(/\s+/);
+  // Proposed data is used unchanged.
+  if (name === 'propose') return { name, values: message, options: new Map() };
+  const pairs = message
     .filter((word) => word.includes('='))
     .map((word): [string, readonly string[]] => {
       const [key = '', value = ''] = word.split('=');
       return [key, value.replaceAll(/[()]/g, '').split(',')];
     });
-  return { name, values: words.filter((word) => !word.includes('=')), options: new Map(pairs) };
+  return { name, values: message.filter((word) => !word.includes('=')), options: new Map(pairs) };
 }
 
-/** What our core has no option for is left out; `interaction-differences.ts` knows the scripts that need it. */
-export function nodeOptionsOf(options: Command['options']): NodeOptions {
+/** Ignores options that our core does not have; `interaction-differences.ts` lists the scripts that need them. */
+export function createNodeOptions(options: Command['options']): NodeOptions {
   const ids = (name: string): readonly NodeId[] => (options.get(name) ?? []).map(nodeId);
   const isOn = (name: string): boolean => options.get(name)?.[0] === 'true';
   const count = (name: string): number => Number(options.get(name)?.[0] ?? 0);
@@ -64,7 +64,7 @@ export function nodeOptionsOf(options: Command['options']): NodeOptions {
     from: count('index'),
     preVote: isOn('prevote'),
     checkQuorum: isOn('checkquorum'),
-    asyncStorageWrites: isOn('async-storage-writes'),
+    isAsync: isOn('async-storage-writes'),
     ...(options.get('read-only')?.[0]?.startsWith('lease') && { readOnlyOption: 'lease' }),
     ...(options.has('inflight') && { maxInflightMessages: count('inflight') }),
     ...(options.has('election-tick') && { electionTicks: count('election-tick') }),

@@ -1,11 +1,11 @@
 import type { Message, NodeId, TransferResult } from '../../src/index.js';
-import { index, nodeId } from '../../src/index.js';
+import { toIndex, nodeId } from '../../src/index.js';
 import { InteractionNode } from './interaction-node.js';
-import { type Command, isChange, nodeOptionsOf, parse } from './interaction-script.js';
-import { describeEntry, describeMessage, describeProgress } from './interaction-words.js';
-import { kindName, nodeName, readChange, roleName } from './interaction-words.js';
+import { type Command, isChange, createNodeOptions, parse } from './interaction-script.js';
+import { describeEntry, describeMessage, describeProgress } from './interaction-text.js';
+import { kindName, nodeName, readChange, roleName } from './interaction-text.js';
 
-/** Something in flight: a message, or what a storage thread says to its own node, which is not shown. */
+/** An item in flight: a message, or a storage thread's reply to its own node, which is not printed. */
 interface Delivery {
   readonly to: NodeId;
   readonly message?: Message;
@@ -13,8 +13,8 @@ interface Delivery {
 }
 
 /**
- * Drives our core with the commands of etcd's interaction scripts (its rafttest), and says what happens in their words.
- * What its own core only logs is not said, but for configurations; `interaction-comparison.ts` leaves that out.
+ * Runs the commands of etcd's interaction scripts (its rafttest) with our core, and prints the results in etcd's
+ * format. Omits most log messages of etcd's core; `interaction-comparison.ts` ignores them.
  */
 export class Interaction {
   readonly #nodes: InteractionNode[] = [];
@@ -39,7 +39,7 @@ export class Interaction {
 
   #run(command: Command, changes: readonly string[]): string | undefined {
     const [first = '', second = ''] = command.values;
-    const words = command.values.slice(1).join(' ');
+    const message = command.values.slice(1).join(' ');
     switch (command.name) {
       case 'log-level':
         this.#isQuiet = first === 'none';
@@ -49,7 +49,7 @@ export class Interaction {
       case 'campaign':
         return this.#input(first, (node) => node.input((raft) => raft.campaign()));
       case 'propose':
-        return this.#propose(this.#node(first), words);
+        return this.#propose(this.#node(first), message);
       case 'propose-conf-change':
         return this.#proposeChange(this.#node(first), command.options.get('transition')?.[0], changes);
       case 'tick':
@@ -105,13 +105,13 @@ export class Interaction {
   #addNodes(count: number, options: Command['options']): undefined {
     for (let added = 0; added < count; added++) {
       const id = nodeId(String(this.#nodes.length + 1));
-      this.#nodes.push(new InteractionNode(id, nodeOptionsOf(options), (line) => this.#say(line)));
+      this.#nodes.push(new InteractionNode(id, createNodeOptions(options), (line) => this.#say(line)));
     }
   }
 
-  #propose(node: InteractionNode, words: string): string | undefined {
-    const result = node.input((raft) => raft.propose([new TextEncoder().encode(words)]));
-    return result.ok || result.reason === 'Forwarded' ? undefined : 'raft proposal dropped';
+  #propose(node: InteractionNode, message: string): string | undefined {
+    const result = node.input((raft) => raft.propose([new TextEncoder().encode(message)]));
+    return result.ok ? undefined : 'raft proposal dropped';
   }
 
   #proposeChange(
@@ -126,7 +126,7 @@ export class Interaction {
     for (let tick = 0; tick < times; tick++) node.input((raft) => raft.tick());
   }
 
-  /** Only where a wait has just begun: it begins anew. */
+  /** Only right after an election timeout started, which is then redrawn. */
   #drawTimeout(node: InteractionNode, ticks: number): undefined {
     node.draw = (ticks - node.electionTicks) / node.electionTicks;
     node.input((raft) => raft.paused());
@@ -158,7 +158,7 @@ export class Interaction {
 
   #post(message: Message): void {
     const { to } = message;
-    // Who is no node yet, hears it later, if at all.
+    // A server that does not exist yet receives it later, if at all.
     const deliver = (): void => this.#node(to).input((raft) => raft.step(message));
     this.#flight.push({ to, message, deliver });
   }
@@ -178,15 +178,15 @@ export class Interaction {
     const work = node.processAppend();
     if (!work) return;
     for (const response of work.responses) this.#post(response);
-    const deliver = (): void => node.input((raft) => raft.step(work.reply));
+    const deliver = (): void => node.advanceThrough(work.last);
     this.#flight.push({ to: node.id, deliver });
   }
 
   #processApply(node: InteractionNode): void {
     const work = node.processApply();
     if (!work) return;
-    // All of it counts from the reply on; what is a snapshot until then, nobody asks.
-    const deliver = (): void => node.applyThrough(work);
+    // Everything is durable once the reply arrives. The state before that does not matter.
+    const deliver = (): void => node.apply(work);
     this.#flight.push({ to: node.id, deliver });
   }
 
@@ -219,12 +219,12 @@ export class Interaction {
     if (options.get('log-level')?.[0] === 'none') this.#isQuiet = true;
     const nodes = values.length === 0 ? this.#nodes : values.map((name) => this.#node(name));
     for (let rounds = 0; this.#stabilizeOnce(nodes); rounds++) {
-      if (rounds > 1000) throw new Error('it never comes to rest');
+      if (rounds > 1000) throw new Error('it still has work after the maximum number of rounds');
     }
     this.#isQuiet = wasQuiet;
   }
 
-  /** One round in etcd's order. @returns Whether anything happened. */
+  /** Runs one round in etcd's order. Returns whether anything happened. */
   #stabilizeOnce(nodes: readonly InteractionNode[]): boolean {
     const work: readonly [string, (node: InteractionNode) => boolean, (node: InteractionNode) => void][] = [
       ['handling Ready', (node) => node.hasReady, (node) => this.#processReady(node)],
@@ -260,7 +260,7 @@ export class Interaction {
     if (log.lastIndex() < log.firstIndex()) {
       this.#say(`log is empty: first index=${log.firstIndex()}, last index=${log.lastIndex()}`);
     }
-    const entries = log.entries(log.firstIndex(), index(log.lastIndex() + 1), Number.POSITIVE_INFINITY);
+    const entries = log.entries(log.firstIndex(), toIndex(log.lastIndex() + 1), Number.POSITIVE_INFINITY);
     for (const entry of entries) this.#say(describeEntry(entry));
   }
 

@@ -5,34 +5,34 @@ import {
   decodeConfigurationChange,
   type Entry,
   type Index,
-  index,
+  toIndex,
   type Term,
-  term,
+  toTerm,
 } from '../../src/index.js';
 import type { Snapshot } from './memory-log.js';
-import { bytes, textOf } from './words.js';
+import { bytes, getText } from './words.js';
 
-/** A snapshot with what was applied: a state for the eye. */
+/** A snapshot of the applied state. */
 export interface Image extends Snapshot {
   readonly entries?: readonly Entry[];
 }
 
-/** What a state machine is after an entry. */
+/** The state of a state machine after an entry. */
 export interface MachineState {
   readonly index: Index;
   readonly term: Term;
-  /** Of all entries up to here: two machines with the same one have applied the same. */
+  /** A hash of all entries so far. Two machines with the same hash have applied the same entries. */
   readonly hash: number;
   readonly configuration: Configuration;
 }
 
-/** The simplest state machine: what it applied, with a chain of hashes that tells two of them apart. */
+/** A minimal state machine: its applied entries and a hash chain over them. */
 export class Machine {
   #states: MachineState[];
   #entries: Entry[] = [];
 
   constructor(configuration: Configuration, image?: Image) {
-    this.#states = [{ index: index(0), term: term(0), hash: 0, configuration }];
+    this.#states = [{ index: toIndex(0), term: toTerm(0), hash: 0, configuration }];
     if (image) this.restore(image);
   }
 
@@ -42,12 +42,12 @@ export class Machine {
     return state;
   }
 
-  /** All that was applied, here or in the snapshot that it was restored from. */
+  /** All applied entries, including those of the snapshot from which it was restored. */
   get entries(): readonly Entry[] {
     return this.#entries;
   }
 
-  /** What it was after `at`; `undefined` before a snapshot that it was restored from. */
+  /** The state after entry `at`; `undefined` before the restored snapshot. */
   stateAt(at: number): MachineState | undefined {
     const first = this.#states[0];
     return first && this.#states[at - first.index];
@@ -57,18 +57,18 @@ export class Machine {
     for (const entry of entries) {
       const { configuration, hash, index: before } = this.state;
       if (entry.index !== before + 1)
-        throw new Error(`broken: entry ${entry.index} applied behind ${before}`);
+        throw new Error(`broken: entry ${entry.index} was applied after ${before}`);
       this.#entries.push(entry);
       this.#states.push({
         index: entry.index,
         term: entry.term,
-        hash: stableHash(`${hash} ${entry.term} ${entry.kind} ${textOf(entry.data)}`),
+        hash: stableHash(`${hash} ${entry.term} ${entry.kind} ${getText(entry.data)}`),
         configuration: entry.kind === 'normal' ? configuration : changed(configuration, entry),
       });
     }
   }
 
-  /** Of the state at `at`, which must be known. */
+  /** Takes a snapshot of the state at `at`, which must be known. */
   snapshot(at: number): Image {
     const state = this.stateAt(at);
     if (!state) throw new Error(`the state at ${at} is not known`);
@@ -78,12 +78,12 @@ export class Machine {
   }
 
   restore({ configuration, data, entries = [], index: reached, term: inTerm }: Image): void {
-    this.#states = [{ index: reached, term: inTerm, hash: Number(textOf(data)), configuration }];
+    this.#states = [{ index: reached, term: inTerm, hash: Number(getText(data)), configuration }];
     this.#entries = [...entries];
   }
 }
 
-/** A change that is refused changes nothing, on every server alike. */
+/** An invalid change has no effect, on any server. */
 function changed(configuration: Configuration, { data }: Entry): Configuration {
   try {
     return changeConfiguration(configuration, decodeConfigurationChange(data));

@@ -7,34 +7,34 @@ import type {
   SnapshotMetadata,
   Term,
 } from '../../src/index.js';
-import { index, NOBODY, term } from '../../src/index.js';
+import { toIndex, NO_NODE, toTerm } from '../../src/index.js';
 
-const ZERO: HardState = { term: term(0), vote: NOBODY, commit: index(0) };
+const ZERO: HardState = { term: toTerm(0), vote: NO_NODE, commit: toIndex(0) };
 
-/** A log from its beginning, or from behind the place where it was compacted. */
+/** A log, complete or compacted. */
 export interface LogContent {
-  /** All entries up to here are dropped; none by default. */
+  /** The last dropped entry; none by default. */
   readonly compacted?: { readonly index: number; readonly term: number };
-  /** Without a gap behind that. */
+  /** The entries after it, without gaps. */
   readonly entries: readonly Entry[];
 }
 
-/** A snapshot as a whole: in these tests, its data is small. */
+/** A complete snapshot with its data, which is small in these tests. */
 export interface Snapshot extends SnapshotMetadata {
   readonly data: Uint8Array;
 }
 
-/** What is written, with the data of the snapshot that storage would have received before. */
+/** A write, including the snapshot data that storage would have received separately. */
 export interface WholeBatch extends AppendBatch {
   readonly snapshot?: Snapshot;
 }
 
 const WHOLE = { index: 0, term: 0 };
 
-/** What a disk holds. */
+/** The content of a disk. */
 export interface Disk extends LogContent {
   readonly hardState: HardState;
-  /** The newest one. */
+  /** The newest snapshot. */
   readonly snapshot?: Snapshot;
 }
 
@@ -45,15 +45,15 @@ export function entryAt({ compacted = WHOLE, entries }: LogContent, at: number):
 }
 
 export function lastIndexOf({ compacted = WHOLE, entries }: LogContent): Index {
-  return index(compacted.index + entries.length);
+  return toIndex(compacted.index + entries.length);
 }
 
 export function termAt(content: LogContent, at: number): Term | undefined {
   const { compacted = WHOLE } = content;
-  return at === compacted.index ? term(compacted.term) : entryAt(content, at)?.term;
+  return at === compacted.index ? toTerm(compacted.term) : entryAt(content, at)?.term;
 }
 
-/** The naive log store: shows at once what was written, and keeps beside it what a crash would leave. */
+/** A simple log store: shows writes immediately, and separately keeps the state that would survive a crash. */
 export class MemoryLog implements LogReader {
   #shown: LogContent;
   #disk: Disk;
@@ -64,7 +64,7 @@ export class MemoryLog implements LogReader {
     this.#shown = disk;
   }
 
-  /** As of the last write that began. */
+  /** As of the last write started. */
   get shown(): readonly Entry[] {
     return this.#shown.entries;
   }
@@ -73,7 +73,7 @@ export class MemoryLog implements LogReader {
     return this.#shown;
   }
 
-  /** What is durable. */
+  /** The durable content. */
   get disk(): Disk {
     return this.#disk;
   }
@@ -83,7 +83,7 @@ export class MemoryLog implements LogReader {
     this.#writes.push(batch);
   }
 
-  /** The oldest write becomes durable. */
+  /** Makes the oldest write durable. */
   flush(): void {
     const batch = this.#writes.shift();
     if (!batch) throw new Error('nothing is being written');
@@ -97,7 +97,7 @@ export class MemoryLog implements LogReader {
     if (snapshot.index > (this.#disk.snapshot?.index ?? 0)) this.#disk = { ...this.#disk, snapshot };
   }
 
-  /** Durable at once, and safe: a snapshot has all that is dropped. */
+  /** Durable immediately. Safe, because a snapshot covers the dropped entries. */
   compact(through: number): void {
     if (through > (this.#disk.snapshot?.index ?? 0)) throw new Error(`no snapshot has entry ${through}`);
     this.#shown = without(this.#shown, through);
@@ -109,7 +109,7 @@ export class MemoryLog implements LogReader {
   }
 
   firstIndex(): Index {
-    return index((this.#shown.compacted ?? WHOLE).index + 1);
+    return toIndex((this.#shown.compacted ?? WHOLE).index + 1);
   }
 
   lastIndex(): Index {
@@ -137,7 +137,7 @@ function written(content: LogContent, { entries, snapshot }: AppendBatch): LogCo
   return overwrite(snapshot ? replaced(content, snapshot) : content, entries);
 }
 
-/** What is behind a snapshot stays only where the log has the snapshot's own place (§7, figure 13). */
+/** Keeps entries after a snapshot only if the log has the snapshot's index and term (§7, figure 13). */
 function replaced(content: LogContent, snapshot: SnapshotMetadata): LogContent {
   if (termAt(content, snapshot.index) === snapshot.term) return without(content, snapshot.index);
   const { index: at, term: inTerm } = snapshot;

@@ -8,26 +8,22 @@ import type {
   ReadState,
   Ready,
   SnapshotMetadata,
-  StorageAppend,
-  StorageApply,
 } from '../../src/index.js';
 import { Raft } from '../../src/index.js';
 import { type Image, Machine } from './machine.js';
 import { type Disk, EMPTY_DISK, MemoryLog } from './memory-log.js';
 
-export type ServerOptions = Omit<RaftOptions, 'id' | 'log' | 'hardState'>;
+export interface ServerOptions extends Omit<RaftOptions, 'id' | 'log' | 'hardState'> {
+  /** If true, committed entries wait for {@link Server.finishApply}. */
+  readonly delayedApply?: boolean;
+}
 
-/** A write under way: that of a ready, or, with asynchronous storage writes, a message to the thread that writes. */
-export type Write =
-  | { readonly kind: 'ready'; readonly ready: Ready }
-  | { readonly kind: 'append'; readonly append: StorageAppend };
-
-/** The snapshots that were ever taken: their data, which travels beside the messages. */
+/** The data of all snapshots ever taken, which drivers transfer separately. */
 export type Snapshots = Map<string, Image>;
 
-const nameOf = ({ index, term }: SnapshotMetadata): string => `${index}/${term}`;
+const getName = ({ index, term }: SnapshotMetadata): string => `${index}/${term}`;
 
-/** One core with a disk and a state machine, driven by hand: every duty of a ready is a call of its own. */
+/** A core with a disk and a state machine, driven manually: each step of handling a ready is a separate call. */
 export class Server {
   readonly id: NodeId;
   #options: ServerOptions;
@@ -35,12 +31,12 @@ export class Server {
   raft: Raft;
   log: MemoryLog;
   machine: Machine;
-  /** Taken, not durable; oldest first. */
-  writing: Write[] = [];
-  /** With asynchronous storage writes: handed out to be applied, and not applied; oldest first. */
-  applying: StorageApply[] = [];
+  /** Readies taken but not durable yet, oldest first. */
+  writing: Ready[] = [];
+  /** With `delayedApply`: entries handed out but not applied yet, oldest first. */
+  applying: (readonly Entry[])[] = [];
   reads: ReadState[] = [];
-  /** Rises with every crash. */
+  /** Increases with every crash. */
   incarnation = 0;
 
   constructor(
@@ -52,7 +48,7 @@ export class Server {
     this.id = id;
     this.#options = options;
     this.#snapshots = snapshots;
-    if (disk.snapshot) snapshots.set(nameOf(disk.snapshot), disk.snapshot);
+    if (disk.snapshot) snapshots.set(getName(disk.snapshot), disk.snapshot);
     this.log = new MemoryLog(disk);
     this.machine = new Machine(options.configuration, disk.snapshot);
     this.raft = this.#start();
@@ -62,7 +58,7 @@ export class Server {
     return this.#options;
   }
 
-  /** All that was applied, here or in the snapshot that the state machine was restored from. */
+  /** All applied entries, including those of the snapshot from which the state machine was restored. */
   get applied(): readonly Entry[] {
     return this.machine.entries;
   }
@@ -80,67 +76,54 @@ export class Server {
     return this.raft.hasReady() || this.writing.length > 0 || this.applying.length > 0;
   }
 
-  /** Takes a ready: begins its write, applies, and gives it back. Its `messages` are for the caller to send. */
+  /** Takes a ready, starts its write, applies its entries and returns it. The caller sends its `messages`. */
   take(): Ready {
     const ready = this.raft.ready();
     this.reads.push(...ready.readStates);
-    if (this.#options.asyncStorageWrites === true) {
-      for (const message of ready.storage) this.#hand(message);
-      return ready;
-    }
-    const { committedEntries } = ready;
-    this.#write({ kind: 'ready', ready });
-    this.machine.apply(committedEntries);
-    const last = committedEntries.at(-1);
-    if (last) this.raft.applied(last.index);
+    this.#write(ready);
+    if (ready.committedEntries.length === 0) return ready;
+    if (this.#options.delayedApply === true) this.applying.push(ready.committedEntries);
+    else this.#apply(ready.committedEntries);
     return ready;
   }
 
-  /** The oldest write becomes durable. @returns The messages that may leave now. */
+  /** Makes the oldest write durable. Returns the messages that may be sent now. */
   finishWrite(): readonly Message[] {
-    const write = this.writing.shift();
-    if (!write) throw new Error(`${this.id} writes nothing`);
+    const ready = this.writing.shift();
+    if (!ready) throw new Error(`${this.id} writes nothing`);
     this.log.flush();
-    if (write.kind === 'ready') {
-      const { ready } = write;
-      this.raft.advance(ready);
-      if (ready.snapshot) this.raft.applied(this.#restore(ready.snapshot).index);
-      return ready.responses;
-    }
-    const { reply, responses, snapshot } = write.append;
-    this.raft.step(reply);
-    if (snapshot) this.raft.step({ kind: 'storage-apply-response', index: this.#restore(snapshot).index });
-    return responses;
+    this.raft.advance(ready);
+    if (ready.snapshot) this.raft.applied(this.#restore(ready.snapshot).index);
+    return ready.responses;
   }
 
-  /** With asynchronous storage writes: the oldest entries that were handed out are applied. */
+  /** With `delayedApply`: applies the oldest entries handed out. */
   finishApply(): void {
-    const apply = this.applying.shift();
-    if (!apply) throw new Error(`${this.id} applies nothing`);
-    // A snapshot may have overtaken them on the way to the disk.
+    const entries = this.applying.shift();
+    if (!entries) throw new Error(`${this.id} applies nothing`);
+    // A snapshot may have overtaken them.
     const { index } = this.machine.state;
-    this.machine.apply(apply.entries.filter((entry) => entry.index > index));
-    this.raft.step(apply.reply);
+    this.#apply(entries.filter((entry) => entry.index > index));
   }
 
-  /** Takes a snapshot of what was applied, up to `at`. */
+  /** Takes a snapshot of the applied state, up to `at`. */
   snapshot(at: number = this.machine.state.index): Image {
     const snapshot = this.machine.snapshot(at);
-    this.#snapshots.set(nameOf(snapshot), snapshot);
+    this.#snapshots.set(getName(snapshot), snapshot);
     this.log.saveSnapshot(snapshot);
     return snapshot;
   }
 
-  /** Drops entries up to `through`; by default takes a snapshot first, and drops all that it has. */
+  /** Drops entries up to `through`. By default, takes a snapshot first and drops everything that it covers. */
   compact(through: number = this.snapshot().index): void {
     this.log.compact(through);
   }
 
   /**
-   * Loses all that is not on disk, and starts again.
+   * Loses everything that is not on disk, and restarts.
    *
-   * @param finished How many of the writes under way still reached the disk, unknown to anybody.
-   * @param options Those that are others from now on.
+   * @param finished Number of writes in flight that still reached the disk unnoticed.
+   * @param options Options that change.
    */
   crash(finished = 0, options: Partial<ServerOptions> = {}): void {
     for (let write = 0; write < finished; write++) this.log.flush();
@@ -152,6 +135,12 @@ export class Server {
     this.reads = [];
     this.incarnation++;
     this.raft = this.#start();
+  }
+
+  /** Crashes and restarts from an older copy of its disk. */
+  restoreDisk(copy: Disk): void {
+    this.log = new MemoryLog(copy);
+    this.crash();
   }
 
   #start(): Raft {
@@ -167,32 +156,33 @@ export class Server {
     });
   }
 
-  #hand(message: StorageAppend | StorageApply): void {
-    if (message.kind === 'storage-append') this.#write({ kind: 'append', append: message });
-    else this.applying.push(message);
+  #apply(entries: readonly Entry[]): void {
+    this.machine.apply(entries);
+    const last = entries.at(-1);
+    if (last) this.raft.applied(last.index);
   }
 
-  #write(write: Write): void {
-    const { entries, hardState, snapshot } = write.kind === 'ready' ? write.ready : write.append;
+  #write(ready: Ready): void {
+    const { entries, hardState, snapshot } = ready;
     this.log.append({
       entries,
       ...(hardState && { hardState }),
-      ...(snapshot && { snapshot: this.#dataOf(snapshot) }),
+      ...(snapshot && { snapshot: this.#getData(snapshot) }),
     });
-    this.writing.push(write);
+    this.writing.push(ready);
   }
 
   #restore(metadata: SnapshotMetadata): Image {
-    const image = this.#dataOf(metadata);
+    const image = this.#getData(metadata);
     this.machine.restore(image);
     return image;
   }
 
-  /** What the driver received beside the message; a test may put it into the message. */
-  #dataOf(metadata: SnapshotMetadata | Image): Image {
+  /** The snapshot data that the driver received separately. A test may also put it into the message. */
+  #getData(metadata: SnapshotMetadata | Image): Image {
     if ('data' in metadata) return metadata;
-    const known = this.#snapshots.get(nameOf(metadata));
-    if (!known) throw new Error(`nobody took a snapshot at ${nameOf(metadata)}`);
+    const known = this.#snapshots.get(getName(metadata));
+    if (!known) throw new Error(`there is no snapshot at ${getName(metadata)}`);
     return { ...known, ...metadata };
   }
 }

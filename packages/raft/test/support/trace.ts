@@ -4,47 +4,45 @@ import {
   type Entry,
   type Message,
   type PeerStatus,
-  type ProposedEntry,
   type RaftStatus,
   type Ready,
   type SnapshotMetadata,
-  type StorageMessage,
 } from '../../src/index.js';
-import { changeWords, configurationWords } from './configuration-words.js';
+import { formatChange, formatConfiguration } from './configuration-text.js';
 import type { LogContent } from './memory-log.js';
-import { textOf } from './words.js';
+import { getText } from './words.js';
 
-/** `-` for no data, `{add-voter d}` for a change of the members. */
-function dataWords({ data, kind }: ProposedEntry): string {
-  if (kind === 'configuration') return `{${changeWords(decodeConfigurationChange(data))}}`;
-  return textOf(data) || '-';
+/** Formats an entry's data: `-` for none, `{add-voter d}` for a change. */
+function formatData({ data, kind }: Entry): string {
+  if (kind === 'configuration') return `{${formatChange(decodeConfigurationChange(data))}}`;
+  return getText(data) || '-';
 }
 
-/** `index/term:data` */
+/** Formats an entry as `index/term:data`. */
 function entryLine(entry: Entry): string {
-  return `${entry.index}/${entry.term}:${dataWords(entry)}`;
+  return `${entry.index}/${entry.term}:${formatData(entry)}`;
 }
 
 export function entriesLine(entries: readonly Entry[]): string {
   return entries.map(entryLine).join(' ');
 }
 
-/** The entries, behind `..index/term` where the log was compacted. */
+/** Formats a log's entries, after `..index/term` if it was compacted. */
 export function logLine({ compacted, entries }: LogContent): string {
   const beginning = compacted && compacted.index > 0 ? [`..${compacted.index}/${compacted.term}`] : [];
   return [...beginning, ...entries.map(entryLine)].join(' ') || 'nothing';
 }
 
 export function snapshotLine({ configuration, index, term }: SnapshotMetadata): string {
-  return `${index}/${term} members=[${configurationWords(configuration)}]`;
+  return `${index}/${term} members=[${formatConfiguration(configuration)}]`;
 }
 
 export function messageLine(message: Message): string {
   const { from, kind, term, to } = message;
-  return `${from} -> ${to} ${kind} term=${term} ${detailsOf(message)}`.trimEnd();
+  return `${from} -> ${to} ${kind} term=${term} ${getDetails(message)}`.trimEnd();
 }
 
-function detailsOf(message: Message): string {
+function getDetails(message: Message): string {
   switch (message.kind) {
     case 'vote-request':
     case 'pre-vote-request': {
@@ -78,21 +76,18 @@ function detailsOf(message: Message): string {
       return '';
     case 'transfer-request':
       return `transferee=${message.transferee}`;
-    case 'propose-request':
-      return `entries=[${message.entries.map(dataWords).join(' ')}]`;
     default:
       return unreachable(message);
   }
 }
 
-/** The duties of a ready, in their order, without its messages. */
+/** Formats the work of a ready, in order, without its messages. */
 export function readyLines(id: string, ready: Ready): string[] {
   const { committedEntries, readStates, softState } = ready;
   const lines: string[] = [];
   if (softState) lines.push(`${id} is ${softState.role}, leader ${softState.leader || 'unknown'}`);
   lines.push(...writeLines(id, ready));
   if (committedEntries.length > 0) lines.push(`${id} applies ${entriesLine(committedEntries)}`);
-  for (const message of ready.storage) lines.push(...storageLines(id, message));
   for (const { context, index } of readStates) lines.push(`${id} may read ${context} at ${index}`);
   return lines;
 }
@@ -107,12 +102,6 @@ function writeLines(id: string, write: Pick<Ready, 'entries' | 'hardState' | 'sn
   if (snapshot) lines.push(`${id} installs snapshot ${snapshotLine(snapshot)}`);
   if (entries.length > 0) lines.push(`${id} writes ${entriesLine(entries)}`);
   return lines;
-}
-
-/** What is handed to the threads that write and apply. */
-function storageLines(id: string, message: StorageMessage): string[] {
-  if (message.kind === 'storage-apply') return [`${id} applies ${entriesLine(message.entries)}`];
-  return writeLines(id, message);
 }
 
 export function progressLine(peer: PeerStatus): string {

@@ -1,17 +1,17 @@
 import { type Message, nodeId } from '../../src/index.js';
 import { Cluster, type ClusterOptions, type Company } from './cluster.js';
-import { changeFrom, configurationWords } from './configuration-words.js';
+import { changeFrom, formatConfiguration } from './configuration-text.js';
 import type { Disk } from './memory-log.js';
-import { messageOf } from './message-words.js';
-import { castOf, diskOf, matcherOf, optionsOf } from './script-words.js';
+import { parseMessage } from './message-text.js';
+import { parseServers, getDisk, createMessageMatcher, createOptions } from './script-words.js';
 import type { Server } from './server.js';
 import { logLine, messageLine, progressLine, readyLines, statusLine } from './trace.js';
 import { bytes } from './words.js';
 
-/** Rounds until servers that are left alone must have come to rest. */
+/** Maximum rounds until servers without input have nothing left to do. */
 const SETTLE_LIMIT = 100;
 
-/** What a script acts upon: the commands, one by one, each with the lines of its trace. */
+/** Runs the commands of a script one by one and returns the lines of each trace. */
 export class World {
   #names: readonly string[] = [];
   #options: ClusterOptions = {};
@@ -20,12 +20,12 @@ export class World {
   readonly #disks: Record<string, Disk> = {};
   #cluster: Cluster | undefined;
   #trace: string[] = [];
-  /** The members that the trace has told last, of each server. */
-  readonly #toldMembers = new Map<string, string>();
+  /** The members of each server as last shown in the trace. */
+  readonly #reportedMembers = new Map<string, string>();
 
-  run(words: readonly string[]): readonly string[] {
+  run(message: readonly string[]): readonly string[] {
     this.#trace = [];
-    const [verb = '', ...rest] = words;
+    const [verb = '', ...rest] = message;
     const [name = '', ...more] = rest;
     if (verb === 'quietly') {
       this.run(rest);
@@ -36,21 +36,21 @@ export class World {
     return this.#trace;
   }
 
-  /** Commands before there is a cluster. */
+  /** Commands that create the cluster. */
   #begin(verb: string, name: string, more: readonly string[], rest: readonly string[]): boolean {
     switch (verb) {
       case 'cluster': {
-        const { learners, spares, voters } = castOf(rest);
+        const { learners, spares, voters } = parseServers(rest);
         this.#names = voters;
         this.#company = { learners, spares };
-        this.#options = optionsOf(rest);
+        this.#options = createOptions(rest);
         return true;
       }
       case 'own':
-        this.#own[name] = optionsOf(more);
+        this.#own[name] = createOptions(more);
         return true;
       case 'disk':
-        this.#disks[name] = diskOf(more);
+        this.#disks[name] = getDisk(more);
         return true;
       default:
         return false;
@@ -65,13 +65,13 @@ export class World {
         this.#network(verb, rest);
         return true;
       case 'overtake': {
-        const last = this.cluster.inFlight.findLast(matcherOf(rest));
+        const last = this.cluster.inFlight.findLast(createMessageMatcher(rest));
         const [overtaker] = this.cluster.pick((message) => message === last);
         if (overtaker) this.cluster.inFlight.unshift(overtaker);
         return true;
       }
       case 'inject':
-        this.#deliver(messageOf(name, more));
+        this.#deliver(parseMessage(name, more));
         return true;
       case 'settle':
         this.#settle(more);
@@ -79,7 +79,7 @@ export class World {
       case 'elect':
         this.cluster.elect(name);
         this.#say(`${name} leads in term ${this.#server(name).status.term}`);
-        for (const { id } of this.cluster.servers) this.#tellMembers(id);
+        for (const { id } of this.cluster.servers) this.#reportMembers(id);
         return true;
       default:
         return (
@@ -107,7 +107,7 @@ export class World {
         return true;
       case 'read':
         if (!raft.readIndex(Number(first), more.includes('lease') ? 'lease' : 'round')) {
-          this.#say(`${id} knows no leader`);
+          this.#say(`${id} has no leader`);
         }
         return true;
       case 'transfer':
@@ -136,7 +136,7 @@ export class World {
     }
   }
 
-  /** The duties of a server's driver. */
+  /** The work of a server's driver. */
   #drive(verb: string, server: Server, more: readonly string[]): boolean {
     switch (verb) {
       case 'ready':
@@ -158,12 +158,12 @@ export class World {
         server.crash(Number(more[0] ?? 0));
         break;
       case 'restart':
-        server.crash(server.writing.length, optionsOf(more));
+        server.crash(server.writing.length, createOptions(more));
         break;
       default:
         return false;
     }
-    this.#tellMembers(server.id);
+    this.#reportMembers(server.id);
     return true;
   }
 
@@ -180,7 +180,7 @@ export class World {
         return;
       case 'members':
         for (const { id, status } of this.#chosen(rest)) {
-          this.#say(`${id} has members ${configurationWords(status.configuration)}`);
+          this.#say(`${id} has members ${formatConfiguration(status.configuration)}`);
         }
         return;
       case 'flight':
@@ -191,10 +191,10 @@ export class World {
     }
   }
 
-  /** Where the leader may rest, all are asked in turn whether they do. */
+  /** If the leader may become quiescent, checks all servers in turn. */
   #rest({ id, raft }: Server, names: readonly string[]): void {
-    const at = raft.restingPoint;
-    if (!at) return this.#say(`${id} has something to do, or leads nobody`);
+    const at = raft.quiescentPoint;
+    if (!at) return this.#say(`${id} is not an idle leader`);
     for (const name of names) {
       this.#say(`${name} ${this.#server(name).raft.quiesce(at) ? 'rests' : 'does not rest'}`);
     }
@@ -205,7 +205,7 @@ export class World {
       const company = { ...this.#company, own: this.#own };
       this.#cluster = new Cluster(this.#names, this.#options, this.#disks, company);
       for (const { id, status } of this.#cluster.servers) {
-        this.#toldMembers.set(id, configurationWords(status.configuration));
+        this.#reportedMembers.set(id, formatConfiguration(status.configuration));
       }
     }
     return this.#cluster;
@@ -227,16 +227,16 @@ export class World {
     if (!result.ok) this.#say(`${id} refuses: ${result.reason}`);
   }
 
-  /** Membership changes take effect when they are applied: that is told where it happens. */
-  #tellMembers(id: string): void {
-    const words = configurationWords(this.#server(id).status.configuration);
-    if (this.#toldMembers.get(id) !== words) this.#say(`${id} has members ${words}`);
-    this.#toldMembers.set(id, words);
+  /** Membership changes take effect when applied, and are traced there. */
+  #reportMembers(id: string): void {
+    const message = formatConfiguration(this.#server(id).status.configuration);
+    if (this.#reportedMembers.get(id) !== message) this.#say(`${id} has members ${message}`);
+    this.#reportedMembers.set(id, message);
   }
 
-  #change({ id, raft }: Server, words: string): void {
+  #change({ id, raft }: Server, message: string): void {
     try {
-      this.#answer(id, raft.proposeConfigurationChange(changeFrom(words)));
+      this.#answer(id, raft.proposeConfigurationChange(changeFrom(message)));
     } catch (error) {
       this.#say(`${id} refuses: ${error instanceof Error ? error.message : String(error)}`);
     }
@@ -247,7 +247,7 @@ export class World {
     if (!server.raft.hasReady()) return this.#say(`${id} has nothing ready`);
     const ready = server.take();
     for (const line of readyLines(id, ready)) this.#say(line);
-    this.#tellMembers(id);
+    this.#reportMembers(id);
     this.#send(ready.messages);
   }
 
@@ -259,7 +259,7 @@ export class World {
   }
 
   #network(verb: string, words: readonly string[]): void {
-    const matches = matcherOf(words);
+    const matches = createMessageMatcher(words);
     let left = Number(words.find((word) => /^\d+$/.test(word)) ?? Number.POSITIVE_INFINITY);
     const chosen = this.cluster.pick((message) => matches(message) && left-- > 0);
     if (chosen.length === 0) this.#say('nothing matches');
@@ -269,7 +269,7 @@ export class World {
 
   #deliver(message: Message): void {
     this.#server(message.to).raft.step(message);
-    this.#tellMembers(message.to);
+    this.#reportMembers(message.to);
   }
 
   #settle(cutOff: readonly string[]): void {
@@ -280,7 +280,7 @@ export class World {
       if (messages.length === 0) return;
       for (const message of messages) this.#deliver(message);
     }
-    throw new Error('the cluster did not come to rest');
+    throw new Error('the cluster still has work after the maximum number of rounds');
   }
 
   #work(server: Server): void {

@@ -1,46 +1,137 @@
-import { CALL_METADATA, type Clock, type Logger, MalformedBytes, messageOf, unbound } from '@decoraft/base';
-import { DeadlineTimer } from '../deadline-timer.js';
+import {
+  CALL_METADATA,
+  type Clock,
+  DeadlineTimer,
+  type FairLimiter,
+  getErrorMessage,
+  type LimiterClientId,
+  type Logger,
+  MalformedBytes,
+  runWithoutContext,
+} from '@decoraft/base';
+import { decodeMetadata, type Metadata, NO_METADATA } from '../channel.js';
 import { RpcError } from '../errors.js';
 import type { RequestFrame } from '../frames.js';
 import type { RpcLimits } from '../limits.js';
-import { decodeMetadata, NO_METADATA } from '../metadata.js';
-import type { Room } from '../room.js';
-import type { ConnectionInfo, Method } from '../service.js';
-import type { Responder } from './responder.js';
-import { ReceivedTable } from './received-table.js';
-import { ServerCall } from './server-call.js';
-import { type OpenStream, runStream, type StreamingMethod } from './stream-run.js';
-import { checkCount, Turnstile } from './turnstile.js';
-import type { HandlerScope } from './handler-scope.js';
+import type { CallContext, ConnectionInfo, Method } from '../service.js';
+import type { ResponseWriter } from './connection.js';
+import type { HandlerWrapper } from './rpc-server.js';
 import type { RegisteredMethod, ServiceRegistry } from './service-registry.js';
+import { type ActiveStream, IncomingRequestStreams, runStream, type StreamingMethod } from './streams.js';
 
-/** What all connections of a server share. */
+/** The context of one request. */
+export class IncomingCall implements CallContext {
+  readonly connection: ConnectionInfo;
+  readonly metadata: Metadata;
+  /** In monotonic time; Infinity without a deadline. */
+  readonly deadlineMs: number;
+  readonly #clock: Clock;
+  #controller: AbortController | undefined;
+  #reason: RpcError | undefined;
+
+  constructor(connection: ConnectionInfo, metadata: Metadata, deadlineMs: number, clock: Clock) {
+    this.connection = connection;
+    this.metadata = metadata;
+    this.deadlineMs = deadlineMs;
+    this.#clock = clock;
+  }
+
+  /** Created on first use: most handlers never use it, and it costs more than the rest of a call. */
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.#reason) this.#controller.abort(this.#reason);
+    return this.#controller.signal;
+  }
+
+  get isAwaited(): boolean {
+    return this.#reason === undefined && this.remainingMs !== 0;
+  }
+
+  get remainingMs(): number | undefined {
+    if (this.deadlineMs === Infinity) return undefined;
+    return Math.max(0, this.deadlineMs - this.#clock.monotonicMs());
+  }
+
+  /** Cancels the call and aborts its signal. */
+  abort(reason: RpcError): void {
+    this.#reason ??= reason;
+    this.#controller?.abort(this.#reason);
+  }
+}
+
+/**
+ * A handler keeps running after its caller has cancelled, until it settles. The total number of running handlers may be
+ * this many times the limit for pending requests.
+ */
+const RUNNING_PER_PENDING = 2;
+
+export const SHUTTING_DOWN = 'the server is shutting down; retry on another one';
+
+/** Limits the running requests of one connection to its share of the server. */
+export class ConnectionLimiter {
+  readonly #limiter: FairLimiter;
+  readonly #client: LimiterClientId;
+
+  constructor(limiter: FairLimiter, client: LimiterClientId) {
+    this.#limiter = limiter;
+    this.#client = client;
+  }
+
+  /** Reserves room for a request. Throws `Overloaded` if there is none. */
+  acquire(bytes: number): void {
+    if (this.tryAcquire(bytes)) return;
+    throw new RpcError(
+      'Overloaded',
+      `${this.#limiter.count} requests with ${this.#limiter.bytes} bytes are running on this server, and this connection ` +
+        'has used its share; retry later',
+    );
+  }
+
+  tryAcquire(bytes: number): boolean {
+    return this.#limiter.tryAcquire(this.#client, bytes);
+  }
+
+  release(bytes: number): void {
+    this.#limiter.release(this.#client, bytes);
+  }
+}
+
+/** Throws `Overloaded` if a connection has too many requests of this kind. */
+function checkBelowLimit(kind: string, pending: number, running: number, limit: number): void {
+  if (pending < limit && running < limit * RUNNING_PER_PENDING) return;
+  throw new RpcError(
+    'Overloaded',
+    `${running} ${kind} are running on this connection, ${pending} of them pending; the limit is ${limit}`,
+  );
+}
+
+/** Shared by all connections of a server. */
 export interface ServerScope {
   readonly registry: ServiceRegistry;
   readonly limits: RpcLimits;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** For all requests whose handlers run. */
-  readonly room: Room;
-  /** Whether new requests are refused because the server closes. */
+  /** Limits the running requests of all connections. */
+  readonly limiter: FairLimiter;
+  /** Whether new requests are refused because the server is closing. */
   readonly isDraining: boolean;
-  /** Around every handler that may read bindings. */
-  readonly around: HandlerScope | undefined;
-  /** A connection has nothing left to answer. */
-  idle(): void;
-  /** A connection holds so many unsent bytes more than it did, or less. */
+  /** Called for every handler that may read context variables. */
+  readonly handlerWrapper: HandlerWrapper | undefined;
+  /** Called when a connection has no pending requests left. */
+  onIdle(): void;
+  /** Adds to the server's number of unsent bytes; negative when they have been sent. */
   countBuffered(bytes: number): void;
 }
 
 export interface DispatcherOptions {
   readonly scope: ServerScope;
-  readonly responder: Responder;
+  readonly responses: ResponseWriter;
   readonly connection: ConnectionInfo;
-  /** See ServerStreamPort. */
+  /** See {@link StreamSenderPort.whenWritable}. */
   readonly whenWritable: () => Promise<void> | undefined;
 }
 
-/** The kind of method that each kind of request is for. */
+/** Kind of method that each kind of request expects. */
 const METHOD_KIND = {
   call: 'unary',
   open: 'stream',
@@ -49,42 +140,41 @@ const METHOD_KIND = {
   send: 'one-way',
 } as const satisfies Record<RequestFrame['kind'], Method['kind']>;
 
-/** Takes one connection's requests to their handlers, and the results back in whatever order they come. */
+/** Passes requests of one connection to their handlers, and sends the results in the order in which they arrive. */
 export class Dispatcher {
   readonly #scope: ServerScope;
-  readonly #responder: Responder;
+  readonly #responses: ResponseWriter;
   readonly #connection: ConnectionInfo;
   readonly #whenWritable: () => Promise<void> | undefined;
   readonly #deadlines: DeadlineTimer;
-  /** Requests that are waiting for their answer. */
-  readonly #calls = new Map<number, { readonly call: ServerCall; readonly fullName: string }>();
-  readonly #streams = new Map<number, OpenStream>();
-  readonly #received: ReceivedTable;
-  readonly #turnstile: Turnstile;
-  /** Handlers that have not settled, awaited or not. */
+  /** Requests that await a response. */
+  readonly #calls = new Map<number, { readonly call: IncomingCall; readonly fullName: string }>();
+  readonly #streams = new Map<number, ActiveStream>();
+  readonly #requestStreams: IncomingRequestStreams;
+  readonly #limiter: ConnectionLimiter;
+  /** Handlers that have not settled, including those of cancelled requests. */
   #callCount = 0;
   #streamCount = 0;
 
-  constructor({ scope, responder, connection, whenWritable }: DispatcherOptions) {
+  constructor({ scope, responses, connection, whenWritable }: DispatcherOptions) {
     this.#scope = scope;
-    this.#responder = responder;
+    this.#responses = responses;
     this.#connection = connection;
     this.#whenWritable = whenWritable;
-    this.#turnstile = new Turnstile(scope.room, connection.id);
-    this.#received = new ReceivedTable(this.#turnstile, responder);
+    this.#limiter = new ConnectionLimiter(scope.limiter, connection.id);
+    this.#requestStreams = new IncomingRequestStreams(this.#limiter, responses);
     this.#deadlines = new DeadlineTimer(scope.clock, (nowMs) => this.#expire(nowMs));
   }
 
-  /** Whether nothing waits for an answer. */
+  /** Whether no request is pending. */
   get isIdle(): boolean {
     return this.#calls.size === 0 && this.#streams.size === 0;
   }
 
-  /** Throws MalformedBytes when the client breaks the protocol, and nothing else. */
+  /** Handles a request. Only throws MalformedBytes, if the client violates the protocol. */
   request(frame: RequestFrame): void {
     try {
-      if (this.#scope.isDraining)
-        throw new RpcError('Unavailable', 'this server is closing: ask another one');
+      if (this.#scope.isDraining) throw new RpcError('Unavailable', SHUTTING_DOWN);
       switch (frame.kind) {
         case 'call':
           return this.#call(frame);
@@ -97,7 +187,7 @@ export class Dispatcher {
       }
     } catch (thrown) {
       if (!(thrown instanceof RpcError)) throw thrown;
-      if (frame.kind !== 'send') this.#responder.refuse(frame.requestId, thrown);
+      if (frame.kind !== 'send') this.#responses.refuse(frame.requestId, thrown);
     }
   }
 
@@ -105,34 +195,34 @@ export class Dispatcher {
     this.#streams.get(requestId)?.stream?.grant(bytes);
   }
 
-  /** Throws MalformedBytes for one that was not asked for. */
+  /** Throws MalformedBytes if the request does not expect the item. */
   item(requestId: number, payload: Uint8Array): void {
-    const reason = this.#received.item(requestId, payload);
+    const reason = this.#requestStreams.item(requestId, payload);
     if (reason) this.#fail(requestId, reason);
   }
 
-  /** No more items come. */
+  /** Ends the caller's items. */
   endItems(requestId: number): void {
-    this.#received.end(requestId);
+    this.#requestStreams.end(requestId);
   }
 
-  /** The caller waits no longer. Its request may have been answered meanwhile. */
+  /** Cancels a request. Ignored if the response has already been sent. */
   cancel(requestId: number): void {
-    this.#received.cancel(requestId);
+    this.#requestStreams.cancel(requestId);
     this.#drop(requestId, new RpcError('Cancelled', 'the caller cancelled'));
   }
 
-  /** Ends the streams with `reason`, which their callers are told: those of one service, or all. */
+  /** Ends the streams of one service, or all streams, and sends `reason` to their callers. */
   stopStreams(reason: RpcError, serviceId?: number): void {
     for (const [requestId, stream] of this.#streams) {
       if (serviceId === undefined || stream.serviceId === serviceId) this.#fail(requestId, reason);
     }
   }
 
-  /** The connection has ended: nobody is left to answer. */
+  /** Aborts all requests without sending responses, because the connection has ended. */
   stop(reason: RpcError): void {
     this.#deadlines.stop();
-    this.#received.clear();
+    this.#requestStreams.clear();
     for (const requestId of [...this.#calls.keys(), ...this.#streams.keys()]) this.#drop(requestId, reason);
   }
 
@@ -140,30 +230,30 @@ export class Dispatcher {
     const { requestId, payload } = frame;
     const registered = this.#scope.registry.resolve(frame.service, frame.method);
     const { method, fullName } = registered;
-    if (method.kind !== 'unary') throw notOfKind('unary', method.kind, fullName);
-    checkCount('calls', this.#calls.size, this.#callCount, this.#scope.limits.maxInFlightCalls);
-    const call = this.#context(frame, registered);
-    const leave = this.#enter(registered, payload.length);
+    if (method.kind !== 'unary') throw createWrongKindError('unary', method.kind, fullName);
+    checkBelowLimit('calls', this.#calls.size, this.#callCount, this.#scope.limits.maxInFlightCalls);
+    const call = this.#createContext(frame, registered);
+    const release = this.#acquire(registered, payload.length);
     let result: Uint8Array | Promise<Uint8Array>;
     try {
-      result = this.#bound(registered, call, () => method.handle(payload, call));
+      result = this.#callHandler(registered, call, () => method.handle(payload, call));
     } catch (thrown) {
-      leave();
-      return this.#responder.fail(requestId, thrown, fullName);
+      release();
+      return this.#responses.fail(requestId, thrown, fullName);
     }
     if (result instanceof Uint8Array) {
-      leave();
-      return this.#responder.reply(requestId, result, fullName);
+      release();
+      return this.#responses.reply(requestId, result, fullName);
     }
     this.#calls.set(requestId, { call, fullName });
     this.#callCount += 1;
     this.#deadlines.note(call.deadlineMs);
-    // These may wait for long: they keep the number of bytes, and not the bytes.
+    // The closures live as long as the handler: they capture the number of bytes, not the payload itself.
     Promise.resolve(result).then(
       (reply) =>
-        this.#settle(requestId, call, leave, () => this.#responder.reply(requestId, reply, fullName)),
+        this.#settle(requestId, call, release, () => this.#responses.reply(requestId, reply, fullName)),
       (thrown: unknown) =>
-        this.#settle(requestId, call, leave, () => this.#responder.fail(requestId, thrown, fullName)),
+        this.#settle(requestId, call, release, () => this.#responses.fail(requestId, thrown, fullName)),
     );
   }
 
@@ -172,41 +262,43 @@ export class Dispatcher {
     const registered = this.#scope.registry.resolve(service, frame.method);
     const { method, fullName } = registered;
     if (method.kind === 'unary' || method.kind === 'one-way' || method.kind !== METHOD_KIND[frame.kind]) {
-      throw notOfKind(METHOD_KIND[frame.kind], method.kind, fullName);
+      throw createWrongKindError(METHOD_KIND[frame.kind], method.kind, fullName);
     }
     const { callerWindowBytes, maxStreams } = this.#scope.limits;
-    checkCount('streams', this.#streams.size, this.#streamCount, maxStreams);
-    const call = this.#context(frame, registered);
-    const takesItems = method.kind !== 'stream';
-    const bytes = frame.payload.length + (takesItems ? callerWindowBytes : 0);
-    // A client owes us the end of its items also where it has had its answer.
-    if (takesItems) checkCount('streams of items', 0, this.#received.size, maxStreams);
-    const leave = this.#enter(registered, bytes);
-    const items = takesItems ? this.#received.open(requestId, callerWindowBytes, registered.gate) : undefined;
-    const open: OpenStream = { call, serviceId: service, fullName, items };
+    checkBelowLimit('streams', this.#streams.size, this.#streamCount, maxStreams);
+    const call = this.#createContext(frame, registered);
+    const acceptsItems = method.kind !== 'stream';
+    const bytes = frame.payload.length + (acceptsItems ? callerWindowBytes : 0);
+    // Clients must finish their items even after the response, so those streams still count.
+    if (acceptsItems) checkBelowLimit('streams of items', 0, this.#requestStreams.size, maxStreams);
+    const release = this.#acquire(registered, bytes);
+    const items = acceptsItems
+      ? this.#requestStreams.open(requestId, callerWindowBytes, registered.serviceLimiter)
+      : undefined;
+    const open: ActiveStream = { call, serviceId: service, fullName, items };
     this.#streams.set(requestId, open);
     this.#streamCount += 1;
     this.#deadlines.note(call.deadlineMs);
-    void this.#bound(registered, call, () => this.#run(frame, open, method, leave));
+    void this.#callHandler(registered, call, () => this.#run(frame, open, method, release));
   }
 
   async #run(
     frame: RequestFrame,
-    open: OpenStream,
+    open: ActiveStream,
     method: StreamingMethod,
-    leave: () => void,
+    release: () => void,
   ): Promise<void> {
     const { requestId } = frame;
     await runStream({
       frame,
       open,
       method,
-      responder: this.#responder,
+      responses: this.#responses,
       whenWritable: this.#whenWritable,
-      isWaiting: () => this.#streams.get(requestId) === open,
+      isPending: () => this.#streams.get(requestId) === open,
     });
     open.items?.close();
-    leave();
+    release();
     this.#streamCount -= 1;
     if (this.#streams.get(requestId) === open) this.#streams.delete(requestId);
     this.#maybeIdle();
@@ -215,65 +307,69 @@ export class Dispatcher {
   #send(frame: RequestFrame): void {
     const registered = this.#scope.registry.resolve(frame.service, frame.method);
     const { method, fullName } = registered;
-    if (method.kind !== 'one-way') throw notOfKind('one-way', method.kind, fullName);
+    if (method.kind !== 'one-way') throw createWrongKindError('one-way', method.kind, fullName);
     try {
-      const call = this.#context(frame, registered);
-      this.#bound(registered, call, () => method.handle(frame.payload, call));
+      const call = this.#createContext(frame, registered);
+      this.#callHandler(registered, call, () => method.handle(frame.payload, call));
     } catch (thrown) {
-      this.#scope.logger.log('error', `the handler of ${fullName} failed: ${messageOf(thrown)}`, { thrown });
+      const message = `the handler of ${fullName} failed: ${getErrorMessage(thrown)}`;
+      this.#scope.logger.log('error', message, { err: thrown });
     }
   }
 
-  /** Calls a handler with what is bound for it: the metadata of its caller, and what the owner of the server adds. */
-  #bound<Result>({ readsBindings }: RegisteredMethod, call: ServerCall, handle: () => Result): Result {
-    if (!readsBindings) return handle();
-    const { around } = this.#scope;
-    const inside = around ? () => around(handle) : handle;
-    // A caller in this process is as far away as any other.
-    return unbound(() => CALL_METADATA.run(call.metadata, inside));
+  /** Calls a handler with its context variables: the caller's metadata, and those set by the server's owner. */
+  #callHandler<Result>({ readsContext }: RegisteredMethod, call: IncomingCall, handle: () => Result): Result {
+    if (!readsContext) return handle();
+    const { handlerWrapper } = this.#scope;
+    const inside = handlerWrapper ? () => handlerWrapper(handle) : handle;
+    // Callers in this process must not leak their context variables into the handler.
+    return runWithoutContext(() => CALL_METADATA.run(call.metadata, inside));
   }
 
-  /** Takes room for it on the server and in its service; throws when there is none. Calling what it gives leaves again. */
-  #enter({ gate }: RegisteredMethod, bytes: number): () => void {
-    const beganMs = gate?.enter() ?? 0;
+  /** Reserves room on the server and in the service. Returns a function that releases it. Throws if there is none. */
+  #acquire({ serviceLimiter }: RegisteredMethod, bytes: number): () => void {
+    const startedMs = serviceLimiter?.acquire() ?? 0;
     try {
-      this.#turnstile.enter(bytes);
+      this.#limiter.acquire(bytes);
     } catch (refusal) {
-      gate?.leave(beganMs);
+      serviceLimiter?.release(startedMs);
       throw refusal;
     }
     return () => {
-      gate?.leave(beganMs);
-      this.#turnstile.leave(bytes);
+      serviceLimiter?.release(startedMs);
+      this.#limiter.release(bytes);
     };
   }
 
-  #context(
+  #createContext(
     { requestId, metadata, payload, remainingMs }: RequestFrame,
-    { gate }: RegisteredMethod,
-  ): ServerCall {
-    if (this.#calls.has(requestId) || this.#streams.has(requestId) || this.#received.has(requestId)) {
-      throw new MalformedBytes(`request ${requestId} is running already`);
+    { serviceLimiter }: RegisteredMethod,
+  ): IncomingCall {
+    if (this.#calls.has(requestId) || this.#streams.has(requestId) || this.#requestStreams.has(requestId)) {
+      throw new MalformedBytes(`request ID ${requestId} is already in use`);
     }
     if (metadata && metadata.length > this.#scope.limits.maxMetadataBytes) {
-      throw new RpcError('InvalidArgument', `${metadata.length} bytes of metadata are too many`);
+      throw new RpcError(
+        'InvalidArgument',
+        `the metadata has ${metadata.length} bytes, above the limit of ${this.#scope.limits.maxMetadataBytes}`,
+      );
     }
-    const tooLarge = gate?.refusalOf(payload.length);
+    const tooLarge = serviceLimiter?.checkPayload(payload.length);
     if (tooLarge) throw tooLarge;
     const { clock } = this.#scope;
     const deadlineMs = remainingMs === undefined ? Infinity : clock.monotonicMs() + remainingMs;
     const decoded = metadata ? decodeMetadata(metadata) : NO_METADATA;
-    return new ServerCall(this.#connection, decoded, deadlineMs, clock);
+    return new IncomingCall(this.#connection, decoded, deadlineMs, clock);
   }
 
-  /** A handler is done; its answer counts if the request still waits for one. */
-  #settle(requestId: number, call: ServerCall, leave: () => void, answer: () => void): void {
+  /** Handles a settled handler. Sends the response only if the request is still pending. */
+  #settle(requestId: number, call: IncomingCall, release: () => void, respond: () => void): void {
     this.#callCount -= 1;
-    leave();
-    const waiting = this.#calls.get(requestId);
-    if (waiting?.call !== call) return;
+    release();
+    const pending = this.#calls.get(requestId);
+    if (pending?.call !== call) return;
     this.#calls.delete(requestId);
-    answer();
+    respond();
     this.#maybeIdle();
   }
 
@@ -288,12 +384,12 @@ export class Dispatcher {
     this.#maybeIdle();
   }
 
-  /** Ends it from this side. */
+  /** Ends a request with an error that is sent to the caller. */
   #fail(requestId: number, reason: RpcError): void {
     const fullName = (this.#calls.get(requestId) ?? this.#streams.get(requestId))?.fullName;
     if (fullName === undefined) return;
     this.#drop(requestId, reason);
-    this.#responder.fail(requestId, reason, fullName);
+    this.#responses.fail(requestId, reason, fullName);
   }
 
   #expire(nowMs: number): number {
@@ -304,16 +400,19 @@ export class Dispatcher {
         nextDeadlineMs = Math.min(nextDeadlineMs, deadlineMs);
         continue;
       }
-      this.#fail(requestId, new RpcError('DeadlineExceeded', `${fullName} did not answer in time`));
+      this.#fail(
+        requestId,
+        new RpcError('DeadlineExceeded', `${fullName} did not respond before the deadline`),
+      );
     }
     return nextDeadlineMs;
   }
 
   #maybeIdle(): void {
-    if (this.isIdle) this.#scope.idle();
+    if (this.isIdle) this.#scope.onIdle();
   }
 }
 
-function notOfKind(kind: string, actual: string, fullName: string): RpcError {
-  return new RpcError('Unimplemented', `${fullName} is ${actual} and was called as ${kind}`);
+function createWrongKindError(kind: string, actual: string, fullName: string): RpcError {
+  return new RpcError('Unimplemented', `${fullName} is a ${actual} method, but was called as ${kind}`);
 }

@@ -1,18 +1,24 @@
 /**
- * # The server half of RPC
+ * # RPC server
  *
- * For Node only. An `RpcServer` listens, and each connection has a `ServerConnection` (hello, frames, back-pressure,
- * keep-alive, end) with a `Dispatcher` (requests to handlers, results back, limits, deadlines).
+ * For Node only. Reading order:
  *
- * It never trusts: every length, count and kind that arrives is checked before anything is taken, and every
- * exception of a handler ends at the dispatcher. What a handler throws reaches its caller only if it is a coded
- * error; the rest goes to the log.
+ * 1. `rpc-server.ts`: listens, accepts connections, shuts down.
+ * 2. `connection.ts`: hello, frames, backpressure and keep-alive of one connection.
+ * 3. `dispatcher.ts`, `streams.ts`: pass requests to handlers and send the results; limits and deadlines.
+ * 4. `service-registry.ts`: registered services, their limits and interceptors.
+ * 5. `websocket-listener.ts`: the only user of Node's HTTP server and `ws`.
  *
- * Read `rpc-server.ts`, `interceptors.ts`, `server-connection.ts`, `dispatcher.ts`, `server-call.ts`,
- * `server-stream.ts`, `received-items.ts`; then `websocket-listener.ts`, where Node's HTTP server and `ws` begin.
+ * Input is never trusted: every length, count and kind is checked before use. Handlers' exceptions end at the dispatcher.
  */
-export type { HandlerScope } from './handler-scope.js';
-export type { ServerHandler, ServerInterceptor, ServerRequest, ServerResponse } from './interceptors.js';
-export { RpcServer, type RpcServerOptions } from './rpc-server.js';
-export type { ServiceLimits } from './service-gate.js';
-export type { MethodDescription, ServiceDescription, ServiceOptions } from './service-registry.js';
+export { type HandlerWrapper, RpcServer, type RpcServerOptions } from './rpc-server.js';
+export type {
+  MethodDescription,
+  ServerHandler,
+  ServerInterceptor,
+  ServerRequest,
+  ServerResponse,
+  ServiceDescription,
+  ServiceLimits,
+  ServiceOptions,
+} from './service-registry.js';

@@ -1,77 +1,97 @@
-import { type Clock, createDeferred, type Logger, silentLogger, systemClock } from '@decoraft/base';
-import { isLoopback, parseAddress } from '../address.js';
-import { CloseCode } from '../close-codes.js';
+import {
+  type Clock,
+  createDeferred,
+  FairLimiter,
+  type Logger,
+  noopLogger,
+  systemClock,
+} from '@decoraft/base';
+import {
+  type AcceptedConnection,
+  type BoundListener,
+  type ConnectionEvents,
+  isLoopback,
+  type Listener,
+  parseAddress,
+} from '../connection.js';
 import { RpcError } from '../errors.js';
+import { CloseCode } from '../frames.js';
 import { resolveLimits, type RpcLimits } from '../limits.js';
-import { Room } from '../room.js';
 import type { Service } from '../service.js';
-import type { AcceptedConnection, ConnectionEvents, Listener, Listening } from '../transport.js';
+import { ServerConnection } from './connection.js';
 import type { ServerScope } from './dispatcher.js';
-import type { HandlerScope } from './handler-scope.js';
-import { checkInterceptors, type ServerInterceptor } from './interceptors.js';
-import { nearListener } from './near-listener.js';
-import { checkOrigins } from './origins.js';
-import { ServerConnection } from './server-connection.js';
-import { type ServiceDescription, type ServiceOptions, ServiceRegistry } from './service-registry.js';
-import { webSocketListener } from './websocket-listener.js';
+import {
+  checkInterceptors,
+  type ServerInterceptor,
+  type ServiceDescription,
+  type ServiceOptions,
+  ServiceRegistry,
+} from './service-registry.js';
+import { checkOrigins, listenLocally, webSocketListener } from './websocket-listener.js';
+
+/**
+ * Calls a handler and returns its result, e.g. to set context variables for it. Called before the request is decoded. Must
+ * be synchronous, must not throw by itself, and must call the handler exactly once.
+ */
+export type HandlerWrapper = <Result>(handle: () => Result) => Result;
 
 const DEFAULT_DRAIN_MS = 2_000;
 
 export interface RpcServerOptions {
-  /** `host:port` or `[::1]:port`; port 0 takes a free one. */
+  /** `host:port` or `[::1]:port`. Port 0 selects a free port. */
   readonly address: string;
-  /** Must be written out to listen beyond loopback: there is no TLS and no authentication yet. */
+  /** Required to listen on addresses beyond loopback, because there is no TLS and no authentication yet. */
   readonly insecure?: boolean | undefined;
   /**
-   * The browser origins that may connect, such as `https://app.example.org`, exactly as browsers send them: no path, no
-   * slash at the end, no default port. None when left out, not even the server's own host. What is no browser sends no
-   * `Origin` and is not asked for one.
+   * Browser origins that may connect, such as `https://app.example.org`, exactly as browsers send them: without a path, a
+   * trailing slash or the default port. None by default, not even the server's own host. Clients other than browsers send
+   * no `Origin` and are always accepted.
    */
   readonly origins?: readonly string[] | undefined;
-  /** Around the handlers of all services, the first of them outermost. */
+  /** Wrap the handlers of all services. The first one is the outermost. */
   readonly interceptors?: readonly ServerInterceptor[] | undefined;
   readonly limits?: Partial<RpcLimits> | undefined;
   /**
-   * Whether callers of the same process reach it without a socket, under the address on which it listens; true when left
-   * out. The same checks, limits and errors hold, and what they send is copied. Means nothing beside a `listener`.
+   * Whether callers in the same process connect without a socket. The same checks, limits and errors apply, and messages
+   * are copied. True by default; ignored if `listener` is set.
    */
   readonly shortcut?: boolean | undefined;
-  /** WebSockets when left out. Who gives one decides himself who can reach it. */
+  /** By default WebSockets. The `insecure` check does not apply to custom listeners. */
   readonly listener?: Listener | undefined;
-  /** Says nothing when left out. */
+  /** By default nothing is logged. */
   readonly logger?: Logger | undefined;
   readonly clock?: Clock | undefined;
 }
 
-/** Many services on one port. */
+/** Serves many services on one port. */
 export class RpcServer {
   readonly #listener: Listener;
   readonly #scope: ServerScope;
   readonly #registry: ServiceRegistry;
   readonly #connections = new Set<ServerConnection>();
   readonly #drained = createDeferred<void>();
-  #around: HandlerScope | undefined;
+  #handlerWrapper: HandlerWrapper | undefined;
   #address: string;
-  #listening: Promise<Listening> | undefined;
+  #listening: Promise<BoundListener> | undefined;
   #closing: Promise<void> | undefined;
   #connectionCount = 0;
-  /** Unsent, of all connections. */
+  /** Unsent bytes of all connections. */
   #bufferedBytes = 0;
-  /** Whether all connections were ended that there were. */
+  /** Whether {@link close} has closed all connections. */
   #hasClosed = false;
 
   /**
-   * @throws RpcError `InvalidArgument` for a bad address, limit, origin or interceptor, or an address beyond loopback
-   *   without `insecure`.
+   * @throws RpcError `InvalidArgument` for an invalid address, limit, origin or interceptor, and for an address beyond
+   *   loopback without `insecure`.
    */
   constructor(options: RpcServerOptions) {
-    const { address, insecure = false, origins = [], logger = silentLogger, clock = systemClock } = options;
+    const { address, insecure = false, origins = [], logger = noopLogger, clock = systemClock } = options;
     const { host } = parseAddress(address);
     if (!options.listener && !insecure && !isLoopback(host)) {
       throw new RpcError(
         'InvalidArgument',
-        `${address} can be reached from other machines, and there is no TLS and no authentication yet: listen on ` +
-          '127.0.0.1, or write `insecure: true` if the network itself keeps strangers out',
+        `${address} can be reached from other machines, but there is no TLS and no authentication yet; listen on ` +
+          '127.0.0.1, or set `insecure: true` if the network itself is protected',
       );
     }
     const { interceptors = [], shortcut = true } = options;
@@ -80,14 +100,14 @@ export class RpcServer {
     this.#registry = new ServiceRegistry(interceptors, clock);
     this.#address = address;
     const sockets = webSocketListener({ origins, logger });
-    this.#listener = options.listener ?? (shortcut ? nearListener(sockets) : sockets);
+    this.#listener = options.listener ?? (shortcut ? listenLocally(sockets) : sockets);
     const isDraining = () => this.#closing !== undefined;
-    const around = () => this.#around;
+    const handlerWrapper = () => this.#handlerWrapper;
     const limits = resolveLimits(options.limits);
     this.#scope = {
       registry: this.#registry,
       limits,
-      room: new Room({
+      limiter: new FairLimiter({
         maxCount: limits.maxServerCalls,
         maxBytes: limits.maxServerCallBytes,
         maxClientCount: limits.maxServerCalls,
@@ -98,55 +118,54 @@ export class RpcServer {
       get isDraining() {
         return isDraining();
       },
-      get around() {
-        return around();
+      get handlerWrapper() {
+        return handlerWrapper();
       },
-      idle: () => this.#maybeDrained(),
+      onIdle: () => this.#maybeDrained(),
       countBuffered: (bytes) => this.#countBuffered(bytes),
     };
   }
 
-  /** Where it listens; before {@link listen}, where it will, with port 0 as it was given. */
+  /** The actual address once the server listens; before, the one from the options. */
   get address(): string {
     return this.#address;
   }
 
+  get limits(): RpcLimits {
+    return this.#scope.limits;
+  }
+
   /**
-   * Makes a service reachable, now or once the server listens.
+   * Registers a service, before or after {@link listen}. The same service may be registered under several names.
    *
-   * @param name What callers name it by; its stable hash travels.
-   * One service may be registered under many names.
-   *
-   * @param options An ID of its own, limits and interceptors of this service.
-   * @throws RpcError `InvalidArgument` when the name, its ID or two methods of the service collide, the ID is reserved,
-   *   and for a limit or interceptor that is none.
+   * @param name Used by callers. Its stable hash is sent on the wire.
+   * @param options ID, limits and interceptors of this service.
+   * @throws RpcError `InvalidArgument` if the name, its ID or two methods of the service collide, if the ID is reserved,
+   *   and for an invalid limit or interceptor.
    */
   register(name: string, service: Service, options: ServiceOptions = {}): void {
     this.#registry.register(name, service, options);
   }
 
-  /** What is registered now, in that order: for reflection. */
+  /** Registered services in the order of registration, for reflection. */
   services(): readonly ServiceDescription[] {
     return this.#registry.list();
   }
 
-  /** Makes it unreachable at once: its streams end with `Unavailable`, calls that are running finish. */
+  /** Removes a service at once: its streams end with `Unavailable`, running calls finish. */
   unregister(name: string): void {
     const id = this.#registry.unregister(name);
     if (id === undefined) return;
-    for (const connection of this.#connections) connection.stopStreamsOf(id);
+    for (const connection of this.#connections) connection.stopStreams(id);
   }
 
-  /**
-   * Has this called around all handlers, together with their interceptors, inside of what was given before: for bindings
-   * that they are to see.
-   */
-  bindAround(scope: HandlerScope): void {
-    const outer = this.#around;
-    this.#around = outer ? (handle) => outer(() => scope(handle)) : scope;
+  /** Wraps all handlers and their interceptors, inside the wrappers added before. For setting context variables. */
+  wrapHandlers(wrapper: HandlerWrapper): void {
+    const outer = this.#handlerWrapper;
+    this.#handlerWrapper = outer ? (handle) => outer(() => wrapper(handle)) : wrapper;
   }
 
-  /** @throws RpcError `Unavailable` when the address cannot be listened on, or the server is closed. */
+  /** @throws RpcError `Unavailable` if the address cannot be used or the server is closed. */
   async listen(): Promise<void> {
     if (this.#closing) throw new RpcError('Unavailable', 'this server is closed');
     this.#listening ??= this.#listener.listen(
@@ -163,17 +182,17 @@ export class RpcServer {
   }
 
   /**
-   * Closes: no new connections and requests (`Unavailable`), streams end, running calls finish or meet their
-   * deadline, then the connections close.
+   * Closes gracefully: refuses new connections and requests with `Unavailable`, ends streams, waits for running calls, then
+   * closes all connections.
    *
-   * @param options `drainMs` is how long running calls have; 2,000 when left out. Then they are aborted.
+   * @param options `drainMs` is the time that running calls have before they are aborted. Default: 2,000.
    */
   close(options: { readonly drainMs?: number | undefined } = {}): Promise<void> {
     return (this.#closing ??= this.#close(options.drainMs ?? DEFAULT_DRAIN_MS));
   }
 
   async #close(drainMs: number): Promise<void> {
-    // Not before `#closing` is set.
+    // Continues after `#closing` is set.
     await Promise.resolve();
     const listening = await this.#listening?.catch(() => undefined);
     const stopped = listening?.close();
@@ -193,16 +212,16 @@ export class RpcServer {
       this.#connections.delete(accepted),
     );
     this.#connections.add(accepted);
-    // It was on its way when the listener closed.
+    // The connection was being accepted when the listener closed.
     if (this.#hasClosed) accepted.end(CloseCode.goingAway, 'the server has closed');
     const { maxConnections } = this.#scope.limits;
     if (this.#connections.size > maxConnections) {
-      accepted.end(CloseCode.tryAgainLater, `this server holds ${maxConnections} connections already`);
+      accepted.end(CloseCode.tryAgainLater, `the server is at its limit of ${maxConnections} connections`);
     }
     return accepted;
   }
 
-  /** Where all connections together hold too much, whoever reads slowest gives way. */
+  /** Above the server-wide limit, closes the connection with the most unsent bytes. */
   #countBuffered(bytes: number): void {
     this.#bufferedBytes += bytes;
     if (bytes < 0 || this.#bufferedBytes <= this.#scope.limits.maxServerBufferedBytes) return;
@@ -210,7 +229,7 @@ export class RpcServer {
     for (const connection of this.#connections) {
       if (!slowest || connection.bufferedBytes > slowest.bufferedBytes) slowest = connection;
     }
-    slowest?.abort('all connections together have too much to be read');
+    slowest?.abort('the server has too many unsent bytes, and this connection has the most');
   }
 
   #maybeDrained(): void {

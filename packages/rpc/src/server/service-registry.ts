@@ -1,22 +1,258 @@
-import type { Clock } from '@decoraft/base';
+import { type Clock, unreachable } from '@decoraft/base';
 import { RpcError } from '../errors.js';
-import { type Method, methodId, type Service, serviceId } from '../service.js';
-import { checkInterceptors, intercepted, type ServerInterceptor } from './interceptors.js';
-import { ServiceGate, type ServiceLimits } from './service-gate.js';
+import { type CallContext, type Method, methodId, type Service, serviceId } from '../service.js';
 
-/** IDs that no service may have: of the master and of the configuration. */
+/** A request as interceptors see it. */
+export interface ServerRequest {
+  /** Handlers of `unary` and `client-stream` return a single response, the other two a stream. */
+  readonly kind: 'unary' | 'stream' | 'client-stream' | 'bidirectional-stream';
+  /** Names used at registration. */
+  readonly service: string;
+  readonly method: string;
+  /** Encoded arguments, as a view of the received message. */
+  readonly payload: Uint8Array;
+  /** Items sent by the caller, for `client-stream` and `bidirectional-stream`. Can be iterated once. */
+  readonly payloads?: AsyncIterable<Uint8Array> | undefined;
+  /**
+   * The same object that the handler receives. Interceptors can pass data to the handler in a `WeakMap` keyed by it.
+   */
+  readonly context: CallContext;
+}
+
+/** A single payload or a stream, depending on the kind of the request. */
+export type ServerResponse =
+  | { readonly kind: 'unary'; readonly payload: Uint8Array }
+  | { readonly kind: 'stream'; readonly items: AsyncIterable<Uint8Array> };
+
+export type ServerHandler = (request: ServerRequest) => Promise<ServerResponse>;
+
+/**
+ * Wraps the handlers of all services of a server. Called once per method with the next handler; returns the handler that is
+ * called for each request. It may reject requests by throwing a coded error, respond itself, change requests and responses,
+ * and measure. The first one of a list is the outermost. Coded errors are sent to the caller; all others are logged and
+ * sent as `Internal`.
+ *
+ * Interceptors see unary calls and streams of all services, including internal calls between nodes. They do not see one-way
+ * messages, which nodes use for Raft.
+ *
+ * ```ts
+ * const signedIn: ServerInterceptor = (next) => async (request) => {
+ *   if (request.service === 'greeter' && !isValid(request.context.metadata['token'])) {
+ *     throw new DecoraftError('Unauthenticated', 'the token is not valid');
+ *   }
+ *   return next(request);
+ * };
+ * ```
+ */
+export type ServerInterceptor = (next: ServerHandler) => ServerHandler;
+
+/** Wraps a method's handler with all interceptors. Returns the same method if there are none. */
+function applyInterceptors(
+  method: Method,
+  service: string,
+  interceptors: readonly ServerInterceptor[],
+): Method {
+  if (interceptors.length === 0) return method;
+  const wrap = (innermost: ServerHandler) => composeInterceptors(interceptors, innermost);
+  const createRequest = (kind: ServerRequest['kind'], payload: Uint8Array, context: CallContext) => ({
+    kind,
+    service,
+    method: method.name,
+    payload,
+    context,
+  });
+  switch (method.kind) {
+    case 'one-way':
+      return method;
+    case 'unary': {
+      const handler = wrap(async ({ context, payload }) =>
+        createUnaryResponse(await method.handle(payload, context)),
+      );
+      return {
+        ...method,
+        handle: (payload: Uint8Array, context: CallContext) =>
+          callUnary(handler, createRequest('unary', payload, context)),
+      };
+    }
+    case 'stream': {
+      const handler = wrap(async ({ context, payload }) =>
+        createStreamResponse(method.handle(payload, context)),
+      );
+      return {
+        ...method,
+        handle: (payload: Uint8Array, context: CallContext) =>
+          callStream(handler, createRequest('stream', payload, context)),
+      };
+    }
+    case 'client-stream': {
+      const handler = wrap(async (request) =>
+        createUnaryResponse(await method.handle(request.payload, getItems(request), request.context)),
+      );
+      return {
+        ...method,
+        handle: (payload, payloads, context) =>
+          callUnary(handler, { ...createRequest('client-stream', payload, context), payloads }),
+      };
+    }
+    case 'bidirectional-stream': {
+      const handler = wrap(async (request) =>
+        createStreamResponse(method.handle(request.payload, getItems(request), request.context)),
+      );
+      return {
+        ...method,
+        handle: (payload, payloads, context) =>
+          callStream(handler, { ...createRequest('bidirectional-stream', payload, context), payloads }),
+      };
+    }
+    default:
+      return unreachable(method);
+  }
+}
+
+function createUnaryResponse(payload: Uint8Array): ServerResponse {
+  return { kind: 'unary', payload };
+}
+
+function createStreamResponse(items: AsyncIterable<Uint8Array>): ServerResponse {
+  return { kind: 'stream', items };
+}
+
+async function callUnary(handler: ServerHandler, request: ServerRequest): Promise<Uint8Array> {
+  const response = await handler(request);
+  if (response.kind === 'unary') return response.payload;
+  throw createWrongKindError(request, response);
+}
+
+async function* callStream(handler: ServerHandler, request: ServerRequest): AsyncIterable<Uint8Array> {
+  const response = await handler(request);
+  if (response.kind !== 'stream') throw createWrongKindError(request, response);
+  yield* response.items;
+}
+
+function getItems({ method, payloads, service }: ServerRequest): AsyncIterable<Uint8Array> {
+  if (payloads) return payloads;
+  throw new TypeError(`an interceptor removed \`payloads\` from a request of ${service}.${method}`);
+}
+
+function composeInterceptors(
+  interceptors: readonly ServerInterceptor[],
+  innermost: ServerHandler,
+): ServerHandler {
+  return interceptors.reduceRight((next, interceptor) => interceptor(next), innermost);
+}
+
+function createWrongKindError({ method, service }: ServerRequest, response: ServerResponse): TypeError {
+  return new TypeError(`an interceptor returned a ${response.kind} response for ${service}.${method}`);
+}
+
+/** Throws `InvalidArgument` unless it is an array of functions. */
+export function checkInterceptors(interceptors: unknown, owner = ''): void {
+  if (Array.isArray(interceptors) && interceptors.every((each) => typeof each === 'function')) return;
+  throw new RpcError('InvalidArgument', `interceptors${owner} must be an array of functions`);
+}
+
+/** Limits of one service, for all connections together. By default there are none. */
+export interface ServiceLimits {
+  /** Concurrent unary calls and streams. More are refused with `Overloaded`. */
+  readonly maxConcurrentCalls?: number | undefined;
+  /** Largest payload in bytes, including items of request streams. Larger ones are refused with `InvalidArgument`. */
+  readonly maxPayloadBytes?: number | undefined;
+}
+
+const LIMIT_NAMES: ReadonlySet<string> = new Set<keyof ServiceLimits>([
+  'maxConcurrentCalls',
+  'maxPayloadBytes',
+]);
+const MAX_LIMIT = 0x7fff_ffff;
+const MIN_RETRY_MS = 10;
+const MAX_RETRY_MS = 1_000;
+/** Weight of the latest duration in the moving average. */
+const WEIGHT = 1 / 8;
+
+/** Enforces the limits of one service. */
+export class ServiceLimiter {
+  readonly maxPayloadBytes: number;
+  readonly #name: string;
+  readonly #maxConcurrentCalls: number;
+  readonly #clock: Clock;
+  #runningCount = 0;
+  /** Moving average of the handlers' durations: the expected time until a running one finishes. */
+  #meanMs = 0;
+
+  /** @throws RpcError `InvalidArgument` for an unknown limit, and unless each is a positive 31-bit integer. */
+  constructor(name: string, limits: ServiceLimits, clock: Clock) {
+    checkLimits(name, limits);
+    this.#name = name;
+    this.#maxConcurrentCalls = limits.maxConcurrentCalls ?? Infinity;
+    this.maxPayloadBytes = limits.maxPayloadBytes ?? Infinity;
+    this.#clock = clock;
+  }
+
+  /**
+   * Counts a new request.
+   *
+   * @returns Its start time, to be passed to {@link release}.
+   * @throws RpcError `Overloaded` with `retryAfterMs` if too many requests are running.
+   */
+  acquire(): number {
+    if (this.#runningCount >= this.#maxConcurrentCalls) {
+      const message = `${this.#runningCount} calls of service '${this.#name}' are running, which is its limit; retry later`;
+      const retryAfterMs = Math.round(Math.min(Math.max(this.#meanMs, MIN_RETRY_MS), MAX_RETRY_MS));
+      throw new RpcError('Overloaded', message, { retryAfterMs });
+    }
+    this.#runningCount += 1;
+    return this.#clock.monotonicMs();
+  }
+
+  /** Call when the handler of a request has settled. */
+  release(startedMs: number): void {
+    this.#runningCount -= 1;
+    const tookMs = this.#clock.monotonicMs() - startedMs;
+    this.#meanMs += (tookMs - this.#meanMs) * WEIGHT;
+  }
+
+  /** Returns an error if a payload of this size is too large. */
+  checkPayload(bytes: number): RpcError | undefined {
+    if (bytes <= this.maxPayloadBytes) return undefined;
+    return new RpcError(
+      'InvalidArgument',
+      `the payload has ${bytes} bytes, but service '${this.#name}' accepts ${this.maxPayloadBytes}`,
+    );
+  }
+}
+
+function checkLimits(name: string, limits: unknown): void {
+  if (typeof limits !== 'object' || limits === null) {
+    throw new RpcError('InvalidArgument', `the limits of service '${name}' must be an object`);
+  }
+  for (const [limit, value] of Object.entries(limits)) {
+    if (!LIMIT_NAMES.has(limit)) {
+      const known = [...LIMIT_NAMES].join(' and ');
+      throw new RpcError('InvalidArgument', `service '${name}' has no limit ${limit}, only ${known}`);
+    }
+    if (value === undefined) continue;
+    if (!Number.isInteger(value) || value < 1 || value > MAX_LIMIT) {
+      throw new RpcError(
+        'InvalidArgument',
+        `limit ${limit} of service '${name}' must be an integer from 1 to ${MAX_LIMIT}, got ${String(value)}`,
+      );
+    }
+  }
+}
+
+/** The IDs 0 and 1 belong to the master and configuration services. */
 const RESERVED_IDS = 2;
 
 export interface ServiceOptions {
-  /** Replaces the stable hash of the name: 32 bits, unsigned, from 2: 0 and 1 are the master's and the configuration's. */
+  /** Replaces the stable hash of the name. Unsigned, 32 bits, at least 2: see {@link RESERVED_IDS}. */
   readonly id?: number | undefined;
-  /** Beside those of the server and of each connection. */
+  /** Apply in addition to the limits of the server and of each connection. */
   readonly limits?: ServiceLimits | undefined;
-  /** Around the handlers of this service, inside of those of the server, the first of them outermost. */
+  /** Wrap the handlers of this service, inside those of the server. The first one is the outermost. */
   readonly interceptors?: readonly ServerInterceptor[] | undefined;
 }
 
-/** A service that is registered, for those who list them. */
+/** A registered service, for reflection. */
 export interface ServiceDescription {
   readonly name: string;
   readonly id: number;
@@ -27,18 +263,17 @@ export interface MethodDescription {
   readonly name: string;
   readonly id: number;
   readonly kind: Method['kind'];
-  /** What the method carries of itself, as it was given. */
+  /** See {@link Method.description}. */
   readonly description: unknown;
 }
 
-/** A method that can be called, and what to call it in a log. */
 export interface RegisteredMethod {
   readonly method: Method;
   readonly fullName: string;
-  /** The limits of its service, where it has any. */
-  readonly gate: ServiceGate | undefined;
-  /** Whether its handler, or what stands around it, may read bindings. */
-  readonly readsBindings: boolean;
+  /** Limits of the service, if it has any. */
+  readonly serviceLimiter: ServiceLimiter | undefined;
+  /** Whether the handler or an interceptor may read context variables. */
+  readonly readsContext: boolean;
 }
 
 interface RegisteredService {
@@ -47,97 +282,102 @@ interface RegisteredService {
   readonly methods: ReadonlyMap<number, RegisteredMethod>;
 }
 
-/** The services of a server by the ID under which they are called. */
+/** The services of a server by ID. */
 export class ServiceRegistry {
   readonly #interceptors: readonly ServerInterceptor[];
   readonly #clock: Clock;
   readonly #services = new Map<number, RegisteredService>();
-  /** Names by the ID under which services were here that are no more. */
-  readonly #gone = new Map<number, string>();
+  /** Names of unregistered services by their former ID. */
+  readonly #unregistered = new Map<number, string>();
 
-  /** @param interceptors Around the handlers of every service that is registered. */
+  /** @param interceptors Wrap the handlers of all services. */
   constructor(interceptors: readonly ServerInterceptor[], clock: Clock) {
     this.#interceptors = interceptors;
     this.#clock = clock;
   }
 
-  /** @throws RpcError `InvalidArgument` when the name or an ID is taken, and for options that cannot be. */
+  /** @throws RpcError `InvalidArgument` if the name or an ID is taken, and for invalid options. */
   register(name: string, service: Service, options: ServiceOptions = {}): void {
     if (typeof name !== 'string' || name === '') {
-      throw new RpcError('InvalidArgument', `${JSON.stringify(name)} is no name of a service`);
+      throw new RpcError(
+        'InvalidArgument',
+        `the name of a service must be a non-empty string, got ${JSON.stringify(name)}`,
+      );
     }
     const { id = serviceId(name), interceptors = [], limits } = options;
     checkId(id, `service '${name}'`);
     if (id < RESERVED_IDS) {
-      throw new RpcError('InvalidArgument', `the ID of service '${name}' is reserved: ${id}`);
+      throw new RpcError('InvalidArgument', `ID ${id} of service '${name}' is reserved; use 2 or higher`);
     }
     checkInterceptors(interceptors, ` of service '${name}'`);
     for (const other of this.#services.values()) {
       if (other.name === name)
-        throw new RpcError('InvalidArgument', `service '${name}' is registered already`);
+        throw new RpcError('InvalidArgument', `service '${name}' is already registered`);
       if (other.id === id) {
         throw new RpcError('InvalidArgument', `services '${other.name}' and '${name}' share the ID ${id}`);
       }
     }
-    const gate = limits && new ServiceGate(name, limits, this.#clock);
+    const serviceLimiter = limits && new ServiceLimiter(name, limits, this.#clock);
     const all = [...this.#interceptors, ...interceptors];
-    this.#services.set(id, { name, id, methods: methodsById(name, service, all, gate) });
-    this.#gone.delete(id);
+    this.#services.set(id, { name, id, methods: indexMethods(name, service, all, serviceLimiter) });
+    this.#unregistered.delete(id);
   }
 
-  /** In the order in which they were registered. */
+  /** Lists services in the order of registration. */
   list(): readonly ServiceDescription[] {
     return [...this.#services.values()].map(({ id, methods, name }) => ({
       name,
       id,
-      methods: [...methods].map(([travelsAs, { method }]) => ({
+      methods: [...methods].map(([wireId, { method }]) => ({
         name: method.name,
-        id: travelsAs,
+        id: wireId,
         kind: method.kind,
         description: method.description,
       })),
     }));
   }
 
-  /** Gives back the ID that is free now; undefined when there was no such service. */
+  /** Returns the ID that is now free; `undefined` if there was no such service. */
   unregister(name: string): number | undefined {
     for (const { id, name: other } of this.#services.values()) {
       if (other !== name) continue;
       this.#services.delete(id);
-      this.#gone.set(id, name);
+      this.#unregistered.set(id, name);
       return id;
     }
     return undefined;
   }
 
   /**
-   * @throws RpcError `Unimplemented` when there is no such method, or, with `data.isAbsent`, no such service;
-   *   `Unavailable` when the service was here before: another server may have it still.
+   * @throws RpcError `Unimplemented` if there is no such method or, with `data.isAbsent`, no such service; `Unavailable` if
+   *   the service has been unregistered, because another server may still have it.
    */
   resolve(service: number, method: number): RegisteredMethod {
     const registered = this.#services.get(service);
-    if (!registered) throw this.#absent(service);
+    if (!registered) throw this.#createAbsentError(service);
     const found = registered.methods.get(method);
     if (found) return found;
     throw new RpcError('Unimplemented', `service '${registered.name}' has no method with the ID ${method}`);
   }
 
-  #absent(service: number): RpcError {
-    const name = this.#gone.get(service);
+  #createAbsentError(service: number): RpcError {
+    const name = this.#unregistered.get(service);
     return name === undefined
-      ? new RpcError('Unimplemented', `no service has the ID ${service} here`, { data: { isAbsent: true } })
-      : new RpcError('Unavailable', `service '${name}' is no longer registered here`);
+      ? new RpcError('Unimplemented', `this server has no service with the ID ${service}`, {
+          data: { isAbsent: true },
+        })
+      : new RpcError('Unavailable', `service '${name}' is no longer registered on this server`);
   }
 }
 
-function methodsById(
+function indexMethods(
   serviceName: string,
   service: Service,
   interceptors: readonly ServerInterceptor[],
-  gate: ServiceGate | undefined,
+  serviceLimiter: ServiceLimiter | undefined,
 ): ReadonlyMap<number, RegisteredMethod> {
   const methods = new Map<number, RegisteredMethod>();
-  for (const method of methodsOf(serviceName, service)) {
+  for (const method of getMethods(serviceName, service)) {
     const id = method.id ?? methodId(method.name);
     checkId(id, `method '${method.name}' of service '${serviceName}'`);
     const other = methods.get(id);
@@ -148,25 +388,28 @@ function methodsById(
       );
     }
     methods.set(id, {
-      method: intercepted(method, serviceName, interceptors),
+      method: applyInterceptors(method, serviceName, interceptors),
       fullName: `${serviceName}.${method.name}`,
-      gate,
-      readsBindings: interceptors.length > 0 || !service.readsNoBindings,
+      serviceLimiter,
+      readsContext: interceptors.length > 0 || !service.ignoresContext,
     });
   }
   return methods;
 }
 
-/** For callers whose types were bypassed. */
-function methodsOf(serviceName: string, service: unknown): Service['methods'] {
+/** Also checks values that bypassed the type checker. */
+function getMethods(serviceName: string, service: unknown): Service['methods'] {
   const methods: unknown = typeof service === 'object' && service !== null && Reflect.get(service, 'methods');
   if (Array.isArray(methods)) return methods as Service['methods'];
-  const words =
-    typeof service === 'function' ? 'is a class or function: register an instance' : 'has no methods';
-  throw new RpcError('InvalidArgument', `service '${serviceName}' ${words}`);
+  throw new RpcError(
+    'InvalidArgument',
+    typeof service === 'function'
+      ? `service '${serviceName}' is a class or function; register an instance`
+      : `service '${serviceName}' must have an array \`methods\``,
+  );
 }
 
 function checkId(id: number, owner: string): void {
   if (id >>> 0 !== id)
-    throw new RpcError('InvalidArgument', `the ID of ${owner} is no 32-bit integer: ${id}`);
+    throw new RpcError('InvalidArgument', `the ID of ${owner} must be an unsigned 32-bit integer, got ${id}`);
 }

@@ -1,30 +1,79 @@
+import { createDeferred, getErrorMessage, type Logger } from '@decoraft/base';
 import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { createDeferred, type Logger, messageOf } from '@decoraft/base';
 import { type RawData, type WebSocket, WebSocketServer } from 'ws';
-import { formatAddress, parseAddress } from '../address.js';
-import { CloseCode, cutReason } from '../close-codes.js';
+import {
+  type AcceptedConnection,
+  type BoundListener,
+  type ConnectionEvents,
+  formatAddress,
+  type Listener,
+  parseAddress,
+} from '../connection.js';
 import { RpcError } from '../errors.js';
+import { CloseCode, truncateCloseReason } from '../frames.js';
 import type { RpcLimits } from '../limits.js';
-import type { AcceptedConnection, ConnectionEvents, Listener, Listening } from '../transport.js';
-import { webSocketOptions } from '../websocket-limits.js';
-import { OriginComplaints } from './origins.js';
+import { MemoryEndpoint, registerLocalServer } from '../memory-transport.js';
+import { webSocketOptions } from '../websocket-dialer.js';
+
+/** Limits the log: each origin is logged once, and no more than this many origins. */
+const MAX_LOGGED_ORIGINS = 64;
+const MAX_ORIGIN_LENGTH = 200;
+
+/** Logs rejected origins, because browsers do not tell the page why it was rejected. */
+class OriginWarnings {
+  readonly #logger: Logger;
+  readonly #logged = new Set<string>();
+
+  constructor(logger: Logger) {
+    this.#logger = logger;
+  }
+
+  log(fullOrigin: string, remoteAddress: string): void {
+    const origin = fullOrigin.slice(0, MAX_ORIGIN_LENGTH);
+    if (this.#logged.has(origin) || this.#logged.size >= MAX_LOGGED_ORIGINS) return;
+    this.#logged.add(origin);
+    const message = `rejected a page from ${origin}; to allow it, add this origin to \`origins\``;
+    this.#logger.log('warn', message, { origin, remoteAddress });
+  }
+}
+
+/** Throws `InvalidArgument` for origins that browsers never send, e.g. with a trailing slash: they would never match. */
+export function checkOrigins(origins: readonly string[]): void {
+  if (!Array.isArray(origins)) throw new RpcError('InvalidArgument', 'origins must be an array');
+  for (const origin of origins) {
+    const sent = parseOrigin(origin);
+    if (sent === origin) continue;
+    const hint = sent ?? 'an origin such as https://app.example.org';
+    throw new RpcError(
+      'InvalidArgument',
+      `origins: '${origin}' never matches a browser's origin; use ${hint}`,
+    );
+  }
+}
+
+function parseOrigin(text: unknown): string | undefined {
+  if (typeof text !== 'string' || !URL.canParse(text)) return undefined;
+  const { host, origin, protocol } = new URL(text);
+  // URL has no origin for schemes that it does not know, such as those of browser extensions.
+  return origin === 'null' ? `${protocol}//${host}` : origin;
+}
 
 export interface WebSocketListenerOptions {
-  /** The browser origins that may connect. */
+  /** Browser origins that may connect. */
   readonly origins: readonly string[];
   readonly logger: Logger;
 }
 
 type Accept = (connection: AcceptedConnection) => ConnectionEvents;
 
-/** Listens for WebSockets on an HTTP server of its own, which answers everything else with 426. */
+/** Listens for WebSockets on its own HTTP server, which replies to all other requests with 426. */
 export function webSocketListener(options: WebSocketListenerOptions): Listener {
   return {
-    async listen(address, accept, limits): Promise<Listening> {
+    async listen(address, accept, limits): Promise<BoundListener> {
       const { host, port } = parseAddress(address);
       const server = createHttpServer(limits);
-      const complaints = new OriginComplaints(options.logger);
+      const warnings = new OriginWarnings(options.logger);
       const webSockets = new WebSocketServer({
         noServer: true,
         clientTracking: false,
@@ -33,13 +82,13 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
       server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
         socket.on('error', () => undefined);
         const { origin } = request.headers;
-        // What is no browser sends no Origin, and a browser cannot leave it out.
+        // Browsers always send an Origin, other clients never do.
         if (origin !== undefined && !options.origins.includes(origin)) {
-          complaints.about(origin, remoteAddressOf(request));
-          return refuse(socket, 403, `The origin ${origin} is not among this server's \`origins\`.\n`);
+          warnings.log(origin, getRemoteAddress(request));
+          return rejectUpgrade(socket, 403, `Origin ${origin} is not in this server's \`origins\`.\n`);
         }
         webSockets.handleUpgrade(request, socket, head, (webSocket) => {
-          adopt(webSocket, remoteAddressOf(request), accept, options.logger);
+          adopt(webSocket, getRemoteAddress(request), accept, options.logger);
         });
       });
       await listenOn(server, host, port);
@@ -64,19 +113,19 @@ function createHttpServer(limits: RpcLimits): Server {
   return server;
 }
 
-function refuse(socket: Duplex, status: number, words: string): void {
+function rejectUpgrade(socket: Duplex, status: number, message: string): void {
   const lines = [
     `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,
     'Connection: close',
     'Content-Type: text/plain; charset=utf-8',
-    `Content-Length: ${Buffer.byteLength(words)}`,
+    `Content-Length: ${Buffer.byteLength(message)}`,
     '',
-    words,
+    message,
   ];
   socket.end(lines.join('\r\n'));
 }
 
-function remoteAddressOf({ socket }: IncomingMessage): string {
+function getRemoteAddress({ socket }: IncomingMessage): string {
   return formatAddress({ host: socket.remoteAddress ?? 'unknown', port: socket.remotePort ?? 0 });
 }
 
@@ -88,7 +137,7 @@ async function listenOn(server: Server, host: string, port: number): Promise<voi
     await listening.promise;
   } catch (cause) {
     const address = formatAddress({ host, port });
-    throw new RpcError('Unavailable', `cannot listen on ${address}: ${messageOf(cause)}`, { cause });
+    throw new RpcError('Unavailable', `cannot listen on ${address}: ${getErrorMessage(cause)}`, { cause });
   }
   server.off('error', listening.reject);
 }
@@ -96,19 +145,19 @@ async function listenOn(server: Server, host: string, port: number): Promise<voi
 function closeServer(server: Server): Promise<void> {
   return new Promise((resolve) => {
     server.close(() => resolve());
-    // Those that never became a WebSocket have nothing to drain.
+    // Connections that are not WebSockets have nothing to finish.
     server.closeAllConnections();
   });
 }
 
-/** The one place where a WebSocket's events enter: whatever goes wrong ends that connection and nothing else. */
+/** Passes a WebSocket's events on. Errors close this connection and affect nothing else. */
 function adopt(webSocket: WebSocket, remoteAddress: string, accept: Accept, logger: Logger): void {
   const fail = (thrown: unknown) => {
-    logger.log('error', `a connection failed: ${messageOf(thrown)}`, { thrown, remoteAddress });
+    logger.log('error', `a connection failed: ${getErrorMessage(thrown)}`, { thrown, remoteAddress });
     webSocket.close(CloseCode.internalError, 'internal error');
   };
   let events: ConnectionEvents;
-  // `ws` closes by itself, with the code that fits.
+  // After an error, `ws` closes the connection itself with the appropriate code.
   webSocket.on('error', (error) => logger.log('warn', error.message, { remoteAddress }));
   try {
     events = accept(new AcceptedWebSocket(webSocket, remoteAddress, () => events.drained()));
@@ -119,7 +168,7 @@ function adopt(webSocket: WebSocket, remoteAddress: string, accept: Accept, logg
     try {
       if (isBinary && Buffer.isBuffer(data)) {
         events.message(new Uint8Array(data.buffer, data.byteOffset, data.byteLength));
-      } else webSocket.close(CloseCode.unsupportedData, 'text is not of this protocol');
+      } else webSocket.close(CloseCode.unsupportedData, 'text messages are not supported');
     } catch (thrown) {
       fail(thrown);
     }
@@ -147,7 +196,7 @@ class AcceptedWebSocket implements AcceptedConnection {
   }
 
   close(code: number, reason: string): void {
-    this.#webSocket.close(code, cutReason(reason));
+    this.#webSocket.close(code, truncateCloseReason(reason));
   }
 
   pause(): void {
@@ -161,4 +210,25 @@ class AcceptedWebSocket implements AcceptedConnection {
   abort(): void {
     this.#webSocket.terminate();
   }
+}
+
+/**
+ * Makes a listener's server reachable without a socket for callers in the same process. Frames and limits are the same, and
+ * messages are copied.
+ */
+export function listenLocally(listener: Listener): Listener {
+  return {
+    async listen(requestedAddress, accept, limits): Promise<BoundListener> {
+      const listening = await listener.listen(requestedAddress, accept, limits);
+      const endpoint = new MemoryEndpoint(accept, 'in-process');
+      const unregister = registerLocalServer(listening.address, endpoint);
+      return {
+        address: listening.address,
+        async close() {
+          unregister();
+          await Promise.all([listening.close(), endpoint.whenEmpty()]);
+        },
+      };
+    },
+  };
 }

@@ -1,21 +1,20 @@
+import { ByteWriter } from '@decoraft/base';
 import { randomBytes } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
-import { ByteWriter } from '@decoraft/base';
 import { onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
-import { type Frame, type FrameSink, readFrames } from '../../src/frames.js';
-import { writeHello } from '../../src/hello.js';
+import { type Frame, type FrameSink, readFrames, writeHello } from '../../src/frames.js';
 import { defaultLimits } from '../../src/index.js';
 import { until } from './rig.js';
 
-/** A message made of whatever frames are written to it. */
+/** A message with the frames that `write` produces. */
 export function message(write: (sink: FrameSink) => void): Uint8Array {
   const writer = new ByteWriter();
   write({ reserve: () => writer });
   return writer.finish();
 }
 
-/** A WebSocket client that speaks only when told to, and is held to nothing. */
+/** A WebSocket client that sends only what the test sends, valid or not. */
 export class RawClient {
   readonly frames: Frame[] = [];
   end: string | undefined;
@@ -46,14 +45,14 @@ export class RawClient {
     this.socket.send(message(write));
   }
 
-  /** Resolves with the close code and reason that the server gave. */
+  /** Resolves with the close code and reason of the server. */
   async ended(): Promise<string> {
     await until(() => this.end !== undefined, 'the close');
     return this.end ?? '';
   }
 }
 
-/** A TCP connection on which the WebSocket handshake has been made and nothing else. */
+/** A TCP connection after the WebSocket handshake. */
 export async function handshake(address: string): Promise<Socket> {
   const [host = '', port] = address.split(':');
   const socket = connect({ host, port: Number(port) });

@@ -25,7 +25,7 @@ export interface RigOptions {
 
 const SERVICE = 'test';
 
-/** One server with one service, and a channel to it; both close when the test has finished. */
+/** A server with one service, and a channel to it. Both are closed after the test. */
 export class Rig {
   private constructor(
     readonly server: RpcServer,
@@ -123,12 +123,12 @@ export const echo: Method = unary('echo', (payload) => payload);
 
 export const echoService: Service = { methods: [echo] };
 
-/** A full turn of the event loop, so that what was ready has been sent and handled in this process. */
+/** Waits for a full turn of the event loop, in which pending messages are sent and handled. */
 export function turn(): Promise<void> {
   return new Promise((resolve) => void setImmediate(resolve));
 }
 
-/** Polls until it holds; fails after two seconds. */
+/** Polls until the condition holds; fails after two seconds. */
 export async function until(holds: () => boolean | undefined, what = 'the condition'): Promise<void> {
   const deadlineMs = performance.now() + 2_000;
   while (!holds()) {
@@ -137,7 +137,7 @@ export async function until(holds: () => boolean | undefined, what = 'the condit
   }
 }
 
-/** What a promise was rejected with. */
+/** The error of a rejected promise. */
 export async function rejection(promise: Promise<unknown>): Promise<unknown> {
   try {
     await promise;

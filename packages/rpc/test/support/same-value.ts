@@ -9,15 +9,15 @@ export function isSameValue(left: unknown, right: unknown, order?: 'in any order
     return Object.is(left, right);
   }
   if (Object.prototype.toString.call(left) !== Object.prototype.toString.call(right)) return false;
-  const leftParts = partsOf(left, order);
-  const rightParts = partsOf(right, order);
+  const leftParts = getParts(left, order);
+  const rightParts = getParts(right, order);
   return (
     leftParts.length === rightParts.length &&
     leftParts.every((part, index) => isSameValue(part, rightParts[index], order))
   );
 }
 
-function partsOf(value: object, order: 'in any order' | undefined): readonly unknown[] {
+function getParts(value: object, order: 'in any order' | undefined): readonly unknown[] {
   if (value instanceof Date) return [value.getTime()];
   if (value instanceof Map) return [...value].flat(1);
   if (value instanceof Set || value instanceof Uint8Array || Array.isArray(value)) return [...value];

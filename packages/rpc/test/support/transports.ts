@@ -1,7 +1,6 @@
-import { silentLogger } from '@decoraft/base';
+import { noopLogger } from '@decoraft/base';
 import { type Dialer, type Listener, memoryNetwork } from '../../src/index.js';
-import { nearListener } from '../../src/server/near-listener.js';
-import { webSocketListener } from '../../src/server/websocket-listener.js';
+import { listenLocally, webSocketListener } from '../../src/server/websocket-listener.js';
 import { webSocketDialer } from '../../src/websocket-dialer.js';
 
 export interface Transport {
@@ -9,7 +8,7 @@ export interface Transport {
   readonly listener: Listener;
 }
 
-/** All transports; whatever holds of one must hold of the others. */
+/** All transports; each test must pass with every one. */
 export const transports: readonly { readonly name: string; readonly create: () => Transport }[] = [
   {
     name: 'in memory',
@@ -22,14 +21,14 @@ export const transports: readonly { readonly name: string; readonly create: () =
     name: 'over WebSockets',
     create: () => ({
       dialer: webSocketDialer({ shortcut: false }),
-      listener: webSocketListener({ origins: [], logger: silentLogger }),
+      listener: webSocketListener({ origins: [], logger: noopLogger }),
     }),
   },
   {
     name: 'by the shortcut',
     create: () => ({
       dialer: webSocketDialer(),
-      listener: nearListener(webSocketListener({ origins: [], logger: silentLogger })),
+      listener: listenLocally(webSocketListener({ origins: [], logger: noopLogger })),
     }),
   },
 ];

@@ -8,6 +8,7 @@ import {
   type SessionId,
 } from '@decoraft/protocol';
 import { derived, qry, StateMachine } from '@decoraft/state-machine';
+import type { KnownMachine } from './master.machine.js';
 import type {
   EventSubscriptions,
   SessionRecord,
@@ -15,14 +16,12 @@ import type {
   SessionsQuestion,
   SubscriptionCounts,
   SubscriptionsQuestion,
-} from './group-records.js';
-import type { KnownMachine } from './master.machine.js';
+} from './records.js';
 
 const PAGE_LIMIT = 1_000;
 
 interface KnownSession {
   readonly id: SessionId;
-  /** 0 of one that has ended, and of which the machines will be told. */
   readonly timeoutMs: number;
   readonly replies: { readonly size: number };
   readonly replyBytes: number;
@@ -34,10 +33,10 @@ interface CountedEvent {
   readonly count: number;
 }
 
-/** What of a group's replica is shown: a `Replica` fits. Read only. */
+/** The part of a group's replica that this machine reads. Implemented by `Replica`. */
 export interface KnownReplica {
   readonly machines: { registered(): Iterable<KnownMachine> };
-  readonly sessions: { all(): Iterable<KnownSession> };
+  readonly sessions: { alive(): Iterable<KnownSession> };
   readonly subscriptions: {
     ofSession(session: SessionId): Iterable<{ readonly pendingCount: number }>;
     counts(session?: SessionId): readonly CountedEvent[];
@@ -47,13 +46,13 @@ export interface KnownReplica {
 
 export interface KnownGroup {
   readonly replica: KnownReplica;
-  /** As the replica has applied it, by the ids. */
+  /** Members as applied by the replica, sorted by ID. */
   readonly members: () => readonly GroupMember[];
 }
 
 /**
- * Who belongs to a group, and what it keeps for its clients: all as agreed on through the log. It has no state of its own:
- * it shows what the replica has that answers, under the name `CONFIGURATION_NAME` in every group.
+ * Members of a group, and the state that it keeps for its clients, as agreed on through the log. Has no state of its own:
+ * reads the replica of the node that replies. Registered as `CONFIGURATION_NAME` in every group.
  */
 export class Configuration extends StateMachine {
   @derived private readonly group: KnownGroup;
@@ -63,37 +62,37 @@ export class Configuration extends StateMachine {
     this.group = group;
   }
 
-  /** There is nothing to compute: what was given stays as it is. */
+  /** Nothing to compute: the group is passed to the constructor. */
   override restored(): void {}
 
-  /** The servers of the group by their ids, with their addresses and whether they vote. Who leads is not agreed on. */
+  /** Servers of the group, sorted by ID, with addresses and roles. Does not include who leads, which is not in the log. */
   @qry members(): readonly GroupMember[] {
     return this.group.members();
   }
 
   /**
-   * The sessions of the group's clients, page by page.
+   * Sessions of the group's clients, in pages.
    *
-   * @throws DecoraftError `CommandRejected` with `data.code` `InvalidArgument` for a limit that can be none.
+   * @throws DecoraftError `CommandRejected` with `data.code` `InvalidArgument` for an invalid limit.
    */
   @qry sessions(question: SessionsQuestion = {}): SessionsPage {
     const { after = 0, limit = PAGE_LIMIT } = question;
     if (!Number.isInteger(limit) || limit < 1 || limit > PAGE_LIMIT) {
       throw new DecoraftError(
         'InvalidArgument',
-        `the limit of a page must be an integer from 1 to ${PAGE_LIMIT}, not ${limit}`,
+        `limit must be an integer from 1 to ${PAGE_LIMIT}, got ${limit}`,
       );
     }
-    const alive = [...this.group.replica.sessions.all()].filter(({ timeoutMs }) => timeoutMs > 0);
-    const behind = alive.filter(({ id }) => id > after).toSorted((left, right) => left.id - right.id);
+    const alive = [...this.group.replica.sessions.alive()];
+    const following = alive.filter(({ id }) => id > after).toSorted((left, right) => left.id - right.id);
     return {
       count: alive.length,
-      sessions: behind.slice(0, limit).map((session) => this.recordOf(session)),
-      hasMore: behind.length > limit,
+      sessions: following.slice(0, limit).map((session) => this.toRecord(session)),
+      hasMore: following.length > limit,
     };
   }
 
-  /** How many subscriptions there are, by machine and event; 0 for a session that there is not. */
+  /** Number of subscriptions by machine and event; 0 for an unknown session. */
   @qry subscriptions(question: SubscriptionsQuestion = {}): SubscriptionCounts {
     const { machines, subscriptions } = this.group.replica;
     const known = new Map(Array.from(machines.registered(), (machine) => [machine.id, machine]));
@@ -101,19 +100,19 @@ export class Configuration extends StateMachine {
     return {
       count: counts.reduce((sum, { count }) => sum + count, 0),
       events: counts
-        .map((one) => eventOf(one, known.get(one.machine)))
+        .map((one) => toEvent(one, known.get(one.machine)))
         .toSorted(
           (left, right) => compareText(left.machine, right.machine) || compareText(left.event, right.event),
         ),
     };
   }
 
-  /** Where the group ends what it keeps for its clients: what was agreed on, and the defaults of the rest. */
+  /** Current limits of the group for its clients' state: the agreed ones, and defaults for all others. */
   @qry limits(): GroupLimits {
     return this.group.replica.limits.current;
   }
 
-  private recordOf({ id, replies, replyBytes, timeoutMs }: KnownSession): SessionRecord {
+  private toRecord({ id, replies, replyBytes, timeoutMs }: KnownSession): SessionRecord {
     const subscriptions = [...this.group.replica.subscriptions.ofSession(id)];
     return {
       id,
@@ -126,7 +125,7 @@ export class Configuration extends StateMachine {
   }
 }
 
-function eventOf(
+function toEvent(
   { count, machine, operation }: CountedEvent,
   known: KnownMachine | undefined,
 ): EventSubscriptions {

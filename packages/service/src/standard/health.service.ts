@@ -1,81 +1,85 @@
-import { type Clock, createDeferred, pause, systemClock } from '@decoraft/base';
+import { type Clock, createDeferred, sleep, systemClock } from '@decoraft/base';
 import { DecoraftError } from '@decoraft/protocol';
 import { rpc, RpcService } from '@decoraft/service';
-import type { HealthStatus } from './health-status.js';
+import type { HealthStatus } from './records.js';
 
-/** How long a change may stay unseen by those who watch. */
-const LOOK_MS = 100;
+/** Interval at which {@link Health.watch} checks for changes. */
+const POLL_INTERVAL_MS = 100;
 
 export interface HealthOptions {
-  /** What is known of a service, where nobody has {@link Health.set} anything; of the whole, where the name is empty. */
+  /** Returns the status of a service, or of the server if the name is empty. {@link Health.set} overrides it. */
   readonly statusOf: (service: string) => HealthStatus;
   readonly clock?: Clock;
 }
 
-/** Whether the services of a server can be called: for load balancers, and for those who wait until they can. */
+/** Reports whether the services of a server can be called, for load balancers and startup scripts. */
 export class Health extends RpcService {
-  readonly #statusOf: HealthOptions['statusOf'];
+  readonly #getStatus: HealthOptions['statusOf'];
   readonly #clock: Clock;
-  readonly #given = new Map<string, HealthStatus>();
+  readonly #overrides = new Map<string, HealthStatus>();
   #isDraining = false;
-  /** Resolved, and made anew, with every word that was said here. */
-  #said = createDeferred<void>();
+  /** Resolved and replaced whenever a status is set. */
+  #changed = createDeferred<void>();
 
   constructor({ clock = systemClock, statusOf }: HealthOptions) {
     super();
-    this.#statusOf = statusOf;
+    this.#getStatus = statusOf;
     this.#clock = clock;
   }
 
-  override get readsNoBindings(): boolean {
+  override get ignoresContext(): boolean {
     return true;
   }
 
   /**
-   * How a service is now.
+   * Returns the current status of a service.
    *
-   * @param service The name under which it is registered, or that of a machine; the server as a whole when left out or
-   *   empty.
+   * @param service Registered name of a service or machine. Empty (the default) for the server as a whole.
    */
   @rpc check(service = ''): HealthStatus {
-    const known = this.#statusOf(service);
+    const known = this.#getStatus(service);
     if (this.#isDraining && known !== 'unknown') return 'not-serving';
-    return this.#given.get(service) ?? known;
+    return this.#overrides.get(service) ?? known;
   }
 
-  /** How a service is now, and then each change, within a tenth of a second. Ends with the server. */
+  /** Yields the current status of a service and then every change, within 100 ms. Ends when the server closes. */
   @rpc async *watch(service = ''): AsyncGenerator<HealthStatus> {
     let last: HealthStatus | undefined;
     for (;;) {
       const status = this.check(service);
       if (status !== last) yield status;
       last = status;
-      await Promise.race([pause(this.#clock, LOOK_MS), this.#said.promise]);
+      await Promise.race([sleep(this.#clock, POLL_INTERVAL_MS), this.#changed.promise]);
     }
   }
 
   /**
-   * Says how a service is, whatever else is known of it: one that waits for a database may say that it is not serving.
+   * Overrides the status of a service, for example while its database is down.
    *
-   * @param service The name under which it is registered; the server as a whole when empty.
-   * @param status `undefined` takes back what was said.
-   * @throws DecoraftError `InvalidArgument` for what is no status.
+   * @param service Registered name of the service. Empty for the server as a whole.
+   * @param status `undefined` removes the override.
+   * @throws DecoraftError `InvalidArgument` for an unknown status.
    */
   set(service: string, status: 'serving' | 'not-serving' | undefined): void {
-    if (status === undefined) this.#given.delete(service);
-    else if (status === 'serving' || status === 'not-serving') this.#given.set(service, status);
-    else throw new DecoraftError('InvalidArgument', `${String(status)} is no status of a service`);
-    this.#tell();
+    if (status === undefined) this.#overrides.delete(service);
+    else if (status === 'serving' || status === 'not-serving') this.#overrides.set(service, status);
+    else {
+      throw new DecoraftError(
+        'InvalidArgument',
+        `status must be 'serving', 'not-serving' or undefined, got ${String(status)}`,
+      );
+    }
+    this.#notify();
   }
 
-  /** From now on nothing is serving: the server is about to close. */
+  /** Reports all services as not serving, because the server is about to close. */
   drain(): void {
     this.#isDraining = true;
-    this.#tell();
+    this.#notify();
   }
 
-  #tell(): void {
-    this.#said.resolve();
-    this.#said = createDeferred<void>();
+  #notify(): void {
+    this.#changed.resolve();
+    this.#changed = createDeferred<void>();
   }
 }

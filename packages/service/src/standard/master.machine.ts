@@ -1,9 +1,9 @@
 import { compareText } from '@decoraft/base';
 import type { MachineId, Operation, OperationKind } from '@decoraft/protocol';
-import { derived, operationsOf, qry, StateMachine } from '@decoraft/state-machine';
-import type { MachineRecord } from './group-records.js';
+import { derived, getOperations, qry, StateMachine } from '@decoraft/state-machine';
+import type { MachineRecord } from './records.js';
 
-/** A machine as the replica that hosts it knows it. */
+/** A machine as registered with its replica. */
 export interface KnownMachine {
   readonly id: MachineId;
   readonly name: string;
@@ -12,41 +12,41 @@ export interface KnownMachine {
 }
 
 /**
- * Which machines a group hosts. It has no state of its own: it shows what the replica has that answers, under the name
+ * Lists the machines of a group. Has no state of its own: reads the replica of the node that replies. Registered as
  * `MASTER_NAME` in every group.
  */
 export class Master extends StateMachine {
   @derived private readonly registered: () => Iterable<KnownMachine>;
 
-  /** @param registered What the group hosts now. */
+  /** @param registered Returns the current machines of the group. */
   constructor(registered: () => Iterable<KnownMachine>) {
     super();
     this.registered = registered;
   }
 
-  /** There is nothing to compute: what was given stays as it is. */
+  /** Nothing to compute: the machines are passed to the constructor. */
   override restored(): void {}
 
   /**
-   * The machines that were registered on the node that answers, by their names; this one and that of `CONFIGURATION_NAME`,
-   * which every group has, are not among them.
+   * Machines registered on the node that replies, sorted by name. Does not include the built-in machines `MASTER_NAME` and
+   * `CONFIGURATION_NAME`.
    */
   @qry machines(): readonly MachineRecord[] {
-    return Array.from(this.registered(), recordOf).toSorted((left, right) =>
+    return Array.from(this.registered(), toRecord).toSorted((left, right) =>
       compareText(left.name, right.name),
     );
   }
 }
 
-function recordOf({ id, instance, name, operations }: KnownMachine): MachineRecord {
+function toRecord({ id, instance, name, operations }: KnownMachine): MachineRecord {
   return {
     name,
     id,
-    className: operationsOf(instance).machine,
-    operations: Array.from(operations.values(), operationOf),
+    className: getOperations(instance).machine,
+    operations: Array.from(operations.values(), toOperation),
   };
 }
 
-function operationOf({ id, kind, name }: Operation): { name: string; id: number; kind: OperationKind } {
+function toOperation({ id, kind, name }: Operation): { name: string; id: number; kind: OperationKind } {
   return { name, id, kind };
 }

@@ -1,7 +1,7 @@
 import { DecoraftError, machineId } from '@decoraft/protocol';
 import type { MethodDescription, ServiceDescription } from '@decoraft/rpc/server';
 import { rpc, RpcService } from '@decoraft/service';
-import { operationsOf, type StateMachine } from '@decoraft/state-machine';
+import { getOperations, type StateMachine } from '@decoraft/state-machine';
 import type { ProcedureDescription } from '../methods.js';
 import type {
   Reflected,
@@ -9,9 +9,9 @@ import type {
   ReflectedMethod,
   ReflectedName,
   ReflectedService,
-} from './reflected.js';
+} from './records.js';
 
-/** A machine, where it is hosted. */
+/** A machine and the group that hosts it. */
 export interface HostedMachine {
   readonly name: string;
   readonly group: string;
@@ -19,13 +19,13 @@ export interface HostedMachine {
 }
 
 export interface ReflectionOptions {
-  /** What is registered now. */
+  /** Returns the services that are currently registered. */
   readonly services: () => readonly ServiceDescription[];
-  /** None when left out. */
+  /** Returns the hosted machines. None by default. */
   readonly machines?: () => readonly HostedMachine[];
 }
 
-/** What is registered on a server, with what it takes and gives: for tools that have no generated code. */
+/** Describes the services and machines of a server, for tools without generated code. */
 export class Reflection extends RpcService {
   readonly #options: ReflectionOptions;
 
@@ -34,17 +34,17 @@ export class Reflection extends RpcService {
     this.#options = options;
   }
 
-  override get readsNoBindings(): boolean {
+  override get ignoresContext(): boolean {
     return true;
   }
 
-  /** All services and machines of this server, as they were registered. */
+  /** Lists all services and machines of this server, in the order of registration. */
   @rpc list(): readonly ReflectedName[] {
     return this.#all().map((reflected) =>
       reflected.kind === 'service'
-        ? { ...nameOf(reflected), members: reflected.methods.map(({ name }) => name) }
+        ? { ...toName(reflected), members: reflected.methods.map(({ name }) => name) }
         : {
-            ...nameOf(reflected),
+            ...toName(reflected),
             group: reflected.group,
             members: reflected.operations.map(({ name }) => name),
           },
@@ -52,14 +52,14 @@ export class Reflection extends RpcService {
   }
 
   /**
-   * What is registered under a name: a service, machines of that name in several groups, or both.
+   * Describes everything registered under a name: a service, machines of several groups, or both.
    *
-   * @throws DecoraftError `NotFound` where there is nothing of that name.
+   * @throws DecoraftError `NotFound` if the name is unknown.
    */
   @rpc describe(name: string): readonly Reflected[] {
     const found = this.#all().filter((reflected) => reflected.name === name);
     if (found.length > 0) return found;
-    throw new DecoraftError('NotFound', `nothing is registered here as ${JSON.stringify(name)}`);
+    throw new DecoraftError('NotFound', `no service or machine is registered as ${JSON.stringify(name)}`);
   }
 
   #all(): readonly Reflected[] {
@@ -68,12 +68,12 @@ export class Reflection extends RpcService {
   }
 }
 
-function nameOf({ id, kind, name }: Reflected): Pick<ReflectedName, 'id' | 'kind' | 'name'> {
+function toName({ id, kind, name }: Reflected): Pick<ReflectedName, 'id' | 'kind' | 'name'> {
   return { kind, name, id };
 }
 
 function reflectService({ id, methods, name }: ServiceDescription): ReflectedService {
-  const [table] = methods.flatMap((method) => procedureOf(method)?.table ?? []);
+  const [table] = methods.flatMap((method) => findProcedure(method)?.table ?? []);
   return {
     kind: 'service',
     name,
@@ -86,15 +86,15 @@ function reflectService({ id, methods, name }: ServiceDescription): ReflectedSer
 
 function reflectMethod(description: MethodDescription): ReflectedMethod {
   const { id, kind, name } = description;
-  const procedure = procedureOf(description);
+  const procedure = findProcedure(description);
   if (!procedure) return { name, id, kind };
   const { parameters, rest, result, source } = procedure.method;
   const signature = { parameters, ...(rest ? { rest } : {}), ...(source ? { source } : {}), result };
   return { name, id, kind, signature };
 }
 
-/** What `RpcService` wrote there; other services may have put there whatever they like. */
-function procedureOf({ description }: MethodDescription): ProcedureDescription | undefined {
+/** Returns the description added by `RpcService`. Other services may use the field for anything. */
+function findProcedure({ description }: MethodDescription): ProcedureDescription | undefined {
   const isProcedure =
     typeof description === 'object' &&
     description !== null &&
@@ -104,6 +104,6 @@ function procedureOf({ description }: MethodDescription): ProcedureDescription |
 }
 
 function reflectMachine({ group, machine, name }: HostedMachine): ReflectedMachine {
-  const { machine: className, operations, types } = operationsOf(machine);
+  const { machine: className, operations, types } = getOperations(machine);
   return { kind: 'machine', name, id: machineId(name), group, className, operations, types };
 }

@@ -2,31 +2,31 @@ import { compareText } from '@decoraft/base';
 import { DecoraftError } from '@decoraft/protocol';
 import { cmd, event, qry, StateMachine, sub } from '@decoraft/state-machine';
 import { checkWeight } from '../ring.js';
-import type { WeightRecord, WeightsView } from './records.js';
+import type { WeightRecord, WeightsView } from './weights.js';
 
 const WEIGHTS_LIMIT = 10_000;
 const ID_LIMIT = 256;
 
 /**
- * The weights of a ring: who is to own how much, compared with the others. Who has no weight here weighs 1, and one of
- * weight 0 owns nothing: so a member is emptied before it leaves.
+ * Weights of a ring's members. Keys are distributed in proportion to them. Members without a weight have weight 1. A member of
+ * weight 0 owns nothing: use it to empty a member before it leaves.
  */
 export class ShardWeights extends StateMachine {
   private readonly weights = new Map<string, number>();
   private version = 0;
 
-  /** All weights, whenever one has changed. */
+  /** Sent after every change, with all weights. */
   @sub onWeightsChanged = event<() => WeightsView>();
 
   /**
-   * @param weight 0, or 0.001 to 1,000,000; only ratios count.
-   * @returns The version that has it: the same as before where it was so already.
+   * @param weight 0, or 0.001 to 1,000,000. Only ratios matter.
+   * @returns The version that contains the weight. Unchanged if the member already had it.
    */
   @cmd setWeight(id: string, weight: number): number {
     return this.setWeights([{ id, weight }]);
   }
 
-  /** Sets several weights in one step, so that nobody ever sees some of them; others stay as they are. */
+  /** Sets several weights atomically. Others stay unchanged. */
   @cmd setWeights(weights: readonly WeightRecord[]): number {
     for (const { id, weight } of weights) {
       checkId(id);
@@ -36,7 +36,7 @@ export class ShardWeights extends StateMachine {
     if (this.weights.size + added.size > WEIGHTS_LIMIT) {
       throw new DecoraftError(
         'Overloaded',
-        `there are ${this.weights.size} weights: no more than ${WEIGHTS_LIMIT}`,
+        `there are already ${this.weights.size} weights; the limit is ${WEIGHTS_LIMIT}`,
       );
     }
     let hasChanged = false;
@@ -47,7 +47,7 @@ export class ShardWeights extends StateMachine {
     return hasChanged ? this.changed() : this.version;
   }
 
-  /** From now on it weighs 1 again, as who was never named. @returns The version that has it. */
+  /** Resets a member to weight 1. @returns The version that contains the change. */
   @cmd removeWeight(id: string): number {
     return this.weights.delete(id) ? this.changed() : this.version;
   }
@@ -73,5 +73,5 @@ export class ShardWeights extends StateMachine {
 
 function checkId(id: string): void {
   if (id !== '' && id.length <= ID_LIMIT) return;
-  throw new DecoraftError('InvalidArgument', `the id of a weight has 1 to ${ID_LIMIT} characters`);
+  throw new DecoraftError('InvalidArgument', `an ID must have 1 to ${ID_LIMIT} characters, got ${id.length}`);
 }

@@ -1,23 +1,23 @@
-import { contractHashOf, type Operation, type Proposal, withContract } from '@decoraft/protocol';
+import { getContractHash, type Operation, type Proposal, prependContractHash } from '@decoraft/protocol';
 import { describe, expect, it } from 'vitest';
-import { operationsOf, type StateMachine } from '../../src/index.js';
-import { add, agree, apply, OLD, OPEN, replicaOf, said } from './agreeing.js';
+import { getOperations, type StateMachine } from '../../src/index.js';
+import { add, agree, apply, OLD, OPEN, createReplica, said } from './agreeing.js';
 import { FirstLedger, SecondLedger } from './ledgers.js';
 
-/** The call as a client makes it that was generated from this class. */
-function by(machine: StateMachine, proposal: Proposal): Proposal {
+/** The call as sent by a client that was generated from this class. */
+function callFrom(machine: StateMachine, proposal: Proposal): Proposal {
   if (proposal.kind !== 'command') throw new Error('no command');
-  const { operations, types } = operationsOf(machine);
+  const { operations, types } = getOperations(machine);
   const operation = operations.find(({ id }) => id === Number(proposal.operation)) as Operation;
-  return { ...proposal, args: withContract(contractHashOf(operation, types), proposal.args) };
+  return { ...proposal, args: prependContractHash(getContractHash(operation, types), proposal.args) };
 }
 
-describe('a call by the contract of another version', () => {
-  it('is refused before anything is logged, with the contract that is known here', () => {
-    const replica = replicaOf(new SecondLedger());
+describe('a call by a client generated from another version', () => {
+  it('is rejected before it is logged, with the current contract', () => {
+    const replica = createReplica(new SecondLedger());
     apply(replica, agree(new SecondLedger(), true));
-    expect(() => replica.check(by(new SecondLedger(), add(1, 'ann')))).not.toThrow();
-    expect(() => replica.check(by(new FirstLedger(), add(1)))).toThrow(
+    expect(() => replica.check(callFrom(new SecondLedger(), add(1, 'ann')))).not.toThrow();
+    expect(() => replica.check(callFrom(new FirstLedger(), add(1)))).toThrow(
       expect.objectContaining({
         code: 'SchemaMismatch',
         data: {
@@ -29,9 +29,9 @@ describe('a call by the contract of another version', () => {
     );
   });
 
-  it('is refused at its entry, where the group has agreed on another one meanwhile, on all replicas alike', () => {
-    const replicas = [replicaOf(new SecondLedger()), replicaOf(new SecondLedger())];
-    const late = by(new FirstLedger(), add(1));
+  it('is rejected by all replicas at its entry if the group has agreed on another version since', () => {
+    const replicas = [createReplica(new SecondLedger()), createReplica(new SecondLedger())];
+    const late = callFrom(new FirstLedger(), add(1));
     const [outcome, other] = replicas.map((replica) => {
       for (const entry of [agree(new FirstLedger(), true), OPEN]) apply(replica, entry);
       expect(() => replica.check(late)).not.toThrow();
@@ -42,9 +42,9 @@ describe('a call by the contract of another version', () => {
     expect(other).toBe(outcome);
   });
 
-  it('that stands in a log in which nothing was agreed on is replayed: it was let in once', () => {
-    const replica = replicaOf(new FirstLedger());
+  it('is replayed from a log without an agreement, because it was accepted at the time', () => {
+    const replica = createReplica(new FirstLedger());
     for (const entry of [OLD, OPEN]) apply(replica, entry);
-    expect(said(apply(replica, by(new SecondLedger(), { ...add(3) })))).toBe(3);
+    expect(said(apply(replica, callFrom(new SecondLedger(), { ...add(3) })))).toBe(3);
   });
 });

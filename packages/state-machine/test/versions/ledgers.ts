@@ -8,7 +8,7 @@ import {
   StateMachine,
   sub,
 } from '../../src/index.js';
-import { tableOf } from '../fixtures.js';
+import { createTable } from '../fixtures.js';
 
 const text = { kind: 'string' } as const;
 const number = { kind: 'number' } as const;
@@ -25,7 +25,7 @@ function withOptional(table: OperationTable): OperationTable {
   };
 }
 
-/** The first code: one sum. */
+/** Version 1: a single sum. */
 export class FirstLedger extends StateMachine {
   total = 0;
   ticks = 0;
@@ -63,14 +63,14 @@ const FIRST = {
   tick: ['cmd'],
   sum: ['qry'],
 } as const;
-defineOperations(FirstLedger, tableOf('Ledger', FIRST));
+defineOperations(FirstLedger, createTable('Ledger', FIRST));
 
-/** The first code with one command and one event more, and the same version. */
+/** Version 1 with an additional command and event. */
 export class WiderLedger extends FirstLedger {
   @sub onCleared = event<() => number>();
 
   @cmd override add(amount: number): number {
-    // What the others do not have is not heard, and counts nothing.
+    // Ignored by replicas without this event, and not counted.
     this.onCleared().notify(amount);
     return super.add(amount);
   }
@@ -79,10 +79,10 @@ export class WiderLedger extends FirstLedger {
     this.total = 0;
   }
 }
-defineOperations(WiderLedger, tableOf('Ledger', { ...FIRST, onCleared: ['sub'], clear: ['cmd'] }));
+defineOperations(WiderLedger, createTable('Ledger', { ...FIRST, onCleared: ['sub'], clear: ['cmd'] }));
 
-/** The second: a sum for each name; when nobody keeps the first any more. */
-export class LonelyLedger extends StateMachine {
+/** Version 2: a sum for each name. Cannot run version 1. */
+export class SecondOnlyLedger extends StateMachine {
   static override readonly version: number = 2;
   static override readonly oldestVersion: number = 2;
   totals = new Map<string, number>();
@@ -119,10 +119,13 @@ export class LonelyLedger extends StateMachine {
     return this.totals.get(name) ?? 0;
   }
 }
-defineOperations(LonelyLedger, withOptional(tableOf('Ledger', { ...FIRST, add: ['cmd', number, text] })));
+defineOperations(
+  SecondOnlyLedger,
+  withOptional(createTable('Ledger', { ...FIRST, add: ['cmd', number, text] })),
+);
 
-/** The second, as long as somebody may have the first. */
-export class SecondLedger extends LonelyLedger {
+/** Version 2, with a migration from version 1. */
+export class SecondLedger extends SecondOnlyLedger {
   static override readonly oldestVersion: number = 1;
 
   override previous(): Machine {
@@ -136,9 +139,9 @@ export class SecondLedger extends LonelyLedger {
     return { totals: new Map([['all', total]]), ...others };
   }
 }
-defineOperations(SecondLedger, withOptional(tableOf('Ledger', { ...FIRST, add: ['cmd', number, text] })));
+defineOperations(SecondLedger, withOptional(createTable('Ledger', { ...FIRST, add: ['cmd', number, text] })));
 
-/** The third: names in a list, and nothing of ticks. */
+/** Version 3: a list of names and amounts, without ticks. */
 export class ThirdLedger extends StateMachine {
   static override readonly version: number = 3;
   list: [string, number][] = [];
@@ -161,29 +164,29 @@ export class ThirdLedger extends StateMachine {
   }
 
   @cmd later(_delayMs: number): void {
-    // Nothing is counted any more.
+    // Ignored.
   }
 
   @cmd tick(): void {
-    // As above.
+    // Ignored.
   }
 
   @qry sum(name = 'all'): number {
     return this.list.filter(([key]) => key === name).reduce((sum, [, amount]) => sum + amount, 0);
   }
 }
-defineOperations(ThirdLedger, withOptional(tableOf('Ledger', { ...FIRST, add: ['cmd', number, text] })));
+defineOperations(ThirdLedger, withOptional(createTable('Ledger', { ...FIRST, add: ['cmd', number, text] })));
 
-/** A second one that cannot take over more than 10. */
+/** Version 2 with a migration that fails for sums above 10. */
 export class StrictLedger extends SecondLedger {
   override migrate(from: number, state: { total: number; ticks: number; over: number }): unknown {
     if (state.total > 10) throw new Error('too much');
     return super.migrate(from, state);
   }
 }
-defineOperations(StrictLedger, withOptional(tableOf('Ledger', { ...FIRST, add: ['cmd', number, text] })));
+defineOperations(StrictLedger, withOptional(createTable('Ledger', { ...FIRST, add: ['cmd', number, text] })));
 
-/** One class for two versions: a small change of what it does. */
+/** One class for versions 1 and 2, which differ only in behaviour. */
 export class BothLedgers extends FirstLedger {
   static override readonly version: number = 2;
 
@@ -191,4 +194,4 @@ export class BothLedgers extends FirstLedger {
     return super.add(this.context.version >= 2 ? 2 * amount : amount);
   }
 }
-defineOperations(BothLedgers, tableOf('Ledger', FIRST));
+defineOperations(BothLedgers, createTable('Ledger', FIRST));

@@ -1,14 +1,19 @@
-import { type AgreedMachine, machineId, type Proposal, type Schema, tableText } from '@decoraft/protocol';
+import {
+  type MachineDefinition,
+  machineId,
+  type Proposal,
+  type Schema,
+  encodeOperationTable,
+} from '@decoraft/protocol';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   defineOperations,
-  operationsOf,
+  getOperations,
   Replica,
   type StateMachine,
-  withoutClients,
+  removeSessions,
 } from '../../src/index.js';
-import { inFormat } from '../older-images.js';
 import { call, jsonCodec } from '../fixtures.js';
 import {
   add,
@@ -19,28 +24,29 @@ import {
   command,
   OLD,
   OPEN,
-  replicaOf,
+  createReplica,
   said,
   session,
-  sumOf,
+  getSum,
 } from './agreeing.js';
 import {
   BothLedgers,
   FirstLedger,
-  LonelyLedger,
+  SecondOnlyLedger,
   SecondLedger,
   StrictLedger,
   ThirdLedger,
   WiderLedger,
 } from './ledgers.js';
+import { scaled } from '../../../../test/support/seeds.js';
 
-const mismatch = (words: string) =>
-  expect.objectContaining({ code: 'SchemaMismatch', message: expect.stringContaining(words) as string });
+const mismatch = (message: string) =>
+  expect.objectContaining({ code: 'SchemaMismatch', message: expect.stringContaining(message) as string });
 
-describe('a group goes over to another version at one entry', () => {
-  it('of which the state is handed over, on replicas with the new code and with that of all versions', () => {
+describe('a group switches to another version at one entry', () => {
+  it('and migrates the state, on replicas with the new class and on those with the classes of all versions', () => {
     const log = [agree(new FirstLedger(), true), OPEN, add(3), add(4)];
-    const [second, third] = [replicaOf(new SecondLedger()), replicaOf(new ThirdLedger())];
+    const [second, third] = [createReplica(new SecondLedger()), createReplica(new ThirdLedger())];
     for (const replica of [second, third])
       expect(applyAll(replica, log).map(said)).toEqual([undefined, undefined, 3, 7]);
     expect(second.stateHash()).toBe(third.stateHash());
@@ -52,35 +58,35 @@ describe('a group goes over to another version at one entry', () => {
     expect(one.effects).toEqual([{ kind: 'machine-agreed', index: 6, machine: 'ledger', from: 1, to: 2 }]);
     const again = add(5, 'ann');
     expect([apply(second, again), apply(third, again)].map(said)).toEqual([5, 5]);
-    expect([sumOf(second), sumOf(third)]).toEqual([7, 7]);
+    expect([getSum(second), getSum(third)]).toEqual([7, 7]);
     expect(second.stateHash()).toBe(third.stateHash());
   });
 
-  it('over two versions at once, and over one after the other', () => {
+  it('across two versions at once, or one after the other', () => {
     const log = [agree(new FirstLedger(), true), OPEN, add(3), add(4)];
-    const [fast, slow] = [replicaOf(new ThirdLedger()), replicaOf(new ThirdLedger())];
+    const [fast, slow] = [createReplica(new ThirdLedger()), createReplica(new ThirdLedger())];
     applyAll(fast, [...log, agree(new ThirdLedger())]);
     applyAll(slow, [...log, agree(new SecondLedger()), agree(new ThirdLedger())]);
-    expect([sumOf(fast), sumOf(slow)]).toEqual([7, 7]);
+    expect([getSum(fast), getSum(slow)]).toEqual([7, 7]);
     expect(fast.machines.agreement.all).toEqual(slow.machines.agreement.all);
     applyAll(fast, [{ kind: 'advance-time' }]);
-    expect(fast.stateHash()).not.toBe(replicaOf(new ThirdLedger()).stateHash());
+    expect(fast.stateHash()).not.toBe(createReplica(new ThirdLedger()).stateHash());
   });
 
-  it('with its machine told that it was restored, and with the fields that the new one begins with', () => {
+  it('calls restored(), and initialises new fields', () => {
     const machine = new SecondLedger();
-    const replica = replicaOf(machine);
+    const replica = createReplica(machine);
     applyAll(replica, [agree(new FirstLedger(), true), OPEN, add(3)]);
     expect(machine.totals.size).toBe(0);
     apply(replica, agree(machine));
     expect(machine).toMatchObject({ isRestored: true, totals: new Map([['all', 3]]) });
     const third = new ThirdLedger();
-    applyAll(replicaOf(third), [agree(new FirstLedger(), true), agree(third)]);
+    applyAll(createReplica(third), [agree(new FirstLedger(), true), agree(third)]);
     expect(third.fresh).toBe('new');
   });
 
-  it('with its timers, its sessions and its subscriptions', () => {
-    const replica = replicaOf(new SecondLedger());
+  it('keeps timers, sessions and subscriptions', () => {
+    const replica = createReplica(new SecondLedger());
     const subscribe: Proposal = {
       kind: 'subscribe',
       origin: { session: 2 as typeof session, sequence: 1, acknowledged: 0 },
@@ -104,67 +110,75 @@ describe('a group goes over to another version at one entry', () => {
     expect(registered?.instance).toMatchObject({ ticks: 10, over: 10 });
   });
 
-  it('or one class serves both, and asks which it is', () => {
-    const [both, first] = [replicaOf(new BothLedgers()), replicaOf(new FirstLedger())];
+  it('can use one class for both versions, which reads the version from its context', () => {
+    const [both, first] = [createReplica(new BothLedgers()), createReplica(new FirstLedger())];
     const log = [agree(new FirstLedger(), true), OPEN, add(3)];
     applyAll(both, log);
     applyAll(first, log);
     expect(both.stateHash()).toBe(first.stateHash());
     applyAll(both, [agree(new BothLedgers()), add(3)]);
-    expect(sumOf(both)).toBe(9);
+    expect(getSum(both)).toBe(9);
   });
 
-  it('a fresh group begins with the version that its first leader has', () => {
-    const replica = replicaOf(new ThirdLedger());
+  it('a new group starts with the version of its first leader', () => {
+    const replica = createReplica(new ThirdLedger());
     applyAll(replica, [agree(new ThirdLedger(), true), OPEN, add(3)]);
-    expect(sumOf(replica)).toBe(3);
-    const second = replicaOf(new ThirdLedger());
+    expect(getSum(replica)).toBe(3);
+    const second = createReplica(new ThirdLedger());
     const [applied] = applyAll(second, [agree(new SecondLedger(), true), agree(new ThirdLedger(), true)]);
     expect(applied?.effects).toEqual([
       { kind: 'machine-agreed', index: 1, machine: 'ledger', from: undefined, to: 2 },
     ]);
-    // The second one came too late to be the first.
+    // The second proposal is not the first, so it is ignored.
     expect(second.machines.agreement.all).toEqual([agreed(new SecondLedger())]);
   });
 
-  it('a group that has agreed on nothing is at version 1, as are its images of every format', () => {
-    const old = replicaOf(new FirstLedger());
+  it('a group without an agreement runs version 1, as do its snapshots', () => {
+    const old = createReplica(new FirstLedger());
     applyAll(old, [OLD, OPEN, add(3)]);
-    for (const image of [old.snapshot(), inFormat(1, old.snapshot()), inFormat(2, old.snapshot())]) {
-      const replica = replicaOf(new ThirdLedger());
-      replica.restore(image);
-      expect(replica.stateHash()).toBe(old.stateHash());
-      expect(sumOf(replica)).toBe(3);
-      apply(replica, agree(new ThirdLedger()));
-      expect(replica.machines.agreement.of(machineId('ledger'))?.agreed.version).toBe(3);
-      expect(sumOf(replica)).toBe(3);
-    }
-    const replayed = replicaOf(new ThirdLedger());
+    const replica = createReplica(new ThirdLedger());
+    replica.restore(old.snapshot());
+    expect(replica.stateHash()).toBe(old.stateHash());
+    expect(getSum(replica)).toBe(3);
+    apply(replica, agree(new ThirdLedger()));
+    expect(replica.machines.agreement.of(machineId('ledger'))?.agreed.version).toBe(3);
+    expect(getSum(replica)).toBe(3);
+    const replayed = createReplica(new ThirdLedger());
     applyAll(replayed, [OLD, OPEN, add(3)]);
-    expect(sumOf(replayed)).toBe(3);
-    // It is not the first thing that the group hears of.
+    expect(getSum(replayed)).toBe(3);
+    // Ignored, because the group has applied other entries before.
     apply(replayed, agree(new ThirdLedger(), true));
     expect(replayed.machines.agreement.isEmpty).toBe(true);
   });
 
-  it('never goes back to an earlier one', () => {
-    const replica = replicaOf(new ThirdLedger());
+  it('but not if the entry was overtaken by a hold of upgrades', () => {
+    const replica = createReplica(new FirstLedger());
+    applyAll(replica, [
+      agree(new FirstLedger(), true),
+      { kind: 'hold-upgrades', isHeld: true },
+      agree(new SecondLedger()),
+    ]);
+    expect(replica.machines.agreement.all).toEqual([agreed(new FirstLedger())]);
+  });
+
+  it('never returns to an earlier version', () => {
+    const replica = createReplica(new ThirdLedger());
     applyAll(replica, [agree(new SecondLedger(), true), agree(new FirstLedger())]);
     expect(replica.machines.agreement.all).toEqual([agreed(new SecondLedger())]);
   });
 });
 
-describe('what is agreed on is in the image', () => {
-  it('and comes back, in whatever class the restored replica has', () => {
-    const before = replicaOf(new SecondLedger());
+describe('the agreement is part of snapshots', () => {
+  it('and is restored, whatever class the replica has', () => {
+    const before = createReplica(new SecondLedger());
     applyAll(before, [agree(new FirstLedger(), true), OPEN, add(3)]);
-    const after = replicaOf(new SecondLedger());
+    const after = createReplica(new SecondLedger());
     applyAll(after, [agree(new FirstLedger(), true), OPEN, add(3), agree(new SecondLedger()), add(4, 'ann')]);
     for (const replica of [before, after]) {
-      const third = replicaOf(new ThirdLedger());
+      const third = createReplica(new ThirdLedger());
       third.restore(replica.snapshot());
       expect(third.stateHash()).toBe(replica.stateHash());
-      expect(sumOf(third)).toBe(3);
+      expect(getSum(third)).toBe(3);
       const log = [agree(new SecondLedger()), add(1, 'ann')];
       applyAll(replica, log);
       applyAll(third, log);
@@ -172,22 +186,22 @@ describe('what is agreed on is in the image', () => {
     }
   });
 
-  it('and in a backup that goes on elsewhere', async () => {
-    const replica = replicaOf(new SecondLedger());
+  it('and of backups that are restored as a new group', async () => {
+    const replica = createReplica(new SecondLedger());
     applyAll(replica, [agree(new FirstLedger(), true), OPEN, add(3)]);
     async function* chunks() {
       yield replica.snapshot();
     }
-    const restored = replicaOf(new SecondLedger());
-    await restored.restoreFrom(withoutClients(chunks(), 50));
+    const restored = createReplica(new SecondLedger());
+    await restored.restoreFrom(removeSessions(chunks(), 50));
     expect(restored.machines.agreement.all).toEqual([agreed(new FirstLedger())]);
-    expect(sumOf(restored)).toBe(3);
+    expect(getSum(restored)).toBe(3);
   });
 });
 
-describe('replicas with other code of the same version', () => {
-  it('refuse what not all have, alike, before the log and in it', () => {
-    const [narrow, wide] = [replicaOf(new FirstLedger()), replicaOf(new WiderLedger())];
+describe('replicas whose builds differ but have the same version', () => {
+  it('reject operations that some lack, before the log and in it', () => {
+    const [narrow, wide] = [createReplica(new FirstLedger()), createReplica(new WiderLedger())];
     const log = [agree(new FirstLedger(), true), OPEN, add(3), command('clear'), add(4)];
     expect(applyAll(narrow, log)).toEqual(applyAll(wide, log));
     expect(narrow.stateHash()).toBe(wide.stateHash());
@@ -195,13 +209,33 @@ describe('replicas with other code of the same version', () => {
     apply(wide, agree(new WiderLedger()));
     wide.check(command('clear'));
     apply(wide, command('clear'));
-    expect(sumOf(wide)).toBe(0);
+    expect(getSum(wide)).toBe(0);
   });
 
-  it('know nothing of a machine that not all have, and keep nothing of it', () => {
-    const [without, withIt] = [replicaOf(new FirstLedger()), replicaOf(new FirstLedger())];
+  it('stay equal if they word an error differently, also at the limit of cached replies', () => {
+    const limit: Proposal = { kind: 'configure', onlyFirst: false, limits: { cachedReplyBytes: 500 } };
+    const calls = [1, 2].map((sequence): Proposal => ({
+      kind: 'command',
+      origin: { session, sequence, acknowledged: 0 },
+      ...call('ledger', 'add', 1),
+    }));
+    const [short, long] = ['no', 'no'.repeat(500)].map((text) => {
+      const value = (): never => {
+        throw new Error(text);
+      };
+      const replica = createReplica(Object.defineProperty(new FirstLedger(), 'add', { value }));
+      expect(
+        applyAll(replica, [agree(new FirstLedger(), true), OPEN, limit, ...calls]).map(said)[3],
+      ).toContain(text);
+      return [replica.stateHash(), replica.view().hashesNow()];
+    });
+    expect(short).toEqual(long);
+  });
+
+  it('ignore machines that some lack, and store nothing of them', () => {
+    const [without, withIt] = [createReplica(new FirstLedger()), createReplica(new FirstLedger())];
     withIt.register('other', new FirstLedger());
-    const origin = { session, sequence: 900, acknowledged: 0 };
+    const origin = { session, sequence: 900, acknowledged: 899 };
     const other: Proposal = { kind: 'command', origin, ...call('other', 'add', 1) };
     const log = [
       agree(new FirstLedger(), true),
@@ -218,14 +252,14 @@ describe('replicas with other code of the same version', () => {
       machines: [agreed(new FirstLedger(), 'other')],
     };
     applyAll(withIt, [both, OPEN]);
-    const next = { ...origin, session: 7 as typeof session, sequence: 1 };
+    const next = { session: 7 as typeof session, sequence: 1, acknowledged: 0 };
     expect(said(apply(withIt, { ...other, origin: next }))).toBe(1);
   });
 });
 
-describe('a migration that fails', () => {
-  it('fails on all, leaves the version and the state, and is told', () => {
-    const replicas = [replicaOf(new StrictLedger()), replicaOf(new StrictLedger())];
+describe('a failed migration', () => {
+  it('fails on all replicas, keeps version and state, and is reported', () => {
+    const replicas = [createReplica(new StrictLedger()), createReplica(new StrictLedger())];
     const log = [agree(new FirstLedger(), true), OPEN, add(11), agree(new SecondLedger()), add(1)];
     const [one, other] = replicas.map((replica) => applyAll(replica, log));
     expect(one).toEqual(other);
@@ -243,18 +277,18 @@ describe('a migration that fails', () => {
     expect(one?.slice(4).map(said)).toEqual([12]);
     expect(replicas[0]?.machines.agreement.all).toEqual([agreed(new FirstLedger())]);
     expect(replicas[0]?.stateHash()).toBe(replicas[1]?.stateHash());
-    expect(sumOf(replicas.at(0)!)).toBe(12);
+    expect(getSum(replicas.at(0)!)).toBe(12);
   });
 
   it.each([
-    ['no fields', () => 5],
-    ['no data', () => ({ totals: () => 1 })],
+    ['a number', () => 5],
+    ['a function', () => ({ totals: () => 1 })],
     ['a promise', () => Promise.resolve({})],
-    ['a member', () => ({ add: 1 })],
-  ])('gives %s', (_what, migrate) => {
+    ['a method name as a field', () => ({ add: 1 })],
+  ])('is reported if migrate() returns %s', (_what, migrate) => {
     const machine = new SecondLedger();
     Object.defineProperty(machine, 'migrate', { value: migrate });
-    const replica = replicaOf(machine);
+    const replica = createReplica(machine);
     const applied = applyAll(replica, [
       agree(new FirstLedger(), true),
       OPEN,
@@ -262,101 +296,107 @@ describe('a migration that fails', () => {
       agree(new SecondLedger()),
     ]);
     expect(applied[3]?.effects).toMatchObject([{ kind: 'migration-failed', from: 1, to: 2 }]);
-    expect(sumOf(replica)).toBe(2);
+    expect(getSum(replica)).toBe(2);
   });
 });
 
-describe('what this build cannot run', () => {
+describe('an agreement that this build cannot run', () => {
   const log = [agree(new FirstLedger(), true), OPEN, add(3), agree(new SecondLedger()), add(4, 'ann')];
 
-  it('is refused at its entry, of which nothing happens', () => {
-    const replica = replicaOf(new FirstLedger());
+  it('is rejected at its entry, without any effect', () => {
+    const replica = createReplica(new FirstLedger());
     applyAll(replica, log.slice(0, 3));
     const before = replica.stateHash();
     expect(() => apply(replica, log.at(3)!)).toThrow(
       mismatch(
-        'machine ledger at version 2, and this build has FirstLedger at version 1: start a build with version 2',
+        'machine ledger at version 2, but this build has FirstLedger at version 1; start a build with version 2',
       ),
     );
     expect(replica.stateHash()).toBe(before);
   });
 
-  it('is refused in an image, of which nothing is read', () => {
-    const second = replicaOf(new SecondLedger());
+  it('is rejected in a snapshot, without any effect', () => {
+    const second = createReplica(new SecondLedger());
     applyAll(second, log);
-    const replica = replicaOf(new FirstLedger());
+    const replica = createReplica(new FirstLedger());
     const before = replica.stateHash();
     expect(() => replica.restore(second.snapshot())).toThrow(mismatch('at version 2'));
     expect(replica.stateHash()).toBe(before);
     expect(() => new Replica(jsonCodec).restore(second.snapshot())).toThrow(mismatch('does not register it'));
   });
 
-  it('is an older version whose class was deleted', () => {
-    const first = replicaOf(new FirstLedger());
+  it('may be on an older version whose class was deleted', () => {
+    const first = createReplica(new FirstLedger());
     applyAll(first, [OLD, OPEN, add(3)]);
-    const lonely = replicaOf(new LonelyLedger());
-    expect(() => lonely.restore(first.snapshot())).toThrow(mismatch('from version 2 on'));
-    expect(() => applyAll(lonely, [OLD, OPEN, add(3)])).toThrow(mismatch('from version 2 on'));
-    const agreeing = replicaOf(new LonelyLedger());
+    const secondOnly = createReplica(new SecondOnlyLedger());
+    expect(() => secondOnly.restore(first.snapshot())).toThrow(mismatch('from version 2 on'));
+    expect(() => applyAll(secondOnly, [OLD, OPEN, add(3)])).toThrow(mismatch('from version 2 on'));
+    const agreeing = createReplica(new SecondOnlyLedger());
     expect(() => apply(agreeing, agree(new FirstLedger(), true))).toThrow(
       mismatch('keep the class of version 1'),
     );
     expect(
-      said(applyAll(replicaOf(new LonelyLedger()), [agree(new LonelyLedger(), true), OPEN, add(3)]).at(2)!),
+      said(
+        applyAll(createReplica(new SecondOnlyLedger()), [
+          agree(new SecondOnlyLedger(), true),
+          OPEN,
+          add(3),
+        ]).at(2)!,
+      ),
     ).toBe(3);
   });
 
-  it('is a command that the class does not have', () => {
-    const replica = replicaOf(new FirstLedger());
+  it('may contain a command that the class lacks', () => {
+    const replica = createReplica(new FirstLedger());
     expect(() => apply(replica, agree(new WiderLedger(), true))).toThrow(
-      mismatch('which FirstLedger of this build does not have'),
+      mismatch('which FirstLedger does not have in this build'),
     );
   });
 
-  it('is an argument that the class of the same version does not take, but not one that it takes beside others', () => {
+  it('may have an argument type that the class rejects; a narrower type is accepted', () => {
     const machine = new BothLedgers();
-    const ofAdd = (schema: Schema): AgreedMachine => {
-      const table = operationsOf(machine);
+    const ofAdd = (schema: Schema): MachineDefinition => {
+      const table = getOperations(machine);
       const operations = table.operations.map((operation) =>
         operation.name === 'add'
           ? { ...operation, parameters: [{ name: 'amount', schema, optional: false }] }
           : operation,
       );
-      return { ...agreed(machine), table: tableText({ ...table, operations }) };
+      return { ...agreed(machine), table: encodeOperationTable({ ...table, operations }) };
     };
     const agreeOn = (schema: Schema): Proposal => ({
       kind: 'agree-machines',
       onlyFirst: true,
       machines: [ofAdd(schema)],
     });
-    expect(() => apply(replicaOf(machine), agreeOn({ kind: 'string' }))).toThrow(
+    expect(() => apply(createReplica(machine), agreeOn({ kind: 'string' }))).toThrow(
       mismatch(
-        'with @cmd add(amount: string): unknown, which BothLedgers of this build does not take: argument 1 (amount)',
+        'with @cmd add(amount: string): unknown, which takes other arguments in this build: argument 1 (amount)',
       ),
     );
-    const replica = replicaOf(machine);
+    const replica = createReplica(machine);
     apply(replica, agreeOn({ kind: 'literal', value: 5 }));
     apply(replica, OPEN);
     expect(said(apply(replica, add(6)))).toContain('must be 5');
     expect(said(apply(replica, add(5)))).toBe(10);
   });
 
-  it('is a machine that is not registered', () => {
+  it('may contain a machine that is not registered', () => {
     const replica = new Replica(jsonCodec);
     expect(() => apply(replica, agree(new FirstLedger(), true))).toThrow(mismatch('does not register it'));
   });
 
-  it('but what a leader proposes too late is nobody’s affair', () => {
-    const replica = replicaOf(new FirstLedger());
+  it('is ignored if a leader proposes it too late', () => {
+    const replica = createReplica(new FirstLedger());
     applyAll(replica, [agree(new FirstLedger(), true), agree(new SecondLedger(), true)]);
     expect(replica.machines.agreement.all).toEqual([agreed(new FirstLedger())]);
   });
 });
 
-describe('classes that do not follow each other are refused when they are registered', () => {
+describe('invalid version chains are rejected at registration', () => {
   const refusal = (machine: StateMachine): string => {
     try {
-      replicaOf(machine);
+      createReplica(machine);
     } catch (thrown) {
       return String(thrown);
     }
@@ -364,25 +404,24 @@ describe('classes that do not follow each other are refused when they are regist
   };
 
   it.each([
-    ['gives no machine', () => 5, 'previous() gives no machine'],
-    ['gives the same version', () => new SecondLedger(), 'has version 2, which is not before 2'],
-    ['gives a later one', () => new ThirdLedger(), 'has version 3, which is not before 2'],
-  ])('previous() %s', (_what, previous, words) => {
+    ['returns no machine', () => 5, 'previous() must return an instance'],
+    ['returns the same version', () => new SecondLedger(), 'returns version 2, which must be lower than 2'],
+    ['returns a later version', () => new ThirdLedger(), 'returns version 3, which must be lower than 2'],
+  ])('previous() %s', (_what, previous, message) => {
     const machine = new SecondLedger();
     Object.defineProperty(machine, 'previous', { value: previous });
-    expect(refusal(machine)).toContain(words);
+    expect(refusal(machine)).toContain(message);
   });
 
-  it.each([0, -1, 1.5, '2', undefined, 2 ** 32])('a version of %s is none', (version) => {
+  it.each([0, -1, 1.5, '2', undefined, 2 ** 32])('version %s is invalid', (version) => {
     class Odd extends FirstLedger {}
     Object.defineProperty(Odd, 'version', { value: version });
-    defineOperations(Odd, operationsOf(new FirstLedger()));
+    defineOperations(Odd, getOperations(new FirstLedger()));
     expect(refusal(new Odd())).toContain('Odd.version must be a positive integer');
   });
 });
 
-/** Whatever a group agrees on in whatever order, replicas with all of the code come to the same. */
-it('replicas that have the same versions in other classes are equal at every entry', () => {
+it('replicas that run the same versions with different classes are equal at every entry', () => {
   const step = fc.oneof(
     fc.record({
       kind: fc.constant('add' as const),
@@ -396,7 +435,7 @@ it('replicas that have the same versions in other classes are equal at every ent
   );
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), fc.boolean(), (steps, isAgreeing) => {
-      let replicas = [replicaOf(new SecondLedger()), replicaOf(new ThirdLedger())];
+      let replicas = [createReplica(new SecondLedger()), createReplica(new ThirdLedger())];
       const both = (proposal: Proposal): void => {
         const [one, other] = replicas.map((replica) => apply(replica, proposal));
         expect(one).toEqual(other);
@@ -408,7 +447,7 @@ it('replicas that have the same versions in other classes are equal at every ent
       let number = 0;
       for (const one of steps) {
         number += 1;
-        const origin = { session: opened, sequence: number, acknowledged: 0 };
+        const origin = { session: opened, sequence: number, acknowledged: number - 1 };
         const asCommand = (name: string, ...args: unknown[]): Proposal => ({
           kind: 'command',
           origin,
@@ -421,12 +460,12 @@ it('replicas that have the same versions in other classes are equal at every ent
         if (one.kind === 'agree') both(agree(one.version === 1 ? new FirstLedger() : new SecondLedger()));
         if (one.kind === 'image') {
           const images = replicas.map((replica) => replica.snapshot());
-          replicas = [replicaOf(new SecondLedger()), replicaOf(new ThirdLedger())];
+          replicas = [createReplica(new SecondLedger()), createReplica(new ThirdLedger())];
           replicas.at(0)!.restore(images.at(1)!);
           replicas.at(1)!.restore(images.at(0)!);
         }
       }
     }),
-    { numRuns: 150 },
+    { numRuns: scaled(37) },
   );
 });

@@ -1,32 +1,36 @@
 import type { Logger, LogLevel } from '@decoraft/base';
 import { durableStorage, type DurableStorageOptions } from '../../src/durable-storage.js';
-import { StorageError } from '../../src/storage-error.js';
-import type { MeasuredLogStore } from '../../src/storage.js';
+import { StorageError } from '../../src/errors.js';
+import { SimulatedDisk } from '../../src/simulated.js';
+import type { LogStoreWithStatistics } from '../../src/storage.js';
 import { NODE_A } from './entries.js';
-import { SimulatedDisk } from '../../src/simulated-disk.js';
 
 export const SEGMENT_BYTES = 4_096;
 const RANDOM = 0.25;
 /** The salt of directories that {@link openOn} creates. */
 export const SALT = RANDOM * 2 ** 32;
 
-/** Where segment `sequence` is on a simulated disk. */
+/** The path of segment `sequence` on a simulated disk. */
 export function segmentFile(sequence: number): string {
   return `data/${String(sequence).padStart(16, '0')}.segment`;
 }
 
-/** What a test may choose; segments of {@link SEGMENT_BYTES} by default. */
+/** Options that tests may set. Segments have {@link SEGMENT_BYTES} by default. */
 export type Sizes = Pick<DurableStorageOptions, 'cacheBytes' | 'segmentBytes'>;
 
-export function openOn(disk: SimulatedDisk, logger?: Logger, sizes: Sizes = {}): Promise<MeasuredLogStore> {
+export function openOn(
+  disk: SimulatedDisk,
+  logger?: Logger,
+  sizes: Sizes = {},
+): Promise<LogStoreWithStatistics> {
   const options = { segmentBytes: SEGMENT_BYTES, ...sizes, disk: disk.forProcess(), random: () => RANDOM };
   return durableStorage('data', logger ? { ...options, logger } : options).open({ nodeId: NODE_A });
 }
 
-/** Opens and hands over; closes whatever happens. */
+/** Opens the log, runs `use`, and closes the log even if `use` fails. */
 export async function withLog<Result>(
   disk: SimulatedDisk,
-  use: (log: MeasuredLogStore) => Result | Promise<Result>,
+  use: (log: LogStoreWithStatistics) => Result | Promise<Result>,
 ): Promise<Result> {
   const log = await openOn(disk);
   try {
@@ -36,14 +40,14 @@ export async function withLog<Result>(
   }
 }
 
-export function copyOf(disk: SimulatedDisk): SimulatedDisk {
+export function copyDisk(disk: SimulatedDisk): SimulatedDisk {
   const copy = new SimulatedDisk();
   for (const [path, content] of disk.snapshot()) copy.put(path, content);
   return copy;
 }
 
-/** The error with which opening is refused, after checking that the refusal changed nothing. */
-export async function refusalOf(disk: SimulatedDisk): Promise<StorageError> {
+/** Opens the log, which must fail without changing the disk, and returns the error. */
+export async function catchRejection(disk: SimulatedDisk): Promise<StorageError> {
   const before = disk.snapshot();
   const refusal = await openOn(disk).then(
     () => new Error('it was opened'),
@@ -58,11 +62,12 @@ export async function refusalOf(disk: SimulatedDisk): Promise<StorageError> {
   return refusal;
 }
 
-/** A logger that keeps what it was told. */
+/** A logger that records its messages. */
 export class RecordingLogger implements Logger {
-  readonly told: { level: LogLevel; message: string; fields: Readonly<Record<string, unknown>> }[] = [];
+  readonly notifications: { level: LogLevel; message: string; fields: Readonly<Record<string, unknown>> }[] =
+    [];
 
   log(level: LogLevel, message: string, fields: Readonly<Record<string, unknown>> = {}): void {
-    this.told.push({ level, message, fields });
+    this.notifications.push({ level, message, fields });
   }
 }

@@ -7,7 +7,7 @@ export function entry(index: number, term: number, data: string | Uint8Array = `
   return { index: index as Index, term: term as Term, kind: 'normal', data: bytes };
 }
 
-/** The entries `from` to `to`, both included. */
+/** Creates the entries `from` to `to`, inclusive. */
 export function entries(from: number, to: number, term: number, dataBytes?: number): Entry[] {
   const made: Entry[] = [];
   for (let at = from; at <= to; at++) {
@@ -32,7 +32,7 @@ export function allEntries(log: LogReader): readonly Entry[] {
   return log.entries(log.firstIndex(), (log.lastIndex() + 1) as Index, Infinity);
 }
 
-/** `1.1 1.2 2.3`: term and index of every entry. */
+/** Term and index of every entry, as `1.1 1.2 2.3`. */
 export function trace(log: LogReader): string {
   return allEntries(log)
     .map(({ index, term }) => `${term}.${index}`)

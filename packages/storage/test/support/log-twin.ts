@@ -1,10 +1,10 @@
 import type { AppendBatch, Entry, HardState } from '@decoraft/raft';
 import { expect } from 'vitest';
-import type { LogBeginning } from '../../src/log-change.js';
-import type { SimulatedDisk } from '../../src/simulated-disk.js';
-import type { MeasuredLogStore } from '../../src/storage.js';
+import type { LogBase } from '../../src/log/log-change.js';
+import type { SimulatedDisk } from '../../src/simulated.js';
+import type { LogStoreWithStatistics } from '../../src/storage.js';
 import { openOn, type Sizes } from './durable.js';
-import { allEntries, at as index, hardState } from './entries.js';
+import { allEntries, hardState, at as index } from './entries.js';
 import {
   metadata,
   read,
@@ -16,34 +16,34 @@ import {
   withoutData,
 } from './snapshots.js';
 
-/** What a log is, said as simply as can be: one state after every append. */
+/** A simple model of a log's state after an append. */
 export interface State {
-  readonly beginning: LogBeginning;
+  readonly beginning: LogBase;
   readonly entries: readonly Entry[];
   readonly hardState: HardState;
 }
 
 const EMPTY: State = { beginning: metadata(0, 0), entries: [], hardState: hardState(0) };
 
-/** The log under test beside all states that it went through since what was last known to be durable. */
+/** The log under test, with all states that it has shown since the last one known to be durable. */
 export class LogTwin {
   readonly disk: SimulatedDisk;
-  #log: MeasuredLogStore;
-  /** The first is durable; the last is what the log shows. */
+  #log: LogStoreWithStatistics;
+  /** The first state is durable; the log shows the last one. */
   #states: State[] = [EMPTY];
   #pending: Promise<void>[] = [];
-  /** Of calls since the log was opened. */
+  /** Errors of calls since the log was opened. */
   #failures: unknown[] = [];
-  /** All snapshots that were ever to be kept, as `index-term`. */
+  /** All snapshots ever saved or installed, as `index-term`. */
   readonly #snapshots = new Set<string>();
   /** The index up to which a snapshot is durable. */
   #covered = 0;
-  /** The index up to which this node has applied: what it took snapshots of, or got from a leader. */
+  /** The last index that this node has applied, by its own snapshots or a leader's. */
   #applied = 0;
   readonly #sizes: Sizes;
 
-  /** @param sizes With which the log was opened, and is opened again. */
-  constructor(disk: SimulatedDisk, log: MeasuredLogStore, sizes: Sizes = {}) {
+  /** @param sizes The options with which the log was opened, for reopening it. */
+  constructor(disk: SimulatedDisk, log: LogStoreWithStatistics, sizes: Sizes = {}) {
     this.disk = disk;
     this.#sizes = sizes;
     this.#log = log;
@@ -57,12 +57,12 @@ export class LogTwin {
     return this.shown.beginning.index + this.shown.entries.length;
   }
 
-  /** What is committed, applied or dropped is never replaced (§5.4.3). */
+  /** Entries up to here are committed, applied or compacted and never replaced (§5.4.3). */
   get settledIndex(): number {
     return Math.max(this.shown.hardState.commit, this.shown.beginning.index, this.#applied);
   }
 
-  /** The index of the newest snapshot that the log shows; 0 without one. */
+  /** The index of the newest snapshot that the log shows; 0 for none. */
   get snapshotIndex(): number {
     return this.#log.snapshot()?.index ?? 0;
   }
@@ -71,14 +71,14 @@ export class LogTwin {
     return termIn(this.shown, at) ?? 0;
   }
 
-  /** Takes in what the batch installs, and appends it if that could be done. */
+  /** Receives the batch's snapshot and, on success, appends the batch. */
   async install(batch: WholeBatch): Promise<void> {
     if (!batch.snapshot) return this.append(batch);
     this.#note(batch.snapshot);
     try {
       await receive(this.#log, batch.snapshot);
     } catch (error) {
-      // A snapshot of its own overtook the leader's, which is received no more: nothing is missing.
+      // This is fine if the node's own snapshot has overtaken the leader's.
       if (this.snapshotIndex < batch.snapshot.index) this.#failures.push(error);
       return;
     }
@@ -110,7 +110,7 @@ export class LogTwin {
     expect(this.#failures).toEqual([]);
   }
 
-  /** Waits for all calls, however they end. */
+  /** Waits for all calls, even if they fail. */
   async wait(): Promise<void> {
     await Promise.all(this.#pending.splice(0));
   }
@@ -125,13 +125,13 @@ export class LogTwin {
     this.#checkSnapshot();
   }
 
-  /** What is there afterwards is one of the states that were shown since the last durable one, whole. */
+  /** Reopens the log after a crash. Its state must be one of those shown since the last durable one. */
   async open(): Promise<void> {
     await this.wait();
     await this.#open(this.#states);
   }
 
-  /** What is there afterwards is what was shown last. */
+  /** Reopens the log after closing it. Its state must be the last one shown. */
   async reopen(): Promise<void> {
     await this.#log.close();
     await this.settle();
@@ -176,7 +176,7 @@ export class LogTwin {
     );
   }
 
-  /** Snapshot and entries cover the log from index 1 on, and what was durable is. */
+  /** Checks that snapshot and entries cover the log from index 1 on, and that no durable snapshot was lost. */
   #checkSnapshot(): void {
     const newest = this.#log.snapshot();
     const covered = newest?.index ?? 0;
@@ -194,7 +194,7 @@ export class LogTwin {
   }
 }
 
-/** The snapshot of a place; its size differs from place to place. */
+/** Creates a snapshot whose size depends on its index. */
 export function snapshotAt(at: number, term: number): Snapshot {
   return snapshot(at, term, (at * 397) % 3_000);
 }
@@ -218,7 +218,7 @@ function termIn({ beginning, entries }: State, at: number): number | undefined {
   return at === beginning.index ? beginning.term : entries[at - 1 - beginning.index]?.term;
 }
 
-/** A commit index is a hint: an older one may be found, or that of a snapshot. */
+/** The commit index is a hint: an older one is valid, and so is the index of a snapshot. */
 function isSame(left: State, right: State, snapshotIndex: number): boolean {
   return (
     left.beginning.index === right.beginning.index &&

@@ -1,20 +1,20 @@
+import type { Logger } from '@decoraft/base';
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Logger } from '@decoraft/base';
 import type { Disk } from '../../src/disk.js';
 import { durableStorage } from '../../src/durable-storage.js';
 import { nodeDisk } from '../../src/node-disk.js';
-import { SimulatedDisk } from '../../src/simulated-disk.js';
-import type { MeasuredLogStore } from '../../src/storage.js';
+import { SimulatedDisk } from '../../src/simulated.js';
+import type { LogStoreWithStatistics } from '../../src/storage.js';
 import { SEGMENT_BYTES } from './durable.js';
 import { NODE_A } from './entries.js';
 
-/** A directory whose files can be damaged behind the back of the log. */
+/** A data directory whose files tests can damage while the log does not notice. */
 export interface Machine {
   readonly directory: string;
   readonly disk: Disk;
-  /** Without locks, which say nothing of the log. */
+  /** All files except locks. */
   files(): Promise<ReadonlyMap<string, Uint8Array>>;
   put(name: string, content: Uint8Array): Promise<void>;
   delete(name: string): Promise<void>;
@@ -26,8 +26,12 @@ export const MACHINES: readonly (readonly [string, () => Promise<Machine>])[] = 
   ['on this machine', realMachine],
 ];
 
-/** Opens with small segments and a cache that holds nothing: what is read comes from the disk. */
-export function openAt(machine: Machine, logger?: Logger, disk = machine.disk): Promise<MeasuredLogStore> {
+/** Opens the log with small segments and an empty cache, so that entries are read from disk. */
+export function openAt(
+  machine: Machine,
+  logger?: Logger,
+  disk = machine.disk,
+): Promise<LogStoreWithStatistics> {
   const options = { disk, segmentBytes: SEGMENT_BYTES, cacheBytes: 0 };
   return durableStorage(machine.directory, logger ? { ...options, logger } : options).open({
     nodeId: NODE_A,

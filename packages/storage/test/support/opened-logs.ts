@@ -6,13 +6,12 @@ import { save, snapshot } from './snapshots.js';
 
 export interface OpenedLogs {
   readonly openLog: (storage: Storage) => Promise<LogStore>;
-  /** Closes the log and opens it again. */
   readonly reopened: (storage: Storage, log: LogStore) => Promise<LogStore>;
-  /** Opened, with entries 1 to 6, of terms 1 and 2, and a snapshot at 4. */
+  /** A log with entries 1 to 6, of terms 1 and 2, and a snapshot at 4. */
   readonly withSnapshot: (storage: Storage) => Promise<LogStore>;
 }
 
-/** For the tests of one `describe`: what a test opened is closed when it is over, however it ended. */
+/** Opens logs for the tests of one `describe`, and closes them after each test, even if it failed. */
 export function openedLogs(): OpenedLogs {
   const open = new Set<LogStore>();
 

@@ -1,15 +1,15 @@
 import type { Disk } from '../../src/disk.js';
-import type { SimulatedDisk } from '../../src/simulated-disk.js';
+import type { SimulatedDisk } from '../../src/simulated.js';
 
-/** A disk that counts what is read of each file. */
+/** A disk that counts the bytes read from each file. */
 export interface CountedReads {
   readonly disk: SimulatedDisk;
-  bytesOf(path: string): number;
+  countBytes(path: string): number;
   reset(): void;
 }
 
-/** Counts what the processes read that are given `disk` from now on. */
-export function readsOf(disk: SimulatedDisk): CountedReads {
+/** Counts reads by processes that get `disk` from now on. */
+export function countReads(disk: SimulatedDisk): CountedReads {
   const counts = new Map<string, number>();
   const count = (path: string, bytes: number): number => {
     counts.set(path, (counts.get(path) ?? 0) + bytes);
@@ -32,5 +32,5 @@ export function readsOf(disk: SimulatedDisk): CountedReads {
       },
     };
   };
-  return { disk, bytesOf: (path) => counts.get(path) ?? 0, reset: () => counts.clear() };
+  return { disk, countBytes: (path) => counts.get(path) ?? 0, reset: () => counts.clear() };
 }

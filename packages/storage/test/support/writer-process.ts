@@ -32,7 +32,7 @@ export class WriterProcess {
     return this.#errors;
   }
 
-  /** The next line; fails with what the process had to say when it ended instead. */
+  /** Returns the next line of output. Rejects with the process's error output if it ended. */
   async line(): Promise<string> {
     const { done, value } = await this.lines.next();
     if (done) {

@@ -1,6 +1,6 @@
 /**
- * A process that appends to the log in the directory of its first argument until it is killed, and takes snapshots
- * and compacts it beside that. Says `open` once, and the last index after every batch that was acknowledged.
+ * A process that appends to the log in the directory of its first argument until it is killed, and meanwhile takes
+ * snapshots and compacts the log. Prints `open` once, and the last index after every acknowledged batch.
  */
 import { durableStorage } from '../../src/durable-storage.js';
 import { at, batch, hardState, NODE_A } from './entries.js';

@@ -1,10 +1,11 @@
 import type { Random } from '@decoraft/base';
-import type { SimulatedCluster } from '../cluster.js';
-import type { Undo } from '../links.js';
+import type { SimulatedCluster, World } from '../cluster.js';
+import type { Undo } from '../network.js';
 import type { Operator } from '../operator.js';
-import type { World } from '../world.js';
+import { choose } from '../scheduler.js';
+import type { SimulatedNode } from '../simulated-node.js';
 
-/** Everything that can go wrong in the simulated world. */
+/** All kinds of faults in a simulation. */
 export type FaultKind =
   | 'kill'
   | 'power-cut'
@@ -33,25 +34,52 @@ export type FaultKind =
   | 'transfer'
   | 'snapshot';
 
-/** How often each kind strikes, relative to the others; a kind that is left out has its default. */
+/** Relative frequency of each kind. Omitted kinds have their default. */
 export type FaultWeights = Partial<Readonly<Record<FaultKind, number>>>;
 
-/** What a fault strikes with. */
-export interface Battlefield {
+export interface FaultContext {
   readonly world: World;
   readonly cluster: SimulatedCluster;
   readonly operator: Operator;
-  /** The names of the clients' machines. */
+  /** Machine names of the clients. */
   readonly clients: readonly string[];
-  /** This one fault's own randomness. */
+  /** Random numbers for this fault only. */
   readonly random: Random;
 }
 
 /**
- * Begins a fault. Returns what ends it; `undefined` when there was nothing to strike. The end must be safe at any
- * later time, whatever happened between.
+ * Starts a fault. Returns a function that ends it, or `undefined` if there was no target. The function must be safe
+ * to call at any later time.
  */
-export type Fault = (field: Battlefield) => Undo | undefined;
+export type Fault = (field: FaultContext) => Undo | undefined;
 
-/** Ends by itself. */
-export const nothingToUndo: Undo = () => undefined;
+/** For faults that end on their own. */
+export const noUndo: Undo = () => undefined;
+
+/** How often a fault targets the leader on purpose, where most bugs are. */
+const LEADER_SHARE = 0.4;
+
+/** Returns a running node, preferably the leader. */
+export function pickNode({ cluster, random }: FaultContext): SimulatedNode | undefined {
+  const { leader } = cluster;
+  const isLeader = random() < LEADER_SHARE;
+  const up = cluster.up.filter((node) => node.raft !== undefined);
+  if (up.length === 0) return undefined;
+  const any = choose(random, up);
+  return isLeader && leader ? leader : any;
+}
+
+/** Returns the names of all machines: nodes first, then clients. */
+export function listMachines({ clients, cluster }: FaultContext): readonly string[] {
+  return [...cluster.nodes.map(({ id }) => id), ...clients];
+}
+
+/** Returns the elements in random order. */
+export function shuffled<Item>(random: Random, items: readonly Item[]): Item[] {
+  const rest = [...items];
+  for (let at = rest.length - 1; at > 0; at--) {
+    const other = Math.floor(random() * (at + 1));
+    [rest[at], rest[other]] = [rest[other] as Item, rest[at] as Item];
+  }
+  return rest;
+}

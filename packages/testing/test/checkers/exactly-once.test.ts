@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { issuedCommands, mustHappenExactlyOnce } from '../../src/index.js';
+import { issuedCommands, assertExactlyOnce } from '../../src/index.js';
 import { drawn } from './support/drawing.js';
 
 const issued = issuedCommands(
@@ -13,7 +13,7 @@ const issued = issuedCommands(
 );
 
 const check = (...ids: readonly string[]): void =>
-  mustHappenExactlyOnce(
+  assertExactlyOnce(
     'n1',
     issued,
     ids.map((id, at) => ({ id, index: at + 1 })),
@@ -21,31 +21,39 @@ const check = (...ids: readonly string[]): void =>
 
 describe('exactly once', () => {
   it.each([
-    ['with the unknown', ['done', 'also', 'late']],
-    ['without the unknown, in any order', ['also', 'done']],
-  ])('holds %s', (_claim, ids) => {
+    ['commands of unknown outcome that took effect', ['done', 'also', 'late']],
+    ['commands of unknown outcome that did not take effect, in any order', ['also', 'done']],
+  ])('accepts %s', (_claim, ids) => {
     expect(() => check(...ids)).not.toThrow();
   });
 
   it.each([
     [
-      'an acknowledged one twice',
+      'an acknowledged command that ran twice',
       ['done', 'also', 'done'],
       'command done of A took effect at 1 and again at 3',
     ],
     [
-      'an unknown one twice',
+      'a command of unknown outcome that ran twice',
       ['late', 'late', 'done', 'also'],
       'command late of A took effect at 1 and again at 2',
     ],
-    ['an acknowledged one never', ['done'], 'command also of B was acknowledged, and had no effect'],
     [
-      'a refused one',
-      ['done', 'no', 'also'],
-      'command no of A was reported as not applied, and took effect at 2',
+      'an acknowledged command that never ran',
+      ['done'],
+      'command also of B was acknowledged, but had no effect',
     ],
-    ['one that nobody sent', ['done', 'ghost', 'also'], 'command ghost took effect at 2, and nobody sent it'],
-  ])('is broken by %s', (_claim, ids, finding) => {
+    [
+      'a rejected command that ran',
+      ['done', 'no', 'also'],
+      'command no of A was reported as not applied, but took effect at 2',
+    ],
+    [
+      'a command that no client sent',
+      ['done', 'ghost', 'also'],
+      'command ghost took effect at 2, but no client sent it',
+    ],
+  ])('rejects %s', (_claim, ids, finding) => {
     expect(() => check(...ids)).toThrow(`FactBroken: exactly-once: ${finding} on n1`);
   });
 });

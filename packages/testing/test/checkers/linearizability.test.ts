@@ -4,8 +4,8 @@ import {
   checkLinearizability,
   type CounterInput,
   counterModel,
-  FactBroken,
-  mustBeLinearizable,
+  InvariantViolated,
+  assertLinearizable,
   type Operation,
   type RegisterInput,
   registerModel,
@@ -15,7 +15,7 @@ import { type Drawn, drawn } from './support/drawing.js';
 import { appendList, counter, keyValue, register, type Subject } from './support/machines.js';
 import { isLinearizableNaively } from './support/naive-linearizability.js';
 
-/** `r1` read 1, `w1` wrote 1, `c1>2` set 2 where 1 was, `x1>2` tried the same in vain. */
+/** `r1` read 1, `w1` wrote 1, `c1>2` replaced 1 by 2, `x1>2` failed to do so. */
 function readRegister(text: string): Drawn<RegisterInput, RegisterOutput> {
   const [first = 0, second = 0] = [...text.matchAll(/\d+/g)].map(([digits]) => Number(digits));
   switch (text[0]) {
@@ -31,13 +31,13 @@ function readRegister(text: string): Drawn<RegisterInput, RegisterOutput> {
   }
 }
 
-/** `+3` added one and made it 3, `r3` read 3. */
+/** `+3` incremented to 3, `r3` read 3. */
 function readCounter(text: string): Drawn<CounterInput, number> {
   const input: CounterInput = text.startsWith('+') ? { kind: 'increment', by: 1 } : { kind: 'read' };
   return { input, output: Number(text.slice(1)) };
 }
 
-const verdictOf = (picture: string): string =>
+const getVerdict = (picture: string): string =>
   checkLinearizability(registerModel(), drawn(picture, readRegister)).kind;
 
 describe('a register is linearizable', () => {
@@ -46,17 +46,17 @@ describe('a register is linearizable', () => {
     'when nothing overlaps': `
       A [w1]     [r1]
       B      [w1]     [r1]`,
-    'when a read sees a write that is under way': `
+    'when a read sees a write that is in flight': `
       A [w1          ]
       B    [r1]`,
-    'when a read does not see a write that is under way': `
+    'when a read does not see a write that is in flight': `
       A [w1          ]
       B    [r0]`,
     'when two reads see two writes in either order': `
       A [w1             ]
       B [w2             ]
       C    [r2]   [r1]`,
-    'when what overlaps is ordered by what was read (Herlihy & Wing)': `
+    'when reads determine the order of overlapping operations (Herlihy & Wing)': `
       A [w1    ]      [r2]
       B   [w2      ]
       C      [r1]`,
@@ -83,7 +83,7 @@ describe('a register is linearizable', () => {
       C       [r1] [w2] [r2] [r1] [w3] [r3]`,
   };
   it.each(Object.entries(pictures))('%s', (_claim, picture) => {
-    expect(verdictOf(picture)).toBe('linearizable');
+    expect(getVerdict(picture)).toBe('linearizable');
   });
 });
 
@@ -92,7 +92,7 @@ describe('a register is not linearizable', () => {
     'when a read is stale': `
       A [w1] [w2]
       B            [r1]`,
-    'when reads go back, although the write is under way': `
+    'when reads go back, although the write is in flight': `
       A [w1               ]
       B    [r1]   [r0]`,
     'when two clients saw two writes in different orders': `
@@ -122,11 +122,11 @@ describe('a register is not linearizable', () => {
       C       [r1] [w2] [r1] [w3] [r1]`,
   };
   it.each(Object.entries(pictures))('%s', (_claim, picture) => {
-    expect(verdictOf(picture)).toBe('not-linearizable');
+    expect(getVerdict(picture)).toBe('not-linearizable');
   });
 });
 
-describe('what cannot be explained is named', () => {
+describe('an inexplicable result is reported', () => {
   function unexplained<Input, Output>(
     check: () => unknown,
     operations: readonly Operation<Input, Output>[],
@@ -134,14 +134,14 @@ describe('what cannot be explained is named', () => {
     try {
       check();
     } catch (error) {
-      expect(error).toBeInstanceOf(FactBroken);
+      expect(error).toBeInstanceOf(InvariantViolated);
       expect(error).toMatchObject({ code: 'FactBroken', fact: 'linearizability' });
       return (error as Error).message;
     }
     throw new Error(`accepted ${operations.length} operations`);
   }
 
-  it('a stale read, with the value that it should have seen', () => {
+  it('for a stale read, with the expected value', () => {
     const operations = drawn(
       `
       A [w1] [w2]
@@ -149,7 +149,7 @@ describe('what cannot be explained is named', () => {
       C                 [r2]      [r2]`,
       readRegister,
     );
-    expect(unexplained(() => mustBeLinearizable(registerModel(), operations), operations))
+    expect(unexplained(() => assertLinearizable(registerModel(), operations), operations))
       .toMatchInlineSnapshot(`
       "FactBroken: linearizability: the register is not linearizable. No order explains
         #4 B [22..25 ms] {"kind":"read"} → 1
@@ -163,7 +163,7 @@ describe('what cannot be explained is named', () => {
     `);
   });
 
-  it('a lost update: two increments gave the same', () => {
+  it('for a lost update: two increments returned the same number', () => {
     const operations = drawn(
       `
       A [+1  ]    [r3]
@@ -178,7 +178,7 @@ describe('what cannot be explained is named', () => {
     });
   });
 
-  it('a double apply: a retry was executed twice', () => {
+  it('for a retry that was executed twice', () => {
     const operations = drawn(
       `
       A [+1]      [+4]
@@ -192,13 +192,13 @@ describe('what cannot be explained is named', () => {
     });
   });
 
-  it('the part, and who else was under way', () => {
+  it('with the affected part and the operations in flight', () => {
     const operations = keyValue.history({ random: seededRandom(1), clients: 4, operations: 40, unknown: 0 });
     const last = operations.findLast(({ input }) => input.kind === 'get') as (typeof operations)[number];
     const end = last.outcome.at as { atMs: number; sequence: number };
     const corrupted = operations.map((operation) =>
       operation === last
-        ? { ...last, outcome: { kind: 'returned' as const, output: 'nobody wrote this', at: end } }
+        ? { ...last, outcome: { kind: 'returned' as const, output: 'never written', at: end } }
         : operation,
     );
     const verdict = checkLinearizability(keyValue.model, corrupted);
@@ -230,7 +230,7 @@ function corruptOne<State, Input, Output>(
 
 function describeSubject<State, Input, Output>(name: string, subject: Subject<State, Input, Output>): void {
   describe(`random histories of a ${name}`, () => {
-    it('are accepted when they come from a serial execution', () => {
+    it('are accepted if they come from a serial execution', () => {
       for (let seed = 0; seed < 300; seed++) {
         const random = seededRandom(seed);
         const operations = subject.history({
@@ -243,7 +243,7 @@ function describeSubject<State, Input, Output>(name: string, subject: Subject<St
       }
     });
 
-    it('are judged as trying all orders judges them', () => {
+    it('get the same verdict as from trying all orders', () => {
       const verdicts = { true: 0, false: 0 };
       for (let seed = 0; seed < 1500; seed++) {
         const random = seededRandom(seed);
@@ -254,7 +254,7 @@ function describeSubject<State, Input, Output>(name: string, subject: Subject<St
         expect([seed, kind]).toEqual([seed, expected ? 'linearizable' : 'not-linearizable']);
         verdicts[`${expected}`]++;
       }
-      // Both verdicts are common, or the twins agree about nothing.
+      // Both verdicts must be frequent, or the comparison proves nothing.
       expect(Math.min(verdicts.true, verdicts.false)).toBeGreaterThan(100);
     });
   });
@@ -265,7 +265,7 @@ describeSubject('counter', counter);
 describeSubject('key-value map', keyValue);
 describeSubject('append-only list', appendList);
 
-describe('the order that is given', () => {
+describe('the returned order', () => {
   it('explains everything and respects real time', () => {
     for (let seed = 0; seed < 50; seed++) {
       const operations = register.history({
@@ -296,7 +296,7 @@ describe('the order that is given', () => {
   });
 });
 
-describe('work', () => {
+describe('the cost', () => {
   const large = { clients: 16, operations: 5000, unknown: 0.01 };
 
   it.each([
@@ -313,14 +313,14 @@ describe('work', () => {
     expect(verdict.steps).toBeLessThan(500_000);
   });
 
-  it('is bounded over all parts together', () => {
+  it('is limited over all parts together', () => {
     const operations = keyValue.history({ ...large, random: seededRandom(7) });
     const { steps } = checkLinearizability(keyValue.model, operations);
     const verdict = checkLinearizability(keyValue.model, operations, { maxSteps: steps - 1 });
     expect(verdict).toMatchObject({ kind: 'undecided', steps: steps - 1 });
   });
 
-  it('is bounded: a limit leaves it undecided', () => {
+  it('stops at its limit without a verdict', () => {
     const operations = register.history({ ...large, random: seededRandom(7) });
     const verdict = checkLinearizability(register.model, operations, { maxSteps: 100 });
     expect(verdict).toMatchObject({ kind: 'undecided', steps: 100 });

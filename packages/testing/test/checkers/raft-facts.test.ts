@@ -1,13 +1,13 @@
 import type { Message } from '@decoraft/raft';
 import { describe, expect, it } from 'vitest';
-import { FactBroken, type NodeObservation, RaftFacts } from '../../src/index.js';
+import { InvariantViolated, type NodeObservation, RaftInvariants } from '../../src/index.js';
 import { acknowledged, campaigned, drawnNode as node, granted } from './support/drawn-node.js';
 
-/** A run: nodes after their steps, and messages when they were sent. */
+/** A run: the states of nodes after their steps, and messages when they were sent. */
 type Run = readonly (NodeObservation | Message)[];
 
-function look(run: Run): RaftFacts {
-  const facts = new RaftFacts();
+function checkRun(run: Run): RaftInvariants {
+  const facts = new RaftInvariants();
   for (const event of run) {
     if ('kind' in event) facts.sent(event.from, event);
     else facts.stepped(event);
@@ -15,12 +15,12 @@ function look(run: Run): RaftFacts {
   return facts;
 }
 
-/** The fact that a run breaks, with nodes and indexes. */
+/** The first broken invariant of a run, with nodes and indexes. */
 function brokenBy(run: Run): string {
   try {
-    look(run);
+    checkRun(run);
   } catch (error) {
-    if (!(error instanceof FactBroken)) throw error;
+    if (!(error instanceof InvariantViolated)) throw error;
     return [error.fact, error.nodes.join(' '), error.indexes.join(' ')].join(' | ');
   }
   return 'nothing';
@@ -48,7 +48,7 @@ const RUNS: Readonly<Record<string, Readonly<Record<string, readonly [Run, strin
       [node('n1', '1a 1b', { ...lead, ...committed(2) }), node('n1', '1@2', { ...lead, term: 1 })],
       'nothing',
     ],
-    'a follower removes what is not committed': [
+    'a follower removes uncommitted entries': [
       [node('n1', '1a 1b 1c', lead), node('n1', '1a 2d', { term: 2 })],
       'nothing',
     ],
@@ -75,11 +75,11 @@ const RUNS: Readonly<Record<string, Readonly<Record<string, readonly [Run, strin
     ],
   },
   'a leader commits entries of its own term': {
-    'older ones come along': [
+    'older entries are committed with them': [
       [node('n1', '1a 2b', lead), node('n1', '1a 2b', { ...lead, ...committed(2) })],
       'nothing',
     ],
-    'what was committed before it led': [
+    'entries committed before its election': [
       [node('n1', '1a', { term: 2 }), node('n1', '1a', { ...lead, term: 2, ...committed(1) })],
       'nothing',
     ],
@@ -94,7 +94,7 @@ const RUNS: Readonly<Record<string, Readonly<Record<string, readonly [Run, strin
       [node('n1', '1a 1b'), node('n2', '1a 2c'), node('n1', '1a 2c', { term: 2 })],
       'nothing',
     ],
-    'a log behind a snapshot': [[node('n1', '1a 1b 2c', committed(2)), node('n2', '1@2 2c')], 'nothing'],
+    'a log after a snapshot': [[node('n1', '1a 1b 2c', committed(2)), node('n2', '1@2 2c')], 'nothing'],
     'different data': [[node('n1', '1a 1b'), node('n2', '1a 1c')], 'log-matching | n1 n2 | 2'],
     'different kinds': [[node('n1', '1A'), node('n2', '1a')], 'log-matching | n1 n2 | 1'],
     'different terms before': [[node('n1', '1a 3c'), node('n2', '2b 3c')], 'log-matching | n1 n2 | 2'],
@@ -113,7 +113,7 @@ const RUNS: Readonly<Record<string, Readonly<Record<string, readonly [Run, strin
       ],
       'nothing',
     ],
-    'what is not committed differs': [
+    'uncommitted entries differ': [
       [node('n1', '1a 1b', committed(1)), node('n2', '1a 2c', committed(1))],
       'nothing',
     ],
@@ -157,7 +157,7 @@ const RUNS: Readonly<Record<string, Readonly<Record<string, readonly [Run, strin
       ],
       'committed-entries | n1 n1 | 2',
     ],
-    'a snapshot of what is committed': [
+    'a snapshot of committed entries': [
       [node('n1', '1a 1b 1c', committed(3)), node('n2', '1a'), node('n2', '1@3')],
       'nothing',
     ],
@@ -165,11 +165,11 @@ const RUNS: Readonly<Record<string, Readonly<Record<string, readonly [Run, strin
       [node('n1', '1a 1b 2c', committed(3)), node('n2', '1@3')],
       'committed-entries | n1 n2 | 3',
     ],
-    'a snapshot of what nobody committed': [
+    'a snapshot of uncommitted entries': [
       [node('n1', '1a 1b 1c', committed(2)), node('n2', '1@3')],
       'committed-entries | n2 | 3',
     ],
-    'a snapshot below what is committed replaces the log': [
+    'a snapshot below the commit index replaces the log': [
       [node('n1', '1a 1b 1c', committed(3)), node('n1', '1@2', { ...committed(2) })],
       'commit-index | n1 | 3 2',
     ],
@@ -179,7 +179,7 @@ const RUNS: Readonly<Record<string, Readonly<Record<string, readonly [Run, strin
       [node('n1', '1a 1b', { ...lead, ...committed(2) }), node('n2', '1a 1b 2c', lead)],
       'nothing',
     ],
-    'a leader without what is not committed': [
+    'a leader without uncommitted entries': [
       [node('n1', '1a 1b', { ...lead, ...committed(1) }), node('n2', '1a 2c', lead)],
       'nothing',
     ],
@@ -207,7 +207,7 @@ const RUNS: Readonly<Record<string, Readonly<Record<string, readonly [Run, strin
       ],
       'nothing',
     ],
-    'a leader with less': [
+    'a leader with missing entries': [
       [node('n1', '1a 1b', { ...lead, ...committed(2) }), node('n2', '1a', { ...lead, term: 2 })],
       'leader-completeness | n1 n2 | 2',
     ],
@@ -215,7 +215,7 @@ const RUNS: Readonly<Record<string, Readonly<Record<string, readonly [Run, strin
       [node('n1', '1a 2b', { ...lead, ...committed(2) }), node('n2', '1a 3c', lead)],
       'leader-completeness | n1 n2 | 2',
     ],
-    'a leader with less, of which a later one committed more since': [
+    'a leader with missing entries, of which a later one committed more since': [
       [
         node('n1', '1a 1b', { ...lead, ...committed(2) }),
         node('n3', '1a 1b 4c', { ...lead, ...committed(3) }),
@@ -225,18 +225,18 @@ const RUNS: Readonly<Record<string, Readonly<Record<string, readonly [Run, strin
     ],
   },
   'the commit index': {
-    'starts anew in a new life': [
+    'may be reset by a restart': [
       [node('n1', '1a 1b', { commit: 2 }), node('n1', '1a 1b', { life: 2 })],
       'nothing',
     ],
-    'is behind the log': [[node('n1', '1a', { commit: 2 })], 'commit-index | n1 | 2 1'],
+    'is beyond the log': [[node('n1', '1a', { commit: 2 })], 'commit-index | n1 | 2 1'],
     'goes back': [
       [node('n1', '1a 1b', { commit: 2 }), node('n1', '1a 1b', { commit: 1 })],
       'commit-index | n1 | 2 1',
     ],
   },
   'the applied index': {
-    'starts anew in a new life': [
+    'may be reset by a restart': [
       [node('n1', '1a 1b', committed(2)), node('n1', '1a 1b', { life: 2 })],
       'nothing',
     ],
@@ -244,7 +244,7 @@ const RUNS: Readonly<Record<string, Readonly<Record<string, readonly [Run, strin
       [node('n1', '1a 1b', committed(2)), node('n2', ''), node('n2', '1@2', { applied: 0 })],
       'nothing',
     ],
-    'is behind the commit index': [
+    'is beyond the commit index': [
       [node('n1', '1a 1b', { commit: 1, applied: 2 })],
       'applied-index | n1 | 2 1',
     ],
@@ -281,17 +281,17 @@ const RUNS: Readonly<Record<string, Readonly<Record<string, readonly [Run, strin
       [node('n1', '', { term: 3, durable: { term: 4 } })],
       'term-never-decreases | n1 | ',
     ],
-    'goes back behind a vote that was sent': [
+    'goes back after a vote was sent': [
       [node('n1', '', { term: 3, vote: 'n2' }), granted('n1', 'n2', 3), node('n1', '', { term: 2, life: 2 })],
       'term-never-decreases | n1 | ',
     ],
-    'goes back behind an acknowledgement that was sent': [
+    'goes back after an acknowledgement was sent': [
       [node('n1', '3a'), acknowledged('n1', 'n2', 3, 1), node('n1', '3a', { term: 2, life: 2 })],
       'term-never-decreases | n1 | ',
     ],
   },
   'a vote': {
-    'is given anew in each term': [
+    'may be granted again in each term': [
       [
         node('n1', '', { term: 1, vote: 'n2' }),
         granted('n1', 'n2', 1),
@@ -301,7 +301,7 @@ const RUNS: Readonly<Record<string, Readonly<Record<string, readonly [Run, strin
       'nothing',
     ],
     'is repeated': [[granted('n1', 'n2', 1), granted('n1', 'n2', 1)], 'nothing'],
-    'may be forgotten when nobody knew of it': [
+    'may be lost if it was never sent': [
       [node('n1', '', { term: 1, vote: 'n2' }), node('n1', '', { term: 1, vote: 'n3', life: 2 })],
       'nothing',
     ],
@@ -329,7 +329,7 @@ const RUNS: Readonly<Record<string, Readonly<Record<string, readonly [Run, strin
       ],
       'one-vote-a-term | n1 n2 n3 | ',
     ],
-    'is given to another behind two restarts': [
+    'is granted to another node after two restarts': [
       [
         granted('n1', 'n2', 1),
         node('n1', '', { term: 1, vote: 'n2' }),
@@ -378,7 +378,7 @@ const RUNS: Readonly<Record<string, Readonly<Record<string, readonly [Run, strin
       'one-configuration-change | n2 | 1 3',
     ],
   },
-  'what was acknowledged': {
+  'an acknowledged entry': {
     stays: [
       [node('n1', '1a 1b'), acknowledged('n1', 'n2', 1, 2), node('n1', '1a 1b', { life: 2 })],
       'nothing',
@@ -406,18 +406,18 @@ describe.each(Object.entries(RUNS))('%s:', (_fact, runs) => {
 });
 
 describe('an audit', () => {
-  it('finds what changed behind the end of the log', () => {
-    const facts = look([node('n1', '1a 1b 1c', committed(3)), node('n1', '1a 1x 1c', committed(3))]);
+  it('finds entries that changed before the end of the log', () => {
+    const facts = checkRun([node('n1', '1a 1b 1c', committed(3)), node('n1', '1a 1x 1c', committed(3))]);
     expect(() => facts.audit([node('n1', '1a 1x 1c', committed(3))])).toThrow('log-matching');
-    const clean = look([node('n1', '1a 1b 1c', committed(3))]);
+    const clean = checkRun([node('n1', '1a 1b 1c', committed(3))]);
     clean.audit([node('n1', '1a 1b 1c', committed(3))]);
     expect(clean.committedIndex).toBe(3);
   });
 });
 
-describe('work', () => {
+describe('the cost', () => {
   it('is small for a step that changes little, however long the log is', () => {
-    const facts = new RaftFacts();
+    const facts = new RaftInvariants();
     const entries = Array.from({ length: 50_000 }, () => '1a');
     const long = node('n1', entries.join(' '), { ...lead, ...committed(50_000) });
     facts.stepped(long);

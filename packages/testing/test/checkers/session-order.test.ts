@@ -1,38 +1,38 @@
 import { describe, expect, it } from 'vitest';
-import { mustKeepSessionOrder, type Operation } from '../../src/index.js';
+import { assertSessionOrder, type Operation } from '../../src/index.js';
 import { drawn } from './support/drawing.js';
 
 interface Input {
   readonly of: string;
 }
 
-/** `x3`: saw `x` at 3. */
+/** `x3`: observed version 3 of `x`. */
 const read = (text: string) => ({ input: { of: text.slice(0, 1) }, output: Number(text.slice(1)) });
 
 function check(picture: string): void {
-  mustKeepSessionOrder(drawn<Input, number>(picture, read), ({ input, outcome }: Operation<Input, number>) =>
+  assertSessionOrder(drawn<Input, number>(picture, read), ({ input, outcome }: Operation<Input, number>) =>
     outcome.kind === 'returned' ? { of: input.of, version: outcome.output } : undefined,
   );
 }
 
-describe('session order holds', () => {
+describe('session order is kept', () => {
   it.each([
-    ['when a client sees more and more', 'A [x1] [x1] [x4]'],
+    ['if versions only grow', 'A [x1] [x1] [x4]'],
     [
-      'when another client is behind',
+      'if another client lags',
       `
       A [x5]      [x5]
       B      [x2]`,
     ],
-    ['when it is another thing', 'A [x5] [y2]'],
+    ['if the objects are different', 'A [x5] [y2]'],
     [
-      'when they overlap',
+      'if the reads overlap',
       `
       A [x5        ]
       A    [x2]`,
     ],
-    ['when the outcome is unknown', 'A [x5? [x2]'],
-    ['when nothing happened', 'A [x5! [x2]'],
+    ['if the outcome is unknown', 'A [x5? [x2]'],
+    ['if the operation failed', 'A [x5! [x2]'],
   ])('%s', (_claim, picture) => {
     expect(() => check(picture)).not.toThrow();
   });
@@ -40,28 +40,32 @@ describe('session order holds', () => {
 
 describe('session order is broken', () => {
   it.each([
-    ['when a read goes back', 'A [x5] [x4]', 'A saw x at 5, and afterwards at 4'],
-    ['when it goes back much later', 'A [x5] [x5] [y1] [x4]', 'A saw x at 5, and afterwards at 4'],
+    ['if a read goes back', 'A [x5] [x4]', 'A observed version 5 of x, and later version 4'],
     [
-      'when it goes back behind one of two that overlapped',
+      'if a read goes back much later',
+      'A [x5] [x5] [y1] [x4]',
+      'A observed version 5 of x, and later version 4',
+    ],
+    [
+      'if a read is older than one of two overlapping reads',
       `
       A [x5        ]      [x4]
       A    [x2]`,
-      'A saw x at 5, and afterwards at 4',
+      'A observed version 5 of x, and later version 4',
     ],
     [
-      'when it goes back behind what returned before an older one did',
+      'if a read is older than one that returned before an older one',
       `
       A [x5]            [x4]
       A   [x2       ]`,
-      'A saw x at 5, and afterwards at 4',
+      'A observed version 5 of x, and later version 4',
     ],
     [
-      'while another one is under way',
+      'if a read goes back while another one is in flight',
       `
       A [x9                  ]
       A    [x5]     [x4]`,
-      'A saw x at 5, and afterwards at 4',
+      'A observed version 5 of x, and later version 4',
     ],
   ])('%s', (_claim, picture, finding) => {
     expect(() => check(picture)).toThrow(`FactBroken: session-order: ${finding}`);

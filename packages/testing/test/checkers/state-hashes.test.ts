@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { StateHashes } from '../../src/index.js';
 
-it('equal states at an equal index are well, at different ones nobody asks', () => {
+it('equal states at one index are accepted; states at different indexes are not compared', () => {
   const hashes = new StateHashes();
   hashes.applied('n1', 1, 'a');
   hashes.applied('n1', 2, 'b');
@@ -9,18 +9,18 @@ it('equal states at an equal index are well, at different ones nobody asks', () 
   hashes.applied('n3', 2, 'b');
 });
 
-it('different states at an equal index are named, with both nodes', () => {
+it('different states at one index are reported with both nodes', () => {
   const hashes = new StateHashes();
   hashes.applied('n1', 7, 'a');
   expect(() => hashes.applied('n2', 7, 'b')).toThrow(
-    'FactBroken: state-hashes: at applied index 7, n1 has the state a, and n2 has b',
+    'FactBroken: state-hashes: at applied index 7, n1 has state hash a and n2 has b',
   );
 });
 
-it('a node that applied the same again differs from itself', () => {
+it('a node that applies the same entries again is compared with itself', () => {
   const hashes = new StateHashes();
   hashes.applied('n1', 7, 'a');
-  expect(() => hashes.applied('n1', 7, 'b')).toThrow('n1 has the state a, and n1 has b');
+  expect(() => hashes.applied('n1', 7, 'b')).toThrow('n1 has state hash a and n1 has b');
 });
 
 it('the oldest indexes are forgotten', () => {

@@ -7,7 +7,7 @@ export const countAndRead: Workload = async ({ client, random, record }) => {
   else await record({ kind: 'read' }, () => counter.current());
 };
 
-/** A run like a user's: a counter, and clients that count and read. */
+/** A typical run: a counter, and clients that increment and read it. */
 export function counterRun(options: Partial<SimulationOptions> = {}): SimulationOptions {
   return {
     machines: { counter: () => new Counter() },

@@ -11,7 +11,7 @@ interface Held {
   readonly timer: TimerId;
 }
 
-/** Leases that expire by timers, and that write down whatever timers must never do. */
+/** Leases that expire by timers. Records every violation of the timers' guarantees. */
 export class Leases extends StateMachine {
   readonly held = new Map<string, Held>();
   readonly wrong: string[] = [];
@@ -63,7 +63,7 @@ export class Leases extends StateMachine {
     this.held.set(name, { fence, dueMs: this.context.time + ttlMs, timer });
   }
 
-  /** What no command of a client may ever meet. */
+  /** Records states that no client command may ever observe. */
   private look(): void {
     const { time } = this.context;
     if (time < this.lastMs) this.wrong.push(`time went back from ${this.lastMs} to ${time}`);
@@ -93,25 +93,25 @@ defineOperations(Leases, {
   types: {},
 });
 
-/** Nearly as the generator writes it. */
+/** Like generated code. */
 export class LeasesClient extends MachineClient {
   static of(cluster: Cluster): LeasesClient {
     return new LeasesClient(cluster, 'leases');
   }
 
   acquire(name: string, ttlMs: number): Promise<number> {
-    return this.command(operationId('acquire'), 'acquire', [name, ttlMs]);
+    return this.command('acquire', [name, ttlMs]);
   }
 
   renew(name: string, fence: number, ttlMs: number): Promise<boolean> {
-    return this.command(operationId('renew'), 'renew', [name, fence, ttlMs]);
+    return this.command('renew', [name, fence, ttlMs]);
   }
 
   release(name: string, fence: number): Promise<boolean> {
-    return this.command(operationId('release'), 'release', [name, fence]);
+    return this.command('release', [name, fence]);
   }
 
   count(): Promise<number> {
-    return this.query(operationId('count'), 'count', [], 'linearizable');
+    return this.query('count', [], 'linearizable');
   }
 }

@@ -6,7 +6,7 @@ import { cmd, defineOperations, qry, StateMachine } from '@decoraft/state-machin
 const operationId = (name: string): OperationId => stableHash(name) as OperationId;
 const NUMBER = { kind: 'number' } as const;
 
-/** A counter that is right. */
+/** A correct counter. */
 export class Counter extends StateMachine {
   private value = 0;
 
@@ -20,7 +20,7 @@ export class Counter extends StateMachine {
   }
 }
 
-/** A counter whose answer is not what it did. */
+/** A counter that returns a wrong result. */
 export class ForgetfulCounter extends StateMachine {
   private value = 0;
 
@@ -34,7 +34,7 @@ export class ForgetfulCounter extends StateMachine {
   }
 }
 
-/** A counter that asks for the time where it must not: its replicas differ. */
+/** A counter that reads the clock in a command, so its replicas differ. */
 export class ClockCounter extends StateMachine {
   private value = 0;
   private at = 0;
@@ -52,7 +52,7 @@ export class ClockCounter extends StateMachine {
 
 let calls = 0;
 
-/** A counter that keeps what is no replica's state. */
+/** A counter that keeps state outside of the replica. */
 export class ProcessCounter extends StateMachine {
   private value = 0;
 
@@ -85,26 +85,22 @@ for (const machine of [Counter, ForgetfulCounter, ClockCounter, ProcessCounter])
   });
 }
 
-/** Nearly as the generator writes it. */
+/** Like generated code. */
 export class CounterClient extends MachineClient {
   static of(cluster: Cluster): CounterClient {
     return new CounterClient(cluster, 'counter');
   }
 
   add(amount: number): Promise<number> {
-    return this.command(operationId('add'), 'add', [amount]);
+    return this.command('add', [amount]);
   }
 
   current(): Promise<number> {
-    return this.query(operationId('current'), 'current', [], 'linearizable');
+    return this.query('current', [], 'linearizable');
   }
 
-  /** As a method that declares no level is asked. */
+  /** Called like a method without a declared consistency. */
   currentAt(options: CallOptions): Promise<number> {
-    return new CounterClient(this.cluster, this.machineName, options).query(
-      operationId('current'),
-      'current',
-      [],
-    );
+    return new CounterClient(this.cluster, this.machineName, options).query('current', []);
   }
 }

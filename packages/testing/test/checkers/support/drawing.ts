@@ -1,18 +1,18 @@
 import type { Operation, Outcome } from '../../../src/index.js';
 
-/** What stands between the brackets of a drawn operation. */
+/** The text between the brackets of a drawn operation. */
 export interface Drawn<Input, Output> {
   readonly input: Input;
   readonly output: Output;
 }
 
 /**
- * A history as it is drawn in papers: one line a client, time from left to right.
+ * Parses a history drawn as in papers: one line per client, time from left to right.
  *
  *     A [w1   ]   [r2 ]
  *     B    [w2     ?          `]` returned   `?` unknown   `!` failed
  *
- * In one column, invocations come before returns: what touches is concurrent.
+ * Within a column, invocations come before returns, so operations that touch are concurrent.
  */
 export function drawn<Input, Output>(
   picture: string,
@@ -30,7 +30,7 @@ export function drawn<Input, Output>(
         process: line.trim().split(' ')[0] ?? '',
         input,
         invoked: { atMs: begin, sequence: begin * 100 + row },
-        outcome: outcomeOf(match[2] ?? '', output, at),
+        outcome: getOutcome(match[2] ?? '', output, at),
       };
     }),
   );
@@ -39,7 +39,7 @@ export function drawn<Input, Output>(
     .map((operation, id) => ({ ...operation, id }));
 }
 
-function outcomeOf<Output>(mark: string, output: Output, at: Operation['invoked']): Outcome<Output> {
+function getOutcome<Output>(mark: string, output: Output, at: Operation['invoked']): Outcome<Output> {
   switch (mark) {
     case '?':
       return { kind: 'unknown', at, reason: 'timeout' };

@@ -1,18 +1,18 @@
 import {
   type Entry,
-  index,
+  toIndex,
   type Index,
   type LogReader,
   type Message,
   nodeId,
   type Role,
-  term,
+  toTerm,
 } from '@decoraft/raft';
 import { type NodeObservation } from '../../../src/index.js';
 
 export interface DrawnNode {
   readonly role?: Role;
-  /** That of the last entry, unless it is said. */
+  /** Defaults to the term of the last entry. */
   readonly term?: number;
   readonly vote?: string;
   readonly commit?: number;
@@ -49,47 +49,47 @@ export function drawnNode(id: string, log: string, drawing: DrawnNode = {}): Nod
     hasReady,
     status: {
       role,
-      term: term(drawing.term ?? drawn.term(lastIndex) ?? 0),
+      term: toTerm(drawing.term ?? drawn.term(lastIndex) ?? 0),
       vote: nodeId(vote),
-      commit: index(Math.max(commit, snapshot)),
-      applied: index(applied ?? snapshot),
-      lastIndex: index(lastIndex + ahead),
+      commit: toIndex(Math.max(commit, snapshot)),
+      applied: toIndex(applied ?? snapshot),
+      lastIndex: toIndex(lastIndex + ahead),
     },
     log: drawn,
     ...(durable && {
-      durable: { term: term(durable.term), vote: nodeId(durable.vote ?? ''), commit: index(0) },
+      durable: { term: toTerm(durable.term), vote: nodeId(durable.vote ?? ''), commit: toIndex(0) },
     }),
   };
 }
 
 function drawnLog(log: string): LogReader {
-  const words = log.split(' ').filter((word) => word !== '');
-  const [snapshotTerm = 0, snapshotIndex = 0] = words[0]?.includes('@')
-    ? words[0].split('@').map(Number)
+  const message = log.split(' ').filter((word) => word !== '');
+  const [snapshotTerm = 0, snapshotIndex = 0] = message[0]?.includes('@')
+    ? message[0].split('@').map(Number)
     : [];
-  const entries = words
+  const entries = message
     .filter((word) => !word.includes('@'))
     .map((word, at): Entry => {
       const data = word.replace(/^\d+/, '');
       return {
-        term: term(Number.parseInt(word, 10)),
-        index: index(snapshotIndex + 1 + at),
+        term: toTerm(Number.parseInt(word, 10)),
+        index: toIndex(snapshotIndex + 1 + at),
         kind: data === data.toUpperCase() ? 'configuration' : 'normal',
         data: new TextEncoder().encode(data),
       };
     });
   const find = (at: Index): Entry | undefined => entries[at - snapshotIndex - 1];
   return {
-    firstIndex: () => index(snapshotIndex + 1),
-    lastIndex: () => index(snapshotIndex + entries.length),
-    term: (at) => (at === snapshotIndex ? term(snapshotTerm) : find(at)?.term),
+    firstIndex: () => toIndex(snapshotIndex + 1),
+    lastIndex: () => toIndex(snapshotIndex + entries.length),
+    term: (at) => (at === snapshotIndex ? toTerm(snapshotTerm) : find(at)?.term),
     entries: (from, to) => entries.slice(from - snapshotIndex - 1, to - snapshotIndex - 1),
     snapshot: () =>
       snapshotIndex === 0
         ? undefined
         : {
-            index: index(snapshotIndex),
-            term: term(snapshotTerm),
+            index: toIndex(snapshotIndex),
+            term: toTerm(snapshotTerm),
             configuration: {
               voters: [],
               votersOutgoing: [],
@@ -105,19 +105,20 @@ export const granted = (from: string, to: string, inTerm: number): Message => ({
   kind: 'vote-response',
   from: nodeId(from),
   to: nodeId(to),
-  term: term(inTerm),
+  term: toTerm(inTerm),
   granted: true,
-  commit: index(0),
-  commitTerm: term(0),
+  commit: toIndex(0),
+  commitTerm: toTerm(0),
+  priority: 0,
 });
 
 export const campaigned = (from: string, to: string, inTerm: number): Message => ({
   kind: 'vote-request',
   from: nodeId(from),
   to: nodeId(to),
-  term: term(inTerm),
-  lastIndex: index(0),
-  lastTerm: term(0),
+  term: toTerm(inTerm),
+  lastIndex: toIndex(0),
+  lastTerm: toTerm(0),
   transfer: false,
   priority: 0,
 });
@@ -126,7 +127,7 @@ export const acknowledged = (from: string, to: string, inTerm: number, matchInde
   kind: 'append-response',
   from: nodeId(from),
   to: nodeId(to),
-  term: term(inTerm),
+  term: toTerm(inTerm),
   rejected: false,
-  matchIndex: index(matchIndex),
+  matchIndex: toIndex(matchIndex),
 });

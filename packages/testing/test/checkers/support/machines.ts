@@ -26,11 +26,11 @@ export interface RandomHistory {
   readonly unknown: number;
 }
 
-/** A model with real machines beside it: written apart from the model, so that one checks the other. */
+/** A model and the real machine, written independently so that each checks the other. */
 export interface Subject<State, Input, Output> {
   readonly model: Model<State, Input, Output>;
   history(options: RandomHistory): readonly Operation<Input, Output>[];
-  /** Another result of the same type. */
+  /** A different result of the same type. */
   corrupt(random: Random, output: Output): Output;
 }
 

@@ -1,6 +1,6 @@
 import type { Model, Operation } from '../../../src/index.js';
 
-/** Tries every order of every subset that contains all known results. For a handful of operations only. */
+/** Tries every order of every subset that contains all known results. Only for a handful of operations. */
 export function isLinearizableNaively<State, Input, Output>(
   model: Model<State, Input, Output>,
   operations: readonly Operation<Input, Output>[],

@@ -6,7 +6,7 @@ export interface SerialExecution<State, Input, Output> {
   readonly random: Random;
   readonly clients: number;
   readonly operations: number;
-  /** How many operations end in the unknown, of one. Half of them took place, some of those late. */
+  /** Share of operations with an unknown outcome, from 0 to 1. Half of them take place, some of those late. */
   readonly unknown: number;
   input(random: Random): Input;
 }
@@ -20,11 +20,11 @@ interface Planned<Input> {
   readonly isUnknown: boolean;
 }
 
-/** A history of clients whose windows overlap, made by executing everything at one moment within its window. */
+/** A linearizable history of concurrent clients: each operation takes effect at one moment between call and return. */
 export function executeSerially<State, Input, Output>(
   options: SerialExecution<State, Input, Output>,
 ): readonly Operation<Input, Output>[] {
-  const plan = planOf(options);
+  const plan = createPlan(options);
   const outputs = new Map<Planned<Input>, Output>();
   let state = options.machine.initial();
   for (const operation of plan.toSorted((left, right) => left.point - right.point)) {
@@ -56,7 +56,7 @@ export function executeSerially<State, Input, Output>(
     }));
 }
 
-function planOf<State, Input, Output>({
+function createPlan<State, Input, Output>({
   clients,
   input,
   operations,

@@ -1,0 +1,325 @@
+import { compareText } from '@decoraft/base';
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname, resolve } from 'node:path/posix';
+import { Project, type ProjectOptions, type SourceFile, ts } from 'ts-morph';
+import { INDEX_FILE_NAMES } from './emit/imports.js';
+import { GENERATED_MARK } from './emit/layout.js';
+import type { Problem } from './problem.js';
+
+/**
+ * Required for every project: without `strictNullChecks` types lose `undefined`, and only declarations are
+ * read.
+ */
+const REQUIRED_OPTIONS: ts.CompilerOptions = { strictNullChecks: true, skipLibCheck: true, noEmit: true };
+
+/** Options for sources without a `tsconfig.json`. */
+const DEFAULT_OPTIONS: ts.CompilerOptions = {
+  target: ts.ScriptTarget.ES2022,
+  module: ts.ModuleKind.NodeNext,
+  moduleResolution: ts.ModuleResolutionKind.NodeNext,
+  strict: true,
+  experimentalDecorators: true,
+  types: [],
+};
+
+/** A compiler project for user files with the same options. Files are parsed on demand. */
+export class UserProject {
+  readonly project: Project;
+  /**
+   * Library files seen so far. The compiler no longer recognises them when it continues from an earlier
+   * program.
+   */
+  readonly #libraries = new Set<string>();
+
+  /** @param tsconfig Absolute path; throws if it does not exist. */
+  constructor(tsconfig: string | undefined) {
+    const shared: ProjectOptions = { skipAddingFilesFromTsConfig: true };
+    this.project =
+      tsconfig === undefined
+        ? new Project({ ...shared, compilerOptions: { ...DEFAULT_OPTIONS, ...REQUIRED_OPTIONS } })
+        : new Project({ ...shared, tsConfigFilePath: tsconfig, compilerOptions: REQUIRED_OPTIONS });
+  }
+
+  /** Returns the source files at these paths, adding them if necessary. */
+  open(paths: readonly string[]): readonly SourceFile[] {
+    return paths.map((path) => this.project.addSourceFileAtPath(path));
+  }
+
+  /** Returns the user's files that take part in compilation, sorted. Excludes libraries. */
+  inputs(): readonly SourceFile[] {
+    const program = this.project.getProgram().compilerObject;
+    for (const file of program.getSourceFiles()) {
+      const isLibrary =
+        program.isSourceFileDefaultLibrary(file) || program.isSourceFileFromExternalLibrary(file);
+      if (isLibrary) this.#libraries.add(file.fileName);
+    }
+    return program
+      .getSourceFiles()
+      .map((file) => file.fileName)
+      .filter((path) => !this.#libraries.has(path))
+      .toSorted(compareText)
+      .flatMap((path) => this.project.getSourceFile(path) ?? []);
+  }
+
+  /** Reloads files from disk. Only changed files are parsed again. */
+  refresh(): void {
+    for (const file of this.inputs()) file.refreshFromFileSystemSync();
+  }
+}
+
+export interface GenerateOptions {
+  /** Absolute path. Patterns and problem positions are relative to it. */
+  readonly cwd: string;
+  /** Globs of files that declare machines and services. Default: {@link DEFAULT_PATTERNS}. */
+  readonly patterns?: readonly string[];
+  /** Output directory for all files. Default: `generated/` next to each source. */
+  readonly outDirectory?: string;
+  /**
+   * A `tsconfig.json` for all files, relative to `cwd`. By default each source uses the nearest one above it
+   * that includes it, directly or through a reference; if none includes it, the nearest one below `cwd`;
+   * otherwise strict NodeNext.
+   */
+  readonly tsconfig?: string;
+  /**
+   * Whether comments in clients link to the classes, which requires type imports of them. Default: true. Set
+   * it to false if clients are compiled by a project that must not see the classes.
+   */
+  readonly hasLinks?: boolean;
+  /**
+   * Absolute path of `decoraft.lock.json`; see `findLockPath`. The lock is checked and included in the
+   * generated files. Default: no lock.
+   */
+  readonly lockPath?: string;
+}
+
+export interface GeneratedFile {
+  /** Absolute path. */
+  readonly path: string;
+  readonly text: string;
+}
+
+/** A class that files were generated from. */
+export interface GeneratedClass {
+  readonly kind: 'machine' | 'service';
+  readonly name: string;
+  /** Absolute path of the source file. */
+  readonly sourcePath: string;
+}
+
+export interface GenerateResult {
+  /** All files that should exist, sorted by path; empty if there are problems. */
+  readonly files: readonly GeneratedFile[];
+  /** Generated files on disk whose class no longer exists, sorted. */
+  readonly orphans: readonly string[];
+  /** Errors, which prevent generation; sorted by file, line and column. */
+  readonly problems: readonly Problem[];
+  /** Warnings, sorted the same way. */
+  readonly warnings: readonly Problem[];
+  /** Sorted by source path. */
+  readonly classes: readonly GeneratedClass[];
+  /** Absolute paths of the user's files that were read, without libraries: the files to watch. */
+  readonly inputs: readonly string[];
+}
+
+export interface ReferenceResult {
+  readonly problems: readonly Problem[];
+  readonly warnings: readonly Problem[];
+  /** Markdown; empty if there are problems. */
+  readonly text: string;
+}
+
+/** Default globs of files that declare machines and services. */
+export const DEFAULT_PATTERNS: readonly string[] = ['**/*.machine.{ts,mts,cts}', '**/*.service.{ts,mts,cts}'];
+
+/** Sources that share compiler options. */
+export interface SourceGroup {
+  /** Absolute path of a `tsconfig.json` with these options; `undefined` for the default options. */
+  readonly tsconfig: string | undefined;
+  /** Equal for equal options. */
+  readonly key: string;
+  /** Absolute paths, in the order given. */
+  readonly sources: readonly string[];
+}
+
+/**
+ * Groups sources by compiler options. Each source uses the nearest `tsconfig.json` above it that includes it,
+ * directly or through a reference; if none does, the nearest one below `cwd`. `options.tsconfig` overrides
+ * this for all.
+ */
+export function groupByConfiguration(
+  sources: readonly string[],
+  options: GenerateOptions,
+): readonly SourceGroup[] {
+  const configurations = new Configurations(options.cwd);
+  const named = options.tsconfig === undefined ? undefined : resolve(options.cwd, options.tsconfig);
+  const groups = new Map<string, SourceGroup>();
+  for (const source of sources) {
+    const tsconfig = named ?? configurations.find(source);
+    const key = tsconfig === undefined ? '' : configurations.read(tsconfig).key;
+    const { sources: others = [], ...known } = groups.get(key) ?? { tsconfig, key };
+    groups.set(key, { ...known, sources: [...others, source] });
+  }
+  return [...groups.values()];
+}
+
+interface Configuration {
+  readonly key: string;
+  readonly files: ReadonlySet<string>;
+  /** Paths of referenced configurations. */
+  readonly references: readonly string[];
+}
+
+/** Finds and parses `tsconfig.json` files; caches them for one run. */
+class Configurations {
+  readonly #cwd: string;
+  readonly #known = new Map<string, Configuration>();
+
+  constructor(cwd: string) {
+    this.#cwd = cwd;
+  }
+
+  find(source: string): string | undefined {
+    const above = directoriesAbove(source)
+      .map((directory) => `${directory}/tsconfig.json`)
+      .filter((path) => existsSync(path));
+    for (const path of above) {
+      const including = [path, ...this.read(path).references].find((one) => this.read(one).files.has(source));
+      if (including !== undefined) return including;
+    }
+    return above.find((path) => path.startsWith(`${this.#cwd}/`));
+  }
+
+  /** An unreadable configuration includes no files; opening the project reports the error. */
+  read(path: string): Configuration {
+    const known = this.#known.get(path);
+    if (known) return known;
+    const text = ts.readJsonConfigFile(path, (name) => ts.sys.readFile(name));
+    const parsed = ts.parseJsonSourceFileConfigFileContent(text, ts.sys, dirname(path), undefined, path);
+    const read = {
+      key: getKey(path, parsed),
+      files: new Set(parsed.fileNames),
+      references: (parsed.projectReferences ?? []).map((reference) =>
+        ts.resolveProjectReferencePath(reference),
+      ),
+    };
+    this.#known.set(path, read);
+    return read;
+  }
+}
+
+/**
+ * Whether import aliases of a source, such as `~/money` or `#money`, resolve to the same files from another
+ * directory. Aliases are defined by the nearest `tsconfig.json` and `package.json`. True if the source has
+ * none.
+ */
+export function sharesAliases(source: string, directory: string): boolean {
+  const own = getAliases(source);
+  return own === '' || own === getAliases(`${directory}/index.ts`);
+}
+
+function getAliases(file: string): string {
+  const nearest = (name: string): string | undefined =>
+    directoriesAbove(file)
+      .map((directory) => `${directory}/${name}`)
+      .find((path) => existsSync(path));
+  const [tsconfig, manifest] = [nearest('tsconfig.json'), nearest('package.json')];
+  const paths = tsconfig === undefined ? [] : getPaths(tsconfig);
+  const hasImports = manifest !== undefined && readFileSync(manifest, 'utf8').includes('"imports"');
+  return [...paths, ...(hasImports ? [manifest] : [])].join('\n');
+}
+
+/** Returns the aliases of a configuration and of those that it references. */
+function getPaths(tsconfig: string): readonly string[] {
+  // Only options are needed: skip the file search.
+  const host = { ...ts.sys, readDirectory: () => [] };
+  const read = (path: string): ts.ParsedCommandLine =>
+    ts.parseJsonSourceFileConfigFileContent(
+      ts.readJsonConfigFile(path, (name) => ts.sys.readFile(name)),
+      host,
+      dirname(path),
+      undefined,
+      path,
+    );
+  const parsed = read(tsconfig);
+  const others = (parsed.projectReferences ?? []).map((one) => read(ts.resolveProjectReferencePath(one)));
+  return [parsed, ...others].flatMap(({ options: { baseUrl, paths, pathsBasePath } }) =>
+    (baseUrl ?? paths) ? [JSON.stringify([baseUrl, paths, pathsBasePath])] : [],
+  );
+}
+
+/** Options that do not affect how sources are read. Packages of a monorepo often differ only in these. */
+const OUTPUT_OPTIONS: ReadonlySet<string> = new Set([
+  'composite',
+  'configFilePath',
+  'declarationDir',
+  'outDir',
+  'rootDir',
+  'tsBuildInfoFile',
+]);
+
+function getKey(path: string, { options, errors }: ts.ParsedCommandLine): string {
+  const read = Object.entries(options).filter(([name]) => !OUTPUT_OPTIONS.has(name));
+  // Without `types`, the compiler includes `@types` of the directories above, so the location matters.
+  const location = options.types === undefined || errors.length > 0 ? path : '';
+  return JSON.stringify([location, errors.map(({ messageText }) => messageText), read]);
+}
+
+function directoriesAbove(path: string): readonly string[] {
+  const parent = dirname(path);
+  return parent === path
+    ? []
+    : [parent === '/' ? '' : parent, ...(parent === '/' ? [] : directoriesAbove(parent))];
+}
+
+/**
+ * Returns the files that match the patterns, sorted. Excludes libraries, declarations and generated files.
+ */
+export function findSources({ patterns: given = [], cwd }: GenerateOptions): readonly string[] {
+  const patterns = given.length === 0 ? DEFAULT_PATTERNS : given;
+  const excluded = given.length === 0 ? ['node_modules', 'dist', 'generated'] : ['node_modules'];
+  const root = escapeGlob(cwd);
+  const globs = [
+    ...patterns.map((pattern) => within(root, pattern)),
+    ...excluded.map((name) => `!${root}/**/${name}/**`),
+  ];
+  return glob(globs).filter((path) => !/\.d\.[cm]?ts$/.test(path) && !isGenerated(path));
+}
+
+/** Returns files named like generated ones, below `cwd` and in `directories`, sorted. */
+export function findGeneratedPaths(
+  { cwd }: GenerateOptions,
+  directories: ReadonlySet<string>,
+): readonly string[] {
+  const names = ['*.{client,operations,table}.{ts,mts,cts}', ...INDEX_FILE_NAMES];
+  const elsewhere = [...directories].filter((directory) => !`${directory}/`.startsWith(`${cwd}/`));
+  const globs = [cwd, ...elsewhere]
+    .map(escapeGlob)
+    .flatMap((root) => [...names.map((name) => `${root}/**/${name}`), `!${root}/**/node_modules/**`]);
+  return glob(globs);
+}
+
+/** A file may be deleted during the search; it is skipped. */
+function isGenerated(path: string): boolean {
+  try {
+    return readFileSync(path, 'utf8').startsWith(GENERATED_MARK);
+  } catch {
+    return true;
+  }
+}
+
+/** The file system of ts-morph, used only for globs. */
+const fileSystem = new Project({ skipLoadingLibFiles: true, compilerOptions: {} }).getFileSystem();
+
+function glob(globs: readonly string[]): readonly string[] {
+  return [...new Set(fileSystem.globSync([...globs]))].toSorted(compareText);
+}
+
+function within(root: string, pattern: string): string {
+  if (pattern.startsWith('!')) return `!${within(root, pattern.slice(1))}`;
+  return pattern.startsWith('/') ? pattern : `${root}/${pattern.replace(/^\.\//, '')}`;
+}
+
+/** Puts each special character into brackets: the file system replaces backslashes by slashes. */
+function escapeGlob(path: string): string {
+  return path.replaceAll('\\', '/').replaceAll(/[()[\]{}*?]/g, '[$&]');
+}

@@ -1,0 +1,380 @@
+import { ts } from 'ts-morph';
+import type { EntryModel, ImpurityKind } from '../../model.js';
+import type { CodeReference, ImpureExpression, Summary } from './summarizer.js';
+import type { Symbols } from './symbols.js';
+import {
+  getFunction,
+  getPropertyName,
+  isAsync,
+  isMemberOf,
+  isStatic,
+  isTransparent,
+  unwrap,
+} from './syntax.js';
+
+/** A user class with its base classes, nearest first. */
+export type Classes = readonly ts.ClassLikeDeclaration[];
+
+/** Code of a machine that Decoraft runs. */
+export interface Entry {
+  readonly model: EntryModel;
+  readonly code: ts.Node;
+  /** True for hooks that stream. */
+  readonly mayBeAsync: boolean;
+}
+
+/** Code reached by the traversal. */
+export interface VisitedCode {
+  readonly entry: Entry;
+  readonly code: ts.Node;
+  /** The class of `this`; empty in plain functions. */
+  readonly thisClasses: Classes;
+  /** The calls and constants that lead here from the entry. */
+  readonly path: readonly Step[];
+}
+
+export interface Step {
+  readonly name: string;
+  readonly declaration: ts.Node;
+}
+
+export interface TraversalOptions {
+  readonly symbols: Symbols;
+  getSummary(code: ts.Node): Summary;
+  /**
+   * Returns why using a module variable is impure: expressions elsewhere that change it, or `reference.node`
+   * itself.
+   */
+  getFaults(reference: VariableReference): readonly ts.Node[];
+  /** Names of fields decorated with @derived. */
+  readonly derived: ReadonlySet<string>;
+  /**
+   * Returns the references to a field: the node itself, or those to the local name that it is assigned to.
+   */
+  getFieldUses(part: ts.Node): readonly ts.Node[];
+  /** Whether not to follow a reference. */
+  shouldSkip(reference: CodeReference): boolean;
+}
+
+export type VariableReference = Extract<CodeReference, { kind: 'variable' }>;
+
+interface Named {
+  readonly name: string;
+  readonly node: ts.Node;
+}
+
+export interface Found {
+  readonly visited: VisitedCode;
+  readonly impurity: ImpureExpression;
+}
+
+/**
+ * Breadth-first traversal of all user code that the entries reach. Visits each piece of code once, by the
+ * shortest path.
+ */
+export class CallGraphTraversal {
+  readonly found: Found[] = [];
+  /** In the order visited. */
+  readonly visitedCode: VisitedCode[] = [];
+  readonly #machine: Classes;
+  readonly #options: TraversalOptions;
+  readonly #seen = new Map<ts.Node, Set<ts.Node | undefined>>();
+  readonly #reported = new Map<ts.SourceFile, Set<string>>();
+
+  constructor(machine: Classes, options: TraversalOptions) {
+    this.#machine = machine;
+    this.#options = options;
+  }
+
+  /** Visits all entries first, so that code that is an entry itself is reported as one. */
+  traverse(entries: readonly Entry[]): void {
+    const first = this.visitedCode.length;
+    for (const entry of entries)
+      this.#enqueue({ entry, code: entry.code, thisClasses: this.#machine, path: [] });
+    // The list grows during the loop.
+    for (let at = first; at < this.visitedCode.length; at++) {
+      const visited = this.visitedCode[at];
+      if (visited) this.#explore(visited);
+    }
+  }
+
+  #enqueue(visited: VisitedCode): void {
+    const seenClasses = this.#seen.get(visited.code) ?? new Set();
+    if (seenClasses.has(visited.thisClasses[0])) return;
+    seenClasses.add(visited.thisClasses[0]);
+    this.#seen.set(visited.code, seenClasses);
+    this.visitedCode.push(visited);
+  }
+
+  #explore(visited: VisitedCode): void {
+    const { references, impurities } = this.#options.getSummary(visited.code);
+    // For async functions, the call is reported, not the `await` inside.
+    const mayBeAsync = visited.entry.mayBeAsync || (visited.path.length > 0 && isAsync(visited.code));
+    for (const impurity of impurities)
+      if (!mayBeAsync || impurity.kind !== 'await') this.#report(visited, impurity);
+    for (const reference of references)
+      if (!this.#options.shouldSkip(reference)) this.#follow(visited, reference);
+  }
+
+  #follow(visited: VisitedCode, reference: CodeReference): void {
+    switch (reference.kind) {
+      case 'own':
+        this.#checkDerivedField(visited, reference);
+        return this.#followMember(visited, reference, visited.thisClasses);
+      case 'super':
+        return this.#followMember(visited, reference, getBaseClasses(reference.node, visited.thisClasses));
+      case 'function':
+        return this.#followFunction(visited, reference.target, reference.node);
+      case 'class':
+        return this.#followClass(visited, reference.target);
+      default:
+        return this.#followVariable(visited, reference);
+    }
+  }
+
+  /** Not in `restored()`, which fills these fields. */
+  #checkDerivedField(visited: VisitedCode, { name, node }: Named): void {
+    const { name: entry, role } = visited.entry.model;
+    const isRestoring = role === 'hook' && entry.startsWith('restore');
+    if (isRestoring || visited.thisClasses[0] !== this.#machine[0] || !this.#options.derived.has(name))
+      return;
+    for (const use of this.#options.getFieldUses(node)) {
+      const iteration = findIteration(use, this.#options.symbols);
+      if (iteration) this.#report(visited, { kind: 'order', node: iteration });
+    }
+  }
+
+  #followMember(visited: VisitedCode, { name, node }: Named, classes: Classes): void {
+    for (const target of findMemberCode(classes, name))
+      this.#enter(visited, target, visited.thisClasses, node);
+  }
+
+  #followFunction(visited: VisitedCode, target: ts.FunctionLikeDeclaration, node: ts.Node): void {
+    const owner = ts.isClassLike(target.parent) ? target.parent : undefined;
+    if (!owner) return this.#enter(visited, target, [], node);
+    const thisClasses = visited.thisClasses.includes(owner)
+      ? visited.thisClasses
+      : getClassChain(owner, this.#options.symbols);
+    this.#enter(visited, target, thisClasses, node);
+  }
+
+  #enter(
+    visited: VisitedCode,
+    target: ts.FunctionLikeDeclaration,
+    thisClasses: Classes,
+    node: ts.Node,
+  ): void {
+    if (!target.body) return;
+    if (isAsync(target) && !visited.entry.mayBeAsync) this.#report(visited, { kind: 'await', node });
+    this.#enqueue({
+      ...visited,
+      code: target,
+      thisClasses,
+      path: [...visited.path, { name: getLabel(target), declaration: target }],
+    });
+  }
+
+  #followClass(visited: VisitedCode, target: ts.ClassLikeDeclaration): void {
+    const thisClasses = getClassChain(target, this.#options.symbols);
+    const step = { name: `new ${target.name?.text ?? 'class'}()`, declaration: target };
+    for (const code of getConstructionCode(thisClasses))
+      this.#enqueue({ ...visited, code, thisClasses, path: [...visited.path, step] });
+  }
+
+  #followVariable(visited: VisitedCode, reference: VariableReference): void {
+    const { node, target } = reference;
+    const step = { name: target.name.getText(), declaration: target };
+    const visitedInside = { ...visited, thisClasses: [], path: [...visited.path, step] };
+    const faults = this.#options.getFaults(reference);
+    for (const fault of faults) {
+      this.#report(fault === node ? visited : { ...visitedInside, code: fault }, {
+        kind: 'global',
+        node: fault,
+      });
+    }
+    if (faults.length > 0 || !target.initializer || getFunction(target)) return;
+    for (const code of getParts(target.initializer, node)) this.#enqueue({ ...visitedInside, code });
+  }
+
+  /** Reports each kind of problem once per position. */
+  #report(visited: VisitedCode, impurity: ImpureExpression): void {
+    const file = impurity.node.getSourceFile();
+    const reported = this.#reported.get(file) ?? new Set();
+    this.#reported.set(file, reported);
+    const key = getKey(impurity.kind, impurity.node.getStart());
+    if (reported.has(key)) return;
+    reported.add(key);
+    this.found.push({ visited, impurity });
+  }
+}
+
+/**
+ * If the use reads one property of an object literal, returns only this property. Methods are separate
+ * references.
+ */
+function getParts(initializer: ts.Expression, use: ts.Node): readonly ts.Node[] {
+  const object = unwrap(initializer);
+  const { parent } = use;
+  if (!ts.isObjectLiteralExpression(object) || !isMemberOf(parent, use)) return [initializer];
+  const name = getPropertyName(parent);
+  if (name === undefined) return [initializer];
+  return object.properties.flatMap((property): readonly ts.Node[] => {
+    if (ts.isSpreadAssignment(property)) return [property.expression];
+    return property.name.getText() === name && !getFunction(property) ? [property] : [];
+  });
+}
+
+function getKey(kind: ImpurityKind, at: number): string {
+  return `${kind}@${at}`;
+}
+
+function getBaseClasses(node: ts.Node, classes: Classes): Classes {
+  const at = classes.findIndex((declaration) => isWithin(node, declaration));
+  return classes.slice(at + 1);
+}
+
+function isWithin(node: ts.Node, outer: ts.Node): boolean {
+  for (let outerNode: ts.Node = node; outerNode; outerNode = outerNode.parent)
+    if (outerNode === outer) return true;
+  return false;
+}
+
+function getLabel(target: ts.FunctionLikeDeclaration): string {
+  if (ts.isAccessor(target)) return target.name.getText();
+  const holder = target.parent;
+  const name =
+    target.name ??
+    (ts.isVariableDeclaration(holder) || ts.isPropertyDeclaration(holder) || ts.isPropertyAssignment(holder)
+      ? holder.name
+      : undefined);
+  return `${name?.getText() ?? 'function'}()`;
+}
+
+/**
+ * Returns the code of a member: a method, accessors, or a function in a field. Uses the nearest class that
+ * has it.
+ */
+export function findMemberCode(classes: Classes, name: string): readonly ts.FunctionLikeDeclaration[] {
+  for (const { members } of classes) {
+    const found = members.flatMap((member) => {
+      if (isStatic(member) || !member.name || getStaticName(member.name) !== name) return [];
+      return getFunction(member) ?? [];
+    });
+    const bodies = found.filter(({ body }) => body !== undefined);
+    if (bodies.length > 0) return bodies;
+  }
+  return [];
+}
+
+/** Yields the code that runs when an instance is created: constructors and field initialisers. */
+export function* getConstructionCode(
+  classes: Classes,
+): Iterable<ts.ConstructorDeclaration | ts.PropertyDeclaration> {
+  for (const { members } of classes) {
+    for (const member of members) {
+      if (ts.isConstructorDeclaration(member) && member.body) yield member;
+      if (ts.isPropertyDeclaration(member) && !isStatic(member) && !getFunction(member)) yield member;
+    }
+  }
+}
+
+function getClassChain(declaration: ts.ClassLikeDeclaration, symbols: Symbols): Classes {
+  const classes: ts.ClassLikeDeclaration[] = [];
+  for (let next: ts.ClassLikeDeclaration | undefined = declaration; next && !classes.includes(next);) {
+    classes.push(next);
+    const clause: ts.HeritageClause | undefined = next.heritageClauses?.find(
+      ({ token }) => token === ts.SyntaxKind.ExtendsKeyword,
+    );
+    const extended: ts.Expression | undefined = clause?.types[0]?.expression;
+    const outerNode: ts.Declaration | undefined = extended && symbols.find(extended)?.valueDeclaration;
+    next = outerNode && ts.isClassLike(outerNode) && symbols.isUserCode(outerNode) ? outerNode : undefined;
+  }
+  return classes;
+}
+
+function getStaticName(name: ts.PropertyName): string | undefined {
+  return ts.isIdentifier(name) || ts.isPrivateIdentifier(name) || ts.isStringLiteral(name)
+    ? name.text
+    : undefined;
+}
+
+const COLLECTIONS: ReadonlySet<string | undefined> = new Set(['Map', 'Set', 'ReadonlyMap', 'ReadonlySet']);
+
+/** Methods that iterate over a Map or Set. */
+const ITERATION_METHODS: ReadonlySet<string> = new Set(['keys', 'values', 'entries', 'forEach']);
+
+/** Array methods that keep the order, so that sorting afterwards still works. */
+const ORDER_PRESERVING_METHODS: ReadonlySet<string> = new Set(['filter', 'map', 'flatMap', 'slice']);
+
+/** Array methods whose result does not depend on the order. */
+const ORDER_INDEPENDENT_MEMBERS: ReadonlySet<string> = new Set([
+  'sort',
+  'toSorted',
+  'some',
+  'every',
+  'includes',
+]);
+
+/**
+ * Finds iteration over a Map, Set or object in a @derived field; `field` is the reference to it, such as
+ * `this.index`. Snapshots do not contain these fields: after a restore their entries are in the order in
+ * which `restored()` added them, on other replicas in that of the commands. Arrays are ignored, because their
+ * order is intended.
+ */
+function findIteration(field: ts.Node, symbols: Symbols): ts.Node | undefined {
+  let node = field;
+  while (isTransparent(node.parent, node)) node = node.parent;
+  const iteration = COLLECTIONS.has(symbols.findLibraryType(field))
+    ? findCollectionIteration(node)
+    : findObjectIteration(node);
+  return iteration && !isOrderIndependent(iteration) ? iteration : undefined;
+}
+
+function findCollectionIteration(node: ts.Node): ts.Node | undefined {
+  const { parent } = node;
+  if (ts.isForOfStatement(parent)) return parent.expression === node ? node : undefined;
+  if (ts.isSpreadElement(parent)) return node;
+  if (isMemberOf(parent, node)) {
+    const isCalled = ts.isCallExpression(parent.parent) && parent.parent.expression === parent;
+    return isCalled && ITERATION_METHODS.has(getPropertyName(parent) ?? '') ? parent.parent : undefined;
+  }
+  if (ts.isNewExpression(parent)) return node;
+  return isArgumentOf(parent, node, 'Array.from') ? node : undefined;
+}
+
+function findObjectIteration(node: ts.Node): ts.Node | undefined {
+  const { parent } = node;
+  if (ts.isForInStatement(parent)) return parent.expression === node ? node : undefined;
+  const isListed = ['Object.keys', 'Object.values', 'Object.entries'].some((callee) =>
+    isArgumentOf(parent, node, callee),
+  );
+  return isListed ? parent : undefined;
+}
+
+function isArgumentOf(parent: ts.Node, node: ts.Node, callee: string): boolean {
+  return (
+    ts.isCallExpression(parent) && parent.arguments[0] === node && parent.expression.getText() === callee
+  );
+}
+
+/** Whether the order of an iteration has no effect: `[...this.index.keys()].toSorted()`. */
+function isOrderIndependent(iteration: ts.Node): boolean {
+  let node = iteration;
+  for (;;) {
+    const { parent } = node;
+    const isList =
+      ts.isSpreadElement(parent) ||
+      ts.isArrayLiteralExpression(parent) ||
+      isArgumentOf(parent, node, 'Array.from') ||
+      isTransparent(parent, node);
+    if (isList) {
+      node = parent;
+    } else {
+      if (!isMemberOf(parent, node)) return false;
+      const name = getPropertyName(parent) ?? '';
+      if (name === 'length' || ORDER_INDEPENDENT_MEMBERS.has(name)) return true;
+      if (!ORDER_PRESERVING_METHODS.has(name)) return false;
+      node = parent.parent;
+    }
+  }
+}

@@ -1,0 +1,216 @@
+import { CodedError } from './errors.js';
+
+/**
+ * A value that code can read without receiving it as a parameter, for as long as a {@link run} lasts. Created by
+ * {@link contextVariable}.
+ */
+export interface ContextVariable<Value> {
+  /** Used in error messages. */
+  readonly name: string;
+  /**
+   * Returns the value of the innermost enclosing {@link run}, or the default.
+   *
+   * @throws CodedError `InvalidArgument` inside {@link forbidContext}, which is where commands and queries run.
+   */
+  get(): Value;
+  /**
+   * Calls `callback`. While it runs, {@link get} returns `value` in all code that it calls, awaits and starts. Concurrent
+   * and later code is not affected. The previous value is restored even if the callback throws.
+   *
+   * @returns The callback's result.
+   * @throws The callback's error; CodedError `InvalidArgument` if it is not a function.
+   */
+  run<Result>(value: Value, callback: () => Result): Result;
+}
+
+/**
+ * Creates a variable whose value follows the flow of control, such as the request being served. On Node, the value is
+ * kept across `await`, timers and callbacks by `AsyncLocalStorage`. Browsers have none: there it lasts for the
+ * synchronous part of `run`, and `get` returns the default after the first `await`, never the value of another caller.
+ *
+ * The body of an async generator runs in the context of the code that requests the next item, not of the code that
+ * created the generator.
+ *
+ * ```ts
+ * const REQUEST = contextVariable<string>('none', 'REQUEST');
+ * await REQUEST.run('x', async () => {
+ *   await save();
+ *   REQUEST.get(); // 'x'
+ * });
+ * ```
+ *
+ * @param defaultValue Returned outside any `run`.
+ * @param name Used in error messages.
+ */
+export function contextVariable<Value>(
+  defaultValue: Value,
+  name = 'a context variable',
+): ContextVariable<Value> {
+  return new StoredContextVariable(defaultValue, name);
+}
+
+/** One value and the values set around it. Immutable, because tasks share the outer entries. */
+interface ContextEntry {
+  readonly variable: object;
+  readonly value: unknown;
+  readonly outer: ContextEntry | undefined;
+}
+
+/** Holds the current entry. The functions need no `this`. */
+interface ContextStorage {
+  readonly current: () => ContextEntry | undefined;
+  /** Calls `callback` with `entry` as the current one. */
+  readonly run: <Result>(entry: ContextEntry | undefined, callback: () => Result) => Result;
+}
+
+/** Storage whose entries last until the callback returns: for browsers and for synchronous functions. */
+function createSyncContextStorage(): ContextStorage {
+  let top: ContextEntry | undefined;
+  return {
+    current: () => top,
+    run: (entry, callback) => {
+      const outer = top;
+      top = entry;
+      try {
+        return callback();
+      } finally {
+        top = outer;
+      }
+    },
+  };
+}
+
+/** One storage for all variables: on Node 20, each `AsyncLocalStorage` adds a cost to every promise. */
+function createAsyncContextStorage(): ContextStorage | undefined {
+  // Not an import: browsers load this file as well and have no such module.
+  const hooks = typeof process === 'object' ? process.getBuiltinModule?.('node:async_hooks') : undefined;
+  if (!hooks) return undefined;
+  const storage = new hooks.AsyncLocalStorage<ContextEntry | undefined>();
+  return {
+    current: () => storage.getStore(),
+    run: (entry, callback) => storage.run(entry, callback),
+  };
+}
+
+/** Created on first use: an `AsyncLocalStorage` costs nothing before its first `run`. */
+let processStorage: ContextStorage | undefined;
+
+/** A running {@link forbidContext}. Its storage is created when the code inside sets a variable. */
+interface ForbiddenScope {
+  readonly where: string;
+  storage: ContextStorage | undefined;
+}
+
+let forbiddenScope: ForbiddenScope | undefined;
+
+function getStorage(): ContextStorage {
+  if (forbiddenScope) return (forbiddenScope.storage ??= createSyncContextStorage());
+  return (processStorage ??= createAsyncContextStorage() ?? createSyncContextStorage());
+}
+
+class StoredContextVariable<Value> implements ContextVariable<Value> {
+  readonly name: string;
+  readonly #default: Value;
+
+  constructor(defaultValue: Value, name: string) {
+    this.#default = defaultValue;
+    this.name = name;
+  }
+
+  get(): Value {
+    const entry = this.#findEntry();
+    if (entry) return entry.value as Value;
+    if (forbiddenScope) {
+      throw new CodedError(
+        'InvalidArgument',
+        `${this.name} cannot be read in ${forbiddenScope.where}: its value differs between nodes; pass it as an argument`,
+      );
+    }
+    return this.#default;
+  }
+
+  run<Result>(value: Value, callback: () => Result): Result {
+    if (typeof callback !== 'function') {
+      throw new CodedError(
+        'InvalidArgument',
+        `${this.name}.run: callback must be a function, got ${typeof callback}`,
+      );
+    }
+    // Skips `run` if nothing changes: before Node 24, the first one makes every promise of the process slower.
+    if (this.#isCurrent(value)) return callback();
+    const { current, run } = getStorage();
+    return run({ variable: this, value, outer: current() }, callback);
+  }
+
+  #findEntry(): ContextEntry | undefined {
+    if (forbiddenScope && !forbiddenScope.storage) return undefined;
+    let entry = getStorage().current();
+    while (entry && entry.variable !== this) entry = entry.outer;
+    return entry;
+  }
+
+  #isCurrent(value: Value): boolean {
+    const entry = this.#findEntry();
+    return entry ? Object.is(entry.value, value) : !forbiddenScope && Object.is(this.#default, value);
+  }
+}
+
+/**
+ * Runs code that must behave the same on every node. It can only read context variables that it has set itself; reading
+ * any other always throws. Synchronous, and cheap enough to wrap every command.
+ *
+ * @param where Names the running code in the error: `a command`.
+ */
+export function forbidContext<Result>(where: string, callback: () => Result): Result {
+  const outer = forbiddenScope;
+  forbiddenScope = { where, storage: undefined };
+  try {
+    return callback();
+  } finally {
+    forbiddenScope = outer;
+  }
+}
+
+/**
+ * Captures the current values of all context variables. The result runs a callback with them. Use it for callbacks that
+ * other code invokes in a context of its own.
+ */
+export function captureContext(): <Result>(callback: () => Result) => Result {
+  const entry = getStorage().current();
+  return (callback) => runWithEntry(entry, callback);
+}
+
+/** Calls `callback` with every context variable at its default: for background work that outlives its caller. */
+export function runWithoutContext<Result>(callback: () => Result): Result {
+  return runWithEntry(undefined, callback);
+}
+
+function runWithEntry<Result>(entry: ContextEntry | undefined, callback: () => Result): Result {
+  const { current, run } = getStorage();
+  return current() === entry ? callback() : run(entry, callback);
+}
+
+/** The metadata of a call without metadata. */
+export const NO_METADATA: Readonly<Record<string, string>> = Object.freeze(Object.create(null));
+
+/**
+ * Metadata that the caller sent with its call. Set for service handlers and their interceptors; empty elsewhere. The
+ * object has no prototype, so keys like `constructor` are plain keys.
+ */
+export const CALL_METADATA = /* @__PURE__ */ contextVariable(NO_METADATA, 'CALL_METADATA');
+
+/**
+ * Whether this node was the leader when the current code started: a service handler (leader of the server's group `main`
+ * if it has several), or a listener of `raft.observe` (leader of the observed group). `false` elsewhere, and in processes
+ * that are not nodes. The value does not change while the code awaits; `raft.isLeader` is the current state. Neither predicts
+ * the leader at the time when a reply arrives: use a command for decisions that only a leader may make.
+ *
+ * Commands and queries cannot read it, because their result would differ between nodes.
+ */
+export const IS_LEADER = /* @__PURE__ */ contextVariable(false, 'IS_LEADER');
+
+/** ID of the cluster member that the current code runs for; `undefined` if it runs for none. */
+export const CURRENT_MEMBER = /* @__PURE__ */ contextVariable<string | undefined>(
+  undefined,
+  'CURRENT_MEMBER',
+);

@@ -1,0 +1,92 @@
+export interface FairLimiterLimits {
+  /** Requests of all clients together. */
+  readonly maxCount: number;
+  /** Bytes of all clients together. */
+  readonly maxBytes: number;
+  /** Requests of one client. */
+  readonly maxClientCount: number;
+  /** Bytes of one client. */
+  readonly maxClientBytes: number;
+}
+
+/** Identifies a client, usually by the number of its connection. */
+export type LimiterClientId = number;
+
+export interface TryAcquireOptions {
+  /** The client forwards requests of many others: it has no limits of its own, only its fair share. */
+  readonly isMany?: boolean;
+  /** Temporarily lower limits of all clients together. */
+  readonly atMost?: { readonly count: number; readonly bytes: number } | undefined;
+}
+
+interface Usage {
+  count: number;
+  bytes: number;
+}
+
+/**
+ * Limits pending requests by count and bytes, and shares both fairly. Besides its own limits, a client never holds more
+ * than the free room: n greedy clients get 1/(n + 1) each, and the same share stays free for the next client. A client
+ * that requests ten times its share cannot starve one that requests little (dynamic thresholds, Choudhury and Hahne
+ * 1998).
+ */
+export class FairLimiter {
+  readonly #limits: FairLimiterLimits;
+  readonly #clients = new Map<LimiterClientId, Usage>();
+  #count = 0;
+  #bytes = 0;
+
+  constructor(limits: FairLimiterLimits) {
+    this.#limits = limits;
+  }
+
+  get count(): number {
+    return this.#count;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /**
+   * Reserves room for one request of `bytes`. If nothing is pending, a request of any size is accepted; otherwise a large
+   * one could never run.
+   *
+   * @returns False if there is no room; then nothing is reserved.
+   */
+  tryAcquire(client: LimiterClientId, bytes: number, options: TryAcquireOptions = {}): boolean {
+    const usage = this.#clients.get(client);
+    if (!this.#hasRoom(usage, bytes, options)) return false;
+    if (usage) {
+      usage.count += 1;
+      usage.bytes += bytes;
+    } else {
+      this.#clients.set(client, { count: 1, bytes });
+    }
+    this.#count += 1;
+    this.#bytes += bytes;
+    return true;
+  }
+
+  /** Frees what {@link tryAcquire} reserved. */
+  release(client: LimiterClientId, bytes: number): void {
+    const usage = this.#clients.get(client);
+    if (!usage) return;
+    usage.count -= 1;
+    usage.bytes -= bytes;
+    if (usage.count === 0) this.#clients.delete(client);
+    this.#count -= 1;
+    this.#bytes -= bytes;
+  }
+
+  #hasRoom(usage: Usage | undefined, bytes: number, { atMost, isMany = false }: TryAcquireOptions): boolean {
+    if (this.#count === 0) return true;
+    const { maxBytes, maxClientBytes, maxClientCount, maxCount } = this.#limits;
+    const freeCount = Math.min(maxCount, atMost?.count ?? maxCount) - this.#count;
+    const freeBytes = Math.min(maxBytes, atMost?.bytes ?? maxBytes) - this.#bytes;
+    if (!usage) return freeCount >= 1 && freeBytes >= bytes;
+    const shareCount = isMany ? freeCount : Math.min(freeCount, maxClientCount);
+    const shareBytes = isMany ? freeBytes : Math.min(freeBytes, maxClientBytes);
+    return usage.count + 1 <= shareCount && usage.bytes + bytes <= shareBytes;
+  }
+}

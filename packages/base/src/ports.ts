@@ -1,0 +1,162 @@
+import { onAbort } from './events.js';
+
+/** A running timer. `cancel` may be called repeatedly, and after the timer fired. */
+export interface Timer {
+  cancel(): void;
+}
+
+/** Source of time. Production uses {@link systemClock}; tests and the simulator bring their own. */
+export interface Clock {
+  /** Wall clock in milliseconds since 1970. May jump. */
+  now(): number;
+  /** Monotonic time in milliseconds, from an arbitrary start. */
+  monotonicMs(): number;
+  /** Calls `callback` once, after at least `delayMs`, and never synchronously. */
+  after(delayMs: number, callback: () => void): Timer;
+}
+
+/** The clock of this process. Its timers keep the process running. */
+export const systemClock: Clock = {
+  now: () => Date.now(),
+  monotonicMs: () => performance.now(),
+  after(delayMs, callback) {
+    const handle = setTimeout(callback, delayMs);
+    return { cancel: () => clearTimeout(handle) };
+  },
+};
+
+/** Resolves after `durationMs`, or as soon as the signal aborts. */
+export function sleep(clock: Clock, durationMs: number, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = clock.after(durationMs, () => {
+      release();
+      resolve();
+    });
+    const release = onAbort(signal, () => {
+      timer.cancel();
+      resolve();
+    });
+  });
+}
+
+/** A clock for tests: time only passes in {@link advance}. */
+export class VirtualClock implements Clock {
+  #nowMs: number;
+  #sequence = 0;
+  #timers: { readonly dueMs: number; readonly sequence: number; readonly callback: () => void }[] = [];
+
+  constructor(startMs = 0) {
+    this.#nowMs = startMs;
+  }
+
+  now(): number {
+    return this.#nowMs;
+  }
+
+  monotonicMs(): number {
+    return this.#nowMs;
+  }
+
+  after(delayMs: number, callback: () => void): Timer {
+    const timer = { dueMs: this.#nowMs + Math.max(0, delayMs), sequence: this.#sequence++, callback };
+    this.#timers.push(timer);
+    return { cancel: () => void (this.#timers = this.#timers.filter((other) => other !== timer)) };
+  }
+
+  /** Advances the time by `durationMs` and fires the timers that become due, in order of their due time. */
+  advance(durationMs: number): void {
+    const untilMs = this.#nowMs + durationMs;
+    for (let next = this.#nextDue(untilMs); next; next = this.#nextDue(untilMs)) {
+      const timer = next;
+      this.#timers = this.#timers.filter((other) => other !== timer);
+      this.#nowMs = Math.max(this.#nowMs, timer.dueMs);
+      timer.callback();
+    }
+    this.#nowMs = untilMs;
+  }
+
+  #nextDue(untilMs: number) {
+    return this.#timers
+      .filter((timer) => timer.dueMs <= untilMs)
+      .toSorted((left, right) => left.dueMs - right.dueMs || left.sequence - right.sequence)[0];
+  }
+}
+
+/** Source of randomness: returns a number in [0, 1), like `Math.random`. */
+export type Random = () => number;
+
+export const systemRandom: Random = () => Math.random();
+
+/** Returns the same sequence for the same seed on every platform (mulberry32). Not cryptographic. */
+export function seededRandom(seed: number): Random {
+  let state = seed >>> 0;
+  return () => {
+    state = (state + 0x6d2b79f5) >>> 0;
+    let mixed = Math.imul(state ^ (state >>> 15), state | 1);
+    mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61);
+    return ((mixed ^ (mixed >>> 14)) >>> 0) / 0x1_0000_0000;
+  };
+}
+
+export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
+
+/**
+ * Receives log lines for operators. Must not throw or block. An `Error` is always in the field `err`, where pino and
+ * bunyan expect it; all other fields are plain data.
+ *
+ * @example
+ * ```ts
+ * const log = pino();
+ * const logger: Logger = { log: (level, message, fields) => log[level](fields, message) };
+ * ```
+ */
+export interface Logger {
+  log(level: LogLevel, message: string, fields?: Readonly<Record<string, unknown>>): void;
+}
+
+export const noopLogger: Logger = { log: () => undefined };
+
+/** Adds `fields`, such as the node's ID or the group's name, to every message. */
+export function createChildLogger(logger: Logger, fields: Readonly<Record<string, unknown>>): Logger {
+  return { log: (level, message, more) => logger.log(level, message, { ...fields, ...more }) };
+}
+
+/** JavaScript timers with a longer delay fire at once. */
+const MAX_DELAY_MS = 0x7fff_ffff;
+
+/**
+ * One timer for all deadlines of a connection. A connection has thousands of calls, and almost all finish before their
+ * deadline.
+ */
+export class DeadlineTimer {
+  readonly #clock: Clock;
+  readonly #sweep: (nowMs: number) => number;
+  #timer: Timer | undefined;
+  #atMs = Infinity;
+
+  /**
+   * @param clock Deadlines are in its monotonic time.
+   * @param sweep Ends everything due at `nowMs` and returns the earliest remaining deadline, or Infinity.
+   */
+  constructor(clock: Clock, sweep: (nowMs: number) => number) {
+    this.#clock = clock;
+    this.#sweep = sweep;
+  }
+
+  /** Ensures that the timer fires at `deadlineMs` or earlier. */
+  note(deadlineMs: number): void {
+    if (deadlineMs >= this.#atMs) return;
+    this.#timer?.cancel();
+    this.#atMs = deadlineMs;
+    const delayMs = Math.min(Math.max(0, deadlineMs - this.#clock.monotonicMs()), MAX_DELAY_MS);
+    this.#timer = this.#clock.after(delayMs, () => {
+      this.#atMs = Infinity;
+      this.note(this.#sweep(this.#clock.monotonicMs()));
+    });
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#atMs = -Infinity;
+  }
+}

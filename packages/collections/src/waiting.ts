@@ -1,0 +1,422 @@
+import {
+  type CallOptions,
+  type Cluster,
+  DecoraftError,
+  NEXT_STEP,
+  onAbort,
+  type Unsubscribe,
+} from 'decoraft/client';
+
+/** How long to wait for a resource that others hold. */
+export interface WaitOptions {
+  /**
+   * Rejects with `DeadlineExceeded` after this many milliseconds; 0 does not wait at all. Without it, waits
+   * indefinitely, even through leader changes and outages. At most 2,147,483,647.
+   */
+  readonly waitMs?: number;
+  /** Stops waiting when aborted, and rejects with the signal's reason. */
+  readonly signal?: AbortSignal;
+}
+
+/** A notification about one request of a waiter. */
+export interface WaiterNotice {
+  readonly requestId: number;
+}
+
+/** The commands and events for waiters that every such machine has. */
+export interface WaiterService<Notice extends WaiterNotice> {
+  register(): Promise<number>;
+  unregister(waiter: number): Promise<void>;
+  listen(waiter: number, listener: (notice: Notice) => void): Promise<Unsubscribe>;
+}
+
+/** A request to a machine that may have to wait. */
+export interface WaitRequest<Notice extends WaiterNotice, Response extends { readonly kind: string }> {
+  /** The resource in error messages, such as `lock printer`. */
+  readonly resource: string;
+  /** Sends the request under a new ID. */
+  readonly send: (
+    session: WaiterSession<Notice>,
+    requestId: number,
+    options: CallOptions,
+  ) => Promise<Response>;
+  /** Withdraws the request, whether it was granted or not. Must be idempotent. */
+  readonly withdraw: (session: WaiterSession<Notice>, requestId: number) => Promise<unknown>;
+  /** Receives later notifications about the request, while the session lasts. */
+  readonly onLaterNotice?: (notice: Notice) => void;
+}
+
+/** The response to a request, received at once or as a later notification. */
+export interface WaitResult<Notice, Response> {
+  readonly requestId: number;
+  readonly response: Response | Notice;
+  /** Removes the listener for later notifications. */
+  readonly stop: () => void;
+}
+
+/**
+ * Sends a request, and waits for a notification if the response is `waiting`. A cancelled request is withdrawn in the
+ * background, so that nothing is granted to a caller that has left.
+ */
+export async function requestAndWait<Notice extends WaiterNotice, Response extends { readonly kind: string }>(
+  sessions: WaiterSessions<Notice>,
+  request: WaitRequest<Notice, Response>,
+  options: WaitOptions,
+): Promise<{ readonly session: WaiterSession<Notice> } & WaitResult<Notice, Response>> {
+  checkWaitOptions(options);
+  const limit = new WaitLimit(request.resource, options);
+  try {
+    for (;;) {
+      const session = await limit.race(retryUntilAnswered(sessions.cluster, () => sessions.current(), limit));
+      const result = await requestOnce(sessions, session, request, limit);
+      if (result) return { session, ...result };
+      session.end(new DecoraftError('SessionExpired', `${request.resource}: the client's session has ended`));
+    }
+  } finally {
+    limit.end();
+  }
+}
+
+/** Returns `undefined` if the machine no longer knows the waiter. */
+async function requestOnce<Notice extends WaiterNotice, Response extends { readonly kind: string }>(
+  { cluster }: WaiterSessions<Notice>,
+  session: WaiterSession<Notice>,
+  { onLaterNotice, resource, send, withdraw }: WaitRequest<Notice, Response>,
+  limit: WaitLimit,
+): Promise<WaitResult<Notice, Response> | undefined> {
+  const requestId = session.createRequestId();
+  let hasResponse = false;
+  let stop!: () => void;
+  let removeEndListener!: () => void;
+  // Subscribes before sending, because the notification may arrive before the response.
+  const firstNotice = new Promise<Notice>((resolve, reject) => {
+    stop = session.listen(requestId, (notice) => {
+      resolve(notice);
+      if (hasResponse) onLaterNotice?.(notice);
+      hasResponse = true;
+    });
+    removeEndListener = session.onEnd(reject);
+  });
+  firstNotice.catch(() => undefined);
+  try {
+    const response = await limit.race(
+      retryUntilAnswered(cluster, () => send(session, requestId, limit.callOptions), limit),
+    );
+    if (response.kind === 'unknown-waiter') return undefined;
+    if (response.kind === 'waiting') {
+      return { requestId, response: await cluster.trackWait(resource, limit.race(firstNotice)), stop };
+    }
+    hasResponse = true;
+    return { requestId, response, stop };
+  } catch (thrown) {
+    stop();
+    const hasEnded = (): boolean => session.reason !== undefined;
+    if (!hasEnded()) retryInBackground(cluster, () => withdraw(session, requestId), hasEnded);
+    throw thrown;
+  } finally {
+    if (!onLaterNotice) stop();
+    removeEndListener();
+  }
+}
+
+/** Longer JavaScript timers fire immediately. */
+const MAX_WAIT_MS = 0x7fff_ffff;
+
+function checkWaitOptions({ waitMs }: WaitOptions): void {
+  if (waitMs === undefined || (typeof waitMs === 'number' && waitMs >= 0 && waitMs <= MAX_WAIT_MS)) return;
+  const message = `waitMs must be a number from 0 to ${MAX_WAIT_MS}, got ${String(waitMs)}`;
+  throw new DecoraftError('InvalidArgument', message);
+}
+
+/** The error for `waitMs: 0` when the resource is taken. */
+export function createNotFreeError(resource: string): DecoraftError {
+  return new DecoraftError('DeadlineExceeded', `${resource} is taken; set waitMs above 0 to wait for it`);
+}
+
+/** Time limit and abort signal of one wait. */
+class WaitLimit {
+  /** No timeout while waiting, and cancelled when the wait ends. */
+  readonly callOptions: CallOptions;
+  readonly #canWait: boolean;
+  readonly #cancelled: Promise<never>;
+  readonly #release: () => void;
+  #isEnded = false;
+
+  constructor(resource: string, { signal, waitMs }: WaitOptions) {
+    const calls = new AbortController();
+    this.#canWait = waitMs !== 0;
+    this.callOptions = { signal: calls.signal, ...(this.#canWait && { timeoutMs: MAX_WAIT_MS }) };
+    let reject!: (reason: unknown) => void;
+    this.#cancelled = new Promise<never>((_resolve, rejectCancelled) => (reject = rejectCancelled));
+    this.#cancelled.catch(() => undefined);
+    const cancel = (reason: unknown): void => {
+      this.#isEnded = true;
+      reject(reason);
+      calls.abort(reason);
+    };
+    const removeAbortListener = onAbort(signal, () => cancel(signal?.reason));
+    const timeOut = (): void => {
+      const message = `${resource}: timed out after ${waitMs} ms; retry or raise waitMs`;
+      cancel(new DecoraftError('DeadlineExceeded', message));
+    };
+    const timer = waitMs === undefined || waitMs === 0 ? undefined : setTimeout(timeOut, waitMs);
+    this.#release = () => {
+      this.#isEnded = true;
+      removeAbortListener();
+      clearTimeout(timer);
+    };
+  }
+
+  /** Whether to stop retrying. */
+  readonly hasEnded = (): boolean => this.#isEnded || !this.#canWait;
+
+  /** Settles like `work`, or rejects when the wait is cancelled or times out. */
+  race<Result>(work: Promise<Result>): Promise<Result> {
+    return Promise.race([this.#cancelled, work]);
+  }
+
+  end(): void {
+    this.#release();
+  }
+}
+
+/** The lifetime of everything that a session holds. */
+export interface SessionLifetime {
+  /** Why the session ended; `undefined` while it is active. */
+  readonly reason: DecoraftError | undefined;
+  /**
+   * Calls `listener` once when the session ends, or now if it has ended. Returns a function that removes the listener.
+   */
+  onEnd(listener: (reason: DecoraftError) => void): () => void;
+}
+
+/**
+ * A client's registration as a waiter of one machine, with one subscription for all notifications. Ends with the
+ * client's session, and so do all its requests.
+ */
+export class WaiterSession<Notice extends WaiterNotice> implements SessionLifetime {
+  readonly id: number;
+  readonly #listeners = new Map<number, (notice: Notice) => void>();
+  readonly #endListeners = new Set<(reason: DecoraftError) => void>();
+  #lastRequestId = 0;
+  #reason: DecoraftError | undefined;
+
+  constructor(id: number) {
+    this.id = id;
+  }
+
+  get reason(): DecoraftError | undefined {
+    return this.#reason;
+  }
+
+  createRequestId(): number {
+    return ++this.#lastRequestId;
+  }
+
+  /** Calls `listener` with every notification about a request. Returns a function that removes the listener. */
+  listen(requestId: number, listener: (notice: Notice) => void): () => void {
+    this.#listeners.set(requestId, listener);
+    return () => void this.#listeners.delete(requestId);
+  }
+
+  onEnd(listener: (reason: DecoraftError) => void): () => void {
+    if (this.#reason) listener(this.#reason);
+    else this.#endListeners.add(listener);
+    return () => void this.#endListeners.delete(listener);
+  }
+
+  notify(notice: Notice): void {
+    this.#listeners.get(notice.requestId)?.(notice);
+  }
+
+  end(reason: DecoraftError): void {
+    if (this.#reason) return;
+    this.#reason = reason;
+    for (const listener of this.#endListeners) listener(reason);
+    this.#endListeners.clear();
+    this.#listeners.clear();
+  }
+}
+
+/**
+ * Registers one connection with one machine, and again after a session has ended. All locks, queues and so on of that
+ * machine share it.
+ */
+export class WaiterSessions<Notice extends WaiterNotice> {
+  readonly cluster: Cluster;
+  readonly #service: WaiterService<Notice>;
+  #current: Promise<WaiterSession<Notice>> | undefined;
+
+  constructor(cluster: Cluster, service: WaiterService<Notice>) {
+    this.cluster = cluster;
+    this.#service = service;
+  }
+
+  /**
+   * Returns the active session, or starts one.
+   *
+   * @throws DecoraftError The errors of commands.
+   */
+  current(): Promise<WaiterSession<Notice>> {
+    if (this.#current) return this.#current;
+    const current = this.#start();
+    this.#current = current;
+    current.then(
+      (session) => session.onEnd(() => this.#forget(current)),
+      () => this.#forget(current),
+    );
+    return current;
+  }
+
+  #forget(session: Promise<WaiterSession<Notice>>): void {
+    if (this.#current === session) this.#current = undefined;
+  }
+
+  async #start(): Promise<WaiterSession<Notice>> {
+    const session = new WaiterSession<Notice>(await this.#service.register());
+    const subscription = await this.#service.listen(session.id, (notice) => session.notify(notice));
+    const { cluster } = this;
+    void this.#endWith(session, subscription);
+    const onStatusChanged = (): void => {
+      if (cluster.status === 'closed') session.end(createClosedError());
+    };
+    cluster.on('statusChanged', onStatusChanged);
+    session.onEnd(() => cluster.off('statusChanged', onStatusChanged));
+    return session;
+  }
+
+  async #endWith(session: WaiterSession<Notice>, subscription: Unsubscribe): Promise<void> {
+    const error = await subscription.ended;
+    session.end(error ?? createClosedError());
+    // The client's session may still be alive. Without the subscription, the machine would grant locks that no caller
+    // receives.
+    if (error?.code === 'SubscriptionOverflow') {
+      retryInBackground(this.cluster, () => this.#service.unregister(session.id));
+    }
+  }
+}
+
+function createClosedError(): DecoraftError {
+  return new DecoraftError('Cancelled', 'the client was closed');
+}
+
+const sessionsByCluster = new WeakMap<Cluster, Map<string, unknown>>();
+
+/**
+ * Returns the waiter sessions that all callers of this connection and machine share.
+ *
+ * @param key Identifies the class and name of the machine.
+ */
+export function getWaiterSessions<Notice extends WaiterNotice>(
+  cluster: Cluster,
+  key: string,
+  createService: () => WaiterService<Notice>,
+): WaiterSessions<Notice> {
+  const byKey = sessionsByCluster.get(cluster) ?? new Map<string, unknown>();
+  sessionsByCluster.set(cluster, byKey);
+  const sessions = byKey.get(key) ?? new WaiterSessions(cluster, createService());
+  byKey.set(key, sessions);
+  return sessions as WaiterSessions<Notice>;
+}
+
+/** A granted resource, held until it is released or the session ends. */
+export class HeldResource {
+  readonly #cluster: Cluster;
+  readonly #session: SessionLifetime;
+  readonly #sendRelease: () => Promise<boolean>;
+  readonly #lost = new AbortController();
+  readonly #removeEndListener: () => void;
+  #released: Promise<boolean> | undefined;
+
+  /** @param sendRelease Releases the resource and returns whether it was held. Must be idempotent. */
+  constructor(cluster: Cluster, session: SessionLifetime, sendRelease: () => Promise<boolean>) {
+    this.#cluster = cluster;
+    this.#session = session;
+    this.#sendRelease = sendRelease;
+    this.#removeEndListener = session.onEnd((reason) => this.#lost.abort(reason));
+  }
+
+  /** Aborts with the reason when the resource is lost. Releasing does not abort it. */
+  get signal(): AbortSignal {
+    return this.#lost.signal;
+  }
+
+  /**
+   * Releases the resource once, and returns whether it was still held. If the cluster does not respond in time, rejects
+   * and retries in the background.
+   */
+  release(): Promise<boolean> {
+    return (this.#released ??= this.#release());
+  }
+
+  async #release(): Promise<boolean> {
+    this.#removeEndListener();
+    const hasEnded = (): boolean => this.#session.reason !== undefined;
+    if (hasEnded()) return false;
+    try {
+      return await this.#sendRelease();
+    } catch (thrown) {
+      // The session ended meanwhile, and with it everything it held.
+      if (hasEnded()) return false;
+      if (isRetryableOrUnknown(thrown)) retryInBackground(this.#cluster, this.#sendRelease, hasEnded);
+      throw unwrapRejection(thrown);
+    }
+  }
+}
+
+/** Unwraps an error thrown by the machine from `CommandRejected`, and restores its code. Returns other errors unchanged. */
+export function unwrapRejection(thrown: unknown): unknown {
+  if (!(thrown instanceof DecoraftError) || thrown.code !== 'CommandRejected') return thrown;
+  const { code, data, message } = (thrown.data ?? {}) as { code?: unknown; data?: unknown; message?: string };
+  if (typeof code !== 'string' || !Object.hasOwn(NEXT_STEP, code)) return thrown;
+  // The constructor adds the code again.
+  const withoutCode = (message ?? '').replace(`${code}: `, '');
+  return new DecoraftError(code as DecoraftError['code'], withoutCode, { cause: thrown, data });
+}
+
+/** Whether the call had no effect and may succeed later, for example because the cluster has no leader or is overloaded. */
+function isRetryable(thrown: unknown): boolean {
+  return thrown instanceof DecoraftError && thrown.nextStep === 'try later';
+}
+
+/** Like {@link isRetryable}, but also true if the outcome of the call is unknown. Only for idempotent calls. */
+export function isRetryableOrUnknown(thrown: unknown): boolean {
+  return isRetryable(thrown) || (thrown instanceof DecoraftError && thrown.nextStep === 'may have happened');
+}
+
+interface RetryPolicy {
+  /** Whether to retry after this error. By default only if the call had no effect. */
+  readonly shouldRetry?: (thrown: unknown) => boolean;
+  /** Checked before each retry: whether the caller has stopped waiting. */
+  readonly hasEnded?: () => boolean;
+}
+
+const MIN_BACKOFF_MS = 50;
+const MAX_BACKOFF_MS = 2_000;
+
+/**
+ * Retries until the call succeeds, without a time limit of its own.
+ *
+ * @throws The last error if it is permanent, the client is closed or `hasEnded` returns true.
+ */
+async function retryUntilAnswered<Result>(
+  cluster: Cluster,
+  call: () => Promise<Result>,
+  { hasEnded = () => false, shouldRetry = isRetryable }: RetryPolicy = {},
+): Promise<Result> {
+  for (let backoffMs = MIN_BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS)) {
+    try {
+      return await call();
+    } catch (thrown) {
+      const isFinal = (): boolean => !shouldRetry(thrown) || cluster.status === 'closed' || hasEnded();
+      if (!isFinal()) await new Promise((resolve) => setTimeout(resolve, backoffMs));
+      if (isFinal()) throw unwrapRejection(thrown);
+    }
+  }
+}
+
+/** Retries an idempotent call in the background until it succeeds or fails permanently. */
+function retryInBackground(cluster: Cluster, call: () => Promise<unknown>, hasEnded?: () => boolean): void {
+  const policy = { shouldRetry: isRetryableOrUnknown, ...(hasEnded && { hasEnded }) };
+  retryUntilAnswered(cluster, call, policy).catch(() => undefined);
+}

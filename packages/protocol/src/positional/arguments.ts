@@ -1,0 +1,189 @@
+/**
+ * # Positional arguments
+ *
+ * Caller and node both know the types of an operation's arguments, so the bytes need not repeat them: 0xC1 (no MessagePack
+ * value starts with it), the hash of the arguments' types (`argumentsHash`), and the values one after the other. Reading
+ * also validates: whatever can be read has the declared type. Arguments that do not fit their types, or have undeclared
+ * properties, are sent as MessagePack instead. Methods receive the same values either way, except that the properties of
+ * decoded objects are sorted by name, required ones first.
+ *
+ * | Value | Bytes |
+ * |---|---|
+ * | a whole number n | 0 to 0xF7: one byte; else 0xF8, 0xF9 or 0xFA and 2, 4 or 6 bytes, big-endian |
+ * | `number`, `Date` | 2n, or -2n - 1 if negative, as a whole number up to 2^48; anything else 0xFB and eight bytes |
+ * | `boolean` | 0 or 1 |
+ * | `bigint` | the length, and as many bytes of two's complement |
+ * | `string`, `Uint8Array` | the length in bytes, and the bytes |
+ * | a literal, `null`, `undefined` | nothing |
+ * | a union | the number of the first option that fits, in canonical order (`canonicalOptions`), and the value |
+ * | an object | its properties in that order; an optional one after 0: absent, 1: present, 2: present and `undefined` |
+ * | a tuple | its elements; if its length varies, first the number of elements beyond the required ones |
+ * | an array, Map, Set, record, rest | the number of elements, and the elements; an empty encoding is padded to one byte |
+ * | an optional argument or element | 0: `undefined`, or 1 and the value |
+ *
+ * Every value has exactly one encoding, except that the elements of a Set or Map keep the caller's order. Depth, items and
+ * lengths have the same limits as in MessagePack, and are checked before memory is allocated.
+ *
+ * `compose.ts` builds an encoder or decoder from the types in a generated table when an operation is first called, without
+ * `eval`; `write.ts` and `read.ts` are the parts. Tests compare them with `test/support/reference-codec.ts`.
+ */
+import { checkArguments } from '../check-arguments.js';
+import { DecoraftError } from '../errors.js';
+import { argumentsHash } from '../schema-text.js';
+import { getNamedType, type NamedTypes, type Operation, type Schema } from '../schema.js';
+import { HEADER_BYTES, POSITIONAL_MARK, PositionalReader, PositionalWriter } from './buffers.js';
+import { CodecComposer } from './compose.js';
+import { type Read, readers, readOptional, readRest, readValue } from './read.js';
+import { count, writeOptional, writeRest, writers } from './write.js';
+
+type Parameters = Pick<Operation, 'parameters' | 'rest'>;
+
+/** Encodes the arguments of one operation; returns `undefined` if they do not fit its parameters. */
+export type ArgumentsEncoder = (args: readonly unknown[]) => Uint8Array | undefined;
+
+/** Decodes what the encoder of the same operation wrote. @param where The call, for errors: `users.set`. */
+type ArgumentsDecoder = (bytes: Uint8Array, where: string) => readonly unknown[];
+
+/** Reused by every encoder; taken while one is at work, because a getter of an argument may make another call. */
+let idleWriter: PositionalWriter | undefined;
+/** A writer that has grown beyond this size is dropped. */
+const MAX_KEPT_BYTES = 1_048_576;
+
+/** Returns `undefined` for operations whose arguments are always sent as MessagePack. */
+export function createArgumentsEncoder(
+  operation: Parameters,
+  types: NamedTypes,
+): ArgumentsEncoder | undefined {
+  if (!usesPositionalEncoding(operation, types)) return undefined;
+  const { parameters, rest } = operation;
+  const hash = argumentsHash(operation, types);
+  const composer = new CodecComposer(writers, types);
+  const writes = parameters.map(({ optional, schema }) =>
+    optional ? writeOptional(composer.get(schema)) : composer.get(schema),
+  );
+  const writeOther = rest && composer.get(rest.schema);
+  const write = (to: PositionalWriter, args: readonly unknown[]): boolean => {
+    if (!count(to, args.length)) return false;
+    for (let at = 0; at < writes.length; at++) if (!writes[at]!(to, args[at])) return false;
+    return !writeOther || writeRest(to, args.slice(writes.length), writeOther);
+  };
+  return (args) => {
+    if (rest ? args.length < writes.length : args.length !== writes.length) return undefined;
+    const to = idleWriter ?? new PositionalWriter();
+    idleWriter = undefined;
+    to.begin(hash);
+    const encoded = write(to, args) ? to.bytes.slice(0, to.at) : undefined;
+    if (to.bytes.length <= MAX_KEPT_BYTES) idleWriter = to;
+    return encoded;
+  };
+}
+
+function createArgumentsDecoder({ parameters, rest }: Parameters, types: NamedTypes): ArgumentsDecoder {
+  const composer = new CodecComposer(readers, types);
+  const reads = parameters.map(({ optional, schema }): Read =>
+    optional ? readOptional(composer.get(schema)) : composer.get(schema),
+  );
+  const readOther = rest && composer.get(rest.schema);
+  return (bytes, where) => {
+    const from = new PositionalReader(bytes, HEADER_BYTES, where);
+    from.count(reads.length);
+    const args = reads.map((read) => readValue(from, read));
+    if (readOther) args.push(...readRest(from, readOther));
+    from.finish();
+    return args;
+  };
+}
+
+/**
+ * Whether arguments are encoded by position. MessagePack is used without parameters, where nothing can be saved, and for
+ * `unknown` types, whose values need type tags.
+ */
+export function usesPositionalEncoding({ parameters, rest }: Parameters, types: NamedTypes): boolean {
+  const all = rest ? [...parameters, rest] : parameters;
+  return all.length > 0 && all.every(({ schema }) => isTyped(schema, types, new Set()));
+}
+
+function isTyped(schema: Schema, types: NamedTypes, seen: Set<string>): boolean {
+  const isPartTyped = (part: Schema): boolean => isTyped(part, types, seen);
+  switch (schema.kind) {
+    case 'unknown':
+      return false;
+    case 'array':
+    case 'set':
+      return isPartTyped(schema.element);
+    case 'tuple':
+      return (
+        schema.elements.every((element) => isPartTyped(element.schema)) &&
+        (!schema.rest || isPartTyped(schema.rest))
+      );
+    case 'record':
+      return isPartTyped(schema.value);
+    case 'map':
+      return isPartTyped(schema.key) && isPartTyped(schema.value);
+    case 'object':
+      return schema.properties.every((property) => isPartTyped(property.schema));
+    case 'union':
+      return schema.options.every(isPartTyped);
+    case 'reference':
+      if (seen.has(schema.name)) return true;
+      seen.add(schema.name);
+      return isPartTyped(getNamedType(types, schema.name));
+    default:
+      return true;
+  }
+}
+
+/** An operation of a machine or a method of a service, on the node that is called. */
+export interface CallTarget {
+  readonly operation: Parameters & { readonly name: string };
+  readonly types: NamedTypes;
+  /** For errors: `users.set`. */
+  readonly where: string;
+}
+
+/**
+ * Decodes and validates the arguments of a call, encoded by position or as MessagePack.
+ *
+ * @param decode Decodes MessagePack.
+ * @throws DecoraftError `InvalidArgument` that names the argument or the offset; `SchemaMismatch` if the caller encoded
+ *   arguments of other types. Errors of `decode` are passed on.
+ */
+export function readArguments(
+  { operation, types, where }: CallTarget,
+  bytes: Uint8Array,
+  decode: (bytes: Uint8Array) => unknown,
+): readonly unknown[] {
+  if (bytes[0] !== POSITIONAL_MARK || bytes.length < HEADER_BYTES) {
+    const args = decode(bytes);
+    checkArguments(operation, types, args, where);
+    return args;
+  }
+  // Reading the four bytes through a DataView would take as long as decoding short arguments.
+  const hash = ((bytes[1]! << 24) | (bytes[2]! << 16) | (bytes[3]! << 8) | bytes[4]!) >>> 0;
+  const shape = getPositionalShape(operation, types);
+  if (shape?.hash !== hash) {
+    throw new DecoraftError(
+      'SchemaMismatch',
+      `${where}: the caller encoded arguments of other types; regenerate its client`,
+    );
+  }
+  return shape.decode(bytes, where);
+}
+
+interface PositionalShape {
+  readonly hash: number;
+  readonly decode: ArgumentsDecoder;
+}
+
+/** `null` for operations whose arguments are always sent as MessagePack. */
+const shapes = new WeakMap<Parameters, PositionalShape | null>();
+
+function getPositionalShape(operation: Parameters, types: NamedTypes): PositionalShape | null {
+  const known = shapes.get(operation);
+  if (known !== undefined) return known;
+  const shape = usesPositionalEncoding(operation, types)
+    ? { hash: argumentsHash(operation, types), decode: createArgumentsDecoder(operation, types) }
+    : null;
+  shapes.set(operation, shape);
+  return shape;
+}

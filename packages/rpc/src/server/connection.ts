@@ -1,0 +1,286 @@
+import {
+  CodedError,
+  createDeferred,
+  type Deferred,
+  getErrorMessage,
+  getErrorMessageWithoutCode,
+  type Logger,
+  MalformedBytes,
+  type Timer,
+} from '@decoraft/base';
+import { type AcceptedConnection, type ConnectionEvents, FrameBatcher, KeepAlive } from '../connection.js';
+import { RpcError } from '../errors.js';
+import {
+  CloseCode,
+  encodeError,
+  type Frame,
+  FRAME_OVERHEAD_BYTES,
+  type FrameSink,
+  readFrames,
+  readHello,
+  writeBare,
+  writeCredit,
+  writeHello,
+  writePayload,
+} from '../frames.js';
+import type { ConnectionInfo } from '../service.js';
+import { Dispatcher, type ServerScope, SHUTTING_DOWN } from './dispatcher.js';
+
+/**
+ * Returns the error to send to the caller. Coded errors are meant for callers. Others may contain paths, queries or
+ * secrets: they are logged, and the caller only learns that the handler failed.
+ */
+function toPublicError(thrown: unknown, fullName: string, logger: Logger): CodedError {
+  if (thrown instanceof CodedError) return thrown;
+  logger.log('error', `the handler of ${fullName} failed: ${getErrorMessage(thrown)}`, { err: thrown });
+  return new RpcError('Internal', `the handler of ${fullName} failed; see the server's log for the reason`);
+}
+
+/** Writes the responses of one connection. */
+export class ResponseWriter {
+  readonly #sink: FrameSink;
+  readonly #maxPayloadBytes: number;
+  readonly #logger: Logger;
+
+  /** @param maxMessageBytes Largest message that the client accepts. */
+  constructor(sink: FrameSink, maxMessageBytes: number, logger: Logger) {
+    this.#sink = sink;
+    this.#maxPayloadBytes = maxMessageBytes - FRAME_OVERHEAD_BYTES;
+    this.#logger = logger;
+  }
+
+  /** Sends a payload. Throws if it is not a Uint8Array or too large for the client. */
+  send(kind: 'reply' | 'item', requestId: number, payload: unknown): void {
+    if (!(payload instanceof Uint8Array)) throw new TypeError('a handler must return Uint8Array');
+    if (payload.length > this.#maxPayloadBytes) {
+      throw new RpcError(
+        'ResultTooLarge',
+        `the ${kind} has ${payload.length} bytes, but the caller accepts ${this.#maxPayloadBytes}; return less, or raise ` +
+          'limits.maxMessageBytes',
+      );
+    }
+    writePayload(this.#sink, kind, requestId, payload);
+  }
+
+  /** Sends a handler's result, or an error if it cannot be sent. */
+  reply(requestId: number, payload: unknown, fullName: string): void {
+    try {
+      this.send('reply', requestId, payload);
+    } catch (thrown) {
+      this.fail(requestId, thrown, fullName);
+    }
+  }
+
+  /** Grants the caller credit for `bytes` of stream items. */
+  grant(requestId: number, bytes: number): void {
+    writeCredit(this.#sink, requestId, bytes);
+  }
+
+  end(requestId: number): void {
+    writeBare(this.#sink, 'end', requestId);
+  }
+
+  /** Sends an error thrown by a handler. */
+  fail(requestId: number, thrown: unknown, fullName: string): void {
+    const failure = toPublicError(thrown, fullName, this.#logger);
+    writePayload(this.#sink, 'fail', requestId, encodeError(failure, this.#maxPayloadBytes));
+  }
+
+  /** Refuses a request before its handler was called. */
+  refuse(requestId: number, error: RpcError): void {
+    writePayload(this.#sink, 'refuse', requestId, encodeError(error, this.#maxPayloadBytes));
+  }
+}
+
+/** The server side of a connection: hello, frames, backpressure, keep-alive and closing. */
+export class ServerConnection implements ConnectionEvents {
+  readonly #scope: ServerScope;
+  readonly #connection: AcceptedConnection;
+  readonly #info: Omit<ConnectionInfo, 'maxResultBytes'>;
+  readonly #batcher: FrameBatcher;
+  readonly #onClosed: () => void;
+  readonly #helloTimer: Timer;
+  /** Both are set after the client's hello. */
+  #dispatcher: Dispatcher | undefined;
+  #keepAlive: KeepAlive | undefined;
+  /** Set while there are too many unsent bytes. Resolves when they have been sent or the connection has ended. */
+  #congestion: Deferred<void> | undefined;
+  #hasEnded = false;
+  /** Unsent bytes as last reported to the server. */
+  #bufferedBytes = 0;
+
+  constructor(scope: ServerScope, connection: AcceptedConnection, id: number, onClosed: () => void) {
+    this.#scope = scope;
+    this.#connection = connection;
+    this.#info = { id, remoteAddress: connection.remoteAddress };
+    this.#onClosed = onClosed;
+    this.#batcher = new FrameBatcher(connection, () => this.#checkCongestion());
+    const { helloTimeoutMs } = scope.limits;
+    this.#helloTimer = scope.clock.after(helloTimeoutMs, () =>
+      this.end(CloseCode.policyViolation, `no hello within ${helloTimeoutMs} ms`),
+    );
+  }
+
+  /** Whether no request is pending. */
+  get isIdle(): boolean {
+    return this.#dispatcher?.isIdle ?? true;
+  }
+
+  /** Unsent bytes when data was last written or sent. */
+  get bufferedBytes(): number {
+    return this.#bufferedBytes;
+  }
+
+  message(message: Uint8Array): void {
+    if (this.#hasEnded) return;
+    this.#keepAlive?.recordActivity();
+    try {
+      if (this.#dispatcher) readFrames(message, (frame) => this.#handle(frame, this.#dispatcher));
+      else this.#handleHello(message);
+    } catch (thrown) {
+      this.#reject(thrown);
+    }
+  }
+
+  drained(): void {
+    this.#countBuffered(this.#batcher.bufferedBytes);
+    // Without congestion, this only means that the kernel accepted the bytes. It also does so for half-open connections.
+    if (!this.#congestion) return;
+    this.#keepAlive?.recordActivity();
+    if (this.#batcher.bufferedBytes * 2 > this.#scope.limits.highWaterBytes) return;
+    this.#connection.resume();
+    this.#congestion.resolve();
+    this.#congestion = undefined;
+  }
+
+  closed(code: number): void {
+    if (!this.#hasEnded) this.#finish(`the connection closed with ${code}`);
+    this.#countBuffered(0);
+    this.#onClosed();
+  }
+
+  /** Refuses new requests and ends all streams, because a stream may never end by itself. */
+  drain(): void {
+    if (this.#hasEnded || !this.#dispatcher) return;
+    writeBare(this.#batcher, 'goodbye');
+    this.#dispatcher.stopStreams(new RpcError('Unavailable', SHUTTING_DOWN));
+  }
+
+  stopStreams(serviceId: number): void {
+    const reason = new RpcError('Unavailable', 'the service is no longer registered');
+    this.#dispatcher?.stopStreams(reason, serviceId);
+  }
+
+  /** Sends all pending responses and closes the connection. */
+  end(code: number, reason: string): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    this.#batcher.flush();
+    this.#finish(reason);
+    this.#connection.close(code, reason);
+  }
+
+  /** Closes the connection without sending unsent bytes: for clients that do not read. */
+  abort(reason: string): void {
+    if (!this.#hasEnded) this.#finish(reason);
+    this.#countBuffered(0);
+    this.#connection.abort();
+  }
+
+  #handleHello(message: Uint8Array): void {
+    const { maxMessageBytes } = readHello(message);
+    const { clock, limits, logger } = this.#scope;
+    this.#helloTimer.cancel();
+    this.#batcher.limitTo(maxMessageBytes);
+    this.#dispatcher = new Dispatcher({
+      scope: this.#scope,
+      responses: new ResponseWriter(this.#batcher, maxMessageBytes, logger),
+      connection: { ...this.#info, maxResultBytes: maxMessageBytes - FRAME_OVERHEAD_BYTES },
+      whenWritable: () => this.#congestion?.promise,
+    });
+    this.#keepAlive = new KeepAlive({
+      clock,
+      intervalMs: limits.keepAliveIntervalMs,
+      timeoutMs: limits.keepAliveTimeoutMs,
+      ping: () => writeBare(this.#batcher, 'ping'),
+      onDead: (silentMs) => this.end(CloseCode.policyViolation, `silent for ${silentMs} ms`),
+    });
+    writeHello(this.#batcher, limits);
+    this.#batcher.flush();
+    if (this.#scope.isDraining) writeBare(this.#batcher, 'goodbye');
+  }
+
+  /** Returns whether to continue with the next frame. */
+  #handle(frame: Frame, dispatcher: Dispatcher | undefined): boolean {
+    switch (frame.kind) {
+      case 'call':
+      case 'open':
+      case 'send':
+      case 'gather':
+      case 'converse':
+        dispatcher?.request(frame);
+        break;
+      case 'item':
+        dispatcher?.item(frame.requestId, frame.payload);
+        break;
+      case 'end':
+        dispatcher?.endItems(frame.requestId);
+        break;
+      case 'credit':
+        dispatcher?.grant(frame.requestId, frame.bytes);
+        break;
+      case 'cancel':
+        dispatcher?.cancel(frame.requestId);
+        break;
+      case 'ping':
+        writeBare(this.#batcher, 'pong');
+        break;
+      case 'pong':
+        break;
+      case 'hello':
+      case 'reply':
+      case 'fail':
+      case 'refuse':
+      case 'goodbye':
+        throw new MalformedBytes(`a client must not send ${frame.kind} after its hello`);
+    }
+    return !this.#hasEnded;
+  }
+
+  #reject(thrown: unknown): void {
+    if (thrown instanceof MalformedBytes)
+      return this.end(CloseCode.protocolError, getErrorMessageWithoutCode(thrown));
+    this.#scope.logger.log('error', `a connection failed: ${getErrorMessage(thrown)}`, { err: thrown });
+    this.end(CloseCode.internalError, 'internal error');
+  }
+
+  /** Pauses reading from a client that does not read its responses, and closes the connection if they pile up. */
+  #checkCongestion(): void {
+    const { limits } = this.#scope;
+    const { bufferedBytes } = this.#batcher;
+    if (bufferedBytes > limits.maxBufferedBytes) {
+      this.abort(`${bufferedBytes} bytes are unsent, above the limit of ${limits.maxBufferedBytes}`);
+    } else if (bufferedBytes > limits.highWaterBytes && !this.#congestion) {
+      this.#congestion = createDeferred();
+      this.#connection.pause();
+    }
+    if (!this.#hasEnded) this.#countBuffered(bufferedBytes);
+  }
+
+  #countBuffered(bytes: number): void {
+    const difference = bytes - this.#bufferedBytes;
+    this.#bufferedBytes = bytes;
+    if (difference !== 0) this.#scope.countBuffered(difference);
+  }
+
+  #finish(reason: string): void {
+    this.#hasEnded = true;
+    this.#helloTimer.cancel();
+    this.#keepAlive?.stop();
+    this.#batcher.close();
+    this.#dispatcher?.stop(new RpcError('Cancelled', reason));
+    this.#congestion?.resolve();
+    this.#congestion = undefined;
+    this.#scope.logger.log('debug', 'a connection ended', { ...this.#info, reason });
+  }
+}

@@ -1,0 +1,66 @@
+/**
+ * Restores the fields of a machine after a command has thrown: with the undo log, or else with a checkpoint from just
+ * before that command.
+ *
+ * Replicas may choose differently, because derived fields differ and snapshots do not keep objects frozen. So both
+ * methods give the same state, and neither adds an error of its own to the outcome.
+ */
+import { memoizeOutcome } from './determinism-check.js';
+import { Checkpoint } from './object-graph.js';
+import type { RegisteredMachine } from './registration.js';
+import {
+  callRestoredHook,
+  encodeMachineState,
+  resetDerived,
+  resetMachineState,
+} from './snapshot/machine-state.js';
+import { UndoLog } from './undo-log.js';
+
+/**
+ * Runs a command. If it throws, so does this function, and the fields are as before.
+ *
+ * @param attempt Runs the command, and discards the events and timers of an earlier attempt.
+ */
+export function runTransaction<Result>(
+  machine: RegisteredMachine,
+  attempt: (log?: UndoLog) => Result,
+): Result {
+  if (!machine.hasPrivateFields) {
+    const log = new UndoLog(machine.instance);
+    try {
+      return log.run(() => attempt(log));
+    } catch (thrown) {
+      if (!log.isAborted) throw thrown;
+    }
+    // Commands are deterministic, so this one will succeed again.
+    if (log.hasSucceeded) return attempt();
+  }
+  const checkpoint = new Checkpoint(machine.instance);
+  const restoreHidden =
+    machine.hasPrivateFields || checkpoint.hasOpaqueObjects ? saveHiddenState(machine) : undefined;
+  try {
+    return attempt();
+  } catch (thrown) {
+    checkpoint.restore();
+    try {
+      restoreHidden?.();
+    } catch {
+      // The machine's hooks are broken, which snapshots report. Undo what they did to the visible fields.
+      checkpoint.restore();
+    }
+    throw thrown;
+  }
+}
+
+/** Returns a function that restores what only the machine's own hooks can reach. Only that function throws. */
+function saveHiddenState(machine: RegisteredMachine): (() => void) | undefined {
+  if (!machine.hasSynchronousHooks) return undefined;
+  if (machine.instance.snapshot) {
+    const getState = memoizeOutcome(() => encodeMachineState(machine) as Uint8Array);
+    return () => resetMachineState(machine, getState());
+  }
+  return () => {
+    resetDerived(machine.instance, machine.derived);
+    callRestoredHook(machine);
+  };
+}

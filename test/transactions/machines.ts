@@ -1,0 +1,154 @@
+import { cmd, defineOperations, derived, event, StateMachine, sub, type TimerId } from 'decoraft';
+import { RandomSteps } from './random-steps.js';
+
+export const STEPS = 16;
+/** The step at which a successful command would throw. */
+export const NEVER = -1;
+
+/** Runs random steps on its fields, events and timers, and throws before a given step. */
+export class Plain extends StateMachine {
+  isExotic = false;
+  map = new Map<unknown, unknown>([
+    ['b', { a: 1, b: 2 }],
+    ['a', [1, 2]],
+    ['c', new Date(0)],
+  ]);
+  set = new Set<unknown>(['c', 'a', 'b']);
+  list: unknown[] = [new Uint8Array(2), this.set, 3];
+  record = { d: this.map.get('b'), a: 1, b: 2 };
+  declare optional?: unknown;
+
+  @sub onStep = event<() => number>();
+
+  @cmd run(seed: number, failAt: number): string {
+    const steps = new RandomSteps(seed, [this.map, this.set, this.list, this.record], this.isExotic);
+    steps.note(this.optional);
+    for (let step = 0; step <= STEPS; step++) {
+      if (step === failAt) throw new Error('failed');
+      steps.step();
+      const choice = steps.below(20);
+      if (choice === 0) this.optional = steps.value();
+      if (choice === 1) delete this.optional;
+      if (choice === 2) this.list = [...this.list, this.context.random()];
+      if (choice === 3) this.onStep().notify(step);
+      if (choice === 4) steps.note(this.cancel(steps.below(6) as TimerId));
+      if (choice === 5) this.record = { ...this.record, a: this.trySchedule(steps) };
+      if (choice === 6) steps.note(this.countUp());
+    }
+    return steps.trace.join();
+  }
+
+  override sessionEnded(session: number): void {
+    this.run(session + this.map.size, session % 2 === 0 ? STEPS : NEVER);
+  }
+
+  protected count = 0;
+
+  protected countUp(): number {
+    return ++this.count;
+  }
+
+  private trySchedule(steps: RandomSteps): number {
+    try {
+      return this.schedule(steps.below(30), 'run', steps.below(1e6), steps.pick([NEVER, STEPS]));
+    } catch {
+      return 0;
+    }
+  }
+}
+
+/** The expected behaviour: it needs no rollback, because it throws before its first step. */
+export class Reference extends Plain {
+  static override readonly transactional = false;
+
+  override run(seed: number, failAt: number): string {
+    return super.run(seed, failAt === NEVER ? NEVER : 0);
+  }
+}
+
+class Cell {
+  readonly values = [0];
+
+  get value(): number {
+    return this.values.at(-1) ?? 0;
+  }
+
+  set value(value: number) {
+    this.values.push(value);
+  }
+}
+
+class DerivedOrdinary extends Plain {
+  @derived private readonly cell = new Cell();
+
+  override restored(): void {
+    this.cell.value = this.count;
+  }
+
+  protected override countUp(): number {
+    return (this.count = ++this.cell.value);
+  }
+}
+
+class Tally {
+  #value: number;
+
+  constructor(value: number) {
+    this.#value = value;
+  }
+
+  increment(): number {
+    return ++this.#value;
+  }
+}
+
+class DerivedData extends Plain {
+  @derived private readonly tally = { value: 0 };
+
+  override restored(): void {
+    this.tally.value = this.count;
+  }
+
+  protected override countUp(): number {
+    return (this.count = ++this.tally.value);
+  }
+}
+
+class DerivedInstance extends Plain {
+  @derived private tally = new Tally(0);
+
+  override restored(): void {
+    this.tally = new Tally(this.count);
+  }
+
+  protected override countUp(): number {
+    return (this.count = this.tally.increment());
+  }
+}
+
+/** Its snapshots equal those of the other classes. */
+class OwnSnapshot extends Plain {
+  #count = 0;
+
+  override snapshot(): unknown {
+    const { isExotic, list, map, optional, record, set } = this;
+    return { count: this.#count, isExotic, list, map, ...('optional' in this && { optional }), record, set };
+  }
+
+  override restore(state: { count: number }): void {
+    delete this.optional;
+    Object.assign(this, state);
+    this.#count = state.count;
+  }
+
+  protected override countUp(): number {
+    return ++this.#count;
+  }
+}
+
+/** Classes with equal behaviour that are rolled back in different ways. */
+export const VARIANTS = [DerivedOrdinary, DerivedData, DerivedInstance, OwnSnapshot];
+
+export const TABLE = 'machine Plain\nsub onStep(): number\ncmd run(seed: number, failAt: number): string';
+
+for (const type of [Plain, Reference, ...VARIANTS]) defineOperations(type, TABLE);
