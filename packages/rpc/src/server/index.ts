@@ -8,9 +8,11 @@
  * 3. `dispatcher.ts`, `streams.ts`: pass requests to handlers and send the results; limits and deadlines.
  * 4. `service-registry.ts`: registered services, their limits and interceptors.
  * 5. `websocket-listener.ts`: the only user of Node's HTTP server and `ws`.
+ * 6. `http-routes.ts`: plain HTTP on the same port.
  *
  * Input is never trusted: every length, count and kind is checked before use. Handlers' exceptions end at the dispatcher.
  */
+export type { HttpHandler, HttpRequest, HttpResponse } from './http-routes.js';
 export { type HandlerWrapper, RpcServer, type RpcServerOptions } from './rpc-server.js';
 export type {
   MethodDescription,

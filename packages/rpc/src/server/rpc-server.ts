@@ -20,6 +20,7 @@ import { resolveLimits, type RpcLimits } from '../limits.js';
 import type { Service } from '../service.js';
 import { ServerConnection } from './connection.js';
 import type { ServerScope } from './dispatcher.js';
+import { type HttpHandler, HttpRoutes } from './http-routes.js';
 import {
   checkInterceptors,
   type ServerInterceptor,
@@ -68,6 +69,7 @@ export class RpcServer {
   readonly #listener: Listener;
   readonly #scope: ServerScope;
   readonly #registry: ServiceRegistry;
+  readonly #routes: HttpRoutes;
   readonly #connections = new Set<ServerConnection>();
   readonly #drained = createDeferred<void>();
   #handlerWrapper: HandlerWrapper | undefined;
@@ -99,7 +101,8 @@ export class RpcServer {
     checkInterceptors(interceptors);
     this.#registry = new ServiceRegistry(interceptors, clock);
     this.#address = address;
-    const sockets = webSocketListener({ origins, logger });
+    this.#routes = new HttpRoutes(logger);
+    const sockets = webSocketListener({ origins, logger, routes: this.#routes });
     this.#listener = options.listener ?? (shortcut ? listenLocally(sockets) : sockets);
     const isDraining = () => this.#closing !== undefined;
     const handlerWrapper = () => this.#handlerWrapper;
@@ -145,6 +148,16 @@ export class RpcServer {
    */
   register(name: string, service: Service, options: ServiceOptions = {}): void {
     this.#registry.register(name, service, options);
+  }
+
+  /**
+   * Serves plain HTTP `GET` requests for a path on the same port, unless the server has a custom `listener`.
+   * Interceptors do not apply: the handler decides who may read.
+   *
+   * @throws RpcError `InvalidArgument` if the path does not start with `/` or already has a handler.
+   */
+  route(path: string, handler: HttpHandler): void {
+    this.#routes.add(path, handler);
   }
 
   /** Registered services in the order of registration, for reflection. */

@@ -1,5 +1,11 @@
 import { createDeferred, getErrorMessage, type Logger } from '@decoraft/base';
-import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'node:http';
+import {
+  createServer,
+  type IncomingMessage,
+  type Server,
+  type ServerResponse,
+  STATUS_CODES,
+} from 'node:http';
 import type { Duplex } from 'node:stream';
 import { type RawData, type WebSocket, WebSocketServer } from 'ws';
 import {
@@ -15,6 +21,7 @@ import { CloseCode, truncateCloseReason } from '../frames.js';
 import type { RpcLimits } from '../limits.js';
 import { MemoryEndpoint, registerLocalServer } from '../memory-transport.js';
 import { webSocketOptions } from '../websocket-dialer.js';
+import { HttpRoutes } from './http-routes.js';
 
 /** Limits the log: each origin is logged once, and no more than this many origins. */
 const MAX_LOGGED_ORIGINS = 64;
@@ -63,11 +70,13 @@ export interface WebSocketListenerOptions {
   /** Browser origins that may connect. */
   readonly origins: readonly string[];
   readonly logger: Logger;
+  /** Handlers of requests that are not WebSockets; none by default. */
+  readonly routes?: HttpRoutes;
 }
 
 type Accept = (connection: AcceptedConnection) => ConnectionEvents;
 
-/** Listens for WebSockets on its own HTTP server, which replies to all other requests with 426. */
+/** Listens for WebSockets on its own HTTP server, which passes all other requests to the routes. */
 export function webSocketListener(options: WebSocketListenerOptions): Listener {
   return {
     async listen(address, accept, limits): Promise<BoundListener> {
@@ -78,6 +87,10 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
         noServer: true,
         clientTracking: false,
         ...webSocketOptions(limits),
+      });
+      const { routes = new HttpRoutes(options.logger) } = options;
+      server.on('request', (request, response) => {
+        respond(routes, request, response).catch(() => response.destroy());
       });
       server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
         socket.on('error', () => undefined);
@@ -100,17 +113,37 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
 }
 
 function createHttpServer(limits: RpcLimits): Server {
-  const server = createServer(
-    {
-      headersTimeout: limits.helloTimeoutMs,
-      requestTimeout: limits.helloTimeoutMs,
-      connectionsCheckingInterval: 1_000,
-    },
-    (_request, response) =>
-      response.writeHead(426, { connection: 'close' }).end('This port speaks WebSocket.\n'),
-  );
+  const server = createServer({
+    headersTimeout: limits.helloTimeoutMs,
+    requestTimeout: limits.helloTimeoutMs,
+    connectionsCheckingInterval: 1_000,
+  });
   server.maxConnections = limits.maxConnections;
+  // Pipelined requests would run their handlers although the connection closes after the first response.
+  server.maxRequestsPerSocket = 1;
   return server;
+}
+
+async function respond(
+  routes: HttpRoutes,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  const { status, body, headers } = await routes.respond({
+    method: request.method ?? 'GET',
+    path: request.url?.split('?', 1)[0] ?? '/',
+    headers: request.headers,
+    remoteAddress: getRemoteAddress(request),
+    isEncrypted: 'encrypted' in request.socket,
+  });
+  response.writeHead(status, {
+    'content-type': 'text/plain; charset=utf-8',
+    'content-length': Buffer.byteLength(body),
+    'cache-control': 'no-store',
+    connection: 'close',
+    ...headers,
+  });
+  response.end(body);
 }
 
 function rejectUpgrade(socket: Duplex, status: number, message: string): void {
