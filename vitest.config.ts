@@ -23,7 +23,7 @@ const runBuiltFiles: Plugin = {
 };
 
 /** Files share their worker's process, which keeps loaded and optimised code. Tests must restore what they change. */
-const shared = { server, isolate: false, setupFiles: ['test/support/seeds.ts'] };
+const shared = { server, isolate: false, setupFiles: ['test/support/setup.ts'] };
 
 export default defineConfig({
   oxc,

@@ -27,7 +27,9 @@ async function createClient(id: string): Promise<CounterClient> {
 
 function connectTo(id: string): Promise<Cluster> {
   const { clock, network } = cluster;
-  return cluster.during(connect([cluster.address(id)], { clock, transport: network }));
+  return cluster.during(
+    connect([cluster.address(id)], { clock, random: cluster.random, transport: network }),
+  );
 }
 
 const voters = (...ids: readonly string[]): readonly string[] => ids.map((id) => `${id} voter`);

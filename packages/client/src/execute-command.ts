@@ -14,6 +14,7 @@ import { CommandPipeline } from './command-pipeline.js';
 import type { CallArguments } from './contracts.js';
 import {
   addOperationNames,
+  awaitRoute,
   callGroup,
   createCallArguments,
   describeCause,
@@ -454,7 +455,8 @@ export class CommandExecutor {
 
   async #proposeOnce(payload: Uint8Array, attempt: RetryAttempt): Promise<Reply> {
     const { nodes, seen } = this.#options;
-    const route = await routeToLeader(nodes, attempt.number, attempt.signal);
+    const routing = routeToLeader(nodes, attempt.number, attempt.signal);
+    const route = await awaitRoute(this.#options, attempt, routing);
     const reply = await callGroup(this.#options, route, PROPOSE, payload, attempt);
     nodes.noteLeader(reply.leaderAddress ?? route.address);
     seen.note(reply);

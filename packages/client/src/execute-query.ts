@@ -13,6 +13,7 @@ import { methodId } from '@decoraft/rpc';
 import type { CallArguments } from './contracts.js';
 import {
   addOperationNames,
+  awaitRoute,
   callGroup,
   createCallArguments,
   createNotHostedError,
@@ -28,7 +29,7 @@ import {
 } from './group-call.js';
 import type { Route } from './nodes.js';
 import type { CallOptions } from './options.js';
-import { retry, type RetryAttempt, type RetryOutcome } from './retry.js';
+import { getRequestOptions, retry, type RetryAttempt, type RetryOutcome } from './retry.js';
 
 const QUERY = methodId(GROUP_METHOD.query);
 const NO_ARGUMENTS = new Uint8Array(0);
@@ -82,10 +83,12 @@ export class QueryExecutor {
     return retry(
       ports,
       options,
-      async ({ metadata, signal, timeoutMs }) => {
-        const route = await (address === undefined ? nodes.toAny(signal) : nodes.to(address, signal));
+      async (attempt) => {
+        const { signal } = attempt;
+        const routing = address === undefined ? nodes.toAny(signal) : nodes.to(address, signal);
+        const route = await awaitRoute(this.#caller, attempt, routing);
         try {
-          return await route.channel.call(service, method, NO_ARGUMENTS, { timeoutMs, signal, metadata });
+          return await route.channel.call(service, method, NO_ARGUMENTS, getRequestOptions(ports, attempt));
         } catch (thrown) {
           if (address !== undefined) throw thrown;
           if (isOutOfService(thrown)) throw leaveNode(nodes, route.address, thrown);
@@ -105,7 +108,8 @@ export class QueryExecutor {
     const { nodes, seen } = this.#caller;
     // After two nodes that lag behind, try the leader, which never does.
     const needsLeader = consistency === 'lease' || attempt.number >= 2;
-    const route = await (needsLeader ? nodes.toLeader(attempt.signal) : nodes.toAny(attempt.signal));
+    const routing = needsLeader ? nodes.toLeader(attempt.signal) : nodes.toAny(attempt.signal);
+    const route = await awaitRoute(this.#caller, attempt, routing);
     const query = async (to: Route): Promise<Reply> => {
       const reply = await callGroup(this.#caller, to, QUERY, encode(), attempt);
       const error = getReplyError(reply);

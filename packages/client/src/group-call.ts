@@ -17,10 +17,12 @@ import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
 import {
   ATTEMPT_TIMEOUT_MS,
   getLeaderHint,
+  getRequestOptions,
   isOverloaded,
   isTransient,
   type RetryAttempt,
   type RetryPorts,
+  withTimeLimit,
 } from './retry.js';
 import type { LastSeenIndex } from './session.js';
 
@@ -68,16 +70,33 @@ export async function routeToLeader(
   return nodes.connectedLeader ?? nodes.toLeader(signal);
 }
 
+/** Waits for a route until the deadline of the call. The backoff and the timeout of a connection may be longer. */
+export async function awaitRoute(
+  { nodes, ports }: GroupCallContext,
+  { deadlineMs }: RetryAttempt,
+  routing: Promise<Route>,
+): Promise<Route> {
+  if (deadlineMs === undefined) return routing;
+  // A route to a connected node has already resolved, and needs no timer.
+  const connected = await Promise.race([routing, Promise.resolve()]);
+  if (connected) return connected;
+  return withTimeLimit(ports, { timeoutMs: deadlineMs - ports.clock.monotonicMs() }, routing, () => {
+    const message = `still connecting: ${nodes.describe()}`;
+    return new DecoraftError('Unavailable', message, { data: { appended: false } });
+  });
+}
+
 /** Calls the group's service on one node. Failures are recorded and influence the next route. */
 export async function callGroup(
-  { nodes, service }: GroupCallContext,
+  { nodes, ports, service }: GroupCallContext,
   route: Route,
   method: number,
   payload: Uint8Array,
-  { metadata, signal, timeoutMs }: RetryAttempt,
+  attempt: RetryAttempt,
 ): Promise<Reply> {
+  const options = getRequestOptions(ports, attempt);
   try {
-    return decodeReply(await route.channel.call(service, method, payload, { timeoutMs, signal, metadata }));
+    return decodeReply(await route.channel.call(service, method, payload, options));
   } catch (thrown) {
     nodes.noteError(route.address, getErrorMessage(thrown));
     if (isServiceMissing(thrown)) throw createNotHostedError(nodes, route.address, thrown);
@@ -86,7 +105,7 @@ export async function callGroup(
     if (DecoraftError.from(thrown).code === 'DeadlineExceeded') {
       nodes.noteSilent(route.address);
       // The connection may be dead, which the keep-alive notices much later. The next call opens a new one.
-      if (timeoutMs >= ATTEMPT_TIMEOUT_MS) route.channel.closeWhenIdle();
+      if (options.timeoutMs >= ATTEMPT_TIMEOUT_MS) route.channel.closeWhenIdle();
     }
     nodes.noteLeader(getLeaderHint(thrown));
     throw thrown;

@@ -150,7 +150,7 @@ export class NodeRouter {
     if (leader === undefined) return this.toAny(signal);
     if (this.#isUnreachable(leader)) return this.#findOtherRoute(leader, signal);
     try {
-      return await this.to(leader, signal);
+      return this.#getConnected(leader) ?? (await this.to(leader, signal));
     } catch {
       signal?.throwIfAborted();
       this.doubtLeader(leader);

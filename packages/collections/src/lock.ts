@@ -104,7 +104,7 @@ export class Lock {
     return this.#locks.holderOf(this.name);
   }
 
-  /** Returns the number of waiting requests. */
+  /** Returns the number of waiting requests (a linearizable read). */
   waiting(): Promise<number> {
     return this.#locks.waitingFor(this.name);
   }

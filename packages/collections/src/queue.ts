@@ -226,7 +226,7 @@ export class Queue<Item = Data> {
     return this.#queues.configure(this.name, settings).catch(rethrow);
   }
 
-  /** Returns the number of items and receivers. */
+  /** Returns the number of items and receivers (a linearizable read). */
   count(): Promise<QueueCounts> {
     return this.#queues.count(this.name);
   }

@@ -223,7 +223,7 @@ export class Queues extends StateMachine {
   }
 
   /** Returns the number of items and receivers. */
-  @qry count(name: string): QueueCounts {
+  @qry({ consistency: 'linearizable' }) count(name: string): QueueCounts {
     const queue = this.queues.get(name);
     if (!queue) return { ready: 0, delayed: 0, delivered: 0, receivers: 0 };
     const { delayed, inFlight, ready, receivers } = queue;
@@ -236,7 +236,7 @@ export class Queues extends StateMachine {
   }
 
   /** Returns the settings of a queue. */
-  @qry getSettings(name: string): QueueSettings {
+  @qry({ consistency: 'linearizable' }) getSettings(name: string): QueueSettings {
     return this.findOrCreateQueue(name).settings;
   }
 

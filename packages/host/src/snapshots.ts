@@ -185,7 +185,7 @@ export class SnapshotScheduler {
       if (cancelled !== this.#cancelled) {
         throw new DecoraftError(
           'Cancelled',
-          'the snapshot was cancelled because the state is being replaced',
+          'the snapshot was cancelled because the node is closing or its state is being replaced',
         );
       }
       yield chunk;

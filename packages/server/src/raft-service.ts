@@ -263,7 +263,12 @@ export class RaftService extends RaftEventEmitter {
     return Object.fromEntries(all.map(({ name, version }) => [name, version]));
   }
 
-  /** Takes a snapshot now and compacts the log. @returns Its index; 0 if nothing has been applied yet. */
+  /**
+   * Takes a snapshot now and compacts the log.
+   *
+   * @returns Its index; 0 if nothing has been applied yet.
+   * @throws DecoraftError `Cancelled` if the node closes or installs the leader's snapshot in the meantime.
+   */
   async takeSnapshot(): Promise<number> {
     return this.#lifecycle.getRunningNode().takeSnapshot();
   }

@@ -93,6 +93,6 @@ export class BarriersClient extends MachineClient {
    * @see {@link Barriers.inspect}
    */
   inspect(name: string): Promise<BarrierState | undefined> {
-    return this.query('inspect', [name]);
+    return this.query('inspect', [name], 'linearizable');
   }
 }

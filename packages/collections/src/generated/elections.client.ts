@@ -111,6 +111,6 @@ export class ElectionsClient extends MachineClient {
    * @see {@link Elections.candidatesOf}
    */
   candidatesOf(name: string): Promise<number> {
-    return this.query('candidatesOf', [name]);
+    return this.query('candidatesOf', [name], 'linearizable');
   }
 }

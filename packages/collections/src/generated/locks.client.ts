@@ -86,6 +86,6 @@ export class LocksClient extends MachineClient {
    * @see {@link Locks.waitingFor}
    */
   waitingFor(name: string): Promise<number> {
-    return this.query('waitingFor', [name]);
+    return this.query('waitingFor', [name], 'linearizable');
   }
 }

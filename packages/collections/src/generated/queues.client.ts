@@ -159,7 +159,7 @@ export class QueuesClient extends MachineClient {
    * @see {@link Queues.count}
    */
   count(name: string): Promise<QueueCounts> {
-    return this.query('count', [name]);
+    return this.query('count', [name], 'linearizable');
   }
 
   /**
@@ -167,6 +167,6 @@ export class QueuesClient extends MachineClient {
    * @see {@link Queues.getSettings}
    */
   getSettings(name: string): Promise<QueueSettings> {
-    return this.query('getSettings', [name]);
+    return this.query('getSettings', [name], 'linearizable');
   }
 }

@@ -99,6 +99,6 @@ export class SemaphoresClient extends MachineClient {
    * @see {@link Semaphores.inspect}
    */
   inspect(name: string): Promise<SemaphoreState | undefined> {
-    return this.query('inspect', [name]);
+    return this.query('inspect', [name], 'linearizable');
   }
 }
