@@ -56,6 +56,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:fs/promises': ['storage', 'codegen', 'cli'],
   // CRC-32 of records and of messages between nodes.
   'node:zlib': ['storage', 'host'],
+  'node:v8': ['server'],
   'node:os': ['storage'],
   'node:path': ['storage', 'codegen', 'cli', 'decoraft'],
   'node:url': ['codegen', 'cli', 'decoraft'],

@@ -9,7 +9,7 @@
  * - `bytes.ts`, `hash.ts`, `ordering.ts`: binary encoding, stable hashes, heap and text order.
  * - `context.ts`: values that follow the flow of control, such as the metadata of the current call.
  * - `fair-limiter.ts`: shares limited memory among clients. `pending-waits.ts`: lists and logs long waits.
- * - `vector-clock.ts`: tells which of two histories came first.
+ * - `vector-clock.ts`: tells which of two histories came first. `histogram.ts`: counts durations for metrics.
  */
 export {
   assertInvariant,
@@ -38,6 +38,7 @@ export { backoff, type BackoffOptions, createDeferred, type Deferred, withTimeou
 export { emitSafely, EventEmitter, onAbort } from './events.js';
 export { ByteReader, ByteWriter, isWellFormed, MalformedBytes, toWellFormed } from './bytes.js';
 export { type Brand, hash128, hash32, Hasher128, stableHash } from './hash.js';
+export { DurationHistogram } from './histogram.js';
 export { compareText, Heap } from './ordering.js';
 export {
   CALL_METADATA,

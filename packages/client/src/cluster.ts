@@ -3,6 +3,7 @@ import {
   emitSafely,
   EventEmitter,
   type Logger,
+  noopLogger,
   type PendingWait,
   PendingWaits,
   type Random,
@@ -136,6 +137,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   readonly groupName: string;
   /** Untyped calls to services; generated service clients use it. */
   readonly services: ServiceCalls;
+  /** The `logger` of `connect`, for libraries that build on this connection. */
+  readonly logger: Logger | undefined;
   readonly #closePool: () => void;
   readonly #groups: GroupConnections;
   readonly #nodes: NodeRouter;
@@ -175,6 +178,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     const service = serviceId(groupServiceName(group));
     const ports = { clock, random, closed: this.#closing.signal };
     this.groupName = group;
+    this.logger = logger === noopLogger ? undefined : logger;
     this.#interceptors = interceptors;
     this.#calls = new CallTracker(clock);
     this.#waits = new PendingWaits(clock, logger);

@@ -107,6 +107,7 @@ export async function callGroup(
       // The connection may be dead, which the keep-alive notices much later. The next call opens a new one.
       if (options.timeoutMs >= ATTEMPT_TIMEOUT_MS) route.channel.closeWhenIdle();
     }
+    if (hasFlag(thrown, 'isCutOff')) nodes.noteSilent(route.address);
     nodes.noteLeader(getLeaderHint(thrown));
     throw thrown;
   }
@@ -114,8 +115,12 @@ export async function callGroup(
 
 /** Whether the node does not host the group: not every node hosts every group. */
 export function isServiceMissing(thrown: unknown): boolean {
-  const { code, data } = DecoraftError.from(thrown);
-  return code === 'Unimplemented' && typeof data === 'object' && data !== null && 'isAbsent' in data;
+  return DecoraftError.from(thrown).code === 'Unimplemented' && hasFlag(thrown, 'isAbsent');
+}
+
+function hasFlag(thrown: unknown, flag: string): boolean {
+  const { data } = DecoraftError.from(thrown);
+  return typeof data === 'object' && data !== null && flag in data;
 }
 
 /**

@@ -1,7 +1,7 @@
 /** # Clients of the collections, for Node.js and browsers */
 export { Barrier, type BarrierOptions, type BarrierEntry } from './barrier.js';
 export type { BarrierState } from './barriers.machine.js';
-export type { ConsumeOptions } from './queue.js';
+export type { ConsumeOptions, FailedItem, RejectOptions } from './queue.js';
 export type { Data } from './data.js';
 export type { Delivery, HandledDelivery, ReceiveOptions } from './queue.js';
 export type { Leader, LeaderChange } from './elections.machine.js';

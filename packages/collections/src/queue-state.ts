@@ -29,19 +29,26 @@ export function peek<Value>({ first, values }: Fifo<Value>): Value | undefined {
 /** Removes and returns the first element; `undefined` if empty. */
 export function shift<Value>(fifo: Fifo<Value>): Value | undefined {
   const value = fifo.values.get(fifo.first);
-  if (fifo.values.delete(fifo.first)) fifo.first += 1;
+  removeAt(fifo, fifo.first);
   return value;
+}
+
+/** Removes the element at a position. The others keep theirs. */
+export function removeAt<Value>(fifo: Fifo<Value>, position: number): void {
+  fifo.values.delete(position);
+  while (fifo.first < fifo.next && !fifo.values.has(fifo.first)) fifo.first += 1;
 }
 
 /** Settings of a queue; see `Queues.configure`. */
 export interface QueueSettings {
   /**
    * Maximum number of items, including delivered ones; 100,000 by default. A full queue rejects new items with
-   * `Overloaded`.
+   * `Overloaded`, and so does a queue whose dead-letter queue is full.
    */
   readonly maxItems: number;
   /**
-   * After this many deliveries without acknowledgement, an item moves to `deadLetters`. 0, the default, means never.
+   * After this many deliveries without acknowledgement, an item moves to `deadLetters`; 0 means never. 10 by default,
+   * and 0 for queues whose name ends with `.dead`.
    */
   readonly maxAttempts: number;
   /** Name of the dead-letter queue: by default, this queue's name followed by `.dead`. */
@@ -66,6 +73,30 @@ export interface QueueItem {
   attempts: number;
   /** The queue that a dead letter comes from. */
   readonly from?: string;
+  /** Only for dead letters. */
+  readonly failure?: Failure;
+}
+
+/** The last failed delivery of an item that has used all its attempts. */
+export interface Failure {
+  /** The handler's error, truncated to 1,000 characters, or the reason why the delivery ended. */
+  readonly reason: string;
+  readonly attempts: number;
+  /** Log time in milliseconds since 1970. */
+  readonly failedAtMs: number;
+}
+
+/** Shortens a {@link Failure.reason}, and replaces unpaired surrogates, which cannot be encoded. */
+export function truncateReason(reason: string): string {
+  return reason.slice(0, 1_000).replaceAll(/\p{Surrogate}/gu, '\uFFFD');
+}
+
+/** An item that has used all its attempts. */
+export interface Failed extends Failure {
+  readonly id: number;
+  readonly body: Data;
+  /** Position in the dead-letter queue. Pass it as `after` to read the next page. */
+  readonly position: number;
 }
 
 /** An item that was delivered and not acknowledged yet. */
@@ -112,7 +143,7 @@ export function createQueueState(name: string): QueueState {
   return {
     settings: {
       maxItems: 100_000,
-      maxAttempts: 0,
+      maxAttempts: name.endsWith('.dead') ? 0 : 10,
       deadLetters: `${name}.dead`,
       deduplicationMs: 300_000,
       onSessionEnd: 'redeliver',

@@ -1,13 +1,15 @@
-import { type CallOptions, type Cluster, DecoraftError, onAbort } from 'decoraft/client';
+import { type CallOptions, type Cluster, DecoraftError, type Logger, onAbort } from 'decoraft/client';
 import { type Data, StaleReceipt } from './data.js';
 import { QueuesClient } from './generated/queues.client.js';
-import type {
-  Delivered,
-  Enqueued,
-  QueueCounts,
-  QueueDeliveryNotice,
-  QueueSettings,
-  ReceiveResponse,
+import {
+  type Delivered,
+  type Enqueued,
+  type Failure,
+  type QueueCounts,
+  type QueueDeliveryNotice,
+  type QueueSettings,
+  type ReceiveResponse,
+  truncateReason,
 } from './queue-state.js';
 import {
   getWaiterSessions,
@@ -59,7 +61,20 @@ export interface Delivery<Item> {
    *
    * @throws StaleReceipt as {@link acknowledge} does.
    */
-  reject(options?: { readonly delayMs?: number }): Promise<void>;
+  reject(options?: RejectOptions): Promise<void>;
+}
+
+export interface RejectOptions {
+  /** Delay before the item is delivered again, in milliseconds; 0 by default. */
+  readonly delayMs?: number;
+  /** Shown by `Queue.failed` if this was the last attempt. */
+  readonly reason?: string;
+}
+
+/** An item that has used all its attempts. */
+export interface FailedItem<Item> extends Failure {
+  readonly id: number;
+  readonly item: Item;
 }
 
 /** A delivery passed to a handler. */
@@ -80,9 +95,17 @@ export interface ConsumeOptions {
    * tolerates longer pauses. Above 0, at most 2,147,483,647.
    */
   readonly visibilityMs?: number;
-  /** Delay before an item is redelivered after its handler threw, in milliseconds; 0 by default. */
+  /**
+   * Delay before an item is redelivered after its handler threw for the first time, in milliseconds; 1,000 by default.
+   * Doubles with every attempt. Jitter shortens each delay by up to a half.
+   */
   readonly retryDelayMs?: number;
-  /** Called with errors thrown by the handler, and with items lost to other receivers. Must not throw. */
+  /** Limit of the doubled delay, in milliseconds; by default 300,000, or `retryDelayMs` if that is more. */
+  readonly maxRetryDelayMs?: number;
+  /**
+   * Called with errors thrown by the handler, and with items lost to other receivers. Must not throw. By default, a
+   * warning goes to the `logger` of `connect`, or to the console if there is none.
+   */
   readonly onFailed?: (error: unknown, delivery: Delivery<unknown>) => void;
 }
 
@@ -115,6 +138,7 @@ export interface EnqueueOptions {
 export class Queue<Item = Data> {
   readonly name: string;
   readonly #queues: QueuesClient;
+  readonly #logger: Logger | undefined;
   readonly #sessions: WaiterSessions<QueueDeliveryNotice>;
 
   /**
@@ -125,6 +149,7 @@ export class Queue<Item = Data> {
    */
   constructor(cluster: Cluster, machine: string, name: string, options?: CallOptions) {
     this.name = name;
+    this.#logger = cluster.logger;
     this.#queues = new QueuesClient(cluster, machine, options);
     this.#sessions = getWaiterSessions(cluster, `queues ${machine}`, () => {
       const queues = new QueuesClient(cluster, machine);
@@ -201,14 +226,16 @@ export class Queue<Item = Data> {
   }
 
   /** Returns the item of this receipt to the queue, at once or after `delayMs`. @throws StaleReceipt */
-  reject(receipt: number, { delayMs = 0 }: { readonly delayMs?: number } = {}): Promise<void> {
-    return this.#queues.reject(this.name, receipt, delayMs).catch(toStaleReceipt(receipt));
+  reject(receipt: number, { delayMs = 0, reason }: RejectOptions = {}): Promise<void> {
+    return this.#queues
+      .reject(this.name, receipt, delayMs, reason && truncateReason(reason))
+      .catch(toStaleReceipt(receipt));
   }
 
   /**
    * Receives items and passes them to `handler` until the signal aborts. Acknowledges an item when the handler
    * returns, and rejects it when the handler throws. The visibility timeout is extended while the handler runs,
-   * however long it takes.
+   * however long it takes. After the queue's `maxAttempts`, 10 by default, an item moves to {@link failed}.
    *
    * @returns After the signal aborted and all running handlers have finished.
    * @throws DecoraftError `SessionExpired` if the client's session ended and is not renewed automatically (see
@@ -218,7 +245,35 @@ export class Queue<Item = Data> {
     handler: (delivery: HandledDelivery<Item>) => unknown,
     options: ConsumeOptions = {},
   ): Promise<void> {
-    return consume(this, handler, options);
+    const { onFailed = (error, delivery) => this.#logFailure(error, delivery) } = options;
+    return consume(this, handler, { ...options, onFailed });
+  }
+
+  /** Yields the items that have used all their attempts, the earliest failure first. Reads them in pages. */
+  async *failed(): AsyncIterable<FailedItem<Item>> {
+    for (let after = -1; ;) {
+      const page = await this.#queues.listFailed(this.name, after);
+      if (page.length === 0) return;
+      for (const { body, position, ...failed } of page) {
+        after = position;
+        yield { ...failed, item: body as Item };
+      }
+    }
+  }
+
+  /**
+   * Returns {@link failed} items to the end of the queue, with all their attempts.
+   *
+   * @returns The number of items found.
+   * @throws DecoraftError `InvalidArgument` for more than 1,000 IDs.
+   */
+  retryFailed(ids: readonly number[]): Promise<number> {
+    return this.#queues.retryFailed(this.name, ids).catch(rethrow);
+  }
+
+  /** Deletes {@link failed} items. Returns and throws like {@link retryFailed}. */
+  removeFailed(ids: readonly number[]): Promise<number> {
+    return this.#queues.removeFailed(this.name, ids).catch(rethrow);
   }
 
   /** Changes settings of the queue for all clients. Omitted settings stay as they are. */
@@ -231,6 +286,12 @@ export class Queue<Item = Data> {
     return this.#queues.count(this.name);
   }
 
+  #logFailure(err: unknown, { attempts, id }: Delivery<unknown>): void {
+    const message = `queue ${this.name}: attempt ${attempts} of item ${id} failed: ${describeError(err)}`;
+    if (this.#logger) this.#logger.log('warn', message, { err });
+    else console.warn(message);
+  }
+
   #toDelivery({ body, ...delivered }: Delivered): Delivery<Item> {
     const { receipt } = delivered;
     return {
@@ -240,6 +301,14 @@ export class Queue<Item = Data> {
       extend: (visibilityMs) => this.extend(receipt, visibilityMs),
       reject: (options) => this.reject(receipt, options),
     };
+  }
+}
+
+function describeError(thrown: unknown): string {
+  try {
+    return String(thrown);
+  } catch {
+    return 'the handler threw a value without a text';
   }
 }
 
@@ -305,7 +374,7 @@ function checkConsumeOptions(handler: unknown, options: ConsumeOptions): void {
   if (typeof handler !== 'function') {
     throw new DecoraftError('InvalidArgument', `handler must be a function, got ${typeof handler}`);
   }
-  const { concurrency = 1, retryDelayMs = 0, visibilityMs = 1 } = options;
+  const { concurrency = 1, maxRetryDelayMs = 0, retryDelayMs = 0, visibilityMs = 1 } = options;
   if (!Number.isSafeInteger(concurrency) || concurrency < 1 || concurrency > MAX_CONCURRENCY) {
     const message = `concurrency must be an integer from 1 to ${MAX_CONCURRENCY}, got ${concurrency}`;
     throw new DecoraftError('InvalidArgument', message);
@@ -314,10 +383,19 @@ function checkConsumeOptions(handler: unknown, options: ConsumeOptions): void {
     const message = `visibilityMs must be above 0 and at most ${MAX_TIMER_MS}, got ${visibilityMs}`;
     throw new DecoraftError('InvalidArgument', message);
   }
-  if (!(retryDelayMs >= 0)) {
-    const message = `retryDelayMs must be a number of at least 0, got ${retryDelayMs}`;
-    throw new DecoraftError('InvalidArgument', message);
+  for (const [name, delayMs] of Object.entries({ retryDelayMs, maxRetryDelayMs })) {
+    if (Number.isFinite(delayMs) && delayMs >= 0) continue;
+    throw new DecoraftError('InvalidArgument', `${name} must be a number of at least 0, got ${delayMs}`);
   }
+}
+
+/** Exponential backoff. The jitter derives from the receipt, so that a simulation repeats exactly. */
+function getRetryDelayMs({ attempts, receipt }: Delivery<unknown>, options: ConsumeOptions): number {
+  const { retryDelayMs = 1_000, maxRetryDelayMs = Math.max(300_000, retryDelayMs) } = options;
+  const fullMs = Math.min(maxRetryDelayMs, retryDelayMs * 2 ** Math.min(attempts - 1, 64));
+  // Fibonacci hashing spreads consecutive receipts evenly over [0, 1).
+  const jitter = (Math.imul(receipt, 0x9e37_79b9) >>> 0) / 2 ** 32;
+  return Math.ceil(fullMs * (1 - jitter / 2));
 }
 
 async function runWorker<Item>(
@@ -349,15 +427,17 @@ async function handle<Item>(
   delivery: Delivery<Item>,
   handler: Handler<Item>,
   visibilityMs: number,
-  { onFailed, retryDelayMs = 0 }: ConsumeOptions,
+  options: ConsumeOptions,
 ): Promise<void> {
+  const { onFailed } = options;
   const extender = new DeliveryExtender(delivery, visibilityMs);
   try {
     await handler({ ...delivery, signal: extender.signal });
   } catch (error) {
     extender.end();
     onFailed?.(error, delivery);
-    await confirm(() => delivery.reject({ delayMs: retryDelayMs })).catch(() => undefined);
+    const rejection = { delayMs: getRetryDelayMs(delivery, options), reason: describeError(error) };
+    await confirm(() => delivery.reject(rejection)).catch(() => undefined);
     return;
   }
   extender.end();

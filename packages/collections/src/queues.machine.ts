@@ -1,11 +1,12 @@
 import { cmd, DecoraftError, event, qry, StateMachine, sub, type TimerId } from 'decoraft';
-import { checkDuration, checkInteger } from './checks.js';
+import { checkDuration, checkInteger, getPageLimit, takePage } from './checks.js';
 import { countBytes, MAX_PAGE_BYTES } from './count-bytes.js';
 import {
   createQueueState,
   type Delivered,
   type Enqueued,
   type EnqueueRequest,
+  type Failed,
   findDuplicate,
   type InFlightItem,
   isUnused,
@@ -20,7 +21,9 @@ import {
   type Receiver,
   type ReceiveRequest,
   rememberDeduplicationId,
+  removeAt,
   shift,
+  truncateReason,
 } from './queue-state.js';
 import {
   addWaiter,
@@ -100,6 +103,11 @@ export class Queues extends StateMachine {
         'Overloaded',
         `queue ${name} is full (${maxItems} items); retry later or raise maxItems`,
       );
+    }
+    const dead = this.queues.get(queue.settings.deadLetters);
+    if (dead && dead.items.size >= Math.max(1, dead.settings.maxItems)) {
+      const message = `queue ${name} has ${dead.items.size} failed items; call retryFailed or removeFailed`;
+      throw new DecoraftError('Overloaded', message);
     }
     const id = this.lastItem + 1;
     if (delayMs !== 0) this.schedule(delayMs, 'endDelay', name, id);
@@ -192,15 +200,50 @@ export class Queues extends StateMachine {
    *
    * @throws DecoraftError `NotFound` if the receipt is no longer valid; `InvalidArgument`
    */
-  @cmd reject(name: string, receipt: number, delayMs: number): void {
+  @cmd reject(name: string, receipt: number, delayMs: number, reason?: string): void {
     checkDuration('delayMs', delayMs);
     const queue = this.findOrCreateQueue(name);
     const { item: id } = this.getDelivery(queue, receipt);
+    const isDelayed = delayMs !== 0 && !this.isDead(name, queue, id);
     // Throws if the group has too many timers, so it must run before any change.
-    if (delayMs !== 0) this.schedule(delayMs, 'endDelay', name, id);
+    if (isDelayed) this.schedule(delayMs, 'endDelay', name, id);
     const { item } = this.endDelivery(queue, receipt);
-    if (delayMs === 0 || this.isDead(queue, item)) return this.redeliver(name, queue, item);
-    queue.delayed.add(id);
+    if (isDelayed) queue.delayed.add(id);
+    else this.redeliver(name, queue, item, reason ?? 'rejected');
+  }
+
+  /**
+   * Returns a page of the items that have used all their attempts, the earliest failure first.
+   *
+   * @param after The last `position` of the previous page.
+   * @throws DecoraftError `InvalidArgument` unless `limit` is 1 to 1,000; it is 100 by default.
+   */
+  @qry listFailed(name: string, after?: number, limit?: number): readonly Failed[] {
+    const count = getPageLimit(limit === undefined ? {} : { limit });
+    const failed = this.findFailed(name, count, (_id, position) => position > (after ?? -1));
+    return takePage(failed, ({ body, reason }) => [body, reason]);
+  }
+
+  /**
+   * Returns failed items to their queue with all attempts, even beyond `maxItems`.
+   *
+   * @returns The number of items found.
+   * @throws DecoraftError `InvalidArgument` for more than 1,000 IDs.
+   */
+  @cmd retryFailed(name: string, ids: readonly number[]): number {
+    const items = this.takeFailed(name, ids);
+    const queue = this.findOrCreateQueue(name);
+    for (const { body, enqueuedAtMs, id } of items) {
+      queue.items.set(id, { id, body, enqueuedAtMs, attempts: 0 });
+      this.makeReady(name, queue, id);
+    }
+    this.save(name, queue);
+    return items.length;
+  }
+
+  /** Deletes failed items. Returns and throws like `retryFailed`. */
+  @cmd removeFailed(name: string, ids: readonly number[]): number {
+    return this.takeFailed(name, ids).length;
   }
 
   /** Called by a timer when the delay of an item ends. */
@@ -214,7 +257,8 @@ export class Queues extends StateMachine {
   @cmd expire(name: string, receipt: number): void {
     this.assertCalledByTimer();
     const queue = this.queues.get(name);
-    if (queue?.inFlight.has(receipt)) this.redeliver(name, queue, this.endDelivery(queue, receipt).item);
+    if (!queue?.inFlight.has(receipt)) return;
+    this.redeliver(name, queue, this.endDelivery(queue, receipt).item, 'the visibility timeout ended');
   }
 
   /** Returns all items of this waiter, cancels its requests and removes it. */
@@ -283,7 +327,7 @@ export class Queues extends StateMachine {
       count += 1;
       const queue = this.queues.get(name);
       if (queue?.settings.onSessionEnd !== 'redeliver') receipts.delete(receipt);
-      else this.redeliver(name, queue, this.endDelivery(queue, receipt).item);
+      else this.redeliver(name, queue, this.endDelivery(queue, receipt).item, "the receiver's session ended");
     }
     this.receipts.delete(waiter);
     removeWaiter(this.waiters, waiter);
@@ -323,7 +367,8 @@ export class Queues extends StateMachine {
       queue.inFlight.set(receipt, { item: item.id, waiter, requestId, timer });
       const receipts = this.receipts.get(waiter) ?? new Map<number, string>();
       this.receipts.set(waiter, receipts.set(receipt, name));
-      delivered.push({ ...item, receipt });
+      const { failure: _, ...fields } = item;
+      delivered.push({ ...fields, receipt });
     }
     return delivered;
   }
@@ -346,19 +391,61 @@ export class Queues extends StateMachine {
     return { item };
   }
 
-  private isDead({ settings }: QueueState, { attempts }: QueueItem): boolean {
-    return settings.maxAttempts > 0 && attempts >= settings.maxAttempts;
+  private isDead(name: string, { items, settings }: QueueState, id: number): boolean {
+    const { deadLetters, maxAttempts } = settings;
+    return deadLetters !== name && maxAttempts > 0 && (items.get(id)?.attempts ?? 0) >= maxAttempts;
+  }
+
+  /** Finds dead letters of a queue, except those that a receiver of the dead-letter queue is working on. */
+  private findFailed(
+    name: string,
+    limit: number,
+    matches: (id: number, position: number) => boolean,
+  ): readonly Failed[] {
+    const dead = this.findOrCreateQueue(this.findOrCreateQueue(name).settings.deadLetters);
+    const found: Failed[] = [];
+    for (const [position, id] of dead.ready.values) {
+      if (found.length === limit) break;
+      const item = matches(id, position) ? dead.items.get(id) : undefined;
+      if (item?.failure && item.from === name) found.push({ id, body: item.body, position, ...item.failure });
+    }
+    return found;
+  }
+
+  private takeFailed(name: string, ids: readonly number[]): readonly QueueItem[] {
+    if (ids.length > MAX_BATCH) {
+      throw new DecoraftError(
+        'InvalidArgument',
+        `pass at most ${MAX_BATCH} IDs at a time, got ${ids.length}`,
+      );
+    }
+    const { deadLetters } = this.findOrCreateQueue(name).settings;
+    const dead = this.findOrCreateQueue(deadLetters);
+    const selected = new Set(ids);
+    const failed = this.findFailed(name, selected.size, (id) => selected.has(id));
+    const items = failed.flatMap(({ id }) => dead.items.get(id) ?? []);
+    for (const { id, position } of failed) {
+      dead.items.delete(id);
+      removeAt(dead.ready, position);
+    }
+    this.save(deadLetters, dead);
+    return items;
   }
 
   /** Makes an item available again after a failed delivery, or moves it to the dead-letter queue. */
-  private redeliver(name: string, queue: QueueState, item: QueueItem): void {
+  private redeliver(name: string, queue: QueueState, item: QueueItem, reason: string): void {
     const { deadLetters } = queue.settings;
-    if (!this.isDead(queue, item) || deadLetters === name) return this.makeReady(name, queue, item.id);
+    if (!this.isDead(name, queue, item.id)) return this.makeReady(name, queue, item.id);
     queue.items.delete(item.id);
     this.save(name, queue);
     const dead = this.findOrCreateQueue(deadLetters);
+    const failure = {
+      reason: truncateReason(reason),
+      attempts: item.attempts,
+      failedAtMs: this.context.time,
+    };
     // Ignores `maxItems` of the dead-letter queue, so that no item is lost.
-    dead.items.set(item.id, { ...item, attempts: 0, from: name });
+    dead.items.set(item.id, { ...item, attempts: 0, from: name, failure });
     this.save(deadLetters, dead);
     this.makeReady(deadLetters, dead, item.id);
   }

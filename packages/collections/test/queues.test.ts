@@ -155,7 +155,7 @@ describe('a queue', () => {
     run(ann, 'configure', { maxItems: 1 });
     // Like an omitted option: otherwise it would remove the limit.
     run(ann, 'configure', { maxItems: undefined });
-    expect(log.query('getSettings', 'q')).toMatchObject({ maxItems: 1, maxAttempts: 0 });
+    expect(log.query('getSettings', 'q')).toMatchObject({ maxItems: 1, maxAttempts: 10 });
     enqueue(ann, 'a');
     receive(ann);
     expect(() => enqueue(ann, 'b')).toThrow('queue q is full (1 items)');

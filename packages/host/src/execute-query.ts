@@ -76,6 +76,7 @@ export class QueryService {
       case 'local':
         return undefined;
       case 'session':
+        if (node.leaderlessMs > this.#settings.maxLeaderlessMs) throw createCutOffError(node);
         return hasSeen(node, request) ? undefined : this.#catchUp(node, request, call);
       case 'lease':
         return linearize(node, request, 'lease', call);
@@ -131,6 +132,15 @@ function assertSameCluster(node: RaftNode, { cluster }: QueryRequest): void {
   if (cluster === 0 || cluster === node.cluster) return;
   const message = 'this node belongs to another cluster than the one the client, or its token, used before';
   throw new DecoraftError('ClusterMismatch', message);
+}
+
+function createCutOffError({ id, leaderlessMs }: RaftNode): DecoraftError {
+  return new DecoraftError(
+    'NoLeader',
+    `node ${id} has had no leader for ${Math.round(leaderlessMs / 1_000)} s, so its state may be outdated; retry on ` +
+      "another node, or read with consistency 'local'",
+    { data: { appended: false, isCutOff: true } },
+  );
 }
 
 function createBehindError(

@@ -40,6 +40,7 @@ import {
   answerSupportedVersions,
   InitialLimitsProposer,
   MachineUpgradeCoordinator,
+  type PendingUpgrade,
 } from './machine-versions.js';
 import { listMembers } from './members.js';
 import type { HostSettings } from './ports.js';
@@ -249,6 +250,14 @@ export class GroupService implements Service {
   /** Queries answered by this node since its start. */
   get readCounts(): ReadCounts {
     return this.#queries.counts;
+  }
+
+  get isDiskFull(): boolean {
+    return this.#isDiskFull;
+  }
+
+  get pendingUpgrades(): readonly PendingUpgrade[] {
+    return this.#upgrades.waiting;
   }
 
   /** Must be called after this node has gained or lost leadership. */
@@ -479,7 +488,7 @@ export class GroupService implements Service {
     await this.#checkSession(node, session, call);
     this.#monitor.touch(session, this.#clock.monotonicMs());
     if (node.events.acknowledge(session, positions)) this.#proposeAcknowledged(node);
-    return EMPTY;
+    return encodeValue(node.events.countDueItems(session));
   }
 
   async #relayKeepAlive(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {

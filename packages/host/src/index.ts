@@ -14,7 +14,7 @@
  *   silences idle groups.
  * - `bootstrap.ts`, `members.ts`, `change-members.ts`, `machine-versions.ts` and `removal.ts` change who runs what.
  * - `disaster-recovery.ts` restores backups and survives the loss of a majority.
- * - `ticker.ts` counts ticks; `log-clock.ts` keeps the time of entries.
+ * - `ticker.ts` counts ticks; `log-clock.ts` keeps the time of entries; `group-meters.ts` measures.
  *
  * Not implemented: repairing a server whose state has diverged. Replace it with a new id and an empty disk.
  */
@@ -34,6 +34,8 @@ export { type StoredCluster, readStoredCluster } from './disaster-recovery.js';
 export { type ForcedClusterPlan, forceNewCluster, planForcedCluster } from './disaster-recovery.js';
 export { GroupService } from './group-service.js';
 export type { ReadCounts } from './execute-query.js';
+export { GroupMeters } from './group-meters.js';
+export type { PendingUpgrade } from './machine-versions.js';
 export { GroupState } from './group-state.js';
 export { type Observed, type ObservedEvent, LocalEventObservers, type SkippedEvents } from './observers.js';
 export { createNotLeaderError, type GroupHost } from './execute-command.js';

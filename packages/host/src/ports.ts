@@ -4,6 +4,7 @@ import type { Configuration, LogStore, NodeId, RaftOptions, SoftState } from '@d
 import type { ChannelPool } from '@decoraft/rpc';
 import type { DivergenceFound, MachineUpgraded, MigrationFailed } from '@decoraft/state-machine';
 import type { LinearizableReadsOptions } from './execute-query.js';
+import type { GroupMeters } from './group-meters.js';
 import type { GroupState } from './group-state.js';
 import type { PeerConnections } from './peer-connections.js';
 import type { QuiescenceCoordinator } from './quiescence.js';
@@ -68,6 +69,11 @@ export interface HostSettings {
   readonly maxPendingReadBytes: number;
   /** Milliseconds that a `session` read waits for this node to catch up before it fails with `Behind`. */
   readonly maxBehindMs: number;
+  /**
+   * Milliseconds without a leader after which this node refuses `session` reads with `NoLeader`, so that its clients
+   * move to a node that is not cut off. `local` reads continue.
+   */
+  readonly maxLeaderlessMs: number;
   /** Applied entries after which a node takes a snapshot and compacts its log. */
   readonly snapshotEntries: number;
   /**
@@ -125,6 +131,7 @@ export const DEFAULT_SETTINGS: HostSettings = {
   maxPendingReads: 16_384,
   maxPendingReadBytes: 16 * 1024 * 1024,
   maxBehindMs: 1_000,
+  maxLeaderlessMs: 5_000,
   snapshotEntries: 100_000,
   snapshotBytes: 256 * 1024 * 1024,
   snapshotTailEntries: 10_000,
@@ -235,6 +242,7 @@ export interface RaftNodeOptions {
   readonly log: LogStore;
   readonly ports: HostPorts;
   readonly shared: SharedServerParts;
+  readonly meters: GroupMeters;
   /** Called after role, leader or term has changed. */
   readonly onState: (state: NodeState, previous: NodeState) => void;
   /** Called after a new configuration has taken effect. */

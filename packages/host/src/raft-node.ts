@@ -129,6 +129,8 @@ export class RaftNode {
   #state: NodeState;
   #leaveTicker: (() => void) | undefined;
   #stopped = false;
+  /** Monotonic time at which this node started or last had a leader. */
+  #leaderLostMs: number;
 
   constructor(options: RaftNodeOptions) {
     const { group, log, ports, service, settings } = options;
@@ -136,6 +138,7 @@ export class RaftNode {
     this.id = options.id;
     this.disk = options.disk;
     this.#group = group;
+    this.#leaderLostMs = ports.clock.monotonicMs();
     this.#state = { role: 'follower', leader: NO_NODE, term: log.hardState().term };
     this.events = new EventDelivery(group.replica, ports.soon, ports.logger);
     this.membership = new MembershipChanger(this, settings, ports.logger);
@@ -193,6 +196,11 @@ export class RaftNode {
 
   get isLeader(): boolean {
     return this.#state.role === 'leader';
+  }
+
+  /** Milliseconds for which this node has had no leader; 0 while it has one. */
+  get leaderlessMs(): number {
+    return this.#state.leader ? 0 : this.#options.ports.clock.monotonicMs() - this.#leaderLostMs;
   }
 
   /** Whether the group is quiescent on this node: idle, and without messages of its own. */
@@ -284,7 +292,9 @@ export class RaftNode {
    */
   propose(data: Uint8Array): Promise<Applied> {
     if (this.#stopped) return Promise.reject(createClosedError());
+    const startsBatch = !this.#proposals.hasQueued;
     const applied = this.#proposals.add(data);
+    this.#options.meters.proposed(applied, startsBatch);
     this.turnSoon();
     return applied;
   }
@@ -373,6 +383,11 @@ export class RaftNode {
     return (await queryMember(this, id, this.#options))?.appliedIndex ?? 0;
   }
 
+  /** Whether another member responds within two election timeouts. Never rejects. */
+  async isReachable(id: string): Promise<boolean> {
+    return (await queryMember(this, id, this.#options)) !== undefined;
+  }
+
   /** Takes a snapshot now. @returns Its index; 0 if nothing has been applied yet. */
   async takeSnapshot(): Promise<number> {
     if (this.#stopped) throw createClosedError();
@@ -429,6 +444,8 @@ export class RaftNode {
     const before = this.#state;
     if (next.role === before.role && next.leader === before.leader && next.term === before.term) return;
     this.#state = next;
+    if (next.leader) this.#options.meters.leaderFound(next.term);
+    else if (before.leader) this.#leaderLostMs = this.#options.ports.clock.monotonicMs();
     if (before.role === 'leader' && next.role !== 'leader') this.#resign();
     this.#reads.abandon();
     this.events.setLeading(next.role === 'leader');

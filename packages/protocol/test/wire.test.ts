@@ -117,8 +117,8 @@ describe('values survive a round trip', () => {
     const outgoing = records.map((record) =>
       record.kind === 'event' ? { ...record, body: encodeEventBody(record.position, record.value) } : record,
     );
-    expect(decodeEventRecords(encodeEventRecords(outgoing))).toEqual(records);
-    expect(decodeEventRecords(encodeEventRecords([]))).toEqual([]);
+    expect(decodeEventRecords(encodeEventRecords(outgoing, 7), 7)).toEqual(records);
+    expect(decodeEventRecords(encodeEventRecords([], 2 ** 32), 2 ** 32)).toEqual([]);
     expect(decodeSessionPositions(encodeSessionPositions({ session, positions }))).toEqual({
       session,
       positions,
@@ -175,7 +175,7 @@ describe('malformed bytes', () => {
     decodeReply,
     decodeQuery,
     decodeSessionPositions,
-    decodeEventRecords,
+    decodeEventRecords: (input: Uint8Array) => decodeEventRecords(Uint8Array.of(0, 0, 0, 0, ...input), 0),
     decodeStampedProposal: decodeTimestampedProposal,
     decodeMember,
     decodeMembersImage: decodeMembershipSnapshot,

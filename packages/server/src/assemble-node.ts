@@ -14,6 +14,7 @@ import {
 import type { StateMachine } from '@decoraft/state-machine';
 import type { DurableStorageOptions, Storage } from '@decoraft/storage';
 import type { JoinOptions, JoinTarget } from './join-cluster.js';
+import { addMonitor, type Monitor } from './monitoring/monitor.js';
 import { NodeGroups } from './node-groups.js';
 import type { GroupDescription } from './options.js';
 import type { RaftService } from './raft-service.js';
@@ -230,6 +231,8 @@ export interface DecoraftNode {
   readonly server: RpcServer;
   /** The health service, to set further statuses; `undefined` if `health` is false. */
   readonly health: Health | undefined;
+  /** The source of `/livez`, `/readyz` and `/metrics`. */
+  readonly monitor: Monitor;
   /** The address it listens on. */
   readonly address: string;
   /** Stops all groups, completes running calls, and releases port and disk. */
@@ -258,6 +261,7 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   registerServices(server, node.services ?? {}, started.promise);
   const standard = { server, groups: () => groups.all.values(), clock };
   const health = node.health === false ? undefined : addHealth(standard);
+  const monitor = addMonitor({ ...standard, health });
   if (node.reflection !== false) addReflection(standard);
   const close = async (): Promise<void> => {
     health?.drain();
@@ -283,6 +287,7 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
     stopGroup: (name) => groups.stop(name),
     server,
     health,
+    monitor,
     address: server.address,
     close,
     [Symbol.asyncDispose]: close,

@@ -42,7 +42,7 @@ const PROGRESS_INTERVAL_MS = 1_000;
 const EMPTY_ITEM = new Uint8Array(0);
 
 /** The group whose backups are served. */
-type BackedUpGroup = Pick<GroupLifecycle, 'log' | 'ports' | 'servingNode'>;
+type BackedUpGroup = Pick<GroupLifecycle, 'log' | 'meters' | 'ports' | 'servingNode'>;
 
 /**
  * Serves backups from any node, as part of the group's service. The stream has the content of a backup file: the
@@ -88,6 +88,7 @@ export class BackupService implements Service {
         for (let at = 0; at < chunk.length; at += MAX_ITEM_BYTES)
           yield chunk.subarray(at, at + MAX_ITEM_BYTES);
       }
+      this.#group.meters.lastBackupMs = ports.clock.now();
     } finally {
       // The caller may disconnect before the snapshot is ready.
       void preparing.then((snapshot) => snapshot.close()).catch(() => undefined);

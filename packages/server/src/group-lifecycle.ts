@@ -13,6 +13,7 @@ import {
 } from '@decoraft/base';
 import {
   type GroupHost,
+  GroupMeters,
   GroupService,
   GroupState,
   type HostPorts,
@@ -21,6 +22,7 @@ import {
   LocalEventObservers,
   MemberDirectory,
   type NodeState,
+  type PendingUpgrade,
   RaftNode,
   type ReadCounts,
   resolveSettings,
@@ -85,6 +87,7 @@ export class GroupLifecycle implements GroupHost {
   );
   /** Listeners for events in this process. */
   readonly observers: LocalEventObservers;
+  readonly meters: GroupMeters;
   /** ID of the group's RPC service. */
   readonly service: number;
   readonly #options: GroupLifecycleOptions;
@@ -101,6 +104,7 @@ export class GroupLifecycle implements GroupHost {
   #outOfService: DecoraftError | undefined;
   #phase: 'new' | 'starting' | 'running' | 'closed' = 'new';
   #hasStopped = false;
+  #failure: DecoraftError | undefined;
   #closing: Promise<void> | undefined;
 
   constructor(options: GroupLifecycleOptions) {
@@ -129,6 +133,8 @@ export class GroupLifecycle implements GroupHost {
       channels: this.#links,
       soon,
     };
+    this.meters = new GroupMeters(clock);
+    this.replica.machines.getObserver = (machine, method) => this.meters.getCommand(machine, method);
     const isLeader = (): boolean => this.#node?.isLeader ?? false;
     this.observers = new LocalEventObservers({
       soon,
@@ -191,6 +197,19 @@ export class GroupLifecycle implements GroupHost {
 
   get stateHash(): string {
     return this.#group.stateHash;
+  }
+
+  /** The fatal error that has stopped the node. */
+  get failure(): DecoraftError | undefined {
+    return this.#failure;
+  }
+
+  get isDiskFull(): boolean {
+    return this.#service.isDiskFull;
+  }
+
+  get pendingUpgrades(): readonly PendingUpgrade[] {
+    return this.#service.pendingUpgrades;
   }
 
   get readCounts(): ReadCounts {
@@ -337,13 +356,17 @@ export class GroupLifecycle implements GroupHost {
       log,
       ports: this.ports,
       shared: this.#links.shared(this.#settings),
+      meters: this.meters,
       onState: (state, previous) => this.#emitStateChange(state, previous),
       onConfiguration: () => {
         this.#service.membersChanged();
         emitSafely(() => events.emit('membersChanged', { members: this.members }));
       },
       onVersion: (change) => emitSafely(() => events.emit('versionChanged', change)),
-      onDiverged: (found) => emitSafely(() => events.emit('diverged', found)),
+      onDiverged: (found) => {
+        this.meters.hasDiverged = true;
+        emitSafely(() => events.emit('diverged', found));
+      },
       onFatal: (error) => this.#failed(error),
     });
     this.#phase = 'running';
@@ -351,7 +374,10 @@ export class GroupLifecycle implements GroupHost {
   }
 
   #scheduleMaintenance(): void {
-    this.#maintenance = this.ports.clock.after(MAINTENANCE_MS, () => {
+    const { clock } = this.ports;
+    const dueMs = clock.monotonicMs() + MAINTENANCE_MS;
+    this.#maintenance = clock.after(MAINTENANCE_MS, () => {
+      this.meters.eventLoopDelay.record(Math.max(0, clock.monotonicMs() - dueMs));
       this.#service.maintain();
       this.ports.waits.report();
       const jump = this.#node?.logClock.maintain();
@@ -405,6 +431,7 @@ export class GroupLifecycle implements GroupHost {
     // Many loggers print an error in a field as `{}`.
     const reason = getErrorMessage(error);
     this.ports.logger.log('error', 'the node stopped after a fatal error', { reason, err: error });
+    this.#failure = DecoraftError.from(error);
     if (isOutOfService(error)) this.#outOfService = DecoraftError.from(error);
     this.#stop();
     emitSafely(() => this.#options.events.emit('failed', error));

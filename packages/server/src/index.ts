@@ -9,6 +9,7 @@
  * - `node-groups.ts` manages the Raft groups of a node. `raft-service.ts` is the public API of one group.
  * - `group-lifecycle.ts` starts and stops a group; `join-cluster.ts` lets it create, join and leave a cluster.
  * - `server-links.ts` shares connections, ticks and heartbeats between the groups of a server.
+ * - `monitoring/` serves probes and metrics: `monitor.ts`, `metrics.ts`, `prometheus.ts`.
  * - `backup.ts` takes, restores and inspects backups; `maintenance.ts` inspects data directories and survives the
  *   loss of a majority.
  */
@@ -41,6 +42,9 @@ export {
   withContext,
 } from '@decoraft/rpc';
 export {
+  type HttpHandler,
+  type HttpRequest,
+  type HttpResponse,
   RpcServer,
   type RpcServerOptions,
   type ServerHandler,
@@ -63,6 +67,7 @@ export { inspectNode, type NodeInspection } from './maintenance.js';
 export { type BackupProgress, takeBackup, type TakeBackupOptions } from './backup.js';
 export { restoreBackup, type RestoreResult, type RestoreOptions, type RestoreProgress } from './backup.js';
 export { type BackupInspection, inspectBackup, type InspectBackupOptions } from './backup.js';
+export { addMonitor, type Monitor, type MonitorOptions } from './monitoring/monitor.js';
 export { RaftService } from './raft-service.js';
 export type { ServiceRegistration } from './assemble-node.js';
 export { addHealth, addReflection, type StandardServicesOptions } from './assemble-node.js';

@@ -29,6 +29,9 @@ import { ClusterBootstrap, ClusterJoiner, isEmptyLog, type JoinOptions } from '.
 import type { RaftServiceOptions } from './options.js';
 import { RaftEventEmitter } from './raft-events.js';
 
+/** Returns the inner parts of a group, for probes and metrics. Not exported from the package. */
+export let getLifecycle: (raft: RaftService) => GroupLifecycle;
+
 /** One Raft group on this server. Replicates its machines to all members of the group. */
 export class RaftService extends RaftEventEmitter {
   readonly id: string;
@@ -36,6 +39,10 @@ export class RaftService extends RaftEventEmitter {
   readonly #options: RaftServiceOptions;
   readonly #lifecycle: GroupLifecycle;
   readonly #joiner: ClusterJoiner;
+
+  static {
+    getLifecycle = (raft) => raft.#lifecycle;
+  }
 
   constructor(options: RaftServiceOptions) {
     super();

@@ -65,3 +65,4 @@ export {
   type Subscriptions,
 } from './subscriptions.js';
 export type { PublishedEvent, Subscription, Topic } from './topic.js';
+export type { CommandObserver } from './run-command.js';

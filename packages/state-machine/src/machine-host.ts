@@ -27,6 +27,7 @@ import { assertNotRetired, type RegisteredMachine, validateBuiltInMachine } from
 import {
   type Call,
   type CommandName,
+  type CommandObserver,
   type CommandPosition,
   CommandRunner,
   decodeCall,
@@ -182,6 +183,8 @@ function encodeInitialState({ initial, name }: RunnableVersion): Uint8Array {
 
 /** Hosts the machines of a group, validates calls and dispatches them. */
 export class MachineDispatcher {
+  /** Returns the observer of a command method, for metrics. */
+  getObserver: ((machine: string, method: string) => CommandObserver) | undefined;
   readonly #codec: ValueCodec;
   readonly #guard: QueryVerifier;
   readonly #commands: CommandRunner;
@@ -493,7 +496,16 @@ export class MachineDispatcher {
   ): CommandExecution<Result> {
     this.#views.settle(machine.id);
     machine.pending.reset(machine.instance);
-    return this.#commands.run(machine, command, position, run);
+    const observer = this.getObserver?.(machine.name, command.name);
+    observer?.started();
+    try {
+      const execution = this.#commands.run(machine, command, position, run);
+      observer?.ended(false);
+      return execution;
+    } catch (thrown) {
+      observer?.ended(true);
+      throw thrown;
+    }
   }
 
   /**

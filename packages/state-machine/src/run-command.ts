@@ -58,6 +58,12 @@ export interface CommandPosition {
   readonly ordinals: { next: number };
 }
 
+/** Measures the runs of a command method. Must not throw or touch the state. */
+export interface CommandObserver {
+  started(): void;
+  ended(hasFailed: boolean): void;
+}
+
 /** An event notified by a command. */
 export interface Notification {
   readonly key: string;

@@ -54,7 +54,7 @@ export interface DurableStorageOptions {
   readonly keptSnapshots?: number;
   /** The file system; {@link nodeDisk} by default. */
   readonly disk?: Disk;
-  /** Times the retries while the disk is full; the system clock by default. */
+  /** Times flushes, and the retries while the disk is full; the system clock by default. */
   readonly clock?: Clock;
   /** Random source for the directory's salt; the system's by default. */
   readonly random?: Random;
@@ -145,8 +145,7 @@ async function openDirectory(
       onDiskFull: options.onDiskFull ?? (() => undefined),
     });
     const snapshots = new SnapshotFiles(places, location);
-    const { cacheBytes } = location;
-    return new DurableLog({ directory, diskId: salt, view, segments, snapshots, lock, logger, cacheBytes });
+    return new DurableLog({ ...location, diskId: salt, view, segments, snapshots, lock });
   } catch (error) {
     await lock.release().catch((failure: unknown) => {
       logger.log('error', `could not release the lock: ${getErrorMessage(failure)}`, { directory });

@@ -13,6 +13,7 @@ import {
 import { mkdir, open as openHandle, readdir, rename, rm, rmdir, unlink } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { lockDirectory } from './directory-lock.js';
+import { measureUsage } from './disk-usage.js';
 import type { Disk, DiskFile, ReadOnlyFile } from './disk.js';
 import { StorageError, systemCode } from './errors.js';
 
@@ -29,6 +30,7 @@ export const nodeDisk: Disk = {
   openForReading,
   rename,
   remove: unlink,
+  measureUsage,
   fsyncDirectory,
   lock: lockDirectory,
 };

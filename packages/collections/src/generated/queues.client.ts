@@ -4,6 +4,7 @@ import { MachineClient, type Subscription, type Unsubscribe } from 'decoraft/cli
 import type {
   Enqueued,
   EnqueueRequest,
+  Failed,
   QueueCounts,
   QueueDeliveryNotice,
   QueueSettings,
@@ -126,8 +127,38 @@ export class QueuesClient extends MachineClient {
    * @throws DecoraftError `NotFound` if the receipt is no longer valid; `InvalidArgument`
    * @see {@link Queues.reject}
    */
-  reject(name: string, receipt: number, delayMs: number): Promise<void> {
-    return this.command('reject', [name, receipt, delayMs]);
+  reject(name: string, receipt: number, delayMs: number, reason?: string): Promise<void> {
+    return this.command('reject', [name, receipt, delayMs, reason]);
+  }
+
+  /**
+   * Returns a page of the items that have used all their attempts, the earliest failure first.
+   *
+   * @param after The last `position` of the previous page.
+   * @throws DecoraftError `InvalidArgument` unless `limit` is 1 to 1,000; it is 100 by default.
+   * @see {@link Queues.listFailed}
+   */
+  listFailed(name: string, after?: number, limit?: number): Promise<readonly Failed[]> {
+    return this.query('listFailed', [name, after, limit]);
+  }
+
+  /**
+   * Returns failed items to their queue with all attempts, even beyond `maxItems`.
+   *
+   * @returns The number of items found.
+   * @throws DecoraftError `InvalidArgument` for more than 1,000 IDs.
+   * @see {@link Queues.retryFailed}
+   */
+  retryFailed(name: string, ids: readonly number[]): Promise<number> {
+    return this.command('retryFailed', [name, ids]);
+  }
+
+  /**
+   * Deletes failed items. Returns and throws like `retryFailed`.
+   * @see {@link Queues.removeFailed}
+   */
+  removeFailed(name: string, ids: readonly number[]): Promise<number> {
+    return this.command('removeFailed', [name, ids]);
   }
 
   /**

@@ -13,7 +13,10 @@ cmd receive(name: string, request: ReceiveRequest): ReceiveResponse
 cmd withdraw(name: string, waiter: number, requestId: number): void
 cmd acknowledge(name: string, receipt: number): void
 cmd extend(name: string, receipt: number, visibilityMs: number): void
-cmd reject(name: string, receipt: number, delayMs: number): void
+cmd reject(name: string, receipt: number, delayMs: number, reason?: string): void
+qry listFailed(name: string, after?: number, limit?: number): Failed[]
+cmd retryFailed(name: string, ids: number[]): number
+cmd removeFailed(name: string, ids: number[]): number
 cmd endDelay(name: string, id: number): void
 cmd expire(name: string, receipt: number): void
 cmd unregister(waiter: number): void
@@ -25,6 +28,8 @@ type Delivered = { id: number; body: Data; receipt: number; attempts: number; en
   from?: string }
 type EnqueueRequest = { body: Data; delayMs: number; deduplicationId?: string }
 type Enqueued = { id: number; isDuplicate: boolean }
+type Failed = { id: number; body: Data; position: number; reason: string; attempts: number;
+  failedAtMs: number }
 type QueueCounts = { ready: number; delayed: number; delivered: number; receivers: number }
 type QueueDeliveryNotice = { requestId: number; kind: "delivered"; items: Delivered[] }
 type QueueSettings = { maxItems: number; maxAttempts: number; deadLetters: string; deduplicationMs: number;

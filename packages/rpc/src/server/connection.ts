@@ -40,13 +40,13 @@ function toPublicError(thrown: unknown, fullName: string, logger: Logger): Coded
 export class ResponseWriter {
   readonly #sink: FrameSink;
   readonly #maxPayloadBytes: number;
-  readonly #logger: Logger;
+  readonly #scope: ServerScope;
 
   /** @param maxMessageBytes Largest message that the client accepts. */
-  constructor(sink: FrameSink, maxMessageBytes: number, logger: Logger) {
+  constructor(sink: FrameSink, maxMessageBytes: number, scope: ServerScope) {
     this.#sink = sink;
     this.#maxPayloadBytes = maxMessageBytes - FRAME_OVERHEAD_BYTES;
-    this.#logger = logger;
+    this.#scope = scope;
   }
 
   /** Sends a payload. Throws if it is not a Uint8Array or too large for the client. */
@@ -82,12 +82,14 @@ export class ResponseWriter {
 
   /** Sends an error thrown by a handler. */
   fail(requestId: number, thrown: unknown, fullName: string): void {
-    const failure = toPublicError(thrown, fullName, this.#logger);
+    const failure = toPublicError(thrown, fullName, this.#scope.logger);
+    this.#scope.countError(failure.code);
     writePayload(this.#sink, 'fail', requestId, encodeError(failure, this.#maxPayloadBytes));
   }
 
   /** Refuses a request before its handler was called. */
   refuse(requestId: number, error: RpcError): void {
+    this.#scope.countError(error.code);
     writePayload(this.#sink, 'refuse', requestId, encodeError(error, this.#maxPayloadBytes));
   }
 }
@@ -189,12 +191,12 @@ export class ServerConnection implements ConnectionEvents {
 
   #handleHello(message: Uint8Array): void {
     const { maxMessageBytes } = readHello(message);
-    const { clock, limits, logger } = this.#scope;
+    const { clock, limits } = this.#scope;
     this.#helloTimer.cancel();
     this.#batcher.limitTo(maxMessageBytes);
     this.#dispatcher = new Dispatcher({
       scope: this.#scope,
-      responses: new ResponseWriter(this.#batcher, maxMessageBytes, logger),
+      responses: new ResponseWriter(this.#batcher, maxMessageBytes, this.#scope),
       connection: { ...this.#info, maxResultBytes: maxMessageBytes - FRAME_OVERHEAD_BYTES },
       whenWritable: () => this.#congestion?.promise,
     });

@@ -121,6 +121,8 @@ export interface ServerScope {
   onIdle(): void;
   /** Adds to the server's number of unsent bytes; negative when they have been sent. */
   countBuffered(bytes: number): void;
+  /** Counts a request that was refused or has failed. */
+  countError(code: string): void;
 }
 
 export interface DispatcherOptions {
@@ -327,8 +329,9 @@ export class Dispatcher {
   }
 
   /** Reserves room on the server and in the service. Returns a function that releases it. Throws if there is none. */
-  #acquire({ serviceLimiter }: RegisteredMethod, bytes: number): () => void {
-    const startedMs = serviceLimiter?.acquire() ?? 0;
+  #acquire({ duration, serviceLimiter }: RegisteredMethod, bytes: number): () => void {
+    const { clock } = this.#scope;
+    const startedMs = serviceLimiter?.acquire() ?? clock.monotonicMs();
     try {
       this.#limiter.acquire(bytes);
     } catch (refusal) {
@@ -336,6 +339,7 @@ export class Dispatcher {
       throw refusal;
     }
     return () => {
+      duration?.record(clock.monotonicMs() - startedMs);
       serviceLimiter?.release(startedMs);
       this.#limiter.release(bytes);
     };

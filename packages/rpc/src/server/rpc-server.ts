@@ -1,6 +1,7 @@
 import {
   type Clock,
   createDeferred,
+  type DurationHistogram,
   FairLimiter,
   type Logger,
   noopLogger,
@@ -64,6 +65,19 @@ export interface RpcServerOptions {
   readonly clock?: Clock | undefined;
 }
 
+/** Measures of a server since its start. */
+export interface ServerStatistics {
+  /** Open connections. */
+  readonly connections: number;
+  /** Durations of the unary methods that have been called, by `service/method`. */
+  readonly durations: ReadonlyMap<string, DurationHistogram>;
+  /** Refused and failed requests by error code. Codes after the first 64 count as `_OTHER`. */
+  readonly errors: ReadonlyMap<string, number>;
+}
+
+/** Handlers may throw any code, and each one becomes a time series. */
+const MAX_ERROR_CODES = 64;
+
 /** Serves many services on one port. */
 export class RpcServer {
   readonly #listener: Listener;
@@ -71,6 +85,8 @@ export class RpcServer {
   readonly #registry: ServiceRegistry;
   readonly #routes: HttpRoutes;
   readonly #connections = new Set<ServerConnection>();
+  /** `Overloaded` starts at 0, so that a rate includes its first errors. */
+  readonly #errors = new Map([['Overloaded', 0]]);
   readonly #drained = createDeferred<void>();
   #handlerWrapper: HandlerWrapper | undefined;
   #address: string;
@@ -126,6 +142,7 @@ export class RpcServer {
       },
       onIdle: () => this.#maybeDrained(),
       countBuffered: (bytes) => this.#countBuffered(bytes),
+      countError: (code) => this.#countError(code),
     };
   }
 
@@ -163,6 +180,15 @@ export class RpcServer {
   /** Registered services in the order of registration, for reflection. */
   services(): readonly ServiceDescription[] {
     return this.#registry.list();
+  }
+
+  /** Returns the current measures, for metrics. */
+  statistics(): ServerStatistics {
+    return {
+      connections: this.#connections.size,
+      durations: this.#registry.durations(),
+      errors: this.#errors,
+    };
   }
 
   /** Removes a service at once: its streams end with `Unavailable`, running calls finish. */
@@ -243,6 +269,11 @@ export class RpcServer {
       if (!slowest || connection.bufferedBytes > slowest.bufferedBytes) slowest = connection;
     }
     slowest?.abort('the server has too many unsent bytes, and this connection has the most');
+  }
+
+  #countError(code: string): void {
+    const key = this.#errors.has(code) || this.#errors.size < MAX_ERROR_CODES ? code : '_OTHER';
+    this.#errors.set(key, (this.#errors.get(key) ?? 0) + 1);
   }
 
   #maybeDrained(): void {

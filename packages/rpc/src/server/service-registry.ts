@@ -1,4 +1,4 @@
-import { type Clock, unreachable } from '@decoraft/base';
+import { type Clock, DurationHistogram, unreachable } from '@decoraft/base';
 import { RpcError } from '../errors.js';
 import { type CallContext, type Method, methodId, type Service, serviceId } from '../service.js';
 
@@ -274,6 +274,8 @@ export interface RegisteredMethod {
   readonly serviceLimiter: ServiceLimiter | undefined;
   /** Whether the handler or an interceptor may read context variables. */
   readonly readsContext: boolean;
+  /** Only for unary methods: the duration of a stream says nothing about the server. */
+  readonly duration: DurationHistogram | undefined;
 }
 
 interface RegisteredService {
@@ -337,6 +339,17 @@ export class ServiceRegistry {
     }));
   }
 
+  /** Durations of the unary methods that have been called, by `service/method`. */
+  durations(): ReadonlyMap<string, DurationHistogram> {
+    const durations = new Map<string, DurationHistogram>();
+    for (const { methods, name } of this.#services.values()) {
+      for (const { duration, method } of methods.values()) {
+        if (duration?.count) durations.set(`${name}/${method.name}`, duration);
+      }
+    }
+    return durations;
+  }
+
   /** Returns the ID that is now free; `undefined` if there was no such service. */
   unregister(name: string): number | undefined {
     for (const { id, name: other } of this.#services.values()) {
@@ -391,6 +404,7 @@ function indexMethods(
       method: applyInterceptors(method, serviceName, interceptors),
       fullName: `${serviceName}.${method.name}`,
       serviceLimiter,
+      duration: method.kind === 'unary' ? new DurationHistogram() : undefined,
       readsContext: interceptors.length > 0 || !service.ignoresContext,
     });
   }
