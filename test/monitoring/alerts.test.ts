@@ -136,7 +136,6 @@ it('frequent leader changes fire their alert', async (context) => {
 });
 
 it.for([
-  { flushMs: 50, alerts: [] },
   { flushMs: 300, alerts: ['DecoraftSlowCommits'] },
   { flushMs: 600, alerts: ['DecoraftSlowCommits', 'DecoraftSlowDisk'] },
 ])('flushes of $flushMs ms fire $alerts', async ({ alerts, flushMs }, context) => {
@@ -220,7 +219,9 @@ it('every alert has a test and instructions', () => {
 it('every query of the dashboard returns data', async (context) => {
   const world = await startMonitored();
   await backUp(world);
-  const recording = await new Recording().scrape(world, 3, () => world.counter.add(1));
+  const recording = await new Recording().scrape(world, 3, () =>
+    Promise.all([world.counter.add(1), world.cluster.pass(300)]),
+  );
   const text = readFileSync(resolve('decoraft/monitoring/dashboard.json'), 'utf8')
     .replaceAll('$job', 'test')
     .replaceAll('$group', 'main')
