@@ -57,13 +57,15 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   // CRC-32 of records and of messages between nodes.
   'node:zlib': ['storage', 'host'],
   'node:v8': ['server'],
-  'node:os': ['storage'],
+  'fs-native-extensions': ['storage'],
+  'node:dns/promises': ['server'],
+  'node:os': ['storage', 'server'],
   'node:path': ['storage', 'codegen', 'cli', 'decoraft'],
   'node:url': ['codegen', 'cli', 'decoraft'],
   'node:util': ['cli', 'storage'],
   'node:module': ['cli', 'decoraft'],
-  // Runs `git show` to read released lock files, and `npx` to fetch the CLI.
-  'node:child_process': ['cli', 'decoraft'],
+  // Runs `git show` to read released lock files, `npx` to fetch the CLI, and `flock`.
+  'node:child_process': ['cli', 'decoraft', 'storage'],
 };
 
 const MAX_LINES = 600;

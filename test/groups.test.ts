@@ -246,7 +246,7 @@ describe('an invalid group is rejected by name', () => {
       );
     }
     await expect(node.startGroup('x', { ...orders(), peers: { b: '127.0.0.1:1' } })).rejects.toThrow(
-      /node a is not among the members b/,
+      /node a is not among the peers b/,
     );
     await expect(node.stopGroup('x')).rejects.toMatchObject({ code: 'NotFound' });
     await expect(node.stopGroup('main')).rejects.toMatchObject({ code: 'InvalidArgument' });

@@ -40,7 +40,7 @@ const untilRoles = (expected: string): Promise<boolean> =>
   until(`the members are ${expected}`, async () => (await roles().catch(() => '')) === expected);
 
 describe('a process whose disk is lost', () => {
-  it('is rejected under its old id, and replaced under a new one without losing data', async () => {
+  it('returns under its id, and can be replaced under a new one, without losing data', async () => {
     const users = await cluster.users();
     for (let number = 0; number < 200; number++) await users.set(`key-${number}`, `${number}`);
     const [lost] = cluster.nodes.filter(({ id }) => id === 'c');
@@ -48,8 +48,8 @@ describe('a process whose disk is lost', () => {
     await lost.kill();
     await rm(lost.dataDir, { recursive: true });
     lost.start();
-    await until('it gives up', () => !lost.isRunning);
-    expect(lost.output).toMatch(/ClusterMismatch: c is registered with another disk.*new id, replacing c/);
+    await until('it has joined', async () => (await roles([lost.address]).catch(() => '')) === 'a b c');
+    await lost.kill();
 
     const replacement = await joining('d', { replaces: 'c' });
     await untilRoles('a b d');

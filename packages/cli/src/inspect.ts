@@ -72,17 +72,7 @@ function createOwnerRows({
 }
 
 function describeLock(lock: Directory['lock']): string {
-  switch (lock.kind) {
-    case 'held':
-      return `by process ${lock.pid}, which may have written during this inspection`;
-    case 'left-behind':
-      return `no: process ${lock.pid} ended without releasing it`;
-    case 'released':
-    case 'never-taken':
-      return 'no';
-    default:
-      return unreachable(lock);
-  }
+  return lock.kind === 'held' ? `by ${lock.holder}, which may have written during this inspection` : 'no';
 }
 
 function createLogRows({ log }: Directory): [string, string][] {
@@ -184,7 +174,7 @@ function describeConclusion({ damages, isVerified, log }: Directory): string {
   const found = `Damaged in ${formatCount(damages.length, 'place')}. Nothing was changed.`;
   const consequence = log
     ? 'A node can still start from the intact data.'
-    : 'A node refuses to start from it. Keep the directory for examination, and replace the node by one with a new id.';
+    : 'A node refuses to start from it. Keep the directory for examination, and start the node with an empty one.';
   return `${found} ${consequence}`;
 }
 

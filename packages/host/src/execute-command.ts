@@ -10,6 +10,7 @@ import type { ConfigurationChangeRefusal, Raft } from '@decoraft/raft';
 import { type CallContext, type Channel, methodId, RpcError } from '@decoraft/rpc';
 import type { Applied } from '@decoraft/state-machine';
 import type { BootstrappingNode } from './bootstrap.js';
+import type { Discovery } from './discovery.js';
 import type { Channels, HostPorts, HostSettings } from './ports.js';
 import type { RaftNode } from './raft-node.js';
 
@@ -352,6 +353,7 @@ export interface GroupHost {
   readonly outOfService: DecoraftError | undefined;
   /** Set if this server started with an empty disk. */
   readonly bootstrap: BootstrappingNode | undefined;
+  readonly discovery: Discovery;
   readonly ports: HostPorts;
   /** Called when this server is no longer a member; may be called repeatedly. */
   handleRemoval(reason: DecoraftError): void;

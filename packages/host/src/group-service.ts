@@ -14,6 +14,7 @@ import {
   decodeSessionPositions,
   DecoraftError,
   encodeReplyWithin,
+  getNodeName,
   GROUP_METHOD,
   type GroupInfo,
   type GroupLimits,
@@ -310,6 +311,7 @@ export class GroupService implements Service {
     if (node) {
       this.#upgrades.maintain(node);
       this.#forwarder.endOutdatedStreams(node);
+      node.locator.maintain();
       this.#removal.maintain(node);
     }
     this.#resignIfDiskFull();
@@ -545,10 +547,10 @@ export class GroupService implements Service {
     const { leader, role, term } = node.state;
     return {
       cluster: node.cluster,
-      id,
+      id: getNodeName(id),
       role,
       term,
-      leader: leader || undefined,
+      leader: getNodeName(leader) || undefined,
       commitIndex: commit,
       appliedIndex: node.replica.appliedIndex,
       lastIndex,

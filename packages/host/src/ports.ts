@@ -3,6 +3,7 @@ import { DecoraftError, MIN_MESSAGE_BYTES } from '@decoraft/protocol';
 import type { Configuration, LogStore, NodeId, RaftOptions, SoftState } from '@decoraft/raft';
 import type { ChannelPool } from '@decoraft/rpc';
 import type { DivergenceFound, MachineUpgraded, MigrationFailed } from '@decoraft/state-machine';
+import type { ConfiguredPeers, Discovery } from './discovery.js';
 import type { LinearizableReadsOptions } from './execute-query.js';
 import type { GroupMeters } from './group-meters.js';
 import type { GroupState } from './group-state.js';
@@ -106,6 +107,11 @@ export interface HostSettings {
   /** A learner is promoted to voter once it lacks at most this many committed entries and has applied the log. */
   readonly promotionLagEntries: number;
   /**
+   * Milliseconds after which the leader drops an unreachable voter that is not among its `peers`; 0 disables this. All
+   * peers must respond, and at least three voters remain. A dropped member joins again when it returns.
+   */
+  readonly dropUnlistedMs: number;
+  /**
    * Lets reads with `lease` consistency rely on the leader's lease instead of a round of heartbeats (thesis §6.4.1).
    * Faster, but only safe if no node's clock runs more than 10% faster than another's. Off by default: `lease` reads
    * are then linearizable. `linearizable` reads never rely on a lease.
@@ -139,12 +145,14 @@ export const DEFAULT_SETTINGS: HostSettings = {
   stateCheckEntries: 100_000,
   onDivergence: 'report',
   promotionLagEntries: 1_000,
+  dropUnlistedMs: 30_000,
   leaseReads: false,
   quiesceIdleGroups: false,
 };
 
 /** Minimum values other than 1. */
 const MIN_SETTINGS: Partial<Record<keyof HostSettings, number>> = {
+  dropUnlistedMs: 0,
   maxBehindMs: 0,
   promotionLagEntries: 0,
   snapshotTailEntries: 0,
@@ -227,10 +235,14 @@ export interface RaftNodeOptions {
   readonly id: NodeId;
   /** Identifies the disk that holds `log` (checklist C45). */
   readonly disk: number;
-  /** This node's address for its peers. Applied entries override it. */
+  /** The advertised address. */
   readonly address: string;
+  readonly peers: ConfiguredPeers | undefined;
+  readonly discovery: Discovery;
   /** Name of the cluster. An applied entry or snapshot overrides it. */
   readonly clusterId: string;
+  /** Name of the cluster that the node has joined. Overrides the log, whose beginning may have an earlier name. */
+  readonly joinedClusterId: string | undefined;
   /** ID of the group's RPC service, the same on all its servers. */
   readonly service: number;
   /** Already restored from the snapshot of `log`, if there is one. */

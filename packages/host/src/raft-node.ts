@@ -31,7 +31,8 @@ import { LinearizableReads, type ReadCaller } from './execute-query.js';
 import type { GroupState } from './group-state.js';
 import { LogClock } from './log-clock.js';
 import { queryMember } from './machine-versions.js';
-import { getClusterFingerprint, type MemberDirectory } from './members.js';
+import { MemberLocator } from './member-locator.js';
+import { getClusterFingerprint, getMemberIds, type MemberDirectory } from './members.js';
 import { PeerMessenger } from './peers.js';
 import { getRaftOptions, getReadsOptions, type NodeState, type RaftNodeOptions } from './ports.js';
 import { Quiescence } from './quiescence.js';
@@ -112,6 +113,9 @@ const NO_DATA = new Uint8Array(0);
 export class RaftNode {
   readonly id: NodeId;
   readonly disk: number;
+  /** The advertised address. */
+  readonly address: string;
+  readonly locator: MemberLocator;
   readonly events: EventDelivery;
   readonly membership: MembershipChanger;
   readonly logClock: LogClock;
@@ -137,6 +141,8 @@ export class RaftNode {
     this.#options = options;
     this.id = options.id;
     this.disk = options.disk;
+    this.address = options.address;
+    this.locator = new MemberLocator({ ...options, node: this });
     this.#group = group;
     this.#leaderLostMs = ports.clock.monotonicMs();
     this.#state = { role: 'follower', leader: NO_NODE, term: log.hardState().term };
@@ -210,12 +216,19 @@ export class RaftNode {
 
   /** Fingerprint that identifies messages of this cluster. */
   get cluster(): number {
-    return getClusterFingerprint(this.members.clusterId || this.#options.clusterId);
+    const { clusterId, joinedClusterId } = this.#options;
+    return getClusterFingerprint(joinedClusterId ?? (this.members.clusterId || clusterId));
   }
 
   /** Address of the leader; `undefined` if none is known. */
   get leaderAddress(): string | undefined {
-    return this.members.findAddress(this.#state.leader);
+    return this.isLeader ? this.address : this.members.findAddress(this.#state.leader);
+  }
+
+  /** Sends to a member at a new address from now on. */
+  moveMember(id: string, address: string): void {
+    this.members.move(id, address);
+    this.#peers.setMembers(getMemberIds(this.#group.configuration));
   }
 
   status(): RaftStatus {
@@ -280,8 +293,7 @@ export class RaftNode {
 
   /** See `SendingNode.addSender`. */
   addSender<Sent extends Message>(message: Sent): AddressedMessage & { readonly message: Sent } {
-    const { cluster, disk, id, members } = this;
-    const senderAddress = members.findAddress(id) ?? this.#options.address;
+    const { address: senderAddress, cluster, disk } = this;
     return { cluster, disk, senderAddress, clocks: this.logClock.read(), message };
   }
 
@@ -342,7 +354,7 @@ export class RaftNode {
    */
   async transferLeadership(to?: string): Promise<void> {
     if (this.#stopped) throw createClosedError();
-    const ended = this.#transfer.begin(to);
+    const ended = this.#transfer.begin(to && (this.members.findByName(to)?.id ?? to));
     this.#loop.turnSoon();
     await ended;
   }

@@ -236,7 +236,7 @@ export class ReplicaManager implements ApplyListener {
     const names = found.map(({ machine }) => machine).join(', ');
     const message =
       `this server's state of machine ${names} differs from the majority's at index ${found[0]?.index}; ` +
-      `replace it with a server with a new id and an empty directory`;
+      `start it with an empty directory`;
     this.#node.fail(new DecoraftError('Corrupted', message, { data: found }));
   }
 }

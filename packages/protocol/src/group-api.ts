@@ -91,6 +91,8 @@ export const GROUP_METHOD = {
   configure: 'configure',
   /** Unary, to the leader: the machines that a joining server must be able to run, as an `agree-machines` proposal. */
   joinCheck: 'join-check',
+  /** Unary, between servers: exchanges the identities of both, also while they start. */
+  identify: 'identify',
   /** Unary: the disk ID of a member; 0 if unknown. */
   memberDisk: 'member-disk',
   /** Unary, to the leader: the hashes of a server's state. */

@@ -82,6 +82,7 @@ export {
   type TimestampedProposal,
   type UnsubscribeProposal,
   type UpgradeMachinesProposal,
+  readMany,
 } from './log-entries.js';
 export * from './members.js';
 export {

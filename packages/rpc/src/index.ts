@@ -40,6 +40,7 @@ export type {
   Listener,
   BoundListener,
 } from './connection.js';
+export { formatAddress, isLoopback, parseAddress } from './connection.js';
 export { callFunction, type FunctionHandlers, createFunctionService, withContext } from './service.js';
 export { decodeValue, encodeValue } from './values.js';
 export { webSocketDialer, type WebSocketDialerOptions } from './websocket-dialer.js';

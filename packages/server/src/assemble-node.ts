@@ -17,6 +17,7 @@ import type { JoinOptions, JoinTarget } from './join-cluster.js';
 import { addMonitor, type Monitor } from './monitoring/monitor.js';
 import { NodeGroups } from './node-groups.js';
 import type { GroupDescription } from './options.js';
+import { findListedAddress, parsePeers, type Peers, type ResolveHost } from './peers.js';
 import type { RaftService } from './raft-service.js';
 
 /** A service with its own ID, limits or interceptors. */
@@ -121,10 +122,10 @@ export interface NodeDescription {
   /** Id of this node in `peers`. */
   readonly id: string;
   /**
-   * Addresses (`host:port`) of all initial members by id, including this node. They create the cluster together.
-   * Afterwards, the members stored on disk override this list.
+   * The nodes of the cluster, including this one. With an empty disk, the node joins their cluster, or creates it with
+   * them. Afterwards, the members stored on disk apply, and the peers only provide addresses.
    */
-  readonly peers: Readonly<Record<string, string>>;
+  readonly peers: Peers;
   /**
    * Joins a running cluster instead: addresses of members, at least one of which must respond. `peers` then only
    * needs the address of this node.
@@ -153,6 +154,8 @@ export interface NodeDescription {
   readonly reflection?: boolean;
   /** Address to listen on, if it differs from the node's address in `peers`. */
   readonly listen?: string;
+  /** Address at which other nodes and clients reach this node; by default, from `peers`. May change between restarts. */
+  readonly advertise?: string;
   /** Allows addresses other than loopback, without encryption or authentication. */
   readonly insecure?: boolean;
   /**
@@ -198,6 +201,8 @@ export interface NodePorts {
   readonly dialer?: Dialer;
   /** Accepts connections; uses WebSockets by default. */
   readonly listener?: Listener;
+  /** Resolves a DNS name in `peers`; the system's resolver by default. */
+  readonly resolveHost?: ResolveHost;
 }
 
 /** A running node. Changes of role, leader and term are events on `raft`. */
@@ -304,11 +309,11 @@ function createServer(node: NodeDescription, { clock, listener, logger }: NodePo
   }
 }
 
-function getAddress(peers: Readonly<Record<string, string>>, id: string): string {
-  const address = Object.hasOwn(peers, id) ? peers[id] : undefined;
+function getAddress(peers: Peers, id: string): string {
+  const address = findListedAddress(parsePeers(peers), id);
   if (address !== undefined) return address;
   throw new DecoraftError(
     'InvalidArgument',
-    `node ${id} is not among the peers ${Object.keys(peers).join(', ')}`,
+    `node ${id} needs the option listen, because its peers are a DNS name`,
   );
 }

@@ -12,6 +12,9 @@ import {
   type Timer,
 } from '@decoraft/base';
 import {
+  BOOTSTRAP_TERM,
+  type ConfiguredPeers,
+  Discovery,
   type GroupHost,
   GroupMeters,
   GroupService,
@@ -21,6 +24,7 @@ import {
   listMembers,
   LocalEventObservers,
   MemberDirectory,
+  type NodeIdentity,
   type NodeState,
   type PendingUpgrade,
   RaftNode,
@@ -33,10 +37,12 @@ import {
   CONFIGURATION_NAME,
   DecoraftError,
   DEFAULT_GROUP,
+  getNodeName,
   type GroupMember,
   groupServiceName,
   isOutOfService,
   MASTER_NAME,
+  toMemberId,
 } from '@decoraft/protocol';
 import { nodeId } from '@decoraft/raft';
 import { decodeValue, encodeValue, serviceId } from '@decoraft/rpc';
@@ -44,7 +50,8 @@ import { Configuration, Master } from '@decoraft/service/standard';
 import { type NondeterministicCommand, Replica } from '@decoraft/state-machine';
 import type { NodeLog } from '@decoraft/storage';
 import { BackupService } from './backup.js';
-import type { ClusterBootstrap, StartupContext } from './join-cluster.js';
+import { ClusterBootstrap } from './cluster-bootstrap.js';
+import type { StartupContext } from './join-cluster.js';
 import { type RaftEvents, type RaftServiceOptions, stderrLogger } from './options.js';
 import { GroupPeerLinks } from './server-links.js';
 
@@ -70,11 +77,18 @@ export interface GroupLifecycleOptions extends RaftServiceOptions {
   readonly events: EventEmitter<RaftEvents>;
 }
 
+/** The advertised address of a node, and the nodes that its options name. */
+export interface NodeLocation {
+  readonly address: string;
+  readonly peers: ConfiguredPeers | undefined;
+}
+
 /**
  * One node of one group, from construction to close. Decides when it starts and stops, and how it answers afterwards.
  */
 export class GroupLifecycle implements GroupHost {
   readonly ports: HostPorts;
+  readonly discovery: Discovery;
   readonly replica: Replica = new Replica(
     { encode: encodeValue, decode: decodeValue },
     {
@@ -95,6 +109,7 @@ export class GroupLifecycle implements GroupHost {
   readonly #service: GroupService;
   readonly #links: GroupPeerLinks;
   #group: GroupState;
+  #location: NodeLocation = { address: '', peers: undefined };
   #opening: Promise<NodeLog> | undefined;
   #log: NodeLog | undefined;
   #node: RaftNode | undefined;
@@ -133,6 +148,7 @@ export class GroupLifecycle implements GroupHost {
       channels: this.#links,
       soon,
     };
+    this.discovery = new Discovery(this.ports, this.service, () => this.#getIdentity());
     this.meters = new GroupMeters(clock);
     this.replica.machines.getObserver = (machine, method) => this.meters.getCommand(machine, method);
     const isLeader = (): boolean => this.#node?.isLeader ?? false;
@@ -216,6 +232,22 @@ export class GroupLifecycle implements GroupHost {
     return this.#service.readCounts;
   }
 
+  #getIdentity(): NodeIdentity {
+    const node = this.#node;
+    const own = {
+      id: node?.id ?? this.#options.id,
+      disk: this.#log?.diskId ?? 0,
+      address: this.#location.address,
+    };
+    const outside = { ...own, cluster: 0, leaderAddress: '', founders: [] };
+    if (this.#hasStopped) return { ...outside, state: 'stopped' };
+    if (!node) return { ...outside, state: this.#bootstrap ? 'empty' : 'starting' };
+    if (!node.members.clusterId && !this.#log?.owner.clusterId) return { ...outside, state: 'starting' };
+    const { cluster, leaderAddress = '', members, state } = node;
+    const founders = state.term === BOOTSTRAP_TERM && !this.#log?.snapshot() ? members.all : [];
+    return { ...own, state: 'running', cluster, leaderAddress, founders };
+  }
+
   /** @throws DecoraftError `Unavailable` before the node has started and after it was closed. */
   getRunningNode(): RaftNode {
     if (this.#node && this.#phase === 'running') return this.#node;
@@ -230,7 +262,10 @@ export class GroupLifecycle implements GroupHost {
    * @throws DecoraftError From `prepare`, the storage or its state; `Cancelled` if the node was closed in the
    *   meantime. The node is then closed.
    */
-  async start(prepare: (log: NodeLog) => StartupContext | Promise<StartupContext>): Promise<void> {
+  async start(
+    location: NodeLocation,
+    prepare: (log: NodeLog) => ClusterBootstrap | StartupContext | Promise<StartupContext>,
+  ): Promise<void> {
     if (this.#phase !== 'new') {
       throw new DecoraftError(
         'InvalidArgument',
@@ -238,6 +273,7 @@ export class GroupLifecycle implements GroupHost {
       );
     }
     this.#phase = 'starting';
+    this.#location = location;
     this.#scheduleMaintenance();
     try {
       this.#links.open((payload, call) => this.#service.step(payload, call));
@@ -246,11 +282,10 @@ export class GroupLifecycle implements GroupHost {
       const log = await this.#opening;
       this.#assertOpen();
       this.#log = log;
-      const context = await prepare(log);
+      const prepared = await prepare(log);
       this.#assertOpen();
-      this.#bootstrap = context.bootstrap;
-      if (!this.#bootstrap || (await this.#bootstrap.tryOnce())) await this.#run(log, context);
-      else void this.#runAfterBootstrap(log, this.#bootstrap, context);
+      if (prepared instanceof ClusterBootstrap) await this.#startBootstrap(log, prepared);
+      else await this.#run(log, prepared);
       this.#assertOpen();
     } catch (thrown) {
       await this.close();
@@ -326,29 +361,35 @@ export class GroupLifecycle implements GroupHost {
     });
   }
 
-  async #runAfterBootstrap(
-    log: NodeLog,
-    bootstrap: ClusterBootstrap,
-    context: StartupContext,
-  ): Promise<void> {
+  async #startBootstrap(log: NodeLog, bootstrap: ClusterBootstrap): Promise<void> {
+    this.#bootstrap = bootstrap;
+    const context = await bootstrap.tryOnce();
+    if (context) await this.#run(log, context);
+    else void this.#runAfterBootstrap(log, bootstrap);
+  }
+
+  async #runAfterBootstrap(log: NodeLog, bootstrap: ClusterBootstrap): Promise<void> {
     try {
-      if (await bootstrap.keepTrying(() => this.#phase !== 'starting')) await this.#run(log, context);
+      const context = await bootstrap.keepTrying(() => this.#phase !== 'starting');
+      if (context) await this.#run(log, context);
     } catch (thrown) {
       if (this.#phase === 'starting') this.#failed(DecoraftError.from(thrown));
     }
   }
 
   async #run(log: NodeLog, { clusterId, hints }: StartupContext): Promise<void> {
-    const { events, id, priority = 0, server } = this.#options;
+    const { events, id, priority = 0 } = this.#options;
     const group = new GroupState(new MemberDirectory(hints), this.replica);
     this.#group = group;
     await group.restoreNewest(log, () => new Promise((resolve) => this.ports.soon(resolve)));
     if (this.#phase !== 'starting') return;
     this.#node = new RaftNode({
-      id: nodeId(id),
+      id: nodeId(toMemberId(id, log.owner.generation)),
       disk: log.diskId,
-      address: server.address,
+      ...this.#location,
+      discovery: this.discovery,
       clusterId,
+      joinedClusterId: log.owner.clusterId,
       service: this.service,
       group,
       settings: this.#settings,
@@ -394,7 +435,7 @@ export class GroupLifecycle implements GroupHost {
     }
     if (state.leader !== previous.leader) {
       if (state.leader) this.#service.endElection();
-      emitSafely(() => events.emit('leaderChanged', { leader: state.leader || undefined }));
+      emitSafely(() => events.emit('leaderChanged', { leader: getNodeName(state.leader) || undefined }));
     }
     if (state.term !== previous.term) emitSafely(() => events.emit('termChanged', { term: state.term }));
   }

@@ -5,9 +5,11 @@
  *
  * - `start-node.ts` starts a node in this process; `assemble-node.ts` does the same with any clock, disk and network,
  *   as the simulator needs.
- * - `options.ts` defines and checks the options of nodes and groups.
+ * - `options.ts` defines and checks the options of nodes and groups; `environment.ts` and `peers.ts` complete them.
+ *   `signals.ts` closes nodes on SIGTERM.
  * - `node-groups.ts` manages the Raft groups of a node. `raft-service.ts` is the public API of one group.
- * - `group-lifecycle.ts` starts and stops a group; `join-cluster.ts` lets it create, join and leave a cluster.
+ * - `group-lifecycle.ts` starts and stops a group; `cluster-bootstrap.ts` decides whether it creates or joins a
+ *   cluster, and `join-cluster.ts` sends the requests.
  * - `server-links.ts` shares connections, ticks and heartbeats between the groups of a server.
  * - `monitoring/` serves probes and metrics: `monitor.ts`, `metrics.ts`, `prometheus.ts`.
  * - `backup.ts` takes, restores and inspects backups; `maintenance.ts` inspects data directories and survives the
@@ -67,6 +69,7 @@ export { inspectNode, type NodeInspection } from './maintenance.js';
 export { type BackupProgress, takeBackup, type TakeBackupOptions } from './backup.js';
 export { restoreBackup, type RestoreResult, type RestoreOptions, type RestoreProgress } from './backup.js';
 export { type BackupInspection, inspectBackup, type InspectBackupOptions } from './backup.js';
+export type { Peers, ResolveHost } from './peers.js';
 export { addMonitor, type Monitor, type MonitorOptions } from './monitoring/monitor.js';
 export { RaftService } from './raft-service.js';
 export type { ServiceRegistration } from './assemble-node.js';

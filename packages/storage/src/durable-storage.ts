@@ -22,17 +22,10 @@ import {
   parseSegmentName,
   segmentPath,
 } from './log/segment.js';
-import {
-  type LogOwner,
-  type Metadata,
-  METADATA_FILE,
-  readMetadata,
-  resolveLogOwner,
-  writeMetadata,
-} from './metadata.js';
+import { type Metadata, METADATA_FILE, readMetadata, resolveLogOwner, writeMetadata } from './metadata.js';
 import { nodeDisk } from './node-disk.js';
 import { recoverSnapshots, SnapshotFiles } from './snapshots/snapshot-store.js';
-import type { LogStoreWithStatistics, OpenOptions, Storage } from './storage.js';
+import type { LogOwner, LogStoreWithStatistics, OpenOptions, Storage } from './storage.js';
 
 export interface DurableStorageOptions {
   /** Logs records that recovery discarded (`warn`) and failures (`error`). Silent by default. */
@@ -145,7 +138,8 @@ async function openDirectory(
       onDiskFull: options.onDiskFull ?? (() => undefined),
     });
     const snapshots = new SnapshotFiles(places, location);
-    return new DurableLog({ ...location, diskId: salt, view, segments, snapshots, lock });
+    const writeOwner = (next: LogOwner) => writeMetadata(disk, directory, { owner: next, salt });
+    return new DurableLog({ ...location, diskId: salt, owner, writeOwner, view, segments, snapshots, lock });
   } catch (error) {
     await lock.release().catch((failure: unknown) => {
       logger.log('error', `could not release the lock: ${getErrorMessage(failure)}`, { directory });

@@ -29,6 +29,14 @@ export interface Storage {
   open(options: OpenOptions): Promise<NodeLog>;
 }
 
+/** The node that owns a log. Votes and entries of one node must never be used by another (thesis §3.8). */
+export interface LogOwner {
+  readonly nodeId: string;
+  readonly clusterId?: string;
+  /** Set if the node has joined a running cluster: 1 for the first member with its id, 2 for the next. */
+  readonly generation?: number;
+}
+
 /** The log of one node. */
 export interface NodeLog extends LogStore {
   /**
@@ -36,6 +44,9 @@ export interface NodeLog extends LogStore {
    * number has lost its log and votes.
    */
   readonly diskId: number;
+  readonly owner: LogOwner;
+  /** Replaces the owner's cluster and generation, atomically and durably. One call at a time. */
+  updateOwner(update: Omit<LogOwner, 'nodeId'>): Promise<void>;
   /** Measures the files and their file system; `undefined` if the disk cannot. Absent for a log without files. */
   measureUsage?(): Promise<DiskUsage | undefined>;
 }

@@ -104,9 +104,9 @@ export class SimulatedNode {
     return this.#options.join !== undefined;
   }
 
-  /** Whether the node lost its disk. The other nodes must then reject it under its old ID. */
+  /** Whether the node lost its disk and has not joined as a new generation. */
   get isWiped(): boolean {
-    return this.#isWiped;
+    return this.#isWiped && (this.raft?.status?.id ?? this.id) === this.id;
   }
 
   get isUp(): boolean {
@@ -189,9 +189,10 @@ export class SimulatedNode {
     this.#isWiped = true;
   }
 
-  /** A node that lost votes or acknowledged entries must not take part under its old ID. */
+  /** A node that lost votes or acknowledged entries may only take part as a new generation. */
   #assertStaysOut(raft: RaftService): void {
     const fail = (): void => {
+      if (!this.isWiped) return;
       this.#options.world.fail(new Error(`${this.id} takes part under its old ID although it lost its disk`));
     };
     if (raft.status) fail();

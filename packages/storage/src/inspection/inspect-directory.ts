@@ -2,7 +2,7 @@ import { getErrorMessage, systemClock } from '@decoraft/base';
 import type { Entry, HardState, Index, SnapshotMetadata } from '@decoraft/raft';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readLockState } from '../directory-lock.js';
+import { LOCK_FILE, readLockState } from '../directory-lock.js';
 import { type Disk, lengthWithoutTrailingZeros } from '../disk.js';
 import { corrupted, StorageError, systemCode } from '../errors.js';
 import type { TermRange } from '../log/log-change.js';
@@ -64,12 +64,8 @@ interface DirectoryOwner {
   readonly diskId: number;
 }
 
-export type LockState =
-  | { readonly kind: 'held'; readonly pid: number }
-  /** Held by a process that no longer runs. The next start takes it over. */
-  | { readonly kind: 'left-behind'; readonly pid: number }
-  | { readonly kind: 'released' }
-  | { readonly kind: 'never-taken' };
+/** `holder` is text such as `process 7 on db-0`. */
+export type LockState = { readonly kind: 'held'; readonly holder: string } | { readonly kind: 'free' };
 
 export interface InspectedLog {
   readonly hardState: HardState;
@@ -219,7 +215,6 @@ function unreadable(directory: string, error: unknown): Inspection {
   }
 }
 
-const LOCK_FILE = /^lock\.\d+$/;
 const UNFINISHED_FILE = /\.tmp$/;
 
 /** A single pass over a directory. */
@@ -239,7 +234,7 @@ class Inspector {
 
   async inspect(): Promise<Inspection> {
     const directory = this.#directory;
-    const lock = await this.#lock();
+    const lock = await readLockState(this.#directory);
     const metadata = await this.#damages.catchDamage(() => readMetadata(this.#disk, directory));
     const hasDataFiles = this.#names.some(isDataFile);
     if (!metadata && !hasDataFiles) {
@@ -295,11 +290,6 @@ class Inspector {
       notes: this.#notes,
       isVerified: verify,
     };
-  }
-
-  async #lock(): Promise<LockState> {
-    const state = await this.#damages.catchDamage(() => readLockState(this.#directory));
-    return state ?? { kind: 'released' };
   }
 
   /** Whether there is only the first segment, still empty. It is created before the metadata. */
@@ -400,7 +390,7 @@ function getOwner({ owner, salt }: Metadata): InspectedDirectory['owner'] {
 }
 
 function isKnown(name: string): boolean {
-  return isDataFile(name) || name === METADATA_FILE || LOCK_FILE.test(name) || UNFINISHED_FILE.test(name);
+  return isDataFile(name) || name === METADATA_FILE || name === LOCK_FILE || UNFINISHED_FILE.test(name);
 }
 
 /** The configuration changes after `snapshot`. Reads all later entries, as a start does. */

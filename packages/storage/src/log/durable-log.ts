@@ -21,7 +21,7 @@ import { type DirectoryLock, type Disk, isDiskFull } from '../disk.js';
 import { isCorrupted, StorageError } from '../errors.js';
 import { SnapshotSourceFailed, wrapIncomingSnapshot } from '../snapshots/snapshot-file.js';
 import type { SnapshotFiles } from '../snapshots/snapshot-store.js';
-import type { DiskUsage, LogStatistics, LogStoreWithStatistics } from '../storage.js';
+import type { DiskUsage, LogOwner, LogStatistics, LogStoreWithStatistics } from '../storage.js';
 import { type LogBase, type LogChange, toLogChange } from './log-change.js';
 import type { LogView } from './log-view.js';
 import { encodeChange, encodedChangeBytes, RecordBuffer } from './record.js';
@@ -244,6 +244,8 @@ class CommitQueue {
 export interface DurableLogParts {
   readonly directory: string;
   readonly diskId: number;
+  readonly owner: LogOwner;
+  readonly writeOwner: (owner: LogOwner) => Promise<void>;
   readonly view: LogView;
   readonly segments: SegmentWriter;
   readonly snapshots: SnapshotFiles;
@@ -264,6 +266,9 @@ const TOO_LARGE = `the batch exceeds the limit of ${MAX_BATCH_BYTES} bytes; spli
  */
 export class DurableLog implements LogStoreWithStatistics {
   readonly #parts: DurableLogParts;
+  #owner: LogOwner;
+  /** Must settle before the lock is released. */
+  #writingOwner: Promise<void> | undefined;
   readonly #queue = new CommitQueue();
   /** Beginning, last index and hard state of the changes written to segments so far. */
   #writtenBeginning: LogBase;
@@ -282,10 +287,27 @@ export class DurableLog implements LogStoreWithStatistics {
   #appendedBytes = 0;
 
   constructor(parts: DurableLogParts) {
+    this.#owner = parts.owner;
     this.#parts = parts;
     this.#writtenBeginning = parts.view.beginning();
     this.#writtenIndex = parts.view.lastIndex();
     this.#writtenState = parts.view.hardState();
+  }
+
+  get owner(): LogOwner {
+    return this.#owner;
+  }
+
+  async updateOwner(update: Omit<LogOwner, 'nodeId'>): Promise<void> {
+    const { directory, writeOwner } = this.#parts;
+    if (this.#closing) throw new StorageError('Unavailable', 'the log is closed');
+    const owner = { nodeId: this.#owner.nodeId, ...update };
+    try {
+      await (this.#writingOwner = writeOwner(owner));
+    } catch (error) {
+      throw StorageError.from(error, `could not write to ${directory}`);
+    }
+    this.#owner = owner;
   }
 
   get diskId(): number {
@@ -537,6 +559,7 @@ export class DurableLog implements LogStoreWithStatistics {
   }
 
   async #close(): Promise<void> {
+    if (this.#writingOwner) await this.#writingOwner.catch(() => undefined);
     const { lock, segments, snapshots } = this.#parts;
     segments.stopWaiting();
     await this.#flushing;
