@@ -175,7 +175,7 @@ describe('a leaving node', () => {
     await cluster.stopNode('d');
     cluster.loseDisk('d');
     expect((await cluster.joinNode('d')).status?.id).toBe('d#2');
- await untilRoles('a', voters('a', 'b', 'c', 'd'));
+    await untilRoles('a', voters('a', 'b', 'c', 'd'));
   });
 
   it('rejects all calls at once and reports it once if another node removed it', async () => {

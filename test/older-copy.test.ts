@@ -108,7 +108,7 @@ describe('an older copy of a data directory', () => {
     await start('a');
     const error = await untilFailed('a');
     expect(error).toMatchObject({ code: 'Corrupted' });
-    expect(error.message).toContain(`join: { seeds, replaces: 'a' }`);
+    expect(error.message).toContain(`start node a with an empty one`);
     await withClient(['b', 'c'], async (visits, health) => {
       expect(await health('a')).toBe('not-serving');
       expect(await health('b')).toBe('serving');
@@ -145,7 +145,7 @@ describe('an older copy of a data directory', () => {
         continue;
       }
       expect(error).toMatchObject({ code: 'Corrupted' });
-      expect(error.message).toContain(`join: { seeds, replaces: '${lost}' }`);
+      expect(error.message).toContain(`start node ${lost} with an empty one`);
       await close(lost);
       stops++;
     }

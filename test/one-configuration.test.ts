@@ -33,7 +33,8 @@ async function wipe(...ids: readonly string[]): Promise<void> {
 }
 
 const getWait = (id: string): string => nodes.raft(id).waiting[0]?.details ?? '';
-const getVoters = (id: string): string => nodes.raft(id).status?.configuration.voters.toSorted().join(' ') ?? '';
+const getVoters = (id: string): string =>
+  nodes.raft(id).status?.configuration.voters.toSorted().join(' ') ?? '';
 
 describe.each([
   ['a DNS name', () => DNS],
@@ -44,7 +45,9 @@ describe.each([
     await nodes.startAll('ab');
     await nodes.world.pass(6_000);
     expect(getVoters('a')).toBe('');
-    expect(nodes.warnings[0]).toMatch(/^a: waiting for the peers.* found 2 of 3 expected nodes: .*b has an empty disk/);
+    expect(nodes.warnings[0]).toMatch(
+      /^a: waiting for the peers.* found 2 of 3 expected nodes: .*b has an empty disk/,
+    );
     await nodes.start('c');
     await nodes.settle();
     expect(getVoters('a')).toBe('a b c');
@@ -232,26 +235,29 @@ describe('an unreachable member', () => {
 
 const SEEDS = Array.from({ length: 2 * Number(process.env['DECORAFT_TEST_SCALE'] ?? 1) }, (_, at) => at + 1);
 
-it.each(SEEDS)('nodes that start, move, vanish and lose disks at random stay one cluster, seed %i', async (seed) => {
-  nodes = new VirtualDeployment(seed);
-  const random = seededRandom(seed);
-  const pick = (items: readonly string[]): string => items[Math.floor(random() * items.length)] ?? '';
-  const start = async (id: string): Promise<void> => {
-    await nodes.start(id, pick(Array.from('stuvwxyz').filter((host) => !nodes.dns.has(host))));
-    await nodes.world.pass(random() * 200);
-  };
-  usePeers(DNS);
-  for (const id of 'abcdef') await start(id);
-  for (let round = 1; round <= 8; round++) {
-    await nodes.settle();
-    expect(await nodes.count()).toBe(round);
-    const lost = pick(nodes.running);
-    const moving = nodes.running.filter((id) => id !== lost && random() < 0.5);
-    const returning = Array.from('abcdef').filter((id) => !nodes.running.includes(id) && random() < 0.4);
-    if (nodes.running.length === 3 || random() < 0.5) returning.push(lost);
-    await nodes.stop(lost, ...moving);
-    if (random() < 0.5) nodes.volumes.delete(lost);
-    // Some member stays visible: see the limits in docs/operations/deploy.md.
-    for (const id of [...moving, ...returning]) await start(id);
-  }
-});
+it.each(SEEDS)(
+  'nodes that start, move, vanish and lose disks at random stay one cluster, seed %i',
+  async (seed) => {
+    nodes = new VirtualDeployment(seed);
+    const random = seededRandom(seed);
+    const pick = (items: readonly string[]): string => items[Math.floor(random() * items.length)] ?? '';
+    const start = async (id: string): Promise<void> => {
+      await nodes.start(id, pick(Array.from('stuvwxyz').filter((host) => !nodes.dns.has(host))));
+      await nodes.world.pass(random() * 200);
+    };
+    usePeers(DNS);
+    for (const id of 'abcdef') await start(id);
+    for (let round = 1; round <= 8; round++) {
+      await nodes.settle();
+      expect(await nodes.count()).toBe(round);
+      const lost = pick(nodes.running);
+      const moving = nodes.running.filter((id) => id !== lost && random() < 0.5);
+      const returning = Array.from('abcdef').filter((id) => !nodes.running.includes(id) && random() < 0.4);
+      if (nodes.running.length === 3 || random() < 0.5) returning.push(lost);
+      await nodes.stop(lost, ...moving);
+      if (random() < 0.5) nodes.volumes.delete(lost);
+      // Some member stays visible: see the limits in docs/operations/deploy.md.
+      for (const id of [...moving, ...returning]) await start(id);
+    }
+  },
+);

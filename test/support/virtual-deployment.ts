@@ -1,5 +1,12 @@
 import { seededRandom } from '@decoraft/base';
-import { assembleNode, type DecoraftNode, memoryStorage, type NodeDescription, type RaftService, type Storage } from 'decoraft/server';
+import {
+  assembleNode,
+  type DecoraftNode,
+  memoryStorage,
+  type NodeDescription,
+  type RaftService,
+  type Storage,
+} from 'decoraft/server';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster } from './virtual-cluster.js';
@@ -46,7 +53,9 @@ export class VirtualDeployment {
       {
         clock,
         random: this.#random,
-        logger: { log: (level, message) => void (level === 'warn' && this.warnings.push(`${name}: ${message}`)) },
+        logger: {
+          log: (level, message) => void (level === 'warn' && this.warnings.push(`${name}: ${message}`)),
+        },
         storage: (group) => {
           const storage = volume.get(group) ?? memoryStorage(this.#random);
           volume.set(group, storage);
@@ -84,7 +93,11 @@ export class VirtualDeployment {
 
   /** Waits until exactly the running nodes vote in all groups, at their current addresses and with equal states. */
   async settle(): Promise<void> {
-    const members = this.running.map((id) => ({ id, address: `${this.#nodes.get(id)?.host}:1`, role: 'voter' }));
+    const members = this.running.map((id) => ({
+      id,
+      address: `${this.#nodes.get(id)?.host}:1`,
+      role: 'voter',
+    }));
     const expected = JSON.stringify(members);
     const all = [...this.#nodes.values()].flatMap(({ node }) => [...node.groups.values()]);
     const isSettled = (raft: RaftService): boolean => {
@@ -97,8 +110,13 @@ export class VirtualDeployment {
 
   /** Adds 1 to the counter through a new client, and returns the sum. */
   async count(): Promise<number> {
-    const client = await this.world.connect({}, Array.from(this.#nodes.values(), ({ node }) => node.address));
-    const sum = await this.world.during(new CounterClient(client, 'counter').with({ timeoutMs: 60_000 }).add(1));
+    const client = await this.world.connect(
+      {},
+      Array.from(this.#nodes.values(), ({ node }) => node.address),
+    );
+    const sum = await this.world.during(
+      new CounterClient(client, 'counter').with({ timeoutMs: 60_000 }).add(1),
+    );
     await this.world.during(client.close());
     return sum;
   }

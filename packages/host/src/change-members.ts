@@ -91,10 +91,10 @@ export class MembershipChanger {
       const isVoter = this.#isVoter(id);
       if (members.get(id)?.address === address && (isVoter || known?.promote === promote)) return;
       const changes: SingleChange[] = [{ kind: isVoter ? 'add-voter' : 'add-learner', id }];
-      if (id !== name && id !== known?.id) {
+      if (id === known?.id ? known.address !== address : id !== name) {
         await checkSuccessor(joining, known && members.findAddress(known.id), discovery);
-        if (members.findByName(name) !== known || members.getUnusedId(name) !== id) continue;
-        if (known) changes.push({ kind: 'remove', id: nodeId(known.id) });
+        if (members.findByName(name) !== known || members.isRetired(id)) continue;
+        if (known && known.id !== id) changes.push({ kind: 'remove', id: nodeId(known.id) });
       }
       await this.#tryChange(changes, {
         members: [{ id, address, disk, promote: promote && !isVoter, replaces }],
@@ -271,7 +271,8 @@ async function checkSuccessor(
     discovery.identify(address),
     previousAddress === undefined ? undefined : discovery.identify(previousAddress),
   ]);
-  if (previous && previous.state !== 'stopped' && getNodeName(previous.id) === id && previous.disk !== disk) {
+  const isOther = previous && (previous.disk !== disk || previous.address !== address);
+  if (isOther && previous.state !== 'stopped' && getNodeName(previous.id) === id) {
     const message = `another node with the id ${id} runs at ${previous.address}; stop it, or choose another id`;
     throw new DecoraftError('InvalidArgument', message);
   }

@@ -129,8 +129,9 @@ export class ClusterBootstrap implements BootstrappingNode {
       if (includesSelf(existing.founders)) this.#founders = existing.founders;
     }
     if (!existing && this.#seenCluster !== undefined) {
- this.#obstacle += '; a cluster ran here before: start its nodes, or restart this one to create a new cluster';
-}
+      this.#obstacle +=
+        '; a cluster ran here before: start its nodes, or restart this one to create a new cluster';
+    }
     if (peers.list || this.#seenCluster !== undefined) return;
     const nodes = [...new Map(Array.from(found.values(), (node) => [node.disk, node])).values()];
     const isUnique = (key: 'id' | 'address'): boolean =>

@@ -62,6 +62,7 @@ async function readHolder(file: FileHandle): Promise<string> {
 }
 
 async function tryLock({ fd }: FileHandle, mode: LockMode): Promise<boolean> {
+  // The version is pinned: loading 1.6.0 crashes Node.js 20.
   const library = await import('fs-native-extensions').catch(() => undefined);
   return library ? library.tryLock(fd, { shared: mode === 'shared' }) : tryLockWithProgram(fd, mode);
 }
