@@ -46,14 +46,20 @@ const OPTIONAL_PEERS: Readonly<Record<string, readonly string[]>> = { decoraft: 
 const DOORS: Readonly<Record<string, readonly string[]>> = {
   ws: ['rpc'],
   msgpackr: ['rpc'],
-  'reflect-metadata': ['state-machine'],
+  // The certificate library needs it too.
+  'reflect-metadata': ['state-machine', 'rpc'],
+  '@peculiar/x509': ['rpc'],
+  jose: ['rpc'],
+  'node:tls': ['rpc'],
+  'node:crypto': ['rpc'],
   eventemitter3: ['base'],
   'ts-morph': ['codegen'],
   'node:http': ['rpc'],
   'node:net': ['rpc'],
   'node:stream': ['rpc'],
   'node:fs': ['storage', 'codegen', 'cli'],
-  'node:fs/promises': ['storage', 'codegen', 'cli'],
+  // `rpc` reads certificate files.
+  'node:fs/promises': ['rpc', 'storage', 'codegen', 'cli'],
   // CRC-32 of records and of messages between nodes.
   'node:zlib': ['storage', 'host'],
   'node:v8': ['server'],

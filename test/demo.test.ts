@@ -7,6 +7,7 @@ const demo = fileURLToPath(new URL('../examples/key-value/dist/demo.js', import.
 
 it('the demo kills the leader and loses nothing', async () => {
   const { stdout } = await promisify(execFile)(process.execPath, [demo], { timeout: 100_000 });
+  expect(stdout).toContain('over mutual TLS');
   const lines = stdout.trim().split('\n').slice(-6);
   expect(lines).toEqual([
     expect.stringMatching(/^leader killed: [abc], after \d+ acknowledged writes$/),

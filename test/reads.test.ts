@@ -55,7 +55,7 @@ async function createClient(ids: readonly string[], token?: string): Promise<Clu
     clock,
     random: cluster.random,
     transport: { dial },
-    ...(token === undefined ? {} : { token }),
+    ...(token === undefined ? {} : { readToken: token }),
   };
   const client = await cluster.during(connect(addresses, options));
   clients.push(client);

@@ -9,6 +9,7 @@
  * - `bytes.ts`, `hash.ts`, `ordering.ts`: binary encoding, stable hashes, heap and text order.
  * - `context.ts`: values that follow the flow of control, such as the metadata of the current call.
  * - `fair-limiter.ts`: shares limited memory among clients. `pending-waits.ts`: lists and logs long waits.
+ * - `principal.ts`: the identity of a caller, and the access that a method requires.
  * - `vector-clock.ts`: tells which of two histories came first. `histogram.ts`: counts durations for metrics.
  */
 export {
@@ -54,3 +55,12 @@ export {
 export { FairLimiter, type FairLimiterLimits, type LimiterClientId } from './fair-limiter.js';
 export { describeWait, type PendingWait, PendingWaits, type Wait, type WaitSource } from './pending-waits.js';
 export { type ClockRelation, type EncodedClock, type VectorClock, vectorClock } from './vector-clock.js';
+export {
+  type Access,
+  ANONYMOUS,
+  type CheckAccess,
+  type Principal,
+  type RequestedCall,
+  toPrincipal,
+  toRoles,
+} from './principal.js';

@@ -2,6 +2,7 @@ import { getErrorMessage } from '@decoraft/base';
 import { restoreBackup, type RestoreResult, takeBackup } from '@decoraft/server';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import { CREDENTIALS_HELP, readCredentials } from './credentials.js';
 import { describeBackup } from './inspect.js';
 import { ByteProgress, checkAddress, createInterruptSignal, formatNumber, Interrupted } from './output.js';
 import { EXIT, type ExitCode, type Terminal, UsageError } from './run.js';
@@ -22,6 +23,7 @@ export const backupCommand = {
     '  --to FILE            The file to write.',
     '  --group NAME         The Raft group, if the server hosts several.',
     '',
+    CREDENTIALS_HELP,
     'Exits with 0 on success, 1 on failure, 2 for invalid arguments.',
   ].join('\n'),
   run: runBackup,
@@ -40,6 +42,7 @@ async function runBackup(args: readonly string[], terminal: Terminal): Promise<E
   let servedBy: string | undefined;
   try {
     const description = await takeBackup({
+      ...readCredentials(terminal),
       from,
       to: resolve(terminal.cwd, to),
       ...(group !== undefined && { group }),

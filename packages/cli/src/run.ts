@@ -95,6 +95,20 @@ const COMMANDS: ReadonlyMap<string, CommandEntry> = new Map([
     },
   ],
   [
+    'secret',
+    {
+      summary: 'Print a new secret, which encrypts and authenticates a cluster.',
+      load: async () => (await import('./credentials.js')).secretCommand,
+    },
+  ],
+  [
+    'token',
+    {
+      summary: 'Print an access token with roles, signed with the secret.',
+      load: async () => (await import('./credentials.js')).tokenCommand,
+    },
+  ],
+  [
     'inspect',
     {
       summary: 'Show the contents of a data directory or backup, and any damage. Read-only.',

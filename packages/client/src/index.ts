@@ -13,7 +13,12 @@
  * Not included: TLS and authentication.
  */
 export type { PendingWait } from '@decoraft/base';
-export { type Dialer, webSocketDialer, type WebSocketDialerOptions } from '@decoraft/rpc';
+export {
+  type ClientCredentials,
+  type Dialer,
+  webSocketDialer,
+  type WebSocketDialerOptions,
+} from '@decoraft/rpc';
 export { connect, type ConnectOptions } from './connect.js';
 export { Cluster, type ClusterEvents, type ClusterInfo, ClusterNode, type MemberInfo } from './cluster.js';
 export type { CallOptions, Metadata } from './options.js';

@@ -180,11 +180,13 @@ export class NodeRouter {
       return await this.#findAnyRoute(configured, others, signal);
     } catch (cause) {
       signal?.throwIfAborted();
+      const error = DecoraftError.from(selectError(cause));
+      if (error.code === 'Unauthenticated') throw error;
       throw new DecoraftError(
         'Unavailable',
         `no node is reachable (tried ${[...configured, ...others].join(', ')})`,
         {
-          cause: getFirstError(cause),
+          cause: selectError(cause),
           data: { appended: false },
         },
       );
@@ -304,8 +306,11 @@ export class NodeRouter {
   }
 }
 
-function getFirstError(reason: unknown): unknown {
-  return reason instanceof AggregateError ? getFirstError(reason.errors[0]) : reason;
+/** Returns the most useful error of several connection attempts: refused credentials, or else the first. */
+export function selectError(reason: unknown): unknown {
+  if (!(reason instanceof AggregateError)) return reason;
+  const errors = reason.errors.map(selectError);
+  return errors.find((error) => DecoraftError.from(error).code === 'Unauthenticated') ?? errors[0];
 }
 
 /**

@@ -13,7 +13,7 @@ import {
   type MembershipUpdate,
 } from '@decoraft/protocol';
 import { type NodeId, nodeId, type RaftStatus, type SingleChange } from '@decoraft/raft';
-import type { Method } from '@decoraft/rpc';
+import type { CallContext, Method } from '@decoraft/rpc';
 import { answerBootstrapQuery, decodeBootstrapQuery, encodeBootstrapAnswer } from './bootstrap.js';
 import { decodeIdentity, type Discovery, encodeIdentity, type NodeIdentity } from './discovery.js';
 import { decodeStateHashReport } from './divergence.js';
@@ -311,12 +311,20 @@ export class PeerService {
       { kind: 'unary', name: GROUP_METHOD.remove, handle: (payload) => this.#remove(payload) },
       { kind: 'unary', name: GROUP_METHOD.transfer, handle: (payload) => this.#transfer(payload) },
       { kind: 'unary', name: GROUP_METHOD.configure, handle: (payload) => this.#configure(payload) },
-      { kind: 'unary', name: GROUP_METHOD.installSnapshot, handle: (payload) => this.#install(payload) },
-      { kind: 'unary', name: GROUP_METHOD.stateHashes, handle: (payload) => this.#stateHashes(payload) },
+      {
+        kind: 'unary',
+        name: GROUP_METHOD.installSnapshot,
+        handle: (payload, call) => this.#install(payload, call),
+      },
+      {
+        kind: 'unary',
+        name: GROUP_METHOD.stateHashes,
+        handle: (payload, call) => this.#stateHashes(payload, call),
+      },
       {
         kind: 'unary',
         name: GROUP_METHOD.memberDisk,
-        handle: (payload) => this.#answerBootstrapQuery(payload),
+        handle: (payload, call) => this.#answerBootstrapQuery(payload, call),
       },
     ];
   }
@@ -360,10 +368,11 @@ export class PeerService {
     return EMPTY;
   }
 
-  async #install(payload: Uint8Array): Promise<Uint8Array> {
+  async #install(payload: Uint8Array, { caller }: CallContext): Promise<Uint8Array> {
     const node = getStartedNode(this.#host);
     const chunk = decodeSnapshotChunk(payload);
     const { cluster, disk, message, senderAddress } = chunk.header;
+    caller?.assertIsNode(getNodeName(message.from));
     if (cluster !== node.cluster) {
       throw new DecoraftError('ClusterMismatch', 'the snapshot comes from another cluster');
     }
@@ -373,9 +382,10 @@ export class PeerService {
   }
 
   /** Accepts hashes only from the server they describe, because they may put another server out of service. */
-  async #stateHashes(payload: Uint8Array): Promise<Uint8Array> {
+  async #stateHashes(payload: Uint8Array, { caller }: CallContext): Promise<Uint8Array> {
     const node = this.#getLeader();
     const { cluster, disk, proposal } = decodeStateHashReport(payload);
+    caller?.assertIsNode(getNodeName(proposal.node));
     if (cluster !== node.cluster) {
       throw new DecoraftError('ClusterMismatch', 'the state hashes come from another cluster');
     }
@@ -384,11 +394,13 @@ export class PeerService {
     return EMPTY;
   }
 
-  async #answerBootstrapQuery(payload: Uint8Array): Promise<Uint8Array> {
+  async #answerBootstrapQuery(payload: Uint8Array, { caller }: CallContext): Promise<Uint8Array> {
     const { bootstrap, outOfService, servingNode } = this.#host;
     // A server out of service has a log and must not count as a new one.
     if (outOfService) throw outOfService;
-    const answer = await answerBootstrapQuery(decodeBootstrapQuery(payload), servingNode, bootstrap);
+    const query = decodeBootstrapQuery(payload);
+    caller?.assertIsNode(getNodeName(query.id));
+    const answer = await answerBootstrapQuery(query, servingNode, bootstrap);
     if (answer) return encodeBootstrapAnswer(answer);
     throw createStartingError(this.#host);
   }

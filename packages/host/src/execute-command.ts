@@ -224,7 +224,9 @@ function toForwardingError(thrown: unknown): unknown {
       `the leader has stopped: ${getErrorMessageWithoutCode(DecoraftError.from(thrown))}`,
     );
   if (!(thrown instanceof RpcError) || thrown.sent) return thrown;
-  const { code, retryAfterMs } = thrown;
+  const { retryAfterMs } = thrown;
+  // The leader has refused this node's credentials, not those of the client.
+  const code = thrown.code === 'Unauthenticated' ? 'Unavailable' : thrown.code;
   if (code !== 'Overloaded' && code !== 'Unavailable') return thrown;
   const data = { appended: false, ...(retryAfterMs === undefined ? {} : { retryAfterMs }) };
   return new DecoraftError(
@@ -290,7 +292,8 @@ export class LeaderForwarder {
     payload: Uint8Array,
     call: CallContext,
   ): Promise<Uint8Array> {
-    const { metadata, remainingMs, signal } = call;
+    const { remainingMs, signal } = call;
+    const metadata = getForwardedMetadata(call);
     const address = getLeaderAddress(leader);
     try {
       const channel = await this.#channel(address, signal);
@@ -319,7 +322,10 @@ export class LeaderForwarder {
     call.signal.addEventListener('abort', end);
     this.#streams.set(ending, address);
     try {
-      yield* channel.stream(this.#service, methodId(method), payload, { signal, metadata: call.metadata });
+      yield* channel.stream(this.#service, methodId(method), payload, {
+        signal,
+        metadata: getForwardedMetadata(call),
+      });
     } catch (thrown) {
       throw toForwardingError(thrown);
     } finally {
@@ -336,6 +342,11 @@ export class LeaderForwarder {
   async #channel(address: string, signal: AbortSignal): Promise<Channel> {
     return this.#channels.peek(address) ?? this.#channels.channel(address, { signal });
   }
+}
+
+/** Names the original caller: the leader would otherwise grant the call the rights of this node. */
+function getForwardedMetadata({ caller, metadata }: CallContext): CallContext['metadata'] {
+  return caller?.toForwarded(metadata) ?? metadata;
 }
 
 function getLeaderAddress({ leaderAddress }: LeaderView): string {

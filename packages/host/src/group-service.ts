@@ -348,9 +348,9 @@ export class GroupService implements Service {
   }
 
   /** Handles a Raft message of another server, received alone or in a batch for several groups. */
-  step(payload: Uint8Array, { connection }: Pick<CallContext, 'connection'>): void {
+  step(payload: Uint8Array, call: CallContext): void {
     const node = this.#host.servingNode;
-    const addressed = this.#decode(payload, connection.remoteAddress);
+    const addressed = this.#decode(payload, call);
     if (!node || !addressed || !this.#accepts(node, addressed)) return;
     const { clocks, disk, message, senderAddress } = addressed;
     node.members.recordAddress(message.from, senderAddress);
@@ -366,7 +366,7 @@ export class GroupService implements Service {
     call: CallContext,
   ): Promise<Uint8Array> {
     const node = this.#host.servingNode;
-    const addressed = this.#decode(header, call.connection.remoteAddress);
+    const addressed = this.#decode(header, call);
     if (!node || !addressed || !this.#accepts(node, addressed) || addressed.message.term < node.state.term) {
       throw new DecoraftError('PermissionDenied', 'this node accepts no entries from the sender');
     }
@@ -398,15 +398,18 @@ export class GroupService implements Service {
     return true;
   }
 
-  #decode(payload: Uint8Array, sender: string): AddressedMessage | undefined {
+  #decode(payload: Uint8Array, { caller, connection }: CallContext): AddressedMessage | undefined {
+    let addressed: AddressedMessage;
     try {
-      return decodeMessage(payload);
+      addressed = decodeMessage(payload);
     } catch (thrown) {
-      this.#peerWarnings.about(sender, 'dropped an unreadable message', {
+      this.#peerWarnings.about(connection.remoteAddress, 'dropped an unreadable message', {
         reason: getErrorMessage(thrown),
       });
       return undefined;
     }
+    caller?.assertIsNode(getNodeName(addressed.message.from));
+    return addressed;
   }
 
   #propose(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {

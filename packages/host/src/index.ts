@@ -64,3 +64,4 @@ export {
 } from './raft-messages.js';
 export { SharedTicker } from './ticker.js';
 export type { ClockJump } from './log-clock.js';
+export { addAccess } from './access.js';

@@ -1,4 +1,5 @@
 import { ByteWriter, type Clock, createDeferred, type Deferred, type Timer } from '@decoraft/base';
+import type { DialCredentials } from './credentials.js';
 import { RpcError } from './errors.js';
 import type { FrameSink } from './frames.js';
 import type { RpcLimits } from './limits.js';
@@ -22,10 +23,23 @@ export interface Connection {
   close(code: number, reason: string): void;
 }
 
+/** A client certificate from a trusted authority. */
+export interface VerifiedCertificate {
+  readonly commonName: string;
+  /** The URIs among its subject alternative names. */
+  readonly uris: readonly string[];
+}
+
+export type ClientCertificate = VerifiedCertificate | { readonly problem: string };
+
 /** The accepting side of a connection. It can also pause reading, which eventually stops the sender, and abort. */
 export interface AcceptedConnection extends Connection {
   /** Address of the other side, for logs and handlers. */
   readonly remoteAddress: string;
+  /** Set if the client has presented a certificate. */
+  readonly certificate?: ClientCertificate | undefined;
+  /** Called when the client is authenticated. Until then, a transport may limit the bytes that it reads. */
+  readonly authenticated?: (() => void) | undefined;
   /** Stops `message` events until {@link resume}, except for messages already read. */
   pause(): void;
   resume(): void;
@@ -47,6 +61,8 @@ export interface ConnectionEvents {
 }
 
 export interface DialOptions {
+  /** If set, the transport must encrypt the connection and verify the server. The channel sends the token. */
+  readonly credentials?: DialCredentials | undefined;
   readonly limits: RpcLimits;
   /** Cancels the attempt. Ignored once `dial` has resolved. */
   readonly signal: AbortSignal;

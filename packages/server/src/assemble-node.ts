@@ -2,7 +2,12 @@ import { type Clock, createDeferred, type Logger, onAbort, type Random } from '@
 import type { HostSettings } from '@decoraft/host';
 import { DecoraftError, type GroupLimits, groupServiceName } from '@decoraft/protocol';
 import type { Dialer, Listener, RpcLimits, Service } from '@decoraft/rpc';
-import { RpcServer, type ServerInterceptor, type ServiceOptions } from '@decoraft/rpc/server';
+import {
+  RpcServer,
+  type SecurityOptions,
+  type ServerInterceptor,
+  type ServiceOptions,
+} from '@decoraft/rpc/server';
 import {
   Health,
   HEALTH_SERVICE,
@@ -118,7 +123,7 @@ function toHealthStatus(isServing: boolean): HealthStatus {
 }
 
 /** Describes a node, independent of the environment it runs in. */
-export interface NodeDescription {
+export interface NodeDescription extends SecurityOptions {
   /** Id of this node in `peers`. */
   readonly id: string;
   /**
@@ -156,7 +161,7 @@ export interface NodeDescription {
   readonly listen?: string;
   /** Address at which other nodes and clients reach this node; by default, from `peers`. May change between restarts. */
   readonly advertise?: string;
-  /** Allows addresses other than loopback, without encryption or authentication. */
+  /** Accepts unencrypted connections from other machines. With a `secret`, clients still need a token. */
   readonly insecure?: boolean;
   /**
    * Origins of web pages that may connect, such as `https://app.example.com`; none by default. See
@@ -302,8 +307,20 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
 function createServer(node: NodeDescription, { clock, listener, logger }: NodePorts): RpcServer {
   const { id, insecure, interceptors, limits, listen, origins, peers } = node;
   const address = listen ?? getAddress(peers, id);
+  const { auth, authorize, defaultRoles, isRevoked, secret, tls } = node;
+  const security = { auth, authorize, defaultRoles, isRevoked, secret, tls };
   try {
-    return new RpcServer({ address, clock, insecure, interceptors, limits, listener, logger, origins });
+    return new RpcServer({
+      ...security,
+      address,
+      clock,
+      insecure,
+      interceptors,
+      limits,
+      listener,
+      logger,
+      origins,
+    });
   } catch (thrown) {
     throw DecoraftError.from(thrown);
   }

@@ -15,6 +15,7 @@ import {
   BOOTSTRAP_TERM,
   type ConfiguredPeers,
   Discovery,
+  addAccess,
   type GroupHost,
   GroupMeters,
   GroupService,
@@ -138,7 +139,10 @@ export class GroupLifecycle implements GroupHost {
     this.service = serviceId(name);
     const { server, transport } = options;
     checkMaxMessageBytes(server.limits.maxMessageBytes);
-    this.#links = new GroupPeerLinks({ server, clock, random, logger, soon, transport }, this.service);
+    this.#links = new GroupPeerLinks(
+      { server, node: id, clock, random, logger, soon, transport },
+      this.service,
+    );
     const ownLogger = createChildLogger(logger, { node: id, group });
     this.ports = {
       clock,
@@ -171,7 +175,7 @@ export class GroupLifecycle implements GroupHost {
     // From now on, callers receive the reason why the node is not ready instead of an unknown service.
     const backups = new BackupService(this);
     const methods = [...this.#service.methods, ...backups.methods];
-    options.server.register(name, { methods, ignoresContext: true });
+    options.server.register(name, { methods: methods.map(addAccess), ignoresContext: true });
     // `IS_LEADER` in the handlers of other services refers to the default group.
     if (group === DEFAULT_GROUP) options.server.wrapHandlers((handle) => IS_LEADER.run(isLeader(), handle));
   }

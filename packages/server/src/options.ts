@@ -167,6 +167,18 @@ const RULES: { readonly [Option in keyof Required<NodeOptions>]: Rule } = {
   advertise: { check: isText, description: 'an address' },
   handleSignals: { check: (value) => typeof value === 'boolean', description: 'true or false' },
   insecure: { check: (value) => typeof value === 'boolean', description: 'true or false' },
+  secret: {
+    check: (value) => typeof value === 'string' || Array.isArray(value),
+    description: 'a string or a list of strings',
+  },
+  tls: { check: isObject, description: 'an object with the paths cert and key' },
+  auth: {
+    check: (value) => isObject(value) || isFunction(value),
+    description: 'a function, or an object with issuer and audience',
+  },
+  authorize: { check: isFunction, description: 'a function' },
+  defaultRoles: { check: isListOf(isText), description: 'a list of roles' },
+  isRevoked: { check: isFunction, description: 'a function' },
   origins: { check: Array.isArray, description: 'a list of origins' },
   interceptors: { check: isListOf(isFunction), description: 'a list of functions' },
   settings: { check: isObject, description: 'an object' },

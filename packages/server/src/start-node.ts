@@ -36,8 +36,8 @@ const IN_MEMORY = ':memory:';
 
 /**
  * Starts a node in this process, with the system clock, files and WebSockets. {@link assembleNode} accepts other
- * ones. Omitted options come from `DECORAFT_ID`, `DECORAFT_PEERS`, `DECORAFT_DATA`, `DECORAFT_LISTEN` and
- * `DECORAFT_ADVERTISE`.
+ * ones. Omitted options come from `DECORAFT_ID`, `DECORAFT_PEERS`, `DECORAFT_DATA`, `DECORAFT_LISTEN`,
+ * `DECORAFT_ADVERTISE` and `DECORAFT_SECRET`.
  *
  * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`, `Unavailable` if the port is in use.
  */
@@ -68,8 +68,9 @@ async function withSignals(starting: Promise<DecoraftNode>, logger: Logger): Pro
 
 async function assembleWithSystem(options: NodeOptions & Placement): Promise<DecoraftNode> {
   const { dataDir, logger = stderrLogger(), onFatal = throwUncaught, ...description } = options;
+  const { secret = options.tls?.ca === undefined ? process.env['DECORAFT_SECRET'] : undefined } = options;
   return assembleNode(
-    { ...description, onFatal },
+    { ...description, onFatal, secret },
     {
       clock: systemClock,
       random: systemRandom,
