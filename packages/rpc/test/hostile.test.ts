@@ -682,7 +682,7 @@ describe('an older build', () => {
   test('may be ours one day: unknown feature bits are ignored', () => {
     const ours = readFrame(new ByteReader(message((sink) => writeHello(sink, defaultLimits))));
     if (ours.kind !== 'hello') throw new Error('no hello');
-    const later = message((sink) => writePayload(sink, 'hello', 0xffff_ffff, ours.body));
+    const later = message((sink) => writePayload(sink, 'hello', 0xffff_fff9, ours.body));
     expect(readHello(later)).toEqual(readHello(message((sink) => writeHello(sink, defaultLimits))));
     expect(readHello(olderHello())).toMatchObject({ acceptsItems: false });
   });
