@@ -103,9 +103,7 @@ describe('invalid bytes', () => {
     encodeProposal({
       kind: 'command',
       origin,
-      machine: machineId('users'),
-      operation: SET as OperationId,
-      args,
+      calls: [{ machine: machineId('users'), operation: SET as OperationId, args }],
     });
 
   const nested = Uint8Array.from({ length: 10_001 }, (_, at) => (at < 10_000 ? 0x91 : 0xc0));

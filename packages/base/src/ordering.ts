@@ -72,3 +72,61 @@ export class Heap<Item> {
 export function compareText(left: string, right: string): number {
   return left < right ? -1 : Number(left > right);
 }
+
+/** An entry of a {@link WaitQueue}. */
+export interface WaitQueueEntry<Item> {
+  readonly item: Item;
+  /** Whether the entry is still queued. */
+  isQueued: boolean;
+  /** The neighbours in the queue. */
+  before: WaitQueueEntry<Item> | undefined;
+  after: WaitQueueEntry<Item> | undefined;
+}
+
+/**
+ * A linked list of waiting items in order of arrival. Reads the first in constant time after any removals; a `Set`
+ * would have to skip recently deleted entries.
+ */
+export class WaitQueue<Item> {
+  #first: WaitQueueEntry<Item> | undefined;
+  #last: WaitQueueEntry<Item> | undefined;
+  #size = 0;
+
+  get size(): number {
+    return this.#size;
+  }
+
+  get first(): Item | undefined {
+    return this.#first?.item;
+  }
+
+  add(item: Item): WaitQueueEntry<Item> {
+    const entry: WaitQueueEntry<Item> = { item, isQueued: true, before: this.#last, after: undefined };
+    if (this.#last) this.#last.after = entry;
+    else this.#first = entry;
+    this.#last = entry;
+    this.#size++;
+    return entry;
+  }
+
+  /** Removes an entry. Repeated calls have no effect. */
+  remove(entry: WaitQueueEntry<Item>): void {
+    if (!entry.isQueued) return;
+    entry.isQueued = false;
+    const { after, before } = entry;
+    if (before) before.after = after;
+    else this.#first = after;
+    if (after) after.before = before;
+    else this.#last = before;
+    // A removed entry that points to later ones would keep them all from being collected young.
+    entry.before = entry.after = undefined;
+    this.#size--;
+  }
+
+  /** Returns the current items in order. The queue may change while the caller iterates. */
+  toArray(): Item[] {
+    const items: Item[] = [];
+    for (let entry = this.#first; entry; entry = entry.after) items.push(entry.item);
+    return items;
+  }
+}

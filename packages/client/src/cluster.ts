@@ -27,6 +27,8 @@ import {
   type ConnectionStatus,
   ConnectionStatusTracker,
   Reconnector,
+  type Resolvers,
+  settleWith,
   type StatusChange,
 } from './connection-status.js';
 import { ContractNegotiator } from './contracts.js';
@@ -190,7 +192,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       nodes: this.#nodes,
       clock,
       contracts,
-      run: (request, work) => this.#run(request, work),
+      run: (request, work) =>
+        this.#run(request, (changed, resolvers) => settleWith(resolvers, work(changed))),
       closed: this.#closing.signal,
     });
     this.#lastSeen = new LastSeenIndex(service, token);
@@ -303,8 +306,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
 
   /** Runs a command. Generated clients call this with types. */
   command(call: MachineCall, options: CallOptions = {}): Promise<unknown> {
-    return this.#run(createRequest('command', call, options), (request) =>
-      this.#commands.command({ ...call, args: request.args }, request.options),
+    return this.#run(createRequest('command', call, options), (request, resolvers) =>
+      this.#commands.command(withArguments(call, request), request.options, resolvers),
     );
   }
 
@@ -313,12 +316,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     call: MachineCall,
     options: CallOptions & { readonly consistency?: Consistency } = {},
   ): Promise<unknown> {
-    return this.#run(createRequest('query', call, options), (request) =>
-      this.#queries.query(
-        { ...call, args: request.args },
-        request.options,
-        request.options.consistency ?? 'session',
-      ),
+    return this.#run(createRequest('query', call, options), (request, resolvers) =>
+      this.#queries.query(withArguments(call, request), request.options, resolvers),
     );
   }
 
@@ -427,8 +426,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     const { signal, ...others } = options;
     const subscription = this.#events.subscribe(async (register) => {
       checkCallOptions(options);
-      return this.#run(createRequest('subscription', call, others), (request) =>
-        register({ ...call, args: request.args }, request.options),
+      return this.#run(createRequest('subscription', call, others), (request, resolvers) =>
+        settleWith(resolvers, register(withArguments(call, request), request.options)),
       );
     });
     if (isSignal(signal)) endOnAbort(signal, subscription);
@@ -436,27 +435,39 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   /** Runs a user's call through all interceptors. */
-  #run(request: ClientRequest, work: ClientHandler): Promise<unknown> {
-    const { kind, method, target } = request;
+  #run(
+    request: ClientRequest,
+    start: (request: ClientRequest, resolvers: Resolvers) => void,
+  ): Promise<unknown> {
+    const { kind, method, options, target } = request;
     // Service methods may run for any length of time: not listed in `waiting`.
     const what = kind === 'service' || kind === 'stream' ? '' : `${target}.${method}`;
-    if (this.#interceptors.length === 0) return this.#guarded(request.options, () => work(request), what);
+    if (this.#interceptors.length === 0)
+      return this.#track(options, (resolvers) => start(request, resolvers), what);
     const handle: ClientHandler = (changed) => {
-      if (changed.options !== request.options) checkCallOptions(changed.options);
-      return work(changed);
+      if (changed.options !== options) checkCallOptions(changed.options);
+      return new Promise((resolve, reject) => start(changed, { resolve, reject }));
     };
-    const intercepted = async (): Promise<unknown> => applyInterceptors(this.#interceptors, handle)(request);
-    return this.#guarded(request.options, intercepted, what);
+    return this.#guarded(options, async () => applyInterceptors(this.#interceptors, handle)(request), what);
   }
 
   #guarded<Result>(options: CallOptions, work: () => Promise<Result>, what?: string): Promise<Result> {
+    return this.#track(options, (resolvers) => settleWith(resolvers, work()), what) as Promise<Result>;
+  }
+
+  #track(options: CallOptions, start: (resolvers: Resolvers) => void, what?: string): Promise<unknown> {
     try {
       checkCallOptions(options);
-      return this.#calls.run(work, options.signal, what);
     } catch (error) {
       return Promise.reject(DecoraftError.from(error));
     }
+    return this.#calls.run(start, options.signal, what);
   }
+}
+
+/** Returns the call with the arguments that an interceptor may have replaced. */
+function withArguments(call: MachineCall, { args }: ClientRequest): MachineCall {
+  return args === call.args ? call : { ...call, args };
 }
 
 /** A token is valid for one group only, so it is not passed on. */

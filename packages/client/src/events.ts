@@ -27,7 +27,7 @@ import type { CommandExecutor } from './execute-command.js';
 import {
   addOperationNames,
   createCallArguments,
-  getOperationIds,
+  encodeCall,
   getReplyValue,
   type GroupCallContext,
   leaveNode,
@@ -341,8 +341,7 @@ export class EventDispatcher implements SubscriptionFeed {
         (origin) => ({
           kind: 'subscribe',
           origin,
-          ...getOperationIds(call),
-          args: args.bytes,
+          ...encodeCall(call, args),
         }),
         args,
       );

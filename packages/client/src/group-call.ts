@@ -1,16 +1,21 @@
 import { getErrorMessage, getErrorMessageWithoutCode } from '@decoraft/base';
 import {
   type ArgumentsEncoder,
+  type BatchResponse,
+  type Call,
   type Contract,
-  decodeReply,
+  decodeResponse,
   DecoraftError,
   isOutOfService,
   machineId,
+  MAX_BATCH_ARGUMENT_BYTES,
+  MAX_BATCH_CALLS,
   type OperationId,
   type Outcome,
   type Reply,
 } from '@decoraft/protocol';
 import { decodeValue } from '@decoraft/rpc';
+import type { Resolvers } from './connection-status.js';
 import { CallArguments, type ContractNegotiator, explainContractMismatch } from './contracts.js';
 import type { NodeRouter, Route } from './nodes.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
@@ -93,10 +98,10 @@ export async function callGroup(
   method: number,
   payload: Uint8Array,
   attempt: RetryAttempt,
-): Promise<Reply> {
+): Promise<BatchResponse> {
   const options = getRequestOptions(ports, attempt);
   try {
-    return decodeReply(await route.channel.call(service, method, payload, options));
+    return decodeResponse(await route.channel.call(service, method, payload, options));
   } catch (thrown) {
     nodes.noteError(route.address, getErrorMessage(thrown));
     if (isServiceMissing(thrown)) throw createNotHostedError(nodes, route.address, thrown);
@@ -147,8 +152,22 @@ export function leaveNode(nodes: NodeRouter, address: string, cause: unknown): D
   });
 }
 
-export function getOperationIds(call: MachineCall) {
-  return { machine: machineId(call.machine), operation: call.operation as OperationId };
+export function encodeCall(call: MachineCall, { bytes }: CallArguments): Call {
+  return { machine: machineId(call.machine), operation: call.operation as OperationId, args: bytes };
+}
+
+/** Whether so many calls, with arguments of this total size, may travel in one request. */
+export function fitsBatch(count: number, bytes: number): boolean {
+  return count <= MAX_BATCH_CALLS && bytes <= MAX_BATCH_ARGUMENT_BYTES;
+}
+
+/** Passes the value or the error of a reply to the caller. */
+export function deliverReply(reply: Reply, call: MachineCall, resolvers: Resolvers): void {
+  try {
+    resolvers.resolve(getReplyValue(reply));
+  } catch (thrown) {
+    resolvers.reject(addOperationNames(thrown, call));
+  }
 }
 
 /** Returns the value of a reply, or throws its error. */

@@ -43,7 +43,9 @@ export abstract class MachineClient {
     // An unknown level is passed on, so that it is rejected like any other wrong option.
     const isKnown = declared !== undefined && isConsistency(wanted);
     const consistency = isKnown ? getStrongerConsistency(declared, wanted) : wanted;
-    return this.cluster.query(this.#call(name, args), { ...this.options, consistency }) as Promise<Result>;
+    const options =
+      consistency === this.options.consistency ? this.options : { ...this.options, consistency };
+    return this.cluster.query(this.#call(name, args), options) as Promise<Result>;
   }
 
   protected subscribe<Value>(name: string, args: readonly unknown[]): Subscription<Value>;

@@ -47,7 +47,8 @@ export class Session {
 
   /** Marks a request as settled: it was answered, or cancelled and is never sent again. */
   settle({ sequence }: RequestId): void {
-    this.#settledAhead.add(sequence);
+    if (sequence === this.#acknowledged + 1) this.#acknowledged++;
+    else this.#settledAhead.add(sequence);
     while (this.#settledAhead.delete(this.#acknowledged + 1)) this.#acknowledged++;
   }
 }

@@ -5,9 +5,17 @@ import {
   getErrorMessageWithoutCode,
   unreachable,
 } from '@decoraft/base';
-import { DecoraftError, isOutOfService, type RequestId, type SessionId } from '@decoraft/protocol';
+import {
+  type Call,
+  DecoraftError,
+  isOutOfService,
+  NOT_LOGGED,
+  type Reply,
+  type RequestId,
+  type SessionId,
+} from '@decoraft/protocol';
 import type { ConfigurationChangeRefusal, Raft } from '@decoraft/raft';
-import { type CallContext, type Channel, methodId, RpcError } from '@decoraft/rpc';
+import { type CallContext, type Channel, encodeValue, methodId, RpcError } from '@decoraft/rpc';
 import type { Applied } from '@decoraft/state-machine';
 import type { BootstrappingNode } from './bootstrap.js';
 import type { Discovery } from './discovery.js';
@@ -29,36 +37,60 @@ export class SessionSequencer {
   }
 
   /**
-   * Appends a command if its predecessor has been appended.
+   * Appends a batch if the command before it has been appended.
    *
    * @param lastApplied Last applied sequence number of the session.
-   * @param append Appends the command; resolves when it has been applied.
+   * @param append Appends the batch; resolves when it has been applied.
+   * @param count Number of commands in the batch.
    * @throws DecoraftError `Unavailable` with `data.appended` false if an earlier command is missing.
    */
-  take(origin: RequestId, lastApplied: number, append: () => Promise<Uint8Array>): Promise<Uint8Array> {
+  take<Result>(
+    origin: RequestId,
+    lastApplied: number,
+    append: () => Promise<Result>,
+    count = 1,
+  ): Promise<Result> {
     const { acknowledged, sequence, session } = origin;
     const last = Math.max(lastApplied, acknowledged, this.#appended.get(session) ?? 0);
     if (sequence > last + 1) {
-      const message = `command ${sequence} of session ${session} arrived before ${last + 1}; retry in order`;
-      throw new DecoraftError('Unavailable', message, { data: { appended: false, outOfOrder: true } });
+      throw createOutOfOrderError(`command ${sequence} of session ${session} arrived before ${last + 1}`);
     }
     const appending = append();
-    if (sequence > last) this.#appended.set(session, sequence);
-    return this.#settle(origin, appending);
-  }
-
-  async #settle({ sequence, session }: RequestId, appending: Promise<Uint8Array>): Promise<Uint8Array> {
-    try {
-      const reply = await appending;
+    const end = sequence + count - 1;
+    if (end > last) this.#appended.set(session, end);
+    appending.then(
       // From now on, the replica has the number.
-      if (this.#appended.get(session) === sequence) this.#appended.delete(session);
-      return reply;
-    } catch (thrown) {
-      const last = this.#appended.get(session);
-      if (last !== undefined && last >= sequence) this.#appended.set(session, sequence - 1);
-      throw thrown;
-    }
+      () => this.#appended.get(session) === end && this.#appended.delete(session),
+      () => (this.#appended.get(session) ?? 0) >= sequence && this.#appended.set(session, sequence - 1),
+    );
+    return appending;
   }
+}
+
+function createOutOfOrderError(reason: string): DecoraftError {
+  return new DecoraftError('Unavailable', `${reason}; retry in order`, {
+    data: { appended: false, outOfOrder: true },
+  });
+}
+
+/** The invalid calls of a proposal, with their errors. */
+export type Rejections = ReadonlyMap<Call, unknown>;
+
+/**
+ * Creates the replies to the calls of a batch from its first invalid one on. None of them is logged: the client repeats
+ * the valid ones, after it has cancelled or adapted the invalid ones.
+ */
+export function refuseCalls(calls: readonly Call[], rejections: Rejections): readonly Reply[] {
+  const outOfOrder = createOutOfOrderError('an earlier command of the batch was invalid');
+  return calls.map((call) => {
+    const error = DecoraftError.from(rejections.get(call) ?? outOfOrder);
+    const message = getErrorMessageWithoutCode(error);
+    return {
+      index: NOT_LOGGED,
+      term: 0,
+      outcome: { kind: 'error', code: error.code, message, data: encodeValue(error.data) },
+    };
+  });
 }
 
 type ProposalLimits = Pick<HostSettings, 'maxPendingProposals' | 'maxPendingProposalBytes'>;

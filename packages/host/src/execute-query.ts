@@ -1,10 +1,13 @@
 import { createDeferred, type Deferred, withTimeout } from '@decoraft/base';
 import {
   type Consistency,
+  countOutcomeBytes,
   decodeQuery,
   DecoraftError,
-  encodeReplyWithin,
+  encodeResponse,
+  MAX_PART_BYTES,
   type QueryRequest,
+  type Reply,
 } from '@decoraft/protocol';
 import type { Raft, ReadProof, ReadState } from '@decoraft/raft';
 import type { CallContext } from '@decoraft/rpc';
@@ -62,12 +65,18 @@ export class QueryService {
   }
 
   #answer(node: RaftNode, request: QueryRequest, { connection }: CallContext): Uint8Array {
-    this.#counts[request.consistency]++;
     const { cluster, leaderAddress, replica, state } = node;
-    const head = { cluster, index: replica.appliedIndex, term: state.term };
-    const outcome = replica.query(request);
-    const reply = leaderAddress === undefined ? { ...head, outcome } : { ...head, leaderAddress, outcome };
-    return encodeReplyWithin(reply, 'query', connection.maxResultBytes);
+    const replies: Reply[] = [];
+    let bytes = 0;
+    for (const query of request.calls) {
+      const outcome = replica.query(query);
+      replies.push({ index: replica.visibleIndex, term: state.term, outcome });
+      bytes += countOutcomeBytes(outcome);
+      // A small request must not fill the memory with results. The client repeats the other queries.
+      if (bytes >= MAX_PART_BYTES) break;
+    }
+    this.#counts[request.consistency] += replies.length;
+    return encodeResponse({ cluster, leaderAddress, replies }, 'query', connection.maxResultBytes);
   }
 
   /** Resolves when the node is fresh enough; `undefined` if it already is. */
@@ -90,7 +99,7 @@ export class QueryService {
    * node could avoid become `Behind`, which makes the client try the next node.
    */
   async #catchUp(node: RaftNode, request: QueryRequest, call: CallContext): Promise<void> {
-    this.#counts.behind++;
+    this.#counts.behind += request.calls.length;
     const waitMs = Math.min(this.#settings.maxBehindMs, call.remainingMs ?? Infinity);
     const work = linearize(node, request, 'round', call);
     try {

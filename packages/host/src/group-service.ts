@@ -8,17 +8,23 @@ import {
   type Wait,
 } from '@decoraft/base';
 import {
+  type Call,
   checkRequestBytes,
+  countCommands,
+  countQueries,
   decodeProposal,
-  decodeReply,
+  decodeResponse,
   decodeSessionPositions,
   DecoraftError,
-  encodeReplyWithin,
+  encodeProposal,
+  encodeResponse,
+  getCalls,
   getNodeName,
   GROUP_METHOD,
   type GroupInfo,
   type GroupLimits,
   type Proposal,
+  type Reply,
   type SessionId,
   type SessionPositions,
 } from '@decoraft/protocol';
@@ -32,6 +38,8 @@ import {
   getStartedNode,
   LeaderForwarder,
   type GroupHost,
+  refuseCalls,
+  type Rejections,
   SessionSequencer,
 } from './execute-command.js';
 import { QueryService, type ReadCounts } from './execute-query.js';
@@ -194,20 +202,24 @@ export class GroupService implements Service {
       {
         kind: 'unary',
         name: GROUP_METHOD.propose,
-        handle: (payload, call) => proposals.run({ call, payload }, () => this.#propose(payload, call)),
+        handle: (payload, call) =>
+          proposals.run({ call, payload, count: countCommands(payload) }, () => this.#propose(payload, call)),
       },
       {
         kind: 'unary',
         name: GROUP_METHOD.forward,
         handle: (payload, call) =>
-          proposals.run({ call, payload, isForwarded: true }, () =>
+          proposals.run({ call, payload, count: countCommands(payload), isForwarded: true }, () =>
             this.#proposeHere(getStartedNode(this.#host), payload, call),
           ),
       },
       {
         kind: 'unary',
         name: GROUP_METHOD.query,
-        handle: (payload, call) => reads.run({ call, payload }, () => this.#queries.query(payload, call)),
+        handle: (payload, call) =>
+          reads.run({ call, payload, count: countQueries(payload) }, () =>
+            this.#queries.query(payload, call),
+          ),
       },
       {
         kind: 'unary',
@@ -437,19 +449,14 @@ export class GroupService implements Service {
     }
     if (node.isLeader) return this.#proposeHere(node, payload, call);
     const { leaderAddress } = node;
-    const reply = decodeReply(await this.#forwarder.call(node, GROUP_METHOD.forward, payload, call));
-    const replyWithLeader = { ...reply, ...(leaderAddress !== undefined && { leaderAddress }) };
-    return encodeReplyWithin(replyWithLeader, 'command', call.connection.maxResultBytes);
+    const { cluster, replies } = decodeResponse(
+      await this.#forwarder.call(node, GROUP_METHOD.forward, payload, call),
+    );
+    return encodeResponse({ cluster, leaderAddress, replies }, 'command', call.connection.maxResultBytes);
   }
 
-  /** Validates the proposal synchronously. Does not retain the payload while the proposal is pending. */
-  #proposeHere(
-    node: RaftNode,
-    payload: Uint8Array,
-    call: CallContext,
-    mayUpgrade = true,
-  ): Promise<Uint8Array> {
-    const { connection } = call;
+  /** Validates the proposal synchronously. Does not retain the payload while a valid proposal is pending. */
+  #proposeHere(node: RaftNode, payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
     if (!node.isLeader) throw createNotLeaderError(node);
     if (this.#isDiskFull)
       throw createRefusal(
@@ -461,19 +468,60 @@ export class GroupService implements Service {
     if (LEADER_ONLY.has(proposal.kind)) {
       throw new DecoraftError('PermissionDenied', `only the leader may propose ${proposal.kind}`);
     }
-    try {
-      node.replica.check(proposal);
-    } catch (thrown) {
-      if (!mayUpgrade) throw thrown;
-      const upgraded = this.#upgrades.upgradeFor(node, proposal, thrown);
-      return upgraded.then(() => this.#proposeHere(node, payload, call, false));
+    const rejections = this.#check(node, proposal);
+    if (rejections) return this.#proposeValidPart(node, proposal, rejections, call);
+    return respond(node, call.connection, this.#append(node, proposal, payload));
+  }
+
+  /** Validates every call of a proposal. Returns `undefined` if all are valid. */
+  #check({ replica }: RaftNode, proposal: Proposal): Rejections | undefined {
+    let rejections: Map<Call, unknown> | undefined;
+    for (const call of getCalls(proposal)) {
+      try {
+        replica.machines.check(proposal.kind === 'command' ? 'cmd' : 'sub', call);
+      } catch (thrown) {
+        (rejections ??= new Map()).set(call, thrown);
+      }
     }
-    const append = (): Promise<Uint8Array> => toReply(node, node.proposeStamped(payload), connection);
+    return rejections;
+  }
+
+  /** Upgrades machines for calls that need a newer build. Then appends the calls before the first invalid one. */
+  async #proposeValidPart(
+    node: RaftNode,
+    proposal: Proposal,
+    firstRejections: Rejections,
+    { connection }: CallContext,
+  ): Promise<Uint8Array> {
+    const failures = new Map<Call, unknown>();
+    await Promise.all(
+      [...firstRejections].map(([call, rejection]) =>
+        this.#upgrades
+          .upgradeFor(node, call, rejection)
+          .catch((thrown: unknown) => failures.set(call, thrown)),
+      ),
+    );
+    if (!node.isLeader) throw createNotLeaderError(node);
+    const rejections = new Map([...(this.#check(node, proposal) ?? []), ...failures]);
+    if (rejections.size === 0) return respond(node, connection, this.#append(node, proposal));
+    const calls = getCalls(proposal);
+    if (proposal.kind !== 'command' || calls.length === 1) throw [...rejections.values()][0];
+    const valid = calls.slice(
+      0,
+      calls.findIndex((call) => rejections.has(call)),
+    );
+    const applying = valid.length > 0 ? this.#append(node, { ...proposal, calls: valid }) : undefined;
+    return respond(node, connection, applying, refuseCalls(calls.slice(valid.length), rejections));
+  }
+
+  #append(node: RaftNode, proposal: Proposal, payload = encodeProposal(proposal)): Promise<Applied> {
+    const append = (): Promise<Applied> => node.proposeStamped(payload);
     if (!('origin' in proposal)) return append();
     const { origin } = proposal;
     this.#monitor.touch(origin.session, this.#clock.monotonicMs());
     const lastApplied = node.replica.sessions.get(origin.session)?.lastApplied;
-    return lastApplied === undefined ? append() : this.#sequencer.take(origin, lastApplied, append);
+    if (lastApplied === undefined) return append();
+    return this.#sequencer.take(origin, lastApplied, append, countCommands(payload));
   }
 
   /** Proposes without waiting for the result. Periodic maintenance repeats a failed proposal. */
@@ -564,13 +612,16 @@ export class GroupService implements Service {
   }
 }
 
-async function toReply(
+/** Encodes the replies to the calls that were logged, followed by `refusals` of the others. */
+async function respond(
   { cluster }: RaftNode,
-  proposed: Promise<Applied>,
   { maxResultBytes }: ConnectionInfo,
+  applying: Promise<Applied> | undefined,
+  refusals: readonly Reply[] = [],
 ): Promise<Uint8Array> {
-  const { index, outcome, term } = await proposed;
-  return encodeReplyWithin({ cluster, index, term, outcome }, 'command', maxResultBytes);
+  const applied = await applying;
+  const replies = applied ? (applied.replies ?? [applied]).concat(refusals) : refusals;
+  return encodeResponse({ cluster, leaderAddress: undefined, replies }, 'command', maxResultBytes);
 }
 
 function hasSubscriptions({ replica }: RaftNode, { positions }: SessionPositions): boolean {

@@ -75,7 +75,7 @@ export interface HostSettings {
    * move to a node that is not cut off. `local` reads continue.
    */
   readonly maxLeaderlessMs: number;
-  /** Applied entries after which a node takes a snapshot and compacts its log. */
+  /** Applied entries after which a node takes a snapshot and compacts its log. Each command of a batch counts as one. */
   readonly snapshotEntries: number;
   /**
    * Bytes of applied entries after which a node takes a snapshot. The log tail kept after it is at most about half of

@@ -160,6 +160,7 @@ export class RaftNode {
       channels,
       connections,
       electionTimeoutMs,
+      clock,
       logger,
     });
     const replicas = new ReplicaManager(this, options, {

@@ -158,8 +158,8 @@ export class ReplicaManager implements ApplyListener {
     this.#node.maybeCampaign();
   }
 
-  entriesApplied(bytes: number): void {
-    this.#snapshots.applied(bytes);
+  entriesApplied(bytes: number, batchedCommands: number): void {
+    this.#snapshots.applied(bytes, batchedCommands);
     this.#checker.maybePropose();
     // The core may have more entries to apply.
     this.#node.turnSoon();

@@ -85,6 +85,8 @@ export class SnapshotScheduler {
   #notBefore = 0;
   /** See {@link requireCoverage}. */
   #requiredIndex = 0;
+  /** Since the last snapshot, see {@link applied}. */
+  #batchedCommands = 0;
 
   constructor(options: SnapshotSchedulerOptions) {
     this.#options = options;
@@ -104,8 +106,13 @@ export class SnapshotScheduler {
     this.#requiredIndex = index;
   }
 
-  /** Must be called after entries with a total size of `bytes` have been applied. Takes a snapshot if one is due. */
-  applied(bytes: number): void {
+  /**
+   * Must be called after entries with a total size of `bytes` have been applied. Takes a snapshot if one is due.
+   *
+   * @param batchedCommands Commands that followed another one in their entry. Each takes as long to replay as an entry.
+   */
+  applied(bytes: number, batchedCommands = 0): void {
+    this.#batchedCommands += batchedCommands;
     this.#bytes.applied(this.#options.group.appliedIndex, bytes);
     this.#maybeTake();
   }
@@ -142,7 +149,8 @@ export class SnapshotScheduler {
     const newest = log.snapshot();
     const index = newest?.index ?? 0;
     if (appliedIndex < this.#notBefore || appliedIndex <= index) return false;
-    if (index < this.#requiredIndex || appliedIndex - index >= settings.snapshotEntries) return true;
+    if (index < this.#requiredIndex) return true;
+    if (appliedIndex - index + this.#batchedCommands >= settings.snapshotEntries) return true;
     if (this.#bytes.since(index) >= settings.snapshotBytes) return true;
     const known = newest && getMemberIds(newest.configuration);
     return known !== undefined && this.#members.some((id) => !known.includes(id));
@@ -168,6 +176,7 @@ export class SnapshotScheduler {
     const view =
       (await checker.viewToCompare()) ?? (cancelled === this.#cancelled ? group.view() : undefined);
     if (!view) return 0;
+    this.#batchedCommands = 0;
     const { metadata } = view;
     try {
       if (metadata.index > (log.snapshot()?.index ?? 0)) {

@@ -1,4 +1,11 @@
-import { ByteWriter, type Clock, createDeferred, type Deferred, type Timer } from '@decoraft/base';
+import {
+  afterEventLoopTurn,
+  ByteWriter,
+  type Clock,
+  createDeferred,
+  type Deferred,
+  type Timer,
+} from '@decoraft/base';
 import type { DialCredentials } from './credentials.js';
 import { RpcError } from './errors.js';
 import type { FrameSink } from './frames.js';
@@ -119,14 +126,6 @@ export function formatAddress({ host, port }: HostAndPort): string {
 export function isLoopback(host: string): boolean {
   return LOOPBACK_PATTERN.test(host);
 }
-
-/**
- * Calls `callback` at the end of this turn of the event loop, so that everything written during the turn is sent
- * together. Node has a phase for this. Browsers batch socket writes themselves, so the end of the current task's
- * microtasks is good enough there.
- */
-const afterEventLoopTurn: (callback: () => void) => void =
-  typeof setImmediate === 'function' ? (callback) => void setImmediate(callback) : queueMicrotask;
 
 /**
  * Sends part of a batch before the turn ends, so that the other side can start working: this many bytes at first, then

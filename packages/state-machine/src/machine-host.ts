@@ -1,5 +1,6 @@
 import { assertInvariant } from '@decoraft/base';
 import {
+  type Call,
   DecoraftError,
   isReservedMachine,
   type MachineDefinition,
@@ -25,7 +26,6 @@ import type { StateMachine, ValueCodec } from './machine.js';
 import type { QueryVerifier } from './read-only-check.js';
 import { assertNotRetired, type RegisteredMachine, validateBuiltInMachine } from './registration.js';
 import {
-  type Call,
   type CommandName,
   type CommandObserver,
   type CommandPosition,
@@ -531,7 +531,8 @@ export class MachineDispatcher {
     const stage = this.#getCallable(call.machine);
     const agreed = this.agreement.of(call.machine);
     const byContract = isNew || agreed !== undefined;
-    return { stage, ...decodeCall(kind, agreed ?? stage, call, this.#codec, byContract) };
+    const { args, operation } = decodeCall(kind, agreed ?? stage, call, this.#codec, byContract);
+    return { stage, operation, args };
   }
 
   #getCallable(id: MachineId): RunnableVersion {

@@ -29,8 +29,13 @@ export interface CommandContext {
    * For a timer, this is the time of the entry at which it fires, at or after its due time.
    */
   readonly time: number;
-  /** The log index of the command's entry; for a timer, of the entry at which it fires. */
+  /**
+   * The log index of the command's entry; for a timer, of the entry at which it fires. Not unique: commands that a
+   * client calls in one turn of its event loop share an entry.
+   */
   readonly index: number;
+  /** Numbers the commands that run at one entry, from 0. Together with `index`, it identifies the command. */
+  readonly ordinal: number;
   readonly term: number;
   /**
    * The version of the machine that is active in the group at this entry, see {@link StateMachine.version}. 1 if the

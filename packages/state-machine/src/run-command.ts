@@ -1,9 +1,8 @@
 import { forbidContext, getErrorMessage, seededRandom, stableHash } from '@decoraft/base';
 import {
+  type Call,
   checkContract,
-  type CommandProposal,
   DecoraftError,
-  type MachineId,
   type Operation,
   type OperationId,
   type OperationKind,
@@ -20,13 +19,7 @@ import {
   type NondeterministicCommand,
   trustCommands,
 } from './determinism-check.js';
-import {
-  type ApplyEffects,
-  detachError,
-  type LogEntry,
-  ReplicaStopped,
-  toErrorOutcome,
-} from './entry-result.js';
+import { type ApplyEffects, detachError, type LogEntry, toErrorOutcome } from './entry-result.js';
 import { bindEvent } from './event.js';
 import type { MachineDispatcher } from './machine-host.js';
 import type { AgreedVersions, CallTable, RunnableVersion } from './machine-versions.js';
@@ -38,17 +31,11 @@ import type { Timers } from './timers.js';
 import { runTransaction } from './transaction.js';
 import { ABORTED, type UndoLog } from './undo-log.js';
 
-/** A call as received or logged. */
-export interface Call {
-  readonly machine: MachineId;
-  readonly operation: OperationId;
-  /** Positional arguments, encoded. */
-  readonly args: Uint8Array;
-}
-
 /** The position and identity of a running command. */
 export interface CommandPosition {
   readonly index: number;
+  /** See `CommandContext.ordinal`. */
+  readonly ordinal: number;
   readonly term: number;
   readonly time: number;
   readonly session: SessionId | undefined;
@@ -73,6 +60,9 @@ export interface Notification {
 
 export const NO_BYTES = new Uint8Array(0);
 
+/** Keeps the seeds of one batch far from those of nearby entries: 2³² divided by the golden ratio. */
+const SEED_STRIDE = 0x9e3779b9;
+
 /** The result of one command or hook. */
 interface CommandResult {
   readonly result: Uint8Array;
@@ -90,12 +80,14 @@ export interface EntryExecutorOptions {
 }
 
 /**
- * Runs the commands of one entry: those of due timers first, then the one in the entry or the `sessionEnded()`
+ * Runs the commands of one entry: those of due timers first, then those in the entry or the `sessionEnded()`
  * methods.
  */
 export class EntryExecutor {
   readonly #options: EntryExecutorOptions;
   #position: EntryPosition = { index: 0, term: 0, time: 0, ordinals: { next: 0 } };
+  /** Number of commands that have run at this entry. */
+  #count = 0;
 
   constructor(options: EntryExecutorOptions) {
     this.#options = options;
@@ -104,14 +96,15 @@ export class EntryExecutor {
   /** Starts an entry: sets the position for its commands and fires due timers, at most `limit` per machine. */
   begin({ index, term }: LogEntry, time: number, limit: number): void {
     this.#position = { index, term, time, ordinals: { next: 0 } };
+    this.#count = 0;
     if (this.#options.timers.nextDueMs <= time) this.#fireDueTimers(limit);
   }
 
   /** Runs a client's command. Its errors are part of the outcome. */
-  run(proposal: CommandProposal): Outcome {
+  run(call: Call, session: SessionId): Outcome {
     const { index, term } = this.#position;
-    const identity = { session: proposal.origin.session, seed: index * 31 + term };
-    return this.#run(identity, (position) => this.#options.machines.command(proposal, position));
+    const identity = { session, seed: index * 31 + term + this.#count * SEED_STRIDE };
+    return this.#run(identity, (position) => this.#options.machines.command(call, position));
   }
 
   /**
@@ -168,13 +161,20 @@ export class EntryExecutor {
     try {
       const { index, ordinals, term, time } = this.#position;
       const { seed, session } = identity;
-      const { result, notifications } = run({ index, ordinals, term, time, seed, session });
+      const { result, notifications } = run({
+        index,
+        ordinal: this.#count++,
+        ordinals,
+        term,
+        time,
+        seed,
+        session,
+      });
       for (const { key, ordinal, value } of notifications) {
         effects.addNotices(subscriptions.publish(key, { index, ordinal }, value));
       }
       return { kind: 'value', value: result };
     } catch (thrown) {
-      if (thrown instanceof ReplicaStopped) throw thrown;
       return toErrorOutcome(codec, thrown);
     }
   }
@@ -364,9 +364,9 @@ export class CommandRunner {
 
   #perform<Result>(run: CommandRun, perform: Perform<Result>, log?: UndoLog): CommandExecution<Result> {
     const { machine, onNotified, position, timers } = run;
-    const { index, ordinals, seed, session, term, time } = position;
+    const { index, ordinal, ordinals, seed, session, term, time } = position;
     const version = this.#agreement.of(machine.id)?.agreed.version ?? 1;
-    const context = { index, term, time, version, session, random: seededRandom(seed) };
+    const context = { index, ordinal, term, time, version, session, random: seededRandom(seed) };
     const notifications: Notification[] = [];
     this.#running = { notifications, ordinals, onNotified, log };
     try {

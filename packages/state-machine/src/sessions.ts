@@ -4,7 +4,7 @@ import {
   DEFAULT_GROUP_LIMITS,
   type GroupLimits,
   type OpenSessionProposal,
-  type Outcome,
+  type Reply,
   type RequestId,
   type SessionId,
   type SetGroupLimitsProposal,
@@ -38,13 +38,6 @@ export class AgreedLimits {
   }
 }
 
-/** A reply that is kept until its client has acknowledged it. */
-export interface CachedReply {
-  readonly index: number;
-  readonly term: number;
-  readonly outcome: Outcome;
-}
-
 /**
  * The timeout that marks an ended session which still holds subscriptions or items in machines. No client can request
  * it.
@@ -63,7 +56,7 @@ export interface Session {
   /** The last applied sequence number; 0 before the first. */
   lastApplied: number;
   /** Replies after `acknowledged`, by sequence number. */
-  readonly replies: Map<number, CachedReply>;
+  readonly replies: Map<number, Reply>;
   /** Total size of `replies`. */
   replyBytes: number;
 }
@@ -154,7 +147,7 @@ export class Sessions {
    *   unacknowledged replies, `Unavailable` if an earlier request is missing, `InvalidArgument` if the reply was
    *   already acknowledged.
    */
-  once(origin: RequestId, execute: () => CachedReply): CachedReply {
+  once(origin: RequestId, execute: () => Reply): Reply {
     const session = this.get(origin.session);
     if (!session) {
       throw new DecoraftError(
@@ -209,7 +202,7 @@ export function toEnded(session: Session): Session {
 const MIN_ERROR_BYTES = 4_096;
 
 /** The size of a reply, as counted by the limit of cached replies. */
-export function countReplyBytes({ outcome }: CachedReply): number {
+export function countReplyBytes({ outcome }: Reply): number {
   if (outcome.kind === 'value') return outcome.value.length;
   return Math.max(MIN_ERROR_BYTES, outcome.message.length + outcome.data.length);
 }

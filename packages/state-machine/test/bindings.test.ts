@@ -41,7 +41,7 @@ function curious(): { readonly replica: Replica; readonly machine: BindingReader
 
 function apply(replica: Replica, method: string): Outcome {
   const origin = { session: 1 as SessionId, sequence: 1, acknowledged: 0 };
-  const data = encodeProposal({ kind: 'command', origin, ...call('curious', method) });
+  const data = encodeProposal({ kind: 'command', origin, calls: [call('curious', method)] });
   return replica.apply({ index: 2, term: 1, data: encodeTimestampedProposal(1, data) }).outcome;
 }
 

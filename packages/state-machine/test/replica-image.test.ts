@@ -29,7 +29,7 @@ const subscribe = (sequence: number, owner: string): Proposal => ({
 const pay = (sequence: number, amount: number, acknowledged = 0): Proposal => ({
   kind: 'command',
   origin: origin(sequence, acknowledged),
-  ...call('ledger', 'pay', 'ann', amount),
+  calls: [call('ledger', 'pay', 'ann', amount)],
 });
 
 /** A session with cached replies for these sequence numbers. */
@@ -172,7 +172,7 @@ describe('machines, across a restore', () => {
   const log = [
     open,
     pay(1, 5),
-    { kind: 'command', origin: origin(2), ...call('shelf', 'put', 'cup') } as Proposal,
+    { kind: 'command', origin: origin(2), calls: [call('shelf', 'put', 'cup')] } as Proposal,
   ];
 
   it('the state of an unregistered machine is kept until it is registered, and included in the next snapshot', () => {

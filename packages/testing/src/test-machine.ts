@@ -193,11 +193,10 @@ class MachineDriver implements TestMachineControls {
     }
     checkArguments(operation, types, args, `${machine}.${operation.name}`);
     const call = { machine: this.#id, operation: operation.id as OperationId, args: encodeValue(args) };
-    if (operation.kind === 'qry')
-      return unwrap(replica.query({ ...call, consistency: 'local', minIndex: 0 }));
+    if (operation.kind === 'qry') return unwrap(replica.query(call));
     const acknowledged = replica.sessions.get(this.$session)?.lastApplied ?? 0;
     const origin = { session: this.$session, sequence: acknowledged + 1, acknowledged };
-    return this.#apply({ kind: 'command', origin, ...call });
+    return this.#apply({ kind: 'command', origin, calls: [call] });
   }
 
   #apply(proposal: Proposal): unknown {

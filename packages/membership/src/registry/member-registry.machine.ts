@@ -34,6 +34,8 @@ export class MemberRegistry extends StateMachine {
   static override readonly transactional: boolean = false;
 
   private readonly state = createState();
+  /** Joins of one batch share a log index, but not an incarnation. */
+  private lastIncarnation = 0;
 
   @sub onAnyMemberJoined = event<() => MemberChange>();
   @sub onAnyMemberLeft = event<() => MemberChange>();
@@ -56,13 +58,12 @@ export class MemberRegistry extends StateMachine {
    */
   @cmd join(request: JoinRequest): JoinResponse {
     checkJoin(request);
-    const { index } = this.context;
-    const { groups, id = `member-${index}` } = request;
+    const incarnation = Math.max(this.lastIncarnation + 1, this.context.index);
+    const { groups, id = `member-${incarnation}` } = request;
     if (!this.state.members.has(id)) checkRoomForMember(this.state);
     checkRoomForGroups(this.state, groups);
-    const member = this.transact((transaction) =>
-      decisions.join(transaction, request, { id, incarnation: index }),
-    );
+    const member = this.transact((transaction) => decisions.join(transaction, request, { id, incarnation }));
+    this.lastIncarnation = incarnation;
     return { version: this.state.version, member };
   }
 

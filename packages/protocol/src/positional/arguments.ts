@@ -27,6 +27,7 @@
  * `compose.ts` builds an encoder or decoder from the types in a generated table when an operation is first called, without
  * `eval`; `write.ts` and `read.ts` are the parts. Tests compare them with `test/support/reference-codec.ts`.
  */
+import { ByteWriter } from '@decoraft/base';
 import { checkArguments } from '../check-arguments.js';
 import { DecoraftError } from '../errors.js';
 import { argumentsHash } from '../schema-text.js';
@@ -72,7 +73,9 @@ export function createArgumentsEncoder(
     const to = idleWriter ?? new PositionalWriter();
     idleWriter = undefined;
     to.begin(hash);
-    const encoded = write(to, args) ? to.bytes.slice(0, to.at) : undefined;
+    const encoded = write(to, args)
+      ? new ByteWriter(to.at).raw(to.bytes.subarray(0, to.at)).finish()
+      : undefined;
     if (to.bytes.length <= MAX_KEPT_BYTES) idleWriter = to;
     return encoded;
   };

@@ -17,8 +17,9 @@ import {
   type TimerId,
   writeGroupLimits,
   writeMachineDefinition,
+  type Reply,
 } from '@decoraft/protocol';
-import { type CachedReply, countReplyBytes, type Session } from '../sessions.js';
+import { countReplyBytes, type Session } from '../sessions.js';
 import type {
   EndedSubscription,
   EventImage,
@@ -78,7 +79,7 @@ function writeSession(writer: ByteWriter, { acknowledged, id, replies, timeoutMs
 
 function readSession(reader: ByteReader): Session {
   const head = { id: reader.u53() as SessionId, timeoutMs: reader.u32(), acknowledged: reader.u53() };
-  const given = readList(reader, (): [number, CachedReply] => [
+  const given = readList(reader, (): [number, Reply] => [
     reader.u53(),
     { index: reader.u53(), term: reader.u53(), outcome: readOutcome(reader) },
   ]);
