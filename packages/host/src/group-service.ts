@@ -252,7 +252,7 @@ export class GroupService implements Service {
         name: GROUP_METHOD.checkMembership,
         handle: (payload) => {
           const node = this.#host.servingNode;
-          if (node && isNotified(node, payload)) this.#removal.queryMembers(node);
+          if (node && isNotified(node, payload)) this.#removal.handleNotification(node);
         },
       },
       { kind: 'unary', name: GROUP_METHOD.info, handle: () => encodeValue(this.#info()) },

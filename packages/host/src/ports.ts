@@ -82,7 +82,7 @@ export interface HostSettings {
    * this.
    */
   readonly snapshotBytes: number;
-  /** Entries to keep in the log before a snapshot's index, for followers that lag only slightly. */
+  /** Entries to keep in the log before a snapshot's index, for followers that lag only slightly. Counted like `snapshotEntries`. */
   readonly snapshotTailEntries: number;
   /** Maximum size in bytes of a snapshot accepted from the leader. */
   readonly maxSnapshotBytes: number;

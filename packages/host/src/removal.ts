@@ -57,6 +57,12 @@ export class RemovalCheck {
     else if (node.state.leader === '') this.queryMembers(node);
   }
 
+  /** Queries the members at once, even if the last round was a moment ago. */
+  handleNotification(node: RaftNode): void {
+    this.#notBeforeMs = 0;
+    this.queryMembers(node);
+  }
+
   /** Queries all other members, at most once per second. */
   queryMembers(node: RaftNode): void {
     const nowMs = this.#host.ports.clock.monotonicMs();

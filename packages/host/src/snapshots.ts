@@ -87,6 +87,8 @@ export class SnapshotScheduler {
   #requiredIndex = 0;
   /** Since the last snapshot, see {@link applied}. */
   #batchedCommands = 0;
+  /** The average between the last two snapshots. The tail is that much shorter in entries. */
+  #commandsPerEntry = 1;
 
   constructor(options: SnapshotSchedulerOptions) {
     this.#options = options;
@@ -176,8 +178,10 @@ export class SnapshotScheduler {
     const view =
       (await checker.viewToCompare()) ?? (cancelled === this.#cancelled ? group.view() : undefined);
     if (!view) return 0;
-    this.#batchedCommands = 0;
     const { metadata } = view;
+    const entries = metadata.index - (log.snapshot()?.index ?? 0);
+    if (entries > 0) this.#commandsPerEntry = 1 + this.#batchedCommands / entries;
+    this.#batchedCommands = 0;
     try {
       if (metadata.index > (log.snapshot()?.index ?? 0)) {
         await log.saveSnapshot(metadata, this.#chunks(view, cancelled));
@@ -214,7 +218,7 @@ export class SnapshotScheduler {
     const { settings, transfers } = this.#options;
     const { snapshotBytes, snapshotEntries, snapshotTailEntries } = settings;
     const byBytes = this.#bytes.reachingBack(newest, snapshotBytes / 2);
-    const through = Math.max(newest - snapshotTailEntries, byBytes);
+    const through = Math.max(newest - Math.floor(snapshotTailEntries / this.#commandsPerEntry), byBytes);
     const earliest = newest - MAX_DELAYED_SNAPSHOTS * snapshotEntries;
     return Math.min(through, Math.max(transfers.oldestSent ?? Infinity, earliest));
   }

@@ -65,8 +65,7 @@ describe('a command that reads a binding', () => {
 describe('a query that reads a binding', () => {
   it('always fails', () => {
     const { replica } = curious();
-    const query = (): Outcome =>
-      replica.query({ ...call('curious', 'metadata'), consistency: 'local' } as never);
+    const query = (): Outcome => replica.query(call('curious', 'metadata'));
     const rejected = CALL_METADATA.run({ tenant: 'mine' }, query);
     expect(rejected).toMatchObject({ kind: 'error', code: 'CommandRejected' });
     expect(JSON.stringify(rejected)).toContain('CALL_METADATA cannot be read in curious.metadata');

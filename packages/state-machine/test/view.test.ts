@@ -421,7 +421,7 @@ describe('a machine that streams', () => {
 describe('the hashes of a view', () => {
   it('are one for each machine and one for the rest, and change only with their part', async () => {
     const [one, other] = [createReplica(), createReplica()];
-    const shelf: Proposal = { ...put(1, 'a', 'b'), ...call('shelf', 'put', 'cup') };
+    const shelf = { ...put(1, 'a', 'b'), calls: [call('shelf', 'put', 'cup')] };
     const log = [open, shelf];
     for (const replica of [one, other]) for (const at of log.keys()) applyTo(replica, log, at);
     const yieldToEventLoop = async (): Promise<void> => {};
