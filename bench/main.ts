@@ -56,7 +56,9 @@ console.log(
 const log = await benchLog();
 console.table(log.map(rounded));
 
-console.log('Durable commands per second: 256-byte values, three node processes, one client process:');
+console.log(
+  'Durable commands per second, compared with a bare skeleton: 256-byte values, three node processes, one client process:',
+);
 const durable = await benchDurable();
 console.table(durable.rows.map(rounded));
 console.log(`disk alone: ${Math.round(durable.diskSyncsPerSecond)} fdatasyncs per second`);

@@ -47,7 +47,7 @@ export { emitSafely, EventEmitter, onAbort } from './events.js';
 export { ByteReader, ByteWriter, isWellFormed, MalformedBytes, toWellFormed } from './bytes.js';
 export { type Brand, hash128, hash32, Hasher128, stableHash } from './hash.js';
 export { DurationHistogram } from './histogram.js';
-export { compareText, Heap, WaitQueue, type WaitQueueEntry } from './ordering.js';
+export { compareText, Heap, SequenceMap, WaitQueue, type WaitQueueEntry } from './ordering.js';
 export {
   CALL_METADATA,
   captureContext,

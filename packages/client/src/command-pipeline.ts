@@ -1,4 +1,4 @@
-import { afterEventLoopTurn, type WaitQueue } from '@decoraft/base';
+import { afterEventLoopTurn, type WaitQueue, SequenceMap } from '@decoraft/base';
 import {
   type BatchResponse,
   DecoraftError,
@@ -49,7 +49,7 @@ export interface CommandPipelineOptions extends GroupCallContext {
 export class CommandPipeline {
   readonly #options: CommandPipelineOptions;
   /** Commands with a sequence number and no reply, by number, in order. */
-  readonly #pending = new Map<number, PendingCommand>();
+  readonly #pending = new SequenceMap<PendingCommand>();
   /** Sequence numbers above `acknowledged` whose commands were cancelled. */
   readonly #cancelled = new Set<number>();
   /** Commands up to this number are in flight; later ones must be sent, possibly again. */
@@ -296,8 +296,7 @@ export class CommandPipeline {
    * sent over an older connection, which may be dead: then everything unanswered is resent.
    */
   #getFirstToResend({ sequence }: RequestId, error: DecoraftError): number {
-    const [first = sequence] = isOutOfOrder(error) ? this.#pending.keys() : [];
-    return Math.min(first, sequence);
+    return isOutOfOrder(error) ? Math.min(this.#pending.firstKey, sequence) : sequence;
   }
 
   /**
@@ -365,7 +364,7 @@ export class CommandPipeline {
 
   /** Removes a command that was answered or cancelled. */
   #settle({ bytes, origin }: PendingCommand): void {
-    if (!origin || !this.#pending.delete(origin.sequence)) return;
+    if (!origin || !this.#pending.take(origin.sequence)) return;
     if (origin.sequence <= this.#sentUpTo) {
       this.#inFlight--;
       this.#inFlightBytes -= bytes;

@@ -154,8 +154,10 @@ export class QueryExecutor {
     };
     // After two nodes that lag behind, try the leader, which never does.
     const needsLeader = consistency === 'lease' || attempt.number >= 2;
-    const routing = needsLeader ? nodes.toLeader(attempt.signal) : nodes.toAny(attempt.signal);
-    const first = await awaitRoute(this.#caller, attempt, routing);
+    const connect = (): Promise<Route> =>
+      needsLeader ? nodes.toLeader(attempt.signal) : nodes.toAny(attempt.signal);
+    const connected = needsLeader ? nodes.connectedLeader : nodes.findConnected();
+    const first = connected ?? (await awaitRoute(this.#caller, attempt, connect()));
     try {
       await nodes.tryInTurn(
         first,

@@ -82,9 +82,6 @@ export async function awaitRoute(
   routing: Promise<Route>,
 ): Promise<Route> {
   if (deadlineMs === undefined) return routing;
-  // A route to a connected node has already resolved, and needs no timer.
-  const connected = await Promise.race([routing, Promise.resolve()]);
-  if (connected) return connected;
   return withTimeLimit(ports, { timeoutMs: deadlineMs - ports.clock.monotonicMs() }, routing, () => {
     const message = `still connecting: ${nodes.describe()}`;
     return new DecoraftError('Unavailable', message, { data: { appended: false } });

@@ -144,6 +144,15 @@ export class NodeRouter {
     return this.#leader === undefined ? undefined : this.#getConnected(this.#leader);
   }
 
+  /** The route that {@link to} or, without an address, {@link toAny} returns if that needs no waiting and no choice. */
+  findConnected(address?: string): Route | undefined {
+    if (address !== undefined) return this.#getConnected(address);
+    const next = this.#configured[this.#turn % this.#configured.length]!;
+    const route = this.#isSilent(next) || this.#isOutOfService(next) ? undefined : this.#getConnected(next);
+    if (route) this.#turn++;
+    return route;
+  }
+
   /** Returns the leader if it is reachable, otherwise a node that forwards requests to it. */
   async toLeader(signal?: AbortSignal): Promise<Route> {
     const leader = this.#leader;

@@ -4,6 +4,7 @@ import {
   describeWait,
   getErrorMessageWithoutCode,
   unreachable,
+  SequenceMap,
 } from '@decoraft/base';
 import {
   type Call,
@@ -120,7 +121,7 @@ interface QueuedProposal {
 export class PendingProposals {
   readonly #maxCount: number;
   readonly #maxBytes: number;
-  readonly #pending = new Map<number, PendingProposal>();
+  #pending = new SequenceMap<PendingProposal>();
   #queue: QueuedProposal[] = [];
   /** Total bytes of queued and pending proposals. */
   #bytes = 0;
@@ -179,7 +180,7 @@ export class PendingProposals {
   coveredBySnapshot(index: number): void {
     for (const [at, { bytes, deferred }] of this.#pending) {
       if (at > index) continue;
-      this.#pending.delete(at);
+      this.#pending.take(at);
       this.#bytes -= bytes;
       deferred.reject(
         createUnknownOutcomeError(
@@ -191,9 +192,8 @@ export class PendingProposals {
 
   /** Resolves the proposal pending at `index`, or rejects it if another leader's entry took its place. */
   settle(index: number, term: number, applied: Applied | undefined): void {
-    const pending = this.#pending.get(index);
+    const pending = this.#pending.take(index);
     if (!pending) return;
-    this.#pending.delete(index);
     this.#bytes -= pending.bytes;
     if (applied && pending.term === term) pending.deferred.resolve(applied);
     else
@@ -212,7 +212,7 @@ export class PendingProposals {
       deferred.reject(createRefusal('NotLeader', 'this node lost leadership'));
     for (const { deferred } of this.#pending.values()) deferred.reject(error);
     this.#queue = [];
-    this.#pending.clear();
+    this.#pending = new SequenceMap();
     this.#bytes = 0;
   }
 }

@@ -172,7 +172,8 @@ export class FrameBatcher implements FrameSink {
   }
 
   reserve(bytes: number): ByteWriter {
-    if (this.#batch && this.#batch.length + bytes > this.#messageBytes) {
+    const isFull = this.#batch && this.#batch.length + bytes > this.#messageBytes;
+    if (isFull) {
       this.#send();
       this.#messageBytes = Math.min(this.#messageBytes * 2, this.#maxMessageBytes);
     }
@@ -180,7 +181,7 @@ export class FrameBatcher implements FrameSink {
       this.#isScheduled = true;
       afterEventLoopTurn(this.#flush);
     }
-    return (this.#batch ??= new ByteWriter(Math.max(bytes, this.#messageBytes)));
+    return (this.#batch ??= new ByteWriter(Math.max(bytes, isFull ? this.#messageBytes : 0)));
   }
 
   /** Sends the current batch without waiting for the end of the turn. */

@@ -1,4 +1,4 @@
-import { Heap } from '@decoraft/base';
+import { Heap, SequenceMap } from '@decoraft/base';
 import {
   DecoraftError,
   DEFAULT_GROUP_LIMITS,
@@ -56,7 +56,7 @@ export interface Session {
   /** The last applied sequence number; 0 before the first. */
   lastApplied: number;
   /** Replies after `acknowledged`, by sequence number. */
-  readonly replies: Map<number, Reply>;
+  readonly replies: SequenceMap<Reply>;
   /** Total size of `replies`. */
   replyBytes: number;
 }
@@ -89,7 +89,7 @@ export class Sessions {
       timeoutMs: Math.max(timeoutMs, ENDED_SESSION_TIMEOUT_MS + 1),
       acknowledged: 0,
       lastApplied: 0,
-      replies: new Map(),
+      replies: new SequenceMap(),
       replyBytes: 0,
     };
     this.#sessions.set(id, session);
@@ -195,7 +195,14 @@ const hasEnded = ({ timeoutMs }: Session): boolean => timeoutMs === ENDED_SESSIO
 export function toEnded(session: Session): Session {
   if (hasEnded(session)) return session;
   const timeoutMs = ENDED_SESSION_TIMEOUT_MS;
-  return { ...session, timeoutMs, acknowledged: 0, lastApplied: 0, replies: new Map(), replyBytes: 0 };
+  return {
+    ...session,
+    timeoutMs,
+    acknowledged: 0,
+    lastApplied: 0,
+    replies: new SequenceMap(),
+    replyBytes: 0,
+  };
 }
 
 /** Errors up to this size all count the same: their texts may differ between builds, and the limit must not. */
@@ -210,10 +217,7 @@ export function countReplyBytes({ outcome }: Reply): number {
 function forgetAcknowledged(session: Session, acknowledged: number): void {
   if (acknowledged <= session.acknowledged) return;
   session.acknowledged = acknowledged;
-  // Replies were added in order, so the acknowledged ones come first.
-  for (const [sequence, reply] of session.replies) {
-    if (sequence > acknowledged) break;
-    session.replies.delete(sequence);
-    session.replyBytes -= countReplyBytes(reply);
-  }
+  const { replies } = session;
+  while (replies.firstKey <= acknowledged)
+    session.replyBytes -= countReplyBytes(replies.take(replies.firstKey)!);
 }

@@ -1,3 +1,4 @@
+import { SequenceMap } from '@decoraft/base';
 import {
   DecoraftError,
   encodeProposal,
@@ -35,7 +36,7 @@ const pay = (sequence: number, amount: number, acknowledged = 0): Proposal => ({
 /** A session with cached replies for these sequence numbers. */
 function replied(...sequences: readonly number[]): Session {
   const outcome = { kind: 'value', value: new Uint8Array(0) } as const;
-  const replies = new Map(sequences.map((sequence) => [sequence, { index: 0, term: 0, outcome }]));
+  const replies = new SequenceMap(sequences.map((sequence) => [sequence, { index: 0, term: 0, outcome }]));
   return { id: session, timeoutMs: 0, acknowledged: 0, lastApplied: 0, replies, replyBytes: 0 };
 }
 

@@ -326,7 +326,7 @@ describe('the same log', () => {
     log.command(session, 2, 'add', 'news', 'a');
     log.command(session, 3, 'fail', 'x');
     log.command(session, 4, 'look');
-    const replies = (of: Replica): unknown => of.sessions.get(session)?.replies;
+    const replies = (of: Replica): unknown => [...of.sessions.get(session)!.replies];
     const twin = new Replica(jsonCodec);
     twin.register('notes', new Notes());
     for (const [at, data] of log.entries.entries()) twin.apply({ index: at + 1, term: 3, data });

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, getErrorMessageWithoutCode, unreachable } from '@decoraft/base';
+import { ByteReader, ByteWriter, getErrorMessageWithoutCode, unreachable, SequenceMap } from '@decoraft/base';
 import {
   compareEventPositions,
   DecoraftError,
@@ -71,7 +71,6 @@ function assertUncorrupted(condition: boolean, message: string): void {
 
 function writeSession(writer: ByteWriter, { acknowledged, id, replies, timeoutMs }: Session): void {
   writer.u53(id).u32(timeoutMs).u53(acknowledged);
-  // In insertion order: acknowledged replies are removed from the front.
   writeList(writer, [...replies], (to, [sequence, { index, outcome, term }]) => {
     writeOutcome(to.u53(sequence).u53(index).u53(term), outcome);
   });
@@ -83,7 +82,7 @@ function readSession(reader: ByteReader): Session {
     reader.u53(),
     { index: reader.u53(), term: reader.u53(), outcome: readOutcome(reader) },
   ]);
-  const replies = new Map(given);
+  const replies = new SequenceMap(given);
   assertUncorrupted(replies.size === given.length, `session ${head.id} has two replies to one request`);
   const bytes = given.reduce((sum, [, reply]) => sum + countReplyBytes(reply), 0);
   return { ...head, lastApplied: 0, replies, replyBytes: bytes };
@@ -318,7 +317,7 @@ export function withoutErrorTexts(head: ReplicaSnapshotHeader): ReplicaSnapshotH
   if (ended.length === 0 && !head.sessions.some(hasErrors)) return head;
   const data = new Uint8Array(0);
   const sessions = head.sessions.map((session) => {
-    const replies = new Map(session.replies);
+    const replies = new SequenceMap(session.replies);
     for (const [sequence, { index, outcome, term }] of session.replies) {
       if (outcome.kind === 'error')
         replies.set(sequence, { index, term, outcome: { ...outcome, message: '', data } });
