@@ -35,6 +35,8 @@ interface Usage {
 export class FairLimiter {
   readonly #limits: FairLimiterLimits;
   readonly #clients = new Map<LimiterClientId, Usage>();
+  /** The last client without requests. Its entry stays, because removing and adding it for each call is slow. */
+  #idleClient: LimiterClientId = NaN;
   #count = 0;
   #bytes = 0;
 
@@ -74,10 +76,13 @@ export class FairLimiter {
   /** Frees what {@link tryAcquire} reserved. */
   release(client: LimiterClientId, bytes: number, count = 1): void {
     const usage = this.#clients.get(client);
-    if (!usage) return;
+    if (!usage?.count) return;
     usage.count -= count;
     usage.bytes -= bytes;
-    if (usage.count === 0) this.#clients.delete(client);
+    if (usage.count === 0 && client !== this.#idleClient) {
+      if (this.#clients.get(this.#idleClient)?.count === 0) this.#clients.delete(this.#idleClient);
+      this.#idleClient = client;
+    }
     this.#count -= count;
     this.#bytes -= bytes;
   }
@@ -91,7 +96,7 @@ export class FairLimiter {
     const { maxBytes, maxClientBytes, maxClientCount, maxCount } = this.#limits;
     const freeCount = Math.min(maxCount, atMost?.count ?? maxCount) - this.#count;
     const freeBytes = Math.min(maxBytes, atMost?.bytes ?? maxBytes) - this.#bytes;
-    if (!usage && count === 1) return freeCount >= 1 && freeBytes >= bytes;
+    if (!usage?.count && count === 1) return freeCount >= 1 && freeBytes >= bytes;
     // The same decision as for the last request of the batch, if they had arrived one by one.
     const shareCount = Math.min(freeCount - (count - 1), isMany ? Infinity : maxClientCount);
     const shareBytes = Math.min(freeBytes - (bytes - bytes / count), isMany ? Infinity : maxClientBytes);

@@ -192,15 +192,21 @@ export class SequenceMap<Value extends object> {
   }
 
   values(): Value[] {
-    return Array.from(this, ([, value]) => value);
+    return this.#values.slice(this.#start, this.#end).filter((value) => value !== undefined);
   }
 
-  /** Keys may be deleted during the iteration, but not added. */
-  *[Symbol.iterator](): Iterator<[number, Value]> {
+  /** Returns a copy, so the map may change while the caller iterates. */
+  entries(): [number, Value][] {
+    const entries: [number, Value][] = [];
     for (let at = this.#start; at < this.#end; at++) {
       const value = this.#values[at];
-      if (value !== undefined) yield [this.#keys[at]!, value];
+      if (value !== undefined) entries.push([this.#keys[at]!, value]);
     }
+    return entries;
+  }
+
+  [Symbol.iterator](): Iterator<[number, Value]> {
+    return this.entries().values();
   }
 
   /** Returns the position of the first key that is not below `key`. */

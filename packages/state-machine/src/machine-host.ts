@@ -527,11 +527,11 @@ export class MachineDispatcher {
    * code get the same result. If the group has not activated any, each replica uses the table of its code and skips
    * the contract check: the call was checked against the contract of its time, which is unknown now.
    */
-  #resolve(kind: 'cmd' | 'sub', call: Call, isNew = false) {
+  #resolve(kind: 'cmd' | 'sub', call: Call, isCheckOnly = false) {
     const stage = this.#getCallable(call.machine);
     const agreed = this.agreement.of(call.machine);
-    const byContract = isNew || agreed !== undefined;
-    const { args, operation } = decodeCall(kind, agreed ?? stage, call, this.#codec, byContract);
+    const byContract = isCheckOnly || agreed !== undefined;
+    const { args, operation } = decodeCall(kind, agreed ?? stage, call, this.#codec, byContract, isCheckOnly);
     return { stage, operation, args };
   }
 

@@ -412,6 +412,7 @@ export interface DecodedCall {
  * Decodes and validates the arguments of a call.
  *
  * @param byContract Whether a contract hash in the call must match the table.
+ * @param isCheckOnly See `CallTarget.isCheckOnly`.
  * @throws DecoraftError `Unimplemented`, `SchemaMismatch` or `InvalidArgument`
  */
 export function decodeCall(
@@ -420,6 +421,7 @@ export function decodeCall(
   call: Call,
   codec: ValueCodec,
   byContract: boolean,
+  isCheckOnly = false,
 ): DecodedCall {
   const { name, operations, types } = table;
   const operation = operations.get(call.operation);
@@ -429,6 +431,8 @@ export function decodeCall(
   const where = `${name}.${operation.name}`;
   const { args: encoded, hash } = splitContractHash(call.args);
   if (byContract) checkContract(hash, operation, types, where);
-  const args = readArguments({ operation, types, where }, encoded, (bytes) => codec.decode(bytes));
+  const args = readArguments({ operation, types, where, isCheckOnly }, encoded, (bytes) =>
+    codec.decode(bytes),
+  );
   return { operation, args };
 }

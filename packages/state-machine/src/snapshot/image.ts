@@ -71,7 +71,7 @@ function assertUncorrupted(condition: boolean, message: string): void {
 
 function writeSession(writer: ByteWriter, { acknowledged, id, replies, timeoutMs }: Session): void {
   writer.u53(id).u32(timeoutMs).u53(acknowledged);
-  writeList(writer, [...replies], (to, [sequence, { index, outcome, term }]) => {
+  writeList(writer, replies.entries(), (to, [sequence, { index, outcome, term }]) => {
     writeOutcome(to.u53(sequence).u53(index).u53(term), outcome);
   });
 }
