@@ -122,7 +122,8 @@ export class EventReader {
   /**
    * Reads the events of this session until it has no subscriptions.
    *
-   * @throws DecoraftError `NotMember`, `Corrupted` or `DiskFailed` if all known nodes were removed or have stopped.
+   * @throws DecoraftError `NotMember`, `Corrupted` or `DiskFailed` if all known nodes were removed or have stopped;
+   *   `Unauthenticated` or `PermissionDenied` if the client has lost its access.
    */
   async read(session: SessionId): Promise<void> {
     if (this.#session === session) return;
@@ -136,7 +137,7 @@ export class EventReader {
       } catch (thrown) {
         const error = DecoraftError.from(thrown);
         if (error.code === 'SessionExpired') return this.#options.onExpired(session, error);
-        if (isOutOfService(error)) throw error;
+        if (isOutOfService(error) || error.nextStep === 'sign in') throw error;
         if (!stream.signal.aborted) await this.#pause(failures++, thrown);
       }
     }
@@ -374,6 +375,8 @@ export class EventDispatcher implements SubscriptionFeed {
     } else {
       this.#forget(record.subscription);
       subscription.end(new DecoraftError(record.code, record.message));
+      // The group keeps events for a refused subscription until it is removed.
+      if (record.code === 'PermissionDenied') this.unsubscribe(record.subscription).catch(() => undefined);
     }
   }
 

@@ -1,6 +1,7 @@
-import type { Access } from '@decoraft/base';
-import { GROUP_METHOD } from '@decoraft/protocol';
-import type { Method } from '@decoraft/rpc';
+import type { Access, CheckAccess } from '@decoraft/base';
+import { GROUP_METHOD, type SessionId } from '@decoraft/protocol';
+import type { CallContext, Method } from '@decoraft/rpc';
+import type { Replica } from '@decoraft/state-machine';
 
 const ADMIN = ['admin'];
 
@@ -40,4 +41,23 @@ const ACCESS_BY_NAME: ReadonlyMap<string, Access> = new Map(
 /** Adds the access of {@link GROUP_ACCESS} to a method of a group. Other methods need `admin` by default. */
 export function addAccess(method: Method): Method {
   return { ...method, access: ACCESS_BY_NAME.get(method.name) ?? method.access ?? ADMIN };
+}
+
+/** Returns the check for calls of a group's machines; `undefined` on a server without authentication. */
+export function createAccessCheck({ caller }: CallContext, group: string): CheckAccess | undefined {
+  return (
+    caller &&
+    ((access, { args, kind, method, target }) =>
+      caller.checkAccess(access, { kind, group, target, method, args }))
+  );
+}
+
+/** Protects the cached replies, events and locks of a session from other principals. Throws `PermissionDenied`. */
+export function assertOwnSession(
+  { sessions }: Replica,
+  session: SessionId | undefined,
+  { caller }: CallContext,
+): void {
+  if (!caller || session === undefined || !sessions.isForeign(session, caller.principal)) return;
+  caller.refuse(`use session ${session}: another principal has opened it; connect again`);
 }

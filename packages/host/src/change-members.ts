@@ -305,7 +305,11 @@ export class PeerService {
   constructor(host: GroupHost) {
     this.#host = host;
     this.methods = [
-      { kind: 'unary', name: GROUP_METHOD.identify, handle: (payload) => this.#identify(payload) },
+      {
+        kind: 'unary',
+        name: GROUP_METHOD.identify,
+        handle: (payload, call) => this.#identify(payload, call),
+      },
       { kind: 'unary', name: GROUP_METHOD.joinCheck, handle: () => this.#listMachines() },
       { kind: 'unary', name: GROUP_METHOD.join, handle: (payload) => this.#join(payload) },
       { kind: 'unary', name: GROUP_METHOD.remove, handle: (payload) => this.#remove(payload) },
@@ -329,8 +333,10 @@ export class PeerService {
     ];
   }
 
-  #identify(payload: Uint8Array): Uint8Array {
-    this.#host.servingNode?.locator.receive(decodeIdentity(payload));
+  #identify(payload: Uint8Array, { caller }: CallContext): Uint8Array {
+    const identity = decodeIdentity(payload);
+    caller?.assertIsNode(getNodeName(identity.id));
+    this.#host.servingNode?.locator.receive(identity);
     return encodeIdentity(this.#host.discovery.identity);
   }
 

@@ -1,4 +1,10 @@
-import { createDeferred, type Deferred, getErrorMessageWithoutCode, type Logger } from '@decoraft/base';
+import {
+  type CheckAccess,
+  createDeferred,
+  type Deferred,
+  getErrorMessageWithoutCode,
+  type Logger,
+} from '@decoraft/base';
 import {
   type AcknowledgedPosition,
   compareEventPositions,
@@ -98,6 +104,8 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   readonly session: SessionId;
   readonly #subscriptions: Subscriptions;
   readonly #onReturn: (stream: SessionEventStream) => void;
+  readonly #authorize: ((key: string) => void) | undefined;
+  readonly #refused = new WeakSet<Subscription>();
   readonly #deliveries = new Map<SubscriptionId, Delivery>();
   /** Deliveries with events to send, served in rotation. */
   #ready: Delivery[] = [];
@@ -107,27 +115,34 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   #reader: Deferred<Item> | undefined;
   #end: { readonly error: DecoraftError | undefined } | undefined;
 
-  /** @param onReturn Called when the client ends the stream. */
+  /**
+   * @param onReturn Called when the client ends the stream.
+   * @param authorize Throws unless the reader of this stream may receive the events of a key.
+   */
   constructor(
     { positions, session }: SessionPositions,
     subscriptions: Subscriptions,
     onReturn: (stream: SessionEventStream) => void,
+    authorize?: (key: string) => void,
   ) {
+    this.#authorize = authorize;
     this.session = session;
     this.#subscriptions = subscriptions;
     this.#onReturn = onReturn;
     for (const subscription of subscriptions.ofSession(session)) this.#add(subscription);
     for (const { position, subscription: id } of positions) {
       const delivery = this.#deliveries.get(id);
-      if (!delivery) this.notifyEnded(id);
-      else delivery.sent = Math.max(delivery.sent, delivery.subscription.topic.numberAfter(position));
+      if (delivery)
+        delivery.sent = Math.max(delivery.sent, delivery.subscription.topic.numberAfter(position));
+      else if (subscriptions.get(id)?.session !== session) this.notifyEnded(id);
     }
     for (const delivery of this.#deliveries.values()) this.#refresh(delivery);
   }
 
   /** Must be called when a subscription of the session may have new events. */
   note(subscription: Subscription): void {
-    this.#refresh(this.#deliveries.get(subscription.id) ?? this.#add(subscription));
+    const delivery = this.#deliveries.get(subscription.id) ?? this.#add(subscription);
+    if (delivery) this.#refresh(delivery);
   }
 
   /**
@@ -142,11 +157,9 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   }
 
   /** Tells the client that a subscription has ended. */
-  notifyEnded(id: SubscriptionId): void {
+  notifyEnded(id: SubscriptionId, reason = this.#subscriptions.ended(id)?.error): void {
     this.#deliveries.delete(id);
-    const error =
-      this.#subscriptions.ended(id)?.error ??
-      new DecoraftError('NotFound', `subscription ${id} does not exist`);
+    const error = reason ?? new DecoraftError('NotFound', `subscription ${id} does not exist`);
     this.#endedRecords.push({
       kind: 'ended',
       subscription: id,
@@ -195,8 +208,17 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
     return this.#sentItems === 0 || this.#endedRecords.length > 0 || this.#ready.length > 0;
   }
 
-  #add(subscription: Subscription): Delivery {
-    const { id, seen } = subscription;
+  /** Returns `undefined` without permission: token and rules may have changed since the subscription began. */
+  #add(subscription: Subscription): Delivery | undefined {
+    const { id, key, seen } = subscription;
+    if (this.#refused.has(subscription)) return undefined;
+    try {
+      this.#authorize?.(key);
+    } catch (thrown) {
+      this.#refused.add(subscription);
+      this.notifyEnded(id, DecoraftError.from(thrown));
+      return undefined;
+    }
     const delivery: Delivery = { subscription, sent: seen, sentBytes: 0, consumed: seen, isReady: false };
     this.#deliveries.set(id, delivery);
     return delivery;
@@ -338,9 +360,16 @@ export class EventDelivery {
    *
    * @throws DecoraftError `NotLeader`; while it is read, `NotLeader` or `SessionExpired`
    */
-  open(request: SessionPositions): SessionEventStream {
+  open(request: SessionPositions, checkAccess?: CheckAccess): SessionEventStream {
     if (!this.#leading) throw createNotLeadingError();
-    const stream = new SessionEventStream(request, this.#replica.subscriptions, (left) => this.#forget(left));
+    const authorize =
+      checkAccess && ((key: string) => this.#replica.machines.checkSubscription(key, checkAccess));
+    const stream = new SessionEventStream(
+      request,
+      this.#replica.subscriptions,
+      (left) => this.#forget(left),
+      authorize,
+    );
     this.#streams.get(request.session)?.close();
     this.#streams.set(request.session, stream);
     return stream;

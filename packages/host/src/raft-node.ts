@@ -1,4 +1,4 @@
-import { type Clock, createDeferred, type Deferred, getErrorMessage } from '@decoraft/base';
+import { type Clock, createDeferred, type Deferred, getErrorMessage, type Principal } from '@decoraft/base';
 import {
   DecoraftError,
   encodeProposal,
@@ -313,8 +313,8 @@ export class RaftNode {
   }
 
   /** {@link propose} with the current time of {@link LogClock}. */
-  proposeStamped(proposal: Uint8Array): Promise<Applied> {
-    return this.propose(encodeTimestampedProposal(this.logClock.now(), proposal));
+  proposeStamped(proposal: Uint8Array, principal?: Principal): Promise<Applied> {
+    return this.propose(encodeTimestampedProposal(this.logClock.now(), proposal, principal));
   }
 
   /** {@link proposeStamped} for a proposal made by the leader itself. */

@@ -82,7 +82,10 @@ export {
   type StateHashesProposal,
   type SubscribeProposal,
   type SubscriptionPosition,
+  getSession,
+  readPrincipal,
   type TimestampedProposal,
+  writePrincipal,
   type UnsubscribeProposal,
   type UpgradeMachinesProposal,
   readMany,
@@ -110,7 +113,7 @@ export {
   MIN_MESSAGE_BYTES,
   REQUEST_HEADROOM_BYTES,
 } from './message-limits.js';
-export { canonicalEncode, canonicalKey } from './canonical-encoding.js';
+export { canonicalEncode, canonicalKey, parseCanonicalKey } from './canonical-encoding.js';
 export {
   type ArgumentsEncoder,
   type CallTarget,

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, unreachable } from '@decoraft/base';
+import { ByteReader, ByteWriter, type Principal, unreachable } from '@decoraft/base';
 import { DecoraftError } from './errors.js';
 import {
   type GroupLimits,
@@ -383,6 +383,12 @@ export function readCallCount(reader: ByteReader): number {
   );
 }
 
+/** Returns the existing session that a client's proposal uses, if any. */
+export function getSession(proposal: Proposal): SessionId | undefined {
+  if ('origin' in proposal) return proposal.origin.session;
+  return proposal.kind === 'close-session' ? proposal.session : undefined;
+}
+
 function writeOrigin(writer: ByteWriter, origin: RequestId): void {
   writer.u53(origin.session).u53(origin.sequence).u53(origin.acknowledged);
 }
@@ -414,17 +420,30 @@ export function readMany<Item>(reader: ByteReader, readItem: () => Item): readon
 
 /** Format of log entries. Every version reads this format and all earlier ones. */
 const ENTRY_FORMAT = 1;
+/** Format 1 with a principal after the time. */
+const PRINCIPAL_FORMAT = 2;
 const HEADER_BYTES = 9;
 
 /** A proposal in the log, with the time assigned by the leader. */
 export interface TimestampedProposal {
   /** Milliseconds since 1970 on the leader's clock. */
   readonly time: number;
+  /** The client that made the proposal, if the leader has authenticated it. */
+  readonly principal?: Principal;
   readonly proposal: Proposal;
 }
 
-/** Adds format and time to a proposal. The client's bytes are logged unchanged. */
-export function encodeTimestampedProposal(time: number, proposal: Uint8Array): Uint8Array {
+/** Adds format, time and principal to a proposal. The client's bytes are logged unchanged. */
+export function encodeTimestampedProposal(
+  time: number,
+  proposal: Uint8Array,
+  principal?: Principal,
+): Uint8Array {
+  if (principal) {
+    const header = new ByteWriter(64).u8(PRINCIPAL_FORMAT).f64(time);
+    writePrincipal(header, principal);
+    return new ByteWriter(header.length + proposal.length).raw(header.finish()).raw(proposal).finish();
+  }
   return new ByteWriter(HEADER_BYTES + proposal.length).u8(ENTRY_FORMAT).f64(time).raw(proposal).finish();
 }
 
@@ -432,8 +451,20 @@ export function encodeTimestampedProposal(time: number, proposal: Uint8Array): U
 export function decodeTimestampedProposal(data: Uint8Array): TimestampedProposal {
   const reader = new ByteReader(data);
   const format = reader.u8();
+  if (format === PRINCIPAL_FORMAT) {
+    return { time: reader.f64(), principal: readPrincipal(reader), proposal: decodeProposal(reader.rest()) };
+  }
   if (format !== ENTRY_FORMAT) {
     throw new DecoraftError('Corrupted', `unknown log entry format ${format}`);
   }
   return { time: reader.f64(), proposal: decodeProposal(reader.raw(reader.remaining)) };
+}
+
+export function writePrincipal(writer: ByteWriter, { id, roles }: Principal): void {
+  writer.text(id).u32(roles.length);
+  for (const role of roles) writer.text(role);
+}
+
+export function readPrincipal(reader: ByteReader): Principal {
+  return { id: reader.text(), roles: readMany(reader, () => reader.text()) };
 }

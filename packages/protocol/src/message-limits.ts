@@ -11,7 +11,7 @@ import { DecoraftError } from './errors.js';
  * | metadata of a call                      | `maxMetadataBytes`, 8 KiB   | `InvalidArgument`, not sent                  |
  * | request: command, query or subscription | M of the node − 64 KiB      | `InvalidArgument`, not logged                |
  * | batch of commands or queries            | 256 calls and 64 KiB        | the rest goes into the next request          |
- * | log entry                               | a request and 9 bytes       | cannot exist                                 |
+ * | log entry                               | a request and 4 KiB         | cannot exist                                 |
  * | result, whole reply                     | M of the client             | `ResultTooLarge`; a command stays applied    |
  * | event                                   | `pendingEventBytes`, 64 MiB | `SubscriptionOverflow` on all replicas       |
  * | part of a log entry or of an event      | 256 KiB                     | entries and events travel in parts           |

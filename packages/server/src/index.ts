@@ -13,9 +13,9 @@
  * - `server-links.ts` shares connections, ticks and heartbeats between the groups of a server.
  * - `monitoring/` serves probes and metrics: `monitor.ts`, `metrics.ts`, `prometheus.ts`.
  * - `backup.ts` takes, restores and inspects backups; `maintenance.ts` inspects data directories and survives the
- *   loss of a majority.
+ *   loss of a majority. `audit.ts` lists the calls of a principal.
  */
-export type { Logger, LogLevel } from '@decoraft/base';
+export type { Logger, LogLevel, Principal, RequestedCall } from '@decoraft/base';
 export {
   type ClockJump,
   DEFAULT_SETTINGS,
@@ -102,3 +102,4 @@ export type { GroupDescription } from './options.js';
 export { type NodeOptions, startNode } from './start-node.js';
 export { stderrLogger } from './options.js';
 export { ShardWeights } from '@decoraft/sharding/server';
+export { type AuditedCall, type AuditLog, readAuditLog } from './audit.js';

@@ -29,6 +29,8 @@ export {
   type MemberTag,
   type TagKind,
   getMemberTags,
+  getRoles,
+  type RoleOptions,
 } from './decorators.js';
 export {
   event,
@@ -54,7 +56,7 @@ export type {
 export type { NondeterministicCommand } from './determinism-check.js';
 export { Replica, type ReplicaOptions } from './replica.js';
 export type { ReplicaView } from './snapshot/replica-view.js';
-export { removeSessions } from './snapshot/image-stream.js';
+export { removeSessions, decodeSnapshotHead } from './snapshot/image-stream.js';
 export type { DivergenceFound, NodeHash } from './divergence.js';
 export {
   eventPrefix,

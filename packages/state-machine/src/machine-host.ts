@@ -1,4 +1,4 @@
-import { assertInvariant } from '@decoraft/base';
+import { assertInvariant, type CheckAccess } from '@decoraft/base';
 import {
   type Call,
   DecoraftError,
@@ -51,7 +51,7 @@ import {
   runToCompletion,
 } from './snapshot/machine-state.js';
 import type { PartView } from './snapshot/replica-view.js';
-import type { Subscriptions } from './subscriptions.js';
+import { parseSubscriptionKey, type Subscriptions } from './subscriptions.js';
 import { addNextContract, canWaitForUse, findFirstUse } from './table-changes.js';
 import { MachineTimerScheduler, type Timers } from './timers.js';
 
@@ -391,10 +391,18 @@ export class MachineDispatcher {
     return agreed ? canWaitForUse(agreed, own) : !this.agreement.isEmpty;
   }
 
-  /** Returns the name of a call that failed its {@link check} only because the group has not agreed on this build. */
-  findFirstUse(call: Call): string | undefined {
+  /**
+   * Returns the name of a call that failed its {@link check} only because the group has not agreed on this build. Such a
+   * call upgrades the group, so it throws like {@link check} unless `checkAccess` allows it.
+   */
+  findFirstUse(call: Call, checkAccess?: CheckAccess): string | undefined {
     const own = this.#machines.get(call.machine)?.newest;
-    return own && findFirstUse(this.agreement.of(call.machine), own, call, this.#codec);
+    const name = own && findFirstUse(this.agreement.of(call.machine), own, call, this.#codec);
+    if (own && name !== undefined && checkAccess) {
+      const { kind } = own.operations.get(call.operation)!;
+      this.#authorize(call, decodeCall(kind, own, call, this.#codec, true).args, checkAccess);
+    }
+    return name;
   }
 
   /** @throws DecoraftError `SchemaMismatch` if this build cannot run the machine. */
@@ -426,16 +434,38 @@ export class MachineDispatcher {
   /**
    * Validates a new call before it is logged.
    *
-   * @throws DecoraftError `NotFound`, `Unimplemented`, `SchemaMismatch` or `InvalidArgument`
+   * @throws DecoraftError `NotFound`, `Unimplemented`, `SchemaMismatch` or `InvalidArgument`; errors of `checkAccess`.
    */
-  check(kind: 'cmd' | 'sub', call: Call): void {
+  check(kind: 'cmd' | 'sub', call: Call, checkAccess?: CheckAccess): void {
     try {
-      const { operation, stage } = this.#resolve(kind, call, true);
+      const { args, operation, stage } = this.#resolve(kind, call, true);
+      if (checkAccess) this.#authorize(call, args, checkAccess);
       assertNotRetired(stage, operation);
       assertNotRetired(stage, stage.operations.get(operation.id) ?? operation);
     } catch (thrown) {
       throw addNextContract(thrown, this.#machines.get(call.machine)?.newest, call);
     }
+  }
+
+  /** Authorises an existing subscription again. Throws like `checkAccess`. */
+  checkSubscription(key: string, checkAccess: CheckAccess): void {
+    const { parameters, ...event } = parseSubscriptionKey(key);
+    this.#authorize(event, parameters, checkAccess);
+  }
+
+  /** Uses the newest class that has the operation, so that new roles apply before the group has upgraded. */
+  #authorize(
+    { machine, operation: id }: Omit<Call, 'args'>,
+    args: readonly unknown[],
+    checkAccess: CheckAccess,
+  ): void {
+    const own =
+      this.#builtIn.get(machine) ??
+      this.#machines.get(machine)?.stages.findLast(({ roles }) => roles.has(id));
+    const operation = own?.operations.get(id);
+    if (!own || !operation)
+      throw new DecoraftError('Unimplemented', `machine ${machine} has no operation with id ${id}`);
+    checkAccess(own.roles.get(id), { kind: operation.kind, target: own.name, method: operation.name, args });
   }
 
   /**
@@ -513,11 +543,12 @@ export class MachineDispatcher {
    *
    * @throws DecoraftError For an invalid call, or `CommandRejected` if the query throws.
    */
-  query(call: Call): Uint8Array {
+  query(call: Call, checkAccess?: CheckAccess): Uint8Array {
     // A new machine has its initial state until its first command makes the group agree on it.
     const isNew = !this.agreement.isEmpty && !this.agreement.of(call.machine);
     const machine = (isNew && this.#machines.get(call.machine)?.newest) || this.#getCallable(call.machine);
     const { args, operation } = decodeCall('qry', machine, call, this.#codec, true);
+    if (checkAccess) this.#authorize(call, args, checkAccess);
     assertNotRetired(machine, operation);
     return this.#guard.run(machine, operation, () => this.#codec.encode(invoke(machine, operation, args)));
   }

@@ -1,4 +1,4 @@
-import type { Random } from '@decoraft/base';
+import type { Principal, Random } from '@decoraft/base';
 import { DecoraftError, type SessionId, type TimerId } from '@decoraft/protocol';
 
 /** Types that {@link DeepMutable} does not descend into. */
@@ -47,6 +47,11 @@ export interface CommandContext {
    * when a timer runs the command.
    */
   readonly session: SessionId | undefined;
+  /**
+   * The authenticated caller, as the leader has stored it in the entry. For a timer, the principal that scheduled it; in
+   * `sessionEnded()`, the one that opened the session. Without authentication, `decoraft:anonymous` without roles.
+   */
+  readonly principal: Principal;
   /** Returns a number in [0, 1). Seeded by the entry and, if they run the command, by the timer or ended session. */
   readonly random: Random;
 }
@@ -100,6 +105,9 @@ export abstract class StateMachine {
    * start and changes nothing.
    */
   static readonly oldestVersion: number = 1;
+
+  /** The roles of all operations that declare none, including inherited ones: see `RoleOptions.roles`. */
+  static readonly roles: readonly string[] | undefined = undefined;
 
   /**
    * Whether a command that throws is rolled back. Set it to false only if every command checks all conditions before

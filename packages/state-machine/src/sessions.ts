@@ -1,4 +1,4 @@
-import { Heap, SequenceMap } from '@decoraft/base';
+import { Heap, type Principal, SequenceMap } from '@decoraft/base';
 import {
   DecoraftError,
   DEFAULT_GROUP_LIMITS,
@@ -46,6 +46,8 @@ const ENDED_SESSION_TIMEOUT_MS = 0;
 
 export interface Session {
   readonly id: SessionId;
+  /** The principal that opened it. */
+  principal?: Principal;
   /** Time without a heartbeat after which it expires; {@link ENDED_SESSION_TIMEOUT_MS} once it has ended. */
   readonly timeoutMs: number;
   /**
@@ -76,7 +78,7 @@ export class Sessions {
   }
 
   /** @throws DecoraftError `Overloaded` if the group's limit of sessions is reached. */
-  open(id: SessionId, { timeoutMs }: OpenSessionProposal): Session {
+  open(id: SessionId, { timeoutMs }: OpenSessionProposal, principal?: Principal): Session {
     const { sessions: limit } = this.#limits.current;
     if (this.#sessions.size >= limit) {
       throw new DecoraftError(
@@ -91,6 +93,7 @@ export class Sessions {
       lastApplied: 0,
       replies: new SequenceMap(),
       replyBytes: 0,
+      ...(principal && { principal }),
     };
     this.#sessions.set(id, session);
     return session;
@@ -99,6 +102,12 @@ export class Sessions {
   get(id: SessionId): Session | undefined {
     const session = this.#sessions.get(id);
     return session && hasEnded(session) ? undefined : session;
+  }
+
+  /** Whether another principal has opened the session. Session IDs are easy to guess. */
+  isForeign(id: SessionId, principal: Principal): boolean {
+    const session = this.get(id);
+    return session !== undefined && session.principal?.id !== principal.id;
   }
 
   /** All sessions that have not ended. */

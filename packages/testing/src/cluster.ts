@@ -103,6 +103,8 @@ export interface ClusterOptions {
   readonly randomness: Randomness;
   readonly machines: Machines;
   readonly membership: boolean;
+  /** Whether clients need a token: their principal as JSON. */
+  readonly authenticates: boolean;
   readonly settings: Partial<HostSettings>;
   readonly limits: Partial<RpcLimits>;
   readonly nodes: number;

@@ -1,4 +1,4 @@
-import { getErrorMessage, type Random } from '@decoraft/base';
+import { getErrorMessage, type Principal, type Random, toPrincipal } from '@decoraft/base';
 import type { Cluster } from '@decoraft/client';
 import { DEFAULT_SETTINGS, type HostSettings } from '@decoraft/host';
 import { DecoraftError } from '@decoraft/protocol';
@@ -57,6 +57,8 @@ export interface WorkloadContext {
   readonly client: Cluster;
   /** The client's name, such as `client-1`. */
   readonly name: string;
+  /** The client's entry in the option `principals`; anonymous without it. */
+  readonly principal: Principal;
   /** How often this client has run the workload before. */
   readonly round: number;
   /**
@@ -95,6 +97,11 @@ export interface SimulationOptions {
   readonly nodes?: number;
   /** Number of clients, 0 to 100; 2 by default. */
   readonly clients?: number;
+  /**
+   * Enables authentication and the check of roles. The first client acts as the first principal, and so on in rotation.
+   * TLS is not simulated. By default, all clients are anonymous and may call everything.
+   */
+  readonly principals?: readonly Principal[];
   /**
    * Number of clients that reach only one node, as behind a load balancer. That node must serve them even as a
    * follower. The first client is tied to the first node, the second to the second, and so on. 0 by default.
@@ -199,6 +206,7 @@ export function checkOptions(options: SimulationOptions): void {
     faultEveryMs,
   );
   checkSettings(settings);
+  checkPrincipals(options.principals);
   assertOption(limits === undefined || isRecord(limits), 'limits', 'an object', limits);
   const areFaultIds =
     withoutFaults === undefined || (Array.isArray(withoutFaults) && withoutFaults.every(isFaultId));
@@ -228,6 +236,15 @@ function checkSettings(settings: unknown = {}): void {
       type === 'number' ? 'a number of at least 0' : `a ${type}`,
       value,
     );
+  }
+}
+
+function checkPrincipals(principals: unknown = []): void {
+  assertOption(Array.isArray(principals), 'principals', 'an array', principals);
+  try {
+    for (const principal of principals as readonly Principal[]) toPrincipal(principal);
+  } catch (thrown) {
+    throw createOptionError(`principals: ${getErrorMessage(thrown)}`);
   }
 }
 

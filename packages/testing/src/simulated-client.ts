@@ -1,4 +1,4 @@
-import { type Random, sleep } from '@decoraft/base';
+import { ANONYMOUS, type Principal, type Random, sleep } from '@decoraft/base';
 import { type Cluster, connect } from '@decoraft/client';
 import type { RpcLimits } from '@decoraft/rpc';
 import type { HistoryRecorder } from './checkers/history.js';
@@ -11,6 +11,7 @@ import type { SimulatedProcess } from './simulated-process.js';
 export interface ClientOptions {
   readonly world: World;
   readonly name: string;
+  readonly principal: Principal | undefined;
   readonly randomness: Randomness;
   readonly history: HistoryRecorder;
   readonly workload: Workload;
@@ -114,14 +115,15 @@ export class SimulatedClient {
   }
 
   async #connect(): Promise<Cluster | undefined> {
-    const { addresses, limits, name, randomness, world } = this.#options;
+    const { addresses, limits, name, principal, randomness, world } = this.#options;
+    const token = principal && JSON.stringify(principal);
     const random = randomness.fork(`connection of ${name}`);
     const transport = world.network.dialer(name, this.#process);
     while (this.#phase === 'working') {
       try {
         const { clock } = this.#process;
         const interceptors = [this.monitor.interceptor];
-        const client = await connect(addresses(), { clock, random, transport, limits, interceptors });
+        const client = await connect(addresses(), { clock, random, transport, limits, interceptors, token });
         this.monitor.connected(client);
         return client;
       } catch (error) {
@@ -133,11 +135,12 @@ export class SimulatedClient {
   }
 
   async #round(client: Cluster, workload: Workload): Promise<void> {
-    const { name } = this.#options;
+    const { name, principal = ANONYMOUS } = this.#options;
     try {
       await workload({
         client,
         name,
+        principal,
         round: this.#rounds,
         random: this.#random,
         record: (input, call) => this.#record(input, call),

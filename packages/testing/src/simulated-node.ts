@@ -1,4 +1,4 @@
-import type { Random } from '@decoraft/base';
+import type { Principal, Random } from '@decoraft/base';
 import type { HostSettings } from '@decoraft/host';
 import { defaultLimits, type RpcLimits } from '@decoraft/rpc';
 import { assembleNode, type DecoraftNode, type JoinOptions, type RaftService } from '@decoraft/server';
@@ -31,6 +31,8 @@ export interface NodeOptions {
   readonly join?: JoinOptions & { readonly seeds: readonly string[] };
   readonly machines: Machines;
   readonly membership: boolean;
+  /** Whether clients need a token: their principal as JSON. */
+  readonly authenticates: boolean;
   readonly settings: Partial<HostSettings>;
   readonly limits: Partial<RpcLimits>;
   readonly randomness: Randomness;
@@ -226,6 +228,7 @@ export class SimulatedNode {
           limits: this.#limits,
           listen: address,
           onFatal: ended,
+          ...(this.#options.authenticates && { auth: ({ token = '' }) => JSON.parse(token) as Principal }),
           ...(join && { join }),
         },
         {

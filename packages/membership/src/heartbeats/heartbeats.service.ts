@@ -50,6 +50,8 @@ export interface HeartbeatsOptions {
 
 /** Receives the heartbeats of members. Heartbeats only create a log entry when an offline member returns. */
 export class Heartbeats extends RpcService {
+  static override readonly roles = ['admin'];
+
   readonly #options: HeartbeatsOptions;
 
   constructor(options: HeartbeatsOptions) {

@@ -30,6 +30,8 @@ import {
 
 /** Keeps members, their groups and the leader of each group, and makes all decisions about them. */
 export class MemberRegistry extends StateMachine {
+  static override readonly roles = ['admin'];
+
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
 

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, getErrorMessageWithoutCode, unreachable, SequenceMap } from '@decoraft/base';
+import { ByteReader, ByteWriter, getErrorMessageWithoutCode, type Principal, SequenceMap, unreachable } from '@decoraft/base';
 import {
   compareEventPositions,
   DecoraftError,
@@ -12,12 +12,14 @@ import {
   type Outcome,
   readGroupLimits,
   readMachineDefinition,
+  readPrincipal,
+  type Reply,
   type SessionId,
   type SubscriptionId,
   type TimerId,
   writeGroupLimits,
   writeMachineDefinition,
-  type Reply,
+  writePrincipal,
 } from '@decoraft/protocol';
 import { countReplyBytes, type Session } from '../sessions.js';
 import type {
@@ -243,7 +245,7 @@ const MAX_MACHINE_ID = 0xffff_ffff;
 export function writeTimers(writer: ByteWriter, timers: readonly PendingMachineTimers[]): void {
   writeList(writer, timers, (to, { machine, nextId, waiting }) => {
     to.u32(machine).u53(nextId);
-    writeList(to, [...waiting], writeTimer);
+    writeList(to, waiting, writeTimer);
   });
 }
 
@@ -306,7 +308,37 @@ export interface ReplicaSnapshot extends ReplicaSnapshotHeader {
 }
 
 /** Flags in the byte before the limits. */
-const [HAS_LIMITS, IS_HELD] = [1, 2];
+const [HAS_LIMITS, IS_HELD, HAS_PRINCIPALS] = [1, 2, 4];
+
+/** Sessions and timers, in the order of the snapshot. */
+type Owned = readonly { principal?: Principal }[];
+
+function listOwned({ sessions, timers = [] }: Pick<ReplicaSnapshotHeader, 'sessions' | 'timers'>): Owned {
+  return [...sessions, ...timers.flatMap(({ waiting }) => waiting)];
+}
+
+/** Writes a number for each item, 0 without a principal. A principal follows the first use of its number. */
+function writePrincipals(writer: ByteWriter, owned: Owned): void {
+  const numbers = new Map<string, number>();
+  for (const { principal } of owned) {
+    const key = JSON.stringify(principal);
+    const known = principal ? numbers.get(key) : 0;
+    writer.u32(known ?? numbers.size + 1);
+    if (!principal || known !== undefined) continue;
+    numbers.set(key, numbers.size + 1);
+    writePrincipal(writer, principal);
+  }
+}
+
+/** Reads what {@link writePrincipals} wrote, into `owned`. */
+function readPrincipals(reader: ByteReader, owned: Owned): void {
+  const principals: Principal[] = [];
+  for (const item of owned) {
+    const number = reader.u32();
+    assertUncorrupted(number <= principals.length + 1, `principal ${number} is missing`);
+    if (number > 0) item.principal = principals[number - 1] ??= readPrincipal(reader);
+  }
+}
 
 /**
  * Returns the head as replicas compare it: errors only by their codes, because builds may word them differently. The
@@ -343,9 +375,14 @@ export function encodeHead(head: ReplicaSnapshotHeader): Uint8Array {
   writeList(writer, head.sessions, writeSession);
   writeSubscriptions(writer, head.subscriptions);
   writeOrders(writer, head.sessions);
-  writer.u8((head.limits ? HAS_LIMITS : 0) | (head.isHeld ? IS_HELD : 0));
+  const owned = listOwned(head);
+  const hasPrincipals = owned.some(({ principal }) => principal);
+  writer.u8(
+    (head.limits ? HAS_LIMITS : 0) | (head.isHeld ? IS_HELD : 0) | (hasPrincipals ? HAS_PRINCIPALS : 0),
+  );
   if (head.limits) writeGroupLimits(writer, head.limits);
   writeTimers(writer, head.timers ?? []);
+  if (hasPrincipals) writePrincipals(writer, owned);
   writeList(writer, head.agreed ?? [], writeMachineDefinition);
   return writer.finish();
 }
@@ -366,6 +403,8 @@ export function decodeHead(bytes: Uint8Array): ReplicaSnapshotHeader {
   const flags = readSection('limits', () => reader.u8());
   const limits = readSection('limits', () => (flags & HAS_LIMITS ? readGroupLimits(reader) : undefined));
   const timers = readSection('timers', () => readTimers(reader));
+  if (flags & HAS_PRINCIPALS)
+    readSection('principals', () => readPrincipals(reader, listOwned({ sessions, timers })));
   const agreed = readSection('versions of the machines', () => {
     const read = readAscending(reader, readMachineDefinition, ({ machine }) => machine, MAX_MACHINE_ID);
     reader.end();

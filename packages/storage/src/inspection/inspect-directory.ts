@@ -81,6 +81,8 @@ export interface InspectedLog {
   readonly snapshotBeginning: Uint8Array | undefined;
   /** Configuration changes after that snapshot. */
   readonly configurationEntries: readonly Entry[];
+  /** The entries that {@link InspectOptions.select} has accepted. */
+  readonly selectedEntries?: readonly Entry[] | undefined;
 }
 
 /**
@@ -132,6 +134,8 @@ export interface InspectionProgress {
 export interface InspectOptions {
   /** Reads all data that the node may ever need. By default, reads only as much as a start of the node. */
   readonly verify?: boolean;
+  /** Reads all entries of the log, and keeps those for which it returns true. */
+  readonly select?: (entry: Entry) => boolean;
   /** Called after every chunk. */
   readonly onProgress?: (progress: InspectionProgress) => void;
 }
@@ -324,8 +328,9 @@ class Inspector {
       configuration && index !== undefined && term !== undefined ? { configuration, index, term } : undefined;
     view.recoverSnapshot(snapshot);
     const configurationEntries = await this.#damages.catchDamage(() =>
-      configurationsBehind(view, snapshot?.index),
+      findEntries(view, ({ kind }) => kind === 'configuration', snapshot?.index),
     );
+    const { select } = this.#options;
     return {
       hardState: view.hardState(),
       compactedUpTo,
@@ -335,6 +340,7 @@ class Inspector {
       snapshot,
       snapshotBeginning: first ? await readBeginning(first.file) : undefined,
       configurationEntries: configurationEntries ?? [],
+      ...(select && { selectedEntries: await this.#damages.catchDamage(() => findEntries(view, select)) }),
     };
   }
 
@@ -394,12 +400,14 @@ function isKnown(name: string): boolean {
 }
 
 /** The configuration changes after `snapshot`. Reads all later entries, as a start does. */
-function configurationsBehind(view: LogView, snapshot = 0): readonly Entry[] {
+function findEntries(view: LogView, select: (entry: Entry) => boolean, after = 0): readonly Entry[] {
   const found: Entry[] = [];
   const end = (view.lastIndex() + 1) as Index;
-  for (let from = Math.max(snapshot + 1, view.firstIndex()); from < end;) {
+  for (let from = Math.max(after + 1, view.firstIndex()); from < end;) {
     const entries = view.entries(from as Index, end, READ_BYTES);
-    found.push(...entries.filter(({ kind }) => kind === 'configuration'));
+    // Copies, so that an entry does not keep its whole chunk in memory.
+    for (const entry of entries)
+      if (select(entry)) found.push({ ...entry, data: new Uint8Array(entry.data) });
     from += entries.length;
   }
   return found;
