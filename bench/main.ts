@@ -35,6 +35,7 @@ code generator. Writes JSON to bench/results/.
             bench/groups.ts     the cost of idle groups
   --help  Show this help.
 
+npx tsx bench/security.ts measures the cost of TLS.
 npx tsx bench/transactions.ts measures the cost of rolling back commands.
 node --expose-gc --import tsx bench/sessions.ts measures memory and stalls with 10,000 sessions.`;
 

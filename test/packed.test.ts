@@ -59,6 +59,9 @@ it('the code generator runs from its package and writes the output shown in the 
     'leases.operations.ts',
     'leases.table.ts',
     'operations.ts',
+    'posts.client.ts',
+    'posts.operations.ts',
+    'posts.table.ts',
   ]);
   await run('npx', 'decoraft', 'generate', '--check');
 });
@@ -75,6 +78,10 @@ it('the lease example expires a lease by itself', async () => {
   expect(await runExample('leases.ts')).toBe(
     "Grace gets it: false\nAda renews it: true\nAda's lease has expired\nGrace gets it: true\n",
   );
+});
+
+it('a token grants its roles', async () => {
+  expect(await runExample('secure.ts')).toBe('ada published\nPermissionDenied\n');
 });
 
 it('a machine is tested without a cluster', async () => {

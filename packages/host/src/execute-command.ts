@@ -390,6 +390,8 @@ function getLeaderAddress({ leaderAddress }: LeaderView): string {
 
 /** The owner of a group's node. Exists before the node starts and after it stops, like the RPC services that use it. */
 export interface GroupHost {
+  /** The name of the group. */
+  readonly group: string;
   /** The running node; `undefined` before its log has begun and after it has stopped. */
   readonly servingNode: RaftNode | undefined;
   /** Set when this server must refuse all requests. */

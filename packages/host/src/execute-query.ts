@@ -11,6 +11,7 @@ import {
 } from '@decoraft/protocol';
 import type { Raft, ReadProof, ReadState } from '@decoraft/raft';
 import type { CallContext } from '@decoraft/rpc';
+import { createAccessCheck } from './access.js';
 import { createRefusal, getStartedNode, type GroupHost } from './execute-command.js';
 import type { HostSettings } from './ports.js';
 import type { RaftNode } from './raft-node.js';
@@ -64,19 +65,20 @@ export class QueryService {
     return this.#answer(node, request, call);
   }
 
-  #answer(node: RaftNode, request: QueryRequest, { connection }: CallContext): Uint8Array {
+  #answer(node: RaftNode, request: QueryRequest, call: CallContext): Uint8Array {
+    const checkAccess = createAccessCheck(call, this.#host.group);
     const { cluster, leaderAddress, replica, state } = node;
     const replies: Reply[] = [];
     let bytes = 0;
     for (const query of request.calls) {
-      const outcome = replica.query(query);
+      const outcome = replica.query(query, checkAccess);
       replies.push({ index: replica.visibleIndex, term: state.term, outcome });
       bytes += countOutcomeBytes(outcome);
       // A small request must not fill the memory with results. The client repeats the other queries.
       if (bytes >= MAX_PART_BYTES) break;
     }
     this.#counts[request.consistency] += replies.length;
-    return encodeResponse({ cluster, leaderAddress, replies }, 'query', connection.maxResultBytes);
+    return encodeResponse({ cluster, leaderAddress, replies }, 'query', call.connection.maxResultBytes);
   }
 
   /** Resolves when the node is fresh enough; `undefined` if it already is. */

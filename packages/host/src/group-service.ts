@@ -1,5 +1,7 @@
+import { assertOwnSession, createAccessCheck } from './access.js';
 import { PeerWarnings } from './peers.js';
 import {
+  type CheckAccess,
   type Clock,
   createDeferred,
   type Deferred,
@@ -20,6 +22,7 @@ import {
   encodeResponse,
   getCalls,
   getNodeName,
+  getSession,
   GROUP_METHOD,
   type GroupInfo,
   type GroupLimits,
@@ -468,17 +471,22 @@ export class GroupService implements Service {
     if (LEADER_ONLY.has(proposal.kind)) {
       throw new DecoraftError('PermissionDenied', `only the leader may propose ${proposal.kind}`);
     }
-    const rejections = this.#check(node, proposal);
+    assertOwnSession(node.replica, getSession(proposal), call);
+    const rejections = this.#check(node, proposal, createAccessCheck(call, this.#host.group));
     if (rejections) return this.#proposeValidPart(node, proposal, rejections, call);
-    return respond(node, call.connection, this.#append(node, proposal, payload));
+    return respond(node, call.connection, this.#append(node, proposal, call, payload));
   }
 
-  /** Validates every call of a proposal. Returns `undefined` if all are valid. */
-  #check({ replica }: RaftNode, proposal: Proposal): Rejections | undefined {
+  /** Validates and authorises every call of a proposal. Returns `undefined` if all are valid. */
+  #check(
+    { replica }: RaftNode,
+    proposal: Proposal,
+    checkAccess: CheckAccess | undefined,
+  ): Rejections | undefined {
     let rejections: Map<Call, unknown> | undefined;
     for (const call of getCalls(proposal)) {
       try {
-        replica.machines.check(proposal.kind === 'command' ? 'cmd' : 'sub', call);
+        replica.machines.check(proposal.kind === 'command' ? 'cmd' : 'sub', call, checkAccess);
       } catch (thrown) {
         (rejections ??= new Map()).set(call, thrown);
       }
@@ -491,31 +499,39 @@ export class GroupService implements Service {
     node: RaftNode,
     proposal: Proposal,
     firstRejections: Rejections,
-    { connection }: CallContext,
+    context: CallContext,
   ): Promise<Uint8Array> {
+    const { connection } = context;
+    const checkAccess = createAccessCheck(context, this.#host.group);
     const failures = new Map<Call, unknown>();
     await Promise.all(
       [...firstRejections].map(([call, rejection]) =>
         this.#upgrades
-          .upgradeFor(node, call, rejection)
+          .upgradeFor(node, call, rejection, checkAccess)
           .catch((thrown: unknown) => failures.set(call, thrown)),
       ),
     );
     if (!node.isLeader) throw createNotLeaderError(node);
-    const rejections = new Map([...(this.#check(node, proposal) ?? []), ...failures]);
-    if (rejections.size === 0) return respond(node, connection, this.#append(node, proposal));
+    const rejections = new Map([...(this.#check(node, proposal, checkAccess) ?? []), ...failures]);
+    if (rejections.size === 0) return respond(node, connection, this.#append(node, proposal, context));
     const calls = getCalls(proposal);
     if (proposal.kind !== 'command' || calls.length === 1) throw [...rejections.values()][0];
     const valid = calls.slice(
       0,
       calls.findIndex((call) => rejections.has(call)),
     );
-    const applying = valid.length > 0 ? this.#append(node, { ...proposal, calls: valid }) : undefined;
+    const applying =
+      valid.length > 0 ? this.#append(node, { ...proposal, calls: valid }, context) : undefined;
     return respond(node, connection, applying, refuseCalls(calls.slice(valid.length), rejections));
   }
 
-  #append(node: RaftNode, proposal: Proposal, payload = encodeProposal(proposal)): Promise<Applied> {
-    const append = (): Promise<Applied> => node.proposeStamped(payload);
+  #append(
+    node: RaftNode,
+    proposal: Proposal,
+    { caller }: CallContext,
+    payload = encodeProposal(proposal),
+  ): Promise<Applied> {
+    const append = (): Promise<Applied> => node.proposeStamped(payload, caller?.principal);
     if (!('origin' in proposal)) return append();
     const { origin } = proposal;
     this.#monitor.touch(origin.session, this.#clock.monotonicMs());
@@ -563,7 +579,7 @@ export class GroupService implements Service {
       await this.#checkSession(node, request.session, call);
       // A new leader must apply its predecessors' entries before it can rule out that a subscription exists.
       if (!hasSubscriptions(node, request)) await node.linearize('round', call);
-      return node.events.open(request);
+      return node.events.open(request, createAccessCheck(call, this.#host.group));
     });
   }
 
@@ -573,13 +589,13 @@ export class GroupService implements Service {
   }
 
   /**
-   * Rejects unknown sessions. A new leader must first apply its predecessors' entries before it can rule out that a
-   * session exists.
+   * Rejects unknown and foreign sessions. A new leader must first apply its predecessors' entries before it can rule
+   * out that a session exists.
    */
   async #checkSession(node: RaftNode, session: SessionId, call: CallContext): Promise<void> {
     if (!node.isLeader) throw createNotLeaderError(node);
-    if (node.replica.sessions.get(session)) return;
-    await node.linearize('round', call);
+    if (!node.replica.sessions.get(session)) await node.linearize('round', call);
+    assertOwnSession(node.replica, session, call);
     if (node.replica.sessions.get(session)) return;
     throw new DecoraftError('SessionExpired', `session ${session} has ended`);
   }

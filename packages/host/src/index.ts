@@ -38,7 +38,7 @@ export { GroupService } from './group-service.js';
 export type { ReadCounts } from './execute-query.js';
 export { GroupMeters } from './group-meters.js';
 export type { PendingUpgrade } from './machine-versions.js';
-export { GroupState } from './group-state.js';
+export { GroupState, readNodeSnapshot } from './group-state.js';
 export { type Observed, type ObservedEvent, LocalEventObservers, type SkippedEvents } from './observers.js';
 export { createNotLeaderError, type GroupHost } from './execute-command.js';
 export { getClusterFingerprint, getMemberIds, listMembers, MemberDirectory } from './members.js';

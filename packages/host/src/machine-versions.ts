@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, getErrorMessage, hash128 } from '@decoraft/base';
+import { ByteReader, ByteWriter, type CheckAccess, getErrorMessage, hash128 } from '@decoraft/base';
 import {
   type Call,
   DecoraftError,
@@ -266,8 +266,8 @@ export class MachineUpgradeCoordinator {
    * @returns Resolves when the proposal should be checked again.
    * @throws `rejection` if no upgrade can help. Rejects with `SchemaMismatch` while members or a hold prevent it.
    */
-  async upgradeFor(node: RaftNode, call: Call, rejection: unknown): Promise<void> {
-    const name = node.replica.machines.findFirstUse(call);
+  async upgradeFor(node: RaftNode, call: Call, rejection: unknown, checkAccess?: CheckAccess): Promise<void> {
+    const name = node.replica.machines.findFirstUse(call, checkAccess);
     if (name === undefined) throw rejection;
     await this.#upgrade(node, call.machine, name);
   }

@@ -78,7 +78,7 @@ async function* toChunks(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
 
 function addTables(tables: Tables, machines: readonly MachineDefinition[]): void {
   for (const { machine, name, table } of machines)
-    tables.set(machine, { name, table: decodeOperationTable(table) });
+    tables.set(machine, { name, table: decodeOperationTable(table, name) });
 }
 
 function* listCalls(entries: readonly Entry[], tables: Tables): Iterable<AuditedCall> {

@@ -180,6 +180,10 @@ export class GroupLifecycle implements GroupHost {
     if (group === DEFAULT_GROUP) options.server.wrapHandlers((handle) => IS_LEADER.run(isLeader(), handle));
   }
 
+  get group(): string {
+    return this.#options.group;
+  }
+
   get phase(): 'new' | 'starting' | 'running' | 'closed' {
     return this.#phase;
   }

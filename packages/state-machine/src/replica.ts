@@ -1,10 +1,18 @@
-import { assertInvariant, getErrorMessageWithoutCode, hash128, unreachable } from '@decoraft/base';
+import {
+  assertInvariant,
+  type CheckAccess,
+  getErrorMessageWithoutCode,
+  hash128,
+  type Principal,
+  unreachable,
+} from '@decoraft/base';
 import {
   type Call,
   type CommandProposal,
   decodeTimestampedProposal,
   DecoraftError,
   getCalls,
+  getSession,
   type MachineHash,
   type OperationId,
   type Outcome,
@@ -93,6 +101,8 @@ export class Replica {
   #applied = 0;
   /** Set from the start of a batch until its result is returned. */
   #batch: Batch | undefined;
+  /** The principal of the entry being applied. */
+  #principal: Principal | undefined;
   readonly #effects = new ApplyEffects();
   readonly #commands: EntryExecutor;
   readonly #getExternalHashes: () => readonly MachineHash[];
@@ -341,9 +351,9 @@ export class Replica {
   }
 
   /** Runs a query on the current state. Never throws: errors are part of the outcome. */
-  query(call: Call): Outcome {
+  query(call: Call, checkAccess?: CheckAccess): Outcome {
     try {
-      return { kind: 'value', value: this.machines.query(call) };
+      return { kind: 'value', value: this.machines.query(call, checkAccess) };
     } catch (thrown) {
       return toErrorOutcome(this.#codec, thrown);
     }
@@ -354,9 +364,9 @@ export class Replica {
    *
    * @throws DecoraftError `NotFound`, `Unimplemented` or `InvalidArgument`
    */
-  check(proposal: Proposal): void {
+  check(proposal: Proposal, checkAccess?: CheckAccess): void {
     for (const call of getCalls(proposal))
-      this.machines.check(proposal.kind === 'command' ? 'cmd' : 'sub', call);
+      this.machines.check(proposal.kind === 'command' ? 'cmd' : 'sub', call, checkAccess);
   }
 
   #assertNext(index: number): void {
@@ -368,7 +378,8 @@ export class Replica {
 
   /** Decodes an entry, advances the time, and does the work that is due before the entry's proposal. */
   #begin(entry: LogEntry, isFresh: boolean): Proposal {
-    const { time, proposal } = decodeEntry(entry);
+    const { time, principal, proposal } = decodeEntry(entry);
+    this.#principal = principal;
     this.machines.assertAcceptable(proposal, isFresh);
     if (time > this.#time && Number.isFinite(time)) this.#time = time;
     const limit = proposal.kind === 'advance-time' ? WORK_PER_ENTRY : WORK_PER_COMMAND;
@@ -387,8 +398,13 @@ export class Replica {
       const call = calls[replies.length]!;
       const origin = { session, sequence: sequence + replies.length, acknowledged };
       try {
+        this.#assertOwnSession(session);
         replies.push(
-          this.sessions.once(origin, () => ({ index, term, outcome: this.#commands.run(call, session) })),
+          this.sessions.once(origin, () => ({
+            index,
+            term,
+            outcome: this.#commands.run(call, session, this.#principal),
+          })),
         );
       } catch (thrown) {
         replies.push(this.#toErrorReply(entry, thrown));
@@ -402,10 +418,21 @@ export class Replica {
   #applyProposal(proposal: Exclude<Proposal, CommandProposal>, entry: LogEntry, isFresh: boolean): Reply {
     this.#applied = entry.index;
     try {
+      this.#assertOwnSession(getSession(proposal));
       return this.#execute(proposal, entry, isFresh);
     } catch (thrown) {
       return this.#toErrorReply(entry, thrown);
     }
+  }
+
+  /** Repeats the check of the leader, which may not have applied the entry that opened the session. */
+  #assertOwnSession(session: SessionId | undefined): void {
+    if (session === undefined || !this.#principal || !this.sessions.isForeign(session, this.#principal))
+      return;
+    throw new DecoraftError(
+      'PermissionDenied',
+      `another principal has opened session ${session}; connect again`,
+    );
   }
 
   #toErrorReply({ index, term }: LogEntry, thrown: unknown): Reply {
@@ -417,7 +444,7 @@ export class Replica {
     const reply = (outcome: Outcome): Reply => ({ index, term, outcome });
     switch (proposal.kind) {
       case 'open-session':
-        this.sessions.open(index as SessionId, proposal);
+        this.sessions.open(index as SessionId, proposal, this.#principal);
         return reply(EMPTY_OUTCOME);
       case 'close-session':
         return reply(this.#endSessions([proposal.session]));

@@ -1,4 +1,11 @@
-import { forbidContext, getErrorMessage, seededRandom, stableHash } from '@decoraft/base';
+import {
+  ANONYMOUS,
+  forbidContext,
+  getErrorMessage,
+  type Principal,
+  seededRandom,
+  stableHash,
+} from '@decoraft/base';
 import {
   type Call,
   checkContract,
@@ -39,6 +46,7 @@ export interface CommandPosition {
   readonly term: number;
   readonly time: number;
   readonly session: SessionId | undefined;
+  readonly principal: Principal | undefined;
   /** The seed of its random numbers. */
   readonly seed: number;
   /** Numbers the events of an entry across all commands that run at it. */
@@ -101,9 +109,9 @@ export class EntryExecutor {
   }
 
   /** Runs a client's command. Its errors are part of the outcome. */
-  run(call: Call, session: SessionId): Outcome {
+  run(call: Call, session: SessionId, principal: Principal | undefined): Outcome {
     const { index, term } = this.#position;
-    const identity = { session, seed: index * 31 + term + this.#count * SEED_STRIDE };
+    const identity = { session, principal, seed: index * 31 + term + this.#count * SEED_STRIDE };
     return this.#run(identity, (position) => this.#options.machines.command(call, position));
   }
 
@@ -117,11 +125,11 @@ export class EntryExecutor {
   endSession(ended: Session, limit: number): boolean {
     const { effects, machines } = this.#options;
     const { index } = this.#position;
-    const { id: session } = ended;
+    const { id: session, principal } = ended;
     for (const id of machines.sessionListeners) {
       if (id <= ended.acknowledged) continue;
       let hasMore = false;
-      const identity = { session, seed: createSeed(this.#position, `end/${id}/${session}`) };
+      const identity = { session, principal, seed: createSeed(this.#position, `end/${id}/${session}`) };
       const outcome = this.#run(identity, (position) => {
         const { notifications, result } = machines.sessionEnded(id, session, limit, position);
         hasMore = result === 'more';
@@ -143,6 +151,7 @@ export class EntryExecutor {
     for (const timer of timers.takeDue(time, limit)) {
       const identity = {
         session: undefined,
+        principal: timer.principal,
         seed: createSeed(this.#position, `${timer.machine}/${timer.id}`),
       };
       const outcome = this.#run(identity, (position) => machines.command(timer, position));
@@ -154,13 +163,13 @@ export class EntryExecutor {
   }
 
   #run(
-    identity: Pick<CommandPosition, 'session' | 'seed'>,
+    identity: Pick<CommandPosition, 'session' | 'principal' | 'seed'>,
     run: (position: CommandPosition) => CommandResult,
   ): Outcome {
     const { codec, effects, subscriptions } = this.#options;
     try {
       const { index, ordinals, term, time } = this.#position;
-      const { seed, session } = identity;
+      const { principal, seed, session } = identity;
       const { result, notifications } = run({
         index,
         ordinal: this.#count++,
@@ -169,6 +178,7 @@ export class EntryExecutor {
         time,
         seed,
         session,
+        principal,
       });
       for (const { key, ordinal, value } of notifications) {
         effects.addNotices(subscriptions.publish(key, { index, ordinal }, value));
@@ -339,7 +349,7 @@ export class CommandRunner {
       }
       throw thrown;
     } finally {
-      timers.commit();
+      timers.commit(position.principal);
     }
   }
 
@@ -366,7 +376,10 @@ export class CommandRunner {
     const { machine, onNotified, position, timers } = run;
     const { index, ordinal, ordinals, seed, session, term, time } = position;
     const version = this.#agreement.of(machine.id)?.agreed.version ?? 1;
-    const context = { index, ordinal, term, time, version, session, random: seededRandom(seed) };
+    // A copy, because a command may store or change it.
+    const { id, roles } = position.principal ?? ANONYMOUS;
+    const principal = { id, roles: [...roles] };
+    const context = { index, ordinal, term, time, version, session, principal, random: seededRandom(seed) };
     const notifications: Notification[] = [];
     this.#running = { notifications, ordinals, onNotified, log };
     try {

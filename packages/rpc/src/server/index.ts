@@ -29,3 +29,4 @@ export type {
 export type { Authenticate, Credentials, SecurityOptions } from '../security/authenticator.js';
 export { createSecret, getPin } from '../security/keys.js';
 export { createToken, type OpenIdOptions, type TokenOptions } from '../security/tokens.js';
+export { AuthenticatedCaller } from '../security/access.js';
