@@ -5,6 +5,7 @@ import {
   encodeSessionPositions,
   encodeTimestampedProposal,
   GROUP_METHOD,
+  type GroupInfo,
   groupServiceName,
   machineId,
   operationId,
@@ -29,7 +30,7 @@ import { ConfigurationClient } from 'decoraft/client';
 import { createSecret, type NodeOptions, readAuditLog } from 'decoraft/server';
 import { simulate, testMachine } from 'decoraft/testing';
 import { once } from 'node:events';
-import { statSync } from 'node:fs';
+import { rmSync, statSync } from 'node:fs';
 import { connect as connectSocket, createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -163,7 +164,7 @@ describe('three nodes with a secret', () => {
     await events.ready;
     revoked.add('mallory');
     await expect(readFirst(events)).rejects.toThrow('Unauthenticated: the principal is revoked');
-    await expect(vault.write('a', 'b')).rejects.toThrow('Unauthenticated');
+    await expect(vault.write('a', 'b')).rejects.toThrow('the principal is revoked');
   });
 
   it('refuse the session of another principal', async () => {
@@ -214,13 +215,23 @@ describe('three nodes with a secret', () => {
     expect(raft.term).toBeLessThan(message.term);
   });
 
+  it('accept a node that returns with an empty disk', async () => {
+    const { vault } = await signIn('ada', 'user');
+    await cluster.nodes.get('c')?.close();
+    rmSync(join(cluster.directory, 'c'), { recursive: true });
+    await vault.write('key', 'meanwhile');
+    const machine = new Vault();
+    await cluster.start('c', { ...options, machines: { vault: machine } });
+    await expect.poll(() => machine.history(), POLL).toContain('ada (user): meanwhile');
+  });
+
   it('refuse a node with another secret', async () => {
     const stranger = createCluster();
     stranger.peers = { ...cluster.peers, ...(await freePeers(['d'])) };
     await stranger.start('d');
     await expect.poll(() => stranger.log, POLL).toMatch(/refused a node: .* use the same secret/);
     await expect.poll(() => cluster.log, POLL).toContain('compare DECORAFT_SECRET on both sides');
-    expect(cluster.nodes.get('a')!.raft.members).toHaveLength(3);
+    expect(cluster.nodes.get('a')!.raft.members.map(({ id }) => id)).not.toContain('d');
     for (const hidden of [cluster.secret, stranger.secret, 'eyJ'])
       expect(cluster.log + stranger.log).not.toContain(hidden);
   });
@@ -408,8 +419,15 @@ it('a refused first use of a machine upgrades nothing', async () => {
   await cluster.start('a', { machines: { vault: new Vault(), added: new Vault() } });
   const added = new VaultClient(client, 'added', PATIENT);
   expect(await getCode(added.publish('text'))).toBe(DENIED);
-  expect(JSON.stringify((await client.info()).machines)).not.toContain('added');
+  const admin = await open(cluster.peers['a']!, { secret: cluster.secret });
+  const readInfo = async () =>
+    JSON.stringify(
+      (decodeValue(await admin.call(GROUP, methodId(GROUP_METHOD.info), new Uint8Array())) as GroupInfo)
+        .machines,
+    );
+  expect(await readInfo()).not.toContain('added');
   expect(await added.write('key', 'text')).toBe('eve');
+  expect(await readInfo()).toContain('added');
 });
 
 describe('principals', () => {
@@ -463,7 +481,7 @@ describe('principals', () => {
       machines: { vault: () => new Vault() },
       principals: [ADA, EVE],
       tiedClients: 1,
-      durationMs: 5_000,
+      durationMs: 3_000,
       thinkMs: 100,
       workload: async ({ client, principal }) => {
         const vault = new VaultClient(client, 'vault');

@@ -346,8 +346,11 @@ export class CommandPipeline {
   }
 
   #handleMissingRoute(error: DecoraftError): void {
-    for (const command of this.#pending.values()) command.lastError ??= error;
-    for (const command of this.#options.queue.toArray()) command.lastError ??= error;
+    for (const command of [...this.#pending.values(), ...this.#options.queue.toArray()]) {
+      command.lastError ??= error;
+      if (error.code === 'Unauthenticated')
+        this.#rejectUnlessInFlight(command, command.createFailedError(error));
+    }
     if (this.#hasUnsent && !this.#isClosed && !this.#expiry) this.#recover(this.#sentUpTo + 1, error);
   }
 

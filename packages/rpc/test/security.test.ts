@@ -3,7 +3,7 @@ import { exportJWK, generateKeyPair, type JWTPayload, SignJWT } from 'jose';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { type AddressInfo, connect } from 'node:net';
+import { type AddressInfo, connect, Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls';
@@ -392,6 +392,18 @@ describe('hostile clients', () => {
     await who(channel, 0);
     for (const verdict of [1, 2, 3, 4])
       await expect(who(channel, verdict)).rejects.toThrow('PermissionDenied');
+  });
+
+  it('need TLS beyond loopback, unless the server is insecure', async () => {
+    const spy = vi.spyOn(Socket.prototype as unknown as { _getpeername(): object }, '_getpeername');
+    spy.mockReturnValue({ address: '203.0.113.1', port: 1 });
+    onTestFinished(() => spy.mockRestore());
+    const token = await tokenFor('ada');
+    const [strict, proxied] = [await serve(), await serve({ insecure: true })];
+    await expect(open(`ws://${strict.address}`, { token })).rejects.toThrow('requires TLS');
+    expect(strict.log()).toContain('refused a connection without TLS');
+    await who(open(`ws://${proxied.address}`, { token }));
+    await expect(open(proxied.address)).rejects.toThrow('has no token');
   });
 
   it('cannot send large messages before their hello', async () => {
