@@ -27,6 +27,7 @@ import {
 import { getOperations, getRoles, Replica } from '@decoraft/state-machine';
 import { cmd, DecoraftError, defineOperations } from 'decoraft';
 import { ConfigurationClient } from 'decoraft/client';
+import { Member, Observer } from 'decoraft/membership';
 import { createSecret, type NodeOptions, readAuditLog } from 'decoraft/server';
 import { simulate, testMachine } from 'decoraft/testing';
 import { once } from 'node:events';
@@ -213,6 +214,17 @@ describe('three nodes with a secret', () => {
     // The next check would log the invented cluster.
     expect(cluster.log).not.toContain('ClusterMismatch');
     expect(raft.term).toBeLessThan(message.term);
+  });
+
+  it('run a membership for holders of the secret only', async () => {
+    const { client } = await cluster.connect({ secret: cluster.secret });
+    const observer = await Observer.open(client);
+    onTestFinished(() => observer.close());
+    const member = await Member.join(client, { id: 'worker', address: 'worker:80', timeoutMs: 1_000 });
+    await member.close();
+    // The leader reports the silent member through a client of its own.
+    await expect.poll(() => observer.member('worker')?.isOnline, POLL).toBe(false);
+    expect(await getCode(Observer.open((await signIn('eve', 'user')).client))).toBe(DENIED);
   });
 
   it('accept a node that returns with an empty disk', async () => {

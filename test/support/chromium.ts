@@ -78,7 +78,14 @@ export class Page {
 
   static async open(chromium: string, url: string): Promise<Page> {
     const profile = mkdtempSync(join(tmpdir(), 'decoraft-chromium-'));
-    const options = [...QUIET, `--user-data-dir=${profile}`, '--remote-debugging-port=0', 'about:blank'];
+    // Nodes of tests have no public certificate.
+    const options = [
+      ...QUIET,
+      '--ignore-certificate-errors',
+      `--user-data-dir=${profile}`,
+      '--remote-debugging-port=0',
+      'about:blank',
+    ];
     const browser = spawn(chromium, options, { stdio: ['ignore', 'ignore', 'pipe'], detached: true });
     try {
       const port = await getPort(browser);

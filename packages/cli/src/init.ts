@@ -1,5 +1,6 @@
 import { getErrorMessage } from '@decoraft/base';
 import { findLockPath, generate, writeFiles } from '@decoraft/codegen';
+import { createSecret } from '@decoraft/server';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -33,6 +34,7 @@ const OUTPUT_NAMES: ReadonlyMap<string, string> = new Map([
   ['_package.json', 'package.json'],
   ['_tsconfig.json', 'tsconfig.json'],
   ['_gitignore', '.gitignore'],
+  ['_env', '.env'],
 ]);
 
 function getOutputName(path: string): string {
@@ -40,7 +42,10 @@ function getOutputName(path: string): string {
 }
 
 function fill(text: string, values: TemplateValues): string {
-  return text.replaceAll('{{name}}', values.name).replaceAll('{{version}}', values.version);
+  return text
+    .replaceAll('{{name}}', values.name)
+    .replaceAll('{{version}}', values.version)
+    .replaceAll('{{secret}}', createSecret);
 }
 
 /** `decoraft init`: creates a project with a cluster that runs. */
@@ -71,7 +76,7 @@ async function run(args: readonly string[], terminal: Terminal): Promise<ExitCod
   }
   for (const [path, text] of files) {
     mkdirSync(dirname(join(directory, path)), { recursive: true });
-    writeFileSync(join(directory, path), text);
+    writeFileSync(join(directory, path), text, path === '.env' ? { mode: 0o600 } : {});
     terminal.print(`wrote ${toRelative(terminal, join(directory, path))}`);
   }
   const result = generate({ cwd: directory, lockPath: findLockPath(directory) });

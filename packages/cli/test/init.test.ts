@@ -1,8 +1,9 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { Workspace } from './command.js';
 
 const EXPECTED_FILES = [
+  '.env',
   '.gitignore',
   'README.md',
   'decoraft.lock.json',
@@ -24,6 +25,9 @@ describe('decoraft init', () => {
       'operations.ts',
     ]);
     expect(workspace.read('My Cluster/README.md')).toMatch(/^# my-cluster\n/);
+    expect(workspace.read('My Cluster/.env')).toMatch(/^DECORAFT_SECRET=[0-9a-f]{64}$/m);
+    expect(statSync(workspace.path('My Cluster/.env')).mode & 0o077).toBe(0);
+    expect(workspace.read('My Cluster/.gitignore')).toMatch(/^\.env$/m);
     expect(output).toContain('wrote My Cluster/src/key-value.machine.ts\n');
     expect(output).toMatch(/\n {2}cd "My Cluster"\n {2}npm install\n {2}npm test .*\n {2}npm start /);
     expect(await new Workspace().run('init')).toMatchObject({

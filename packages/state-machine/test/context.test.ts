@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { cmd, type CommandContext, defineOperations, Replica, StateMachine } from '../src/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 
-type Seen = Omit<CommandContext, 'ordinal' | 'random'> & { readonly random: readonly number[] };
+type Seen = Omit<CommandContext, 'principal' | 'ordinal' | 'random'> & { readonly random: readonly number[] };
 
 /** Records the context of its commands, once when called and once when their timer fires. */
 class ContextRecorder extends StateMachine {

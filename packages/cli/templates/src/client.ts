@@ -2,7 +2,7 @@ import { connect } from 'decoraft/client';
 import { KeyValueClient } from './generated/key-value.client.js';
 import { peers } from './peers.js';
 
-const cluster = await connect(Object.values(peers));
+const cluster = await connect(Object.values(peers), { secret: process.env['DECORAFT_SECRET'] });
 const store = new KeyValueClient(cluster, 'store');
 
 const stop = await store.onSet('greeting', (value) => console.log('event:', value));
