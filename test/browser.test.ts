@@ -93,7 +93,7 @@ describe('a page in Chromium', () => {
     const cluster = later(await ProcessCluster.start({ more: { origins: ['https://app.example.org'] } }));
     const leader = await cluster.leader();
     expect(await page.evaluate(`page.refusal(${JSON.stringify(leader.address)})`)).toBe('Unavailable');
-    expect(leader.output).toContain(server.origin);
+    await expect.poll(() => leader.output).toContain(server.origin);
   });
 
   it('connects over TLS with a token', async (context) => {

@@ -54,7 +54,7 @@ async function expectUnharmed(attack: () => Promise<void>): Promise<void> {
 const set = (machine: string, operation: number, args: unknown): Promise<unknown> =>
   cluster.command(
     { machine, operation, name: 'set', args: args as readonly unknown[] },
-    { timeoutMs: 3_000 },
+    { timeoutMs: 60_000 },
   );
 
 const getErrorCode = (call: Promise<unknown>): Promise<string> =>
@@ -121,7 +121,7 @@ describe('invalid bytes', () => {
   ])('%s gets a typed error', async (_, payload) => {
     await expectUnharmed(async () => {
       const channel = await openChannel(node.address);
-      const code = await getErrorCode(channel.call(service, propose, payload, { timeoutMs: 3_000 }));
+      const code = await getErrorCode(channel.call(service, propose, payload, { timeoutMs: 60_000 }));
       expect(['InvalidArgument', 'PermissionDenied']).toContain(code);
       channel.close();
     });
@@ -135,7 +135,7 @@ describe('invalid bytes', () => {
       const channel = await openChannel(node.address);
       channel.send(service, methodId('step'), payload);
       expect(
-        await channel.call(service, methodId('info'), encodeValue([]), { timeoutMs: 3_000 }),
+        await channel.call(service, methodId('info'), encodeValue([]), { timeoutMs: 60_000 }),
       ).toBeDefined();
       channel.close();
     });

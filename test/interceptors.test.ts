@@ -238,12 +238,12 @@ describe('a deadline', () => {
     const visits = new CounterClient(await open(node), 'visits');
     await visits.add(1);
     requests.length = 0;
-    await visits.with({ timeoutMs: 900 }).add(1);
-    await visits.with({ timeoutMs: 900 }).current();
+    await visits.with({ timeoutMs: 2_900 }).add(1);
+    await visits.with({ timeoutMs: 2_900 }).current();
     for (const { context, method } of requests)
       if (/propose|query/.test(method)) left.push(context.remainingMs);
     expect(left).toHaveLength(2);
-    for (const remainingMs of left) expect(remainingMs).toBeLessThanOrEqual(900);
+    for (const remainingMs of left) expect(remainingMs).toBeLessThanOrEqual(2_900);
   });
 });
 

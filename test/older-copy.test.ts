@@ -116,7 +116,7 @@ describe('an older copy of a data directory', () => {
     });
     const reading = withClient(['a'], (visits) => visits.with({ consistency: 'linearizable' }).current());
     await expect(reading).rejects.toMatchObject({ code: 'Corrupted' });
-  }, 120_000);
+  });
 
   it('restored while the leader runs stops its node at every start until the node is replaced', async () => {
     for (const id of ['a', 'b', 'c']) await start(id);
@@ -155,5 +155,5 @@ describe('an older copy of a data directory', () => {
     const members = () => nodes.get('d')?.raft.members.map(({ id }) => id);
     await until('d has its place', () => members()?.includes(lost) === false);
     expect(await add(['d'], 1)).toBe(16);
-  }, 120_000);
+  });
 });

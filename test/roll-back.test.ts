@@ -2,14 +2,12 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { seededRandom } from '@decoraft/base';
 import { connect } from 'decoraft/client';
 import { counterModel, linearizable, simulate } from 'decoraft/testing';
 import { build as createBundle } from 'vite';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { RULES } from '../codegen/src/lock/rules.js';
-import { until } from '../examples/key-value/src/node-process.js';
-import { steadyPeers } from './blackbox/ports.js';
+import { freePeers, until } from '../examples/key-value/src/node-process.js';
 import {
   ADDITIONS,
   callEcho,
@@ -111,7 +109,7 @@ describe.each(PROCESS_ROWS.length > 0 ? [PROCESS_ROWS.length] : [])(
       '%s',
       async (_name, changes) => {
         const ids = ['a', 'b', 'c'];
-        const peers = await steadyPeers(ids, seededRandom(process.pid));
+        const peers = await freePeers(ids);
         const directory = await mkdtemp(join(tmpdir(), 'decoraft-roll-back-'));
         later({ close: () => rm(directory, { recursive: true, force: true }) });
         const nodes = new Map<string, UpgradedNode>();

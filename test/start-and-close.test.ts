@@ -20,7 +20,7 @@ it('a single node leads before any time has passed: when new, from its log and f
     });
     await server.listen();
     await raft.bootstrap({ a: 'a:1' });
-    await expect.poll(() => raft.isLeader, { timeout: 10_000 }).toBe(true);
+    await expect.poll(() => raft.isLeader).toBe(true);
     if (life === 2) await raft.takeSnapshot();
     await raft.close();
     await server.close({ drainMs: 0 });

@@ -31,7 +31,7 @@ export class UpgradedNode {
       stdio: ['pipe', 'pipe', 'pipe'],
     });
     this.#process = child;
-    this.#ended = once(child, 'exit').then(([code]) => code as number | null);
+    this.#ended = once(child, 'close').then(([code]) => code as number | null);
     child.stderr.on('data', (bytes: Buffer) => (this.#errors += bytes.toString()));
     createInterface(child.stdout).on('line', (line) => {
       this.lines.push(line);

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import type { TestContext } from 'vitest';
 import { WebSocket } from 'ws';
+import { until } from '../../examples/key-value/src/node-process.js';
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable'];
 /** Long enough for two cores under a load of fifteen. */
@@ -89,7 +90,7 @@ export class Page {
     const browser = spawn(chromium, options, { stdio: ['ignore', 'ignore', 'pipe'], detached: true });
     try {
       const port = await getPort(browser);
-      const socket = new WebSocket(await firstPage(port));
+      const socket = new WebSocket(await until('Chromium has a page', () => firstPage(port)));
       await new Promise((resolve, reject) => socket.once('open', resolve).once('error', reject));
       const page = new Page(browser, socket, profile);
       await page.#sendRequest('Runtime.enable');
@@ -157,12 +158,10 @@ function getPort(browser: ChildProcess): Promise<string> {
   });
 }
 
-async function firstPage(port: string): Promise<string> {
+async function firstPage(port: string): Promise<string | undefined> {
   const response = await fetch(`http://127.0.0.1:${port}/json/list`);
   const targets = (await response.json()) as readonly { type: string; webSocketDebuggerUrl: string }[];
-  const page = targets.find(({ type }) => type === 'page');
-  if (!page) throw new Error('Chromium has no page');
-  return page.webSocketDebuggerUrl;
+  return targets.find(({ type }) => type === 'page')?.webSocketDebuggerUrl;
 }
 
 async function stop(browser: ChildProcess, profile: string): Promise<void> {

@@ -53,7 +53,11 @@ async function runDemo(cluster: Cluster): Promise<void> {
   const newLeader = await findLeader(cluster, oldLeader);
   console.log(`new leader: ${newLeader.id}`);
 
-  for (const survivor of nodes.filter((node) => node !== oldLeader)) {
+  const survivors = nodes.filter((node) => node !== oldLeader);
+  // The survivor that acknowledged the last write has applied it. The other one may lag.
+  const lastIndex = Math.max(...(await Promise.all(survivors.map(appliedIndex))));
+  for (const survivor of survivors) {
+    await until(`${survivor.id} has caught up`, async () => (await appliedIndex(survivor)) >= lastIndex);
     const present = await countPresent(survivor, acknowledged);
     console.log(`acknowledged writes ${present} of ${acknowledged.size} present on survivor ${survivor.id}`);
     assert(present === WRITES, `a write is missing on ${survivor.id}`);
@@ -65,8 +69,7 @@ async function runDemo(cluster: Cluster): Promise<void> {
   console.log(`events received ${events.length} of ${WRITES} in order`);
 
   oldLeader.start();
-  const { commitIndex } = await cluster.info(newLeader.address);
-  await until(`${oldLeader.id} has caught up`, async () => (await appliedIndex(oldLeader)) >= commitIndex);
+  await until(`${oldLeader.id} has caught up`, async () => (await appliedIndex(oldLeader)) >= lastIndex);
   const present = await countPresent(oldLeader, acknowledged);
   assert(present === WRITES, `a write is missing on ${oldLeader.id}`);
   console.log(`old leader back and caught up: ${present} of ${WRITES} writes present on ${oldLeader.id}`);
@@ -101,9 +104,7 @@ async function findLeader(cluster: Cluster, other?: NodeProcess): Promise<NodePr
 /** Counts the keys that one node has stored locally. */
 async function countPresent(node: NodeProcess, keys: ReadonlySet<string>): Promise<number> {
   await using cluster = await connect([node.address], options);
-  const users = new KeyValueClient(cluster, 'users').with({ consistency: 'local' });
-  const { commitIndex } = await cluster.info();
-  await until(`${node.id} has applied ${commitIndex}`, async () => (await appliedIndex(node)) >= commitIndex);
+  const users = new KeyValueClient(cluster, 'users').with({ consistency: 'local', timeoutMs: 30_000 });
   const found = await Promise.all(
     [...keys].map(async (key) => (await users.get(key)) === key.replace('key', 'value')),
   );

@@ -26,7 +26,7 @@ let template: string;
 beforeAll(async () => {
   template = mkdtempSync(join(tmpdir(), 'decoraft-inspect-'));
   await createStoppedNode(join(template, 'a'));
-}, 60_000);
+});
 
 afterAll(() => rmSync(template, { recursive: true, force: true }));
 
@@ -135,7 +135,7 @@ describe('decoraft inspect', () => {
     await writing;
     expect(inspections).toBeGreaterThan(1);
     expect(node.raft.isLeader).toBe(true);
-  }, 60_000);
+  });
 
   test('reports the file and offset of a flipped bit in the log', async () => {
     const segments = (await readSegments(copyNodeDirectory())).filter(({ state }) => state === 'sealed');
@@ -152,7 +152,7 @@ describe('decoraft inspect', () => {
       expect(code).toBe(1);
     }
     expect(segments.length).toBeGreaterThan(1);
-  }, 60_000);
+  });
 
   test('detects damage that prevents a start, even without --verify', async () => {
     const workspace = copyNodeDirectory();

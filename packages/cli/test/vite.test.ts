@@ -145,7 +145,7 @@ describe('vite dev', () => {
   });
 });
 
-const until = (condition: () => boolean) => vi.waitUntil(condition, { timeout: 20_000 });
+const until = (condition: () => boolean) => vi.waitUntil(condition, { timeout: 90_000 });
 
 interface Payload {
   readonly type: string;

@@ -105,7 +105,7 @@ describe('commands in flight together, whatever the network does', () => {
       }),
       { numRuns: 60 },
     );
-  }, 120_000);
+  });
 
   it('all succeed if the network recovers before their deadlines', async () => {
     for (let seed = 0; seed < 8; seed++) {
@@ -117,7 +117,7 @@ describe('commands in flight together, whatever the network does', () => {
       expect((await collectAll(ends)).map(({ end }) => end)).toEqual(names(120).map((_, at) => at + 1));
       expect(group.applied).toEqual(names(120));
     }
-  }, 60_000);
+  });
 });
 
 describe('without network failures', () => {

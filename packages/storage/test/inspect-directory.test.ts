@@ -55,4 +55,4 @@ it('a directory that is written, compacted and recycled during inspection never 
   await writing;
   await log.close();
   expect((await inspected(directory, true)).lock.kind).toBe('free');
-}, 60_000);
+});
