@@ -178,7 +178,8 @@ describe('metadata', () => {
     const peers = await freePeers();
     const seen = new Map(Object.keys(peers).map((id) => [id, recorder()]));
     for (const [id, { interceptor }] of seen) {
-      await start({ id, peers, interceptors: [interceptor] });
+      // A long election timeout, so that the leader stays on a busy computer.
+      await start({ id, peers, interceptors: [interceptor], settings: { electionTicks: 60 } });
     }
     const cluster = later(await connect(Object.values(peers)));
     const leader = await until('a leader', async () => (await cluster.info()).leader);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { type Cluster, connect, DecoraftError } from 'decoraft/client';
 import { afterAll, expect, it } from 'vitest';
 import { freePeers, until } from '../examples/key-value/src/node-process.js';
-import { type Build, UpgradedNode } from './rolling-upgrade/upgraded-node.js';
+import { type Build, bundleProgram, UpgradedNode } from './rolling-upgrade/upgraded-node.js';
 import { LedgerClient as FirstClient } from './rolling-upgrade/v1/generated/ledger.client.js';
 import { LedgerClient as SecondClient } from './rolling-upgrade/v2/generated/ledger.client.js';
 
@@ -70,6 +70,7 @@ class Load {
 }
 
 it('a rolling upgrade of three nodes under load switches versions once, loses and repeats nothing, and cannot be reverted', async () => {
+  for (const build of ['v1', 'v2']) await bundleProgram(`${build}/node.ts`);
   const peers = await freePeers(IDS);
   const start = (id: string, build: Build): UpgradedNode => {
     const node = new UpgradedNode(build, { id, dataDir: join(directory, id), peers });

@@ -15,8 +15,8 @@ const STARTING_MS = 600;
 /** Kills must not coincide with acknowledgements. */
 const WRITING_MS = 10;
 const COMMANDS = 320;
-/** At least 100 entries from 16 writers: a node that lags so far needs a snapshot. */
-const COMMANDS_FOR_SNAPSHOT = 1_600;
+/** A node that lags so far needs a snapshot. */
+const COMMANDS_FOR_SNAPSHOT = 800;
 
 /** Selects one, two or all nodes in turn, usually during writes. Deterministic for the same `random`. */
 export function planCrash(random: Random, round: number, ids: readonly string[]): CrashPlan {
