@@ -209,7 +209,7 @@ describe('an invalid node option is reported', () => {
   it.each<[string, object]>([
     ['dataDir', { dataDir: '' }],
     ['dataDir', { dataDir: 5 }],
-    ['peers', { peers: undefined }],
+    ['peers', { peers: 5 }],
     ['peers', { peers: { a: 5 } }],
     ['machines', { machines: undefined }],
     ['machines', { machines: { '': new KeyValue() } }],
