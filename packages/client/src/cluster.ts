@@ -42,6 +42,8 @@ import {
   type ClientRequest,
   type Interceptor,
 } from './interceptors.js';
+import type { LiveQuery } from './live-query.js';
+import { LiveStream } from './live-stream.js';
 import { MemberRefresher, NodeRouter } from './nodes.js';
 import { type CallOptions, checkCallOptions, isSignal } from './options.js';
 import {
@@ -147,6 +149,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   readonly #lastSeen: LastSeenIndex;
   readonly #commands: CommandExecutor;
   readonly #queries: QueryExecutor;
+  readonly #live: LiveStream;
   readonly #events: EventDispatcher;
   readonly #memberRefresher: MemberRefresher;
   readonly #interceptors: readonly Interceptor[];
@@ -200,6 +203,11 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     const caller = { nodes: this.#nodes, service, ports, seen: this.#lastSeen, contracts };
     this.#commands = new CommandExecutor({ ...caller, onSessionExpired, sessionTimeoutMs, window });
     this.#queries = new QueryExecutor(caller);
+    this.#live = new LiveStream(caller, (call, options, start) =>
+      this.#run(createRequest('live', call, options), (request, resolvers) =>
+        resolvers.resolve(start(withArguments(call, request), request.options)),
+      ),
+    );
     this.#events = new EventDispatcher({ ...caller, commands: this.#commands, logger });
     this.#events.start();
     this.#commands.onExpired((event) => emitSafely(() => this.emit('sessionExpired', event)));
@@ -321,6 +329,12 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     );
   }
 
+  /** Returns the live twin of a query. Generated clients call this with types. */
+  live(call: MachineCall, options: CallOptions = {}): LiveQuery<unknown> {
+    checkCallOptions(options);
+    return this.#live.get(call, options);
+  }
+
   /** Subscribes to an event and returns the events as an async iterable. Generated clients call this with types. */
   subscribe(call: MachineCall, options: CallOptions = {}): Subscription<unknown> {
     return this.#subscribe(call, options);
@@ -403,7 +417,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   #pendingWaits(): readonly Wait[] {
-    const waits = [...this.#events.waits()];
+    const waits = [...this.#events.waits(), ...this.#live.waits()];
     if (this.status === 'reconnecting') {
       waits.push({ what: 'a connection to any node', details: this.#nodes.describe() });
     }

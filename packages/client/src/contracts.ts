@@ -145,6 +145,11 @@ export class CallArguments {
     return this.#bytes;
   }
 
+  /** Resets the limit of {@link adapt}: a live query outlasts any number of upgrades. */
+  allowAdaptations(): void {
+    this.#adaptations = 0;
+  }
+
   /**
    * Switches to the contract of the node that rejected the call.
    *

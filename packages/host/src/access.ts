@@ -12,6 +12,8 @@ const ADMIN = ['admin'];
 const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Access>>> = {
   propose: 'authenticated',
   query: 'authenticated',
+  live: 'authenticated',
+  watch: 'authenticated',
   keepAlive: 'authenticated',
   events: 'authenticated',
   relayKeepAlive: 'authenticated',

@@ -44,8 +44,7 @@ export class QueryService {
   query(payload: Uint8Array, call: CallContext): Uint8Array | Promise<Uint8Array> {
     const node = getStartedNode(this.#host);
     const request = decodeQuery(payload);
-    assertSameCluster(node, request);
-    const fresh = this.#waitUntilFresh(node, request, call);
+    const fresh = this.waitUntilFresh(node, request, call);
     if (!fresh && !node.whenRestored()) return this.#answer(node, request, call);
     return this.#answerWhenFresh(node, request, fresh, call);
   }
@@ -81,13 +80,19 @@ export class QueryService {
     return encodeResponse({ cluster, leaderAddress, replies }, 'query', call.connection.maxResultBytes);
   }
 
+  /** @throws DecoraftError `NoLeader` if the node has had no leader for so long that its state may be outdated. */
+  assertHasLeader(node: RaftNode): void {
+    if (node.leaderlessMs > this.#settings.maxLeaderlessMs) throw createCutOffError(node);
+  }
+
   /** Resolves when the node is fresh enough; `undefined` if it already is. */
-  #waitUntilFresh(node: RaftNode, request: QueryRequest, call: CallContext): Promise<void> | undefined {
+  waitUntilFresh(node: RaftNode, request: QueryRequest, call: CallContext): Promise<void> | undefined {
+    assertSameCluster(node, request);
     switch (request.consistency) {
       case 'local':
         return undefined;
       case 'session':
-        if (node.leaderlessMs > this.#settings.maxLeaderlessMs) throw createCutOffError(node);
+        this.assertHasLeader(node);
         return hasSeen(node, request) ? undefined : this.#catchUp(node, request, call);
       case 'lease':
         return linearize(node, request, 'lease', call);

@@ -48,6 +48,7 @@ import {
 import { QueryService, type ReadCounts } from './execute-query.js';
 import { groupWaits } from './group-waits.js';
 import { PartsReceiver } from './large-appends.js';
+import { LiveQueryService } from './live-queries.js';
 import {
   answerSupportedVersions,
   InitialLimitsProposer,
@@ -178,6 +179,7 @@ export class GroupService implements Service {
   readonly #removal: RemovalCheck;
   readonly #admission: AdmissionControllers;
   readonly #queries: QueryService;
+  readonly #live: LiveQueryService;
   #checkedMs = 0;
   #isDiskFull = false;
   /** Set while commands wait for a new leader. */
@@ -193,6 +195,7 @@ export class GroupService implements Service {
     this.#peerWarnings = new PeerWarnings(options.host.ports.clock, options.host.ports.logger);
     this.#removal = new RemovalCheck(options.host, options.service);
     this.#admission = createAdmissionControllers(options.settings, options.host.ports.clock);
+    this.#live = new LiveQueryService(options.host, this.#queries, this.#admission);
     options.host.ports.waits.watch(() => this.#waits());
     const { proposals, reads } = this.#admission;
     this.methods = [
@@ -259,6 +262,7 @@ export class GroupService implements Service {
         },
       },
       { kind: 'unary', name: GROUP_METHOD.info, handle: () => encodeValue(this.#info()) },
+      ...this.#live.methods,
       ...new PeerService(options.host).methods,
     ];
   }
@@ -286,8 +290,9 @@ export class GroupService implements Service {
     this.#resignIfDiskFull();
   }
 
-  /** Must be called when this server stops serving: ends the streams and commands that it forwards. */
+  /** Must be called when this server stops serving: ends live queries, and the streams and commands that it forwards. */
   stopForwarding(): void {
+    this.#live.endAll();
     this.endElection();
     this.#forwarder.endOutdatedStreams({ leaderAddress: undefined });
   }

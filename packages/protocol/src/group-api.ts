@@ -73,6 +73,10 @@ export const GROUP_METHOD = {
   forward: 'forward',
   /** Unary: a batch of queries with one consistency level. */
   query: 'query',
+  /** Server stream, from any node: the results of live queries. See `live-queries.ts`. */
+  live: 'live',
+  /** Unary: adds and removes the queries of a {@link live} stream on the same connection. */
+  watch: 'watch',
   /**
    * Unary, to the leader: keeps a session alive, and acknowledges events up to these positions. Returns the number of
    * items that the session's event stream should have delivered; 0 if it has no stream.

@@ -122,3 +122,4 @@ export {
   usesPositionalEncoding,
 } from './positional/arguments.js';
 export { formatTable, parseTable } from './table-text.js';
+export * from './live-queries.js';

@@ -9,6 +9,7 @@
  * - `replica.ts`: applies entries. Uses `run-command.ts`, `entry-result.ts`, `sessions.ts`, `subscriptions.ts`,
  *   `topic.ts`, `timers.ts` and `machine-host.ts`; `machine-versions.ts` upgrades machines.
  * - `transaction.ts`, `undo-log.ts`, `object-graph.ts`: roll back a command that throws.
+ * - `live-queries.ts`: finds the live queries that a command may have changed.
  * - `snapshot/`: encodes and restores all of it. Start with `replica-view.ts` and `machine-state.ts`.
  * - `determinism-check.ts`, `read-only-check.ts`, `divergence.ts`: find mistakes in machines.
  */
@@ -68,3 +69,4 @@ export {
 } from './subscriptions.js';
 export type { PublishedEvent, Subscription, Topic } from './topic.js';
 export type { CommandObserver } from './run-command.js';
+export { areEqualOutcomes, type WatchedResult } from './live-queries.js';

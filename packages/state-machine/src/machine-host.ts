@@ -9,6 +9,8 @@ import {
   type SessionId,
 } from '@decoraft/protocol';
 import type { CommandExecution, NondeterministicCommand } from './determinism-check.js';
+import { detachError, toErrorOutcome } from './entry-result.js';
+import { LiveResults, type WatchedResult, type WriteSet } from './live-queries.js';
 import {
   type AgreedOperations,
   AgreedVersions,
@@ -45,58 +47,14 @@ import {
   decodePart,
   type YieldToEventLoop,
   type Incremental,
-  openMachineState,
   restoreMachineState,
   restoresAsynchronously,
   runToCompletion,
 } from './snapshot/machine-state.js';
-import type { PartView } from './snapshot/replica-view.js';
+import { MachineViews, type PartView } from './snapshot/replica-view.js';
 import { parseSubscriptionKey, type Subscriptions } from './subscriptions.js';
 import { addNextContract, canWaitForUse, findFirstUse } from './table-changes.js';
 import { MachineTimerScheduler, type Timers } from './timers.js';
-
-/**
- * Open views of machine states. Each must be settled before the machine's next command, so that it shows the state
- * from before.
- */
-class MachineViews {
-  readonly #views = new Map<MachineId, Set<PartView>>();
-
-  /** @throws DecoraftError See {@link openMachineState}. */
-  open(machine: RegisteredMachine): PartView {
-    const source = openMachineState(machine);
-    const views = this.#views.get(machine.id) ?? new Set();
-    const view: PartView = {
-      machine: machine.id,
-      source,
-      close: () => {
-        source.close();
-        views.delete(view);
-      },
-    };
-    this.#views.set(machine.id, views.add(view));
-    return view;
-  }
-
-  /** Encodes the unread rest of a machine's views. Call it before the machine changes. */
-  settle(machine: MachineId): void {
-    const views = this.#views.get(machine);
-    if (!views || views.size === 0) return;
-    for (const { source } of views) source.settle();
-    views.clear();
-  }
-
-  /** Encodes the next piece of an unread view. Returns true if nothing is left. */
-  settleSome(): boolean {
-    for (const views of this.#views.values()) {
-      for (const view of views) {
-        if (!view.source.settleSome()) return false;
-        views.delete(view);
-      }
-    }
-    return true;
-  }
-}
 
 /** Decoded machine states of a snapshot, not installed yet. */
 export interface DecodedMachines {
@@ -199,6 +157,7 @@ export class MachineDispatcher {
   /** States from a restored snapshot whose machines are not registered. Kept for them and for the next snapshot. */
   #unclaimed: ReadonlyMap<MachineId, Uint8Array> = new Map();
   readonly #views = new MachineViews();
+  readonly #live = new LiveResults();
 
   /**
    * @param subscriptions Only read: events without subscribers are not even encoded.
@@ -350,6 +309,7 @@ export class MachineDispatcher {
    * @throws DecoraftError `Internal` if a machine's `restore()` throws or is asynchronous.
    */
   install({ states, tables, waiting }: DecodedMachines): void {
+    this.#live.invalidateAll();
     for (const { machine, part, stage, table } of states) {
       this.#views.settle(machine.id);
       machine.become(stage, table);
@@ -421,6 +381,7 @@ export class MachineDispatcher {
 
   /** See {@link VersionUpgrade.agree}. */
   agree(...entry: Parameters<VersionUpgrade['agree']>): ReturnType<VersionUpgrade['agree']> {
+    this.#live.invalidateAll();
     const effects = this.#versions.agree(...entry);
     this.#updateSessionListeners();
     return effects;
@@ -523,13 +484,17 @@ export class MachineDispatcher {
     command: CommandName,
     position: CommandPosition,
     run: (self: RegisteredMachine) => Result,
+    writes?: WriteSet,
   ): CommandExecution<Result> {
+    const watched = !writes && this.#live.find(machine.id);
+    if (watched)
+      return watched.runCommand(machine.instance, (own) => this.#run(machine, command, position, run, own));
     this.#views.settle(machine.id);
     machine.pending.reset(machine.instance);
     const observer = this.getObserver?.(machine.name, command.name);
     observer?.started();
     try {
-      const execution = this.#commands.run(machine, command, position, run);
+      const execution = this.#commands.run(machine, command, position, run, writes);
       observer?.ended(false);
       return execution;
     } catch (thrown) {
@@ -544,13 +509,43 @@ export class MachineDispatcher {
    * @throws DecoraftError For an invalid call, or `CommandRejected` if the query throws.
    */
   query(call: Call, checkAccess?: CheckAccess): Uint8Array {
+    const { args, machine, operation } = this.#resolveQuery(call, checkAccess);
+    return this.#guard.run(machine, operation, () => this.#codec.encode(invoke(machine, operation, args)));
+  }
+
+  /** See `Replica.watch`. Throws for an invalid or refused call. */
+  watch(call: Call, onChange: () => void, checkAccess?: CheckAccess): WatchedResult {
+    const { machine, operation } = this.#resolveQuery(call, checkAccess);
+    const query = (self: RegisteredMachine): Uint8Array => {
+      try {
+        // A query may change its arguments, so each run needs its own copy.
+        return this.#codec.encode(invoke(self, operation, this.#resolveQuery(call).args));
+      } catch (thrown) {
+        // The data of the error counts as read.
+        throw detachError(this.#codec, thrown);
+      }
+    };
+    return this.#live.watch(machine, call, onChange, (reads) => {
+      try {
+        // A copy, because the codec's buffer is much larger than one result.
+        return {
+          kind: 'value',
+          value: this.#guard.run(machine, operation, () => reads.run(machine, query)).slice(),
+        };
+      } catch (thrown) {
+        return toErrorOutcome(this.#codec, thrown);
+      }
+    });
+  }
+
+  #resolveQuery(call: Call, checkAccess?: CheckAccess) {
     // A new machine has its initial state until its first command makes the group agree on it.
     const isNew = !this.agreement.isEmpty && !this.agreement.of(call.machine);
     const machine = (isNew && this.#machines.get(call.machine)?.newest) || this.#getCallable(call.machine);
     const { args, operation } = decodeCall('qry', machine, call, this.#codec, true);
     if (checkAccess) this.#authorize(call, args, checkAccess);
     assertNotRetired(machine, operation);
-    return this.#guard.run(machine, operation, () => this.#codec.encode(invoke(machine, operation, args)));
+    return { machine, operation, args };
   }
 
   /**

@@ -27,6 +27,7 @@ import {
 import type { NondeterministicCommand } from './determinism-check.js';
 import { DivergenceCheckView, DivergenceDetector } from './divergence.js';
 import { type Applied, ApplyEffects, EMPTY_OUTCOME, type LogEntry, toErrorOutcome } from './entry-result.js';
+import type { WatchedResult } from './live-queries.js';
 import { MachineDispatcher } from './machine-host.js';
 import type { StateMachine, ValueCodec } from './machine.js';
 import { ReadOnlyQueryVerifier, trustQueries } from './read-only-check.js';
@@ -356,6 +357,24 @@ export class Replica {
       return { kind: 'value', value: this.machines.query(call, checkAccess) };
     } catch (thrown) {
       return toErrorOutcome(this.#codec, thrown);
+    }
+  }
+
+  /**
+   * Like {@link query}, and calls `onChange` once, as soon as the result may have changed. An invalid or refused call is not
+   * watched.
+   *
+   * @param onChange Called while an entry is applied: must not throw or use the replica.
+   */
+  watch(
+    call: Call,
+    onChange: () => void,
+    checkAccess?: CheckAccess,
+  ): WatchedResult | { readonly outcome: Outcome } {
+    try {
+      return this.machines.watch(call, onChange, checkAccess);
+    } catch (thrown) {
+      return { outcome: toErrorOutcome(this.#codec, thrown) };
     }
   }
 

@@ -28,6 +28,7 @@ import {
 } from './determinism-check.js';
 import { type ApplyEffects, detachError, type LogEntry, toErrorOutcome } from './entry-result.js';
 import { bindEvent } from './event.js';
+import type { WriteSet } from './live-queries.js';
 import type { MachineDispatcher } from './machine-host.js';
 import type { AgreedVersions, CallTable, RunnableVersion } from './machine-versions.js';
 import { runWithCommandContext, type ValueCodec } from './machine.js';
@@ -35,7 +36,7 @@ import type { RegisteredMachine } from './registration.js';
 import type { Session } from './sessions.js';
 import { subscriptionKey, type Subscriptions } from './subscriptions.js';
 import type { Timers } from './timers.js';
-import { runTransaction } from './transaction.js';
+import { runObserved, runTransaction } from './transaction.js';
 import { ABORTED, type UndoLog } from './undo-log.js';
 
 /** The position and identity of a running command. */
@@ -332,14 +333,15 @@ export class CommandRunner {
     { id, name }: CommandName,
     position: CommandPosition,
     perform: Perform<Result>,
+    writes?: WriteSet,
   ): CommandExecution<Result> {
     const { atomicCommands, isTransactional, timers } = machine;
     const needsRollback = isTransactional && (id === undefined || !atomicCommands.has(id));
     const firstOrdinal = position.ordinals.next;
     try {
       return this.#verifier.run(name, { machine, timers, position }, (run) =>
-        needsRollback && run.machine === machine
-          ? this.#transact(machine, run, perform)
+        (needsRollback || (writes && isTransactional)) && run.machine === machine
+          ? this.#transact(machine, run, perform, needsRollback, writes)
           : this.#perform(run, perform),
       );
     } catch (thrown) {
@@ -357,19 +359,22 @@ export class CommandRunner {
     machine: RunnableVersion,
     run: CommandRun,
     perform: Perform<Result>,
+    needsRollback: boolean,
+    writes: WriteSet | undefined,
   ): CommandExecution<Result> {
     const { ordinals } = run.position;
     const firstOrdinal = ordinals.next;
-    return runTransaction(machine, (log) => {
+    const attempt = (log?: UndoLog): CommandExecution<Result> => {
       machine.timers.discard();
       ordinals.next = firstOrdinal;
       run.onRestarted?.();
       try {
         return this.#perform(run, perform, log);
       } catch (thrown) {
-        throw thrown === ABORTED ? thrown : detachError(this.#codec, thrown);
+        throw thrown === ABORTED || !needsRollback ? thrown : detachError(this.#codec, thrown);
       }
-    });
+    };
+    return (needsRollback ? runTransaction : runObserved)(machine, attempt, writes);
   }
 
   #perform<Result>(run: CommandRun, perform: Perform<Result>, log?: UndoLog): CommandExecution<Result> {

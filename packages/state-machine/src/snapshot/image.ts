@@ -1,4 +1,11 @@
-import { ByteReader, ByteWriter, getErrorMessageWithoutCode, type Principal, SequenceMap, unreachable } from '@decoraft/base';
+import {
+  ByteReader,
+  ByteWriter,
+  getErrorMessageWithoutCode,
+  type Principal,
+  SequenceMap,
+  unreachable,
+} from '@decoraft/base';
 import {
   compareEventPositions,
   DecoraftError,
