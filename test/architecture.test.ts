@@ -228,7 +228,7 @@ describe('browser code', () => {
 
   function resolveSource(from: string, specifier: string): string | undefined {
     if (specifier.startsWith('.')) return resolve(dirname(from), specifier.replace(/\.js$/, '.ts'));
-    if (specifier === '#websocket') return join(getDirectory('rpc'), 'src/websocket.ts');
+    if (specifier.startsWith('#')) return join(getDirectory('rpc'), `src/${specifier.slice(1)}.ts`);
     const target = ownPackage(specifier);
     const [, , entry = 'index'] = specifier.split('/');
     return target ? join(getDirectory(target), `src/${entry}.ts`) : undefined;

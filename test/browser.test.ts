@@ -58,7 +58,7 @@ describe('the browser bundle', () => {
       .map((path) => /^packages\/([^/]+)/.exec(path)?.[1] ?? '');
     expect(new Set(packages)).toEqual(new Set(['', 'base', 'client', 'decoraft', 'protocol', 'rpc']));
     const foreign = program.modules.filter((path) => path.includes('node_modules/'));
-    expect(foreign.filter((path) => !/\/(?:msgpackr|eventemitter3)\//.test(path))).toEqual([]);
+    expect(foreign.filter((path) => !/\/eventemitter3\//.test(path))).toEqual([]);
   });
 
   it(`is smaller than ${GZIP_BUDGET_BYTES} bytes when compressed`, () => {

@@ -81,6 +81,8 @@ export class LiveStore implements LiveQuery<unknown> {
     return () => {
       if (!this.#listeners.delete(notify) || this.#listeners.size > 0) return;
       this.#source.stop();
+      // Errors are not cached: the next subscriber tries again.
+      if (this.#confirmed.error) this.#confirmed = { status: 'loading' };
       this.#snapshot = this.#confirmed;
       this.markStale();
     };
@@ -106,8 +108,6 @@ export class LiveStore implements LiveQuery<unknown> {
   [Symbol.asyncIterator](): AsyncIterator<unknown, undefined> {
     const waiting: (() => void)[] = [];
     const wake = (): void => waiting.splice(0).forEach((resolve) => resolve());
-    // Without a subscriber, a cached error is outdated.
-    const outdated = this.#listeners.size === 0 && this.#snapshot;
     const unsubscribe = this.subscribe(wake);
     let last: Snapshot | undefined;
     let isDone = false;
@@ -122,7 +122,7 @@ export class LiveStore implements LiveQuery<unknown> {
         for (;;) {
           if (isDone || this.#isEnded) return end();
           const snapshot = this.#snapshot;
-          if (snapshot.error && snapshot !== outdated) {
+          if (snapshot.error) {
             end();
             throw snapshot.error;
           }

@@ -484,3 +484,39 @@ function isNearLimit(subscription: Subscription, number: number, { limits }: Rep
 function createNotLeadingError(): DecoraftError {
   return createRefusal('NotLeader', 'this node is not the leader, which sends the events; retry there');
 }
+
+/**
+ * An iterator that opens its source on the first `next()`. Cheaper than an async generator around the source, which
+ * costs several microtasks for each item.
+ */
+export class LazyAsyncIterator<Item> implements AsyncIterable<Item>, AsyncIterator<Item, undefined> {
+  readonly #open: () => Promise<AsyncIterator<Item, undefined>>;
+  #opened: AsyncIterator<Item, undefined> | undefined;
+  #hasReturned = false;
+
+  constructor(open: () => Promise<AsyncIterator<Item, undefined>>) {
+    this.#open = open;
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  next(): Promise<IteratorResult<Item, undefined>> {
+    return this.#opened ? this.#opened.next() : this.#openAndRead();
+  }
+
+  async return(): Promise<IteratorResult<Item, undefined>> {
+    this.#hasReturned = true;
+    await this.#opened?.return?.();
+    return { done: true, value: undefined };
+  }
+
+  async #openAndRead(): Promise<IteratorResult<Item, undefined>> {
+    const opened = await this.#open();
+    this.#opened = opened;
+    if (!this.#hasReturned) return opened.next();
+    await opened.return?.();
+    return { done: true, value: undefined };
+  }
+}

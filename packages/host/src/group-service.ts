@@ -35,6 +35,7 @@ import { type CallContext, type ConnectionInfo, encodeValue, type Method, type S
 import type { Applied } from '@decoraft/state-machine';
 import { type AdmissionControllers, createAdmissionControllers } from './admission-controller.js';
 import { PeerService } from './change-members.js';
+import { LazyAsyncIterator } from './event-delivery.js';
 import {
   createNotLeaderError,
   createRefusal,
@@ -60,80 +61,7 @@ import type { HostSettings } from './ports.js';
 import { type AddressedMessage, decodeMessage } from './raft-messages.js';
 import type { RaftNode } from './raft-node.js';
 import { answerMemberStatus, isNotified, RemovalCheck } from './removal.js';
-
-/**
- * An iterator that opens its source on the first `next()`. Cheaper than an async generator around the source, which
- * costs several microtasks for each item.
- */
-class LazyAsyncIterator<Item> implements AsyncIterable<Item>, AsyncIterator<Item, undefined> {
-  readonly #open: () => Promise<AsyncIterator<Item, undefined>>;
-  #opened: AsyncIterator<Item, undefined> | undefined;
-  #hasReturned = false;
-
-  constructor(open: () => Promise<AsyncIterator<Item, undefined>>) {
-    this.#open = open;
-  }
-
-  [Symbol.asyncIterator](): this {
-    return this;
-  }
-
-  next(): Promise<IteratorResult<Item, undefined>> {
-    return this.#opened ? this.#opened.next() : this.#openAndRead();
-  }
-
-  async return(): Promise<IteratorResult<Item, undefined>> {
-    this.#hasReturned = true;
-    await this.#opened?.return?.();
-    return { done: true, value: undefined };
-  }
-
-  async #openAndRead(): Promise<IteratorResult<Item, undefined>> {
-    const opened = await this.#open();
-    this.#opened = opened;
-    if (!this.#hasReturned) return opened.next();
-    await opened.return?.();
-    return { done: true, value: undefined };
-  }
-}
-
-export interface MonitoredSession {
-  readonly id: SessionId;
-  readonly timeoutMs: number;
-}
-
-/**
- * Tracks on the leader when each session last sent a request or heartbeat. Heartbeats are not logged; only the end of
- * a session is. A new leader starts without heartbeats and allows every session a full timeout.
- */
-export class SessionMonitor {
-  readonly #lastSeenMs = new Map<SessionId, number>();
-
-  touch(session: SessionId, nowMs: number): void {
-    this.#lastSeenMs.set(session, nowMs);
-  }
-
-  forgetAll(): void {
-    this.#lastSeenMs.clear();
-  }
-
-  /**
-   * Returns the sessions without a heartbeat for their whole timeout. A session seen for the first time starts a new
-   * timeout.
-   */
-  expired(sessions: Iterable<MonitoredSession>, nowMs: number): readonly SessionId[] {
-    const expired: SessionId[] = [];
-    const alive = new Set<SessionId>();
-    for (const { id, timeoutMs } of sessions) {
-      alive.add(id);
-      const seenMs = this.#lastSeenMs.get(id);
-      if (seenMs === undefined) this.touch(id, nowMs);
-      else if (nowMs - seenMs > timeoutMs) expired.push(id);
-    }
-    for (const id of this.#lastSeenMs.keys()) if (!alive.has(id)) this.#lastSeenMs.delete(id);
-    return expired;
-  }
-}
+import { SessionMonitor } from './session-monitor.js';
 
 const EMPTY = new Uint8Array(0);
 /** How often the leader checks for expired sessions. */
