@@ -45,6 +45,7 @@ const OPTIONAL_PEERS: Readonly<Record<string, readonly string[]>> = { decoraft: 
 /** The only package that may import each library or each kind of I/O. */
 const DOORS: Readonly<Record<string, readonly string[]>> = {
   ws: ['rpc'],
+  croner: ['collections'],
   msgpackr: ['rpc'],
   // The certificate library needs it too.
   'reflect-metadata': ['state-machine', 'rpc'],
@@ -249,7 +250,8 @@ describe('browser code', () => {
       );
       for (const [, from = ''] of loaded) {
         if (from.startsWith('.')) follow(resolve(dirname(file), from.replace(/\.js$/, '.ts')));
-        else if (from !== 'decoraft/client') outside.push(`${relative(root, file)}: ${from}`);
+        else if (!['decoraft/client', 'croner'].includes(from))
+          outside.push(`${relative(root, file)}: ${from}`);
       }
     };
     follow(join(getDirectory('collections'), 'src/client.ts'));

@@ -22,3 +22,5 @@ export type { ValuePageOptions } from './replicated-set.machine.js';
 export { type AcquireOptions, type HeldPermits, Semaphore, type SemaphoreOptions } from './semaphore.js';
 export type { SemaphoreState } from './semaphores.machine.js';
 export { ValueClient, type ValueState } from './value.js';
+export { Cron, type CronHandler, type CronOptions, type CronRun, type CronTask } from './cron.js';
+export type { CronAttempt, CronRecord, CronStatus } from './cron-jobs.machine.js';

@@ -19,6 +19,7 @@ import './generated/operations.js';
 
 export { Barriers } from './barriers.machine.js';
 export { Counter } from './counter.machine.js';
+export { CronJobs } from './cron-jobs.machine.js';
 export type { Data } from './data.js';
 export { Elections } from './elections.machine.js';
 export { Locks } from './locks.machine.js';

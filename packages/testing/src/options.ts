@@ -1,5 +1,5 @@
 import { getErrorMessage, type Principal, type Random, toPrincipal } from '@decoraft/base';
-import type { Cluster } from '@decoraft/client';
+import type { Cluster, ConnectOptions } from '@decoraft/client';
 import { DEFAULT_SETTINGS, type HostSettings } from '@decoraft/host';
 import { DecoraftError } from '@decoraft/protocol';
 import type { Message } from '@decoraft/raft';
@@ -74,6 +74,14 @@ export interface WorkloadContext {
    * @returns The result of the call; `undefined` if it failed.
    */
   readonly record: <Output>(input: unknown, call: () => Promise<Output>) => Promise<Output | undefined>;
+  /**
+   * Starts another process on this client's computer, and calls `main` in it with a connection of its own. `kill` ends
+   * the process without any cleanup. Kill it in `lastRound` at the latest.
+   */
+  readonly spawn: (
+    main: (client: Cluster) => unknown,
+    options?: Pick<ConnectOptions, 'logger' | 'onSessionExpired' | 'sessionTimeoutMs'>,
+  ) => { kill(): void };
   /** Waits in virtual time. */
   readonly sleep: (durationMs: number) => Promise<void>;
 }

@@ -2,6 +2,7 @@
 /* eslint-disable */
 export * from './barriers.operations.js';
 export * from './counter.operations.js';
+export * from './cron-jobs.operations.js';
 export * from './elections.operations.js';
 export * from './locks.operations.js';
 export * from './queues.operations.js';
