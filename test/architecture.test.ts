@@ -37,10 +37,14 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   cli: ['base', 'protocol', 'state-machine', 'client', 'codegen', 'server', 'testing'],
   // Test programs import only the public API, like users.
   collections: ['decoraft'],
+  react: ['decoraft'],
 };
 
 /** Optional peer dependencies, resolved at run time. */
 const OPTIONAL_PEERS: Readonly<Record<string, readonly string[]>> = { decoraft: ['@decoraft/cli'] };
+
+/** Libraries of which the application must provide the only copy. */
+const PEERS: Readonly<Record<string, readonly string[]>> = { react: ['react'] };
 
 /** The only package that may import each library or each kind of I/O. */
 const DOORS: Readonly<Record<string, readonly string[]>> = {
@@ -50,6 +54,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   // The certificate library needs it too.
   'reflect-metadata': ['state-machine', 'rpc'],
   '@peculiar/x509': ['rpc'],
+  react: ['react'],
   jose: ['rpc'],
   'node:tls': ['rpc'],
   'node:crypto': ['rpc'],
@@ -180,7 +185,7 @@ describe('package architecture', () => {
         .map(getPackage)
         .filter((target) => target !== `@decoraft/${name}`);
       const { dependencies = {} } = readJson(join(getDirectory(name), 'package.json'));
-      const declared = Object.keys(dependencies as object);
+      const declared = [...Object.keys(dependencies as object), ...(PEERS[name] ?? [])];
       expect([name, ...[...new Set(imported)].toSorted()]).toEqual([name, ...declared.toSorted()]);
     }
   });
@@ -196,7 +201,11 @@ describe('package architecture', () => {
       );
       const allowed = OPTIONAL_PEERS[name] ?? [];
       expect([name, ...lookedFor]).toEqual([name, ...allowed]);
-      expect([name, ...Object.keys(peerDependencies as object)]).toEqual([name, ...allowed]);
+      expect([name, ...Object.keys(peerDependencies as object)]).toEqual([
+        name,
+        ...allowed,
+        ...(PEERS[name] ?? []),
+      ]);
       const optional = Object.fromEntries(allowed.map((peer) => [peer, { optional: true }]));
       expect(peerDependenciesMeta).toEqual(optional);
     }
@@ -229,7 +238,7 @@ describe('browser code', () => {
 
   function resolveSource(from: string, specifier: string): string | undefined {
     if (specifier.startsWith('.')) return resolve(dirname(from), specifier.replace(/\.js$/, '.ts'));
-    if (specifier.startsWith('#')) return join(getDirectory('rpc'), `src/${specifier.slice(1)}.ts`);
+    if (specifier.startsWith('#')) return join(dirname(from), `${specifier.slice(1)}.ts`);
     const target = ownPackage(specifier);
     const [, , entry = 'index'] = specifier.split('/');
     return target ? join(getDirectory(target), `src/${entry}.ts`) : undefined;

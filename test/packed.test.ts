@@ -91,6 +91,10 @@ it('the lease example expires a lease by itself', async () => {
   );
 });
 
+it('a live query follows the counter', async () => {
+  expect(await runExample('live.ts')).toBe('0\n1\n2\ncached: 2\n');
+});
+
 it('a token grants its roles', async () => {
   expect(await runExample('secure.ts')).toBe('ada published\nPermissionDenied\n');
 });

@@ -36,7 +36,7 @@ interface Answer {
 }
 
 /** Returns the path of Chromium: `CHROMIUM` if set, otherwise the first one in `PATH`. */
-function findChromium(): string | undefined {
+export function findChromium(): string | undefined {
   const { CHROMIUM: configured, PATH: path = '' } = process.env;
   const onPath = path.split(delimiter).flatMap((folder) => NAMES.map((name) => join(folder, name)));
   return (configured === undefined ? onPath : [configured]).find(isExecutable);

@@ -16,16 +16,17 @@ export interface TemplateValues {
   readonly version: string;
 }
 
-const DIRECTORY = fileURLToPath(new URL('../templates/', import.meta.url));
-
 /** Returns the files of a new project by path, with all values inserted. */
-export function readTemplates(values: TemplateValues): ReadonlyMap<string, string> {
-  const paths = readdirSync(DIRECTORY, { recursive: true, encoding: 'utf8' })
-    .filter((path) => statSync(join(DIRECTORY, path)).isFile())
+export function readTemplates(values: TemplateValues, isReact = false): ReadonlyMap<string, string> {
+  const directory = fileURLToPath(
+    new URL(isReact ? '../templates-react/' : '../templates/', import.meta.url),
+  );
+  const paths = readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    .filter((path) => statSync(join(directory, path)).isFile())
     .map((path) => path.replaceAll('\\', '/'))
     .toSorted();
   return new Map(
-    paths.map((path) => [getOutputName(path), fill(readFileSync(join(DIRECTORY, path), 'utf8'), values)]),
+    paths.map((path) => [getOutputName(path), fill(readFileSync(join(directory, path), 'utf8'), values)]),
   );
 }
 
@@ -51,13 +52,14 @@ function fill(text: string, values: TemplateValues): string {
 /** `decoraft init`: creates a project with a cluster that runs. */
 export const initCommand = {
   help: [
-    'Usage: decoraft init [DIR] [--name NAME]',
+    'Usage: decoraft init [DIR] [--name NAME] [--react]',
     '',
     'Creates a project in DIR (default: the current directory): a machine, its generated client, a node, a script that',
     'starts three nodes, a script that calls them, and a test with simulated faults. Then prints the next steps. Writes',
     'nothing if one of the files already exists.',
     '',
     '  --name NAME   The name of the new package. Default: the name of DIR.',
+    '  --react       Creates a React page with live state instead, which Vite serves together with three nodes.',
     '',
     'Exits with 0 on success, 1 if files already exist, 2 for invalid arguments.',
   ].join('\n'),
@@ -65,8 +67,8 @@ export const initCommand = {
 };
 
 async function run(args: readonly string[], terminal: Terminal): Promise<ExitCode> {
-  const { directory, name } = parse(args, terminal.cwd);
-  const files = readTemplates({ name, version: version() });
+  const { directory, isReact, name } = parse(args, terminal.cwd);
+  const files = readTemplates({ name, version: version() }, isReact);
   const existing = [...files.keys()].filter((path) => existsSync(join(directory, path)));
   if (existing.length > 0) {
     for (const path of existing)
@@ -82,19 +84,23 @@ async function run(args: readonly string[], terminal: Terminal): Promise<ExitCod
   const result = generate({ cwd: directory, lockPath: findLockPath(directory) });
   if (reportProblems(result, terminal)) return EXIT.failed;
   reportWritten(result, writeFiles(result), terminal);
-  for (const line of nextSteps(toRelative(terminal, directory))) terminal.print(line);
+  for (const line of nextSteps(toRelative(terminal, directory), isReact)) terminal.print(line);
   return EXIT.done;
 }
 
-function nextSteps(directory: string): readonly string[] {
+function nextSteps(directory: string, isReact: boolean): readonly string[] {
   return [
     '',
     'Next:',
     ...(directory === '' ? [] : [`  cd ${quotePath(directory)}`]),
     '  npm install',
     '  npm test            tests the machine with simulated faults',
-    '  npm start           starts a cluster of three nodes on this machine',
-    '  npm run client      calls the cluster; run it in another terminal',
+    ...(isReact
+      ? ['  npm start           serves the page and runs three nodes']
+      : [
+          '  npm start           starts a cluster of three nodes on this machine',
+          '  npm run client      calls the cluster; run it in another terminal',
+        ]),
   ];
 }
 
@@ -111,6 +117,7 @@ function toRelative({ cwd }: Terminal, path: string): string {
 interface Parsed {
   /** Absolute. */
   readonly directory: string;
+  readonly isReact: boolean;
   readonly name: string;
 }
 
@@ -119,11 +126,12 @@ function parse(args: readonly string[], cwd: string): Parsed {
   const [given = '.', ...others] = positionals;
   if (others.length > 0) throw new UsageError('init: takes one directory');
   const directory = resolve(cwd, given);
-  if (values.name === undefined) return { directory, name: getPackageName(basename(directory)) };
+  const isReact = values.react === true;
+  if (values.name === undefined) return { directory, isReact, name: getPackageName(basename(directory)) };
   if (!PACKAGE_NAME.test(values.name)) {
     throw new UsageError(`init: --name must be a valid npm package name, got '${values.name}'`);
   }
-  return { directory, name: values.name };
+  return { directory, isReact, name: values.name };
 }
 
 const PACKAGE_NAME = /^(?=.{1,214}$)(?:@[a-z0-9~-][a-z0-9._~-]*\/)?[a-z0-9~-][a-z0-9._~-]*$/;
@@ -139,7 +147,11 @@ function getPackageName(folder: string): string {
 
 function parseArguments(args: readonly string[]) {
   try {
-    return parseArgs({ args: [...args], allowPositionals: true, options: { name: { type: 'string' } } });
+    return parseArgs({
+      args: [...args],
+      allowPositionals: true,
+      options: { name: { type: 'string' }, react: { type: 'boolean' } },
+    });
   } catch (error) {
     throw new UsageError(`init: ${getErrorMessage(error)}`, { cause: error });
   }

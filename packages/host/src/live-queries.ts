@@ -22,6 +22,7 @@ import { createAccessCheck } from './access.js';
 import type { AdmissionControllers } from './admission-controller.js';
 import { createRefusal, getStartedNode, type GroupHost } from './execute-command.js';
 import type { QueryService } from './execute-query.js';
+import type { HostPorts } from './ports.js';
 import type { RaftNode } from './raft-node.js';
 
 /** The most live queries of one group on one node. Large arguments count as several queries. */
@@ -29,7 +30,7 @@ const MAX_LIVE_QUERIES = 100_000;
 const ARGUMENT_BYTES_PER_QUERY = 256;
 /** How often permissions and the node's contact with a leader are checked. */
 const CHECK_MS = 1_000;
-/** After this time or size, a stream lets other work run. */
+/** After this time or size, live queries let other work run. */
 const SLICE_MS = 2;
 const ITEM_BYTES = 32_768;
 /** Upper bound of the bytes that an item adds to one response. */
@@ -51,22 +52,57 @@ function getWeight({ args }: Call): number {
   return 1 + Math.floor(args.length / ARGUMENT_BYTES_PER_QUERY);
 }
 
+/** The memory and time that all streams share. Thousands of clients must not delay heartbeats and commands. */
+class Budget {
+  /** The total weight of all queries. */
+  weight = 0;
+  readonly #ports: HostPorts;
+  readonly #waiting = new Set<(untilMs: number) => void>();
+
+  constructor(ports: HostPorts) {
+    this.#ports = ports;
+  }
+
+  /** Runs `work` in a later turn of the event loop, after the work of streams that have waited longer. */
+  run<Result>(work: (untilMs: number) => Result | Promise<Result>): Promise<Result> {
+    if (this.#waiting.size === 0) this.#ports.soon(() => this.#runSlice());
+    return new Promise((resolve, reject) => {
+      this.#waiting.add((untilMs) => {
+        try {
+          resolve(work(untilMs));
+        } catch (thrown) {
+          reject(thrown);
+        }
+      });
+    });
+  }
+
+  #runSlice(): void {
+    const { clock } = this.#ports;
+    const untilMs = clock.monotonicMs() + SLICE_MS;
+    for (const work of this.#waiting) {
+      if (clock.monotonicMs() > untilMs) return this.#ports.soon(() => this.#runSlice());
+      this.#waiting.delete(work);
+      work(untilMs);
+    }
+  }
+}
+
 /** The live queries of one client. */
 class LiveStream {
   readonly context: CallContext;
   readonly #host: GroupHost;
-  readonly #usage: { weight: number };
+  readonly #budget: Budget;
   readonly #queries = new Map<number, LiveQuery>();
   /** The longest outdated query first. */
   readonly #outdated = new Set<LiveQuery>();
   #wake: (() => void) | undefined;
   #error: DecoraftError | undefined;
 
-  /** @param usage The total weight of the queries of all streams. */
-  constructor(host: GroupHost, context: CallContext, usage: { weight: number }) {
+  constructor(host: GroupHost, context: CallContext, budget: Budget) {
     this.#host = host;
     this.context = context;
-    this.#usage = usage;
+    this.#budget = budget;
   }
 
   add(id: number, call: Call): void {
@@ -80,7 +116,7 @@ class LiveStream {
     // A copy, because the arguments are a view of the whole request.
     const query: LiveQuery = { id, call: { ...call, args: new Uint8Array(call.args) }, onChange };
     this.#queries.set(id, query);
-    this.#usage.weight += getWeight(call);
+    this.#budget.weight += getWeight(call);
     onChange();
   }
 
@@ -90,7 +126,7 @@ class LiveStream {
     query.result?.unwatch(query.onChange);
     this.#queries.delete(id);
     this.#outdated.delete(query);
-    this.#usage.weight -= getWeight(query.call);
+    this.#budget.weight -= getWeight(query.call);
   }
 
   end(error: DecoraftError): void {
@@ -117,21 +153,19 @@ class LiveStream {
     for (;;) {
       if (this.#outdated.size === 0 && !this.#error)
         await new Promise<void>((resolve) => (this.#wake = resolve));
-      // The other commands of this turn, and their replies, go first.
-      await new Promise<void>((resolve) => this.#host.ports.soon(resolve));
-      if (this.#error) throw this.#error;
-      const node = getStartedNode(this.#host);
-      const restored = node.whenRestored();
-      const updates = restored ? await restored : this.#runOutdated(node);
+      const updates = await this.#budget.run<readonly LiveUpdate[] | void>((untilMs) => {
+        if (this.#error) throw this.#error;
+        const node = getStartedNode(this.#host);
+        return node.whenRestored() ?? this.#runOutdated(node, untilMs);
+      });
       if (updates?.length) return encodeLiveUpdates(updates);
     }
   }
 
-  #runOutdated(node: RaftNode): readonly LiveUpdate[] {
+  #runOutdated(node: RaftNode, untilMs: number): readonly LiveUpdate[] {
     const { cluster, replica, state } = node;
     const { clock } = this.#host.ports;
     const maxBytes = this.context.connection.maxResultBytes - UPDATE_HEAD_BYTES;
-    const untilMs = clock.monotonicMs() + SLICE_MS;
     const updates: LiveUpdate[] = [];
     let bytes = 0;
     for (const query of this.#outdated) {
@@ -169,7 +203,7 @@ export class LiveQueryService {
   readonly #host: GroupHost;
   readonly #queries: QueryService;
   readonly #streams = new Map<number, LiveStream>();
-  readonly #usage = { weight: 0 };
+  readonly #budget: Budget;
   #lastStream = 0;
   /** Runs only while there are streams. */
   #timer: Timer | undefined;
@@ -177,6 +211,7 @@ export class LiveQueryService {
   constructor(host: GroupHost, queries: QueryService, { reads }: AdmissionControllers) {
     this.#host = host;
     this.#queries = queries;
+    this.#budget = new Budget(host.ports);
     this.methods = [
       { kind: 'stream', name: GROUP_METHOD.live, handle: (_payload, call) => this.#open(call) },
       {
@@ -196,7 +231,7 @@ export class LiveQueryService {
   async *#open(call: CallContext): AsyncGenerator<Uint8Array> {
     this.#queries.assertHasLeader(getStartedNode(this.#host));
     const id = ++this.#lastStream;
-    const stream = new LiveStream(this.#host, call, this.#usage);
+    const stream = new LiveStream(this.#host, call, this.#budget);
     this.#streams.set(id, stream);
     this.#scheduleCheck();
     const end = (): void => this.#end(id, createEndedError());
@@ -228,7 +263,7 @@ export class LiveQueryService {
     if (calls.length !== added.length || calls.some(({ args }) => args.length > 2 * MAX_LIVE_ARGUMENT_BYTES))
       throw new DecoraftError('InvalidArgument', 'a live query has no ID, or its arguments are too large');
     await this.#queries.waitUntilFresh(getStartedNode(this.#host), request, call);
-    if (calls.reduce((sum, each) => sum + getWeight(each), this.#usage.weight) > MAX_LIVE_QUERIES) {
+    if (calls.reduce((sum, each) => sum + getWeight(each), this.#budget.weight) > MAX_LIVE_QUERIES) {
       const message = `this node has reached its limit of ${MAX_LIVE_QUERIES} live queries; stop some, or add nodes`;
       throw createRefusal('Overloaded', message);
     }
