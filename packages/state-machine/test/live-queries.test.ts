@@ -7,9 +7,11 @@ import {
   type Proposal,
   type SessionId,
 } from '@decoraft/protocol';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { cmd, defineOperations, qry, Replica, StateMachine } from '../src/index.js';
 import { call, createTable, jsonCodec } from './fixtures.js';
+import { agree, applyAll, createReplica } from './versions/agreeing.js';
+import { FirstLedger, SecondLedger } from './versions/ledgers.js';
 
 const createItem = (count: number) => ({
   count,
@@ -179,3 +181,14 @@ it.each([[Program], [Atomic]])(
     expect(queries.map((query) => valid.has(query))).toEqual([true, false, true]);
   },
 );
+
+it('equal calls share a result, and an upgrade notifies those that still watch it', () => {
+const replica = createReplica(new SecondLedger());
+applyAll(replica, [agree(new FirstLedger(), true)]);
+const [kept, removed] = [vi.fn<() => void>(), vi.fn<() => void>()];
+const result = replica.machines.watch(call('ledger', 'sum'), kept);
+expect(replica.watch(call('ledger', 'sum'), removed)).toBe(result);
+result.unwatch(removed);
+applyAll(replica, [agree(new SecondLedger())]);
+expect([kept.mock.calls.length, removed.mock.calls.length]).toEqual([1, 0]);
+});
