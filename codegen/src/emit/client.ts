@@ -140,13 +140,10 @@ export function emitClient(machine: NamedMachine, path: string, { hasLinks }: Cl
 function emitLive(className: string, members: readonly MemberModel[], importType: () => string): Layout {
   const queries = members.filter((member) => getKind(member) === 'qry');
   if (queries.length === 0) return [];
-  const toKey = (name: string): string => (name === '__proto__' ? `[${quote(name)}]` : propertyName(name));
   const levels = queries.map(({ decorators, name }) => {
     const consistency = decorators[0]?.consistency;
-    return [
-      hardLine,
-      `${toKey(name)}: ${quote(consistency?.kind === 'given' ? consistency.value : 'session')},`,
-    ];
+    const key = name === '__proto__' ? `[${quote(name)}]` : propertyName(name);
+    return [hardLine, `${key}: ${quote(consistency?.kind === 'given' ? consistency.value : 'session')},`];
   });
   const names = joinOptions(queries.map(({ name }) => quote(name)));
   const typeArguments = group('<', indent(softLine, className, ',', line, names), softLine, '>');

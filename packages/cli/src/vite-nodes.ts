@@ -86,6 +86,8 @@ export class DevNodes {
     // Without snapshots, the new code would run the old commands again, with other results.
     const names = new Set(this.#nodes.flatMap(({ groups }) => [...groups.keys()]));
     await Promise.allSettled([...names].map((name) => this.#takeSnapshots(name)));
+    const replicas = this.#nodes.flatMap(({ groups }) => [...groups.values()]);
+    await Promise.allSettled(replicas.map((raft) => raft.close({ handOver: false })));
     await Promise.allSettled(this.#nodes.map((node) => node.close()));
     this.#nodes = [];
   }

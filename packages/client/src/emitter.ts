@@ -25,6 +25,6 @@ export class Emitter<Events extends Record<keyof Events, Listener>> {
   protected emit<Name extends keyof Events>(name: Name, event: Parameters<Events[Name]>[0]): void {
     const due = this.#entries.filter((entry) => entry.name === name);
     this.#entries = this.#entries.filter((entry) => entry.name !== name || !entry.isOnce);
-    for (const { listener } of due) listener(event as never);
+    for (const { listener } of due) listener(event);
   }
 }

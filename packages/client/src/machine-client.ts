@@ -12,7 +12,10 @@ import type { CallOptions } from './options.js';
 import type { Subscription, Unsubscribe } from './subscription.js';
 
 /** A method of a generated client, bound to that client. */
-type Method = ((...args: unknown[]) => unknown) & { client?: object; operation?: string };
+type BoundMethod = ((...args: unknown[]) => unknown) & {
+  client?: MachineClient & { live?: Record<string, unknown> };
+  operation?: string;
+};
 
 const namesByTable = new Map<string, readonly string[]>();
 
@@ -34,8 +37,8 @@ function getOperationNames(text: string): readonly string[] {
 export function getLiveTwin<Args extends readonly unknown[], Value>(
   query: (...args: Args) => Promise<Value>,
 ): (...args: Args) => LiveQuery<Value> {
-  const { client, operation = query.name } = query as unknown as Method;
-  const twin = (client as { live?: Record<string, unknown> } | undefined)?.live?.[operation];
+  const { client, operation = query.name } = query as unknown as BoundMethod;
+  const twin = client?.live?.[operation];
   if (twin) return twin as (...args: Args) => LiveQuery<Value>;
   throw new DecoraftError(
     'InvalidArgument',
@@ -63,10 +66,10 @@ export abstract class MachineClient {
     this.machineName = machineName;
     this.options = options;
     const { table } = new.target;
-    const methods = this as unknown as Record<string, Method | undefined>;
+    const methods = this as unknown as Record<string, BoundMethod | undefined>;
     for (const name of table ? getOperationNames(table) : []) {
       // Retired operations have no method.
-      const bound: Method | undefined = methods[name]?.bind(this);
+      const bound: BoundMethod | undefined = methods[name]?.bind(this);
       if (!bound) continue;
       bound.client = this;
       bound.operation = name;
@@ -99,9 +102,9 @@ export abstract class MachineClient {
   }
 
   /** @param queries The weakest consistency that each query allows for its first value. */
-  protected liveQueries<Twins>(queries: Readonly<Record<string, Consistency>>): Twins {
+  protected liveQueries<Twins>(queries: Readonly<Record<keyof NoInfer<Twins>, Consistency>>): Twins {
     this.#live ??= Object.fromEntries(
-      Object.entries(queries).map(([name, declared]) => {
+      Object.entries<Consistency>(queries).map(([name, declared]) => {
         const consistency = getStrongerConsistency(declared, this.options.consistency ?? declared);
         return [
           name,

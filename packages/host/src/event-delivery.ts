@@ -489,12 +489,12 @@ function createNotLeadingError(): DecoraftError {
  * An iterator that opens its source on the first `next()`. Cheaper than an async generator around the source, which
  * costs several microtasks for each item.
  */
-export class LazyAsyncIterator<Item> implements AsyncIterable<Item>, AsyncIterator<Item, undefined> {
-  readonly #open: () => Promise<AsyncIterator<Item, undefined>>;
-  #opened: AsyncIterator<Item, undefined> | undefined;
+export class LazyAsyncIterator<Value> implements AsyncIterable<Value>, AsyncIterator<Value, undefined> {
+  readonly #open: () => Promise<AsyncIterator<Value, undefined>>;
+  #opened: AsyncIterator<Value, undefined> | undefined;
   #hasReturned = false;
 
-  constructor(open: () => Promise<AsyncIterator<Item, undefined>>) {
+  constructor(open: () => Promise<AsyncIterator<Value, undefined>>) {
     this.#open = open;
   }
 
@@ -502,17 +502,17 @@ export class LazyAsyncIterator<Item> implements AsyncIterable<Item>, AsyncIterat
     return this;
   }
 
-  next(): Promise<IteratorResult<Item, undefined>> {
+  next(): Promise<IteratorResult<Value, undefined>> {
     return this.#opened ? this.#opened.next() : this.#openAndRead();
   }
 
-  async return(): Promise<IteratorResult<Item, undefined>> {
+  async return(): Promise<IteratorResult<Value, undefined>> {
     this.#hasReturned = true;
     await this.#opened?.return?.();
     return { done: true, value: undefined };
   }
 
-  async #openAndRead(): Promise<IteratorResult<Item, undefined>> {
+  async #openAndRead(): Promise<IteratorResult<Value, undefined>> {
     const opened = await this.#open();
     this.#opened = opened;
     if (!this.#hasReturned) return opened.next();

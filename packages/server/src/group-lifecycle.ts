@@ -302,15 +302,15 @@ export class GroupLifecycle implements GroupHost {
   }
 
   /** Stops the node and releases its disk. A leader first transfers leadership. */
-  close(): Promise<void> {
-    this.#closing ??= this.#close();
+  close(handOver = true): Promise<void> {
+    this.#closing ??= this.#close(handOver);
     return this.#closing;
   }
 
-  async #close(): Promise<void> {
+  async #close(handOver: boolean): Promise<void> {
     const wasRunning = this.#phase === 'running';
     this.#phase = 'closed';
-    if (wasRunning) await this.#prepareStop();
+    if (wasRunning && handOver) await this.#prepareStop();
     this.#stop();
     // If the log is still opening, wait for it; otherwise its directory would stay locked.
     const log = this.#log ?? (await this.#opening?.catch(() => undefined));

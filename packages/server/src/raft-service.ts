@@ -406,9 +406,14 @@ export class RaftService extends RaftEventEmitter {
    * Stops the group on this node and releases its disk. A leader first transfers leadership. After 1,000 entries
    * or more without a snapshot, the node then takes one, for at most 5 s. Other services of the server continue.
    */
-  async close(): Promise<void> {
+  async close(
+    options: {
+      /** False skips the transfer of leadership and the last snapshot: for stopping all members at once. */
+      readonly handOver?: boolean;
+    } = {},
+  ): Promise<void> {
     this.#joiner.close();
-    await this.#lifecycle.close();
+    await this.#lifecycle.close(options.handOver);
   }
 
   /** Addresses that may lead to the leader, the known leader first. */

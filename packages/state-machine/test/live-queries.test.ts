@@ -76,11 +76,11 @@ class Program extends StateMachine {
   total = 0;
 
   @cmd write(steps: readonly (readonly [string, number, number])[]): void {
-    for (const [name, key, value] of steps) WRITES[name]!(this, key, value);
+    for (const [name, key, value] of steps) WRITES[name]?.(this, key, value);
   }
 
   @qry read(name: string, key: number): unknown {
-    return READS[name]!(this, key, 0);
+    return READS[name]?.(this, key, 0);
   }
 
   setLater(key: number): void {
@@ -183,12 +183,12 @@ it.each([[Program], [Atomic]])(
 );
 
 it('equal calls share a result, and an upgrade notifies those that still watch it', () => {
-const replica = createReplica(new SecondLedger());
-applyAll(replica, [agree(new FirstLedger(), true)]);
-const [kept, removed] = [vi.fn<() => void>(), vi.fn<() => void>()];
-const result = replica.machines.watch(call('ledger', 'sum'), kept);
-expect(replica.watch(call('ledger', 'sum'), removed)).toBe(result);
-result.unwatch(removed);
-applyAll(replica, [agree(new SecondLedger())]);
-expect([kept.mock.calls.length, removed.mock.calls.length]).toEqual([1, 0]);
+  const replica = createReplica(new SecondLedger());
+  applyAll(replica, [agree(new FirstLedger(), true)]);
+  const [kept, removed] = [vi.fn<() => void>(), vi.fn<() => void>()];
+  const result = replica.machines.watch(call('ledger', 'sum'), kept);
+  expect(replica.watch(call('ledger', 'sum'), removed)).toBe(result);
+  result.unwatch(removed);
+  applyAll(replica, [agree(new SecondLedger())]);
+  expect([kept.mock.calls.length, removed.mock.calls.length]).toEqual([1, 0]);
 });
