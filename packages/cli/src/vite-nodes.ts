@@ -72,12 +72,15 @@ export class DevNodes {
     throw new Error(`a node did not start: ${getErrorMessage(cause)}\n    ${remedy}`, { cause });
   }
 
-  /** Repeats until all replicas have a snapshot at the same index, so that the new code continues equally on all. */
+  /** Repeats until all replicas have snapshots of the same commands, so that the new code continues equally on all. */
   async #takeSnapshots(group: string): Promise<void> {
     const replicas = this.#nodes.flatMap(({ groups }) => groups.get(group) ?? []);
     for (let attempt = 0; attempt < SNAPSHOT_ATTEMPTS; attempt++) {
-      const indexes = await Promise.all(replicas.map((raft) => raft.takeSnapshot()));
-      if (new Set(indexes).size === 1) return;
+      if (new Set(replicas.map(({ appliedIndex }) => appliedIndex)).size === 1) {
+        const indexes = await Promise.all(replicas.map((raft) => raft.takeSnapshot()));
+        // The leader first appends a state check.
+        if (Math.max(...indexes) - Math.min(...indexes) <= 1) return;
+      }
       await sleep(systemClock, SNAPSHOT_RETRY_MS);
     }
   }
