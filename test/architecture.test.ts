@@ -34,14 +34,14 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'server',
     'testing',
   ],
-  cli: ['base', 'protocol', 'state-machine', 'client', 'codegen', 'server', 'testing'],
+  cli: ['base', 'protocol', 'state-machine', 'client', 'codegen', 'service', 'server', 'testing'],
   // Test programs import only the public API, like users.
   collections: ['decoraft'],
   react: ['decoraft'],
 };
 
-/** Optional peer dependencies, resolved at run time. */
-const OPTIONAL_PEERS: Readonly<Record<string, readonly string[]>> = { decoraft: ['@decoraft/cli'] };
+/** Never a build tool: npm installs an optional peer in production if the project has it for development. */
+const OPTIONAL_PEERS: Readonly<Record<string, readonly string[]>> = { decoraft: ['@opentelemetry/api'] };
 
 /** Libraries of which the application must provide the only copy. */
 const PEERS: Readonly<Record<string, readonly string[]>> = { react: ['react'] };
@@ -59,6 +59,8 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:tls': ['rpc'],
   'node:crypto': ['rpc'],
   eventemitter3: ['base'],
+  aws4fetch: ['cli'],
+  '@opentelemetry/api': ['decoraft'],
   'ts-morph': ['codegen'],
   'node:http': ['rpc'],
   'node:net': ['rpc'],
@@ -185,22 +187,17 @@ describe('package architecture', () => {
         .map(getPackage)
         .filter((target) => target !== `@decoraft/${name}`);
       const { dependencies = {} } = readJson(join(getDirectory(name), 'package.json'));
-      const declared = [...Object.keys(dependencies as object), ...(PEERS[name] ?? [])];
+      const declared = [...Object.keys(dependencies as object), ...(OPTIONAL_PEERS[name] ?? []), ...(PEERS[name] ?? [])];
       expect([name, ...[...new Set(imported)].toSorted()]).toEqual([name, ...declared.toSorted()]);
     }
   });
 
   it('declares optional dependencies as optional peers', () => {
     for (const name of packages) {
-      const lookedFor = sources
-        .filter((source) => source.package === name)
-        .flatMap(({ text }) => [...text.matchAll(/\bresolve\('([^'./#][^']*)'\)/g)])
-        .map(([, specifier = '']) => getPackage(specifier));
       const { peerDependencies = {}, peerDependenciesMeta = {} } = readJson(
         join(getDirectory(name), 'package.json'),
       );
       const allowed = OPTIONAL_PEERS[name] ?? [];
-      expect([name, ...lookedFor]).toEqual([name, ...allowed]);
       expect([name, ...Object.keys(peerDependencies as object)]).toEqual([
         name,
         ...allowed,

@@ -556,6 +556,7 @@ export class GroupService implements Service {
       lastIndex,
       members: listMembers(node.members, configuration),
       machines: node.replica.machines.agreement.all.map(({ name, version }) => ({ name, version })),
+      areUpgradesHeld: node.replica.machines.agreement.isHeld,
       waiting: this.#host.ports.waits.list(),
     };
   }

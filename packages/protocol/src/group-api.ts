@@ -92,6 +92,8 @@ export const GROUP_METHOD = {
   info: 'info',
   /** Unary, to the leader: adds a server. Returns the new members. */
   join: 'join',
+  /** Unary, to the leader: lets a learner become a voter when it has caught up. */
+  promote: 'promote',
   /** Unary, to the leader: removes a member permanently. */
   remove: 'remove',
   /** Unary, to the leader: transfers leadership to another voter. The leader chooses one if the name is empty. */
@@ -280,6 +282,7 @@ export interface GroupInfo {
   readonly members: readonly GroupMember[];
   /** Agreed versions of the group's machines. */
   readonly machines: readonly { readonly name: string; readonly version: number }[];
+  readonly areUpgradesHeld: boolean;
   /** Operations that the server is waiting for. */
   readonly waiting?: readonly PendingWait[];
 }

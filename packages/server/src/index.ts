@@ -11,6 +11,7 @@
  * - `group-lifecycle.ts` starts and stops a group; `cluster-bootstrap.ts` decides whether it creates or joins a
  *   cluster, and `join-cluster.ts` sends the requests.
  * - `server-links.ts` shares connections, ticks and heartbeats between the groups of a server.
+ * - `cluster-admin.ts` inspects and changes a running group from outside.
  * - `monitoring/` serves probes and metrics: `monitor.ts`, `metrics.ts`, `prometheus.ts`.
  * - `backup.ts` takes, restores and inspects backups; `maintenance.ts` inspects data directories and survives the
  *   loss of a majority. `audit.ts` lists the calls of a principal.
@@ -78,6 +79,12 @@ export { type BackupProgress, takeBackup, type TakeBackupOptions } from './backu
 export { restoreBackup, type RestoreResult, type RestoreOptions, type RestoreProgress } from './backup.js';
 export { type BackupInspection, inspectBackup, type InspectBackupOptions } from './backup.js';
 export type { Peers, ResolveHost } from './peers.js';
+export {
+  ClusterAdmin,
+  type ClusterAdminOptions,
+  type ClusterSurvey,
+  type NodeReport,
+} from './cluster-admin.js';
 export { addMonitor, type Monitor, type MonitorOptions } from './monitoring/monitor.js';
 export { RaftService } from './raft-service.js';
 export type { ServiceRegistration } from './assemble-node.js';
