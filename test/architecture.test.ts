@@ -57,7 +57,8 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   react: ['react'],
   jose: ['rpc'],
   'node:tls': ['rpc'],
-  'node:crypto': ['rpc'],
+  // The CLI hashes uploads, and the server compares the monitor token.
+  'node:crypto': ['rpc', 'cli', 'server'],
   eventemitter3: ['base'],
   aws4fetch: ['cli'],
   '@opentelemetry/api': ['decoraft'],
@@ -73,7 +74,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:v8': ['server'],
   'fs-native-extensions': ['storage'],
   'node:dns/promises': ['server'],
-  'node:os': ['storage', 'server'],
+  'node:os': ['cli', 'storage', 'server'],
   'node:path': ['storage', 'codegen', 'cli', 'decoraft'],
   'node:url': ['codegen', 'cli', 'decoraft'],
   'node:util': ['cli', 'storage'],
@@ -187,7 +188,11 @@ describe('package architecture', () => {
         .map(getPackage)
         .filter((target) => target !== `@decoraft/${name}`);
       const { dependencies = {} } = readJson(join(getDirectory(name), 'package.json'));
-      const declared = [...Object.keys(dependencies as object), ...(OPTIONAL_PEERS[name] ?? []), ...(PEERS[name] ?? [])];
+      const declared = [
+        ...Object.keys(dependencies as object),
+        ...(OPTIONAL_PEERS[name] ?? []),
+        ...(PEERS[name] ?? []),
+      ];
       expect([name, ...[...new Set(imported)].toSorted()]).toEqual([name, ...declared.toSorted()]);
     }
   });

@@ -165,10 +165,12 @@ it('neither server nor browser bundles install the compiler of the generator', (
   const wants = (name: string): readonly string[] => {
     const path = join(folder, 'node_modules', name, 'package.json');
     if (!existsSync(path)) return [name];
-    const { dependencies = {} } = JSON.parse(readFileSync(path, 'utf8')) as {
+    const { dependencies, peerDependencies } = JSON.parse(readFileSync(path, 'utf8')) as {
       dependencies?: Record<string, string>;
+      peerDependencies?: Record<string, string>;
     };
-    return [name, ...Object.keys(dependencies).flatMap(wants)];
+    // `npm install --omit=dev` keeps a development dependency that is also an optional peer.
+    return [name, ...Object.keys({ ...dependencies, ...peerDependencies }).flatMap(wants)];
   };
   expect(wants('decoraft')).not.toContain('ts-morph');
   expect(wants('@decoraft/cli')).toContain('ts-morph');

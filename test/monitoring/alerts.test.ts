@@ -2,12 +2,15 @@
  * Causes the condition of each alert on real nodes in virtual time, and passes their metrics to Prometheus' own rule
  * engine. Each scrape counts as two minutes.
  */
-import { takeBackup } from 'decoraft/server';
+import { VirtualClock } from '@decoraft/base';
+import { addMonitor, createSecret, RpcServer, takeBackup } from 'decoraft/server';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, type TestContext, vi } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
+import { createAuthority } from '../../packages/rpc/src/security/certificates.js';
+import { deriveKeys } from '../../packages/rpc/src/security/keys.js';
 import { PAGES } from '../support/documentation.js';
 import { IDS, type MonitoredCluster, startMonitored } from './monitored-cluster.js';
 import { createDirectory, parseMetrics, runPromtool } from './promtool.js';
@@ -207,6 +210,29 @@ it('a backup is old after 25 hours, even if its node no longer reports it', asyn
   const recording = await new Recording().scrape(world, 1);
   recording.expectAlerts(context, [], 24 * 60);
   recording.expectAlerts(context, ['DecoraftBackupOld'], 26 * 60);
+});
+
+it.for([
+  { days: 8, alerts: [] },
+  { days: 6, alerts: ['DecoraftCertificateExpiring'] },
+])('a certificate with $days days left fires $alerts', async ({ alerts, days }, context) => {
+  const secret = createSecret();
+  const clock = new VirtualClock(Date.now());
+  const authority = await createAuthority(deriveKeys(secret));
+  const issued = await authority.issue({
+    hosts: ['localhost'],
+    nowMs: clock.now() + (days - 1) * 86_400_000,
+  });
+  const tls = { cert: join(createDirectory(), 'cert'), key: join(createDirectory(), 'key') };
+  for (const part of ['cert', 'key'] as const) writeFileSync(tls[part], issued[part]);
+  const server = new RpcServer({ address: '127.0.0.1:0', clock, secret, tls });
+  onTestFinished(() => server.close());
+  await server.listen();
+  const text = await addMonitor({ server, groups: () => [] }).collectMetrics();
+  expect(text).toContain('decoraft_certificate_remaining_seconds{source="secret"} 86');
+  const recording = new Recording();
+  for (let round = 0; round < SCRAPES; round++) recording.add([['a', text]]);
+  recording.expectAlerts(context, alerts);
 });
 
 it('every alert has a test and instructions', () => {

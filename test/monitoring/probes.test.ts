@@ -1,7 +1,7 @@
 import { noopLogger, VirtualClock } from '@decoraft/base';
 import { GroupMeters } from '@decoraft/host';
 import { connect } from 'decoraft/client';
-import { startNode } from 'decoraft/server';
+import { createSecret, type NodeOptions, startNode } from 'decoraft/server';
 import { readFileSync } from 'node:fs';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
@@ -14,13 +14,13 @@ import { createDirectory, parseMetrics, runPromtool } from './promtool.js';
 /** Needs all three escapes of a label. */
 const MACHINE = 'a"b\\c\nd';
 
-async function startFirstOf(ids: readonly string[]) {
+async function startFirstOf(ids: readonly string[], more: Partial<NodeOptions> = {}) {
   const machines = { [MACHINE]: new Counter() };
   const options = { id: 'a', dataDir: createDirectory(), segmentBytes: 65_536, logger: noopLogger };
-  const node = await startNode({ ...options, peers: await freePeers(ids), machines });
+  const node = await startNode({ ...options, ...more, peers: await freePeers(ids), machines });
   onTestFinished(() => node.close());
-  const get = async (path: string): Promise<readonly [number, string]> => {
-    const response = await fetch(`http://${node.address}${path}`);
+  const get = async (path: string, headers = {}): Promise<readonly [number, string]> => {
+    const response = await fetch(`http://${node.address}${path}`, { headers });
     return [response.status, await response.text()];
   };
   return { node, get };
@@ -67,6 +67,19 @@ describe("a node's port", () => {
     const [, text] = await get('/metrics');
     expect(text).toContain('decoraft_has_leader{group="main"} 0');
     runPromtool(context, ['check', 'metrics'], text);
+  });
+
+  it('with a secret and a monitor token, shows strangers only the status of probes', async () => {
+    const { get } = await startFirstOf(IDS, { secret: createSecret(), monitorToken: 'right' });
+    expect(await get('/livez')).toEqual([200, 'ok\n']);
+    for (const headers of [{}, { authorization: 'Bearer wrong' }]) {
+      expect(await get('/readyz', headers)).toEqual([503, expect.not.stringContaining('main')]);
+      expect(await get('/metrics', headers)).toEqual([401, expect.not.stringContaining('main')]);
+    }
+    expect(await get('/metrics', { authorization: 'Bearer right' })).toEqual([
+      200,
+      expect.stringContaining('main'),
+    ]);
   });
 });
 
@@ -151,6 +164,18 @@ describe('metrics', () => {
     expect(meter).toMatchObject({ count: 100_000, failures: 10_000 });
     expect(meter.duration.count).toBeCloseTo(100_000, -2);
     expect(readings).toBeLessThan(10_000);
+  });
+
+  it('name a member that has returned with an empty disk by its ID', async () => {
+    const { cluster, follower, leader, monitor } = await startMonitored();
+    await cluster.stopNode(follower);
+    cluster.loseDisk(follower);
+    await cluster.startNode(follower);
+    await cluster.until('it serves', () => cluster.node(follower).isServing);
+    await cluster.pass(2_000);
+    const text = await cluster.during(monitor(leader).collectMetrics());
+    expect(text).toContain('voters_up{group="main"} 3');
+    expect(text).toContain(`peer_lag_entries{group="main",peer="${follower}"} 0`);
   });
 
   it('are all documented', () => {

@@ -115,3 +115,12 @@ groups:
         annotations:
           summary: 'The last backup of group {{ $labels.group }} is older than 25 hours.'
           description: 'Run `decoraft backup`, and repair the job that should. Watch its exit code too: nodes cannot tell whether a backup was stored.'
+
+      - alert: DecoraftCertificateExpiring
+        expr: decoraft_certificate_remaining_seconds{source="file"} < 7 * 86400 or decoraft_certificate_remaining_seconds < 6 * 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A certificate of {{ $labels.instance }} expires soon.'
+          description: 'Renew the files of `tls`; the node reloads them. Certificates from the secret renew themselves at half their life: check the clock and the log of the node.'

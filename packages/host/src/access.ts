@@ -21,6 +21,7 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   info: 'authenticated',
   join: ADMIN,
   joinCheck: ADMIN,
+  promote: ADMIN,
   remove: ADMIN,
   transfer: ADMIN,
   configure: ADMIN,

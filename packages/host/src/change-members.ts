@@ -102,6 +102,22 @@ export class MembershipChanger {
     }
   }
 
+  /**
+   * Marks a learner for promotion, which follows when it has caught up. Does nothing for a voter.
+   *
+   * @throws DecoraftError `NotFound`, or like {@link MembershipChangerNode.change}.
+   */
+  async promote(name: string): Promise<void> {
+    for (;;) {
+      const member = this.#node.members.findByName(name);
+      if (!member || member.isDropped) {
+        throw new DecoraftError('NotFound', `no member of the cluster has the id ${JSON.stringify(name)}`);
+      }
+      if (member.promote || this.#isVoter(member.id)) return;
+      await this.#tryChange([this.#createNoOpChange()], { members: [{ ...member, promote: true }] });
+    }
+  }
+
   /** Takes a member out of the configuration until {@link readmit}. Rejects like {@link MembershipChangerNode.change}. */
   async drop(id: string): Promise<void> {
     const member = this.#node.members.get(id);
@@ -312,6 +328,7 @@ export class PeerService {
       },
       { kind: 'unary', name: GROUP_METHOD.joinCheck, handle: () => this.#listMachines() },
       { kind: 'unary', name: GROUP_METHOD.join, handle: (payload) => this.#join(payload) },
+      { kind: 'unary', name: GROUP_METHOD.promote, handle: (payload) => this.#promote(payload) },
       { kind: 'unary', name: GROUP_METHOD.remove, handle: (payload) => this.#remove(payload) },
       { kind: 'unary', name: GROUP_METHOD.transfer, handle: (payload) => this.#transfer(payload) },
       { kind: 'unary', name: GROUP_METHOD.configure, handle: (payload) => this.#configure(payload) },
@@ -351,6 +368,11 @@ export class PeerService {
     const { all, clusterId } = node.members;
     const snapshot: MembershipSnapshot = { clusterId, members: all, retired: [] };
     return encodeMembershipSnapshot(snapshot);
+  }
+
+  async #promote(payload: Uint8Array): Promise<Uint8Array> {
+    await this.#getLeader().membership.promote(decodeText(payload));
+    return EMPTY;
   }
 
   async #remove(payload: Uint8Array): Promise<Uint8Array> {

@@ -21,6 +21,7 @@ export {
 } from './errors.js';
 export * from './ids.js';
 export type * from './schema.js';
+export { getUnionOptions, isPlainObject } from './schema.js';
 export { checkArguments, checkValue, matchesSchema } from './check-arguments.js';
 export {
   argumentsHash,

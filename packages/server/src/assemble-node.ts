@@ -157,6 +157,11 @@ export interface NodeDescription extends SecurityOptions {
    * `decoraft/client`.
    */
   readonly reflection?: boolean;
+  /**
+   * Restricts `/metrics` and the reasons of failed probes to requests with `Authorization: Bearer <monitorToken>`. Any
+   * random text other than the secret. `startNode` defaults to `DECORAFT_MONITOR_TOKEN`; without one, they are public.
+   */
+  readonly monitorToken?: string | undefined;
   /** Address to listen on, if it differs from the node's address in `peers`. */
   readonly listen?: string;
   /** Address at which other nodes and clients reach this node; by default, from `peers`. May change between restarts. */
@@ -271,7 +276,7 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   registerServices(server, node.services ?? {}, started.promise);
   const standard = { server, groups: () => groups.all.values(), clock };
   const health = node.health === false ? undefined : addHealth(standard);
-  const monitor = addMonitor({ ...standard, health });
+  const monitor = addMonitor({ ...standard, health, token: node.monitorToken });
   if (node.reflection !== false) addReflection(standard);
   const close = async (): Promise<void> => {
     health?.drain();

@@ -48,6 +48,8 @@ export class ClusterAdmin {
     const clock = systemClock;
     this.#options = options;
     this.#channels = new ChannelPool({
+      // Also applies to the addresses that the cluster reports.
+      pin: options.addresses.map((address) => address.split('#')[1]).find((pin) => pin !== undefined),
       ...options,
       clock,
       random: systemRandom,

@@ -163,6 +163,7 @@ const RULES: { readonly [Option in keyof Required<NodeOptions>]: Rule } = {
     check: (value) => isListOf(isText)(value) || isJoinOptions(value),
     description: 'a list of addresses, or an object with seeds',
   },
+  monitorToken: { check: isText, description: 'a non-empty string' },
   listen: { check: isText, description: 'an address' },
   advertise: { check: isText, description: 'an address' },
   handleSignals: { check: (value) => typeof value === 'boolean', description: 'true or false' },

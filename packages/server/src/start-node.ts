@@ -69,8 +69,9 @@ async function withSignals(starting: Promise<DecoraftNode>, logger: Logger): Pro
 async function assembleWithSystem(options: NodeOptions & Placement): Promise<DecoraftNode> {
   const { dataDir, logger = stderrLogger(), onFatal = throwUncaught, ...description } = options;
   const { secret = options.tls?.ca === undefined ? process.env['DECORAFT_SECRET'] : undefined } = options;
+  const { monitorToken = process.env['DECORAFT_MONITOR_TOKEN']?.trim() || undefined } = options;
   return assembleNode(
-    { ...description, onFatal, secret },
+    { ...description, monitorToken, onFatal, secret },
     {
       clock: systemClock,
       random: systemRandom,

@@ -1,6 +1,7 @@
 import { getErrorMessage } from '@decoraft/base';
 import { DecoraftError, type ErrorCode } from '@decoraft/protocol';
 import { parseArgs } from 'node:util';
+import { CREDENTIALS_HELP } from '../credentials.js';
 import { alignPairs } from '../output.js';
 import { type CliCommand, EXIT, type ExitCode, type Terminal, UsageError } from '../run.js';
 import { toJson } from './values.js';
@@ -61,7 +62,7 @@ export function defineClusterCommand(command: ClusterCommand): CliCommand {
       '',
       ...alignPairs(options).map((line) => `  ${line}`),
       '',
-      'A secured cluster needs DECORAFT_SECRET or DECORAFT_TOKEN.',
+      CREDENTIALS_HELP,
     ].join('\n'),
     async run(args, terminal) {
       try {
@@ -141,7 +142,7 @@ function parseOptions(options: readonly Option[], args: readonly string[]) {
 }
 
 /** Splits the value of `--addresses`, or of the variable. Has no default: a change must not reach a cluster by chance. */
-function getAddresses(list = process.env['DECORAFT_ADDRESSES']): readonly string[] {
+export function getAddresses(list = process.env['DECORAFT_ADDRESSES']): readonly string[] {
   const addresses = list?.split(/[\s,]+/).filter((address) => address !== '') ?? [];
   if (addresses.length > 0) return addresses;
   throw new UsageError('no cluster given; pass --addresses HOST:PORT, or set DECORAFT_ADDRESSES');

@@ -10,6 +10,7 @@ import {
   type OperationKind,
 } from '@decoraft/protocol';
 import { type ReflectedMachine, REFLECTION_SERVICE, ReflectionClient } from '@decoraft/service/client';
+import { readCredentials } from '../credentials.js';
 import { createInterruptSignal, Interrupted } from '../output.js';
 import { UsageError } from '../run.js';
 import { defineClusterCommand, type Invocation } from './command.js';
@@ -91,7 +92,7 @@ async function withCall(
     log: (level, message) => void (level !== 'debug' && terminal.printError(message)),
   };
   const connectTimeoutMs = Math.min(timeoutMs, CONNECT_TIMEOUT_MS);
-  const cluster = await connect(addresses, { connectTimeoutMs, logger });
+  const cluster = await connect(addresses, { ...readCredentials(terminal), connectTimeoutMs, logger });
   try {
     const choices = await readChoices(cluster, invocation);
     const listed = choices.filter(({ machine }) => machine.name === (name ?? machine.name));

@@ -1,6 +1,7 @@
 import { describeWait, sleep, systemClock } from '@decoraft/base';
 import { DecoraftError, type GroupInfo, type GroupMember } from '@decoraft/protocol';
 import { ClusterAdmin, type ClusterSurvey } from '@decoraft/server';
+import { readCredentials } from '../credentials.js';
 import { formatNumber, formatTable } from '../output.js';
 import { EXIT, UsageError } from '../run.js';
 import { defineClusterCommand, type Invocation } from './command.js';
@@ -98,8 +99,8 @@ export const upgradesCommand = defineClusterCommand({
 
 function withAdmin<Result>(work: (admin: ClusterAdmin, invocation: Invocation) => Promise<Result>) {
   return async (invocation: Invocation): Promise<Result> => {
-    const { addresses, group, timeoutMs } = invocation;
-    const admin = new ClusterAdmin({ addresses, group, timeoutMs });
+    const { addresses, group, terminal, timeoutMs } = invocation;
+    const admin = new ClusterAdmin({ ...readCredentials(terminal), addresses, group, timeoutMs });
     try {
       return await work(admin, invocation);
     } finally {

@@ -33,6 +33,11 @@ export interface ServerTlsOptions {
   readonly refusals: RefusalLog;
 }
 
+export interface CertificateLifetime {
+  readonly source: 'secret' | 'file';
+  readonly remainingMs: number;
+}
+
 interface Handshake {
   readonly socket: Socket;
   readonly complete: (socket: Socket) => void;
@@ -59,6 +64,19 @@ export class ServerTls {
   get expiresAtMs(): number | undefined {
     const times = [...this.#servers.values()].map(({ expiresAtMs }) => expiresAtMs);
     return times.length === 0 ? undefined : Math.min(...times);
+  }
+
+  /** The remaining life of the certificates from the secret and from the files, as far as they are in use. */
+  get lifetimes(): readonly CertificateLifetime[] {
+    const { clock, files, keys } = this.#options;
+    const describe = (source: CertificateLifetime['source'], name: string | undefined) => {
+      const installed = name && this.#servers.get(name);
+      return installed ? [{ source, remainingMs: installed.expiresAtMs - clock.now() }] : [];
+    };
+    return [
+      ...describe('secret', keys[0] && keys[0].pin + INTERNAL_DOMAIN),
+      ...describe('file', files && PUBLIC),
+    ];
   }
 
   /**

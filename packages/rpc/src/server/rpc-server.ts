@@ -13,6 +13,7 @@ import { CloseCode } from '../frames.js';
 import { resolveLimits, type RpcLimits } from '../limits.js';
 import type { SecurityOptions } from '../security/authenticator.js';
 import { ServerSecurity } from '../security/server-security.js';
+import type { CertificateLifetime } from '../security/server-tls.js';
 import type { Service } from '../service.js';
 import { webSocketDialer } from '../websocket-dialer.js';
 import { ServerConnection } from './connection.js';
@@ -63,6 +64,8 @@ export interface RpcServerOptions extends SecurityOptions {
 
 /** Measures of a server since its start. */
 export interface ServerStatistics {
+  /** Empty without TLS. */
+  readonly certificates: readonly CertificateLifetime[];
   /** Open connections. */
   readonly connections: number;
   /** Durations of the unary methods that have been called, by `service/method`. */
@@ -207,6 +210,7 @@ export class RpcServer {
   /** Returns the current measures, for metrics. */
   statistics(): ServerStatistics {
     return {
+      certificates: this.#security.tls?.lifetimes ?? [],
       connections: this.#connections.size,
       durations: this.#registry.durations(),
       errors: this.#errors,

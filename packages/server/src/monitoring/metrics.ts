@@ -1,6 +1,6 @@
 import { withTimeout } from '@decoraft/base';
 import type { RaftNode } from '@decoraft/host';
-import { CONSISTENCIES } from '@decoraft/protocol';
+import { CONSISTENCIES, getNodeName } from '@decoraft/protocol';
 import type { RpcServer } from '@decoraft/rpc/server';
 import { getStatistics } from '@decoraft/storage';
 import { getHeapStatistics } from 'node:v8';
@@ -22,12 +22,17 @@ export function writeProcessMetrics(out: MetricsWriter): void {
 }
 
 export function writeServerMetrics(out: MetricsWriter, server: RpcServer): void {
-  const { connections, durations, errors } = server.statistics();
+  const { certificates, connections, durations, errors } = server.statistics();
   out.gauge('decoraft_connections', 'Open connections from clients and nodes.', connections);
   for (const [method, duration] of durations) {
     out
       .with({ rpc_system_name: 'decoraft', rpc_method: method })
       .histogram('rpc_server_call_duration_seconds', 'Duration of unary calls.', duration);
+  }
+  for (const { remainingMs, source } of certificates) {
+    out
+      .with({ source })
+      .gauge('decoraft_certificate_remaining_seconds', 'Time until expiry.', remainingMs / 1_000);
   }
   for (const [code, count] of errors) {
     out.with({ code }).counter('decoraft_request_errors_total', 'Refused and failed requests.', count);
@@ -57,19 +62,15 @@ function writeConsensus(out: MetricsWriter, { meters, node, replica }: GroupLife
 }
 
 /** Calls every other member: Raft itself has no messages between followers, or in a quiescent group. */
-async function writeMembers(
-  out: MetricsWriter,
-  { members, ports }: GroupLifecycle,
-  node: RaftNode,
-): Promise<void> {
+async function writeMembers(out: MetricsWriter, { ports }: GroupLifecycle, node: RaftNode): Promise<void> {
   const alive = new Set<string>([node.id]);
-  const others = members.filter(({ id }) => id !== node.id);
+  const others = node.members.all.filter(({ id }) => id !== node.id);
   await Promise.all(
     others.map(async ({ id }) => {
       const startedMs = ports.clock.monotonicMs();
       const isUp = await node.isReachable(id);
       const seconds = (ports.clock.monotonicMs() - startedMs) / 1_000;
-      const peer = out.with({ peer: id });
+      const peer = out.with({ peer: getNodeName(id) });
       peer.gauge('decoraft_peer_up', 'Whether a member responds to this node.', isUp);
       if (!isUp) return;
       alive.add(id);
@@ -83,7 +84,9 @@ async function writeMembers(
   for (const { id, match } of progress) {
     if (id === node.id) continue;
     const lag = Math.max(0, commit - match);
-    out.with({ peer: id }).gauge('decoraft_peer_lag_entries', 'Committed entries that a member lacks.', lag);
+    out
+      .with({ peer: getNodeName(id) })
+      .gauge('decoraft_peer_lag_entries', 'Committed entries that a member lacks.', lag);
   }
 }
 

@@ -1,8 +1,9 @@
 import { describeWait, getErrorMessage, withTimeout } from '@decoraft/base';
 import { DecoraftError, DEFAULT_GROUP } from '@decoraft/protocol';
-import type { HttpResponse, RpcServer } from '@decoraft/rpc/server';
+import type { HttpRequest, HttpResponse, RpcServer } from '@decoraft/rpc/server';
 import type { Health } from '@decoraft/service/standard';
 import { getStatistics } from '@decoraft/storage';
+import { createHash, timingSafeEqual } from 'node:crypto';
 import type { GroupLifecycle } from '../group-lifecycle.js';
 import { getLifecycle, type RaftService } from '../raft-service.js';
 import { writeGroupMetrics, writeProcessMetrics, writeServerMetrics } from './metrics.js';
@@ -12,6 +13,7 @@ import { MetricsWriter, PROMETHEUS_CONTENT_TYPE } from './prometheus.js';
 const READY_TIMEOUT_MS = 750;
 /** A write that takes this long hangs. A restart does not help a disk that is only slow. */
 const MAX_FLUSH_MS = 60_000;
+const NEEDS_TOKEN = 'for details, send the header Authorization: Bearer <DECORAFT_MONITOR_TOKEN>\n';
 
 export interface MonitorOptions {
   readonly server: RpcServer;
@@ -19,6 +21,8 @@ export interface MonitorOptions {
   readonly groups: () => Iterable<RaftService>;
   /** The node is only ready while the status of the whole server is `serving`. */
   readonly health?: Health | undefined;
+  /** See `NodeDescription.monitorToken`. */
+  readonly token?: string | undefined;
 }
 
 /** The probes and metrics of a node, for programs that also serve them in another way. */
@@ -33,20 +37,40 @@ export interface Monitor {
 
 /** Serves `/livez`, `/readyz` and `/metrics` on the port of a server. `startNode` does this by itself. */
 export function addMonitor(options: MonitorOptions): Monitor {
-  const { server } = options;
+  const { server, token } = options;
   const monitor: Monitor = {
     checkLiveness: () => checkLiveness(options),
     checkReadiness: shareWhilePending(() => checkReadiness(options)),
     collectMetrics: shareWhilePending(() => collectMetrics(options)),
   };
-  server.route('/livez', () => toProbeResponse(monitor.checkLiveness()));
-  server.route('/readyz', async () => toProbeResponse(await monitor.checkReadiness()));
-  server.route('/metrics', async () => ({
-    status: 200,
-    body: await monitor.collectMetrics(),
-    headers: { 'content-type': PROMETHEUS_CONTENT_TYPE },
-  }));
+  const respond = (request: HttpRequest, problems: readonly string[]): HttpResponse => {
+    if (problems.length === 0) return { status: 200, body: 'ok\n' };
+    return { status: 503, body: mayRead(request, token) ? `${problems.join('\n')}\n` : NEEDS_TOKEN };
+  };
+  server.route('/livez', (request) => respond(request, monitor.checkLiveness()));
+  server.route('/readyz', async (request) => respond(request, await monitor.checkReadiness()));
+  server.route('/metrics', async (request): Promise<HttpResponse> => {
+    if (!mayRead(request, token))
+      return { status: 401, body: NEEDS_TOKEN, headers: { 'www-authenticate': 'Bearer' } };
+    return {
+      status: 200,
+      body: await monitor.collectMetrics(),
+      headers: { 'content-type': PROMETHEUS_CONTENT_TYPE },
+    };
+  });
   return monitor;
+}
+
+function mayRead({ headers }: HttpRequest, token: string | undefined): boolean {
+  const hash = (text: string): Buffer => createHash('sha256').update(text).digest();
+  return (
+    token === undefined || timingSafeEqual(hash(String(headers['authorization'])), hash(`Bearer ${token}`))
+  );
+}
+
+/** Omits the message, which may contain parts of the state. */
+function describeStop({ code }: DecoraftError): string {
+  return `stopped with ${code}; see the log of this node`;
 }
 
 /** Makes concurrent callers share one run, so that a flood of requests does not reach the other nodes. */
@@ -55,17 +79,11 @@ function shareWhilePending<Result>(work: () => Promise<Result>): () => Promise<R
   return () => (pending ??= work().finally(() => (pending = undefined)));
 }
 
-function toProbeResponse(problems: readonly string[]): HttpResponse {
-  return problems.length === 0
-    ? { status: 200, body: 'ok\n' }
-    : { status: 503, body: `${problems.join('\n')}\n` };
-}
-
 function checkLiveness({ groups }: MonitorOptions): readonly string[] {
   return [...groups()].flatMap((raft) => {
     const { failure, log } = getLifecycle(raft);
     // Other groups fail on their own, and the node continues.
-    if (failure && raft.group === DEFAULT_GROUP) return `group ${raft.group}: stopped: ${failure.message}`;
+    if (failure && raft.group === DEFAULT_GROUP) return `group ${raft.group}: ${describeStop(failure)}`;
     const flushingMs = (log && getStatistics(log)?.flushingMs) ?? 0;
     if (flushingMs < MAX_FLUSH_MS) return [];
     return `group ${raft.group}: a write to the disk is pending for ${Math.round(flushingMs / 1_000)} s`;
@@ -85,7 +103,7 @@ async function checkReadiness({ groups, health }: MonitorOptions): Promise<reado
 
 function findLocalProblem(group: GroupLifecycle): string | undefined {
   const reason = group.failure ?? group.outOfService;
-  if (reason) return `stopped: ${reason.message}`;
+  if (reason) return describeStop(reason);
   if (group.phase === 'closed') return 'shutting down';
   if (group.node?.state.leader && !group.isDiskFull) return undefined;
   return group.ports.waits.list().map(describeWait).join('; ') || 'starting';
