@@ -289,6 +289,7 @@ export class Queue<Item = Data> {
   #logFailure(err: unknown, { attempts, id }: Delivery<unknown>): void {
     const message = `queue ${this.name}: attempt ${attempts} of item ${id} failed: ${describeError(err)}`;
     if (this.#logger) this.#logger.log('warn', message, { err });
+    // oxlint-disable-next-line no-console -- Without a logger, the failure would be invisible.
     else console.warn(message);
   }
 

@@ -35,6 +35,8 @@ export interface ClusterSurvey {
 
 const INFO_TIMEOUT_MS = 3_000;
 
+const leaderTerm = ({ role, term }: GroupInfo): number => (role === 'leader' ? term : 0);
+
 /**
  * Inspects and changes a running group from outside, as the command line does. Changes go to the leader. They throw
  * `Unavailable` if none confirms them in time, and are safe to repeat.
@@ -137,7 +139,6 @@ export class ClusterAdmin {
 }
 
 function selectView(nodes: readonly NodeReport[]): GroupInfo {
-  const leaderTerm = ({ role, term }: GroupInfo): number => (role === 'leader' ? term : 0);
   const [view] = nodes
     .flatMap(({ info }) => info ?? [])
     .toSorted(

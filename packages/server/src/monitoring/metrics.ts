@@ -10,6 +10,8 @@ import type { MetricsWriter } from './prometheus.js';
 /** A disk that hangs must not hide the other measures. */
 const DISK_TIMEOUT_MS = 2_000;
 
+const timedOut = (): Error => new Error('the disk did not respond');
+
 /** Uses the names of Prometheus' client libraries, for which dashboards exist. */
 export function writeProcessMetrics(out: MetricsWriter): void {
   const { system, user } = process.cpuUsage();
@@ -94,9 +96,8 @@ async function writeDisk(out: MetricsWriter, { log, meters, ports }: GroupLifecy
   const backupSeconds = meters.lastBackupMs && meters.lastBackupMs / 1_000;
   out.gauge('decoraft_backup_timestamp_seconds', 'End of the last backup sent.', backupSeconds);
   if (!log?.measureUsage) return;
-  const timedOut = (): Error => new Error('the disk did not respond');
   const usage = await withTimeout(ports.clock, DISK_TIMEOUT_MS, log.measureUsage(), timedOut).catch(
-    (err: unknown) => void ports.logger.log('warn', 'could not measure the data directory', { err }),
+    (err: unknown) => ports.logger.log('warn', 'could not measure the data directory', { err }),
   );
   const flushes = getStatistics(log)?.flushDuration;
   out.histogram('decoraft_fdatasync_duration_seconds', 'Durable writes of the log.', flushes);

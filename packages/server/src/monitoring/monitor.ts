@@ -15,6 +15,10 @@ const READY_TIMEOUT_MS = 750;
 const MAX_FLUSH_MS = 60_000;
 const NEEDS_TOKEN = 'for details, send the header Authorization: Bearer <DECORAFT_MONITOR_TOKEN>\n';
 
+const hash = (text: string): Buffer => createHash('sha256').update(text).digest();
+
+const timedOut = (): Error => new Error(`not confirmed as up to date within ${READY_TIMEOUT_MS} ms`);
+
 export interface MonitorOptions {
   readonly server: RpcServer;
   /** Returns the current Raft groups of the server. */
@@ -62,7 +66,6 @@ export function addMonitor(options: MonitorOptions): Monitor {
 }
 
 function mayRead({ headers }: HttpRequest, token: string | undefined): boolean {
-  const hash = (text: string): Buffer => createHash('sha256').update(text).digest();
   return (
     token === undefined || timingSafeEqual(hash(String(headers['authorization'])), hash(`Bearer ${token}`))
   );
@@ -114,7 +117,6 @@ async function findLag({ node, ports }: GroupLifecycle): Promise<string | undefi
   // A quiescent group has applied everything, and wakes by itself if a member fails.
   if (!node || node.isQuiet) return undefined;
   const caller = { isAwaited: true };
-  const timedOut = (): Error => new Error(`not confirmed as up to date within ${READY_TIMEOUT_MS} ms`);
   try {
     await withTimeout(ports.clock, READY_TIMEOUT_MS, node.linearize('round', caller), timedOut);
     return undefined;
