@@ -14,6 +14,9 @@ const scripts = {
   test: ['node scripts/test.mjs'],
   check: ['node scripts/test.mjs --fast'],
   bench: ['npx tsx bench/main.ts'],
+  docs: ['node site/main.mjs --serve'],
+  'docs:build': ['node site/main.mjs'],
+  'docs:test': ['node site/main.mjs', 'node --import tsx --test-reporter=spec site/site.test.mjs'],
   soak: ['node scripts/soak.mjs'],
   crash: ['node scripts/crash.mjs'],
   blackbox: ['node scripts/blackbox.mjs'],
@@ -26,7 +29,9 @@ if (!commands) {
   process.exit(2);
 }
 
-if (!isInstalled()) run('npm ci --no-audit --no-fund --loglevel=error');
+for (const folder of name.startsWith('docs') ? ['.', 'site'] : ['.']) {
+ if (!isInstalled(join(root, folder))) run(`cd ${folder} && npm ci --no-audit --no-fund --loglevel=error`);
+}
 run('npm run --silent build');
 for (const command of commands) run([command, ...rest].join(' '));
 
@@ -34,11 +39,11 @@ for (const command of commands) run([command, ...rest].join(' '));
  * npm writes its hidden lock file last, so the install is complete if that file is at least as new as
  * package-lock.json.
  */
-function isInstalled() {
-  const hiddenLock = join(root, 'node_modules', '.package-lock.json');
+function isInstalled(folder) {
+  const hiddenLock = join(folder, 'node_modules', '.package-lock.json');
   return (
     existsSync(hiddenLock) &&
-    statSync(hiddenLock).mtimeMs >= statSync(join(root, 'package-lock.json')).mtimeMs
+    statSync(hiddenLock).mtimeMs >= statSync(join(folder, 'package-lock.json')).mtimeMs
   );
 }
 

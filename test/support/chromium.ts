@@ -93,9 +93,9 @@ export class Page {
       const socket = new WebSocket(await until('Chromium has a page', () => firstPage(port)));
       await new Promise((resolve, reject) => socket.once('open', resolve).once('error', reject));
       const page = new Page(browser, socket, profile);
-      await page.#sendRequest('Runtime.enable');
-      await page.#sendRequest('Log.enable');
-      await page.#sendRequest('Page.navigate', { url });
+      await page.send('Runtime.enable');
+      await page.send('Log.enable');
+      await page.send('Page.navigate', { url });
       return page;
     } catch (error) {
       await stop(browser, profile);
@@ -105,7 +105,7 @@ export class Page {
 
   /** Evaluates an expression in the page and awaits its value. */
   async evaluate(expression: string): Promise<unknown> {
-    const { result } = await this.#sendRequest('Runtime.evaluate', {
+    const { result } = await this.send('Runtime.evaluate', {
       expression,
       awaitPromise: true,
       returnByValue: true,
@@ -120,7 +120,8 @@ export class Page {
     await stop(this.#browser, this.#profile);
   }
 
-  async #sendRequest(method: string, params: unknown = {}): Promise<Answer> {
+  /** Calls a method of the DevTools protocol. */
+  async send(method: string, params: unknown = {}): Promise<Answer> {
     const id = ++this.#lastId;
     const answer = await new Promise<Answer>((resolve) => {
       this.#waiting.set(id, resolve);
