@@ -30,7 +30,7 @@ if (!commands) {
 }
 
 for (const folder of name.startsWith('docs') ? ['.', 'site'] : ['.']) {
- if (!isInstalled(join(root, folder))) run(`cd ${folder} && npm ci --no-audit --no-fund --loglevel=error`);
+  if (!isInstalled(join(root, folder))) run(`cd ${folder} && npm ci --no-audit --no-fund --loglevel=error`);
 }
 run('npm run --silent build');
 for (const command of commands) run([command, ...rest].join(' '));

@@ -24,7 +24,9 @@ function toPage(path) {
 
 /** Copies `docs/` and all files that it links to, so that the same links work in the repository and in the site. */
 export function copyPages() {
-  const documents = readdirSync(join(ROOT, 'docs'), { recursive: true }).filter((path) => path.endsWith('.md'));
+  const documents = readdirSync(join(ROOT, 'docs'), { recursive: true }).filter((path) =>
+    path.endsWith('.md'),
+  );
   const paths = new Set(['README.md', ...documents.map((path) => `docs/${path.replaceAll('\\', '/')}`)]);
   // The set grows during the loop.
   for (const path of paths) {
@@ -82,7 +84,8 @@ export async function generateReference() {
   });
   const project = await app.convert();
   if (!project) throw new Error('TypeDoc could not read the declarations; run npm run build');
-  for (const module of project.children) module.name = names.get(module.name) ?? names.get(`${module.name}/index`);
+  for (const module of project.children)
+    module.name = names.get(module.name) ?? names.get(`${module.name}/index`);
   await app.generateOutputs(project);
 }
 

@@ -11,12 +11,20 @@ import { findChromium, Page } from '../test/support/chromium.js';
 const SITE = import.meta.dirname;
 const DIST = join(SITE, 'dist');
 /** One page of each kind. */
-const SAMPLES = ['index', 'guide/nightly-job', 'coming-from/etcd', 'about/comparisons', 'api/decoraft.sharding'];
+const SAMPLES = [
+  'index',
+  'guide/nightly-job',
+  'coming-from/etcd',
+  'about/comparisons',
+  'api/decoraft.sharding',
+];
 
-const chromium = findChromium() ?? assert.fail('Chromium is missing: install it, or set CHROMIUM to its path');
+const chromium =
+  findChromium() ?? assert.fail('Chromium is missing: install it, or set CHROMIUM to its path');
 const { server } = await serve({ root: SITE, port: 0 });
 const origin = `http://localhost:${server.address().port}`;
 const page = await Page.open(chromium, 'about:blank');
+await page.send('Emulation.setFocusEmulationEnabled', { enabled: true });
 after(async () => {
   await page.close();
   server.close();
@@ -30,8 +38,15 @@ const waitFor = (condition) =>
 const readCount = (name) => page.evaluate(`Number(${select(`#${name}`)}.textContent)`);
 
 async function open(name, width = 1_280, scheme = 'light') {
-  await page.send('Emulation.setDeviceMetricsOverride', { width, height: 1_300, deviceScaleFactor: 1, mobile: false });
-  await page.send('Emulation.setEmulatedMedia', { features: [{ name: 'prefers-color-scheme', value: scheme }] });
+  await page.send('Emulation.setDeviceMetricsOverride', {
+    width,
+    height: 1_300,
+    deviceScaleFactor: 1,
+    mobile: false,
+  });
+  await page.send('Emulation.setEmulatedMedia', {
+    features: [{ name: 'prefers-color-scheme', value: scheme }],
+  });
   await page.evaluate('window.isPrevious = true');
   await page.send('Page.navigate', { url: `${origin}/${name}.html` });
   await waitFor(`!window.isPrevious && ${select('#app')}?.__vue_app__`);
@@ -45,7 +60,9 @@ async function click(selector) {
 
 async function expectProgress() {
   const goal = (await readCount('acknowledged')) + 3;
-  await waitFor(`${select('#acknowledged')}.textContent >= ${goal} && ${select('#events')}.textContent >= ${goal}`);
+  await waitFor(
+    `${select('#acknowledged')}.textContent >= ${goal} && ${select('#events')}.textContent >= ${goal}`,
+  );
   for (const name of ['lost', 'repeated', 'missed']) assert.equal(await readCount(name), 0, name);
 }
 
@@ -67,7 +84,10 @@ test('all links and anchors exist', () => {
 test('llms.txt links to the pages as Markdown', () => {
   const links = readFileSync(join(DIST, 'llms.txt'), 'utf8').match(/(?<=\]\()[^)]+/g);
   assert.ok(links.includes('/about/limits.md'));
-  assert.deepEqual(links.filter((link) => !existsSync(join(DIST, link))), []);
+  assert.deepEqual(
+    links.filter((link) => !existsSync(join(DIST, link))),
+    [],
+  );
 });
 
 for (const button of ['#kill-leader', '.leader [name="cut off"]', '.leader [name="paused"]']) {
@@ -99,7 +119,10 @@ test('search finds a page', async () => {
 });
 
 for (const name of SAMPLES) {
-  for (const [width, scheme] of [[1_280, 'light'], [400, 'dark']]) {
+  for (const [width, scheme] of [
+    [1_280, 'light'],
+    [400, 'dark'],
+  ]) {
     test(`${name} passes axe, fits ${width} pixels, and loads nothing from other hosts`, async () => {
       await open(name, width, scheme);
       const { result } = await page.send('Page.captureScreenshot');
@@ -107,9 +130,17 @@ for (const name of SAMPLES) {
       writeFileSync(join(SITE, `screenshots/${name.replace('/', '-')}-${width}.png`), result.data, 'base64');
       assert.ok((await page.evaluate('document.documentElement.scrollWidth')) <= width);
       const loaded = await page.evaluate(`performance.getEntriesByType('resource').map(({ name }) => name)`);
-      assert.deepEqual(loaded.filter((url) => !url.startsWith(origin)), []);
-      const violations = await page.evaluate(`${axe.source}; axe.run({ resultTypes: ['violations'] }).then((result) => result.violations)`);
-      assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`), []);
+      assert.deepEqual(
+        loaded.filter((url) => !url.startsWith(origin)),
+        [],
+      );
+      const violations = await page.evaluate(
+        `${axe.source}; axe.run({ resultTypes: ['violations'] }).then((result) => result.violations)`,
+      );
+      assert.deepEqual(
+        violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`),
+        [],
+      );
     });
   }
 }

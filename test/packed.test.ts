@@ -48,7 +48,7 @@ beforeAll(async () => {
     join(folder, 'package.json'),
     JSON.stringify({ name: 'newcomer', private: true, type: 'module' }),
   );
-  await run('npm', ...INSTALL, ...tarballs, `tsx@${getVersion('tsx')}`);
+  await run('npm', ...INSTALL, ...tarballs, `tsx@${getVersion('tsx')}`, `express@${getVersion('express')}`);
   for (const [name, text] of documentedFiles()) writeFileSync(join(folder, name), text);
 }, 240_000);
 
@@ -73,6 +73,9 @@ it('the code generator runs from its package and writes the output shown in the 
     'posts.client.ts',
     'posts.operations.ts',
     'posts.table.ts',
+    'views.client.ts',
+    'views.operations.ts',
+    'views.table.ts',
   ]);
   await run('npx', 'decoraft', 'generate', '--check');
 });
@@ -137,6 +140,23 @@ it('three nodes agree, publish events and return results', async () => {
     await until('the node has a leader', async () => (await client.info()).leader);
   }
   expect(await runExample('client.ts')).toBe('pushed 5\nread 5\nleader true\n');
+});
+
+it('the examples for users of etcd and Durable Objects run', async () => {
+  expect(await runExample('from-etcd.ts')).toBe('api/1\n');
+  expect(await runExample('from-durable-objects.ts')).toBe('1\n');
+});
+
+it('three copies of an Express application run the nightly job', async () => {
+  const file = await compile('app.ts');
+  const copies = ['a', 'b', 'c'].map((id) =>
+    spawn(process.execPath, [file, id, '0'], { cwd: folder, stdio: ['ignore', 'pipe', 'ignore'] }),
+  );
+  nodes.push(...copies);
+  let output = '';
+  for (const copy of copies) copy.stdout.on('data', (chunk: Buffer) => (output += chunk.toString()));
+  await expect.poll(() => output).toMatch(/[abc] sends the invoices of/);
+  for (const copy of copies) copy.kill('SIGKILL');
 });
 
 it('a connection reports its status, provides call context, and drains', async () => {

@@ -5,12 +5,23 @@ import llms from 'vitepress-plugin-llms';
 const PAGES = new URL('../pages/', import.meta.url);
 const BASE = process.env.SITE_BASE ?? '/';
 /** Sections and pages that are not listed here follow in alphabetical order. */
-const SECTIONS = ['guide', 'machines', 'coming-from', 'about', 'concepts', 'operations', 'reference', 'problems', 'api'];
+const SECTIONS = [
+  'guide',
+  'machines',
+  'coming-from',
+  'about',
+  'concepts',
+  'operations',
+  'reference',
+  'problems',
+  'api',
+];
 const FIRST_PAGES = ['index', 'getting-started', 'nightly-job', 'three-nodes', 'collections', 'clients'];
 const TITLES = { api: 'API', about: 'Is it for you?', problems: 'Generator problems' };
 
 const rank = (order, name) => (order.includes(name) ? order.indexOf(name) : order.length);
-const byOrder = (order) => (left, right) => rank(order, left) - rank(order, right) || left.localeCompare(right);
+const byOrder = (order) => (left, right) =>
+  rank(order, left) - rank(order, right) || left.localeCompare(right);
 
 /** One section for each folder, one item for each page. */
 function createSidebar() {
@@ -44,7 +55,8 @@ function pairCodeBlocks(markdown) {
 
 export default defineConfig({
   title: 'Decoraft',
-  description: 'Jobs, locks, queues and your own TypeScript classes, replicated inside your Node.js processes.',
+  description:
+    'Jobs, locks, queues and your own TypeScript classes, replicated inside your Node.js processes.',
   base: BASE,
   srcDir: 'pages',
   outDir: 'dist',
@@ -53,7 +65,14 @@ export default defineConfig({
   markdown: {
     theme: { light: 'github-light-high-contrast', dark: 'github-dark-high-contrast' },
     // The anchors of GitHub, so that the same links work in both places.
-    anchor: { slugify: (heading) => heading.toLowerCase().replaceAll(/[^\p{L}\p{N}\s_-]/gu, '').trim().replaceAll(/\s/g, '-') },
+    anchor: {
+      slugify: (heading) =>
+        heading
+          .toLowerCase()
+          .replaceAll(/[^\p{L}\p{N}\s_-]/gu, '')
+          .trim()
+          .replaceAll(/\s/g, '-'),
+    },
     attrs: { disable: true },
     config: pairCodeBlocks,
   },

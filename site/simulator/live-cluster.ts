@@ -142,12 +142,13 @@ export class LiveCluster {
 
   #describe({ id, machines, raft }: SimulatedNode): NodeView {
     const fault = this.#faults.get(id)?.kind;
-    if (!raft?.status) return { id, term: 0, value: 0, log: [], ...this.#views.get(id), role: 'starting', fault };
-    const { commitIndex, lastIndex, role, term } = raft.status;
+    if (!raft?.status)
+      return { id, term: 0, value: 0, log: [], ...this.#views.get(id), role: 'starting', fault };
+    const { commit, lastIndex, role, term } = raft.status;
     const length = Math.min(SHOWN_ENTRIES, lastIndex);
     const log = Array.from({ length }, (_, at) => {
       const index = lastIndex - length + 1 + at;
-      return { index, isCommitted: index <= commitIndex };
+      return { index, isCommitted: index <= commit };
     });
     const view = { id, role, fault, term, log, value: (machines['visits'] as Counter).current() };
     this.#views.set(id, view);
