@@ -1,4 +1,4 @@
-/** Fills `pages/`, the input of VitePress: the Markdown of the repository, the API reference and the simulator. */
+/** Fills `generated/`, the input of VitePress: the Markdown of the repository, the API reference and the simulator. */
 import { build } from 'esbuild';
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
@@ -6,7 +6,7 @@ import { Application } from 'typedoc';
 
 export const SITE = import.meta.dirname;
 export const ROOT = dirname(SITE);
-export const PAGES = join(SITE, 'pages');
+export const PAGES = join(SITE, 'generated');
 
 const read = (path) => readFileSync(join(ROOT, path), 'utf8');
 
@@ -49,7 +49,7 @@ export function copyPages() {
 /** Writes one page for each entry point of the packages that users import. */
 export async function generateReference() {
   const names = new Map();
-  for (const folder of ['packages/decoraft', 'packages/collections']) {
+  for (const folder of ['packages/decoraft', 'packages/collections', 'packages/react']) {
     const { exports, name } = JSON.parse(read(`${folder}/package.json`));
     for (const [subpath, { types }] of Object.entries(exports)) {
       if (types) names.set(posix.join(folder, types).replace('.d.ts', ''), posix.join(name, subpath));

@@ -35,7 +35,7 @@ const waitFor = (condition) =>
   until(condition, async () => (await page.evaluate(`Boolean(${condition})`)) || undefined).catch((error) =>
     assert.fail([error.message, ...page.console].join('\n')),
   );
-const readCount = (name) => page.evaluate(`Number(${select(`#${name}`)}.textContent)`);
+const readCount = async (name) => Number(await page.evaluate(`${select(`#${name}`)}.textContent`));
 
 async function open(name, width = 1_280, scheme = 'light') {
   await page.send('Emulation.setDeviceMetricsOverride', {
@@ -66,8 +66,10 @@ async function expectProgress() {
   for (const name of ['lost', 'repeated', 'missed']) assert.equal(await readCount(name), 0, name);
 }
 
-test('all links and anchors exist', () => {
-  const paths = readdirSync(DIST, { recursive: true }).filter((path) => path.endsWith('.html'));
+void test('all links and anchors exist', () => {
+  const paths = readdirSync(DIST, { recursive: true, encoding: 'utf8' }).filter((path) =>
+    path.endsWith('.html'),
+  );
   const texts = new Map(paths.map((path) => [`/${path}`, readFileSync(join(DIST, path), 'utf8')]));
   const broken = new Set();
   for (const [path, text] of texts) {
@@ -81,7 +83,7 @@ test('all links and anchors exist', () => {
   assert.deepEqual([...broken], []);
 });
 
-test('llms.txt links to the pages as Markdown', () => {
+void test('llms.txt links to the pages as Markdown', () => {
   const links = readFileSync(join(DIST, 'llms.txt'), 'utf8').match(/(?<=\]\()[^)]+/g);
   assert.ok(links.includes('/about/limits.md'));
   assert.deepEqual(
@@ -91,9 +93,9 @@ test('llms.txt links to the pages as Markdown', () => {
 });
 
 for (const button of ['#kill-leader', '.leader [name="cut off"]', '.leader [name="paused"]']) {
-  test(`the count continues under a new leader after a click on ${button}`, async () => {
+  void test(`the count continues under a new leader after a click on ${button}`, async () => {
     await open('index');
-    const leader = await page.evaluate(`${select('.leader')}.id`);
+    const leader = String(await page.evaluate(`${select('.leader')}.id`));
     await click(button);
     await waitFor(`${select(`#${leader}.faulty`)} && ${select('.leader')}`);
     await expectProgress();
@@ -102,7 +104,7 @@ for (const button of ['#kill-leader', '.leader [name="cut off"]', '.leader [name
   });
 }
 
-test('the count continues after all nodes were killed', async () => {
+void test('the count continues after all nodes were killed', async () => {
   await open('index');
   for (const id of ['n1', 'n2', 'n3']) await click(`#${id} [name="killed"]`);
   await waitFor(select('#n3.faulty'));
@@ -110,7 +112,7 @@ test('the count continues after all nodes were killed', async () => {
   await expectProgress();
 });
 
-test('search finds a page', async () => {
+void test('search finds a page', async () => {
   await open('about/limits');
   await click('#local-search button');
   await waitFor(select('#localsearch-input:focus'));
@@ -123,7 +125,7 @@ for (const name of SAMPLES) {
     [1_280, 'light'],
     [400, 'dark'],
   ]) {
-    test(`${name} passes axe, fits ${width} pixels, and loads nothing from other hosts`, async () => {
+    void test(`${name} passes axe, fits ${width} pixels, and loads nothing from other hosts`, async () => {
       await open(name, width, scheme);
       const { result } = await page.send('Page.captureScreenshot');
       mkdirSync(join(SITE, 'screenshots'), { recursive: true });

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { defineConfig } from 'vitepress';
 import llms from 'vitepress-plugin-llms';
 
-const PAGES = new URL('../pages/', import.meta.url);
+const PAGES = new URL('../generated/', import.meta.url);
 const BASE = process.env.SITE_BASE ?? '/';
 /** Sections and pages that are not listed here follow in alphabetical order. */
 const SECTIONS = [
@@ -58,7 +58,7 @@ export default defineConfig({
   description:
     'Jobs, locks, queues and your own TypeScript classes, replicated inside your Node.js processes.',
   base: BASE,
-  srcDir: 'pages',
+  srcDir: 'generated',
   outDir: 'dist',
   head: [['link', { rel: 'icon', href: 'data:,' }]],
   ignoreDeadLinks: 'localhostLinks',
