@@ -62,7 +62,7 @@ groups:
           severity: warning
         annotations:
           summary: 'The disk of {{ $labels.instance }} is slow.'
-          description: 'Give the data directory its own SSD. On a cloud volume, check the limit of operations per second.'
+          description: 'Put the data directory on its own SSD. On a cloud volume, check the limit of operations per second.'
 
       - alert: DecoraftSlowCommand
         expr: histogram_quantile(0.99, rate(decoraft_apply_duration_seconds_bucket[5m])) > 0.1

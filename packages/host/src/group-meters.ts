@@ -77,7 +77,7 @@ export class GroupMeters {
     this.pendingProposals++;
   }
 
-  /** Counts each term with a leader after the first. Contact with the same leader again is no change. */
+  /** Counts each term with a leader after the first. Contact with the same leader again does not count. */
   leaderFound(term: number): void {
     if (term !== (this.#leaderTerm ?? term)) this.leaderChanges++;
     this.#leaderTerm = term;
