@@ -39,3 +39,14 @@ export function checkPositive(options: Readonly<Record<string, number>>, max = 1
     throw new DecoraftError('InvalidArgument', `${name} must be an integer from 1 to ${max}, got ${value}`);
   }
 }
+
+/** Runs a command, and again in a new session if the session has expired. The command must tolerate a repetition. */
+export async function callInSession<Result>(cluster: Cluster, call: () => Promise<Result>): Promise<Result> {
+  try {
+    return await call();
+  } catch (thrown) {
+    if (!hasCode(thrown, 'SessionExpired')) rethrow(thrown);
+    await cluster.renewSession();
+    return call().catch(rethrow);
+  }
+}

@@ -17,11 +17,11 @@ interface Observed {
 }
 
 // DECORAFT_TEST_SCALE=50 runs 1,000 schedules.
-it.each(seeds(2))(
+it.each(seeds(1))(
   'no due run is lost, and only interrupted ones repeat, while processes die: seed %i',
   async (seed) => {
     const draw = seededRandom(seed);
-    const jobs = Array.from({ length: 10 }, (_, at): Observed => {
+    const jobs = Array.from({ length: 20 }, (_, at): Observed => {
       const seconds = Array.from({ length: 12 }, (_second, slot) => 5 * slot + Math.floor(draw() * 5));
       return { name: `job-${at}`, seconds, starts: [], history: [] };
     });

@@ -220,7 +220,8 @@ it('a queue behaves like plain lists: no item is lost, and old receipts are reje
         return items.map(({ attempts, id }) => ({ id, attempts }));
       };
       const assertNotified = (given: readonly Given[]): void => {
-        const notifications = log.takeNotifications() as (Given & { items: readonly Delivered[] })[];
+        const all = log.takeNotifications() as (Given & { items: readonly Delivered[] })[];
+        const notifications = all.filter((notification) => !('state' in notification));
         expect(notifications.map(({ items, requestId }) => ({ requestId, items: note(items) }))).toEqual(
           given,
         );

@@ -1,5 +1,5 @@
 import { simulate, type WorkloadContext } from 'decoraft/testing';
-import { CronJobs } from '../../src/index.js';
+import { CronJobs, Locks, Queues, RateLimits, ResultStore } from '../../src/index.js';
 
 /** Options of `spawn` for a process whose death is noticed soon, and whose warnings are expected. */
 export const MORTAL = { sessionTimeoutMs: 5_000, logger: { log: (): void => undefined } } as const;
@@ -8,7 +8,13 @@ export const MORTAL = { sessionTimeoutMs: 5_000, logger: { log: (): void => unde
 export async function runScenario(steps: (context: WorkloadContext) => Promise<void>): Promise<void> {
   let result: Promise<void> | undefined;
   await simulate({
-    machines: { cron: () => new CronJobs() },
+    machines: {
+      cron: () => new CronJobs(),
+      locks: () => new Locks(),
+      queues: () => new Queues(),
+      limits: () => new RateLimits(),
+      store: () => new ResultStore(),
+    },
     workload: (context) => (result ??= steps(context)).catch(() => undefined),
     nodes: 1,
     clients: 1,
