@@ -73,7 +73,7 @@ async function serveFastify(client: Cluster, route: Route): Promise<Server> {
     reply.code(status).header('location', '/paid').setCookie('private', '1');
     return chunks.length > 1 ? Readable.from(chunks) : chunks[0];
   });
-  await app.listen({ host: '127.0.0.1' });
+  await app.listen({ host: '127.0.0.1', port: 0 });
   return app.server;
 }
 
@@ -111,7 +111,9 @@ describe.each([
       };
     };
     const call = async (path: string, init?: RequestInit) => {
-      const response = await cluster.during(send(path, init));
+      const response = send(path, init);
+      // `during` limits virtual time, which says nothing about a real socket.
+      while (!(await Promise.race([response, Promise.resolve()]))) await cluster.pass(10);
       await cluster.pass(200);
       return response;
     };
@@ -170,6 +172,7 @@ describe.each([
   it('keep the response of a caller that has disconnected', async () => {
     let finish: ((response: Awaited<ReturnType<Route>>) => void) | undefined;
     const { call, cluster, send } = await start(() => new Promise((resolve) => (finish = resolve)));
+    await call('/limited');
     const caller = new AbortController();
     send('/pay', { ...payment('a'), signal: caller.signal }).catch(() => undefined);
     await cluster.until('the route runs', () => finish);
