@@ -14,7 +14,7 @@ import { Queue as BullQueue, Worker } from 'bullmq';
 import { createCache } from 'cache-manager';
 import { connect } from 'decoraft/client';
 import { Redis } from 'ioredis';
-import nodeCron from 'node-cron';
+import { nodeCron } from 'node-cron';
 import { RateLimiterRedis } from 'rate-limiter-flexible';
 import Redlock from 'redlock';
 import { freePeers } from '../../examples/key-value/src/node-process.js';

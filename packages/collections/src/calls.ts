@@ -29,6 +29,7 @@ export function describeError(thrown: unknown): string {
 export function warn({ logger }: Cluster, what: string, err?: unknown): void {
   const message = err === undefined ? what : `${what}: ${describeError(err)}`;
   if (logger) logger.log('warn', message, { err });
+  // oxlint-disable-next-line no-console -- Without a logger, the failure would be invisible.
   else console.warn(message);
 }
 

@@ -148,15 +148,15 @@ class CronConnection {
   subscribe(): Promise<unknown> {
     if (this.#subscription) return this.#subscription;
     this.#subscription = this.jobs.onChanged((name) => this.tasks.get(name)?.wake());
-    this.#subscription.then(
-      async ({ ended }) => {
-        await ended;
-        this.#subscription = undefined;
-        for (const task of this.tasks.values()) task.wake();
-      },
-      () => (this.#subscription = undefined),
-    );
+    void this.#forgetAtEnd(this.#subscription);
     return this.#subscription;
+  }
+
+  async #forgetAtEnd(subscription: Promise<Unsubscribe>): Promise<void> {
+    const active = await subscription.catch(() => undefined);
+    await active?.ended;
+    this.#subscription = undefined;
+    if (active) for (const task of this.tasks.values()) task.wake();
   }
 
   #interrupt(code: 'SessionExpired' | 'Cancelled', message: string): void {

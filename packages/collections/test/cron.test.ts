@@ -97,8 +97,8 @@ it.each(seeds(1))(
       workload: async ({ client, spawn }) => {
         await new Cron(client, 'cron').names();
         const job = ({ dueMs }: CronRun): Promise<void> => sleep((starts.push(dueMs) % 7) * 100);
-        const main = (client: Cluster) =>
-          new Cron(client, 'cron').schedule('job', '* * * * * *', { missed: 'all' }, job);
+        const main = (own: Cluster) =>
+          new Cron(own, 'cron').schedule('job', '* * * * * *', { missed: 'all' }, job);
         const child = spawn(main, { ...MORTAL, sessionTimeoutMs: 60_000 });
         await sleep(35_000);
         child.kill();

@@ -104,6 +104,7 @@ export function checkIdempotentOptions(options: Partial<IdempotentOptions<never>
 
 export async function runOnce<Request extends HttpRequest>(
   keys: IdempotencyKeys,
+  // oxlint-disable-next-line no-console -- The response is sent, so the failure would be invisible.
   { isRequired = false, onError = console.warn, scope, timeoutMs = 600_000 }: IdempotentOptions<Request>,
   { next, raw, request, respond }: Exchange<Request>,
 ): Promise<void> {
