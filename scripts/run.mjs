@@ -1,7 +1,6 @@
 /**
- * Entry point of `npm run demo`, `npm test`, `npm run check`, `npm run bench`, `npm run soak`, `npm run crash` and `npm run
- * blackbox`: installs dependencies if needed, builds, then runs the command. Has no dependencies because it also
- * runs before the first install.
+ * Entry point of `npm test`, `npm run demo` and the other scripts below: installs dependencies if needed, builds, then
+ * runs the command. Has no dependencies because it also runs before the first install.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
@@ -20,6 +19,9 @@ const scripts = {
   soak: ['node scripts/soak.mjs'],
   crash: ['node scripts/crash.mjs'],
   blackbox: ['node scripts/blackbox.mjs'],
+  drill: [
+    'RESOLV_MULTI=on unshare --map-root-user --net --pid --kill-child --mount-proc node --import tsx test/drill/main.ts',
+  ],
 };
 
 const [name = '', ...rest] = process.argv.slice(2);

@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSy
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { type Platform, PLATFORMS, readDeploymentFiles } from './deployment-files.js';
 import { reportProblems, reportWritten } from './report.js';
 import { EXIT, type ExitCode, type Terminal, UsageError, version } from './run.js';
 
@@ -52,7 +53,7 @@ function fill(text: string, values: TemplateValues): string {
 /** `decoraft init`: creates a project with a cluster that runs. */
 export const initCommand = {
   help: [
-    'Usage: decoraft init [DIR] [--name NAME] [--react]',
+    'Usage: decoraft init [DIR] [--name NAME] [--react] [--docker] [--kubernetes] [--systemd]',
     '',
     'Creates a project in DIR (default: the current directory): a machine, its generated client, a node, a script that',
     'starts three nodes, a script that calls them, and a test with simulated faults. Then prints the next steps. Writes',
@@ -60,6 +61,11 @@ export const initCommand = {
     '',
     '  --name NAME   The name of the new package. Default: the name of DIR.',
     '  --react       Creates a React page with live state instead, which Vite serves together with three nodes.',
+    '  --docker      Adds a Dockerfile, and compose.yaml with three nodes.',
+    '  --kubernetes  Adds a Dockerfile, and kubernetes.yaml with a StatefulSet, services and a disruption budget.',
+    '  --systemd     Adds a service unit.',
+    '',
+    'If DIR has a package.json, these three options add only their own files, and keep those that exist.',
     '',
     'Exits with 0 on success, 1 if files already exist, 2 for invalid arguments.',
   ].join('\n'),
@@ -67,7 +73,13 @@ export const initCommand = {
 };
 
 async function run(args: readonly string[], terminal: Terminal): Promise<ExitCode> {
-  const { directory, isReact, name } = parse(args, terminal.cwd);
+  const { directory, isReact, name, platforms } = parse(args, terminal.cwd);
+  const deployment = readDeploymentFiles(platforms, name);
+  if (deployment.size > 0 && existsSync(join(directory, 'package.json'))) {
+    writeMissing(deployment, directory, terminal);
+    terminal.print('The files expect src/node.ts to call startNode without id, peers and dataDir.');
+    return EXIT.done;
+  }
   const files = readTemplates({ name, version: version() }, isReact);
   const existing = [...files.keys()].filter((path) => existsSync(join(directory, path)));
   if (existing.length > 0) {
@@ -81,11 +93,21 @@ async function run(args: readonly string[], terminal: Terminal): Promise<ExitCod
     writeFileSync(join(directory, path), text, path === '.env' ? { mode: 0o600 } : {});
     terminal.print(`wrote ${toRelative(terminal, join(directory, path))}`);
   }
+  writeMissing(deployment, directory, terminal);
   const result = generate({ cwd: directory, lockPath: findLockPath(directory) });
   if (reportProblems(result, terminal)) return EXIT.failed;
   reportWritten(result, writeFiles(result), terminal);
   for (const line of nextSteps(toRelative(terminal, directory), isReact)) terminal.print(line);
   return EXIT.done;
+}
+
+function writeMissing(files: ReadonlyMap<string, string>, directory: string, terminal: Terminal): void {
+  for (const [name, text] of files) {
+    const path = join(directory, name);
+    const exists = existsSync(path);
+    if (!exists) writeFileSync(path, text);
+    terminal.print(`${exists ? 'kept' : 'wrote'} ${toRelative(terminal, path)}`);
+  }
 }
 
 function nextSteps(directory: string, isReact: boolean): readonly string[] {
@@ -118,6 +140,7 @@ interface Parsed {
   /** Absolute. */
   readonly directory: string;
   readonly isReact: boolean;
+  readonly platforms: readonly Platform[];
   readonly name: string;
 }
 
@@ -126,12 +149,16 @@ function parse(args: readonly string[], cwd: string): Parsed {
   const [given = '.', ...others] = positionals;
   if (others.length > 0) throw new UsageError('init: takes one directory');
   const directory = resolve(cwd, given);
+  const platforms = PLATFORMS.filter((platform) => values[platform]);
   const isReact = values.react === true;
-  if (values.name === undefined) return { directory, isReact, name: getPackageName(basename(directory)) };
+  if (isReact && platforms.length > 0)
+    throw new UsageError(`init: --${platforms[0]} cannot deploy the page of --react; use one of them`);
+  if (values.name === undefined)
+    return { directory, isReact, platforms, name: getPackageName(basename(directory)) };
   if (!PACKAGE_NAME.test(values.name)) {
     throw new UsageError(`init: --name must be a valid npm package name, got '${values.name}'`);
   }
-  return { directory, isReact, name: values.name };
+  return { directory, isReact, platforms, name: values.name };
 }
 
 const PACKAGE_NAME = /^(?=.{1,214}$)(?:@[a-z0-9~-][a-z0-9._~-]*\/)?[a-z0-9~-][a-z0-9._~-]*$/;
@@ -146,11 +173,12 @@ function getPackageName(folder: string): string {
 }
 
 function parseArguments(args: readonly string[]) {
+  const flag = { type: 'boolean' } as const;
   try {
     return parseArgs({
       args: [...args],
       allowPositionals: true,
-      options: { name: { type: 'string' }, react: { type: 'boolean' } },
+      options: { name: { type: 'string' }, react: flag, docker: flag, kubernetes: flag, systemd: flag },
     });
   } catch (error) {
     throw new UsageError(`init: ${getErrorMessage(error)}`, { cause: error });

@@ -1,5 +1,6 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
+import { PLATFORMS } from '../../../test/drill/platforms.js';
 import { Workspace } from './command.js';
 
 const EXPECTED_FILES = [
@@ -67,6 +68,47 @@ describe('decoraft init', () => {
     expect(workspace.list()).toEqual(['notes.txt', 'package.json', 'src']);
     expect(workspace.read('package.json')).toBe('{}\n');
   });
+
+  test('adds only deployment files to a project, and keeps those that exist', async () => {
+    const workspace = new Workspace({ 'package.json': '{}', Dockerfile: 'mine' });
+    const { code, output } = await workspace.run(
+      'init',
+      '--docker',
+      '--systemd',
+      '--name',
+      '@1acme/my.store',
+    );
+    expect([code, workspace.read('Dockerfile')]).toEqual([0, 'mine']);
+    expect(output).toContain('kept Dockerfile');
+    expect(workspace.list()).toEqual([
+      '.dockerignore',
+      'Dockerfile',
+      'acme-my-store.service',
+      'compose.yaml',
+      'package.json',
+    ]);
+  });
+
+  // `npm run drill` runs these configurations.
+  test.each(Object.entries(PLATFORMS))(
+    'configures three nodes with a secret and a volume for %s',
+    async (flag, read) => {
+      const workspace = new Workspace({ 'package.json': '{}' });
+      await workspace.run('init', `--${flag}`, '--name', 'shop');
+      const platform = read(workspace.path('.'), 'hidden');
+      const { names, variables, volumePath } = platform.describe(2, ['10.0.0.1', '10.0.0.2', '10.0.0.3']);
+      expect(platform.replicas).toBe(3);
+      expect(variables).toMatchObject({
+        DECORAFT_SECRET: 'hidden',
+        DECORAFT_DATA: `${volumePath}/decoraft`,
+        NODE_ENV: 'production',
+        ...(flag !== 'systemd' && {
+          DECORAFT_ADVERTISE: `${names[0]}:2100`,
+          DECORAFT_PEERS: `${names[1]}:2100?expect=3`,
+        }),
+      });
+    },
+  );
 
   test('ignores other files in the directory', async () => {
     const workspace = new Workspace({ 'notes.txt': '' });
