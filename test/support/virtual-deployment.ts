@@ -14,7 +14,7 @@ import { VirtualCluster } from './virtual-cluster.js';
 /** Nodes with equal options on hosts that a DNS name lists, with a virtual clock and network. */
 export class VirtualDeployment {
   readonly world = new VirtualCluster();
-  /** The hosts behind the name `db`. */
+  /** The hosts to which the name `db` resolves. */
   readonly dns = new Set<string>();
   readonly warnings: string[] = [];
   /** Options of the nodes that start from now on. */

@@ -22,10 +22,12 @@ export function readDeploymentFiles(
   packageName: string,
 ): ReadonlyMap<string, string> {
   const fill = (text: string): string => text.replaceAll('{{service}}', toServiceName(packageName));
-  const read = (path: string): string =>
-    readFileSync(new URL(`../deployments/${path}`, import.meta.url), 'utf8');
   const files = platforms.flatMap((platform) => Object.entries(FILES[platform]));
   return new Map(files.map(([path, template]) => [fill(path), fill(read(template))]));
+}
+
+function read(path: string): string {
+  return readFileSync(new URL(`../deployments/${path}`, import.meta.url), 'utf8');
 }
 
 /** Converts the name of a package to a DNS label. */

@@ -24,12 +24,15 @@ export interface Environment {
 const SINGLE_NODE_ADDRESS = '127.0.0.1:2100';
 
 export function readEnvironment(): Environment {
-  const listAddresses = () =>
-    Object.values(networkInterfaces())
-      .flatMap((addresses) => addresses ?? [])
-      .filter(({ family, internal }) => family === 'IPv4' && !internal)
-      .map(({ address }) => address);
-  return { variables: process.env, hostName: hostname(), listAddresses };
+  return {
+    variables: process.env,
+    hostName: hostname(),
+    listAddresses: () =>
+      Object.values(networkInterfaces())
+        .flatMap((addresses) => addresses ?? [])
+        .filter(({ family, internal }) => family === 'IPv4' && !internal)
+        .map(({ address }) => address),
+  };
 }
 
 /**

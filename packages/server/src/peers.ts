@@ -19,10 +19,7 @@ export type ResolveHost = (host: string) => Promise<readonly string[]>;
 export type ParsedPeers = ConfiguredPeers & {
   /** Whether a majority may create the cluster. */
   readonly allowsMissing: boolean;
-} & (
-    | { readonly list: readonly MemberAddress[] }
-    | { readonly list: undefined; /** Of the DNS name. */ readonly port: number }
-  );
+} & ({ readonly list: readonly MemberAddress[] } | { readonly list: undefined; readonly port: number });
 
 const FORMS = "a list like 'a=db-0:2100,b=db-1:2100,c=db-2:2100' or a DNS name like 'db:2100?expect=3'";
 
