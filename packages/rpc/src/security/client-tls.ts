@@ -34,6 +34,10 @@ interface TlsProfile {
 const MAX_CACHED = 256;
 const profiles = new Map<string, Promise<TlsProfile>>();
 
+/** If many clients of one process shared the CPU equally, all their handshakes would time out together, forever. */
+const MAX_HANDSHAKES_PER_ADDRESS = 16;
+const queues = new Map<string, { running: number; readonly waiting: (() => void)[] }>();
+
 interface Target extends HostAndPort {
   readonly signal: AbortSignal;
 }
@@ -151,9 +155,26 @@ function remember<Value>(cache: Map<string, Value>, key: string, value: Value): 
 
 function resume(target: Target, { options, sessions }: TlsProfile): Promise<TLSSocket> {
   const address = formatAddress(target);
-  // Explicit, so that NODE_TLS_REJECT_UNAUTHORIZED cannot turn it off.
-  const all = { ...options, rejectUnauthorized: true, session: sessions.get(address) };
-  return handshake(target, all, (session) => remember(sessions, address, session));
+  return runLimited(address, () => {
+    // Explicit, so that NODE_TLS_REJECT_UNAUTHORIZED cannot turn it off.
+    const all = { ...options, rejectUnauthorized: true, session: sessions.get(address) };
+    return handshake(target, all, (session) => remember(sessions, address, session));
+  });
+}
+
+/** Runs attempts in order. One that was cancelled while it waited fails at no cost. */
+async function runLimited(address: string, attempt: () => Promise<TLSSocket>): Promise<TLSSocket> {
+  const queue = queues.get(address) ?? { running: 0, waiting: [] };
+  queues.set(address, queue);
+  if (queue.running < MAX_HANDSHAKES_PER_ADDRESS) queue.running++;
+  else await new Promise<void>((resolve) => queue.waiting.push(resolve));
+  try {
+    return await attempt();
+  } finally {
+    const next = queue.waiting.shift();
+    if (next) next();
+    else if (--queue.running === 0) queues.delete(address);
+  }
 }
 
 function handshake(

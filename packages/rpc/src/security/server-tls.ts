@@ -20,6 +20,8 @@ import {
 const HANDSHAKE_RECORD = 0x16;
 const RECORD_HEADER_BYTES = 5;
 const MAX_HANDSHAKES = 4_096;
+/** A handshake takes milliseconds of CPU. Heartbeats of Raft must run in between, or the group loses its leader. */
+const HANDSHAKES_PER_TURN = 8;
 /** Stands for all server names outside the internal domain. */
 const PUBLIC = 'public';
 
@@ -55,6 +57,8 @@ export class ServerTls {
   #authorities: readonly Authority[] | undefined;
   #issued: IssuedCertificate | undefined;
   #loadedFiles = '';
+  /** Sockets whose ClientHello has arrived, in order. */
+  readonly #queue = new Map<Socket, Server | undefined>();
 
   constructor(options: ServerTlsOptions) {
     this.#options = options;
@@ -150,11 +154,27 @@ export class ServerTls {
       const record = isTls ? (socket.read(header.readUInt16BE(3)) as Buffer | null) : Buffer.alloc(0);
       if (!record) return;
       socket.off('readable', read).unshift(Buffer.concat([header, record]));
-      if (isTls) this.#select(record, socket)?.emit('connection', socket);
+      if (isTls) this.#enqueue(socket, this.#select(record, socket));
       else complete(socket);
     };
     socket.allowHalfOpen = false;
     socket.on('error', () => undefined).on('readable', read);
+  }
+
+  #enqueue(socket: Socket, server: Server | undefined): void {
+    if (this.#queue.size === 0) setImmediate(() => this.#startHandshakes());
+    this.#queue.set(socket, server);
+  }
+
+  #startHandshakes(): void {
+    let started = 0;
+    for (const [socket, server] of this.#queue) {
+      if (started === HANDSHAKES_PER_TURN) return void setImmediate(() => this.#startHandshakes());
+      this.#queue.delete(socket);
+      if (socket.destroyed) continue;
+      server?.emit('connection', socket);
+      started++;
+    }
   }
 
   /** Limits handshakes in time and number. The oldest is closed, so that stalled ones cannot keep new clients out. */

@@ -1,4 +1,5 @@
 import { getErrorMessage, toPrincipal } from '@decoraft/base';
+import type * as Jose from 'jose';
 import type { JWTPayload, JWTVerifyGetKey, JWTVerifyOptions } from 'jose';
 import { isLoopback } from '../connection.js';
 import type { Secret } from '../credentials.js';
@@ -12,6 +13,10 @@ const DEFAULT_TTL_MS = 3_600_000;
 const CLOCK_TOLERANCE_SECONDS = 60;
 /** Below the time limit of the hello exchange, so that the client receives the reason. */
 const PROVIDER_TIMEOUT_MS = 2_000;
+
+let jose: Promise<typeof Jose> | undefined;
+/** Keeps the promise: with a loader such as tsx, every `import()` is a round trip to another thread. */
+const loadJose = (): Promise<typeof Jose> => (jose ??= import('jose'));
 
 export const EXPIRED_TOKEN = 'the token has expired; get a new one, or pass `token` as a function';
 
@@ -42,7 +47,7 @@ export async function createToken({
   if (!Number.isFinite(ttlMs) || ttlMs <= 0)
     throw new RpcError('InvalidArgument', `ttlMs must be a finite number above 0, got ${ttlMs}`);
   const { pin, tokenKey } = deriveKeys(parseSecrets(secret)[0]);
-  const { SignJWT } = await import('jose');
+  const { SignJWT } = await loadJose();
   return new SignJWT({ sub: principal.id, roles: principal.roles })
     .setProtectedHeader({ alg: 'HS256', typ: TOKEN_TYPE, kid: pin })
     .setExpirationTime(Math.ceil((Date.now() + ttlMs) / 1_000))
@@ -51,7 +56,7 @@ export async function createToken({
 
 /** Returns the pin in a token of {@link createToken}, without verifying it; `undefined` for other tokens. */
 export async function readTokenPin(token: string): Promise<string | undefined> {
-  const { decodeProtectedHeader } = await import('jose');
+  const { decodeProtectedHeader } = await loadJose();
   try {
     const { kid, typ } = decodeProtectedHeader(token);
     return typ === TOKEN_TYPE && typeof kid === 'string' && PIN_PATTERN.test(kid) ? kid : undefined;
@@ -136,7 +141,7 @@ export class OpenIdVerifier {
     if (!response.ok) throw new Error(`${url} has status ${response.status}`);
     const { jwks_uri: keysUrl } = (await response.json()) as { readonly jwks_uri?: unknown };
     if (!isSecureUrl(keysUrl)) throw new Error(`${url} has no https: URL as jwks_uri`);
-    const { createRemoteJWKSet } = await import('jose');
+    const { createRemoteJWKSet } = await loadJose();
     return createRemoteJWKSet(new URL(keysUrl), { timeoutDuration: PROVIDER_TIMEOUT_MS });
   }
 }
@@ -153,7 +158,7 @@ async function verify(
   options: JWTVerifyOptions,
   nowMs: number,
 ): Promise<JWTPayload> {
-  const { errors, jwtVerify } = await import('jose');
+  const { errors, jwtVerify } = await loadJose();
   const common = {
     requiredClaims: ['sub', 'exp'],
     currentDate: new Date(nowMs),
