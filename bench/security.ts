@@ -46,7 +46,7 @@ async function renewUnderLoad(addresses: readonly string[]) {
       await users.set(`${lane}`, VALUE).catch(() => counts.failed++);
   });
   for (; counts.renewals < RENEWALS; counts.renewals++) {
-    await using node = await open([addresses[counts.renewals % addresses.length]!], { secret });
+    await using node = await open([addresses[counts.renewals % addresses.length] ?? ''], { secret });
     await node.service('bench').call('renewCertificates');
   }
   await Promise.all(load);

@@ -20,7 +20,7 @@ export function readCredentials({ cwd }: Pick<Terminal, 'cwd'>): ClientCredentia
   const own = toCredentials(process.env);
   const path = join(cwd, '.env');
   if (Object.values(own).some(Boolean) || !statSync(path, { throwIfNoEntry: false })?.isFile()) return own;
-  return toCredentials(parseEnv(readFileSync(path, 'utf8')) as NodeJS.ProcessEnv);
+  return toCredentials(parseEnv(readFileSync(path, 'utf8')));
 }
 
 function toCredentials(variables: NodeJS.ProcessEnv): ClientCredentials {

@@ -134,7 +134,7 @@ export async function connect(addresses: readonly string[], options: ConnectOpti
     token: options.token,
     tls: options.tls,
     // Also applies to the addresses that the cluster reports.
-    pin: addresses.map((address) => String(address).split('#')[1]).find((pin) => pin !== undefined),
+    pin: addresses.map((address) => /#(.*)/.exec(address)?.[1]).find((pin) => pin !== undefined),
     metadata: typeof metadata === 'function' ? () => validMetadata(metadata()) : metadata,
   });
   const { group, readToken: token } = options;

@@ -64,7 +64,7 @@ export async function openChannel(address: string, options: ChannelOptions = {})
   const dial = async () => {
     try {
       const { secret, tls } = options;
-      const [target = '', pin = options.pin] = String(address).split('#');
+      const [target = '', pin = options.pin] = typeof address === 'string' ? address.split('#') : [address];
       const token = options.token === undefined ? undefined : await resolveToken(options.token);
       const credentials =
         (secret ?? tls ?? token ?? pin) === undefined ? undefined : { secret, tls, token, pin };

@@ -48,7 +48,8 @@ export class ServerSecurity {
     this.#timer = this.#clock.after(REVIEW_INTERVAL_MS, () => {
       this.start(reviewConnections);
       reviewConnections();
-      this.#refreshing ??= this.tls
+      if (this.#refreshing) return;
+      this.#refreshing = this.tls
         ?.refresh()
         .catch((thrown: unknown) =>
           this.refusals.log(`kept the previous certificate: ${getErrorMessageWithoutCode(thrown)}`),
