@@ -162,7 +162,7 @@ function resume(target: Target, { options, sessions }: TlsProfile): Promise<TLSS
   });
 }
 
-/** Runs attempts in order. One that was cancelled while it waited fails at no cost. */
+/** Runs attempts in order. A cancelled attempt fails at no cost. */
 async function runLimited(address: string, attempt: () => Promise<TLSSocket>): Promise<TLSSocket> {
   const queue = queues.get(address) ?? { running: 0, waiting: [] };
   queues.set(address, queue);
