@@ -1,16 +1,13 @@
-import { fileURLToPath } from 'node:url';
 import { connect } from 'decoraft/client';
 import { diskSyncsPerSecond } from './disk.js';
-import { type LanesResult, WARM_UP_FACTOR } from './lanes.js';
+import type { LanesResult } from './lanes.js';
 import { findLeader, runClient, withNodes } from './processes.js';
 import { getMedianRow } from './quantiles.js';
-import { rounded } from './rounded.js';
-import { startSkeleton } from './skeleton.js';
 
 const LEVELS = [
   { inFlight: 1, commands: 2_000 },
   { inFlight: 64, commands: 40_000 },
-  { inFlight: 512, commands: 120_000 },
+  { inFlight: 512, commands: 80_000 },
 ] as const;
 const ROUNDS = 3;
 
@@ -18,9 +15,8 @@ const ROUNDS = 3;
 export interface DurableRow {
   readonly inFlight: number;
   readonly perSecond: number;
-  /** The same for `skeleton.ts`, in the same round. */
-  readonly skeletonPerSecond: number;
-  readonly ratio: number;
+  /** Relative to one command in flight. */
+  readonly speedUp: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
   /** Commands per fdatasync on the leader. */
@@ -35,49 +31,45 @@ export interface DurableResult {
 
 interface Statistics {
   readonly fdatasyncs: number;
+  readonly appendedEntries: number;
 }
+
+type Measured = Omit<DurableRow, 'speedUp'>;
 
 /** Runs all levels in turn for `ROUNDS` rounds and returns each level's median round. */
 export function benchDurable(): Promise<DurableResult> {
   return withNodes({}, async (addresses, directory) => {
     await findLeader(addresses);
     const syncs = await diskSyncsPerSecond(directory);
-    await using skeleton = await startSkeleton(directory);
-    const rounds: DurableRow[] = [];
+    const rounds: Measured[] = [];
     for (let round = 0; round < ROUNDS; round++) {
-      for (const level of LEVELS) rounds.push(await measure(addresses, skeleton.url, level));
+      for (const level of LEVELS) rounds.push(await measure(addresses, level));
     }
     const medians = LEVELS.map(({ inFlight }) => {
       const level = rounds.filter((row) => row.inFlight === inFlight);
-      return getMedianRow(level, ({ ratio }) => ratio);
+      return getMedianRow(level, ({ perSecond }) => perSecond);
     });
-    return { rows: medians, diskSyncsPerSecond: syncs };
+    const base = medians[0]?.perSecond ?? 1;
+    return {
+      rows: medians.map((row) => ({ ...row, speedUp: row.perSecond / base })),
+      diskSyncsPerSecond: syncs,
+    };
   });
 }
 
 async function measure(
   addresses: readonly string[],
-  skeletonUrl: string,
   { commands, inFlight }: (typeof LEVELS)[number],
-): Promise<DurableRow> {
+): Promise<Measured> {
   const before = await readLeaderStatistics(addresses);
   const args = [JSON.stringify(addresses), `${inFlight}`, `${commands}`];
   const measured = (await runClient('durable-client', args)) as LanesResult;
   const after = await readLeaderStatistics(addresses);
-  const skeleton = (await runClient('durable-client', args.with(0, skeletonUrl))) as LanesResult;
-  return {
-    inFlight,
-    ...measured,
-    commandsPerSync: (commands * WARM_UP_FACTOR) / (after.fdatasyncs - before.fdatasyncs),
-    skeletonPerSecond: skeleton.perSecond,
-    ratio: measured.perSecond / skeleton.perSecond,
-  };
+  const entries = after.appendedEntries - before.appendedEntries;
+  return { inFlight, ...measured, commandsPerSync: entries / (after.fdatasyncs - before.fdatasyncs) };
 }
 
 async function readLeaderStatistics(addresses: readonly string[]): Promise<Statistics> {
   await using leader = await connect([await findLeader(addresses)]);
   return (await leader.service('bench').call('statistics')) as Statistics;
 }
-
-if (process.argv[1] === fileURLToPath(import.meta.url))
-  console.table((await benchDurable()).rows.map(rounded));

@@ -94,13 +94,9 @@ function createEntry(at: Index | number, sessionIndex: number): Entry {
       : encodeProposal({
           kind: 'command',
           origin: { session, sequence, acknowledged: sequence - 1 },
-          calls: [
-            {
-              machine: machineId('users'),
-              operation: operationId('set'),
-              args: encodeValue([`key-${at}`, `value-${at}`]),
-            },
-          ],
+          machine: machineId('users'),
+          operation: operationId('set'),
+          args: encodeValue([`key-${at}`, `value-${at}`]),
         });
   return {
     index: toIndex(at),

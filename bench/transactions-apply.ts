@@ -79,7 +79,9 @@ function measureMicroseconds(replica: Replica, name: string, first: number, coun
     const isApplied = apply(replica, {
       kind: 'command',
       origin,
-      calls: [{ machine, operation, args: encodeValue([at]) }],
+      machine,
+      operation,
+      args: encodeValue([at]),
     });
     if (!isApplied) throw new Error(`${name}(${at}) failed`);
   }

@@ -1,3 +1,4 @@
+import { randomInt } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { seededRandom } from '@decoraft/base';
@@ -6,9 +7,10 @@ import { installsIn, findViolations } from './support/crash-checks.js';
 import { CrashLoad, Ledger } from './support/crash-load.js';
 import { type CrashPlan, planCrash } from './support/crash-plan.js';
 import { ProcessCluster } from './support/process-cluster.js';
-import { scaled, SEED } from './support/seeds.js';
 
-const ROUNDS = Number(process.env['DECORAFT_CRASH_ROUNDS'] ?? scaled(5));
+const ROUNDS = Number(process.env['DECORAFT_CRASH_ROUNDS'] ?? 10);
+/** The seed determines only the plan. Timing of processes and disks varies. */
+const SEED = Number(process.env['DECORAFT_CRASH_SEED'] ?? randomInt(2 ** 32));
 const ROUNDS_PER_CHECK = 5;
 
 const program = [fileURLToPath(new URL('support/probed-node.mjs', import.meta.url))];
@@ -20,7 +22,6 @@ const more = {
   storage: { segmentBytes: 16_384, cacheBytes: 8_192 },
 };
 
-// The seed determines only the plan. The timing of processes varies.
 it(
   `${ROUNDS} times, one, two or all of three nodes are killed under load: every node has all acknowledged commands once, and states are equal`,
   async () => {
@@ -33,7 +34,6 @@ it(
       while (round < ROUNDS) {
         const plan = planCrash(
           random,
-          round,
           cluster.nodes.map(({ id }) => id),
         );
         await crash(cluster, plan, round, ledger);

@@ -152,7 +152,9 @@ it('a barrier opens and closes for all, and breaks when the client of a particip
   expect(first.generation).toBeGreaterThan(one);
   await Promise.all([first.leave(), second.leave()]);
   const [third] = await Promise.all([hers.enter(), his.enter()]);
-  await Promise.all([expect(third.leave()).rejects.toBeInstanceOf(BrokenBarrier), bob.close()]);
+  const leaving = third.leave();
+  await bob.close();
+  await expect(leaving).rejects.toBeInstanceOf(BrokenBarrier);
   expect(third.signal.reason).toBeInstanceOf(BrokenBarrier);
 });
 

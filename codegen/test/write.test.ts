@@ -34,7 +34,6 @@ describe('a file on disk', () => {
       'generated/b.operations.ts',
       'generated/b.table.ts',
       'generated/operations.ts',
-      'tsconfig.json',
     ]);
   });
 

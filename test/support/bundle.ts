@@ -21,14 +21,7 @@ export interface Bundle {
  * @param path Path of the program in the repository.
  * @param text Content of the program, if the file does not exist.
  */
-export async function bundle(
-  path: string,
-  text?: string,
-  {
-    alias = {},
-    external = [],
-  }: { readonly alias?: Record<string, string>; readonly external?: string[] } = {},
-): Promise<Bundle> {
+export async function bundle(path: string, text?: string): Promise<Bundle> {
   const modules: string[] = [];
   const entry = join(root, path);
   const page: Plugin = {
@@ -42,13 +35,7 @@ export async function bundle(
     configFile: false,
     logLevel: 'error',
     plugins: [page],
-    resolve: { alias },
-    build: {
-      write: false,
-      target: 'es2022',
-      modulePreload: false,
-      rolldownOptions: { input: entry, external },
-    },
+    build: { write: false, target: 'es2022', modulePreload: false, rolldownOptions: { input: entry } },
   });
   const [chunk, ...others] = 'output' in result ? result.output : [];
   if (chunk?.type !== 'chunk' || others.length > 0) throw new Error('the bundle is not one chunk');

@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import type { TestContext } from 'vitest';
 import { WebSocket } from 'ws';
-import { until } from '../../examples/key-value/src/node-process.js';
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable'];
 /** Long enough for two cores under a load of fifteen. */
@@ -36,7 +35,7 @@ interface Answer {
 }
 
 /** Returns the path of Chromium: `CHROMIUM` if set, otherwise the first one in `PATH`. */
-export function findChromium(): string | undefined {
+function findChromium(): string | undefined {
   const { CHROMIUM: configured, PATH: path = '' } = process.env;
   const onPath = path.split(delimiter).flatMap((folder) => NAMES.map((name) => join(folder, name)));
   return (configured === undefined ? onPath : [configured]).find(isExecutable);
@@ -79,23 +78,16 @@ export class Page {
 
   static async open(chromium: string, url: string): Promise<Page> {
     const profile = mkdtempSync(join(tmpdir(), 'decoraft-chromium-'));
-    // Nodes of tests have no public certificate.
-    const options = [
-      ...QUIET,
-      '--ignore-certificate-errors',
-      `--user-data-dir=${profile}`,
-      '--remote-debugging-port=0',
-      'about:blank',
-    ];
+    const options = [...QUIET, `--user-data-dir=${profile}`, '--remote-debugging-port=0', 'about:blank'];
     const browser = spawn(chromium, options, { stdio: ['ignore', 'ignore', 'pipe'], detached: true });
     try {
       const port = await getPort(browser);
-      const socket = new WebSocket(await until('Chromium has a page', () => firstPage(port)));
+      const socket = new WebSocket(await firstPage(port));
       await new Promise((resolve, reject) => socket.once('open', resolve).once('error', reject));
       const page = new Page(browser, socket, profile);
-      await page.send('Runtime.enable');
-      await page.send('Log.enable');
-      await page.send('Page.navigate', { url });
+      await page.#sendRequest('Runtime.enable');
+      await page.#sendRequest('Log.enable');
+      await page.#sendRequest('Page.navigate', { url });
       return page;
     } catch (error) {
       await stop(browser, profile);
@@ -105,7 +97,7 @@ export class Page {
 
   /** Evaluates an expression in the page and awaits its value. */
   async evaluate(expression: string): Promise<unknown> {
-    const { result } = await this.send('Runtime.evaluate', {
+    const { result } = await this.#sendRequest('Runtime.evaluate', {
       expression,
       awaitPromise: true,
       returnByValue: true,
@@ -120,8 +112,7 @@ export class Page {
     await stop(this.#browser, this.#profile);
   }
 
-  /** Calls a method of the DevTools protocol. */
-  async send(method: string, params: unknown = {}): Promise<Answer> {
+  async #sendRequest(method: string, params: unknown = {}): Promise<Answer> {
     const id = ++this.#lastId;
     const answer = await new Promise<Answer>((resolve) => {
       this.#waiting.set(id, resolve);
@@ -159,10 +150,12 @@ function getPort(browser: ChildProcess): Promise<string> {
   });
 }
 
-async function firstPage(port: string): Promise<string | undefined> {
+async function firstPage(port: string): Promise<string> {
   const response = await fetch(`http://127.0.0.1:${port}/json/list`);
   const targets = (await response.json()) as readonly { type: string; webSocketDebuggerUrl: string }[];
-  return targets.find(({ type }) => type === 'page')?.webSocketDebuggerUrl;
+  const page = targets.find(({ type }) => type === 'page');
+  if (!page) throw new Error('Chromium has no page');
+  return page.webSocketDebuggerUrl;
 }
 
 async function stop(browser: ChildProcess, profile: string): Promise<void> {

@@ -45,14 +45,13 @@ export class VirtualGroups {
   }
 
   async startGroup(id: string, name: string): Promise<RaftService> {
-    const { clock, network, random } = this.cluster;
+    const { clock, network } = this.cluster;
     const raft = new RaftService({
       server: this.cluster.server(id),
-      storage: memoryStorage(random),
+      storage: memoryStorage(),
       id,
       group: name,
       clock,
-      random,
       transport: this.#dialer(id, network),
       settings: this.#settings,
       logger: noopLogger,

@@ -21,8 +21,6 @@ const CLIENT_MEMBERS: ReadonlySet<string> = new Set([
   'command',
   'query',
   'subscribe',
-  'live',
-  'liveQueries',
 ]);
 
 const SERVICE_CLIENT_MEMBERS: ReadonlySet<string> = new Set([

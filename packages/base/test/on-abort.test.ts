@@ -72,7 +72,6 @@ describe('onAbort', () => {
     });
     receive('other');
     controller.abort();
-    vi.unstubAllGlobals();
     expect(received).toEqual(['other']);
     expect(tasks).toHaveLength(1);
     expect(tasks[0]).toThrow('mine');

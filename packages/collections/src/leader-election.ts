@@ -132,7 +132,7 @@ export class LeaderElection {
     return this.#elections.leaderOf(this.name);
   }
 
-  /** Returns the number of waiting candidates, without the leader (a linearizable read). */
+  /** Returns the number of waiting candidates, without the leader. */
   candidates(): Promise<number> {
     return this.#elections.candidatesOf(this.name);
   }

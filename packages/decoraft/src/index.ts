@@ -16,7 +16,6 @@ export {
   IS_LEADER,
   type Logger,
   type LogLevel,
-  type Principal,
   type VectorClock,
   vectorClock,
 } from '@decoraft/base';

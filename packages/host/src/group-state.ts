@@ -191,10 +191,9 @@ export class GroupState {
     return `${this.replica.stateHash()}-${hash32(this.members.encode()).toString(16)}`;
   }
 
-  /** See `Replica.apply`. */
-  apply(entry: Entry, shouldPause = (): boolean => false): Applied | undefined {
+  apply(entry: Entry): Applied {
     this.#appliedTerm = entry.term;
-    if (entry.kind === 'normal' && entry.data.length > 0) return this.replica.apply(entry, shouldPause);
+    if (entry.kind === 'normal' && entry.data.length > 0) return this.replica.apply(entry);
     // Configurations and the empty entry that starts a term belong to Raft (§8).
     this.replica.skip(entry.index);
     if (entry.kind === 'configuration') this.#updateMembers(entry);

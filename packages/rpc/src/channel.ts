@@ -1,6 +1,5 @@
 import { ByteReader, ByteWriter, type Clock } from '@decoraft/base';
 import type { Dialer } from './connection.js';
-import type { ClientCredentials } from './credentials.js';
 import type { RpcError } from './errors.js';
 import type { RpcLimits } from './limits.js';
 
@@ -116,9 +115,7 @@ export interface Channel {
   closeWhenIdle(): void;
 }
 
-export interface ChannelOptions extends ClientCredentials {
-  /** Verifies servers whose address does not end with `#<pin>` itself. */
-  readonly pin?: string | undefined;
+export interface ChannelOptions {
   /** By default `webSocketDialer()`: WebSockets, or a direct connection to a server in the same process. */
   readonly transport?: Dialer | undefined;
   /** Time limit in milliseconds for connecting and the hello exchange together. Default: 5,000. */

@@ -3,7 +3,6 @@ import {
   argumentsText,
   decodeOperationTable,
   DecoraftError,
-  getCalls,
   describeDifference,
   describeOperation,
   findArgumentDifferences,
@@ -14,7 +13,7 @@ import {
   type Schema,
   type UpgradeMachinesProposal,
 } from '@decoraft/protocol';
-import { type MachineUpgraded, type MigrationFailed } from './entry-result.js';
+import { type MachineUpgraded, type MigrationFailed, ReplicaStopped } from './entry-result.js';
 import type { StateMachine } from './machine.js';
 import {
   getClassVersions,
@@ -424,13 +423,20 @@ export class VersionUpgrade {
    * Checks that this build can run an entry, before the entry has any effect.
    *
    * @param isFresh Whether no entry was applied before.
-   * @throws DecoraftError `SchemaMismatch`
+   * @throws ReplicaStopped
    */
   assertAcceptable(proposal: Proposal, isFresh: boolean): void {
+    try {
+      this.#checkRunnable(proposal, isFresh);
+    } catch (thrown) {
+      throw new ReplicaStopped(DecoraftError.from(thrown));
+    }
+  }
+
+  #checkRunnable(proposal: Proposal, isFresh: boolean): void {
     const { agreement, machines } = this.#options;
-    for (const call of getCalls(proposal)) {
-      const machine = machines.get(call.machine);
-      const table = agreement.of(call.machine);
+    if (proposal.kind === 'command' || proposal.kind === 'subscribe') {
+      const [machine, table] = [machines.get(proposal.machine), agreement.of(proposal.machine)];
       if (table && !machine) selectRunnableVersion(undefined, table);
       if (agreement.isEmpty) machine?.selectStage(undefined);
     }

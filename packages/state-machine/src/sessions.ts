@@ -1,10 +1,10 @@
-import { Heap, type Principal, SequenceMap } from '@decoraft/base';
+import { Heap } from '@decoraft/base';
 import {
   DecoraftError,
   DEFAULT_GROUP_LIMITS,
   type GroupLimits,
   type OpenSessionProposal,
-  type Reply,
+  type Outcome,
   type RequestId,
   type SessionId,
   type SetGroupLimitsProposal,
@@ -38,6 +38,13 @@ export class AgreedLimits {
   }
 }
 
+/** A reply that is kept until its client has acknowledged it. */
+export interface CachedReply {
+  readonly index: number;
+  readonly term: number;
+  readonly outcome: Outcome;
+}
+
 /**
  * The timeout that marks an ended session which still holds subscriptions or items in machines. No client can request
  * it.
@@ -46,8 +53,6 @@ const ENDED_SESSION_TIMEOUT_MS = 0;
 
 export interface Session {
   readonly id: SessionId;
-  /** The principal that opened it. */
-  principal?: Principal;
   /** Time without a heartbeat after which it expires; {@link ENDED_SESSION_TIMEOUT_MS} once it has ended. */
   readonly timeoutMs: number;
   /**
@@ -58,7 +63,7 @@ export interface Session {
   /** The last applied sequence number; 0 before the first. */
   lastApplied: number;
   /** Replies after `acknowledged`, by sequence number. */
-  readonly replies: SequenceMap<Reply>;
+  readonly replies: Map<number, CachedReply>;
   /** Total size of `replies`. */
   replyBytes: number;
 }
@@ -78,7 +83,7 @@ export class Sessions {
   }
 
   /** @throws DecoraftError `Overloaded` if the group's limit of sessions is reached. */
-  open(id: SessionId, { timeoutMs }: OpenSessionProposal, principal?: Principal): Session {
+  open(id: SessionId, { timeoutMs }: OpenSessionProposal): Session {
     const { sessions: limit } = this.#limits.current;
     if (this.#sessions.size >= limit) {
       throw new DecoraftError(
@@ -91,9 +96,8 @@ export class Sessions {
       timeoutMs: Math.max(timeoutMs, ENDED_SESSION_TIMEOUT_MS + 1),
       acknowledged: 0,
       lastApplied: 0,
-      replies: new SequenceMap(),
+      replies: new Map(),
       replyBytes: 0,
-      ...(principal && { principal }),
     };
     this.#sessions.set(id, session);
     return session;
@@ -102,12 +106,6 @@ export class Sessions {
   get(id: SessionId): Session | undefined {
     const session = this.#sessions.get(id);
     return session && hasEnded(session) ? undefined : session;
-  }
-
-  /** Whether another principal has opened the session. Session IDs are easy to guess. */
-  isForeign(id: SessionId, principal: Principal): boolean {
-    const session = this.get(id);
-    return session !== undefined && session.principal?.id !== principal.id;
   }
 
   /** All sessions that have not ended. */
@@ -156,7 +154,7 @@ export class Sessions {
    *   unacknowledged replies, `Unavailable` if an earlier request is missing, `InvalidArgument` if the reply was
    *   already acknowledged.
    */
-  once(origin: RequestId, execute: () => Reply): Reply {
+  once(origin: RequestId, execute: () => CachedReply): CachedReply {
     const session = this.get(origin.session);
     if (!session) {
       throw new DecoraftError(
@@ -204,21 +202,14 @@ const hasEnded = ({ timeoutMs }: Session): boolean => timeoutMs === ENDED_SESSIO
 export function toEnded(session: Session): Session {
   if (hasEnded(session)) return session;
   const timeoutMs = ENDED_SESSION_TIMEOUT_MS;
-  return {
-    ...session,
-    timeoutMs,
-    acknowledged: 0,
-    lastApplied: 0,
-    replies: new SequenceMap(),
-    replyBytes: 0,
-  };
+  return { ...session, timeoutMs, acknowledged: 0, lastApplied: 0, replies: new Map(), replyBytes: 0 };
 }
 
 /** Errors up to this size all count the same: their texts may differ between builds, and the limit must not. */
 const MIN_ERROR_BYTES = 4_096;
 
 /** The size of a reply, as counted by the limit of cached replies. */
-export function countReplyBytes({ outcome }: Reply): number {
+export function countReplyBytes({ outcome }: CachedReply): number {
   if (outcome.kind === 'value') return outcome.value.length;
   return Math.max(MIN_ERROR_BYTES, outcome.message.length + outcome.data.length);
 }
@@ -226,7 +217,10 @@ export function countReplyBytes({ outcome }: Reply): number {
 function forgetAcknowledged(session: Session, acknowledged: number): void {
   if (acknowledged <= session.acknowledged) return;
   session.acknowledged = acknowledged;
-  const { replies } = session;
-  while (replies.firstKey <= acknowledged)
-    session.replyBytes -= countReplyBytes(replies.take(replies.firstKey)!);
+  // Replies were added in order, so the acknowledged ones come first.
+  for (const [sequence, reply] of session.replies) {
+    if (sequence > acknowledged) break;
+    session.replies.delete(sequence);
+    session.replyBytes -= countReplyBytes(reply);
+  }
 }

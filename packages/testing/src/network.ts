@@ -310,10 +310,7 @@ export class SimulatedNetwork {
     client.events = events;
     this.#connections.add(connection);
     port.accepted.add(server);
-    const node = options.credentials?.node;
-    const certificate =
-      node === undefined ? undefined : { commonName: node, uris: [`decoraft://cluster/${node}`] };
-    const serverEvents = port.accept(Object.assign(server, { certificate }));
+    const serverEvents = port.accept(server);
     server.events = {
       message: (message) => serverEvents.message(message),
       drained: () => serverEvents.drained(),

@@ -68,13 +68,12 @@ export class Simulation {
     this.#world = world;
     world.scheduler.trace.observe = options.onEvent;
     this.#history = new HistoryRecorder(() => world.nowMs);
-    const { limits = {}, machines, membership = false, principals = [] } = options;
+    const { limits = {}, machines, membership = false } = options;
     const settings = { ...drawSettings(randomness.fork('settings')), ...options.settings };
     this.#cluster = new SimulatedCluster({
       world,
       randomness,
       machines,
-      authenticates: principals.length > 0,
       membership,
       settings,
       limits,
@@ -91,7 +90,6 @@ export class Simulation {
         world,
         name,
         randomness,
-        principal: principals[at % principals.length],
         history: this.#history,
         workload,
         lastRound,

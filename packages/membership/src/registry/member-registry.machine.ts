@@ -30,14 +30,10 @@ import {
 
 /** Keeps members, their groups and the leader of each group, and makes all decisions about them. */
 export class MemberRegistry extends StateMachine {
-  static override readonly roles = ['admin'];
-
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
 
   private readonly state = createState();
-  /** Joins of one batch share a log index, but not an incarnation. */
-  private lastIncarnation = 0;
 
   @sub onAnyMemberJoined = event<() => MemberChange>();
   @sub onAnyMemberLeft = event<() => MemberChange>();
@@ -60,12 +56,13 @@ export class MemberRegistry extends StateMachine {
    */
   @cmd join(request: JoinRequest): JoinResponse {
     checkJoin(request);
-    const incarnation = Math.max(this.lastIncarnation + 1, this.context.index);
-    const { groups, id = `member-${incarnation}` } = request;
+    const { index } = this.context;
+    const { groups, id = `member-${index}` } = request;
     if (!this.state.members.has(id)) checkRoomForMember(this.state);
     checkRoomForGroups(this.state, groups);
-    const member = this.transact((transaction) => decisions.join(transaction, request, { id, incarnation }));
-    this.lastIncarnation = incarnation;
+    const member = this.transact((transaction) =>
+      decisions.join(transaction, request, { id, incarnation: index }),
+    );
     return { version: this.state.version, member };
   }
 
