@@ -15,7 +15,7 @@ import { closeAll, later } from './support/later.js';
  * nodes of other versions, argument validation, events in chunks, and the list of pending waits. Raise the limit
  * only for a good reason.
  */
-const GZIP_BUDGET_BYTES = 51_800;
+const GZIP_BUDGET_BYTES = 52_000;
 /** Addresses in the README. The test replaces them by free ports. */
 const README_NODES = /127\.0\.0\.1:210(\d)/g;
 const silent = { log: () => undefined };

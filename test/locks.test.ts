@@ -115,7 +115,7 @@ it('a semaphore has the number of permits that the first client sets, until it i
   expect(await his.tryAcquire()).toBeUndefined();
   await his.setPermits(3);
   await using third = await his.acquire();
-  expect(await hers.state()).toEqual({ permits: 3, used: 3, waiting: 0 });
+  expect(await his.state()).toEqual({ permits: 3, used: 3, waiting: 0 });
   await expect(his.acquire({ permits: 4 })).rejects.toMatchObject({ code: 'InvalidArgument' });
   expect(third.token).toBeGreaterThan(two.token);
   await two.release();

@@ -28,7 +28,7 @@ import {
 } from './group-call.js';
 import type { Route } from './nodes.js';
 import type { CallOptions } from './options.js';
-import { retry, type RetryAttempt, type RetryOutcome } from './retry.js';
+import { retry, type RetryAttempt, type RetryOutcome, withTimeLimit } from './retry.js';
 
 const QUERY = methodId(GROUP_METHOD.query);
 const NO_ARGUMENTS = new Uint8Array(0);
@@ -83,7 +83,14 @@ export class QueryExecutor {
       ports,
       options,
       async ({ metadata, signal, timeoutMs }) => {
-        const route = await (address === undefined ? nodes.toAny(signal) : nodes.to(address, signal));
+        const route = await (address === undefined
+          ? nodes.toAny(signal)
+          : withTimeLimit(
+              ports,
+              { timeoutMs },
+              nodes.to(address, signal),
+              () => new DecoraftError('Unavailable', `cannot connect to ${address}`),
+            ));
         try {
           return await route.channel.call(service, method, NO_ARGUMENTS, { timeoutMs, signal, metadata });
         } catch (thrown) {
