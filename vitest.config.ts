@@ -23,7 +23,18 @@ const runBuiltFiles: Plugin = {
 };
 
 /** Files share their worker's process, which keeps loaded and optimised code. Tests must restore what they change. */
-const shared = { server, isolate: false, setupFiles: ['test/support/seeds.ts'] };
+const shared = {
+  server,
+  isolate: false,
+  setupFiles: ['test/support/setup.ts'],
+  maxWorkers: 2,
+  // Simulations and compilers create much short-lived garbage: a larger young generation collects it less often.
+  execArgv: ['--expose-gc', '--min-semi-space-size=32', '--max-semi-space-size=64'],
+  // These limits only end tests that hang. A busy computer must not reach them.
+  testTimeout: 180_000,
+  hookTimeout: 180_000,
+  expect: { poll: { timeout: 60_000 } },
+};
 
 export default defineConfig({
   oxc,
@@ -36,8 +47,6 @@ export default defineConfig({
           ...shared,
           name: 'packages',
           include: ['packages/*/test/**/*.test.ts', 'codegen/test/**/*.test.ts'],
-          testTimeout: 180_000,
-          maxWorkers: 2,
           sequence: { groupOrder: 0 },
         },
       },
@@ -49,9 +58,6 @@ export default defineConfig({
           // Real processes and disks. They run after the simulations, which would take the processor from them.
           name: 'system',
           include: ['test/**/*.test.ts'],
-          testTimeout: 180_000,
-          hookTimeout: 120_000,
-          maxWorkers: 2,
           sequence: { groupOrder: 1 },
         },
       },

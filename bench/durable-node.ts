@@ -17,6 +17,8 @@ const node = await startNode({
     bench: createFunctionService({
       statistics: () => node.raft.log && getStatistics(node.raft.log),
       cpuMicroseconds: () => process.cpuUsage().user + process.cpuUsage().system,
+      renewCertificates: (): Promise<void> => node.server.renewCertificates(),
+      pid: () => process.pid,
       readRounds: () => node.raft.status?.readRounds ?? 0,
     }),
   },

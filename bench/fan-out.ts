@@ -117,7 +117,7 @@ function getProfileFlags(name: string): readonly string[] {
 function getMessageBytes(): number {
   const body = encodeEventBody({ index: 1, ordinal: 1 }, encodeValue(VALUE));
   const record = { kind: 'event', subscription: 1 as SubscriptionId, body } as const;
-  return encodeEventRecords([record]).length + FRAME_BYTES;
+  return encodeEventRecords([record], 0).length + FRAME_BYTES;
 }
 
 interface Sender {

@@ -94,9 +94,13 @@ function createEntry(at: Index | number, sessionIndex: number): Entry {
       : encodeProposal({
           kind: 'command',
           origin: { session, sequence, acknowledged: sequence - 1 },
-          machine: machineId('users'),
-          operation: operationId('set'),
-          args: encodeValue([`key-${at}`, `value-${at}`]),
+          calls: [
+            {
+              machine: machineId('users'),
+              operation: operationId('set'),
+              args: encodeValue([`key-${at}`, `value-${at}`]),
+            },
+          ],
         });
   return {
     index: toIndex(at),

@@ -35,7 +35,9 @@ code generator. Writes JSON to bench/results/.
             bench/groups.ts     the cost of idle groups
   --help  Show this help.
 
-npx tsx bench/transactions.ts measures the cost of rolling back commands.`;
+npx tsx bench/security.ts measures the cost of TLS.
+npx tsx bench/transactions.ts measures the cost of rolling back commands.
+node --expose-gc --import tsx bench/sessions.ts measures memory and stalls with 10,000 sessions.`;
 
 const { long: isLong } = parseOptionsOrExit();
 const [loadBefore] = loadavg();
@@ -56,7 +58,9 @@ console.log(
 const log = await benchLog();
 console.table(log.map(rounded));
 
-console.log('Durable commands per second: 256-byte values, three node processes, one client process:');
+console.log(
+  'Durable commands per second, compared with a bare skeleton: 256-byte values, three node processes, one client process:',
+);
 const durable = await benchDurable();
 console.table(durable.rows.map(rounded));
 console.log(`disk alone: ${Math.round(durable.diskSyncsPerSecond)} fdatasyncs per second`);

@@ -110,7 +110,7 @@ class Bench {
     const origin = { session: 1 as SessionId, sequence, acknowledged: sequence - 1 };
     const [machine, operation] = [machineId('store'), operationId('put')];
     const args = codec.encode([(sequence * 7_919) % ENTRIES]);
-    this.#apply(encodeProposal({ kind: 'command', origin, machine, operation, args }));
+    this.#apply(encodeProposal({ kind: 'command', origin, calls: [{ machine, operation, args }] }));
   }
 
   /** Runs work that occupies one turn of the event loop. */

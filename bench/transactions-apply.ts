@@ -79,9 +79,7 @@ function measureMicroseconds(replica: Replica, name: string, first: number, coun
     const isApplied = apply(replica, {
       kind: 'command',
       origin,
-      machine,
-      operation,
-      args: encodeValue([at]),
+      calls: [{ machine, operation, args: encodeValue([at]) }],
     });
     if (!isApplied) throw new Error(`${name}(${at}) failed`);
   }

@@ -4,17 +4,18 @@
  * few seconds. Prints a summary; after a violation, exits with 1 and keeps disks and histories.
  */
 import { spawnSync } from 'node:child_process';
+import { randomInt } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
 const MAX_MINUTES = 24 * 60;
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
-const { minutes, seed } = parseOrExit();
+const { minutes, seed = String(randomInt(2 ** 31)) } = parseOrExit();
 const env = {
   ...process.env,
   DECORAFT_BLACKBOX_MINUTES: minutes,
-  ...(seed && { DECORAFT_BLACKBOX_SEED: seed }),
+  DECORAFT_TEST_SEED: seed,
 };
 const command = 'npx vitest run --project system test/blackbox.test.ts';
 const { status } = spawnSync(command, { cwd: root, env, shell: true, stdio: 'inherit' });

@@ -4,13 +4,14 @@
  * first violation.
  */
 import { spawnSync } from 'node:child_process';
+import { randomInt } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
-const { rounds, seed } = parseOrExit();
-const env = { ...process.env, DECORAFT_CRASH_ROUNDS: rounds, ...(seed && { DECORAFT_CRASH_SEED: seed }) };
+const { rounds, seed = String(randomInt(2 ** 31)) } = parseOrExit();
+const env = { ...process.env, DECORAFT_CRASH_ROUNDS: rounds, DECORAFT_TEST_SEED: seed };
 const command = 'npx vitest run --project system test/crash.test.ts';
 const { status } = spawnSync(command, { cwd: root, env, shell: true, stdio: 'inherit' });
 process.exitCode = status ?? 1;

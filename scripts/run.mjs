@@ -1,7 +1,6 @@
 /**
- * Entry point of `npm run demo`, `npm test`, `npm run check`, `npm run bench`, `npm run soak`, `npm run crash` and `npm run
- * blackbox`: installs dependencies if needed, builds, then runs the command. Has no dependencies because it also
- * runs before the first install.
+ * Entry point of `npm test`, `npm run demo` and the other scripts below: installs dependencies if needed, builds, then
+ * runs the command. Has no dependencies because it also runs before the first install.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
@@ -14,9 +13,15 @@ const scripts = {
   test: ['node scripts/test.mjs'],
   check: ['node scripts/test.mjs --fast'],
   bench: ['npx tsx bench/main.ts'],
+  docs: ['node site/main.mjs --serve'],
+  'docs:build': ['node site/main.mjs'],
+  'docs:test': ['node site/main.mjs', 'node --import tsx --test-reporter=spec site/site.test.mjs'],
   soak: ['node scripts/soak.mjs'],
   crash: ['node scripts/crash.mjs'],
   blackbox: ['node scripts/blackbox.mjs'],
+  drill: [
+    'RESOLV_MULTI=on unshare --map-root-user --net --pid --kill-child --mount-proc node --import tsx test/drill/main.ts',
+  ],
 };
 
 const [name = '', ...rest] = process.argv.slice(2);
@@ -26,7 +31,9 @@ if (!commands) {
   process.exit(2);
 }
 
-if (!isInstalled()) run('npm ci --no-audit --no-fund --loglevel=error');
+for (const folder of name.startsWith('docs') ? ['.', 'site'] : ['.']) {
+  if (!isInstalled(join(root, folder))) run(`cd ${folder} && npm ci --no-audit --no-fund --loglevel=error`);
+}
 run('npm run --silent build');
 for (const command of commands) run([command, ...rest].join(' '));
 
@@ -34,11 +41,11 @@ for (const command of commands) run([command, ...rest].join(' '));
  * npm writes its hidden lock file last, so the install is complete if that file is at least as new as
  * package-lock.json.
  */
-function isInstalled() {
-  const hiddenLock = join(root, 'node_modules', '.package-lock.json');
+function isInstalled(folder) {
+  const hiddenLock = join(folder, 'node_modules', '.package-lock.json');
   return (
     existsSync(hiddenLock) &&
-    statSync(hiddenLock).mtimeMs >= statSync(join(root, 'package-lock.json')).mtimeMs
+    statSync(hiddenLock).mtimeMs >= statSync(join(folder, 'package-lock.json')).mtimeMs
   );
 }
 

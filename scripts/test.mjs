@@ -75,13 +75,14 @@ function passes([name, command]) {
   });
 }
 
-/** A run without a report, or with a file that could not be loaded, has failed. */
+/** A run has also failed without a report, with a file that could not be loaded, or with an unhandled error. */
 function readReport() {
   try {
     const { numFailedTests, numFailedTestSuites, numPassedTests, success, testResults } = JSON.parse(
       readFileSync(report, 'utf8'),
     );
-    const broken = numFailedTests === 0 && (!success || numFailedTestSuites > 0) ? 1 : 0;
+    const broken = numFailedTests === 0 && (run.status !== 0 || !success || numFailedTestSuites > 0) ? 1 : 0;
+    if (broken) console.log('FAILED: vitest reported an error outside the tests; see above');
     const notRun = testResults
       .flatMap(({ assertionResults }) => assertionResults)
       .filter(({ status }) => status !== 'passed' && status !== 'failed')

@@ -34,35 +34,53 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'server',
     'testing',
   ],
-  cli: ['base', 'protocol', 'state-machine', 'client', 'codegen', 'server', 'testing'],
+  cli: ['base', 'protocol', 'state-machine', 'client', 'codegen', 'service', 'server', 'testing'],
   // Test programs import only the public API, like users.
   collections: ['decoraft'],
+  react: ['decoraft'],
 };
 
-/** Optional peer dependencies, resolved at run time. */
-const OPTIONAL_PEERS: Readonly<Record<string, readonly string[]>> = { decoraft: ['@decoraft/cli'] };
+/** Never a build tool: npm installs an optional peer in production if the project has it for development. */
+const OPTIONAL_PEERS: Readonly<Record<string, readonly string[]>> = { decoraft: ['@opentelemetry/api'] };
+
+/** Libraries of which the application must provide the only copy. */
+const PEERS: Readonly<Record<string, readonly string[]>> = { react: ['react'] };
 
 /** The only package that may import each library or each kind of I/O. */
 const DOORS: Readonly<Record<string, readonly string[]>> = {
   ws: ['rpc'],
+  croner: ['collections'],
   msgpackr: ['rpc'],
-  'reflect-metadata': ['state-machine'],
+  // The certificate library needs it too.
+  'reflect-metadata': ['state-machine', 'rpc'],
+  '@peculiar/x509': ['rpc'],
+  react: ['react'],
+  jose: ['rpc'],
+  'node:tls': ['rpc'],
+  // The CLI hashes uploads, and the server compares the monitor token.
+  'node:crypto': ['rpc', 'cli', 'server'],
   eventemitter3: ['base'],
+  aws4fetch: ['cli'],
+  '@opentelemetry/api': ['decoraft'],
   'ts-morph': ['codegen'],
   'node:http': ['rpc'],
   'node:net': ['rpc'],
   'node:stream': ['rpc'],
   'node:fs': ['storage', 'codegen', 'cli'],
-  'node:fs/promises': ['storage', 'codegen', 'cli'],
+  // `rpc` reads certificate files.
+  'node:fs/promises': ['rpc', 'storage', 'codegen', 'cli'],
   // CRC-32 of records and of messages between nodes.
   'node:zlib': ['storage', 'host'],
-  'node:os': ['storage'],
+  'node:v8': ['server'],
+  'fs-native-extensions': ['storage'],
+  'node:dns/promises': ['server'],
+  'node:os': ['cli', 'storage', 'server'],
   'node:path': ['storage', 'codegen', 'cli', 'decoraft'],
   'node:url': ['codegen', 'cli', 'decoraft'],
   'node:util': ['cli', 'storage'],
   'node:module': ['cli', 'decoraft'],
-  // Runs `git show` to read released lock files, and `npx` to fetch the CLI.
-  'node:child_process': ['cli', 'decoraft'],
+  // Runs `git show` to read released lock files, `npx` to fetch the CLI, and `flock`.
+  'node:child_process': ['cli', 'decoraft', 'storage'],
 };
 
 const MAX_LINES = 600;
@@ -170,23 +188,26 @@ describe('package architecture', () => {
         .map(getPackage)
         .filter((target) => target !== `@decoraft/${name}`);
       const { dependencies = {} } = readJson(join(getDirectory(name), 'package.json'));
-      const declared = Object.keys(dependencies as object);
+      const declared = [
+        ...Object.keys(dependencies as object),
+        ...(OPTIONAL_PEERS[name] ?? []),
+        ...(PEERS[name] ?? []),
+      ];
       expect([name, ...[...new Set(imported)].toSorted()]).toEqual([name, ...declared.toSorted()]);
     }
   });
 
   it('declares optional dependencies as optional peers', () => {
     for (const name of packages) {
-      const lookedFor = sources
-        .filter((source) => source.package === name)
-        .flatMap(({ text }) => [...text.matchAll(/\bresolve\('([^'./#][^']*)'\)/g)])
-        .map(([, specifier = '']) => getPackage(specifier));
       const { peerDependencies = {}, peerDependenciesMeta = {} } = readJson(
         join(getDirectory(name), 'package.json'),
       );
       const allowed = OPTIONAL_PEERS[name] ?? [];
-      expect([name, ...lookedFor]).toEqual([name, ...allowed]);
-      expect([name, ...Object.keys(peerDependencies as object)]).toEqual([name, ...allowed]);
+      expect([name, ...Object.keys(peerDependencies as object)]).toEqual([
+        name,
+        ...allowed,
+        ...(PEERS[name] ?? []),
+      ]);
       const optional = Object.fromEntries(allowed.map((peer) => [peer, { optional: true }]));
       expect(peerDependenciesMeta).toEqual(optional);
     }
@@ -219,7 +240,7 @@ describe('browser code', () => {
 
   function resolveSource(from: string, specifier: string): string | undefined {
     if (specifier.startsWith('.')) return resolve(dirname(from), specifier.replace(/\.js$/, '.ts'));
-    if (specifier === '#websocket') return join(getDirectory('rpc'), 'src/websocket.ts');
+    if (specifier.startsWith('#')) return join(dirname(from), `${specifier.slice(1)}.ts`);
     const target = ownPackage(specifier);
     const [, , entry = 'index'] = specifier.split('/');
     return target ? join(getDirectory(target), `src/${entry}.ts`) : undefined;
@@ -240,7 +261,8 @@ describe('browser code', () => {
       );
       for (const [, from = ''] of loaded) {
         if (from.startsWith('.')) follow(resolve(dirname(file), from.replace(/\.js$/, '.ts')));
-        else if (from !== 'decoraft/client') outside.push(`${relative(root, file)}: ${from}`);
+        else if (!['decoraft/client', 'croner'].includes(from))
+          outside.push(`${relative(root, file)}: ${from}`);
       }
     };
     follow(join(getDirectory('collections'), 'src/client.ts'));

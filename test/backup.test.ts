@@ -108,4 +108,4 @@ it('a backup under load contains all writes acknowledged before it, and restores
   expect(await old.get('only here')).toBeUndefined();
   const { members } = await (await cluster.connect()).info();
   expect(members.map(({ id }) => id)).toEqual(['a', 'b', 'c']);
-}, 120_000);
+});

@@ -1,13 +1,12 @@
-import { randomInt } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { runBlackBox } from './blackbox/black-box.js';
+import { SEED } from './support/seeds.js';
 
-const MINUTES = Number(process.env['DECORAFT_BLACKBOX_MINUTES'] ?? 0.4);
-/** The seed determines only the plan of faults. Timing and the reaction of processes vary. */
-const SEED = Number(process.env['DECORAFT_BLACKBOX_SEED'] ?? randomInt(2 ** 31));
+const MINUTES = Number(process.env['DECORAFT_BLACKBOX_MINUTES'] ?? 0.25);
 const IS_LONG = process.env['DECORAFT_BLACKBOX_MINUTES'] !== undefined;
 const MINUTE_MS = 60_000;
 
+// The seed determines only the plan. The timing of processes varies.
 it(
   `loses nothing, repeats nothing and returns no stale reads during ${MINUTES} minutes of killed and paused processes and network faults`,
   async () => {

@@ -1,7 +1,8 @@
-import { startNode } from 'decoraft/server';
+import { createSecret, createToken, startNode } from 'decoraft/server';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, type TestContext } from 'vitest';
 import { Counter } from '../examples/counter/src/counter.machine.js';
 import '../examples/counter/src/generated/operations.js';
+import { KeyValue } from '../examples/key-value/src/generated/operations.js';
 import { freePeers, until } from '../examples/key-value/src/node-process.js';
 import { type Bundle, bundle } from './support/bundle.js';
 import { chromiumFor, Page } from './support/chromium.js';
@@ -15,7 +16,7 @@ import { closeAll, later } from './support/later.js';
  * nodes of other versions, argument validation, events in chunks, and the list of pending waits. Raise the limit
  * only for a good reason.
  */
-const GZIP_BUDGET_BYTES = 52_000;
+const GZIP_BUDGET_BYTES = 45_000;
 /** Addresses in the README. The test replaces them by free ports. */
 const README_NODES = /127\.0\.0\.1:210(\d)/g;
 const silent = { log: () => undefined };
@@ -57,7 +58,7 @@ describe('the browser bundle', () => {
       .map((path) => /^packages\/([^/]+)/.exec(path)?.[1] ?? '');
     expect(new Set(packages)).toEqual(new Set(['', 'base', 'client', 'decoraft', 'protocol', 'rpc']));
     const foreign = program.modules.filter((path) => path.includes('node_modules/'));
-    expect(foreign.filter((path) => !/\/(?:msgpackr|eventemitter3)\//.test(path))).toEqual([]);
+    expect(foreign.filter((path) => !/\/eventemitter3\//.test(path))).toEqual([]);
   });
 
   it(`is smaller than ${GZIP_BUDGET_BYTES} bytes when compressed`, () => {
@@ -92,7 +93,20 @@ describe('a page in Chromium', () => {
     const cluster = later(await ProcessCluster.start({ more: { origins: ['https://app.example.org'] } }));
     const leader = await cluster.leader();
     expect(await page.evaluate(`page.refusal(${JSON.stringify(leader.address)})`)).toBe('Unavailable');
-    expect(leader.output).toContain(server.origin);
+    await expect.poll(() => leader.output).toContain(server.origin);
+  });
+
+  it('connects over TLS with a token', async (context) => {
+    const page = await openTestPage(context);
+    const secret = createSecret();
+    const options = { id: 'a', dataDir: ':memory:', peers: await freePeers(['a']), secret, logger: silent };
+    const { address } = later(
+      await startNode({ ...options, machines: { users: new KeyValue() }, origins: [server.origin] }),
+    );
+    await page.evaluate(`page.connect(['${address}'], '${await createToken({ secret, id: 'ada' })}')`);
+    await page.evaluate('page.write(1, 2)');
+    expect(await page.evaluate('page.read()')).toBe('2');
+    await page.evaluate('page.close()');
   });
 
   it('runs the example of the README', async (context) => {

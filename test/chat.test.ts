@@ -110,6 +110,7 @@ it('the chat example delivers every message to every page once and in order whil
   const servers = later(
     await ProcessCluster.start({ program: [example('dist/server.js')], more: { pagePorts, directory } }),
   );
+  await until('all serve the page', () => servers.nodes.every(({ output }) => output.includes('listens on')));
   const first = await servers.leader();
   const url = (id: string): string => `http://127.0.0.1:${pagePorts[id]}/#lobby`;
   const ada = await Person.enter(chromium, url('a'), 'Ada');

@@ -19,6 +19,14 @@ const places = (count: number, from = 1): readonly number[] =>
   Array.from({ length: count }, (_, at) => from + at);
 const turn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
 
+async function takeSnapshotUnlessStopped(id: string): Promise<void> {
+  try {
+    await cluster.node(id).takeSnapshot();
+  } catch (error) {
+    if ((error as DecoraftError).code !== 'Cancelled') throw error;
+  }
+}
+
 describe('concurrent commands of one client are applied in the order in which they were issued', () => {
   it('including the first, which waits for a session and a leader, and in any number', async () => {
     expect(await cluster.during(Promise.all(issue(5_000)))).toEqual(places(5_000));
@@ -58,8 +66,9 @@ describe('concurrent commands of one client are applied in the order in which th
     for (let round = 0; round < 4; round++) {
       answers.push(...issue(100));
       for (let turns = 0; turns < 2 * round; turns++) await turn();
-      if (round % 2 === 1) for (const id of ['a', 'b', 'c']) void cluster.node(id).takeSnapshot();
+      const snapshots = round % 2 === 1 ? ['a', 'b', 'c'].map(takeSnapshotUnlessStopped) : [];
       for (const id of ['a', 'b', 'c']) await cluster.stopNode(id);
+      await Promise.all(snapshots);
       answers.push(...issue(20));
       // Start all of them before awaiting any: a node that bootstraps alone waits for the others.
       await Promise.all(['a', 'b', 'c'].map((id) => cluster.startNode(id)));

@@ -153,11 +153,24 @@ describe('leader information', () => {
 
   it("respects the caller's timeout", async () => {
     const client = await cluster.connect();
-    const before = cluster.clock.monotonicMs();
-    await cluster.during(getErrorCode(client.info('host-z:1', { timeoutMs: 500 })));
-    expect(cluster.clock.monotonicMs() - before).toBeLessThan(1_000);
+    await expectTimeouts(() => client.info('host-z:1', { timeoutMs: 500 }));
   });
 });
+
+it('a query ends at its timeout while no node is reachable', async () => {
+  const counter = new CounterClient(await cluster.connect(), 'counter').with({ timeoutMs: 500 });
+  for (const id of ['a', 'b', 'c']) await cluster.stopNode(id);
+  await expectTimeouts(() => counter.current());
+});
+
+/** Repeats a call with a timeout of 500 ms, while the delay between connection attempts grows to several seconds. */
+async function expectTimeouts(call: () => Promise<unknown>): Promise<void> {
+  for (let count = 0; count < 10; count++) {
+    const before = cluster.clock.monotonicMs();
+    expect(await cluster.during(getErrorCode(call()))).toBe('Unavailable');
+    expect(cluster.clock.monotonicMs() - before).toBeLessThan(550);
+  }
+}
 
 describe('drain', () => {
   it('completes calls in flight, rejects new ones, and closes', async () => {

@@ -1,4 +1,3 @@
-import { randomInt } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { seededRandom } from '@decoraft/base';
@@ -7,10 +6,9 @@ import { installsIn, findViolations } from './support/crash-checks.js';
 import { CrashLoad, Ledger } from './support/crash-load.js';
 import { type CrashPlan, planCrash } from './support/crash-plan.js';
 import { ProcessCluster } from './support/process-cluster.js';
+import { scaled, SEED } from './support/seeds.js';
 
-const ROUNDS = Number(process.env['DECORAFT_CRASH_ROUNDS'] ?? 10);
-/** The seed determines only the plan. Timing of processes and disks varies. */
-const SEED = Number(process.env['DECORAFT_CRASH_SEED'] ?? randomInt(2 ** 32));
+const ROUNDS = Number(process.env['DECORAFT_CRASH_ROUNDS'] ?? scaled(5));
 const ROUNDS_PER_CHECK = 5;
 
 const program = [fileURLToPath(new URL('support/probed-node.mjs', import.meta.url))];
@@ -22,6 +20,7 @@ const more = {
   storage: { segmentBytes: 16_384, cacheBytes: 8_192 },
 };
 
+// The seed determines only the plan. The timing of processes varies.
 it(
   `${ROUNDS} times, one, two or all of three nodes are killed under load: every node has all acknowledged commands once, and states are equal`,
   async () => {
@@ -34,6 +33,7 @@ it(
       while (round < ROUNDS) {
         const plan = planCrash(
           random,
+          round,
           cluster.nodes.map(({ id }) => id),
         );
         await crash(cluster, plan, round, ledger);

@@ -6,7 +6,8 @@ import { expect, it } from 'vitest';
 const demo = fileURLToPath(new URL('../examples/key-value/dist/demo.js', import.meta.url));
 
 it('the demo kills the leader and loses nothing', async () => {
-  const { stdout } = await promisify(execFile)(process.execPath, [demo], { timeout: 100_000 });
+  const { stdout } = await promisify(execFile)(process.execPath, [demo], { timeout: 170_000 });
+  expect(stdout).toContain('over mutual TLS');
   const lines = stdout.trim().split('\n').slice(-6);
   expect(lines).toEqual([
     expect.stringMatching(/^leader killed: [abc], after \d+ acknowledged writes$/),

@@ -77,8 +77,11 @@ describe('three processes', () => {
     const leader = await cluster.leader();
     const follower = cluster.nodes.find((node) => node !== leader);
     const alone = await cluster.connect([follower?.address ?? '']);
-    const { members } = await alone.info();
-    expect(members.filter(({ role }) => role === 'leader').map(({ id }) => id)).toEqual([leader.id]);
+    await until('the follower names the leader', async () => {
+      const { members } = await alone.info();
+      const leaders = members.filter(({ role }) => role === 'leader');
+      return leaders.length === 1 && leaders[0]?.id === (await cluster.leader()).id;
+    });
     expect(
       await alone.command({ machine: 'users', operation: 2_594_095_023, name: 'set', args: ['k', 'v'] }),
     ).toBeUndefined();

@@ -102,7 +102,7 @@ describe('several Raft groups on one port', () => {
 
   it('are reported by the node if it does not have them', async () => {
     await startAll();
-    const nobody = new CounterClient((await toCluster()).group('nobody'), 'stock', { timeoutMs: 300 });
+    const nobody = new CounterClient((await toCluster()).group('nobody'), 'stock', { timeoutMs: 2_000 });
     await expect(nobody.current()).rejects.toThrow('does not host the group');
   });
 
@@ -167,7 +167,9 @@ describe('several Raft groups on one port', () => {
     await sessions.set('k', 'v');
     await c.joinGroup('sessions', [b.address], { machines: { users: new KeyValue() } });
     await until('the third is a voter', () =>
-      [a, b, c].every((node) => node.groups.get('sessions')?.members.every(({ role }) => role === 'voter')),
+      [a, b, c].every(
+        (node) => node.groups.get('sessions')?.members.filter(({ role }) => role === 'voter').length === 3,
+      ),
     );
     expect([...a.groups.keys()].toSorted()).toEqual(['main', 'orders', 'sessions']);
 
@@ -181,7 +183,7 @@ describe('several Raft groups on one port', () => {
     );
     await c.groups.get('sessions')?.leave();
     await c.stopGroup('sessions');
-    expect(b.groups.get('sessions')?.members.map(({ id }) => id)).toEqual(['a', 'b']);
+    await expect.poll(() => b.groups.get('sessions')?.members.map(({ id }) => id)).toEqual(['a', 'b']);
     expect(await sessions.get('k')).toBe('without a');
     expect(await new CounterClient(main, 'visits').add(1)).toBe(1);
     expect(await new CounterClient(main.group('orders'), 'stock').add(1)).toBe(1);
@@ -246,7 +248,7 @@ describe('an invalid group is rejected by name', () => {
       );
     }
     await expect(node.startGroup('x', { ...orders(), peers: { b: '127.0.0.1:1' } })).rejects.toThrow(
-      /node a is not among the members b/,
+      /node a is not among the peers b/,
     );
     await expect(node.stopGroup('x')).rejects.toMatchObject({ code: 'NotFound' });
     await expect(node.stopGroup('main')).rejects.toMatchObject({ code: 'InvalidArgument' });

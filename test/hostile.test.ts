@@ -54,7 +54,7 @@ async function expectUnharmed(attack: () => Promise<void>): Promise<void> {
 const set = (machine: string, operation: number, args: unknown): Promise<unknown> =>
   cluster.command(
     { machine, operation, name: 'set', args: args as readonly unknown[] },
-    { timeoutMs: 3_000 },
+    { timeoutMs: 60_000 },
   );
 
 const getErrorCode = (call: Promise<unknown>): Promise<string> =>
@@ -103,9 +103,7 @@ describe('invalid bytes', () => {
     encodeProposal({
       kind: 'command',
       origin,
-      machine: machineId('users'),
-      operation: SET as OperationId,
-      args,
+      calls: [{ machine: machineId('users'), operation: SET as OperationId, args }],
     });
 
   const nested = Uint8Array.from({ length: 10_001 }, (_, at) => (at < 10_000 ? 0x91 : 0xc0));
@@ -123,7 +121,7 @@ describe('invalid bytes', () => {
   ])('%s gets a typed error', async (_, payload) => {
     await expectUnharmed(async () => {
       const channel = await openChannel(node.address);
-      const code = await getErrorCode(channel.call(service, propose, payload, { timeoutMs: 3_000 }));
+      const code = await getErrorCode(channel.call(service, propose, payload, { timeoutMs: 60_000 }));
       expect(['InvalidArgument', 'PermissionDenied']).toContain(code);
       channel.close();
     });
@@ -137,7 +135,7 @@ describe('invalid bytes', () => {
       const channel = await openChannel(node.address);
       channel.send(service, methodId('step'), payload);
       expect(
-        await channel.call(service, methodId('info'), encodeValue([]), { timeoutMs: 3_000 }),
+        await channel.call(service, methodId('info'), encodeValue([]), { timeoutMs: 60_000 }),
       ).toBeDefined();
       channel.close();
     });
@@ -211,7 +209,7 @@ describe('an invalid node option is reported', () => {
   it.each<[string, object]>([
     ['dataDir', { dataDir: '' }],
     ['dataDir', { dataDir: 5 }],
-    ['peers', { peers: undefined }],
+    ['peers', { peers: 5 }],
     ['peers', { peers: { a: 5 } }],
     ['machines', { machines: undefined }],
     ['machines', { machines: { '': new KeyValue() } }],

@@ -178,7 +178,8 @@ describe('metadata', () => {
     const peers = await freePeers();
     const seen = new Map(Object.keys(peers).map((id) => [id, recorder()]));
     for (const [id, { interceptor }] of seen) {
-      await start({ id, peers, interceptors: [interceptor] });
+      // A long election timeout, so that the leader stays on a busy computer.
+      await start({ id, peers, interceptors: [interceptor], settings: { electionTicks: 60 } });
     }
     const cluster = later(await connect(Object.values(peers)));
     const leader = await until('a leader', async () => (await cluster.info()).leader);
@@ -238,12 +239,12 @@ describe('a deadline', () => {
     const visits = new CounterClient(await open(node), 'visits');
     await visits.add(1);
     requests.length = 0;
-    await visits.with({ timeoutMs: 900 }).add(1);
-    await visits.with({ timeoutMs: 900 }).current();
+    await visits.with({ timeoutMs: 2_900 }).add(1);
+    await visits.with({ timeoutMs: 2_900 }).current();
     for (const { context, method } of requests)
       if (/propose|query/.test(method)) left.push(context.remainingMs);
     expect(left).toHaveLength(2);
-    for (const remainingMs of left) expect(remainingMs).toBeLessThanOrEqual(900);
+    for (const remainingMs of left) expect(remainingMs).toBeLessThanOrEqual(2_900);
   });
 });
 

@@ -2,11 +2,13 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
+import { freePeers } from '../examples/key-value/src/node-process.js';
 
 const demo = fileURLToPath(new URL('../examples/live-members/dist/demo.js', import.meta.url));
 
 it('killing and restarting nodes causes leader changes, but takes no member offline', async () => {
-  const { stdout } = await promisify(execFile)(process.execPath, [demo], { timeout: 110_000 });
+  const args = [demo, JSON.stringify(await freePeers())];
+  const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 170_000 });
   const lines = stdout.split('\n');
   const versions = lines.flatMap((line) => /^(\d+):/.exec(line)?.[1] ?? []).map(Number);
   expect(versions).toEqual(versions.map((_, at) => at + 1));

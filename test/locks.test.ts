@@ -115,7 +115,7 @@ it('a semaphore has the number of permits that the first client sets, until it i
   expect(await his.tryAcquire()).toBeUndefined();
   await his.setPermits(3);
   await using third = await his.acquire();
-  expect(await his.state()).toEqual({ permits: 3, used: 3, waiting: 0 });
+  expect(await hers.state()).toEqual({ permits: 3, used: 3, waiting: 0 });
   await expect(his.acquire({ permits: 4 })).rejects.toMatchObject({ code: 'InvalidArgument' });
   expect(third.token).toBeGreaterThan(two.token);
   await two.release();
@@ -152,9 +152,7 @@ it('a barrier opens and closes for all, and breaks when the client of a particip
   expect(first.generation).toBeGreaterThan(one);
   await Promise.all([first.leave(), second.leave()]);
   const [third] = await Promise.all([hers.enter(), his.enter()]);
-  const leaving = third.leave();
-  await bob.close();
-  await expect(leaving).rejects.toBeInstanceOf(BrokenBarrier);
+  await Promise.all([expect(third.leave()).rejects.toBeInstanceOf(BrokenBarrier), bob.close()]);
   expect(third.signal.reason).toBeInstanceOf(BrokenBarrier);
 });
 

@@ -80,7 +80,7 @@ describe('members of a cluster', () => {
     const first = await join(nodes, { id: 'm', timeoutMs: 1_000 });
     const ends: string[] = [];
     first.on('ended', ({ reason }) => ends.push(`${CURRENT_MEMBER.get()} ${reason}`));
-    const second = await join(nodes, { id: 'm', timeoutMs: 1_000 });
+    const second = await join(nodes, { id: 'm' });
     expect(second.incarnation).toBeGreaterThan(first.incarnation);
     await until('the first one knows', () => first.end === 'replaced');
     expect(ends).toEqual(['m replaced']);
@@ -145,6 +145,7 @@ describe('observers of the membership', () => {
     const late = await observe(nodes);
     await Promise.all(members.map((member) => member.leave()));
     for (const { observer } of [first, second, late]) {
+      await observer.reached(Math.max(...members.map((member) => member.version)));
       await until('all have left', () => observer.members.length === 0);
     }
     const { version } = first.observer;

@@ -17,7 +17,7 @@ async function counter(): Promise<CounterClient> {
 }
 
 const REMOVED =
-  'node c was removed from the cluster and serves no clients; stop it, or join again with an empty directory and a new id';
+  'node c was removed from the cluster and serves no clients; stop it, or start it with an empty directory to join again';
 const NOT_MEMBER = { code: 'NotMember', message: expect.stringContaining(REMOVED) as string };
 
 /** A new client with the address of a single node. */
@@ -27,7 +27,9 @@ async function createClient(id: string): Promise<CounterClient> {
 
 function connectTo(id: string): Promise<Cluster> {
   const { clock, network } = cluster;
-  return cluster.during(connect([cluster.address(id)], { clock, transport: network }));
+  return cluster.during(
+    connect([cluster.address(id)], { clock, random: cluster.random, transport: network }),
+  );
 }
 
 const voters = (...ids: readonly string[]): readonly string[] => ids.map((id) => `${id} voter`);
@@ -135,8 +137,8 @@ describe('a node with an empty disk', () => {
     expect(cluster.node('c').leader).toBeUndefined();
 
     await cluster.startNode('a');
-    await cluster.until('b is refused', () => end);
-    expect(String(end)).toContain('ClusterMismatch: b is registered with another disk');
+    await untilRoles('b', voters('a', 'b', 'c'));
+    expect(cluster.node('b').status?.id).toBe('b#2');
     await cluster.stopNode('b');
     expect(await cluster.during(count.add(1))).toBe(6);
   });
@@ -164,7 +166,7 @@ describe('a node that was down while the members changed', () => {
 });
 
 describe('a leaving node', () => {
-  it('leaves permanently, together with its id', async () => {
+  it('leaves permanently, and frees its id for an empty disk', async () => {
     cluster = await VirtualCluster.start();
     await cluster.joinNode('d');
     await untilRoles('d', voters('a', 'b', 'c', 'd'));
@@ -172,7 +174,8 @@ describe('a leaving node', () => {
     await untilRoles('a', voters('a', 'b', 'c'));
     await cluster.stopNode('d');
     cluster.loseDisk('d');
-    await expect(cluster.joinNode('d')).rejects.toThrow('its id cannot be reused');
+    expect((await cluster.joinNode('d')).status?.id).toBe('d#2');
+    await untilRoles('a', voters('a', 'b', 'c', 'd'));
   });
 
   it('rejects all calls at once and reports it once if another node removed it', async () => {
@@ -350,22 +353,6 @@ describe('a leadership transfer', () => {
     cluster = await VirtualCluster.start();
     const leader = await cluster.leader();
     await expect(cluster.during(cluster.node(leader).transferLeadership('x'))).rejects.toThrow('x');
-  });
-});
-
-describe('a node that lost its disk', () => {
-  it('cannot return with its old id', async () => {
-    cluster = await VirtualCluster.start();
-    await cluster.leader();
-    await cluster.until(
-      'all disks are known, and the machines agreed on',
-      () => cluster.node('a').appliedIndex > 5,
-    );
-    await cluster.stopNode('c');
-    cluster.loseDisk('c');
-    await expect(cluster.startNode('c')).rejects.toThrow(/another disk.*new id/);
-    await cluster.joinNode('d', { replaces: 'c' });
-    await untilRoles('a', voters('a', 'b', 'd'));
   });
 });
 

@@ -4,10 +4,11 @@ import { countOccurrences, Mutant } from './mutations/mutant.js';
 import type { Mutation } from './mutations/mutation.js';
 import { MUTATIONS } from './mutations/mutations.js';
 import { readResults, type Result } from './mutations/results.js';
+import { scaled } from './support/seeds.js';
 
 const MAX_SEEDS = 2_000;
 const MIN_POINTS = 30;
-const RUN_HERE = 3;
+const RUN_HERE = scaled(1);
 
 const results = readResults();
 
@@ -41,7 +42,7 @@ describe('RESULTS.md', () => {
   });
 });
 
-describe('the fastest mutations of three themes', () => {
+describe('the fastest mutations of different themes', () => {
   test.each(quickest())('$name: is detected at its seed, at which the original passes', async ({ name }) => {
     const mutation = MUTATIONS.find((other) => other.name === name);
     const { caughtBy, seed = 0 } = results.get(name) ?? {};

@@ -87,7 +87,9 @@ describe('a node', () => {
     const server = later(new RpcServer({ address: '127.0.0.1:0' }));
     const raft = later(new RaftService({ server, storage: memoryStorage(), id: 'a' }));
     for (const none of [undefined, null, 5]) {
-      const message = `InvalidArgument: bootstrap needs an object of addresses by id, got ${String(none)}`;
+      const message = new RegExp(
+        `InvalidArgument: peers must be an object of addresses by id.*, got ${none}`,
+      );
       await expect(raft.bootstrap(none as never)).rejects.toThrow(message);
     }
   });

@@ -108,7 +108,7 @@ describe('an older copy of a data directory', () => {
     await start('a');
     const error = await untilFailed('a');
     expect(error).toMatchObject({ code: 'Corrupted' });
-    expect(error.message).toContain(`join: { seeds, replaces: 'a' }`);
+    expect(error.message).toContain(`start node a with an empty one`);
     await withClient(['b', 'c'], async (visits, health) => {
       expect(await health('a')).toBe('not-serving');
       expect(await health('b')).toBe('serving');
@@ -116,7 +116,7 @@ describe('an older copy of a data directory', () => {
     });
     const reading = withClient(['a'], (visits) => visits.with({ consistency: 'linearizable' }).current());
     await expect(reading).rejects.toMatchObject({ code: 'Corrupted' });
-  }, 120_000);
+  });
 
   it('restored while the leader runs stops its node at every start until the node is replaced', async () => {
     for (const id of ['a', 'b', 'c']) await start(id);
@@ -145,7 +145,7 @@ describe('an older copy of a data directory', () => {
         continue;
       }
       expect(error).toMatchObject({ code: 'Corrupted' });
-      expect(error.message).toContain(`join: { seeds, replaces: '${lost}' }`);
+      expect(error.message).toContain(`start node ${lost} with an empty one`);
       await close(lost);
       stops++;
     }
@@ -155,5 +155,5 @@ describe('an older copy of a data directory', () => {
     const members = () => nodes.get('d')?.raft.members.map(({ id }) => id);
     await until('d has its place', () => members()?.includes(lost) === false);
     expect(await add(['d'], 1)).toBe(16);
-  }, 120_000);
+  });
 });

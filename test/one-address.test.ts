@@ -18,7 +18,7 @@ beforeEach(async () => {
   const dial: typeof network.dial = (to, events, options) =>
     to === address ? network.dial(to, events, options) : Promise.reject(new Error('no way there'));
   const options = { clock, transport: { dial }, sessionTimeoutMs: 5_000 };
-  client = await cluster.during(connect([address], options));
+  client = await cluster.during(connect([address], { ...options, random: cluster.random }));
   counter = new CounterClient(client, 'counter');
 });
 

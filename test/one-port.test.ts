@@ -77,7 +77,7 @@ describe('one port', () => {
     const streaming = new GreeterClient(cluster.node(nodes[0]?.address ?? ''), 'greeter');
     let [read, furthestAhead, rounds] = [0, 0, 0];
     for await (const number of streaming.with({ timeoutMs: 100_000 }).count(ITEMS)) {
-      expect(number).toBe(++read);
+      if (number !== ++read) throw new Error(`item ${read} is ${number}`);
       furthestAhead = Math.max(furthestAhead, requested - read);
       // Slow reader: awaits all other calls before it takes the next item.
       if (read % 1_000 === 1) await callAll(++rounds);

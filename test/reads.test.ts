@@ -51,7 +51,12 @@ async function createClient(ids: readonly string[], token?: string): Promise<Clu
     addresses.includes(address)
       ? network.dial(address, events, options)
       : Promise.reject(new DecoraftError('Unavailable', 'out of reach'));
-  const options = { clock, transport: { dial }, ...(token === undefined ? {} : { token }) };
+  const options = {
+    clock,
+    random: cluster.random,
+    transport: { dial },
+    ...(token === undefined ? {} : { readToken: token }),
+  };
   const client = await cluster.during(connect(addresses, options));
   clients.push(client);
   return client;
@@ -207,7 +212,9 @@ describe('session reads', () => {
       };
     };
     const addresses = IDS.map((id) => cluster.address(id));
-    const client = await cluster.during(connect(addresses, { clock: cluster.clock, transport: { dial } }));
+    const client = await cluster.during(
+      connect(addresses, { clock: cluster.clock, random: cluster.random, transport: { dial } }),
+    );
     clients.push(client);
     const counter = createCounterClient(client).with({ consistency: 'local' });
     for (let read = 0; read < 6; read++) await cluster.during(counter.current());

@@ -1,15 +1,11 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { seededRandom } from '@decoraft/base';
 import { connect } from 'decoraft/client';
 import { counterModel, linearizable, simulate } from 'decoraft/testing';
-import { build as createBundle } from 'vite';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { RULES } from '../codegen/src/lock/rules.js';
-import { until } from '../examples/key-value/src/node-process.js';
-import { steadyPeers } from './blackbox/ports.js';
+import { freePeers, until } from '../examples/key-value/src/node-process.js';
 import {
   ADDITIONS,
   callEcho,
@@ -19,7 +15,7 @@ import {
   getFactories,
   SWITCHES,
 } from './rolling-upgrade/builds.js';
-import { UpgradedNode } from './rolling-upgrade/upgraded-node.js';
+import { bundleProgram, getBundlePath, UpgradedNode } from './rolling-upgrade/upgraded-node.js';
 import { closeAll, later } from './support/later.js';
 import { scaled, seeds } from './support/seeds.js';
 
@@ -93,25 +89,15 @@ const PROCESS_ROWS = MATRIX.slice(0, scaled(1) - 1);
 describe.each(PROCESS_ROWS.length > 0 ? [PROCESS_ROWS.length] : [])(
   'three processes are upgraded and rolled back under load without a failed call (%i builds)',
   () => {
-    const outDir = fileURLToPath(new URL('../node_modules/.cache/roll-back', import.meta.url));
-    const bundle = join(outDir, 'node.mjs');
+    const bundle = getBundlePath('changed-node.ts');
 
-    // Each row starts nine processes, and a bundle starts several times faster than the sources.
-    beforeAll(async () => {
-      const ssr = fileURLToPath(new URL('rolling-upgrade/changed-node.ts', import.meta.url));
-      await createBundle({
-        configFile: false,
-        logLevel: 'error',
-        oxc: { decorator: { legacy: true } },
-        build: { ssr, outDir, target: 'node20', rolldownOptions: { output: { entryFileNames: 'node.mjs' } } },
-      });
-    });
+    beforeAll(() => bundleProgram('changed-node.ts'));
 
     it.each(PROCESS_ROWS)(
       '%s',
       async (_name, changes) => {
         const ids = ['a', 'b', 'c'];
-        const peers = await steadyPeers(ids, seededRandom(process.pid));
+        const peers = await freePeers(ids);
         const directory = await mkdtemp(join(tmpdir(), 'decoraft-roll-back-'));
         later({ close: () => rm(directory, { recursive: true, force: true }) });
         const nodes = new Map<string, UpgradedNode>();

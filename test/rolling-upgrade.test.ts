@@ -2,12 +2,10 @@ import { mkdtempSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { seededRandom } from '@decoraft/base';
 import { type Cluster, connect, DecoraftError } from 'decoraft/client';
 import { afterAll, expect, it } from 'vitest';
-import { until } from '../examples/key-value/src/node-process.js';
-import { steadyPeers } from './blackbox/ports.js';
-import { type Build, UpgradedNode } from './rolling-upgrade/upgraded-node.js';
+import { freePeers, until } from '../examples/key-value/src/node-process.js';
+import { type Build, bundleProgram, UpgradedNode } from './rolling-upgrade/upgraded-node.js';
 import { LedgerClient as FirstClient } from './rolling-upgrade/v1/generated/ledger.client.js';
 import { LedgerClient as SecondClient } from './rolling-upgrade/v2/generated/ledger.client.js';
 
@@ -72,7 +70,8 @@ class Load {
 }
 
 it('a rolling upgrade of three nodes under load switches versions once, loses and repeats nothing, and cannot be reverted', async () => {
-  const peers = await steadyPeers(IDS, seededRandom(process.pid));
+  for (const build of ['v1', 'v2']) await bundleProgram(`${build}/node.ts`);
+  const peers = await freePeers(IDS);
   const start = (id: string, build: Build): UpgradedNode => {
     const node = new UpgradedNode(build, { id, dataDir: join(directory, id), peers });
     nodes.set(id, node);
@@ -93,7 +92,7 @@ it('a rolling upgrade of three nodes under load switches versions once, loses an
 
   // The new version is unavailable until all nodes have it, whichever node leads.
   for (const [at, id] of IDS.entries()) {
-    expect((await modern.info()).versions).toEqual({ ledger: 1 });
+    await expect.poll(async () => (await modern.info()).versions).toEqual({ ledger: 1 });
     expect(await refusal(ledger.move('all', 'ann', 1))).toMatch(/Unimplemented|SchemaMismatch/);
     expect(await refusal(ledger.add('named', 1, 'ann'))).toMatch(/InvalidArgument|SchemaMismatch/);
     await getNode(id).end(at === 1 ? 'SIGKILL' : 'SIGTERM');
@@ -106,7 +105,7 @@ it('a rolling upgrade of three nodes under load switches versions once, loses an
     await until(`${id} is at version 2`, isEnded, 60_000);
   }
   await adding.more(50);
-  expect((await modern.info()).versions).toEqual({ ledger: 2 });
+  await expect.poll(async () => (await modern.info()).versions).toEqual({ ledger: 2 });
   expect(await ledger.add('named', 5, 'ann')).toBe(5);
   expect(await ledger.move('ann', 'bob', 2)).toBe(2);
 

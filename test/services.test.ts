@@ -55,7 +55,7 @@ async function* from<Item>(items: Iterable<Item>, onEnd?: () => void): AsyncGene
 }
 
 async function until(isTrue: () => boolean): Promise<void> {
-  for (let tries = 0; !isTrue() && tries < 2_000; tries++) await sleep(systemClock, 5);
+  for (let tries = 0; !isTrue() && tries < 12_000; tries++) await sleep(systemClock, 5);
   expect(isTrue()).toBe(true);
 }
 
@@ -302,7 +302,9 @@ describe('an abandoned stream', () => {
 
   it('ends in the handler at its deadline, if it has one', async () => {
     const { greeter, service } = await greeting();
-    expect(await catchMessage(collect(greeter.with({ timeoutMs: 50 }).wait()))).toContain('DeadlineExceeded');
+    expect(await catchMessage(collect(greeter.with({ timeoutMs: 1_000 }).wait()))).toContain(
+      'DeadlineExceeded',
+    );
     await until(() => service.seen.includes('waited'));
   });
 

@@ -42,7 +42,7 @@ const createReflectionClient = (cluster: Cluster): ReflectionClient =>
   new ReflectionClient(cluster, REFLECTION_SERVICE);
 
 async function until(isTrue: () => boolean | Promise<boolean>): Promise<void> {
-  for (let tries = 0; tries < 2_000; tries++) {
+  for (let tries = 0; tries < 12_000; tries++) {
     if (await isTrue()) return;
     await sleep(systemClock, 5);
   }

@@ -3,16 +3,24 @@ import { memoryNetwork } from '@decoraft/rpc';
 import { memoryStorage, RaftService, RpcServer } from 'decoraft/server';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { CounterClient } from '../examples/counter/src/generated/counter.client.js';
+import { createRandom } from './support/seeds.js';
 import { VirtualGroups } from './support/virtual-groups.js';
 
 it('a single node leads before any time has passed: when new, from its log and from a snapshot', async () => {
   const [clock, network, storage] = [new VirtualClock(1_000), memoryNetwork(), memoryStorage()];
   for (const life of [1, 2, 3]) {
     const server = new RpcServer({ address: 'a:1', listener: network, clock });
-    const raft = new RaftService({ server, storage, id: 'a', clock, transport: network });
+    const raft = new RaftService({
+      server,
+      storage,
+      id: 'a',
+      clock,
+      random: createRandom(),
+      transport: network,
+    });
     await server.listen();
     await raft.bootstrap({ a: 'a:1' });
-    await expect.poll(() => raft.isLeader, { timeout: 10_000 }).toBe(true);
+    await expect.poll(() => raft.isLeader).toBe(true);
     if (life === 2) await raft.takeSnapshot();
     await raft.close();
     await server.close({ drainMs: 0 });

@@ -1,5 +1,5 @@
 import { deriveClusterId, encodeMessage, getClusterFingerprint } from '@decoraft/host';
-import { decodeReply, encodeProposal, GROUP_METHOD, groupServiceName } from '@decoraft/protocol';
+import { decodeResponse, encodeProposal, GROUP_METHOD, groupServiceName } from '@decoraft/protocol';
 import { createConfiguration, type Index, type Message, nodeId, type Term } from '@decoraft/raft';
 import { type Channel, methodId, openChannel, serviceId } from '@decoraft/rpc';
 import { crc32 } from 'node:zlib';
@@ -61,8 +61,8 @@ const heartbeat = (): Message => ({
 
 describe('a follower (C42)', () => {
   it('forwards a command to its leader', async () => {
-    const { leaderAddress, outcome } = decodeReply(await call(GROUP_METHOD.propose, OPEN_SESSION));
-    expect(outcome.kind).toBe('value');
+    const { leaderAddress, replies } = decodeResponse(await call(GROUP_METHOD.propose, OPEN_SESSION));
+    expect(replies[0]?.outcome.kind).toBe('value');
     expect(leaderAddress).toBe(cluster.address(leader));
   });
 

@@ -2,11 +2,13 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
+import { freePeers } from '../examples/key-value/src/node-process.js';
 
 const demo = fileURLToPath(new URL('../examples/task-queue/dist/demo.js', import.meta.url));
 
 it('the task queue survives the loss of the leader and of a worker, and rejects a late result of a paused worker', async () => {
-  const { stdout } = await promisify(execFile)(process.execPath, [demo], { timeout: 110_000 });
+  const args = [demo, JSON.stringify(await freePeers())];
+  const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 170_000 });
   expect(stdout.trim().split('\n')).toEqual([
     expect.stringMatching(/^three nodes and 4 workers run/),
     expect.stringMatching(/^leader killed: [abc]$/),

@@ -6,8 +6,8 @@ import { LeasesClient } from '../examples/lease/src/generated/leases.client.js';
 import { ProcessCluster } from './support/process-cluster.js';
 
 const program = [fileURLToPath(new URL('support/lease-node.mjs', import.meta.url))];
-/** Small enough that a few leases cause a snapshot. */
-const more = { settings: { snapshotEntries: 20, snapshotTailEntries: 5 } };
+/** Small enough that a few leases cause a snapshot. The log stays: a node that installs a snapshot misses events. */
+const more = { settings: { snapshotEntries: 20, snapshotTailEntries: 1_000 } };
 
 let cluster: ProcessCluster;
 

@@ -239,13 +239,14 @@ class Log {
 
   call(kind: 'command' | 'subscribe', name: string, ...args: unknown[]): Applied {
     const origin = { session: 1 as SessionId, acknowledged: this.#sequence, sequence: ++this.#sequence };
-    return this.append({
-      kind,
-      origin,
+    const encoded = {
       machine: machineId('machine'),
       operation: operationId(name),
       args: encodeValue(args),
-    });
+    };
+    return this.append(
+      kind === 'command' ? { kind, origin, calls: [encoded] } : { kind, origin, ...encoded },
+    );
   }
 
   append(proposal: Proposal): Applied {

@@ -4,10 +4,10 @@ import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { check } from 'prettier';
 import { describe, expect, test } from 'vitest';
-import { FIXTURES, runFixtures, shortPath } from './fixtures.js';
+import { FIXTURES, runAllFixtures, shortPath } from './fixtures.js';
 import { machine, run, Workspace } from './workspace.js';
 
-const { files } = runFixtures();
+const { files } = runAllFixtures();
 
 /** Compilers that users may have. TypeScript 7 has only a command line. */
 const COMPILERS = ['typescript-5.9', 'typescript', 'typescript-7'];

@@ -1,7 +1,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { claims, getExpectedOutcome, FIXTURES, runFixtures } from './fixtures.js';
+import { claims, getExpectedOutcome, FIXTURES, runAllFixtures } from './fixtures.js';
 
 /**
  * `UPDATE_FIXTURES=1 npx vitest run codegen/test/fixtures.test.ts` rewrites the expected files. Review the
@@ -9,7 +9,7 @@ import { claims, getExpectedOutcome, FIXTURES, runFixtures } from './fixtures.js
  */
 const isUpdating = process.env['UPDATE_FIXTURES'] === '1';
 
-const { outcomes } = runFixtures();
+const { outcomes } = runAllFixtures();
 
 describe('a decorated class produces the expected files', () => {
   test.each(claims)('%s', (claim) => {

@@ -25,7 +25,7 @@ export type Outcome = Readonly<Record<string, string>>;
  *
  * @param root The directory of the fixtures, or of a copy.
  */
-export function runFixtures(among = claims, root = FIXTURES): FixtureRun {
+export function runFixtures(among: readonly string[], root = FIXTURES): FixtureRun {
   const all = run(among, root);
   const outcomes = new Map<string, Outcome>();
   for (const claim of among) {
@@ -41,6 +41,13 @@ export function runFixtures(among = claims, root = FIXTURES): FixtureRun {
     outcomes.set(claim, { ...getOutcome(files, join(root, claim)), ...texts });
   }
   return { outcomes, files };
+}
+
+let completeRun: FixtureRun | undefined;
+
+/** Runs all claims, once for the test files of a process. */
+export function runAllFixtures(): FixtureRun {
+  return (completeRun ??= runFixtures(claims));
 }
 
 function run(among: readonly string[], root: string): GenerateResult {

@@ -55,6 +55,7 @@ describe('generated files have the module kind of their source', () => {
       'generated/a.operations.mts',
       'generated/a.table.mts',
       'generated/operations.mts',
+      'tsconfig.json',
     ]);
   });
 });

@@ -2,9 +2,9 @@ import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { claims, FIXTURES, type Outcome, runFixtures } from './fixtures.js';
+import { claims, FIXTURES, type Outcome, runAllFixtures, runFixtures } from './fixtures.js';
 
-const together = runFixtures();
+const together = runAllFixtures();
 
 /** Claims with types that the compiler assembles in an order of its own. */
 const SENSITIVE = [

@@ -17,6 +17,12 @@ const tsconfig = (more: object, options: object = {}): string =>
 const getValue = (result: ReturnType<typeof run>, name: string): string | undefined =>
   /\bvalue: (\w+)/.exec(getText(result, name) ?? '')?.[1];
 
+test('a source without a tsconfig.json is read with default options', () => {
+  const workspace = new Workspace({ 'a.machine.ts': machine('A', '{ value: number }') });
+  workspace.remove('tsconfig.json');
+  expect(getValue(run(workspace), 'a.table.ts')).toBe('number');
+});
+
 describe('each source is read with its own tsconfig.json', () => {
   test('in a single run for several packages', () => {
     const workspace = new Workspace({

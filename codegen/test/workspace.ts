@@ -12,13 +12,14 @@ import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { createGenerator, type GenerateOptions, type GenerateResult, type Generator } from '../src/index.js';
+import { withFastTsconfig } from '../../test/support/fast-tsconfig.js';
 
 /** A temporary directory, deleted at the end of the test. */
 export class Workspace {
   readonly root = realpathSync(mkdtempSync(join(tmpdir(), 'decoraft-codegen-')));
 
   constructor(files: Readonly<Record<string, string>> = {}) {
-    for (const [path, text] of Object.entries(files)) this.write(path, text);
+    for (const [path, text] of Object.entries(withFastTsconfig(files))) this.write(path, text);
     onTestFinished(() => rmSync(this.root, { recursive: true, force: true }));
   }
 

@@ -34,6 +34,7 @@ describe('a file on disk', () => {
       'generated/b.operations.ts',
       'generated/b.table.ts',
       'generated/operations.ts',
+      'tsconfig.json',
     ]);
   });
 

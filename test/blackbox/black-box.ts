@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { getErrorMessage, seededRandom, systemRandom } from '@decoraft/base';
+import { getErrorMessage, seededRandom } from '@decoraft/base';
 import { Auditor } from './auditor.js';
 import { countSubscriptions } from './checks/events-check.js';
 import { readHistories } from './checks/history-file.js';
@@ -14,7 +14,7 @@ import { FaultLog } from './faults/fault-log.js';
 import { NetworkFaultInjector } from './faults/network-injector.js';
 import { ProcessFaultInjector } from './faults/process-injector.js';
 import { FaultyNetwork } from './network/faulty-network.js';
-import { steadyPeers } from './ports.js';
+import { freePeers } from '../../examples/key-value/src/node-process.js';
 import { monotonicMs } from './processes/monotonic.js';
 
 const NODES = ['a', 'b', 'c'] as const;
@@ -55,7 +55,7 @@ export async function runBlackBox(options: BlackBoxOptions): Promise<BlackBoxRep
   const { clientProcesses, clients, seed } = options;
   const names = Array.from({ length: clients }, (_, number) => `client${number}`);
   const directory = await mkdtemp(join(tmpdir(), 'decoraft-blackbox-'));
-  const peers = await steadyPeers(NODES, systemRandom);
+  const peers = await freePeers(NODES);
   const network = await FaultyNetwork.open({ nodes: peers, clients: names, random: seededRandom(seed + 2) });
   const nodes = new Nodes({ directory, peers, network });
   const groups = Array.from({ length: clientProcesses }, (_, group) =>

@@ -8,8 +8,8 @@ let cluster: Cluster;
 let users: KeyValueClient;
 
 const page = {
-  async connect(addresses: readonly string[]): Promise<void> {
-    cluster = await connect(addresses);
+  async connect(addresses: readonly string[], token?: string): Promise<void> {
+    cluster = await connect(addresses, { token });
     users = new KeyValueClient(cluster, 'users').with({ timeoutMs: 30_000 });
     await users.onKeyInserted('news', (value) => pushed.push(value));
   },

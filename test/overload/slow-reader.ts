@@ -40,8 +40,13 @@ export class RawConnection {
 
   /** Requests `count` results of `characters` characters without waiting for them. */
   ask(count: number, length: number, consistency: Consistency): void {
-    const query = { consistency, machine: machineId('tally'), operation: stableHash('text') as OperationId };
-    const payload = encodeQuery({ ...query, cluster: 0, minIndex: 0, args: encodeValue([length]) });
+    const query = { machine: machineId('tally'), operation: stableHash('text') as OperationId };
+    const payload = encodeQuery({
+      calls: [{ ...query, args: encodeValue([length]) }],
+      consistency,
+      cluster: 0,
+      minIndex: 0,
+    });
     for (let left = count; left > 0; left--) this.#call('query', payload);
   }
 

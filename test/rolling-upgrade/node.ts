@@ -7,7 +7,7 @@ import type { RpcService, StateMachine } from 'decoraft';
 import { startNode } from 'decoraft/server';
 import { endWithParent } from '../blackbox/processes/parent.js';
 
-/** Starts a node with these machines: `node --import tsx FILE ID DATA_DIR PEERS_AS_JSON`. */
+/** Starts a node with these machines: `node BUNDLE ID DATA_DIR PEERS_AS_JSON`. */
 export async function runNode(
   machines: Readonly<Record<string, StateMachine>>,
   services: Readonly<Record<string, RpcService>> = {},

@@ -1,7 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
+import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { build as createBundle } from 'vite';
 import type { Changes } from './builds.js';
 
 /** The build that a process runs: a version of the ledger, or a bundle of `changed-node.ts` and its changes. */
@@ -13,7 +15,28 @@ export interface NodePlace {
   readonly peers: Readonly<Record<string, string>>;
 }
 
-/** Process of one node with one build, and its output. */
+export function getBundlePath(program: string): string {
+  return fileURLToPath(new URL(`../../node_modules/.cache/upgrades/${program}/node.mjs`, import.meta.url));
+}
+
+/** Bundles a program of this directory. A bundle starts several times faster than the sources. */
+export async function bundleProgram(program: string): Promise<void> {
+  const ssr = fileURLToPath(new URL(program, import.meta.url));
+  const outDir = dirname(getBundlePath(program));
+  await createBundle({
+    configFile: false,
+    logLevel: 'error',
+    oxc: { decorator: { legacy: true } },
+    build: {
+      ssr,
+      outDir,
+      target: 'node20',
+      rolldownOptions: { output: { entryFileNames: 'node.mjs', keepNames: true } },
+    },
+  });
+}
+
+/** Process of one node with one build, and its output. Call {@link bundleProgram} first. */
 export class UpgradedNode {
   readonly lines: string[] = [];
   readonly #process: ChildProcess;
@@ -25,13 +48,13 @@ export class UpgradedNode {
     const place = [id, dataDir, JSON.stringify(peers)];
     const args =
       typeof build === 'string'
-        ? ['--import', 'tsx', fileURLToPath(new URL(`${build}/node.ts`, import.meta.url)), ...place]
+        ? [getBundlePath(`${build}/node.ts`), ...place]
         : [build.bundle, ...place, JSON.stringify(build.changes)];
     const child = spawn(process.execPath, args, {
       stdio: ['pipe', 'pipe', 'pipe'],
     });
     this.#process = child;
-    this.#ended = once(child, 'exit').then(([code]) => code as number | null);
+    this.#ended = once(child, 'close').then(([code]) => code as number | null);
     child.stderr.on('data', (bytes: Buffer) => (this.#errors += bytes.toString()));
     createInterface(child.stdout).on('line', (line) => {
       this.lines.push(line);

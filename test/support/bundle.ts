@@ -21,7 +21,14 @@ export interface Bundle {
  * @param path Path of the program in the repository.
  * @param text Content of the program, if the file does not exist.
  */
-export async function bundle(path: string, text?: string): Promise<Bundle> {
+export async function bundle(
+  path: string,
+  text?: string,
+  {
+    alias = {},
+    external = [],
+  }: { readonly alias?: Record<string, string>; readonly external?: string[] } = {},
+): Promise<Bundle> {
   const modules: string[] = [];
   const entry = join(root, path);
   const page: Plugin = {
@@ -35,7 +42,13 @@ export async function bundle(path: string, text?: string): Promise<Bundle> {
     configFile: false,
     logLevel: 'error',
     plugins: [page],
-    build: { write: false, target: 'es2022', modulePreload: false, rolldownOptions: { input: entry } },
+    resolve: { alias },
+    build: {
+      write: false,
+      target: 'es2022',
+      modulePreload: false,
+      rolldownOptions: { input: entry, external },
+    },
   });
   const [chunk, ...others] = 'output' in result ? result.output : [];
   if (chunk?.type !== 'chunk' || others.length > 0) throw new Error('the bundle is not one chunk');

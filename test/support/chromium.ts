@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import type { TestContext } from 'vitest';
 import { WebSocket } from 'ws';
+import { until } from '../../examples/key-value/src/node-process.js';
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable'];
 /** Long enough for two cores under a load of fifteen. */
@@ -35,7 +36,7 @@ interface Answer {
 }
 
 /** Returns the path of Chromium: `CHROMIUM` if set, otherwise the first one in `PATH`. */
-function findChromium(): string | undefined {
+export function findChromium(): string | undefined {
   const { CHROMIUM: configured, PATH: path = '' } = process.env;
   const onPath = path.split(delimiter).flatMap((folder) => NAMES.map((name) => join(folder, name)));
   return (configured === undefined ? onPath : [configured]).find(isExecutable);
@@ -78,16 +79,23 @@ export class Page {
 
   static async open(chromium: string, url: string): Promise<Page> {
     const profile = mkdtempSync(join(tmpdir(), 'decoraft-chromium-'));
-    const options = [...QUIET, `--user-data-dir=${profile}`, '--remote-debugging-port=0', 'about:blank'];
+    // Nodes of tests have no public certificate.
+    const options = [
+      ...QUIET,
+      '--ignore-certificate-errors',
+      `--user-data-dir=${profile}`,
+      '--remote-debugging-port=0',
+      'about:blank',
+    ];
     const browser = spawn(chromium, options, { stdio: ['ignore', 'ignore', 'pipe'], detached: true });
     try {
       const port = await getPort(browser);
-      const socket = new WebSocket(await firstPage(port));
+      const socket = new WebSocket(await until('Chromium has a page', () => firstPage(port)));
       await new Promise((resolve, reject) => socket.once('open', resolve).once('error', reject));
       const page = new Page(browser, socket, profile);
-      await page.#sendRequest('Runtime.enable');
-      await page.#sendRequest('Log.enable');
-      await page.#sendRequest('Page.navigate', { url });
+      await page.send('Runtime.enable');
+      await page.send('Log.enable');
+      await page.send('Page.navigate', { url });
       return page;
     } catch (error) {
       await stop(browser, profile);
@@ -97,7 +105,7 @@ export class Page {
 
   /** Evaluates an expression in the page and awaits its value. */
   async evaluate(expression: string): Promise<unknown> {
-    const { result } = await this.#sendRequest('Runtime.evaluate', {
+    const { result } = await this.send('Runtime.evaluate', {
       expression,
       awaitPromise: true,
       returnByValue: true,
@@ -112,7 +120,8 @@ export class Page {
     await stop(this.#browser, this.#profile);
   }
 
-  async #sendRequest(method: string, params: unknown = {}): Promise<Answer> {
+  /** Calls a method of the DevTools protocol. */
+  async send(method: string, params: unknown = {}): Promise<Answer> {
     const id = ++this.#lastId;
     const answer = await new Promise<Answer>((resolve) => {
       this.#waiting.set(id, resolve);
@@ -150,12 +159,10 @@ function getPort(browser: ChildProcess): Promise<string> {
   });
 }
 
-async function firstPage(port: string): Promise<string> {
+async function firstPage(port: string): Promise<string | undefined> {
   const response = await fetch(`http://127.0.0.1:${port}/json/list`);
   const targets = (await response.json()) as readonly { type: string; webSocketDebuggerUrl: string }[];
-  const page = targets.find(({ type }) => type === 'page');
-  if (!page) throw new Error('Chromium has no page');
-  return page.webSocketDebuggerUrl;
+  return targets.find(({ type }) => type === 'page')?.webSocketDebuggerUrl;
 }
 
 async function stop(browser: ChildProcess, profile: string): Promise<void> {

@@ -15,23 +15,25 @@ const STARTING_MS = 600;
 /** Kills must not coincide with acknowledgements. */
 const WRITING_MS = 10;
 const COMMANDS = 320;
+/** A node that lags so far needs a snapshot. */
+const COMMANDS_FOR_SNAPSHOT = 800;
 
-/** Selects one, two or all nodes, usually during writes. Deterministic for the same `random`. */
-export function planCrash(random: Random, ids: readonly string[]): CrashPlan {
+/** Selects one, two or all nodes in turn, usually during writes. Deterministic for the same `random`. */
+export function planCrash(random: Random, round: number, ids: readonly string[]): CrashPlan {
   const below = (limit: number): number => Math.floor(random() * limit);
-  const count = 1 + below(ids.length);
+  const count = 1 + (round % ids.length);
   const victims = ids
     .map((id) => ({ id, place: random() }))
     .toSorted((left, right) => left.place - right.place)
     .slice(0, count)
     .map(({ id }) => id);
   const moment =
-    below(6) === 0
+    round % 5 === 3
       ? ({ kind: 'starting', afterMs: below(STARTING_MS) } as const)
       : ({
           kind: 'writing',
           afterCommands: 1 + below(COMMANDS),
           afterMs: below(WRITING_MS),
         } as const);
-  return { victims, moment, commandsBehind: below(COMMANDS) };
+  return { victims, moment, commandsBehind: round === 0 ? COMMANDS_FOR_SNAPSHOT : below(COMMANDS) };
 }

@@ -64,8 +64,8 @@ export class ProcessCluster {
 
   /** Awaits a running node that the cluster reports as its leader. */
   async leader(): Promise<NodeProcess> {
-    const cluster = await this.connect();
-    return until('a living leader is known', async () => {
+    await using cluster = await this.connect();
+    return await until('a living leader is known', async () => {
       const { leader } = await cluster.info().catch(() => ({ leader: undefined }));
       return this.nodes.find((node) => node.id === leader && node.isRunning);
     });

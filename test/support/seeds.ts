@@ -1,10 +1,16 @@
-import { configureGlobal } from 'fast-check';
+import { randomInt } from 'node:crypto';
+import { type Random, seededRandom } from '@decoraft/base';
 
 /** How much more than usual random tests do: `DECORAFT_TEST_SCALE=20 npx vitest run packages/collections`. */
 const SCALE = Number(process.env['DECORAFT_TEST_SCALE'] ?? 1);
 
-// A normal run gives the same result every time. Larger runs search with new seeds.
-if (SCALE === 1) configureGlobal({ seed: 1 });
+/** The seed of tests that run once: `DECORAFT_TEST_SEED`, otherwise 1, or a new one in larger runs. */
+export const SEED = Number(process.env['DECORAFT_TEST_SEED'] ?? (SCALE === 1 ? 1 : randomInt(2 ** 31)));
+
+/** Returns a new random source that starts at {@link SEED}. */
+export function createRandom(): Random {
+  return seededRandom(SEED);
+}
 
 /** The number of random cases to run. */
 export function scaled(count: number): number {

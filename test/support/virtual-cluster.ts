@@ -13,6 +13,7 @@ import {
 } from 'decoraft/server';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import '../../examples/counter/src/generated/operations.js';
+import { createRandom } from './seeds.js';
 
 const PEERS = { a: 'host-a:1', b: 'host-b:1', c: 'host-c:1' } as const;
 const STEP_MS = 10;
@@ -42,11 +43,14 @@ interface Running {
   readonly raft: RaftService;
 }
 
-/** Three real nodes in one process, with an in-memory network and a clock that only tests advance. */
+/** Three real nodes in one process, with an in-memory network, seeded randomness and a clock that only tests advance. */
 export class VirtualCluster {
   readonly clock = new VirtualClock(1_000_000);
+  readonly random = createRandom();
   readonly network = memoryNetwork();
-  readonly #storages = new Map<string, Storage>(Object.keys(PEERS).map((id) => [id, memoryStorage()]));
+  readonly #storages = new Map<string, Storage>(
+    Object.keys(PEERS).map((id) => [id, memoryStorage(this.random)]),
+  );
   readonly #nodes = new Map<string, Running>();
   readonly #clients: Cluster[] = [];
 
@@ -105,7 +109,7 @@ export class VirtualCluster {
 
   /** Replaces the disk of a node by an empty one. */
   loseDisk(id: string): void {
-    this.#storages.set(id, memoryStorage());
+    this.#storages.set(id, memoryStorage(this.random));
   }
 
   /** Closes a node properly: a leader hands over first. */
@@ -121,7 +125,7 @@ export class VirtualCluster {
     const clock = this.#options.clock?.(id, this.clock) ?? this.clock;
     const rpcLimits = this.#options.rpcLimits?.(id);
     const server = new RpcServer({ address: this.address(id), listener: network, clock, limits: rpcLimits });
-    const storage = this.#storages.get(id) ?? memoryStorage();
+    const storage = this.#storages.get(id) ?? memoryStorage(this.random);
     this.#storages.set(id, storage);
     const { settings } = this;
     const { dialer, limits, logger = noopLogger, machine: create } = this.#options;
@@ -131,6 +135,7 @@ export class VirtualCluster {
       storage,
       id,
       clock,
+      random: this.random,
       transport: dialer?.(id, network) ?? network,
       settings,
       ...(limits && { limits: limits(id) }),
@@ -156,8 +161,8 @@ export class VirtualCluster {
     options: ConnectOptions = {},
     addresses: readonly string[] = Object.values(PEERS),
   ): Promise<Cluster> {
-    const { clock, network } = this;
-    const connecting = connect(addresses, { clock, transport: network, ...options });
+    const { clock, network, random } = this;
+    const connecting = connect(addresses, { clock, random, transport: network, ...options });
     const client = await this.during(connecting);
     this.#clients.push(client);
     return client;

@@ -45,13 +45,14 @@ export class VirtualGroups {
   }
 
   async startGroup(id: string, name: string): Promise<RaftService> {
-    const { clock, network } = this.cluster;
+    const { clock, network, random } = this.cluster;
     const raft = new RaftService({
       server: this.cluster.server(id),
-      storage: memoryStorage(),
+      storage: memoryStorage(random),
       id,
       group: name,
       clock,
+      random,
       transport: this.#dialer(id, network),
       settings: this.#settings,
       logger: noopLogger,

@@ -21,6 +21,8 @@ const CLIENT_MEMBERS: ReadonlySet<string> = new Set([
   'command',
   'query',
   'subscribe',
+  'live',
+  'liveQueries',
 ]);
 
 const SERVICE_CLIENT_MEMBERS: ReadonlySet<string> = new Set([

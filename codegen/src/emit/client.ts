@@ -18,14 +18,17 @@ import {
 import { getImportSpecifier, Imports, relativePath, tableFileName } from './imports.js';
 import {
   brokenGroup,
+  group,
   hardLine,
   header,
   indent,
   type Layout,
+  line,
   list,
   printLayout,
   propertyName,
   quote,
+  softLine,
 } from './layout.js';
 import { emitErrorCodes, TABLE_NAME } from './operations.js';
 import {
@@ -34,6 +37,7 @@ import {
   emitParameter,
   emitParameters,
   emitSignature,
+  joinOptions,
   parameterList,
   TypeText,
 } from './type-text.js';
@@ -115,6 +119,7 @@ export function emitClient(machine: NamedMachine, path: string, { hasLinks }: Cl
     runtime.subscription();
     runtime.unsubscribe();
   }
+  const live = emitLive(className, members, () => imports.type(client, 'LiveQueries'));
   const types = new TypeText(machine.definitions, imports, path);
   const links = hasLinks ? new SourceLinks(machine, imports, path) : undefined;
   const methods = members.map((member) => {
@@ -126,9 +131,28 @@ export function emitClient(machine: NamedMachine, path: string, { hasLinks }: Cl
     [header(relativePath(path, machine.sourcePath)), hardLine],
     [imports.emit(), hardLine],
     emitClassDocumentation(machine, links),
-    [head, indent(methods), hardLine, '}', hardLine],
+    [head, indent(methods, live), hardLine, '}', hardLine],
     declared,
   ]);
+}
+
+/** Emits the property `live`, if the machine has queries. */
+function emitLive(className: string, members: readonly MemberModel[], importType: () => string): Layout {
+  const queries = members.filter((member) => getKind(member) === 'qry');
+  if (queries.length === 0) return [];
+  const levels = queries.map(({ decorators, name }) => {
+    const consistency = decorators[0]?.consistency;
+    const key = name === '__proto__' ? `[${quote(name)}]` : propertyName(name);
+    return [hardLine, `${key}: ${quote(consistency?.kind === 'given' ? consistency.value : 'session')},`];
+  });
+  const names = joinOptions(queries.map(({ name }) => quote(name)));
+  const typeArguments = group('<', indent(softLine, className, ',', line, names), softLine, '>');
+  return [
+    [hardLine, hardLine, '/** The queries as live queries: the current value, then each change. */'],
+    [hardLine, `get live(): ${importType()}`, typeArguments, ' {'],
+    indent(hardLine, 'return this.liveQueries({', indent(levels), hardLine, '});'),
+    [hardLine, '}'],
+  ];
 }
 
 /** Emits the first lines of a client's class: its base, and the table that it shares with the nodes. */

@@ -22,7 +22,7 @@ export function emitOptions(options: readonly Layout[]): Layout {
   return group(indent(softLine, joinOptions(options)));
 }
 
-function joinOptions(options: readonly Layout[]): Layout {
+export function joinOptions(options: readonly Layout[]): Layout {
   const [first = '', ...others] = options.map((option) => indent(option));
   return group(
     ifBroken('| '),

@@ -2,6 +2,7 @@
  * Three nodes and one client. The leader is killed with SIGKILL halfway through the writes. In the end, every
  * acknowledged write must be on every node, and every event must have arrived once and in order.
  */
+import { createSecret } from 'decoraft/server';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,13 +13,19 @@ import { freePeers, NodeProcess, until } from './node-process.js';
 const WRITES = 2_000;
 const WRITERS = 20;
 
+// The nodes inherit the variable. It is all that they need for mutual TLS.
+const secret = createSecret();
+process.env['DECORAFT_SECRET'] = secret;
+
+const options = { secret, connectTimeoutMs: 60_000 };
+
 const directory = await mkdtemp(join(tmpdir(), 'decoraft-demo-'));
 const peers = await freePeers();
 const nodes = Object.keys(peers).map((id) => new NodeProcess(id, join(directory, id), peers));
 
 try {
   for (const node of nodes) node.start();
-  await using cluster = await connect(Object.values(peers), { connectTimeoutMs: 30_000 });
+  await using cluster = await connect(Object.values(peers), options);
   await runDemo(cluster);
 } catch (error) {
   for (const node of nodes) console.error(`--- output of ${node.id}\n${node.output}`);
@@ -33,7 +40,7 @@ async function runDemo(cluster: Cluster): Promise<void> {
   const events: string[] = [];
   await users.onInserted(({ key }) => events.push(key));
   const oldLeader = await findLeader(cluster);
-  console.log(`three nodes run, data in ${directory}, ${oldLeader.id} leads`);
+  console.log(`three nodes run over mutual TLS, data in ${directory}, ${oldLeader.id} leads`);
 
   const acknowledged = new Set<string>();
   const writing = Promise.all(
@@ -46,7 +53,11 @@ async function runDemo(cluster: Cluster): Promise<void> {
   const newLeader = await findLeader(cluster, oldLeader);
   console.log(`new leader: ${newLeader.id}`);
 
-  for (const survivor of nodes.filter((node) => node !== oldLeader)) {
+  const survivors = nodes.filter((node) => node !== oldLeader);
+  // The survivor that acknowledged the last write has applied it. The other one may lag.
+  const lastIndex = Math.max(...(await Promise.all(survivors.map(appliedIndex))));
+  for (const survivor of survivors) {
+    await until(`${survivor.id} has caught up`, async () => (await appliedIndex(survivor)) >= lastIndex);
     const present = await countPresent(survivor, acknowledged);
     console.log(`acknowledged writes ${present} of ${acknowledged.size} present on survivor ${survivor.id}`);
     assert(present === WRITES, `a write is missing on ${survivor.id}`);
@@ -58,8 +69,7 @@ async function runDemo(cluster: Cluster): Promise<void> {
   console.log(`events received ${events.length} of ${WRITES} in order`);
 
   oldLeader.start();
-  const { commitIndex } = await cluster.info(newLeader.address);
-  await until(`${oldLeader.id} has caught up`, async () => (await appliedIndex(oldLeader)) >= commitIndex);
+  await until(`${oldLeader.id} has caught up`, async () => (await appliedIndex(oldLeader)) >= lastIndex);
   const present = await countPresent(oldLeader, acknowledged);
   assert(present === WRITES, `a write is missing on ${oldLeader.id}`);
   console.log(`old leader back and caught up: ${present} of ${WRITES} writes present on ${oldLeader.id}`);
@@ -93,10 +103,8 @@ async function findLeader(cluster: Cluster, other?: NodeProcess): Promise<NodePr
 
 /** Counts the keys that one node has stored locally. */
 async function countPresent(node: NodeProcess, keys: ReadonlySet<string>): Promise<number> {
-  await using cluster = await connect([node.address]);
-  const users = new KeyValueClient(cluster, 'users').with({ consistency: 'local' });
-  const { commitIndex } = await cluster.info();
-  await until(`${node.id} has applied ${commitIndex}`, async () => (await appliedIndex(node)) >= commitIndex);
+  await using cluster = await connect([node.address], options);
+  const users = new KeyValueClient(cluster, 'users').with({ consistency: 'local', timeoutMs: 30_000 });
   const found = await Promise.all(
     [...keys].map(async (key) => (await users.get(key)) === key.replace('key', 'value')),
   );
@@ -104,7 +112,7 @@ async function countPresent(node: NodeProcess, keys: ReadonlySet<string>): Promi
 }
 
 async function appliedIndex(node: NodeProcess): Promise<number> {
-  await using cluster = await connect([node.address]);
+  await using cluster = await connect([node.address], options);
   return (await cluster.info()).appliedIndex;
 }
 

@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { createServer } from 'node:net';
+import { createServer, type Server } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
@@ -55,11 +55,11 @@ export class NodeProcess {
     this.#process = child;
   }
 
-  /** Sends a signal, SIGKILL by default, and waits until the process has exited. */
+  /** Sends a signal, SIGKILL by default, and waits until the process has exited and its output is complete. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     const child = this.#process;
     if (!child || !this.isRunning) return;
-    const gone = new Promise<void>((resolve) => child.once('exit', () => resolve()));
+    const gone = new Promise<void>((resolve) => child.once('close', () => resolve()));
     child.kill(signal);
     await gone;
   }
@@ -72,37 +72,50 @@ export class NodeProcess {
 
 /**
  * Ports come from below the range that operating systems assign, so that no other socket gets the port of a node that
- * is down. Each process starts at a different one.
+ * is down. A process reserves a block of ports by listening on the first one, so no two processes get the same port.
  */
 const FIRST_PORT = 11_000;
-const PORT_COUNT = 21_000;
-let portCursor = process.pid * 7_919;
+const END_PORT = 32_000;
+const BLOCK_SIZE = 100;
+const freePorts = findFreePorts();
 
-/** Finds a free port on the loopback interface. */
-async function findFreePort(): Promise<number> {
-  const port = FIRST_PORT + (portCursor++ % PORT_COUNT);
+async function* findFreePorts(): AsyncGenerator<number, never> {
+  for (let first = FIRST_PORT; first < END_PORT; first += BLOCK_SIZE) {
+    if (!(await tryListen(first))) continue;
+    for (let port = first + 1; port < first + BLOCK_SIZE; port++) {
+      const server = await tryListen(port);
+      if (!server) continue;
+      await once(server.close(), 'close');
+      yield port;
+    }
+  }
+  throw new Error(`no port from ${FIRST_PORT} to ${END_PORT} is free`);
+}
+
+/** Returns a server that does not keep the process alive; `undefined` if the port is in use. */
+async function tryListen(port: number): Promise<Server | undefined> {
   const server = createServer();
   try {
     await once(server.listen(port, '127.0.0.1'), 'listening');
+    return server.unref();
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') return findFreePort();
+    if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') return undefined;
     throw error;
   }
-  await once(server.close(), 'close');
-  return port;
 }
 
 /** Returns an address with a free port for each ID. */
 export async function freePeers(ids: readonly string[] = ['a', 'b', 'c']): Promise<Record<string, string>> {
-  const ports = await Promise.all(ids.map(findFreePort));
-  return Object.fromEntries(ids.map((id, position) => [id, `127.0.0.1:${ports[position]}`]));
+  const peers: Record<string, string> = {};
+  for (const id of ids) peers[id] = `127.0.0.1:${(await freePorts.next()).value}`;
+  return peers;
 }
 
 /** Polls until `condition` returns a value. Throws after `limitMs`. */
 export async function until<Value>(
   what: string,
   condition: () => Promise<Value | undefined | false> | Value | undefined | false,
-  limitMs = 30_000,
+  limitMs = 60_000,
 ): Promise<Value> {
   const deadline = performance.now() + limitMs;
   for (;;) {

@@ -13,5 +13,3 @@ const node = await startNode({
 });
 node.raft.on('roleChanged', ({ role }) => console.log(`${id} is ${role} in term ${node.raft.term}`));
 console.log(`${id} listens on ${node.address}`);
-
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => void node.close());

@@ -7,7 +7,11 @@ import { type Cluster, connect } from 'decoraft/client';
 import { type MembershipChange, Observer } from 'decoraft/membership';
 import { end, freePeers, start, until } from './processes.js';
 
-const peers = await freePeers(['a', 'b', 'c']);
+/** Optional argument: addresses of the nodes by ID, as JSON. */
+const [peersAsJson] = process.argv.slice(2);
+const peers = peersAsJson
+  ? (JSON.parse(peersAsJson) as Record<string, string>)
+  : await freePeers(['a', 'b', 'c']);
 const addresses = Object.values(peers);
 const nodes = new Map(Object.keys(peers).map((id) => [id, start('node', id, JSON.stringify(peers))]));
 const members = new Map<string, ChildProcess>();
@@ -60,6 +64,7 @@ async function runDemo(cluster: Cluster, observer: Observer): Promise<void> {
   console.log('--- ada leaves');
   await endMember('ada', 'SIGTERM');
   await until('bob leads', leads('bob'));
+  await until('ada has left', () => observer.member('ada') === undefined);
   console.log(
     `--- version ${observer.version}: ${observer.members.map(({ id }) => id).join(', ')} are there`,
   );

@@ -17,7 +17,9 @@ const LONG = [COUNT + 1, COUNT + 2] as const;
 const LONG_MS = 1_500;
 
 const directory = await mkdtemp(join(tmpdir(), 'decoraft-task-queue-'));
-const peers = await freePeers();
+/** Optional argument: addresses of the nodes by ID, as JSON. */
+const [peersAsJson] = process.argv.slice(2);
+const peers = peersAsJson ? (JSON.parse(peersAsJson) as Record<string, string>) : await freePeers();
 const addresses = Object.values(peers);
 const nodes = Object.keys(peers).map(
   (id) => new Program('node.js', id, join(directory, id), JSON.stringify(peers)),

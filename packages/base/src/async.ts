@@ -48,3 +48,11 @@ export interface BackoffOptions {
 export function backoff(attempt: number, options: BackoffOptions, random: Random): number {
   return random() * Math.min(options.maxMs, options.baseMs * 2 ** attempt);
 }
+
+/**
+ * Calls `callback` at the end of this turn of the event loop, so that everything written during the turn is sent
+ * together. Node has a phase for this. Browsers batch socket writes themselves, so the end of the current task's
+ * microtasks is good enough there.
+ */
+export const afterEventLoopTurn: (callback: () => void) => void =
+  typeof setImmediate === 'function' ? (callback) => void setImmediate(callback) : queueMicrotask;

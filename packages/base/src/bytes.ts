@@ -2,6 +2,7 @@ import { CodedError } from './errors.js';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const float64 = new DataView(new ArrayBuffer(8));
 const TWO_TO_32 = 0x1_0000_0000;
 /** Up to these lengths, a loop over ASCII characters is faster than a call of `TextEncoder` or `TextDecoder`. */
 const MAX_LOOP_WRITE_LENGTH = 128;
@@ -11,19 +12,27 @@ const MAX_ASCII = 0x7f;
 /** Small writers share a slab of memory: allocating a buffer for each would cost more than writing its bytes. */
 const SLAB_BYTES = 64 * 1024;
 const SHARED_BYTES_LIMIT = 4 * 1024;
-let slab = new DataView(new ArrayBuffer(SLAB_BYTES));
-let slabUsed = 0;
 
-/** Reserves `capacity` bytes from `start` in the returned view. No two callers get the same bytes. */
-function allocate(capacity: number): { readonly view: DataView; readonly start: number } {
-  if (capacity > SHARED_BYTES_LIMIT) return { view: new DataView(new ArrayBuffer(capacity)), start: 0 };
-  if (slabUsed + capacity > SLAB_BYTES) {
-    slab = new DataView(new ArrayBuffer(SLAB_BYTES));
-    slabUsed = 0;
-  }
-  const start = slabUsed;
-  slabUsed += capacity;
-  return { view: slab, start };
+/** A buffer with its views. Creating a view, or reading its `buffer`, costs more than writing a field. */
+interface Slab {
+  readonly buffer: ArrayBuffer;
+  readonly view: DataView;
+  readonly bytes: Uint8Array;
+  used: number;
+}
+
+function createSlab(capacity: number): Slab {
+  const buffer = new ArrayBuffer(capacity);
+  return { buffer, view: new DataView(buffer), bytes: new Uint8Array(buffer), used: 0 };
+}
+
+let sharedSlab = createSlab(SLAB_BYTES);
+
+/** Returns a slab with at least `capacity` unused bytes. */
+function findSlab(capacity: number): Slab {
+  if (capacity > SHARED_BYTES_LIMIT) return createSlab(capacity);
+  if (sharedSlab.used + capacity > SLAB_BYTES) sharedSlab = createSlab(SLAB_BYTES);
+  return sharedSlab;
 }
 
 /**
@@ -31,18 +40,17 @@ function allocate(capacity: number): { readonly view: DataView; readonly start: 
  * terms and sequence numbers can be ordinary numbers.
  */
 export class ByteWriter {
-  #view: DataView;
+  #slab: Slab;
   #start: number;
   #end: number;
   #capacityEnd: number;
 
   /** @param capacity Expected number of bytes. Writing more copies the buffer. */
   constructor(capacity = 64) {
-    const { start, view } = allocate(capacity);
-    this.#view = view;
-    this.#start = start;
-    this.#end = start;
-    this.#capacityEnd = start + capacity;
+    this.#slab = findSlab(capacity);
+    this.#start = this.#slab.used;
+    this.#end = this.#start;
+    this.#capacityEnd = this.#slab.used += capacity;
   }
 
   get length(): number {
@@ -51,39 +59,39 @@ export class ByteWriter {
 
   u8(value: number): this {
     const at = this.#reserve(1);
-    this.#view.setUint8(at, value);
+    this.#slab.view.setUint8(at, value);
     return this;
   }
 
   u16(value: number): this {
     const at = this.#reserve(2);
-    this.#view.setUint16(at, value, true);
+    this.#slab.view.setUint16(at, value, true);
     return this;
   }
 
   u32(value: number): this {
     const at = this.#reserve(4);
-    this.#view.setUint32(at, value, true);
+    this.#slab.view.setUint32(at, value, true);
     return this;
   }
 
   u53(value: number): this {
     const at = this.#reserve(8);
-    this.#view.setUint32(at, value % TWO_TO_32, true);
-    this.#view.setUint32(at + 4, Math.floor(value / TWO_TO_32), true);
+    this.#slab.view.setUint32(at, value >>> 0, true);
+    this.#slab.view.setUint32(at + 4, Math.floor(value / TWO_TO_32), true);
     return this;
   }
 
   f64(value: number): this {
     const at = this.#reserve(8);
-    this.#view.setFloat64(at, value, true);
+    this.#slab.view.setFloat64(at, value, true);
     return this;
   }
 
   /** Writes bytes without their length; the reader must know it. */
   raw(value: Uint8Array): this {
     const at = this.#reserve(value.length);
-    new Uint8Array(this.#view.buffer, at, value.length).set(value);
+    this.#slab.bytes.set(value, at);
     return this;
   }
 
@@ -100,13 +108,13 @@ export class ByteWriter {
 
   /** Returns the written bytes as a view. Do not write afterwards. */
   finish(): Uint8Array {
-    return new Uint8Array(this.#view.buffer, this.#start, this.length);
+    return new Uint8Array(this.#slab.buffer, this.#start, this.length);
   }
 
   /** Returns false, and writes nothing, if the text is not ASCII. */
   #tryAscii(value: string): boolean {
     const start = this.#reserve(4 + value.length);
-    const view = this.#view;
+    const { view } = this.#slab;
     view.setUint32(start, value.length, true);
     for (let at = 0; at < value.length; at++) {
       const code = value.charCodeAt(at);
@@ -130,12 +138,11 @@ export class ByteWriter {
   #grow(count: number): void {
     const written = this.finish();
     const capacity = Math.max(written.length + count, written.length * 2);
-    const { start, view } = allocate(capacity);
-    new Uint8Array(view.buffer, start, written.length).set(written);
-    this.#view = view;
-    this.#start = start;
-    this.#end = start + written.length;
-    this.#capacityEnd = start + capacity;
+    this.#slab = findSlab(capacity);
+    this.#start = this.#slab.used;
+    this.#end = this.#start + written.length;
+    this.#capacityEnd = this.#slab.used += capacity;
+    this.#slab.bytes.set(written, this.#start);
   }
 }
 
@@ -186,8 +193,10 @@ export class ByteReader {
   }
 
   f64(): number {
-    const { buffer, byteOffset } = this.#bytes;
-    return new DataView(buffer, byteOffset + this.#take(8), 8).getFloat64(0, true);
+    const at = this.#take(8);
+    float64.setUint32(0, this.#u32At(at), true);
+    float64.setUint32(4, this.#u32At(at + 4), true);
+    return float64.getFloat64(0, true);
   }
 
   /** Returns the next `count` bytes as a view of the input. */

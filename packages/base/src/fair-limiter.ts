@@ -13,6 +13,8 @@ export interface FairLimiterLimits {
 export type LimiterClientId = number;
 
 export interface TryAcquireOptions {
+  /** Size of a batch, which counts as that many requests and is accepted whole or not at all; 1 by default. */
+  readonly count?: number;
   /** The client forwards requests of many others: it has no limits of its own, only its fair share. */
   readonly isMany?: boolean;
   /** Temporarily lower limits of all clients together. */
@@ -33,6 +35,8 @@ interface Usage {
 export class FairLimiter {
   readonly #limits: FairLimiterLimits;
   readonly #clients = new Map<LimiterClientId, Usage>();
+  /** The last client without requests. Its entry stays, because removing and adding it for each call is slow. */
+  #idleClient: LimiterClientId = NaN;
   #count = 0;
   #bytes = 0;
 
@@ -57,36 +61,45 @@ export class FairLimiter {
   tryAcquire(client: LimiterClientId, bytes: number, options: TryAcquireOptions = {}): boolean {
     const usage = this.#clients.get(client);
     if (!this.#hasRoom(usage, bytes, options)) return false;
+    const { count = 1 } = options;
     if (usage) {
-      usage.count += 1;
+      usage.count += count;
       usage.bytes += bytes;
     } else {
-      this.#clients.set(client, { count: 1, bytes });
+      this.#clients.set(client, { count, bytes });
     }
-    this.#count += 1;
+    this.#count += count;
     this.#bytes += bytes;
     return true;
   }
 
   /** Frees what {@link tryAcquire} reserved. */
-  release(client: LimiterClientId, bytes: number): void {
+  release(client: LimiterClientId, bytes: number, count = 1): void {
     const usage = this.#clients.get(client);
-    if (!usage) return;
-    usage.count -= 1;
+    if (!usage?.count) return;
+    usage.count -= count;
     usage.bytes -= bytes;
-    if (usage.count === 0) this.#clients.delete(client);
-    this.#count -= 1;
+    if (usage.count === 0 && client !== this.#idleClient) {
+      if (this.#clients.get(this.#idleClient)?.count === 0) this.#clients.delete(this.#idleClient);
+      this.#idleClient = client;
+    }
+    this.#count -= count;
     this.#bytes -= bytes;
   }
 
-  #hasRoom(usage: Usage | undefined, bytes: number, { atMost, isMany = false }: TryAcquireOptions): boolean {
-    if (this.#count === 0) return true;
+  #hasRoom(
+    usage: Usage | undefined,
+    bytes: number,
+    { atMost, count = 1, isMany = false }: TryAcquireOptions,
+  ): boolean {
+    if (this.#count === 0 && count === 1) return true;
     const { maxBytes, maxClientBytes, maxClientCount, maxCount } = this.#limits;
     const freeCount = Math.min(maxCount, atMost?.count ?? maxCount) - this.#count;
     const freeBytes = Math.min(maxBytes, atMost?.bytes ?? maxBytes) - this.#bytes;
-    if (!usage) return freeCount >= 1 && freeBytes >= bytes;
-    const shareCount = isMany ? freeCount : Math.min(freeCount, maxClientCount);
-    const shareBytes = isMany ? freeBytes : Math.min(freeBytes, maxClientBytes);
-    return usage.count + 1 <= shareCount && usage.bytes + bytes <= shareBytes;
+    if (!usage?.count && count === 1) return freeCount >= 1 && freeBytes >= bytes;
+    // The same decision as for the last request of the batch, if they had arrived one by one.
+    const shareCount = Math.min(freeCount - (count - 1), isMany ? Infinity : maxClientCount);
+    const shareBytes = Math.min(freeBytes - (bytes - bytes / count), isMany ? Infinity : maxClientBytes);
+    return (usage?.count ?? 0) + count <= shareCount && (usage?.bytes ?? 0) + bytes <= shareBytes;
   }
 }

@@ -6,10 +6,11 @@
  *
  * - `errors.ts`: coded errors and invariants. `ports.ts`: `Clock`, `Random` and `Logger`.
  * - `async.ts`, `events.ts`: promises, timeouts, backoff, listeners and abort signals.
- * - `bytes.ts`, `hash.ts`, `ordering.ts`: binary encoding, stable hashes, heap and text order.
+ * - `bytes.ts`, `hash.ts`, `ordering.ts`: binary encoding, stable hashes, heap, queue and text order.
  * - `context.ts`: values that follow the flow of control, such as the metadata of the current call.
  * - `fair-limiter.ts`: shares limited memory among clients. `pending-waits.ts`: lists and logs long waits.
- * - `vector-clock.ts`: tells which of two histories came first.
+ * - `principal.ts`: the identity of a caller, and the access that a method requires.
+ * - `vector-clock.ts`: tells which of two histories came first. `histogram.ts`: counts durations for metrics.
  */
 export {
   assertInvariant,
@@ -34,11 +35,20 @@ export {
   type Timer,
   VirtualClock,
 } from './ports.js';
-export { backoff, type BackoffOptions, createDeferred, type Deferred, withTimeout } from './async.js';
-export { emitSafely, EventEmitter, onAbort } from './events.js';
+export {
+  afterEventLoopTurn,
+  backoff,
+  type BackoffOptions,
+  createDeferred,
+  type Deferred,
+  withTimeout,
+} from './async.js';
+export { EventEmitter } from './event-emitter.js';
+export { emitSafely, onAbort } from './events.js';
 export { ByteReader, ByteWriter, isWellFormed, MalformedBytes, toWellFormed } from './bytes.js';
 export { type Brand, hash128, hash32, Hasher128, stableHash } from './hash.js';
-export { compareText, Heap } from './ordering.js';
+export { DurationHistogram } from './histogram.js';
+export { compareText, Heap, SequenceMap, WaitQueue, type WaitQueueEntry } from './ordering.js';
 export {
   CALL_METADATA,
   captureContext,
@@ -53,3 +63,12 @@ export {
 export { FairLimiter, type FairLimiterLimits, type LimiterClientId } from './fair-limiter.js';
 export { describeWait, type PendingWait, PendingWaits, type Wait, type WaitSource } from './pending-waits.js';
 export { type ClockRelation, type EncodedClock, type VectorClock, vectorClock } from './vector-clock.js';
+export {
+  type Access,
+  ANONYMOUS,
+  type CheckAccess,
+  type Principal,
+  type RequestedCall,
+  toPrincipal,
+  toRoles,
+} from './principal.js';

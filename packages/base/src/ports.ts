@@ -42,8 +42,8 @@ export function sleep(clock: Clock, durationMs: number, signal?: AbortSignal): P
 /** A clock for tests: time only passes in {@link advance}. */
 export class VirtualClock implements Clock {
   #nowMs: number;
-  #sequence = 0;
-  #timers: { readonly dueMs: number; readonly sequence: number; readonly callback: () => void }[] = [];
+  /** In the order of creation. */
+  readonly #timers = new Set<{ readonly dueMs: number; readonly callback: () => void }>();
 
   constructor(startMs = 0) {
     this.#nowMs = startMs;
@@ -58,27 +58,26 @@ export class VirtualClock implements Clock {
   }
 
   after(delayMs: number, callback: () => void): Timer {
-    const timer = { dueMs: this.#nowMs + Math.max(0, delayMs), sequence: this.#sequence++, callback };
-    this.#timers.push(timer);
-    return { cancel: () => void (this.#timers = this.#timers.filter((other) => other !== timer)) };
+    const timer = { dueMs: this.#nowMs + Math.max(0, delayMs), callback };
+    this.#timers.add(timer);
+    return { cancel: () => void this.#timers.delete(timer) };
   }
 
   /** Advances the time by `durationMs` and fires the timers that become due, in order of their due time. */
   advance(durationMs: number): void {
     const untilMs = this.#nowMs + durationMs;
     for (let next = this.#nextDue(untilMs); next; next = this.#nextDue(untilMs)) {
-      const timer = next;
-      this.#timers = this.#timers.filter((other) => other !== timer);
-      this.#nowMs = Math.max(this.#nowMs, timer.dueMs);
-      timer.callback();
+      this.#timers.delete(next);
+      this.#nowMs = Math.max(this.#nowMs, next.dueMs);
+      next.callback();
     }
     this.#nowMs = untilMs;
   }
 
   #nextDue(untilMs: number) {
-    return this.#timers
+    return [...this.#timers]
       .filter((timer) => timer.dueMs <= untilMs)
-      .toSorted((left, right) => left.dueMs - right.dueMs || left.sequence - right.sequence)[0];
+      .toSorted((left, right) => left.dueMs - right.dueMs)[0];
   }
 }
 

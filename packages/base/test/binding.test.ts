@@ -137,11 +137,14 @@ describe('without an async context', () => {
   });
 
   it('a binding lasts as long as the synchronous part, then returns to its default and never leaks', async () => {
-    vi.stubGlobal('process', undefined);
     vi.resetModules();
     // The source, because Node does not load a built file twice.
     const page = await vi.importActual<{ contextVariable: typeof contextVariable }>('../src/context.ts');
     const request = page.contextVariable('none');
+    // The first use chooses the storage. No `await` while `process` is missing: the test runner needs it.
+    vi.stubGlobal('process', undefined);
+    request.get();
+    vi.unstubAllGlobals();
     const seen: string[] = [];
     const tasks = ['x', 'y'].map((name) =>
       request.run(name, async () => {

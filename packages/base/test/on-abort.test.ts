@@ -72,6 +72,7 @@ describe('onAbort', () => {
     });
     receive('other');
     controller.abort();
+    vi.unstubAllGlobals();
     expect(received).toEqual(['other']);
     expect(tasks).toHaveLength(1);
     expect(tasks[0]).toThrow('mine');

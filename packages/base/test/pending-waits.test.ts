@@ -14,7 +14,7 @@ function waitsWithLog() {
   return { advance, clock, lines, waits };
 }
 
-it('logs a wait after 5 s, then at growing intervals, and once more when it ends', async () => {
+it('logs a wait after 5 s, then every 10 s, and once more when it ends', async () => {
   const { advance, lines, waits } = waitsWithLog();
   let reachable = 0;
   const leader = createDeferred<string>();
@@ -29,12 +29,13 @@ it('logs a wait after 5 s, then at growing intervals, and once more when it ends
     'warn waiting for a leader for 5 s: 0 of 3 voters reachable',
     'warn waiting for a leader for 10 s: 1 of 3 voters reachable',
     'warn waiting for a leader for 20 s: 1 of 3 voters reachable',
+    'warn waiting for a leader for 30 s: 1 of 3 voters reachable',
   ]);
   leader.resolve('a');
   expect(await work).toBe('a');
   advance(1);
   expect(waits.list()).toEqual([]);
-  expect(lines.slice(3)).toEqual(['info no longer waiting for a leader, after 40 s']);
+  expect(lines.slice(4)).toEqual(['info no longer waiting for a leader, after 40 s']);
 });
 
 it('measures a state without a start of its own from when it was first seen', () => {

@@ -1,10 +1,15 @@
 import { getErrorMessage } from '@decoraft/base';
 import { restoreBackup, type RestoreResult, takeBackup } from '@decoraft/server';
-import { resolve } from 'node:path';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import { getAddresses } from './cluster/command.js';
+import { CREDENTIALS_HELP, readCredentials } from './credentials.js';
 import { describeBackup } from './inspect.js';
 import { ByteProgress, checkAddress, createInterruptSignal, formatNumber, Interrupted } from './output.js';
 import { EXIT, type ExitCode, type Terminal, UsageError } from './run.js';
+import { parseS3Target, uploadToS3 } from './s3.js';
 
 /** `decoraft backup`: writes a consistent snapshot of a running cluster to a file. */
 export const backupCommand = {
@@ -18,10 +23,12 @@ export const backupCommand = {
     'no partial file. Verify a backup again with `decoraft inspect FILE --verify`, and create a new cluster from it with',
     '`decoraft restore`.',
     '',
-    '  --from HOST:PORT,…   Addresses of cluster members.',
-    '  --to FILE            The file to write.',
+    '  --from HOST:PORT,…   Addresses of cluster members; also --addresses. Default: DECORAFT_ADDRESSES.',
+    '  --to FILE            The file to write, or s3://BUCKET/KEY with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,',
+    '                       AWS_REGION and, for other providers, AWS_ENDPOINT_URL.',
     '  --group NAME         The Raft group, if the server hosts several.',
     '',
+    CREDENTIALS_HELP,
     'Exits with 0 on success, 1 on failure, 2 for invalid arguments.',
   ].join('\n'),
   run: runBackup,
@@ -36,14 +43,19 @@ interface BackupArguments {
 
 async function runBackup(args: readonly string[], terminal: Terminal): Promise<ExitCode> {
   const { from, group, to } = parseBackupArguments(args);
+  const target = to.startsWith('s3://') ? parseS3Target(to, process.env) : undefined;
+  const temporary = target && (await mkdtemp(join(tmpdir(), 'decoraft-backup-')));
+  const file = temporary ? join(temporary, 'backup') : resolve(terminal.cwd, to);
+  const signal = createInterruptSignal(terminal);
   let progress: ByteProgress | undefined;
   let servedBy: string | undefined;
   try {
     const description = await takeBackup({
+      ...readCredentials(terminal),
       from,
-      to: resolve(terminal.cwd, to),
+      to: file,
       ...(group !== undefined && { group }),
-      signal: createInterruptSignal(terminal),
+      signal,
       onProgress: ({ address, description: { dataBytes, index }, doneBytes }) => {
         if (address !== servedBy || !progress) {
           terminal.printOver?.('');
@@ -55,29 +67,45 @@ async function runBackup(args: readonly string[], terminal: Terminal): Promise<E
       },
     });
     terminal.printOver?.('');
+    if (target) {
+      terminal.print(`Uploading to ${target.url}`);
+      await uploadToS3(file, target, signal);
+    }
     for (const line of describeBackup(to, description)) terminal.print(line);
-    terminal.print('The backup was flushed to disk and verified.');
+    terminal.print(`The backup was ${target ? 'uploaded' : 'flushed to disk'} and verified.`);
     return EXIT.done;
   } catch (error) {
     terminal.printOver?.('');
     if (!(error instanceof Interrupted)) throw error;
     terminal.printError('decoraft: interrupted; no backup was written');
     return EXIT.failed;
+  } finally {
+    if (temporary) await rm(temporary, { recursive: true, force: true });
   }
 }
 
 function parseBackupArguments(args: readonly string[]): BackupArguments {
-  const { from, group, to } = parseBackupOptions(args);
+  const {
+    addresses = process.env['DECORAFT_ADDRESSES'],
+    from = addresses,
+    group,
+    to,
+  } = parseBackupOptions(args);
   if (!from) throw new UsageError('backup: --from is required: addresses of cluster members');
   if (!to) throw new UsageError('backup: --to is required: the file to write');
-  return { from: from.split(',').map((address) => checkAddress('--from', address)), to, group };
+  return { from: getAddresses(from).map((address) => checkAddress('--from', address)), to, group };
 }
 
 function parseBackupOptions(args: readonly string[]) {
   try {
     return parseArgs({
       args: [...args],
-      options: { from: { type: 'string' }, to: { type: 'string' }, group: { type: 'string' } },
+      options: {
+        addresses: { type: 'string' },
+        from: { type: 'string' },
+        to: { type: 'string' },
+        group: { type: 'string' },
+      },
     }).values;
   } catch (error) {
     throw new UsageError(`backup: ${getErrorMessage(error)}`, { cause: error });

@@ -28,7 +28,7 @@ export const forceNewClusterCommand = {
     'it instead.',
     '',
     'Without --token, changes nothing: prints what would be lost, which members must never be started again, and the token.',
-    'Stop the survivor first. Afterwards, start it as usual; other nodes join it under new ids.',
+    'Stop the survivor first. Afterwards, start it as usual; other nodes join it with empty directories.',
     '',
     '  --id ID               The id of the survivor.',
     '  --address HOST:PORT   The address of the survivor in the new cluster.',
@@ -90,7 +90,7 @@ async function force(
 ): Promise<void> {
   await forceNewCluster(survivor, options);
   print(`Node ${survivor.id} at ${options.address} is the only member of a new cluster.`);
-  print('Start it as usual; other nodes join it under new ids. Never start the lost members again.');
+  print('Start it as usual; other nodes join it with empty directories. Never start the lost members again.');
 }
 
 function parse(args: readonly string[]): Parsed {

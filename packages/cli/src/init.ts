@@ -1,9 +1,11 @@
 import { getErrorMessage } from '@decoraft/base';
 import { findLockPath, generate, writeFiles } from '@decoraft/codegen';
+import { createSecret } from '@decoraft/server';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { type Platform, PLATFORMS, readDeploymentFiles } from './deployment-files.js';
 import { reportProblems, reportWritten } from './report.js';
 import { EXIT, type ExitCode, type Terminal, UsageError, version } from './run.js';
 
@@ -15,16 +17,17 @@ export interface TemplateValues {
   readonly version: string;
 }
 
-const DIRECTORY = fileURLToPath(new URL('../templates/', import.meta.url));
-
 /** Returns the files of a new project by path, with all values inserted. */
-export function readTemplates(values: TemplateValues): ReadonlyMap<string, string> {
-  const paths = readdirSync(DIRECTORY, { recursive: true, encoding: 'utf8' })
-    .filter((path) => statSync(join(DIRECTORY, path)).isFile())
+export function readTemplates(values: TemplateValues, isReact = false): ReadonlyMap<string, string> {
+  const directory = fileURLToPath(
+    new URL(isReact ? '../templates-react/' : '../templates/', import.meta.url),
+  );
+  const paths = readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    .filter((path) => statSync(join(directory, path)).isFile())
     .map((path) => path.replaceAll('\\', '/'))
     .toSorted();
   return new Map(
-    paths.map((path) => [getOutputName(path), fill(readFileSync(join(DIRECTORY, path), 'utf8'), values)]),
+    paths.map((path) => [getOutputName(path), fill(readFileSync(join(directory, path), 'utf8'), values)]),
   );
 }
 
@@ -33,6 +36,7 @@ const OUTPUT_NAMES: ReadonlyMap<string, string> = new Map([
   ['_package.json', 'package.json'],
   ['_tsconfig.json', 'tsconfig.json'],
   ['_gitignore', '.gitignore'],
+  ['_env', '.env'],
 ]);
 
 function getOutputName(path: string): string {
@@ -40,19 +44,28 @@ function getOutputName(path: string): string {
 }
 
 function fill(text: string, values: TemplateValues): string {
-  return text.replaceAll('{{name}}', values.name).replaceAll('{{version}}', values.version);
+  return text
+    .replaceAll('{{name}}', values.name)
+    .replaceAll('{{version}}', values.version)
+    .replaceAll('{{secret}}', createSecret);
 }
 
 /** `decoraft init`: creates a project with a cluster that runs. */
 export const initCommand = {
   help: [
-    'Usage: decoraft init [DIR] [--name NAME]',
+    'Usage: decoraft init [DIR] [--name NAME] [--react] [--docker] [--kubernetes] [--systemd]',
     '',
     'Creates a project in DIR (default: the current directory): a machine, its generated client, a node, a script that',
     'starts three nodes, a script that calls them, and a test with simulated faults. Then prints the next steps. Writes',
     'nothing if one of the files already exists.',
     '',
     '  --name NAME   The name of the new package. Default: the name of DIR.',
+    '  --react       Creates a React page with live state instead, which Vite serves together with three nodes.',
+    '  --docker      Adds a Dockerfile, and compose.yaml with three nodes.',
+    '  --kubernetes  Adds a Dockerfile, and kubernetes.yaml with a StatefulSet, services and a disruption budget.',
+    '  --systemd     Adds a service unit.',
+    '',
+    'If DIR has a package.json, these three options add only their own files, and keep those that exist.',
     '',
     'Exits with 0 on success, 1 if files already exist, 2 for invalid arguments.',
   ].join('\n'),
@@ -60,8 +73,14 @@ export const initCommand = {
 };
 
 async function run(args: readonly string[], terminal: Terminal): Promise<ExitCode> {
-  const { directory, name } = parse(args, terminal.cwd);
-  const files = readTemplates({ name, version: version() });
+  const { directory, isReact, name, platforms } = parse(args, terminal.cwd);
+  const deployment = readDeploymentFiles(platforms, name);
+  if (deployment.size > 0 && existsSync(join(directory, 'package.json'))) {
+    writeMissing(deployment, directory, terminal);
+    terminal.print('The files expect src/node.ts to call startNode without id, peers and dataDir.');
+    return EXIT.done;
+  }
+  const files = readTemplates({ name, version: version() }, isReact);
   const existing = [...files.keys()].filter((path) => existsSync(join(directory, path)));
   if (existing.length > 0) {
     for (const path of existing)
@@ -71,25 +90,39 @@ async function run(args: readonly string[], terminal: Terminal): Promise<ExitCod
   }
   for (const [path, text] of files) {
     mkdirSync(dirname(join(directory, path)), { recursive: true });
-    writeFileSync(join(directory, path), text);
+    writeFileSync(join(directory, path), text, path === '.env' ? { mode: 0o600 } : {});
     terminal.print(`wrote ${toRelative(terminal, join(directory, path))}`);
   }
+  writeMissing(deployment, directory, terminal);
   const result = generate({ cwd: directory, lockPath: findLockPath(directory) });
   if (reportProblems(result, terminal)) return EXIT.failed;
   reportWritten(result, writeFiles(result), terminal);
-  for (const line of nextSteps(toRelative(terminal, directory))) terminal.print(line);
+  for (const line of nextSteps(toRelative(terminal, directory), isReact)) terminal.print(line);
   return EXIT.done;
 }
 
-function nextSteps(directory: string): readonly string[] {
+function writeMissing(files: ReadonlyMap<string, string>, directory: string, terminal: Terminal): void {
+  for (const [name, text] of files) {
+    const path = join(directory, name);
+    const exists = existsSync(path);
+    if (!exists) writeFileSync(path, text);
+    terminal.print(`${exists ? 'kept' : 'wrote'} ${toRelative(terminal, path)}`);
+  }
+}
+
+function nextSteps(directory: string, isReact: boolean): readonly string[] {
   return [
     '',
     'Next:',
     ...(directory === '' ? [] : [`  cd ${quotePath(directory)}`]),
     '  npm install',
     '  npm test            tests the machine with simulated faults',
-    '  npm start           starts a cluster of three nodes on this machine',
-    '  npm run client      calls the cluster; run it in another terminal',
+    ...(isReact
+      ? ['  npm start           serves the page and runs three nodes']
+      : [
+          '  npm start           starts a cluster of three nodes on this machine',
+          '  npm run client      calls the cluster; run it in another terminal',
+        ]),
   ];
 }
 
@@ -106,6 +139,8 @@ function toRelative({ cwd }: Terminal, path: string): string {
 interface Parsed {
   /** Absolute. */
   readonly directory: string;
+  readonly isReact: boolean;
+  readonly platforms: readonly Platform[];
   readonly name: string;
 }
 
@@ -114,11 +149,16 @@ function parse(args: readonly string[], cwd: string): Parsed {
   const [given = '.', ...others] = positionals;
   if (others.length > 0) throw new UsageError('init: takes one directory');
   const directory = resolve(cwd, given);
-  if (values.name === undefined) return { directory, name: getPackageName(basename(directory)) };
+  const platforms = PLATFORMS.filter((platform) => values[platform]);
+  const isReact = values.react === true;
+  if (isReact && platforms.length > 0)
+    throw new UsageError(`init: --${platforms[0]} cannot deploy the page of --react; use one of them`);
+  if (values.name === undefined)
+    return { directory, isReact, platforms, name: getPackageName(basename(directory)) };
   if (!PACKAGE_NAME.test(values.name)) {
     throw new UsageError(`init: --name must be a valid npm package name, got '${values.name}'`);
   }
-  return { directory, name: values.name };
+  return { directory, isReact, platforms, name: values.name };
 }
 
 const PACKAGE_NAME = /^(?=.{1,214}$)(?:@[a-z0-9~-][a-z0-9._~-]*\/)?[a-z0-9~-][a-z0-9._~-]*$/;
@@ -133,8 +173,13 @@ function getPackageName(folder: string): string {
 }
 
 function parseArguments(args: readonly string[]) {
+  const flag = { type: 'boolean' } as const;
   try {
-    return parseArgs({ args: [...args], allowPositionals: true, options: { name: { type: 'string' } } });
+    return parseArgs({
+      args: [...args],
+      allowPositionals: true,
+      options: { name: { type: 'string' }, react: flag, docker: flag, kubernetes: flag, systemd: flag },
+    });
   } catch (error) {
     throw new UsageError(`init: ${getErrorMessage(error)}`, { cause: error });
   }

@@ -5,10 +5,11 @@ import {
   inspectBackup,
   inspectNode,
   type NodeInspection,
+  readAuditLog,
 } from '@decoraft/server';
 import { statSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
-import { parseArgs } from 'node:util';
+import { inspect, parseArgs } from 'node:util';
 import { alignPairs, ByteProgress, formatBytes, formatCount, formatNumber, formatTable } from './output.js';
 import { EXIT, type ExitCode, type Terminal, UsageError } from './run.js';
 
@@ -72,17 +73,7 @@ function createOwnerRows({
 }
 
 function describeLock(lock: Directory['lock']): string {
-  switch (lock.kind) {
-    case 'held':
-      return `by process ${lock.pid}, which may have written during this inspection`;
-    case 'left-behind':
-      return `no: process ${lock.pid} ended without releasing it`;
-    case 'released':
-    case 'never-taken':
-      return 'no';
-    default:
-      return unreachable(lock);
-  }
+  return lock.kind === 'held' ? `by ${lock.holder}, which may have written during this inspection` : 'no';
 }
 
 function createLogRows({ log }: Directory): [string, string][] {
@@ -184,7 +175,7 @@ function describeConclusion({ damages, isVerified, log }: Directory): string {
   const found = `Damaged in ${formatCount(damages.length, 'place')}. Nothing was changed.`;
   const consequence = log
     ? 'A node can still start from the intact data.'
-    : 'A node refuses to start from it. Keep the directory for examination, and replace the node by one with a new id.';
+    : 'A node refuses to start from it. Keep the directory for examination, and start the node with an empty one.';
   return `${found} ${consequence}`;
 }
 
@@ -193,6 +184,7 @@ export const inspectCommand = {
   help: [
     'Usage: decoraft inspect DIR [--verify] [--json]',
     '       decoraft inspect FILE [--verify] [--json]',
+    '       decoraft inspect DIR --who ID [--json]',
     '',
     'Shows the contents of a data directory: its node and cluster, term and vote, log entries and their terms, segments and',
     'snapshots, and any damage. Takes no lock, changes nothing, and also works while the node runs.',
@@ -204,6 +196,7 @@ export const inspectCommand = {
     '',
     '  --verify   Compare all data that a node may ever need with its checksums.',
     '  --json     Print one JSON value, with all terms and segments.',
+    '  --who ID   List the commands and subscriptions of a principal that the log still contains.',
     '',
     'Exits with 0 if no damage was found, 1 if there is damage, 2 if the path is not a data directory or backup, or was',
     'written by a newer release.',
@@ -216,12 +209,14 @@ interface Parsed {
   readonly path: string;
   readonly verify: boolean;
   readonly json: boolean;
+  readonly who: string | undefined;
 }
 
 async function run(args: readonly string[], terminal: Terminal): Promise<ExitCode> {
   const parsed = parse(args);
   const progress = parsed.json ? undefined : new ByteProgress(terminal, 'verifying');
   const path = resolve(terminal.cwd, parsed.path);
+  if (parsed.who !== undefined) return reportCalls(path, parsed.who, parsed.json, terminal);
   const options = {
     verify: parsed.verify,
     onProgress: ({ doneBytes, totalBytes }: { doneBytes: number; totalBytes: number }) =>
@@ -232,6 +227,29 @@ async function run(args: readonly string[], terminal: Terminal): Promise<ExitCod
   if (parsed.verify) progress?.clear();
   if (inspection) return report(inspection, parsed.json, terminal);
   return backup ? reportBackup(backup, parsed, terminal) : EXIT.usage;
+}
+
+async function reportCalls(path: string, who: string, json: boolean, { print }: Terminal): Promise<ExitCode> {
+  const audit = await readAuditLog(path, who);
+  // Arguments may contain maps and bigints, which JSON lacks, and control characters, which `inspect` escapes.
+  const format = {
+    breakLength: Infinity,
+    compact: true,
+    ...(json && { depth: null, maxArrayLength: null, maxStringLength: null }),
+  };
+  const calls = audit.calls.map((call) => ({ ...call, args: call.args?.map((arg) => inspect(arg, format)) }));
+  if (json) {
+    print(JSON.stringify({ ...audit, calls }, undefined, 2));
+    return EXIT.done;
+  }
+  for (const { args = ['…'], index, machine, method, timeMs } of calls) {
+    print(`${new Date(timeMs).toISOString()}  entry ${index}  ${machine}.${method}(${args.join(', ')})`);
+  }
+  const compacted = audit.firstIndex > 1 ? '; earlier entries were compacted' : '';
+  print(
+    `${formatCount(calls.length, 'call')} of ${who} in entries ${audit.firstIndex} to ${audit.lastIndex}${compacted}`,
+  );
+  return EXIT.done;
 }
 
 function isFile(path: string): boolean {
@@ -288,7 +306,7 @@ function parse(args: readonly string[]): Parsed {
   const [path, ...rest] = positionals;
   if (path === undefined) throw new UsageError('inspect: a data directory or backup is required');
   if (rest.length > 0) throw new UsageError(`inspect: takes one path, got ${positionals.join(', ')}`);
-  return { path, verify: values.verify, json: values.json };
+  return { path, verify: values.verify, json: values.json, who: values.who };
 }
 
 function parseOptions(args: readonly string[]) {
@@ -296,7 +314,11 @@ function parseOptions(args: readonly string[]) {
     return parseArgs({
       args: [...args],
       allowPositionals: true,
-      options: { verify: { type: 'boolean', default: false }, json: { type: 'boolean', default: false } },
+      options: {
+        who: { type: 'string' },
+        verify: { type: 'boolean', default: false },
+        json: { type: 'boolean', default: false },
+      },
     });
   } catch (error) {
     throw new UsageError(`inspect: ${getErrorMessage(error)}`, { cause: error });

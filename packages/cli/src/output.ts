@@ -6,7 +6,7 @@ const MAX_PORT = 65_535;
 
 /** @throws UsageError if `address` is not `host:port`. */
 export function checkAddress(option: string, address: string): string {
-  const port = Number(/^.+:(\d{1,5})$/.exec(address)?.[1] ?? 0);
+  const port = Number(/^.+:(\d{1,5})(?:#\w+)?$/.exec(address)?.[1] ?? 0);
   if (port >= 1 && port <= MAX_PORT) return address;
   throw new UsageError(`${option} must be a host and port, such as 10.0.0.1:2100, got '${address}'`);
 }

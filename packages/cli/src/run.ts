@@ -95,6 +95,83 @@ const COMMANDS: ReadonlyMap<string, CommandEntry> = new Map([
     },
   ],
   [
+    'secret',
+    {
+      summary: 'Print a new secret, which encrypts and authenticates a cluster.',
+      load: async () => (await import('./credentials.js')).secretCommand,
+    },
+  ],
+  [
+    'token',
+    {
+      summary: 'Print an access token with roles, signed with the secret.',
+      load: async () => (await import('./credentials.js')).tokenCommand,
+    },
+  ],
+  [
+    'status',
+    {
+      summary: 'Show the state of every member of a running cluster.',
+      load: async () => (await import('./cluster/members.js')).statusCommand,
+    },
+  ],
+  [
+    'members',
+    {
+      summary: 'List the members.',
+      load: async () => (await import('./cluster/members.js')).membersCommand,
+    },
+  ],
+  [
+    'add',
+    {
+      summary: 'Make a new node or a learner a voter.',
+      load: async () => (await import('./cluster/members.js')).addCommand,
+    },
+  ],
+  [
+    'remove',
+    {
+      summary: 'Remove a member.',
+      load: async () => (await import('./cluster/members.js')).removeCommand,
+    },
+  ],
+  [
+    'transfer',
+    {
+      summary: 'Make another member the leader.',
+      load: async () => (await import('./cluster/members.js')).transferCommand,
+    },
+  ],
+  [
+    'upgrades',
+    {
+      summary: 'Hold or release new versions of machines.',
+      load: async () => (await import('./cluster/members.js')).upgradesCommand,
+    },
+  ],
+  [
+    'get',
+    {
+      summary: 'Run a query.',
+      load: async () => (await import('./cluster/machines.js')).getCommand,
+    },
+  ],
+  [
+    'call',
+    {
+      summary: 'Run a command.',
+      load: async () => (await import('./cluster/machines.js')).callCommand,
+    },
+  ],
+  [
+    'watch',
+    {
+      summary: 'Print events as they happen.',
+      load: async () => (await import('./cluster/machines.js')).watchCommand,
+    },
+  ],
+  [
     'inspect',
     {
       summary: 'Show the contents of a data directory or backup, and any damage. Read-only.',
@@ -104,7 +181,7 @@ const COMMANDS: ReadonlyMap<string, CommandEntry> = new Map([
   [
     'backup',
     {
-      summary: 'Back up a running cluster to a file.',
+      summary: 'Back up a running cluster to a file or to S3.',
       load: async () => (await import('./backup.js')).backupCommand,
     },
   ],

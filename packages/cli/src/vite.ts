@@ -3,6 +3,7 @@
  *
  * `@decoraft/cli/vite`: add `plugins: [decoraft()]` to `vite.config.ts`. Generates when vite starts and, in a dev server,
  * after every change of an input file. Problems appear in the terminal and the browser overlay, and fail a build.
+ * Also makes vite and vitest compile decorators, and can run nodes in the dev server.
  */
 import { getErrorMessage, systemClock, type Timer } from '@decoraft/base';
 import {
@@ -16,6 +17,7 @@ import {
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { describeProblem } from './report.js';
+import { DevNodes, type ModuleServer } from './vite-nodes.js';
 
 /** The parts of vite that the plugin uses. Declared here so that `@decoraft/cli` does not depend on vite. */
 export interface ViteConfig {
@@ -28,7 +30,9 @@ export interface ViteConfig {
   };
 }
 
-export interface ViteServer {
+export interface ViteServer extends ModuleServer {
+  /** `null` in vitest and in middleware mode. */
+  readonly httpServer: { once(event: 'listening', listener: () => void): unknown } | null;
   readonly watcher: {
     on(event: 'all', listener: (event: string, path: string) => void): unknown;
     add(paths: readonly string[]): unknown;
@@ -65,10 +69,11 @@ export interface BuildContext {
 export interface DecoraftPlugin {
   readonly name: string;
   readonly enforce: 'pre';
+  config(): { oxc: { decorator: { legacy: true } }; ssr: { external: string[] } };
   configResolved(config: ViteConfig): void;
   configureServer(server: ViteServer): void;
   buildStart(this: BuildContext): void;
-  buildEnd(): void;
+  buildEnd(): Promise<void>;
 }
 
 export const PLUGIN_NAME = 'decoraft';
@@ -106,6 +111,11 @@ function createCodeFrame(file: string, line: number, column: number): string {
 export interface DecoraftOptions extends Omit<GenerateOptions, 'cwd'> {
   /** Directory to search for machines, relative to vite's `root`. Default: `root`. */
   readonly cwd?: string;
+  /**
+   * A module, relative to vite's `root`, whose default export is an array of `startNode` options. The dev server runs
+   * these nodes, allows its pages to connect, and restarts the nodes with their state when their code changes.
+   */
+  readonly nodes?: string;
 }
 
 /** Editors write a file in several steps; changes within this time count as one. */
@@ -121,6 +131,11 @@ export function decoraft(options: DecoraftOptions = {}): DecoraftPlugin {
   return {
     name: PLUGIN_NAME,
     enforce: 'pre',
+    // Vite 8 compiles only legacy decorators. It would load a second copy of linked packages unless they are external.
+    config: () => ({
+      oxc: { decorator: { legacy: true } },
+      ssr: { external: ['decoraft', '@decoraft/collections'] },
+    }),
     configResolved: (config) => void (run = new Run(config, options)),
     configureServer: (server) => getRun().serve(server),
     buildStart() {
@@ -130,7 +145,7 @@ export function decoraft(options: DecoraftOptions = {}): DecoraftPlugin {
       for (const warning of warnings) this.warn(warning);
       if (error) this.error(error);
     },
-    buildEnd: () => run?.end(),
+    buildEnd: async () => run?.end(),
   };
 }
 
@@ -150,9 +165,14 @@ class Run {
   #outputs: ReadonlySet<string> = new Set();
   #error: ViteError | undefined;
   #timer: Timer | undefined;
+  readonly #nodesPath: string | undefined;
+  #nodes: DevNodes | undefined;
+  #areNodesOutdated = true;
+  #generated = '';
 
-  constructor(config: ViteConfig, { cwd = '.', ...options }: DecoraftOptions) {
+  constructor(config: ViteConfig, { cwd = '.', nodes, ...options }: DecoraftOptions) {
     this.#config = config;
+    this.#nodesPath = nodes && resolve(config.root, nodes);
     this.isBuild = config.command === 'build';
     this.#cwd = resolve(config.root, cwd);
     this.#generator = createGenerator({ lockPath: findLockPath(this.#cwd), ...options, cwd: this.#cwd });
@@ -169,17 +189,35 @@ class Run {
   serve(server: ViteServer): void {
     server.watcher.add([this.#cwd]);
     server.watcher.on('all', (event, path) => {
-      if (!this.#isRelevant(event, resolve(this.#config.root, path))) return;
+      const file = resolve(this.#config.root, path);
+      if (this.#nodes?.uses(file) && !this.#outputs.has(file)) this.#areNodesOutdated = true;
+      else if (!this.#isRelevant(event, file)) return;
       this.#timer?.cancel();
       this.#timer = systemClock.after(DEBOUNCE_MS, () => this.#generateFor(server));
     });
     // Pages opened later show the current problem, too.
     server.ws.on('connection', () => this.#showError(server));
     this.#generateFor(server);
+    server.httpServer?.once('listening', () => {
+      if (this.#nodesPath) this.#nodes = new DevNodes(server, this.#nodesPath);
+      this.#restartNodes(server);
+    });
   }
 
-  end(): void {
+  #restartNodes(server: ViteServer): void {
+    if (!this.#nodes || !this.#areNodesOutdated || this.#error) return;
+    this.#areNodesOutdated = false;
+    this.#nodes.restart().catch((thrown: unknown) => {
+      const message = getErrorMessage(thrown);
+      this.#areNodesOutdated = true;
+      this.#config.logger.error(`${PLUGIN_NAME}: ${message}`, { timestamp: true });
+      this.#updateOverlay(server, { plugin: PLUGIN_NAME, message });
+    });
+  }
+
+  async end(): Promise<void> {
     this.#timer?.cancel();
+    await this.#nodes?.close();
   }
 
   /**
@@ -203,6 +241,11 @@ class Run {
       for (const warning of result.warnings) logger.warn(describeViteProblem(warning), { timestamp: true });
       if (error) logger.error(`${error.message}\n${error.frame ?? ''}`, { timestamp: true });
       this.#updateOverlay(server, error);
+      // A table also changes with files that contain only types, which the nodes never load.
+      const generated = result.files.map(({ text }) => text).join();
+      this.#areNodesOutdated ||= generated !== this.#generated;
+      this.#generated = generated;
+      this.#restartNodes(server);
     } catch (error) {
       // Keep watching: the next change may fix the error.
       logger.error(`${PLUGIN_NAME}: ${getErrorMessage(error)}`, { timestamp: true });

@@ -75,7 +75,7 @@ describe('decoraft backup', () => {
     const damaged = await workspace.run('inspect', 'backup', '--verify', '--json');
     expect(JSON.parse(damaged.output)).toMatchObject({ kind: 'damaged-backup' });
     expect(damaged.code).toBe(1);
-  }, 30_000);
+  });
 
   test('tries the next address if one does not serve, and reports why if none does', async () => {
     const workspace = new Workspace();
@@ -88,7 +88,7 @@ describe('decoraft backup', () => {
     expect(none.errors).toContain(`none of ${unusedAddress} served a backup: `);
     expect(none.code).toBe(1);
     expect(workspace.list()).toEqual(['a', 'backup']);
-  }, 30_000);
+  });
 
   test('is refused by a node without a quorum', async () => {
     const workspace = new Workspace();
@@ -102,7 +102,7 @@ describe('decoraft backup', () => {
     expect(errors).toMatch(/served a backup: (NoLeader|NotLeader)/);
     expect(code).toBe(1);
     expect(workspace.list()).toEqual(['a', 'b', 'c']);
-  }, 30_000);
+  });
 
   test('removes the partial file when interrupted', async () => {
     const workspace = new Workspace();
@@ -126,7 +126,7 @@ describe('decoraft backup', () => {
     expect(errors).toBe('decoraft: interrupted; no backup was written\n');
     expect(code).toBe(1);
     expect(workspace.list()).toEqual(['a']);
-  }, 30_000);
+  });
 
   test('rejects invalid arguments', async () => {
     const workspace = new Workspace();
@@ -170,7 +170,7 @@ describe('decoraft restore', () => {
     await expect.poll(() => node.raft.members.map(({ role }) => role)).toEqual(['voter', 'voter']);
     expect(await (await connectLedger(joined)).text('key-1')).toBe('new');
     expect(await (await connectLedger(address)).text('key-1')).toBe(createText(1));
-  }, 60_000);
+  });
 
   test('expires the sessions of clients that reconnect from the old cluster to the new one', async () => {
     const workspace = new Workspace();
@@ -194,7 +194,7 @@ describe('decoraft restore', () => {
     expect(await other.count('counter')).toBe(1);
     await other.set('other', 'key-3', 'other');
     expect(events).toEqual([]);
-  }, 60_000);
+  });
 
   test('refuses a directory that is not empty, and leaves it unchanged', async () => {
     const workspace = new Workspace({ 'used/letter': 'dear' });
@@ -209,7 +209,7 @@ describe('decoraft restore', () => {
     expect((await restore(workspace, address, 'empty')).code).toBe(0);
     expect((await restore(workspace, address, 'empty')).code).toBe(1);
     expect(workspace.list()).toEqual(['a', 'backup', 'empty', 'used']);
-  }, 30_000);
+  });
 
   test('gives each restored cluster its own id and log range', async () => {
     const workspace = new Workspace();
@@ -223,7 +223,7 @@ describe('decoraft restore', () => {
     expect(new Set(clusters).size).toBe(2);
     expect(new Set(indexes).size).toBe(2);
     for (const index of indexes ?? []) expect(Number(index?.replaceAll(',', ''))).toBeGreaterThan(1e12);
-  }, 30_000);
+  });
 
   test('removes the partial directory when interrupted while verifying or restoring', async () => {
     const workspace = new Workspace();
@@ -244,7 +244,7 @@ describe('decoraft restore', () => {
       await expect(restoring).rejects.toThrow(`stopped while ${interruptedAt}`);
       expect(workspace.list()).toEqual(['a', 'backup']);
     }
-  }, 30_000);
+  });
 
   test('refuses damaged backups and other files without creating a directory', async () => {
     const workspace = new Workspace({ letter: 'dear' });
@@ -263,7 +263,7 @@ describe('decoraft restore', () => {
     const missing = await workspace.run('restore', 'nothing', ...place);
     expect(missing.errors).toContain('nothing does not exist');
     expect(workspace.list()).toEqual(['a', 'backup', 'letter']);
-  }, 30_000);
+  });
 
   test('rejects invalid arguments', async () => {
     const workspace = new Workspace();

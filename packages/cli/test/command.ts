@@ -15,10 +15,11 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onTestFinished } from 'vitest';
 import { run } from '../dist/run.js';
+import { withFastTsconfig } from '../../../test/support/fast-tsconfig.js';
 
 const MAIN = fileURLToPath(new URL('../dist/main.js', import.meta.url));
 const NODE_MODULES = fileURLToPath(new URL('../../../node_modules', import.meta.url));
-const TIMEOUT_MS = 20_000;
+const TIMEOUT_MS = 90_000;
 const POLL_MS = 20;
 
 export interface Finished {
@@ -32,7 +33,7 @@ export class Workspace {
   readonly root = realpathSync(mkdtempSync(join(tmpdir(), 'decoraft-cli-')));
 
   constructor(files: Readonly<Record<string, string>> = {}) {
-    for (const [path, text] of Object.entries(files)) this.write(path, text);
+    for (const [path, text] of Object.entries(withFastTsconfig(files))) this.write(path, text);
     onTestFinished(() => rmSync(this.root, { recursive: true, force: true }));
   }
 

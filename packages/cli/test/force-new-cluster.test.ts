@@ -1,27 +1,14 @@
 import { noopLogger } from '@decoraft/base';
 import { connect } from '@decoraft/client';
 import { type DecoraftNode, startNode } from '@decoraft/server';
-import { type AddressInfo, createServer } from 'node:net';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { LedgerClient } from '../src/self-test/ledger.js';
 import { SELF_TEST } from '../src/self-test/self-test.js';
 import { Workspace } from './command.js';
+import { freePeers, until } from '../../../examples/key-value/src/node-process.js';
+import { findFreeAddress } from './node-directory.js';
 
 const IDS = ['a', 'b', 'c'] as const;
-
-async function findFreePort(): Promise<number> {
-  const server = createServer();
-  await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
-  const { port } = server.address() as AddressInfo;
-  await new Promise((resolve) => void server.close(resolve));
-  return port;
-}
-
-async function findFreePeers(): Promise<Readonly<Record<string, string>>> {
-  const peers: [string, string][] = [];
-  for (const id of IDS) peers.push([id, `127.0.0.1:${await findFreePort()}`]);
-  return Object.fromEntries(peers);
-}
 
 async function startNodeWithLedger(
   workspace: Workspace,
@@ -46,11 +33,15 @@ async function startNodeWithLedger(
 
 /** Starts three nodes, writes a text, and stops them. */
 async function createStoppedCluster(workspace: Workspace): Promise<Readonly<Record<string, string>>> {
-  const peers = await findFreePeers();
+  const peers = await freePeers(IDS);
   const nodes = await Promise.all(IDS.map((id) => startNodeWithLedger(workspace, id, peers)));
   const client = await connect(Object.values(peers), { connectTimeoutMs: 20_000 });
   await LedgerClient.of(client).set('first', 'key', 'kept');
   await client.close();
+  await until(
+    'all nodes have the text',
+    () => new Set(nodes.map(({ raft }) => raft.appliedIndex)).size === 1,
+  );
   await Promise.all(nodes.map((node) => node.close()));
   return peers;
 }
@@ -94,7 +85,7 @@ describe('decoraft force-new-cluster', () => {
 
   test('is refused while the node runs or if --id is another node', async () => {
     const workspace = new Workspace();
-    const address = `127.0.0.1:${await findFreePort()}`;
+    const address = await findFreeAddress();
     const node = await startNodeWithLedger(workspace, 'a', { a: address });
     const whileRunning = await workspace.run('force-new-cluster', 'a', '--id', 'a', '--address', address);
     expect(whileRunning.code).toBe(1);

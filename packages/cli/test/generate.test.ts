@@ -58,7 +58,7 @@ describe('decoraft generate', () => {
       '2 problems; nothing was written.',
       '',
     ]);
-    expect(workspace.list()).toEqual(['a.machine.ts', 'b.machine.ts', 'c.machine.ts']);
+    expect(workspace.list()).toEqual(['a.machine.ts', 'b.machine.ts', 'c.machine.ts', 'tsconfig.json']);
   });
 
   test('reports warnings without failing, also with --check', async () => {
@@ -237,7 +237,7 @@ describe('invalid arguments', () => {
     expect({ code, output }).toEqual({ code: 2, output: '' });
     expect(errors).toContain(message);
     expect(errors).toContain('Try `decoraft --help`.');
-    expect(workspace.list()).toEqual(['a.machine.ts']);
+    expect(workspace.list()).toEqual(['a.machine.ts', 'tsconfig.json']);
   });
 
   test.each([[['--help']], [['-h']], [['generate', '--help']], [['generate', '-h', '--nonsense']]])(

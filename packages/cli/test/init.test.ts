@@ -1,8 +1,10 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
+import { PLATFORMS } from '../../../test/drill/platforms.js';
 import { Workspace } from './command.js';
 
 const EXPECTED_FILES = [
+  '.env',
   '.gitignore',
   'README.md',
   'decoraft.lock.json',
@@ -24,6 +26,9 @@ describe('decoraft init', () => {
       'operations.ts',
     ]);
     expect(workspace.read('My Cluster/README.md')).toMatch(/^# my-cluster\n/);
+    expect(workspace.read('My Cluster/.env')).toMatch(/^DECORAFT_SECRET=[0-9a-f]{64}$/m);
+    expect(statSync(workspace.path('My Cluster/.env')).mode & 0o077).toBe(0);
+    expect(workspace.read('My Cluster/.gitignore')).toMatch(/^\.env$/m);
     expect(output).toContain('wrote My Cluster/src/key-value.machine.ts\n');
     expect(output).toMatch(/\n {2}cd "My Cluster"\n {2}npm install\n {2}npm test .*\n {2}npm start /);
     expect(await new Workspace().run('init')).toMatchObject({
@@ -63,6 +68,47 @@ describe('decoraft init', () => {
     expect(workspace.list()).toEqual(['notes.txt', 'package.json', 'src']);
     expect(workspace.read('package.json')).toBe('{}\n');
   });
+
+  test('adds only deployment files to a project, and keeps those that exist', async () => {
+    const workspace = new Workspace({ 'package.json': '{}', Dockerfile: 'mine' });
+    const { code, output } = await workspace.run(
+      'init',
+      '--docker',
+      '--systemd',
+      '--name',
+      '@1acme/my.store',
+    );
+    expect([code, workspace.read('Dockerfile')]).toEqual([0, 'mine']);
+    expect(output).toContain('kept Dockerfile');
+    expect(workspace.list()).toEqual([
+      '.dockerignore',
+      'Dockerfile',
+      'acme-my-store.service',
+      'compose.yaml',
+      'package.json',
+    ]);
+  });
+
+  // `npm run drill` runs these configurations.
+  test.each(Object.entries(PLATFORMS))(
+    'configures three nodes with a secret and a volume for %s',
+    async (flag, read) => {
+      const workspace = new Workspace({ 'package.json': '{}' });
+      await workspace.run('init', `--${flag}`, '--name', 'shop');
+      const platform = read(workspace.path('.'), 'hidden');
+      const { names, variables, volumePath } = platform.describe(2, ['10.0.0.1', '10.0.0.2', '10.0.0.3']);
+      expect(platform.replicas).toBe(3);
+      expect(variables).toMatchObject({
+        DECORAFT_SECRET: 'hidden',
+        DECORAFT_DATA: `${volumePath}/decoraft`,
+        NODE_ENV: 'production',
+        ...(flag !== 'systemd' && {
+          DECORAFT_ADVERTISE: `${names[0]}:2100`,
+          DECORAFT_PEERS: `${names[1]}:2100?expect=3`,
+        }),
+      });
+    },
+  );
 
   test('ignores other files in the directory', async () => {
     const workspace = new Workspace({ 'notes.txt': '' });

@@ -8,7 +8,7 @@ import {
   truncateSync,
   writeFileSync,
 } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -26,7 +26,7 @@ let template: string;
 beforeAll(async () => {
   template = mkdtempSync(join(tmpdir(), 'decoraft-inspect-'));
   await createStoppedNode(join(template, 'a'));
-}, 60_000);
+});
 
 afterAll(() => rmSync(template, { recursive: true, force: true }));
 
@@ -107,7 +107,7 @@ describe('decoraft inspect', () => {
     expect(JSON.parse(text)).toMatchObject({
       kind: 'inspected',
       owner: { nodeId: 'a', format: 3 },
-      lock: { kind: 'released' },
+      lock: { kind: 'free' },
       cluster: { members: [{ id: 'a', role: 'voter' }] },
       log: { hardState: { term: 2, vote: 'a' }, snapshot: { configuration: { voters: ['a'] } } },
       damages: [],
@@ -126,7 +126,7 @@ describe('decoraft inspect', () => {
     while (!writer.hasFinished) {
       const { code, errors, output } = await workspace.run('inspect', 'a', '--verify');
       expect(output + errors).toContain(
-        `by process ${process.pid}, which may have written during this inspection`,
+        `by process ${process.pid} on ${hostname()}, which may have written during this inspection`,
       );
       expect(code).toBe(0);
       inspections++;
@@ -135,16 +135,6 @@ describe('decoraft inspect', () => {
     await writing;
     expect(inspections).toBeGreaterThan(1);
     expect(node.raft.isLeader).toBe(true);
-  }, 60_000);
-
-  test('reports a stale lock with its process', async () => {
-    const workspace = copyNodeDirectory();
-    const [lock = ''] = listFiles(workspace, '').filter((name) => name.startsWith('lock.'));
-    const staleLock = { state: 'held', holder: { pid: 4_194_303, started: 'long ago' } };
-    workspace.write(`a/${lock}`, JSON.stringify(staleLock));
-    const { code, text } = await inspect(workspace);
-    expect(text).toMatch(/^in use +no: process 4194303 ended without releasing it$/m);
-    expect(code).toBe(0);
   });
 
   test('reports the file and offset of a flipped bit in the log', async () => {
@@ -162,7 +152,7 @@ describe('decoraft inspect', () => {
       expect(code).toBe(1);
     }
     expect(segments.length).toBeGreaterThan(1);
-  }, 60_000);
+  });
 
   test('detects damage that prevents a start, even without --verify', async () => {
     const workspace = copyNodeDirectory();

@@ -2,18 +2,15 @@ import { noopLogger, systemClock, systemRandom } from '@decoraft/base';
 import { connect } from '@decoraft/client';
 import { assembleNode, type DecoraftNode, durableStorage } from '@decoraft/server';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { LedgerClient } from '../src/self-test/ledger.js';
 import { SELF_TEST } from '../src/self-test/self-test.js';
+import { freePeers } from '../../../examples/key-value/src/node-process.js';
 
 export async function findFreeAddress(): Promise<string> {
-  const server = createServer();
-  await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
-  const { port } = server.address() as AddressInfo;
-  await new Promise((resolve) => void server.close(resolve));
-  return `127.0.0.1:${port}`;
+  const { a = '' } = await freePeers(['a']);
+  return a;
 }
 
 export interface NodeOptions {

@@ -119,7 +119,7 @@ describe('a failure', () => {
     const original = /^original +(.*)$/m.exec(found.errors)?.[1] ?? '';
     const hash = /^original.*\n +trace hash ([0-9a-f]{16})/m.exec(found.errors)?.[1];
     expect(readTraceHash(await workspace.runPrinted(original))).toBe(hash);
-  }, 90_000);
+  });
 
   test('is reported if replicas of a machine differ', async () => {
     const workspace = new Workspace({

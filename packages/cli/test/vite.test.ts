@@ -1,9 +1,11 @@
-import { getErrorMessage } from '@decoraft/base';
+import { getErrorMessage, stableHash } from '@decoraft/base';
+import { connect, MachineClient } from '@decoraft/client';
 import { readFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { build, createLogger, createServer, type Plugin, type ViteDevServer } from 'vite';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { freePeers } from '../../../examples/key-value/src/node-process.js';
 import { decoraft, type DecoraftOptions } from '../src/vite.js';
 import { machine, Workspace } from './command.js';
 
@@ -145,7 +147,58 @@ describe('vite dev', () => {
   });
 });
 
-const until = (condition: () => boolean) => vi.waitUntil(condition, { timeout: 20_000 });
+class TodosClient extends MachineClient {
+  add = (title: string) => this.command('add', [title]);
+}
+
+test('the project of init --react runs three nodes, which get a saved machine and keep their state', async () => {
+  const workspace = new Workspace().install();
+  expect(await workspace.run('init', '--react')).toMatchObject({ code: 0, errors: '' });
+  const edit = (path: string, from: string | RegExp, to: string): void =>
+    workspace.write(path, workspace.read(path).replace(from, to));
+  const peers = await freePeers();
+  workspace.write('src/peers.ts', `export const peers = ${JSON.stringify(peers)};`);
+  edit(
+    'src/dev-nodes.ts',
+    /\bid,/,
+    `id, logger: { log() {} }, dataDir: ${JSON.stringify(workspace.path('data/'))} + id,`,
+  );
+  // The plugin must make decorators compile by itself.
+  edit('tsconfig.json', '"experimentalDecorators": true,', '');
+  const { messages, logger } = createRecordingLogger();
+  const server = await createServer({
+    root: workspace.root,
+    configFile: false,
+    customLogger: logger,
+    plugins: [decoraft({ nodes: 'src/dev-nodes.ts' })],
+    server: { port: 0, host: '127.0.0.1' },
+    optimizeDeps: { noDiscovery: true },
+  });
+  onTestFinished(() => server.close());
+  await server.listen();
+  await using cluster = await connect(Object.values(peers), { connectTimeoutMs: 90_000 });
+  const todos = new TodosClient(cluster, 'todos', { timeoutMs: 90_000 });
+  const list = cluster.live({ machine: 'todos', name: 'list', operation: stableHash('list'), args: [] });
+  list.subscribe(() => undefined);
+  await todos.add('old');
+
+  const machinePath = 'src/todos.machine.ts';
+  const changed = workspace
+    .read(machinePath)
+    .replace('{ id, title,', '{ id, title: title.toUpperCase(),')
+    .replace('values()]', 'values()].map((item) => ({ ...item, id: -item.id }))');
+  workspace.write(machinePath, `${changed}throw new Error('does not load');`);
+  await until(() => messages.join().includes('does not load'));
+  await todos.add('still running');
+  workspace.write(machinePath, changed);
+  await expect.poll(() => list.current).toMatchObject([{ id: -1 }, { id: -2 }]);
+  await todos.add('new');
+  await expect
+    .poll(() => list.current)
+    .toMatchObject([{ title: 'old' }, { title: 'still running' }, { title: 'NEW' }]);
+});
+
+const until = (condition: () => boolean) => vi.waitUntil(condition, { timeout: 90_000 });
 
 interface Payload {
   readonly type: string;

@@ -1,8 +1,8 @@
 import {
   type Clock,
   emitSafely,
-  EventEmitter,
   type Logger,
+  noopLogger,
   type PendingWait,
   PendingWaits,
   type Random,
@@ -26,9 +26,12 @@ import {
   type ConnectionStatus,
   ConnectionStatusTracker,
   Reconnector,
+  type Resolvers,
+  settleWith,
   type StatusChange,
 } from './connection-status.js';
 import { ContractNegotiator } from './contracts.js';
+import { Emitter } from './emitter.js';
 import { EventDispatcher } from './events.js';
 import { CommandExecutor, type InFlightLimits } from './execute-command.js';
 import { QueryExecutor } from './execute-query.js';
@@ -39,6 +42,8 @@ import {
   type ClientRequest,
   type Interceptor,
 } from './interceptors.js';
+import type { LiveQuery } from './live-query.js';
+import { LiveStream } from './live-stream.js';
 import { MemberRefresher, NodeRouter } from './nodes.js';
 import { type CallOptions, checkCallOptions, isSignal } from './options.js';
 import {
@@ -131,17 +136,20 @@ export interface ClusterParts {
  * A connection to a cluster, created by `connect` and used by generated clients. Emits {@link ClusterEvents}; an
  * error thrown by a listener surfaces as an uncaught exception.
  */
-export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarget {
+export class Cluster extends Emitter<ClusterEvents> implements ServiceTarget {
   /** The name of the connected Raft group. */
   readonly groupName: string;
   /** Untyped calls to services; generated service clients use it. */
   readonly services: ServiceCalls;
+  /** The `logger` of `connect`, for libraries that build on this connection. */
+  readonly logger: Logger | undefined;
   readonly #closePool: () => void;
   readonly #groups: GroupConnections;
   readonly #nodes: NodeRouter;
   readonly #lastSeen: LastSeenIndex;
   readonly #commands: CommandExecutor;
   readonly #queries: QueryExecutor;
+  readonly #live: LiveStream;
   readonly #events: EventDispatcher;
   readonly #memberRefresher: MemberRefresher;
   readonly #interceptors: readonly Interceptor[];
@@ -175,6 +183,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     const service = serviceId(groupServiceName(group));
     const ports = { clock, random, closed: this.#closing.signal };
     this.groupName = group;
+    this.logger = logger === noopLogger ? undefined : logger;
     this.#interceptors = interceptors;
     this.#calls = new CallTracker(clock);
     this.#waits = new PendingWaits(clock, logger);
@@ -186,13 +195,19 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       nodes: this.#nodes,
       clock,
       contracts,
-      run: (request, work) => this.#run(request, work),
+      run: (request, work) =>
+        this.#run(request, (changed, resolvers) => settleWith(resolvers, work(changed))),
       closed: this.#closing.signal,
     });
     this.#lastSeen = new LastSeenIndex(service, token);
     const caller = { nodes: this.#nodes, service, ports, seen: this.#lastSeen, contracts };
     this.#commands = new CommandExecutor({ ...caller, onSessionExpired, sessionTimeoutMs, window });
     this.#queries = new QueryExecutor(caller);
+    this.#live = new LiveStream(caller, (call, options, start) =>
+      this.#run(createRequest('live', call, options), (request, resolvers) =>
+        resolvers.resolve(start(withArguments(call, request), request.options)),
+      ),
+    );
     this.#events = new EventDispatcher({ ...caller, commands: this.#commands, logger });
     this.#events.start();
     this.#commands.onExpired((event) => emitSafely(() => this.emit('sessionExpired', event)));
@@ -299,8 +314,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
 
   /** Runs a command. Generated clients call this with types. */
   command(call: MachineCall, options: CallOptions = {}): Promise<unknown> {
-    return this.#run(createRequest('command', call, options), (request) =>
-      this.#commands.command({ ...call, args: request.args }, request.options),
+    return this.#run(createRequest('command', call, options), (request, resolvers) =>
+      this.#commands.command(withArguments(call, request), request.options, resolvers),
     );
   }
 
@@ -309,13 +324,15 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     call: MachineCall,
     options: CallOptions & { readonly consistency?: Consistency } = {},
   ): Promise<unknown> {
-    return this.#run(createRequest('query', call, options), (request) =>
-      this.#queries.query(
-        { ...call, args: request.args },
-        request.options,
-        request.options.consistency ?? 'session',
-      ),
+    return this.#run(createRequest('query', call, options), (request, resolvers) =>
+      this.#queries.query(withArguments(call, request), request.options, resolvers),
     );
+  }
+
+  /** Returns the live twin of a query. Generated clients call this with types. */
+  live(call: MachineCall, options: CallOptions = {}): LiveQuery<unknown> {
+    checkCallOptions(options);
+    return this.#live.get(call, options);
   }
 
   /** Subscribes to an event and returns the events as an async iterable. Generated clients call this with types. */
@@ -400,7 +417,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   #pendingWaits(): readonly Wait[] {
-    const waits = [...this.#events.waits()];
+    const waits = [...this.#events.waits(), ...this.#live.waits()];
     if (this.status === 'reconnecting') {
       waits.push({ what: 'a connection to any node', details: this.#nodes.describe() });
     }
@@ -423,8 +440,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     const { signal, ...others } = options;
     const subscription = this.#events.subscribe(async (register) => {
       checkCallOptions(options);
-      return this.#run(createRequest('subscription', call, others), (request) =>
-        register({ ...call, args: request.args }, request.options),
+      return this.#run(createRequest('subscription', call, others), (request, resolvers) =>
+        settleWith(resolvers, register(withArguments(call, request), request.options)),
       );
     });
     if (isSignal(signal)) endOnAbort(signal, subscription);
@@ -432,27 +449,39 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   /** Runs a user's call through all interceptors. */
-  #run(request: ClientRequest, work: ClientHandler): Promise<unknown> {
-    const { kind, method, target } = request;
+  #run(
+    request: ClientRequest,
+    start: (request: ClientRequest, resolvers: Resolvers) => void,
+  ): Promise<unknown> {
+    const { kind, method, options, target } = request;
     // Service methods may run for any length of time: not listed in `waiting`.
     const what = kind === 'service' || kind === 'stream' ? '' : `${target}.${method}`;
-    if (this.#interceptors.length === 0) return this.#guarded(request.options, () => work(request), what);
+    if (this.#interceptors.length === 0)
+      return this.#track(options, (resolvers) => start(request, resolvers), what);
     const handle: ClientHandler = (changed) => {
-      if (changed.options !== request.options) checkCallOptions(changed.options);
-      return work(changed);
+      if (changed.options !== options) checkCallOptions(changed.options);
+      return new Promise((resolve, reject) => start(changed, { resolve, reject }));
     };
-    const intercepted = async (): Promise<unknown> => applyInterceptors(this.#interceptors, handle)(request);
-    return this.#guarded(request.options, intercepted, what);
+    return this.#guarded(options, async () => applyInterceptors(this.#interceptors, handle)(request), what);
   }
 
   #guarded<Result>(options: CallOptions, work: () => Promise<Result>, what?: string): Promise<Result> {
+    return this.#track(options, (resolvers) => settleWith(resolvers, work()), what) as Promise<Result>;
+  }
+
+  #track(options: CallOptions, start: (resolvers: Resolvers) => void, what?: string): Promise<unknown> {
     try {
       checkCallOptions(options);
-      return this.#calls.run(work, options.signal, what);
     } catch (error) {
       return Promise.reject(DecoraftError.from(error));
     }
+    return this.#calls.run(start, options.signal, what);
   }
+}
+
+/** Returns the call with the arguments that an interceptor may have replaced. */
+function withArguments(call: MachineCall, { args }: ClientRequest): MachineCall {
+  return args === call.args ? call : { ...call, args };
 }
 
 /** A token is valid for one group only, so it is not passed on. */

@@ -1,14 +1,18 @@
+import { afterEventLoopTurn, type WaitQueue, SequenceMap } from '@decoraft/base';
 import {
+  type BatchResponse,
   DecoraftError,
   encodeClientProposal,
   GROUP_METHOD,
+  NOT_LOGGED,
   type Reply,
   type RequestId,
 } from '@decoraft/protocol';
 import { decodeValue, methodId } from '@decoraft/rpc';
 import type { InFlightWindow, PendingCommand } from './execute-command.js';
-import { callGroup, type GroupCallContext, routeToLeader } from './group-call.js';
+import { callGroup, encodeCall, fitsBatch, type GroupCallContext, routeToLeader } from './group-call.js';
 import type { Route } from './nodes.js';
+import { isSameMetadata } from './options.js';
 import {
   ATTEMPT_TIMEOUT_MS,
   getRetryAfterMs,
@@ -26,7 +30,7 @@ export interface CommandPipelineOptions extends GroupCallContext {
   readonly session: Session;
   readonly window: InFlightWindow;
   /** Commands without a sequence number, in call order; shared with the next session. */
-  readonly queue: Set<PendingCommand>;
+  readonly queue: WaitQueue<PendingCommand>;
   /** Called when a command settles. */
   readonly onSettled: (command: PendingCommand) => void;
   /** Called when the group reports that the session does not exist. */
@@ -34,7 +38,8 @@ export interface CommandPipelineOptions extends GroupCallContext {
 }
 
 /**
- * Sends the commands of one session: many in flight at once, applied in call order.
+ * Sends the commands of one session: many in flight at once, applied in call order. The commands of one turn of the
+ * event loop form a batch: one request, one log entry and one response.
  *
  * One connection preserves the order. If a command does not get through, replicas would reject all later ones, so the
  * pipeline stops sending. After one common backoff, it sends that command and all later ones again, in order, over a
@@ -44,7 +49,7 @@ export interface CommandPipelineOptions extends GroupCallContext {
 export class CommandPipeline {
   readonly #options: CommandPipelineOptions;
   /** Commands with a sequence number and no reply, by number, in order. */
-  readonly #pending = new Map<number, PendingCommand>();
+  readonly #pending = new SequenceMap<PendingCommand>();
   /** Sequence numbers above `acknowledged` whose commands were cancelled. */
   readonly #cancelled = new Set<number>();
   /** Commands up to this number are in flight; later ones must be sent, possibly again. */
@@ -64,6 +69,9 @@ export class CommandPipeline {
   /** Set after the session has expired: nothing more is sent, but replies may still arrive. */
   #expiry: DecoraftError | undefined;
   #isClosed = false;
+  #isScheduled = false;
+  /** Number of requests sent so far. */
+  #requests = 0;
 
   constructor(options: CommandPipelineOptions) {
     this.#options = options;
@@ -80,8 +88,15 @@ export class CommandPipeline {
     return new DecoraftError('Overloaded', message, { data: { appended: false } });
   }
 
-  /** Sends as many commands as allowed. Call it whenever a command was queued or settled. */
+  /** Sends as many commands as allowed at the end of this turn. Call it whenever a command was queued or settled. */
   advance(): void {
+    if (this.#isScheduled || !this.#hasUnsent) return;
+    this.#isScheduled = true;
+    afterEventLoopTurn(() => this.#flush());
+  }
+
+  #flush(): void {
+    this.#isScheduled = false;
     if (this.#isRecovering || this.#isClosed || this.#expiry) return;
     const { nodes, window } = this.#options;
     if (!window.hasRoom(this.#inFlight, this.#inFlightBytes) || !this.#hasUnsent) return;
@@ -124,11 +139,24 @@ export class CommandPipeline {
 
   #sendQueued(route: Route): void {
     const { window } = this.#options;
+    let batch: PendingCommand[] = [];
+    let bytes = 0;
     while (window.hasRoom(this.#inFlight, this.#inFlightBytes)) {
       const command = this.#nextUnsent();
-      if (!command) return;
-      this.#send(command, route);
+      if (!command) break;
+      const previous = batch.at(-1);
+      if (previous && !(canFollow(previous, command) && fitsBatch(batch.length + 1, bytes + command.bytes))) {
+        this.#send(batch, route);
+        batch = [];
+        bytes = 0;
+      }
+      batch.push(command);
+      bytes += command.bytes;
+      this.#sentUpTo = command.origin!.sequence;
+      this.#inFlight++;
+      this.#inFlightBytes += command.bytes;
     }
+    if (batch.length > 0) this.#send(batch, route);
   }
 
   #nextUnsent(): PendingCommand | undefined {
@@ -138,9 +166,9 @@ export class CommandPipeline {
       if (!command) this.#sentUpTo++;
       else return this.#wouldBeOutOfOrder(this.#sentUpTo + 1) ? undefined : command;
     }
-    const [next] = queue;
+    const next = queue.first;
     if (!next) return undefined;
-    queue.delete(next);
+    queue.remove(next.queueEntry!);
     const origin = session.next();
     next.origin = origin;
     this.#pending.set(origin.sequence, next);
@@ -155,35 +183,73 @@ export class CommandPipeline {
     return this.#failures > 0 && this.#inFlight > 0 && this.#cancelled.has(sequence - 1);
   }
 
-  #send(command: PendingCommand, route: Route): void {
+  #send(batch: readonly PendingCommand[], route: Route): void {
     const { ports, session } = this.#options;
-    const { options, origin = session.next(), createProposal } = command;
-    this.#sentUpTo = origin.sequence;
-    this.#inFlight++;
-    this.#inFlightBytes += command.bytes;
-    command.inFlight++;
-    const number = ++command.attempts;
+    const number = ++this.#requests;
+    let deadlineMs = -Infinity;
+    for (const command of batch) {
+      command.inFlight++;
+      command.lastRequest = number;
+      deadlineMs = Math.max(deadlineMs, command.deadlineMs);
+    }
+    const first = batch[0]!;
     // Encoded for every attempt, because `acknowledged` has advanced since and lets replicas drop more replies.
-    const payload = encodeClientProposal(createProposal({ ...origin, acknowledged: session.acknowledged }));
-    const leftMs = command.deadlineMs - ports.clock.monotonicMs();
-    const { metadata, signal } = options;
-    const attempt = { timeoutMs: Math.min(leftMs, ATTEMPT_TIMEOUT_MS), signal, metadata, number };
+    const origin = {
+      session: session.id,
+      sequence: first.origin!.sequence,
+      acknowledged: session.acknowledged,
+    };
+    const payload = encodeClientProposal(
+      first.createProposal?.(origin) ?? {
+        kind: 'command',
+        origin,
+        calls: batch.map(({ args, call }) => encodeCall(call, args!)),
+      },
+    );
+    const timeoutMs = Math.min(deadlineMs - ports.clock.monotonicMs(), ATTEMPT_TIMEOUT_MS);
+    const { metadata, signal } = first.options;
+    const attempt = { timeoutMs, signal: batch.length === 1 ? signal : undefined, metadata, number };
     callGroup(this.#options, route, PROPOSE, payload, attempt).then(
-      (reply) => this.#handleReply(command, number, reply, route),
+      (response) => this.#handleResponse(batch, number, response, route),
       (thrown: unknown) => {
-        command.inFlight--;
-        this.#handleFailure(command, number, thrown);
+        for (const command of batch) {
+          command.inFlight--;
+          this.#handleFailure(command, number, thrown);
+        }
       },
     );
   }
 
-  #handleReply(command: PendingCommand, number: number, reply: Reply, { address }: Route): void {
-    command.inFlight--;
-    const { nodes, onExpired, seen, session, window } = this.#options;
-    nodes.noteLeader(reply.leaderAddress ?? address);
-    const rejection = getRejection(reply) ?? seen.checkCluster(reply);
-    if (rejection?.code === 'SessionExpired') seen.switchCluster(reply.cluster);
-    else if (rejection?.code !== 'ClusterMismatch') seen.note(reply);
+  #handleResponse(
+    batch: readonly PendingCommand[],
+    number: number,
+    response: BatchResponse,
+    { address }: Route,
+  ): void {
+    const { cluster, leaderAddress, replies } = response;
+    this.#options.nodes.noteLeader(leaderAddress ?? address);
+    let at = 0;
+    for (const command of batch) {
+      const reply = replies[at++];
+      command.inFlight--;
+      if (reply) this.#handleReply(command, number, reply, cluster);
+      else this.#fetchAgain(command, number);
+    }
+    this.advance();
+  }
+
+  /** Repeats a command whose reply did not fit into the response. Replicas return the reply that they have cached. */
+  #fetchAgain(command: PendingCommand, number: number): void {
+    command.mayHaveHappened = true;
+    if (this.#mayRetry(command, number)) this.#recover(command.origin!.sequence);
+  }
+
+  #handleReply(command: PendingCommand, number: number, reply: Reply, cluster: number): void {
+    const { onExpired, seen, session, window } = this.#options;
+    const position = { cluster, index: reply.index };
+    const rejection = getRejection(reply) ?? seen.checkCluster(position);
+    if (rejection?.code === 'SessionExpired') seen.switchCluster(cluster);
+    else if (!seen.checkCluster(position)) seen.note(position);
     if (command.isSettled) return;
     if (rejection?.code === 'SessionExpired') {
       onExpired(session, rejection);
@@ -197,7 +263,6 @@ export class CommandPipeline {
     this.#settle(command);
     this.#options.onSettled(command);
     command.resolve(reply);
-    this.advance();
   }
 
   #handleFailure(command: PendingCommand, number: number, thrown: unknown): void {
@@ -206,10 +271,7 @@ export class CommandPipeline {
     // Permanent errors are rejections before anything was logged.
     command.mayHaveHappened ||= isTransient(error) && mayHaveReachedLog(thrown);
     const { window } = this.#options;
-    if (this.#expiry) return this.#rejectUnlessInFlight(command, command.createExpiredError(this.#expiry));
-    if (this.#isClosed) return this.#rejectUnlessInFlight(command, command.createTimeoutError());
-    // Superseded by a newer attempt; ignore this failure.
-    if (command.attempts !== number) return;
+    if (!this.#mayRetry(command, number)) return;
     command.lastError = error;
     if (!this.#hasTime(command, error)) return this.#reject(command, command.createTimeoutError());
     if (command.origin && command.args?.adapt(error)) return this.#recover(command.origin.sequence);
@@ -221,13 +283,20 @@ export class CommandPipeline {
     if (command.origin) this.#recover(this.#getFirstToResend(command.origin, error), error);
   }
 
+  /** Whether the command needs another attempt after request `number`. Rejects it if the session or client has ended. */
+  #mayRetry(command: PendingCommand, number: number): boolean {
+    if (this.#expiry) this.#rejectUnlessInFlight(command, command.createExpiredError(this.#expiry));
+    else if (this.#isClosed) this.#rejectUnlessInFlight(command, command.createTimeoutError());
+    else return !command.isSettled && command.lastRequest === number;
+    return false;
+  }
+
   /**
    * Returns the first sequence number to resend. A leader that misses the previous command did not receive what was
    * sent over an older connection, which may be dead: then everything unanswered is resent.
    */
   #getFirstToResend({ sequence }: RequestId, error: DecoraftError): number {
-    const [first = sequence] = isOutOfOrder(error) ? this.#pending.keys() : [];
-    return Math.min(first, sequence);
+    return isOutOfOrder(error) ? Math.min(this.#pending.firstKey, sequence) : sequence;
   }
 
   /**
@@ -277,8 +346,11 @@ export class CommandPipeline {
   }
 
   #handleMissingRoute(error: DecoraftError): void {
-    for (const command of this.#pending.values()) command.lastError ??= error;
-    for (const command of this.#options.queue) command.lastError ??= error;
+    for (const command of [...this.#pending.values(), ...this.#options.queue.toArray()]) {
+      command.lastError ??= error;
+      if (error.code === 'Unauthenticated')
+        this.#rejectUnlessInFlight(command, command.createFailedError(error));
+    }
     if (this.#hasUnsent && !this.#isClosed && !this.#expiry) this.#recover(this.#sentUpTo + 1, error);
   }
 
@@ -295,7 +367,7 @@ export class CommandPipeline {
 
   /** Removes a command that was answered or cancelled. */
   #settle({ bytes, origin }: PendingCommand): void {
-    if (!origin || !this.#pending.delete(origin.sequence)) return;
+    if (!origin || !this.#pending.take(origin.sequence)) return;
     if (origin.sequence <= this.#sentUpTo) {
       this.#inFlight--;
       this.#inFlightBytes -= bytes;
@@ -309,15 +381,25 @@ export class CommandPipeline {
   }
 }
 
-/** Returns the error of a command that replicas rejected without running it; `undefined` for any other reply. */
+/** Whether `next` may follow `previous` in one batch. */
+function canFollow(previous: PendingCommand, next: PendingCommand): boolean {
+  if (previous.createProposal || next.createProposal) return false;
+  const isConsecutive = next.origin!.sequence === previous.origin!.sequence + 1;
+  return isConsecutive && isSameMetadata(previous.options.metadata, next.options.metadata);
+}
+
+/** Returns the error of a command that the group rejected without running it; `undefined` for any other reply. */
 function getRejection({ index, outcome, term }: Reply): DecoraftError | undefined {
   if (outcome.kind === 'value') return undefined;
   const { code, message } = outcome;
   if (code === 'SessionExpired')
     return new DecoraftError(code, message, { data: { appended: false, index, term } });
-  if (code !== 'Overloaded' && code !== 'Unavailable' && code !== 'SchemaMismatch') return undefined;
+  const isLogged = index !== NOT_LOGGED;
+  if (isLogged && code !== 'Overloaded' && code !== 'Unavailable' && code !== 'SchemaMismatch')
+    return undefined;
   const data = outcome.data.length === 0 ? undefined : decodeValue(outcome.data);
   const error = new DecoraftError(code, message, { data });
+  if (!isLogged) return error;
   // The group has switched to another contract between the leader's check and the entry.
   if (code === 'SchemaMismatch') return error;
   return mayHaveReachedLog(error) ? undefined : error;

@@ -8,16 +8,23 @@ import {
   systemRandom,
 } from '@decoraft/base';
 import { checkGroupName, checkMaxMessageBytes, decodeToken, DecoraftError } from '@decoraft/protocol';
-import { ChannelPool, defaultLimits, type Dialer, type RpcLimits } from '@decoraft/rpc';
+import {
+  ChannelPool,
+  type ClientCredentials,
+  defaultLimits,
+  type Dialer,
+  type RpcLimits,
+} from '@decoraft/rpc';
 import { Cluster } from './cluster.js';
 import { type InFlightLimits, resolveWindow } from './execute-command.js';
 import { checkInterceptors, type Interceptor } from './interceptors.js';
+import { selectError } from './nodes.js';
 import { checkMetadata, checkOptionNames, checkSignal, checkTimeout, type Metadata } from './options.js';
 import { withTimeLimit } from './retry.js';
 import type { OnSessionExpired } from './session.js';
 
 /** Options of {@link connect}; all have defaults. */
-export interface ConnectOptions {
+export interface ConnectOptions extends ClientCredentials {
   /** How long to try to reach a first node, in milliseconds; 10,000 by default. */
   readonly connectTimeoutMs?: number;
   /**
@@ -47,12 +54,12 @@ export interface ConnectOptions {
    */
   readonly window?: Partial<InFlightLimits>;
   /** A read token from another client's `cluster.token()`; see `Cluster.observeToken`. */
-  readonly token?: string;
+  readonly readToken?: string;
   /** Wrap every call made through the connection; the first is the outermost. */
   readonly interceptors?: readonly Interceptor[];
   /**
    * Sent with every request, including the client's own heartbeats and event streams. Metadata in a call's options
-   * overrides it key by key. A function is called for each request, for example to refresh an access token.
+   * overrides it key by key. A function is called for each request.
    */
   readonly metadata?: Metadata | (() => Metadata);
   /** Opens connections; WebSockets by default. */
@@ -71,7 +78,10 @@ const OPTION_NAMES: Readonly<Record<keyof ConnectOptions, true>> = {
   sessionTimeoutMs: true,
   onSessionExpired: true,
   window: true,
+  readToken: true,
+  secret: true,
   token: true,
+  tls: true,
   interceptors: true,
   metadata: true,
   transport: true,
@@ -91,11 +101,11 @@ const RECONNECT_BACKOFF = { baseMs: 25, maxMs: 1_000 } as const;
 /**
  * Connects to a cluster.
  *
- * @param addresses `host:port` or `ws://…` of some nodes. One is enough; with several, connecting works while any of
+ * @param addresses `host:port`, `host:port#<pin>` or URLs of some nodes. One is enough; with several, connecting works while any of
  *   them is up.
  * @returns A connection that follows the leader and reconnects until it is closed.
  * @throws DecoraftError `InvalidArgument` for invalid addresses or options, `Unavailable` if no node responds within
- *   `connectTimeoutMs`.
+ *   `connectTimeoutMs`, `Unauthenticated` if the credentials do not match the cluster.
  */
 export async function connect(addresses: readonly string[], options: ConnectOptions = {}): Promise<Cluster> {
   checkOptionNames('connect', options, OPTION_NAMES);
@@ -108,7 +118,7 @@ export async function connect(addresses: readonly string[], options: ConnectOpti
   checkOptionTypes(options);
   const window = resolveWindow(options.window);
   // Reject an invalid token before connecting.
-  if (options.token !== undefined) decodeToken(options.token);
+  if (options.readToken !== undefined) decodeToken(options.readToken);
   checkTimeout('connectTimeoutMs', connectTimeoutMs);
   checkInterceptors(interceptors);
   if (signal !== undefined) checkSignal(signal);
@@ -120,9 +130,14 @@ export async function connect(addresses: readonly string[], options: ConnectOpti
     backoff: RECONNECT_BACKOFF,
     transport: options.transport,
     limits: options.limits,
+    secret: options.secret,
+    token: options.token,
+    tls: options.tls,
+    // Also applies to the addresses that the cluster reports.
+    pin: addresses.map((address) => /#(.*)/.exec(address)?.[1]).find((pin) => pin !== undefined),
     metadata: typeof metadata === 'function' ? () => validMetadata(metadata()) : metadata,
   });
-  const { group, token } = options;
+  const { group, readToken: token } = options;
   try {
     await reachAny(pool, addresses, clock, connectTimeoutMs, signal);
     const parts = {
@@ -218,8 +233,9 @@ async function reachAny(
         await Promise.any(addresses.map((address) => pool.channel(address, { signal: stopTrying.signal })));
         return;
       } catch (thrown) {
-        lastError = thrown instanceof AggregateError ? thrown.errors[0] : thrown;
-        if (DecoraftError.from(lastError).code === 'InvalidArgument') throw DecoraftError.from(lastError);
+        lastError = selectError(thrown);
+        const error = DecoraftError.from(lastError);
+        if (error.code === 'InvalidArgument' || error.code === 'Unauthenticated') throw error;
       }
     }
   };

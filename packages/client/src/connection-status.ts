@@ -1,4 +1,4 @@
-import { type Clock, createDeferred, onAbort } from '@decoraft/base';
+import { type Clock, createDeferred, onAbort, WaitQueue, type WaitQueueEntry } from '@decoraft/base';
 import { DecoraftError } from '@decoraft/protocol';
 import type { ChannelPool } from '@decoraft/rpc';
 import type { NodeRouter } from './nodes.js';
@@ -143,10 +143,46 @@ export class Reconnector {
   }
 }
 
-interface PendingCall {
+/** Receives the result of a call. Passing it down costs less than returning a promise from every layer. */
+export interface Resolvers<Result = unknown> {
+  resolve(result: Result): void;
+  reject(reason: unknown): void;
+}
+
+/** A call of the user, with the only promise that it needs. */
+class PendingCall implements Resolvers {
   /** `machine.method`; empty for calls that may take any length of time. */
   readonly what: string;
   readonly sinceMs: number;
+  readonly result = createDeferred<unknown>();
+  readonly #onSettled: (call: PendingCall) => void;
+  entry: WaitQueueEntry<PendingCall> | undefined;
+  /** Removes the listener from the call's signal. */
+  removeListener: (() => void) | undefined;
+
+  constructor(what: string, sinceMs: number, onSettled: (call: PendingCall) => void) {
+    this.what = what;
+    this.sinceMs = sinceMs;
+    this.#onSettled = onSettled;
+  }
+
+  resolve(result: unknown): void {
+    this.result.resolve(result);
+    this.#onSettled(this);
+  }
+
+  reject(reason: unknown): void {
+    this.result.reject(reason);
+    this.#onSettled(this);
+  }
+}
+
+/** Passes the result of `work` to `resolvers`. */
+export function settleWith(resolvers: Resolvers, work: Promise<unknown>): void {
+  work.then(
+    (result) => resolvers.resolve(result),
+    (thrown: unknown) => resolvers.reject(thrown),
+  );
 }
 
 /**
@@ -155,7 +191,7 @@ interface PendingCall {
  */
 export class CallTracker {
   readonly #clock: Clock;
-  readonly #pending = new Map<(reason: unknown) => void, PendingCall>();
+  readonly #pending = new WaitQueue<PendingCall>();
   readonly #idle = createDeferred<void>();
   #phase: 'open' | 'draining' | 'closed' = 'open';
 
@@ -164,10 +200,10 @@ export class CallTracker {
   }
 
   /** The named call that has been pending longest, and the number of pending named calls. */
-  get oldest(): (PendingCall & { readonly count: number }) | undefined {
-    const named = [...this.#pending.values()].filter(({ what }) => what !== '');
+  get oldest(): (Pick<PendingCall, 'what' | 'sinceMs'> & { readonly count: number }) | undefined {
+    const named = this.#pending.toArray().filter(({ what }) => what !== '');
     const [oldest] = named;
-    return oldest && { ...oldest, count: named.length };
+    return oldest && { what: oldest.what, sinceMs: oldest.sinceMs, count: named.length };
   }
 
   /** Rejects new calls. Resolves when no call is pending. */
@@ -182,56 +218,36 @@ export class CallTracker {
     if (this.#phase === 'closed') return;
     this.#phase = 'closed';
     const message = 'the connection to the cluster was closed before a response arrived';
-    for (const reject of this.#pending.keys()) reject(new DecoraftError('Cancelled', message));
-    this.#pending.clear();
+    for (const call of this.#pending.toArray()) call.reject(new DecoraftError('Cancelled', message));
     this.#resolveIfIdle();
   }
 
   /**
-   * Runs `work` as a pending call and returns its result.
+   * Starts a call and returns its result.
    *
    * @param what See {@link PendingCall.what}.
    * @throws The signal's reason when it aborts; DecoraftError `Cancelled` when the connection drains or closes.
    */
-  run<Result>(work: () => Promise<Result>, signal?: AbortSignal, what = ''): Promise<Result> {
+  run(start: (resolvers: Resolvers) => void, signal?: AbortSignal, what = ''): Promise<unknown> {
     if (this.#phase !== 'open') return Promise.reject(this.#createClosedError());
     if (signal?.aborted) return Promise.reject(getReason(signal));
-    return new Promise<Result>((resolve, reject) => {
-      const call = { what, sinceMs: this.#clock.monotonicMs() };
-      const untrack = this.#track(reject, call, signal);
-      work().then(
-        // oxlint-disable-next-line promise/always-return -- nothing follows; `finally` would cost every call a turn.
-        (result) => {
-          untrack();
-          resolve(result);
-        },
-        (thrown: unknown) => {
-          untrack();
-          reject(thrown);
-        },
-      );
-    });
+    const call = new PendingCall(what, this.#clock.monotonicMs(), this.#remove);
+    call.entry = this.#pending.add(call);
+    if (signal) call.removeListener = onAbort(signal, () => call.reject(signal.reason));
+    try {
+      start(call);
+    } catch (thrown) {
+      call.reject(thrown);
+    }
+    return call.result.promise;
   }
 
-  /** Returns a function that removes the call. */
-  #track(reject: (reason: unknown) => void, call: PendingCall, signal: AbortSignal | undefined): () => void {
-    this.#pending.set(reject, call);
-    // Most calls have no signal: skip the listener on this hot path.
-    if (!signal) return () => this.#remove(reject);
-    const removeListener = onAbort(signal, () => {
-      this.#remove(reject);
-      reject(getReason(signal));
-    });
-    return () => {
-      removeListener();
-      this.#remove(reject);
-    };
-  }
-
-  #remove(reject: (reason: unknown) => void): void {
-    this.#pending.delete(reject);
+  readonly #remove = ({ entry, removeListener }: PendingCall): void => {
+    if (!entry?.isQueued) return;
+    removeListener?.();
+    this.#pending.remove(entry);
     this.#resolveIfIdle();
-  }
+  };
 
   #createClosedError(): DecoraftError {
     const message =

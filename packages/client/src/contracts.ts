@@ -50,10 +50,10 @@ const operationsByTable = new Map<string, Map<string, ClientOperation>>();
  */
 export function getClientOperation(table: string | undefined, name: string): ClientOperation {
   if (table === undefined) return { id: stableHash(name), contract: undefined, encode: undefined };
-  const operations = operationsByTable.get(table) ?? new Map<string, ClientOperation>();
-  operationsByTable.set(table, operations);
-  const operation = operations.get(name) ?? createClientOperation(table, name);
-  operations.set(name, operation);
+  let operations = operationsByTable.get(table);
+  if (!operations) operationsByTable.set(table, (operations = new Map()));
+  let operation = operations.get(name);
+  if (!operation) operations.set(name, (operation = createClientOperation(table, name)));
   return operation;
 }
 
@@ -143,6 +143,11 @@ export class CallArguments {
 
   get bytes(): Uint8Array {
     return this.#bytes;
+  }
+
+  /** Resets the limit of {@link adapt}: a live query outlasts any number of upgrades. */
+  allowAdaptations(): void {
+    this.#adaptations = 0;
   }
 
   /**

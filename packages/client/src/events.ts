@@ -27,7 +27,7 @@ import type { CommandExecutor } from './execute-command.js';
 import {
   addOperationNames,
   createCallArguments,
-  getOperationIds,
+  encodeCall,
   getReplyValue,
   type GroupCallContext,
   leaveNode,
@@ -41,6 +41,8 @@ import { ClientSubscription, type SubscriptionFeed } from './subscription.js';
 const EVENTS = methodId(GROUP_METHOD.events);
 const RELAY_EVENTS = methodId(GROUP_METHOD.relayEvents);
 const BACKOFF = { baseMs: 20, maxMs: 500 } as const;
+/** An item that is due and has not arrived after this time was lost. Shorter than the interval of heartbeats. */
+const ITEM_TIMEOUT_MS = 900;
 
 /** A complete event, or the end of a subscription. */
 export type WholeRecord = Exclude<EventRecord, EventPartRecord>;
@@ -68,6 +70,10 @@ export class EventReader {
   #requestedFrom: string | undefined;
   #isLive = false;
   #lastFailure = '';
+  /** Items that the current stream has delivered. */
+  #receivedItems = 0;
+  /** Monotonic time since which the next item is due. */
+  #dueSinceMs: number | undefined;
 
   constructor(options: EventReaderOptions) {
     this.#options = options;
@@ -102,9 +108,22 @@ export class EventReader {
   }
 
   /**
+   * Reopens the stream if its last item, its request, its credit or its end was lost: no later item reveals that.
+   *
+   * @param dueItems See `GROUP_METHOD.keepAlive`.
+   */
+  expectItems(dueItems: number): void {
+    if (this.#requestedFrom === undefined || (dueItems > 0 && dueItems <= this.#receivedItems)) return;
+    const nowMs = this.#options.ports.clock.monotonicMs();
+    this.#dueSinceMs ??= nowMs;
+    if (nowMs - this.#dueSinceMs >= ITEM_TIMEOUT_MS) this.resume();
+  }
+
+  /**
    * Reads the events of this session until it has no subscriptions.
    *
-   * @throws DecoraftError `NotMember`, `Corrupted` or `DiskFailed` if all known nodes were removed or have stopped.
+   * @throws DecoraftError `NotMember`, `Corrupted` or `DiskFailed` if all known nodes were removed or have stopped;
+   *   `Unauthenticated` or `PermissionDenied` if the client has lost its access.
    */
   async read(session: SessionId): Promise<void> {
     if (this.#session === session) return;
@@ -118,7 +137,7 @@ export class EventReader {
       } catch (thrown) {
         const error = DecoraftError.from(thrown);
         if (error.code === 'SessionExpired') return this.#options.onExpired(session, error);
-        if (isOutOfService(error)) throw error;
+        if (isOutOfService(error) || error.nextStep === 'sign in') throw error;
         if (!stream.signal.aborted) await this.#pause(failures++, thrown);
       }
     }
@@ -137,12 +156,16 @@ export class EventReader {
     const method = insteadOf === undefined ? EVENTS : RELAY_EVENTS;
     const request = encodeSessionPositions({ session, positions: positions() });
     this.#requestedFrom = address;
+    this.#receivedItems = 0;
+    this.#dueSinceMs = undefined;
     const joiner = new EventJoiner();
     try {
       for await (const item of channel.stream(service, method, request, { signal })) {
+        const records = decodeEventRecords(item, this.#receivedItems++);
+        this.#dueSinceMs = undefined;
         onItem();
         this.#setLive(true);
-        for (const record of decodeEventRecords(item)) {
+        for (const record of records) {
           const whole = record.kind === 'part' ? joiner.add(record) : record;
           if (whole) onRecord(whole);
         }
@@ -222,6 +245,7 @@ export class EventDispatcher implements SubscriptionFeed {
       session: () => commands.session?.id,
       positions: (which) => this.#getConsumedPositions(which),
       onLeader: (address) => this.#reader.follow(address),
+      onDueItems: (count) => this.#reader.expectItems(count),
       onTimeout: (address) => this.#reader.suspect(address),
       onExpired,
     });
@@ -318,8 +342,7 @@ export class EventDispatcher implements SubscriptionFeed {
         (origin) => ({
           kind: 'subscribe',
           origin,
-          ...getOperationIds(call),
-          args: args.bytes,
+          ...encodeCall(call, args),
         }),
         args,
       );
@@ -352,6 +375,8 @@ export class EventDispatcher implements SubscriptionFeed {
     } else {
       this.#forget(record.subscription);
       subscription.end(new DecoraftError(record.code, record.message));
+      // The group keeps events for a refused subscription until it is removed.
+      if (record.code === 'PermissionDenied') this.unsubscribe(record.subscription).catch(() => undefined);
     }
   }
 

@@ -1,4 +1,10 @@
-import { DeadlineTimer, getErrorMessageWithoutCode, onAbort } from '@decoraft/base';
+import {
+  DeadlineTimer,
+  getErrorMessageWithoutCode,
+  onAbort,
+  WaitQueue,
+  type WaitQueueEntry,
+} from '@decoraft/base';
 import {
   DecoraftError,
   encodeClientProposal,
@@ -11,15 +17,16 @@ import {
 } from '@decoraft/protocol';
 import { methodId } from '@decoraft/rpc';
 import { CommandPipeline } from './command-pipeline.js';
+import type { Resolvers } from './connection-status.js';
 import type { CallArguments } from './contracts.js';
 import {
   addOperationNames,
+  awaitRoute,
   callGroup,
   createCallArguments,
+  deliverReply,
   describeCause,
   describeTimeLimit,
-  getOperationIds,
-  getReplyValue,
   type GroupCallContext,
   type MachineCall,
   routeToLeader,
@@ -29,33 +36,32 @@ import { retry, type RetryAttempt, type RetryOutcome } from './retry.js';
 import { type OnSessionExpired, type Session, type SessionExpired, SessionManager } from './session.js';
 
 export interface PendingCommandOptions {
-  /** `machine.method`, for messages. */
-  readonly what: string;
+  readonly call: MachineCall;
+  readonly options: CallOptions;
+  readonly args: CallArguments | undefined;
+  /** Set for a proposal that is not a command. It travels alone, and `resolvers` receives its whole reply. */
+  readonly createProposal: ((origin: RequestId) => ClientProposal) | undefined;
+  readonly resolvers: Resolvers;
+}
+
+/** A command, or another proposal of a session such as a subscription, from the call until it settles. */
+export class PendingCommand {
+  readonly call: MachineCall;
   readonly options: CallOptions;
   /** In monotonic time. */
   readonly deadlineMs: number;
   /** Size of the encoded arguments; counts towards the limits in bytes. */
   readonly bytes: number;
   readonly args: CallArguments | undefined;
-  readonly createProposal: (origin: RequestId) => ClientProposal;
-  readonly resolve: (reply: Reply) => void;
-  readonly reject: (reason: unknown) => void;
-}
-
-/** A command, or another proposal of a session such as a subscription, from the call until it settles. */
-export class PendingCommand {
-  readonly what: string;
-  readonly options: CallOptions;
-  readonly deadlineMs: number;
-  readonly bytes: number;
-  readonly args: CallArguments | undefined;
-  readonly createProposal: (origin: RequestId) => ClientProposal;
-  readonly resolve: (reply: Reply) => void;
-  readonly reject: (reason: unknown) => void;
+  readonly createProposal: PendingCommandOptions['createProposal'];
+  readonly #resolvers: Resolvers;
+  /** Its entries in the lists of pending and of queued commands. */
+  pendingEntry: WaitQueueEntry<PendingCommand> | undefined;
+  queueEntry: WaitQueueEntry<PendingCommand> | undefined;
   /** Its session and sequence number, the same for all attempts. Undefined until the first attempt. */
   origin: RequestId | undefined;
-  /** Number of attempts so far. */
-  attempts = 0;
+  /** Number of the request with its latest attempt. Failures of earlier ones are ignored. */
+  lastRequest = 0;
   /** Attempts in flight. */
   inFlight = 0;
   /** True if a finished attempt may have reached a log. */
@@ -66,15 +72,28 @@ export class PendingCommand {
   /** Removes the listener from its signal. */
   removeListener: (() => void) | undefined;
 
-  constructor(options: PendingCommandOptions) {
-    this.what = options.what;
-    this.options = options.options;
-    this.deadlineMs = options.deadlineMs;
-    this.bytes = options.bytes;
-    this.args = options.args;
-    this.createProposal = options.createProposal;
-    this.resolve = options.resolve;
-    this.reject = options.reject;
+  constructor({ args, call, createProposal, options, resolvers }: PendingCommandOptions, nowMs: number) {
+    this.call = call;
+    this.options = options;
+    this.deadlineMs = nowMs + (options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
+    this.bytes = args?.bytes.length ?? 0;
+    this.args = args;
+    this.createProposal = createProposal;
+    this.#resolvers = resolvers;
+  }
+
+  /** `machine.method`, for messages. */
+  get what(): string {
+    return `${this.call.machine}.${this.call.name}`;
+  }
+
+  resolve(reply: Reply): void {
+    if (this.createProposal) this.#resolvers.resolve(reply);
+    else deliverReply(reply, this.call, this.#resolvers);
+  }
+
+  reject(reason: unknown): void {
+    this.#resolvers.reject(addOperationNames(reason, this.call));
   }
 
   /** Whether the command may have been applied, as far as is known. */
@@ -240,9 +259,9 @@ export class CommandExecutor {
   readonly #sessions: SessionManager;
   readonly #window: InFlightWindow;
   /** All pending commands. */
-  readonly #pending = new Set<PendingCommand>();
+  readonly #pending = new WaitQueue<PendingCommand>();
   /** Pending commands that were never sent, in call order. */
-  readonly #queue = new Set<PendingCommand>();
+  readonly #queue = new WaitQueue<PendingCommand>();
   readonly #deadlines: DeadlineTimer;
   /** Sends the commands of the open session, if any. */
   #pipeline: CommandPipeline | undefined;
@@ -284,16 +303,10 @@ export class CommandExecutor {
     this.#advance();
   }
 
-  async command(call: MachineCall, options: CallOptions): Promise<unknown> {
+  /** Queues a command for the batch of this turn. */
+  command(call: MachineCall, options: CallOptions, resolvers: Resolvers): void {
     const args = createCallArguments(this.#options, call);
-    const createProposal = (origin: RequestId): ClientProposal => {
-      return { kind: 'command', origin, ...getOperationIds(call), args: args.bytes };
-    };
-    try {
-      return getReplyValue(await this.submit(call, options, createProposal, args));
-    } catch (thrown) {
-      throw addOperationNames(thrown, call);
-    }
+    this.#enqueue({ call, options, args, createProposal: undefined, resolvers });
   }
 
   /**
@@ -307,31 +320,24 @@ export class CommandExecutor {
     createProposal: (origin: RequestId) => ClientProposal,
     args?: CallArguments,
   ): Promise<Reply> {
-    const bytes = args?.bytes.length ?? 0;
     return new Promise((resolve, reject) => {
-      const { signal, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
-      if (signal?.aborted) return reject(signal.reason);
-      const deadlineMs = this.#options.ports.clock.monotonicMs() + timeoutMs;
-      const what = `${call.machine}.${call.name}`;
-      const command = new PendingCommand({
-        what,
-        options,
-        deadlineMs,
-        bytes,
-        args,
-        createProposal: createProposal,
-        resolve,
-        reject,
-      });
-      const closedError = this.#getClosedError(command);
-      if (closedError) return reject(closedError);
-      if (!this.#window.tryOpen(bytes)) return reject(createTooManyError(what, this.#pending.size));
-      this.#pending.add(command);
-      this.#queue.add(command);
-      this.#deadlines.note(deadlineMs);
-      if (signal) this.#cancelOnAbort(command, signal);
-      this.#advance();
+      this.#enqueue({ call, options, args, createProposal, resolvers: { resolve, reject } });
     });
+  }
+
+  #enqueue(request: PendingCommandOptions): void {
+    const command = new PendingCommand(request, this.#options.ports.clock.monotonicMs());
+    const { signal } = command.options;
+    if (signal?.aborted) return command.reject(signal.reason);
+    const closedError = this.#getClosedError(command);
+    if (closedError) return command.reject(closedError);
+    if (!this.#window.tryOpen(command.bytes))
+      return command.reject(createTooManyError(command.what, this.#pending.size));
+    command.pendingEntry = this.#pending.add(command);
+    command.queueEntry = this.#queue.add(command);
+    this.#deadlines.note(command.deadlineMs);
+    if (signal) this.#cancelOnAbort(command, signal);
+    this.#advance();
   }
 
   /** Closes the session on the cluster if a node is connected; otherwise the session expires by its timeout. */
@@ -382,7 +388,7 @@ export class CommandExecutor {
     } catch (thrown) {
       const error = DecoraftError.from(thrown);
       const isTemporary = isTemporaryFailure(error);
-      for (const command of this.#queue) {
+      for (const command of this.#queue.toArray()) {
         if (isTemporary) command.lastError = error;
         else this.#cancel(command, error);
       }
@@ -405,7 +411,7 @@ export class CommandExecutor {
     this.#pipeline = undefined;
     pipeline?.expire(error);
     if (this.#sessions.expired) {
-      for (const command of this.#queue) this.#cancel(command, command.createExpiredError(error));
+      for (const command of this.#queue.toArray()) this.#cancel(command, command.createExpiredError(error));
     } else if (this.#queue.size > 0) {
       this.#advance();
     }
@@ -418,16 +424,18 @@ export class CommandExecutor {
   }
 
   #settle(command: PendingCommand): void {
+    if (command.isSettled) return;
     command.isSettled = true;
     command.removeListener?.();
-    if (this.#pending.delete(command)) this.#window.close(command.bytes);
-    this.#queue.delete(command);
+    this.#window.close(command.bytes);
+    this.#pending.remove(command.pendingEntry!);
+    this.#queue.remove(command.queueEntry!);
   }
 
   /** Rejects commands whose deadline has passed. Returns the earliest remaining deadline. */
   #rejectExpired(nowMs: number): number {
     let nextMs = Infinity;
-    for (const command of this.#pending) {
+    for (const command of this.#pending.toArray()) {
       if (command.deadlineMs <= nowMs) {
         if (!command.origin) command.lastError = this.#pipeline?.overload ?? command.lastError;
         this.#cancel(command, command.createTimeoutError());
@@ -438,7 +446,7 @@ export class CommandExecutor {
 
   /** Commands in flight may still receive replies while sockets are open. */
   #close(): void {
-    for (const command of this.#queue) this.#cancel(command, command.createTimeoutError());
+    for (const command of this.#queue.toArray()) this.#cancel(command, command.createTimeoutError());
     this.#pipeline?.close();
     this.#deadlines.stop();
   }
@@ -454,10 +462,18 @@ export class CommandExecutor {
 
   async #proposeOnce(payload: Uint8Array, attempt: RetryAttempt): Promise<Reply> {
     const { nodes, seen } = this.#options;
-    const route = await routeToLeader(nodes, attempt.number, attempt.signal);
-    const reply = await callGroup(this.#options, route, PROPOSE, payload, attempt);
-    nodes.noteLeader(reply.leaderAddress ?? route.address);
-    seen.note(reply);
+    const routing = routeToLeader(nodes, attempt.number, attempt.signal);
+    const route = await awaitRoute(this.#options, attempt, routing);
+    const { cluster, leaderAddress, replies } = await callGroup(
+      this.#options,
+      route,
+      PROPOSE,
+      payload,
+      attempt,
+    );
+    const reply = replies[0]!;
+    nodes.noteLeader(leaderAddress ?? route.address);
+    seen.note({ cluster, index: reply.index });
     return reply;
   }
 }

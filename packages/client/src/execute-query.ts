@@ -1,74 +1,87 @@
-import { getErrorMessageWithoutCode } from '@decoraft/base';
+import { afterEventLoopTurn, getErrorMessageWithoutCode } from '@decoraft/base';
 import {
+  type BatchResponse,
   CONSISTENCIES,
-  type Consistency,
   DecoraftError,
   encodeQuery,
   GROUP_METHOD,
   isConsistency,
   isOutOfService,
+  MAX_BATCH_CALLS,
   type Reply,
 } from '@decoraft/protocol';
 import { methodId } from '@decoraft/rpc';
+import type { Resolvers } from './connection-status.js';
 import type { CallArguments } from './contracts.js';
 import {
   addOperationNames,
+  awaitRoute,
   callGroup,
   createCallArguments,
   createNotHostedError,
+  deliverReply,
   describeCause,
   describeTimeLimit,
-  getOperationIds,
+  encodeCall,
+  fitsBatch,
   getReplyError,
-  getReplyValue,
   type GroupCallContext,
   isServiceMissing,
   leaveNode,
   type MachineCall,
 } from './group-call.js';
 import type { Route } from './nodes.js';
-import type { CallOptions } from './options.js';
-import { retry, type RetryAttempt, type RetryOutcome, withTimeLimit } from './retry.js';
+import { type CallOptions, isSameMetadata } from './options.js';
+import { getRequestOptions, isOverloaded, retry, type RetryAttempt, type RetryOutcome } from './retry.js';
 
 const QUERY = methodId(GROUP_METHOD.query);
 const NO_ARGUMENTS = new Uint8Array(0);
 const NOTHING_SEEN = { cluster: 0, index: 0 };
 
+interface PendingQuery {
+  readonly call: MachineCall;
+  readonly args: CallArguments;
+  readonly resolvers: Resolvers;
+  /** Set if the last node has a build that cannot run this query. */
+  refusal: DecoraftError | undefined;
+}
+
+/** Queries of one turn of the event loop with equal options. They share their requests, retries and deadline. */
+interface QueryBatch {
+  readonly options: CallOptions;
+  /** The queries without a result. */
+  queries: PendingQuery[];
+  /** Size of their arguments. */
+  bytes: number;
+  /** The most queries in one request; lowered if a node is overloaded. */
+  maxCalls: number;
+}
+
 /** Runs queries on machines and status requests to nodes. Neither is logged, so both can be retried freely. */
 export class QueryExecutor {
   readonly #caller: GroupCallContext;
+  /** The batches of this turn. Only the last one takes more queries. */
+  readonly #batches: QueryBatch[] = [];
 
   constructor(caller: GroupCallContext) {
     this.#caller = caller;
   }
 
-  async query(call: MachineCall, options: CallOptions, consistency: Consistency): Promise<unknown> {
-    if (!isConsistency(consistency)) {
-      const message = `consistency must be one of ${CONSISTENCIES.join(', ')}, got ${String(consistency)}`;
-      throw new DecoraftError('InvalidArgument', message);
-    }
-    const { seen } = this.#caller;
-    const observed = options.token === undefined ? NOTHING_SEEN : seen.read(options.token);
+  /** Adds a query to a batch of this turn. */
+  query(call: MachineCall, options: CallOptions, resolvers: Resolvers): void {
     const args = createCallArguments(this.#caller, call);
-    const encode = (): Uint8Array =>
-      encodeQuery({
-        consistency,
-        ...getOperationIds(call),
-        cluster: seen.cluster || observed.cluster,
-        minIndex: Math.max(seen.value, observed.index),
-        args: args.bytes,
-      });
-    try {
-      const reply = await retry(
-        this.#caller.ports,
-        options,
-        (attempt) => this.#queryOnce(encode, args, consistency, attempt),
-        (outcome) => createQueryError(`${call.machine}.${call.name}`, options, outcome),
-      );
-      return getReplyValue(reply);
-    } catch (thrown) {
-      throw addOperationNames(thrown, call);
+    const { length } = args.bytes;
+    let batch = this.#batches.at(-1);
+    if (!batch) afterEventLoopTurn(() => this.#flush());
+    if (
+      !batch ||
+      !areEqual(batch.options, options) ||
+      !fitsBatch(batch.queries.length + 1, batch.bytes + length)
+    ) {
+      this.#batches.push((batch = { options, queries: [], bytes: 0, maxCalls: MAX_BATCH_CALLS }));
     }
+    batch.queries.push({ call, args, resolvers, refusal: undefined });
+    batch.bytes += length;
   }
 
   /** Sends a request without arguments to one node, or to any connected one. */
@@ -82,17 +95,12 @@ export class QueryExecutor {
     return retry(
       ports,
       options,
-      async ({ metadata, signal, timeoutMs }) => {
-        const route = await (address === undefined
-          ? nodes.toAny(signal)
-          : withTimeLimit(
-              ports,
-              { timeoutMs },
-              nodes.to(address, signal),
-              () => new DecoraftError('Unavailable', `cannot connect to ${address}`),
-            ));
+      async (attempt) => {
+        const { signal } = attempt;
+        const routing = address === undefined ? nodes.toAny(signal) : nodes.to(address, signal);
+        const route = await awaitRoute(this.#caller, attempt, routing);
         try {
-          return await route.channel.call(service, method, NO_ARGUMENTS, { timeoutMs, signal, metadata });
+          return await route.channel.call(service, method, NO_ARGUMENTS, getRequestOptions(ports, attempt));
         } catch (thrown) {
           if (address !== undefined) throw thrown;
           if (isOutOfService(thrown)) throw leaveNode(nodes, route.address, thrown);
@@ -103,27 +111,107 @@ export class QueryExecutor {
     );
   }
 
-  async #queryOnce(
-    encode: () => Uint8Array,
-    args: CallArguments,
-    consistency: Consistency,
-    attempt: RetryAttempt,
-  ): Promise<Reply> {
+  #flush(): void {
+    for (const batch of this.#batches.splice(0)) void this.#run(batch);
+  }
+
+  /** Retries until every query of the batch has settled. Never rejects. */
+  async #run(batch: QueryBatch): Promise<void> {
+    const { options } = batch;
+    let failure: RetryOutcome | undefined;
+    try {
+      await retry(
+        this.#caller.ports,
+        options,
+        (attempt) => this.#attempt(batch, attempt),
+        (outcome) => createQueryError('query', options, (failure = outcome)),
+      );
+    } catch (thrown) {
+      for (const { call, refusal, resolvers } of batch.queries) {
+        const error =
+          failure && (refusal ?? createQueryError(`${call.machine}.${call.name}`, options, failure));
+        resolvers.reject(addOperationNames(error ?? thrown, call));
+      }
+    }
+  }
+
+  async #attempt(batch: QueryBatch, attempt: RetryAttempt): Promise<void> {
     const { nodes, seen } = this.#caller;
+    const { consistency = 'session', token } = batch.options;
+    if (!isConsistency(consistency)) {
+      const message = `consistency must be one of ${CONSISTENCIES.join(', ')}, got ${String(consistency)}`;
+      throw new DecoraftError('InvalidArgument', message);
+    }
+    const observed = token === undefined ? NOTHING_SEEN : seen.read(token);
+    const send = (route: Route, queries: readonly PendingQuery[]): Promise<BatchResponse> => {
+      const payload = encodeQuery({
+        calls: queries.map(({ args, call }) => encodeCall(call, args)),
+        consistency,
+        cluster: seen.cluster || observed.cluster,
+        minIndex: Math.max(seen.value, observed.index),
+      });
+      return callGroup(this.#caller, route, QUERY, payload, attempt);
+    };
     // After two nodes that lag behind, try the leader, which never does.
     const needsLeader = consistency === 'lease' || attempt.number >= 2;
-    const route = await (needsLeader ? nodes.toLeader(attempt.signal) : nodes.toAny(attempt.signal));
-    const query = async (to: Route): Promise<Reply> => {
-      const reply = await callGroup(this.#caller, to, QUERY, encode(), attempt);
-      const error = getReplyError(reply);
-      if (args.adapt(error)) return query(to);
-      seen.note(reply);
-      nodes.noteLeader(reply.leaderAddress);
-      if (error && needsOtherBuild(error)) throw error;
-      return reply;
-    };
-    return nodes.tryInTurn(route, query, needsOtherBuild);
+    const connect = (): Promise<Route> =>
+      needsLeader ? nodes.toLeader(attempt.signal) : nodes.toAny(attempt.signal);
+    const connected = needsLeader ? nodes.connectedLeader : nodes.findConnected();
+    const first = connected ?? (await awaitRoute(this.#caller, attempt, connect()));
+    try {
+      await nodes.tryInTurn(
+        first,
+        (route) => this.#queryNode(batch, (queries) => send(route, queries)),
+        needsOtherBuild,
+      );
+    } catch (thrown) {
+      if (isOverloaded(thrown))
+        batch.maxCalls = Math.ceil(Math.min(batch.maxCalls, batch.queries.length) / 4);
+      throw thrown;
+    }
   }
+
+  /**
+   * Sends requests to one node until it has answered or refused every query; usually one is enough.
+   *
+   * @throws DecoraftError The first refusal, if there is any.
+   */
+  async #queryNode(
+    batch: QueryBatch,
+    send: (queries: readonly PendingQuery[]) => Promise<BatchResponse>,
+  ): Promise<void> {
+    const { nodes, seen } = this.#caller;
+    for (const query of batch.queries) query.refusal = undefined;
+    while (batch.queries.length > 0) {
+      const { refusal } = batch.queries[0]!;
+      if (refusal) throw refusal;
+      const { cluster, leaderAddress, replies } = await send(batch.queries.slice(0, batch.maxCalls));
+      seen.note({ cluster, index: replies[0]!.index });
+      nodes.noteLeader(leaderAddress);
+      const unsettled = batch.queries.filter((query, at) => !settle(query, replies[at]));
+      batch.queries = unsettled.toSorted((left, right) => Number(!!left.refusal) - Number(!!right.refusal));
+    }
+  }
+}
+
+/** Passes a reply to its caller. Returns false if the query must be sent again, to this node or to another. */
+function settle(query: PendingQuery, reply: Reply | undefined): boolean {
+  if (!reply) return false;
+  const error = getReplyError(reply);
+  if (error && query.args.adapt(error)) return false;
+  query.refusal = error && needsOtherBuild(error) ? error : undefined;
+  if (!query.refusal) deliverReply(reply, query.call, query.resolvers);
+  return !query.refusal;
+}
+
+function areEqual(one: CallOptions, other: CallOptions): boolean {
+  return (
+    one.consistency === other.consistency &&
+    one.token === other.token &&
+    one.timeoutMs === other.timeoutMs &&
+    one.signal === other.signal &&
+    isSameMetadata(one.metadata, other.metadata)
+  );
 }
 
 /** Whether the node lacks the machine, the query or a parameter. Errors of the query itself are `CommandRejected`. */

@@ -1,26 +1,33 @@
 import { getErrorMessage, getErrorMessageWithoutCode } from '@decoraft/base';
 import {
   type ArgumentsEncoder,
+  type BatchResponse,
+  type Call,
   type Contract,
-  decodeReply,
+  decodeResponse,
   DecoraftError,
   isOutOfService,
   machineId,
+  MAX_BATCH_ARGUMENT_BYTES,
+  MAX_BATCH_CALLS,
   type OperationId,
   type Outcome,
   type Reply,
 } from '@decoraft/protocol';
 import { decodeValue } from '@decoraft/rpc';
+import type { Resolvers } from './connection-status.js';
 import { CallArguments, type ContractNegotiator, explainContractMismatch } from './contracts.js';
 import type { NodeRouter, Route } from './nodes.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
 import {
   ATTEMPT_TIMEOUT_MS,
   getLeaderHint,
+  getRequestOptions,
   isOverloaded,
   isTransient,
   type RetryAttempt,
   type RetryPorts,
+  withTimeLimit,
 } from './retry.js';
 import type { LastSeenIndex } from './session.js';
 
@@ -68,16 +75,30 @@ export async function routeToLeader(
   return nodes.connectedLeader ?? nodes.toLeader(signal);
 }
 
+/** Waits for a route until the deadline of the call. The backoff and the timeout of a connection may be longer. */
+export async function awaitRoute(
+  { nodes, ports }: GroupCallContext,
+  { deadlineMs }: RetryAttempt,
+  routing: Promise<Route>,
+): Promise<Route> {
+  if (deadlineMs === undefined) return routing;
+  return withTimeLimit(ports, { timeoutMs: deadlineMs - ports.clock.monotonicMs() }, routing, () => {
+    const message = `still connecting: ${nodes.describe()}`;
+    return new DecoraftError('Unavailable', message, { data: { appended: false } });
+  });
+}
+
 /** Calls the group's service on one node. Failures are recorded and influence the next route. */
 export async function callGroup(
-  { nodes, service }: GroupCallContext,
+  { nodes, ports, service }: GroupCallContext,
   route: Route,
   method: number,
   payload: Uint8Array,
-  { metadata, signal, timeoutMs }: RetryAttempt,
-): Promise<Reply> {
+  attempt: RetryAttempt,
+): Promise<BatchResponse> {
+  const options = getRequestOptions(ports, attempt);
   try {
-    return decodeReply(await route.channel.call(service, method, payload, { timeoutMs, signal, metadata }));
+    return decodeResponse(await route.channel.call(service, method, payload, options));
   } catch (thrown) {
     nodes.noteError(route.address, getErrorMessage(thrown));
     if (isServiceMissing(thrown)) throw createNotHostedError(nodes, route.address, thrown);
@@ -86,8 +107,9 @@ export async function callGroup(
     if (DecoraftError.from(thrown).code === 'DeadlineExceeded') {
       nodes.noteSilent(route.address);
       // The connection may be dead, which the keep-alive notices much later. The next call opens a new one.
-      if (timeoutMs >= ATTEMPT_TIMEOUT_MS) route.channel.closeWhenIdle();
+      if (options.timeoutMs >= ATTEMPT_TIMEOUT_MS) route.channel.closeWhenIdle();
     }
+    if (hasFlag(thrown, 'isCutOff')) nodes.noteSilent(route.address);
     nodes.noteLeader(getLeaderHint(thrown));
     throw thrown;
   }
@@ -95,8 +117,12 @@ export async function callGroup(
 
 /** Whether the node does not host the group: not every node hosts every group. */
 export function isServiceMissing(thrown: unknown): boolean {
-  const { code, data } = DecoraftError.from(thrown);
-  return code === 'Unimplemented' && typeof data === 'object' && data !== null && 'isAbsent' in data;
+  return DecoraftError.from(thrown).code === 'Unimplemented' && hasFlag(thrown, 'isAbsent');
+}
+
+function hasFlag(thrown: unknown, flag: string): boolean {
+  const { data } = DecoraftError.from(thrown);
+  return typeof data === 'object' && data !== null && flag in data;
 }
 
 /**
@@ -123,8 +149,22 @@ export function leaveNode(nodes: NodeRouter, address: string, cause: unknown): D
   });
 }
 
-export function getOperationIds(call: MachineCall) {
-  return { machine: machineId(call.machine), operation: call.operation as OperationId };
+export function encodeCall(call: MachineCall, { bytes }: CallArguments): Call {
+  return { machine: machineId(call.machine), operation: call.operation as OperationId, args: bytes };
+}
+
+/** Whether so many calls, with arguments of this total size, may travel in one request. */
+export function fitsBatch(count: number, bytes: number): boolean {
+  return count <= MAX_BATCH_CALLS && bytes <= MAX_BATCH_ARGUMENT_BYTES;
+}
+
+/** Passes the value or the error of a reply to the caller. */
+export function deliverReply(reply: Reply, call: MachineCall, resolvers: Resolvers): void {
+  try {
+    resolvers.resolve(getReplyValue(reply));
+  } catch (thrown) {
+    resolvers.reject(addOperationNames(thrown, call));
+  }
 }
 
 /** Returns the value of a reply, or throws its error. */

@@ -9,11 +9,17 @@
  * - `execute-command.ts`, `command-pipeline.ts`, `session.ts`, `retry.ts`: ordered commands that are safe to retry.
  * - `execute-query.ts`, `group-call.ts`, `contracts.ts`, `interceptors.ts`: queries, and what all calls share.
  * - `events.ts`, `subscription.ts`, `follow-state.ts`: many subscriptions over one event stream.
+ * - `live-query.ts`, `live-stream.ts`: the cached result of a live query, and one stream for all of them.
  *
  * Not included: TLS and authentication.
  */
 export type { PendingWait } from '@decoraft/base';
-export { type Dialer, webSocketDialer, type WebSocketDialerOptions } from '@decoraft/rpc';
+export {
+  type ClientCredentials,
+  type Dialer,
+  webSocketDialer,
+  type WebSocketDialerOptions,
+} from '@decoraft/rpc';
 export { connect, type ConnectOptions } from './connect.js';
 export { Cluster, type ClusterEvents, type ClusterInfo, ClusterNode, type MemberInfo } from './cluster.js';
 export type { CallOptions, Metadata } from './options.js';
@@ -23,7 +29,13 @@ export type { InFlightLimits } from './execute-command.js';
 export type { ClientHandler, ClientRequest, Interceptor } from './interceptors.js';
 export type { Subscription, SubscriptionState, SubscriptionStatus, Unsubscribe } from './subscription.js';
 export type { MachineCall } from './group-call.js';
-export { type ErrorGuard, errorGuard, MachineClient, type RejectedError } from './machine-client.js';
+export {
+  type ErrorGuard,
+  errorGuard,
+  getLiveTwin,
+  MachineClient,
+  type RejectedError,
+} from './machine-client.js';
 export {
   type RemoteService,
   type ServiceCall,
@@ -33,3 +45,4 @@ export {
   type ServiceTarget,
 } from './service-calls.js';
 export { ResumingWatcher, type WatchedEvents, type WatchedState } from './follow-state.js';
+export type { LiveQueries, LiveQuery, LiveSnapshot } from './live-query.js';

@@ -4,10 +4,10 @@ import type { CallOptions } from './options.js';
 /** A call made by the user of this client, before it is sent. Retries belong to the same request. */
 export interface ClientRequest {
   /**
-   * `subscription` registers a subscription; `service` calls a service method; `stream` calls one that returns a
-   * stream.
+   * `live` starts a live query; `subscription` registers a subscription; `service` calls a service method; `stream`
+   * calls one that returns a stream.
    */
-  readonly kind: 'command' | 'query' | 'subscription' | 'service' | 'stream';
+  readonly kind: 'command' | 'query' | 'live' | 'subscription' | 'service' | 'stream';
   /** The registered name of the machine or service. */
   readonly target: string;
   /** The name of the method or event. */
@@ -21,7 +21,8 @@ export interface ClientRequest {
 
 /**
  * Makes the call and returns its result. A `subscription` resolves to `undefined` once it is registered; a `stream`
- * resolves to an `AsyncIterable` whose items arrive while the caller reads them.
+ * resolves to an `AsyncIterable` whose items arrive while the caller reads them. A `live` request resolves to
+ * `undefined` at once.
  */
 export type ClientHandler = (request: ClientRequest) => Promise<unknown>;
 

@@ -1,10 +1,52 @@
-import { type Consistency, DecoraftError, getStrongerConsistency, isConsistency } from '@decoraft/protocol';
+import {
+  type Consistency,
+  DecoraftError,
+  getStrongerConsistency,
+  isConsistency,
+  parseTable,
+} from '@decoraft/protocol';
 import type { Cluster } from './cluster.js';
 import { getClientOperation } from './contracts.js';
+import type { LiveQuery } from './live-query.js';
 import type { CallOptions } from './options.js';
 import type { Subscription, Unsubscribe } from './subscription.js';
 
-/** The base class of generated clients. */
+/** A method of a generated client, bound to that client. */
+type BoundMethod = ((...args: unknown[]) => unknown) & {
+  client?: MachineClient & { live?: Record<string, unknown> };
+  operation?: string;
+};
+
+const namesByTable = new Map<string, readonly string[]>();
+
+function getOperationNames(text: string): readonly string[] {
+  let names = namesByTable.get(text);
+  if (!names) {
+    const table = parseTable(text);
+    names = 'service' in table ? [] : table.operations.map(({ name }) => name);
+    namesByTable.set(text, names);
+  }
+  return names;
+}
+
+/**
+ * Returns `client.live.get` for `client.get`. For bindings to frameworks.
+ *
+ * @throws DecoraftError `InvalidArgument` unless `query` is a query of a generated client.
+ */
+export function getLiveTwin<Args extends readonly unknown[], Value>(
+  query: (...args: Args) => Promise<Value>,
+): (...args: Args) => LiveQuery<Value> {
+  const { client, operation = query.name } = query as unknown as BoundMethod;
+  const twin = client?.live?.[operation];
+  if (twin) return twin as (...args: Args) => LiveQuery<Value>;
+  throw new DecoraftError(
+    'InvalidArgument',
+    `${operation || 'the function'} is not a @qry of a generated client; pass one such as boards.get`,
+  );
+}
+
+/** The base class of generated clients. Their methods are bound, so `boards.move` can be passed as a function. */
 export abstract class MachineClient {
   /** The text of the generated table, which nodes compare with theirs. Hand-written clients have none. */
   protected static readonly table: string | undefined = undefined;
@@ -12,6 +54,7 @@ export abstract class MachineClient {
   protected readonly cluster: Cluster;
   protected readonly machineName: string;
   protected readonly options: CallOptions;
+  #live: object | undefined;
 
   /**
    * @param cluster The cluster to call, from `connect`.
@@ -22,6 +65,16 @@ export abstract class MachineClient {
     this.cluster = cluster;
     this.machineName = machineName;
     this.options = options;
+    const { table } = new.target;
+    const methods = this as unknown as Record<string, BoundMethod | undefined>;
+    for (const name of table ? getOperationNames(table) : []) {
+      // Retired operations have no method.
+      const bound: BoundMethod | undefined = methods[name]?.bind(this);
+      if (!bound) continue;
+      bound.client = this;
+      bound.operation = name;
+      methods[name] = bound;
+    }
   }
 
   /**
@@ -43,7 +96,23 @@ export abstract class MachineClient {
     // An unknown level is passed on, so that it is rejected like any other wrong option.
     const isKnown = declared !== undefined && isConsistency(wanted);
     const consistency = isKnown ? getStrongerConsistency(declared, wanted) : wanted;
-    return this.cluster.query(this.#call(name, args), { ...this.options, consistency }) as Promise<Result>;
+    const options =
+      consistency === this.options.consistency ? this.options : { ...this.options, consistency };
+    return this.cluster.query(this.#call(name, args), options) as Promise<Result>;
+  }
+
+  /** @param queries The weakest consistency that each query allows for its first value. */
+  protected liveQueries<Twins>(queries: Readonly<Record<keyof NoInfer<Twins>, Consistency>>): Twins {
+    this.#live ??= Object.fromEntries(
+      Object.entries<Consistency>(queries).map(([name, declared]) => {
+        const consistency = getStrongerConsistency(declared, this.options.consistency ?? declared);
+        return [
+          name,
+          (...args: unknown[]) => this.cluster.live(this.#call(name, args), { ...this.options, consistency }),
+        ];
+      }),
+    );
+    return this.#live as Twins;
   }
 
   protected subscribe<Value>(name: string, args: readonly unknown[]): Subscription<Value>;

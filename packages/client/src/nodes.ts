@@ -144,13 +144,22 @@ export class NodeRouter {
     return this.#leader === undefined ? undefined : this.#getConnected(this.#leader);
   }
 
+  /** The route that {@link to} or, without an address, {@link toAny} returns if that needs no waiting and no choice. */
+  findConnected(address?: string): Route | undefined {
+    if (address !== undefined) return this.#getConnected(address);
+    const next = this.#configured[this.#turn % this.#configured.length]!;
+    const route = this.#isSilent(next) || this.#isOutOfService(next) ? undefined : this.#getConnected(next);
+    if (route) this.#turn++;
+    return route;
+  }
+
   /** Returns the leader if it is reachable, otherwise a node that forwards requests to it. */
   async toLeader(signal?: AbortSignal): Promise<Route> {
     const leader = this.#leader;
     if (leader === undefined) return this.toAny(signal);
     if (this.#isUnreachable(leader)) return this.#findOtherRoute(leader, signal);
     try {
-      return await this.to(leader, signal);
+      return this.#getConnected(leader) ?? (await this.to(leader, signal));
     } catch {
       signal?.throwIfAborted();
       this.doubtLeader(leader);
@@ -180,11 +189,13 @@ export class NodeRouter {
       return await this.#findAnyRoute(configured, others, signal);
     } catch (cause) {
       signal?.throwIfAborted();
+      const error = DecoraftError.from(selectError(cause));
+      if (error.code === 'Unauthenticated') throw error;
       throw new DecoraftError(
         'Unavailable',
         `no node is reachable (tried ${[...configured, ...others].join(', ')})`,
         {
-          cause: getFirstError(cause),
+          cause: selectError(cause),
           data: { appended: false },
         },
       );
@@ -304,8 +315,11 @@ export class NodeRouter {
   }
 }
 
-function getFirstError(reason: unknown): unknown {
-  return reason instanceof AggregateError ? getFirstError(reason.errors[0]) : reason;
+/** Returns the most useful error of several connection attempts: refused credentials, or else the first. */
+export function selectError(reason: unknown): unknown {
+  if (!(reason instanceof AggregateError)) return reason;
+  const errors = reason.errors.map(selectError);
+  return errors.find((error) => DecoraftError.from(error).code === 'Unauthenticated') ?? errors[0];
 }
 
 /**

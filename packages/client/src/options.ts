@@ -31,6 +31,11 @@ export function checkMetadata(metadata: unknown): asserts metadata is Metadata {
   }
 }
 
+/** Whether two calls can share a request, which has one set of metadata. */
+export function isSameMetadata(one: Metadata | undefined, other: Metadata | undefined): boolean {
+  return one === other || JSON.stringify(one) === JSON.stringify(other);
+}
+
 function hasLoneSurrogate(text: string): boolean {
   return /\p{Surrogate}/u.test(text);
 }

@@ -38,6 +38,8 @@ export interface RetryPorts {
 /** One attempt of a call. */
 export interface RetryAttempt {
   readonly timeoutMs: number;
+  /** Monotonic time at which the whole call ends. Absent if the caller has its own timer. */
+  readonly deadlineMs?: number;
   readonly signal: AbortSignal | undefined;
   readonly metadata?: Metadata | undefined;
   /** 0 for the first attempt. */
@@ -114,7 +116,8 @@ export async function retry<Result>(
       throw createError({ kind: 'timedOut', mayHaveHappened, lastError });
     }
     try {
-      return await attempt({ timeoutMs: Math.min(leftMs, ATTEMPT_TIMEOUT_MS), signal, metadata, number });
+      const attemptMs = Math.min(leftMs, ATTEMPT_TIMEOUT_MS);
+      return await attempt({ timeoutMs: attemptMs, deadlineMs, signal, metadata, number });
     } catch (thrown) {
       if (signal?.aborted) throw signal.reason;
       const error = DecoraftError.from(thrown);
@@ -131,6 +134,12 @@ export async function retry<Result>(
       if (waitMs > 0) await sleep(ports.clock, waitMs, signal);
     }
   }
+}
+
+/** Returns the options for a request of this attempt. Time spent on connecting counts towards the deadline. */
+export function getRequestOptions({ clock }: RetryPorts, attempt: RetryAttempt) {
+  const { deadlineMs = Infinity, metadata, signal, timeoutMs } = attempt;
+  return { timeoutMs: Math.min(timeoutMs, Math.max(1, deadlineMs - clock.monotonicMs())), signal, metadata };
 }
 
 /**

@@ -328,6 +328,8 @@ export class ServiceCalls implements ServiceCaller {
 
   async #findRoute(call: ServiceCall, options: CallOptions): Promise<Route> {
     const { address, clock, nodes } = this.#options;
+    const connected = nodes.findConnected(address);
+    if (connected) return connected;
     const createTimeoutError = (): DecoraftError =>
       new DecoraftError(
         'Unavailable',

@@ -12,7 +12,7 @@ import {
   type SessionId,
   type SubscriptionPosition,
 } from '@decoraft/protocol';
-import { methodId } from '@decoraft/rpc';
+import { decodeValue, methodId } from '@decoraft/rpc';
 import { getReplyValue, type GroupCallContext } from './group-call.js';
 import { isTransient, getLeaderHint } from './retry.js';
 
@@ -47,7 +47,8 @@ export class Session {
 
   /** Marks a request as settled: it was answered, or cancelled and is never sent again. */
   settle({ sequence }: RequestId): void {
-    this.#settledAhead.add(sequence);
+    if (sequence === this.#acknowledged + 1) this.#acknowledged++;
+    else this.#settledAhead.add(sequence);
     while (this.#settledAhead.delete(this.#acknowledged + 1)) this.#acknowledged++;
   }
 }
@@ -156,6 +157,8 @@ export interface SessionKeepAliveOptions extends GroupCallContext {
   readonly positions: (which: 'changed' | 'all') => readonly SubscriptionPosition[];
   /** The node at `address` responded as the leader. */
   readonly onLeader: (address: string) => void;
+  /** Receives the response: see `GROUP_METHOD.keepAlive`. */
+  readonly onDueItems: (count: number) => void;
   /** The node at `address` did not respond in time. */
   readonly onTimeout: (address: string) => void;
   /** The cluster has expired the session. */
@@ -232,7 +235,10 @@ export class SessionKeepAlive {
     this.#lastReceiver = undefined;
     try {
       const method = route.insteadOf === undefined ? KEEP_ALIVE : RELAY_KEEP_ALIVE;
-      await route.channel.call(service, method, request, { timeoutMs: HEARTBEAT_TIMEOUT_MS });
+      const response = await route.channel.call(service, method, request, {
+        timeoutMs: HEARTBEAT_TIMEOUT_MS,
+      });
+      this.#options.onDueItems(decodeValue(response) as number);
       this.#lastReceiver = route.address;
       if (route.insteadOf === undefined) onLeader(route.address);
       return false;

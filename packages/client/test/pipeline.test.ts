@@ -44,18 +44,9 @@ beforeEach(() => prepare(1));
 async function issue(name: string, options: CallOptions = { timeoutMs: 60_000 }): Promise<End> {
   inFlight.add(name);
   try {
-    const call = { machine: 'm', operation: 1, name: 'add', args: [] };
-    const args = new TextEncoder().encode(name);
-    const reply = await commands.submit(call, options, (origin) => ({
-      kind: 'command',
-      origin,
-      machine: 5 as never,
-      operation: 1 as never,
-      args,
-    }));
-    const { outcome } = reply;
-    if (outcome.kind === 'error') return { name, end: outcome.code, mayHaveHappened: false };
-    return { name, end: group.applied.indexOf(name) + 1, mayHaveHappened: true };
+    const call = { machine: 'm', operation: 1, name: 'add', args: [name] };
+    const end = await new Promise((resolve, reject) => commands.command(call, options, { resolve, reject }));
+    return { name, end: Number(end), mayHaveHappened: true };
   } catch (thrown) {
     if (!(thrown instanceof DecoraftError)) return { name, end: 'cancelled', mayHaveHappened: true };
     const data = thrown.data as { mayHaveHappened?: boolean } | undefined;
@@ -114,7 +105,7 @@ describe('commands in flight together, whatever the network does', () => {
       }),
       { numRuns: 60 },
     );
-  }, 120_000);
+  });
 
   it('all succeed if the network recovers before their deadlines', async () => {
     for (let seed = 0; seed < 8; seed++) {
@@ -126,7 +117,7 @@ describe('commands in flight together, whatever the network does', () => {
       expect((await collectAll(ends)).map(({ end }) => end)).toEqual(names(120).map((_, at) => at + 1));
       expect(group.applied).toEqual(names(120));
     }
-  }, 60_000);
+  });
 });
 
 describe('without network failures', () => {

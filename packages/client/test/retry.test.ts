@@ -1,4 +1,4 @@
-import { sleep, systemRandom, VirtualClock } from '@decoraft/base';
+import { seededRandom, sleep, VirtualClock } from '@decoraft/base';
 import { DecoraftError, type ErrorCode } from '@decoraft/protocol';
 import { RpcError } from '@decoraft/rpc';
 import { beforeEach, describe, expect, it } from 'vitest';
@@ -17,7 +17,7 @@ beforeEach(() => {
 async function run(errors: readonly Error[], options: CallOptions = {}): Promise<string> {
   let attempts = 0;
   const settled = new AbortController();
-  const ports = { clock, random: systemRandom, closed: closing.signal };
+  const ports = { clock, random: seededRandom(1), closed: closing.signal };
   const attempt = (): Promise<string> => {
     const error = errors[Math.min(attempts++, errors.length)];
     return error ? Promise.reject(error) : Promise.resolve(`succeeded at attempt ${attempts}`);
@@ -79,7 +79,7 @@ describe('a call', () => {
   });
 
   it('reports the earlier error, not the timeout of a very short last attempt', async () => {
-    const ports = { clock, random: systemRandom, closed: closing.signal };
+    const ports = { clock, random: seededRandom(1), closed: closing.signal };
     const getReason = async (timeoutMs: number): Promise<string | undefined> => {
       const attempt = async (current: RetryAttempt): Promise<never> => {
         if (current.number < 3) throw new DecoraftError('NoLeader', 'the disk of the leader is full');

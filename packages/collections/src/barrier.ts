@@ -116,7 +116,7 @@ export class Barrier {
     return { generation, signal: lost.signal, leave };
   }
 
-  /** Returns the state of the barrier; `undefined` if no party is present. */
+  /** Returns the state of the barrier (a linearizable read); `undefined` if no party is present. */
   state(): Promise<BarrierState | undefined> {
     return this.#barriers.inspect(this.name);
   }

@@ -167,7 +167,7 @@ export class Barriers extends StateMachine {
   }
 
   /** Returns the state of a barrier; `undefined` if no party is present. */
-  @qry inspect(name: string): BarrierState | undefined {
+  @qry({ consistency: 'linearizable' }) inspect(name: string): BarrierState | undefined {
     const barrier = this.barriers.get(name);
     if (!barrier) return undefined;
     const { generation, parties, opened, waiting } = barrier;

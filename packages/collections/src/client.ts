@@ -1,7 +1,7 @@
 /** # Clients of the collections, for Node.js and browsers */
 export { Barrier, type BarrierOptions, type BarrierEntry } from './barrier.js';
 export type { BarrierState } from './barriers.machine.js';
-export type { ConsumeOptions } from './queue.js';
+export type { ConsumeOptions, FailedItem, RejectOptions } from './queue.js';
 export type { Data } from './data.js';
 export type { Delivery, HandledDelivery, ReceiveOptions } from './queue.js';
 export type { Leader, LeaderChange } from './elections.machine.js';
@@ -13,7 +13,7 @@ export type { LockHolder } from './locks.machine.js';
 export type { KeyPage, RemovalReason, SetOptions } from './map-index.js';
 export type { PageOptions } from './checks.js';
 export type { WaitOptions } from './waiting.js';
-export type { Enqueued, QueueCounts } from './queue-state.js';
+export type { Completion, Enqueued, ItemStatus, QueueCounts } from './queue-state.js';
 export type { QueueSettings } from './queue-state.js';
 export { type EnqueueOptions, Queue } from './queue.js';
 export { type ChangeOf, type EntryOf, type PageOf, ReplicatedMapClient } from './replicated-map.js';
@@ -22,3 +22,9 @@ export type { ValuePageOptions } from './replicated-set.machine.js';
 export { type AcquireOptions, type HeldPermits, Semaphore, type SemaphoreOptions } from './semaphore.js';
 export type { SemaphoreState } from './semaphores.machine.js';
 export { ValueClient, type ValueState } from './value.js';
+export { Cron, type CronHandler, type CronOptions, type CronRun, type CronTask } from './cron.js';
+export type { CronAttempt, CronRecord, CronStatus } from './cron-jobs.machine.js';
+export { Cache, type CacheOptions } from './cache.js';
+export { IdempotencyConflict, IdempotencyKeys, type IdempotencyOptions } from './idempotency-keys.js';
+export { RateLimiter, type RateLimiterOptions, type RateLimitResult } from './rate-limiter.js';
+export type { Flight } from './single-flight.js';

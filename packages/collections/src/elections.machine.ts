@@ -136,7 +136,7 @@ export class Elections extends StateMachine {
   }
 
   /** Returns the number of waiting candidates, without the leader. */
-  @qry candidatesOf(name: string): number {
+  @qry({ consistency: 'linearizable' }) candidatesOf(name: string): number {
     return this.queues.byName.get(name)?.waiting.size ?? 0;
   }
 

@@ -10,7 +10,10 @@
  * - `replicated-map.machine.ts` uses `map-index.ts` (sorted keys, watched prefixes) and `entry-ends.ts` (expiry).
  * - Locks, semaphores, elections and barriers: `wait-line.ts` queues the waiting clients in the machine, and
  *   `waiting.ts` waits in the client. Start with `locks.machine.ts`, then `lock.ts`.
- * - Queues: `queue-state.ts`, `queues.machine.ts` and `queue.ts`.
+ * - Queues: `queue-state.ts`, `queue-items.ts`, `queues.machine.ts`, then `queue.ts` and `queue-worker.ts`.
+ * - Cron: `cron-jobs.machine.ts`, `cron.ts`. Rate limits: `rate-limits.machine.ts`, `rate-limiter.ts`.
+ * - `cache.ts` and `idempotency-keys.ts` share `result-store.machine.ts` and `single-flight.ts`.
+ * - `http/` has the adapters for Express and Fastify. They import neither framework.
  *
  * Not included: collections across several groups (use sharding), and re-entrant locks (a client has no threads that
  * could own one).
@@ -19,6 +22,7 @@ import './generated/operations.js';
 
 export { Barriers } from './barriers.machine.js';
 export { Counter } from './counter.machine.js';
+export { CronJobs } from './cron-jobs.machine.js';
 export type { Data } from './data.js';
 export { Elections } from './elections.machine.js';
 export { Locks } from './locks.machine.js';
@@ -27,5 +31,7 @@ export type { PageOptions } from './checks.js';
 export { Queues } from './queues.machine.js';
 export { ReplicatedMap } from './replicated-map.machine.js';
 export { ReplicatedSet, type ValuePage, type ValuePageOptions } from './replicated-set.machine.js';
+export { RateLimits } from './rate-limits.machine.js';
+export { ResultStore } from './result-store.machine.js';
 export { Semaphores } from './semaphores.machine.js';
 export { Value, type VersionedValue } from './value.machine.js';

@@ -132,7 +132,7 @@ export class LeaderElection {
     return this.#elections.leaderOf(this.name);
   }
 
-  /** Returns the number of waiting candidates, without the leader. */
+  /** Returns the number of waiting candidates, without the leader (a linearizable read). */
   candidates(): Promise<number> {
     return this.#elections.candidatesOf(this.name);
   }

@@ -1,4 +1,4 @@
-import type { CallOptions, Cluster } from 'decoraft/client';
+import { type CallOptions, type Cluster, DecoraftError } from 'decoraft/client';
 import { LocksClient } from './generated/locks.client.js';
 import type { LockResponse, LockGrant, LockHolder } from './locks.machine.js';
 import {
@@ -99,12 +99,35 @@ export class Lock {
     return this.#acquire({ ...options, waitMs: 0 });
   }
 
+  /**
+   * Acquires the lock, runs `work`, and releases the lock.
+   *
+   * @throws The errors of {@link acquire}, `work` and `release`; DecoraftError `SessionExpired` if the lock was lost
+   *   before its release.
+   */
+  async using<Result>(
+    work: (held: Pick<HeldLock, 'signal' | 'token'>) => Result | Promise<Result>,
+    options?: WaitOptions,
+  ): Promise<Result> {
+    const held = await this.acquire(options);
+    let result: Result;
+    try {
+      result = await work(held);
+    } catch (thrown) {
+      await held.release().catch(() => undefined);
+      throw thrown;
+    }
+    if (await held.release()) return result;
+    const message = `lock ${this.name} was lost during the work; check its effects, or raise sessionTimeoutMs`;
+    throw new DecoraftError('SessionExpired', message);
+  }
+
   /** Returns the current holder (a linearizable read); `undefined` if the lock is free. */
   holder(): Promise<LockHolder | undefined> {
     return this.#locks.holderOf(this.name);
   }
 
-  /** Returns the number of waiting requests. */
+  /** Returns the number of waiting requests (a linearizable read). */
   waiting(): Promise<number> {
     return this.#locks.waitingFor(this.name);
   }

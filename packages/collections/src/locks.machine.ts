@@ -107,7 +107,7 @@ export class Locks extends StateMachine {
   }
 
   /** Returns the number of requests that wait for a lock. */
-  @qry waitingFor(name: string): number {
+  @qry({ consistency: 'linearizable' }) waitingFor(name: string): number {
     return this.queues.byName.get(name)?.waiting.size ?? 0;
   }
 

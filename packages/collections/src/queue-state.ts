@@ -13,7 +13,7 @@ export interface Fifo<Value> {
   readonly values: Map<number, Value>;
 }
 
-function createFifo<Value>(): Fifo<Value> {
+export function createFifo<Value>(): Fifo<Value> {
   return { first: 0, next: 0, values: new Map() };
 }
 
@@ -29,19 +29,26 @@ export function peek<Value>({ first, values }: Fifo<Value>): Value | undefined {
 /** Removes and returns the first element; `undefined` if empty. */
 export function shift<Value>(fifo: Fifo<Value>): Value | undefined {
   const value = fifo.values.get(fifo.first);
-  if (fifo.values.delete(fifo.first)) fifo.first += 1;
+  removeAt(fifo, fifo.first);
   return value;
+}
+
+/** Removes the element at a position. The others keep theirs. */
+export function removeAt<Value>(fifo: Fifo<Value>, position: number): void {
+  fifo.values.delete(position);
+  while (fifo.first < fifo.next && !fifo.values.has(fifo.first)) fifo.first += 1;
 }
 
 /** Settings of a queue; see `Queues.configure`. */
 export interface QueueSettings {
   /**
    * Maximum number of items, including delivered ones; 100,000 by default. A full queue rejects new items with
-   * `Overloaded`.
+   * `Overloaded`, and so does a queue whose dead-letter queue is full.
    */
   readonly maxItems: number;
   /**
-   * After this many deliveries without acknowledgement, an item moves to `deadLetters`. 0, the default, means never.
+   * After this many deliveries without acknowledgement, an item moves to `deadLetters`; 0 means never. 10 by default,
+   * and 0 for queues whose name ends with `.dead`.
    */
   readonly maxAttempts: number;
   /** Name of the dead-letter queue: by default, this queue's name followed by `.dead`. */
@@ -54,6 +61,56 @@ export interface QueueSettings {
    * session.
    */
   readonly onSessionEnd: 'redeliver' | 'wait';
+  /** Whether deliveries are paused. Items can still be enqueued and acknowledged. */
+  readonly isPaused: boolean;
+  /** Maximum number of items that all receivers hold together; 0, the default, means no limit. */
+  readonly maxInFlight: number;
+  /** Maximum number of deliveries in `rateWindowMs`, to all receivers together; 0, the default, means no limit. */
+  readonly rateLimit: number;
+  /** Length of the fixed window that starts with its first delivery, in milliseconds; 1,000 by default. */
+  readonly rateWindowMs: number;
+  /** Number of the latest results that are kept, of items with `keepResult`; 1,000 by default. */
+  readonly maxResults: number;
+}
+
+/** Options that stay with an item. */
+export interface ItemOptions {
+  /** An integer from 0, the default, to 1,000. Ready items with a lower number are delivered first. */
+  readonly priority?: number;
+  /** Overrides the queue's `maxAttempts`. */
+  readonly maxAttempts?: number;
+  /** Stores the value that the handler returns, for `Queue.result`. */
+  readonly keepResult?: boolean;
+}
+
+/** The state of an item. */
+export interface ItemStatus {
+  readonly id: number;
+  readonly state: 'ready' | 'delayed' | 'delivered' | 'completed' | 'failed' | 'removed';
+  /** The latest progress that a receiver has reported. */
+  readonly progress?: Data | undefined;
+  /** Only for completed items. */
+  readonly result?: Data | undefined;
+  /** Only for failed items. */
+  readonly reason?: string;
+}
+
+/** Effects that take place together with an acknowledgement, and therefore exactly once. */
+export interface Completion {
+  /** Stored if the item has `keepResult`. At most 64 KiB, counting 3 bytes per character. */
+  readonly result?: Data | undefined;
+  /** Items to enqueue in queues of the same machine. */
+  readonly forward?: readonly { readonly queue: string; readonly item: Data }[];
+}
+
+/** An item that is enqueued at a fixed interval. */
+export interface Repetition {
+  body: Data;
+  readonly everyMs: number;
+  readonly startMs: number;
+  timer: TimerId;
+  /** ID of the latest item; 0 before the first. */
+  lastItem: number;
 }
 
 /** An item, from `enqueue` until it is acknowledged. */
@@ -66,6 +123,32 @@ export interface QueueItem {
   attempts: number;
   /** The queue that a dead letter comes from. */
   readonly from?: string;
+  readonly options?: ItemOptions | undefined;
+  progress?: Data;
+  /** Only for dead letters. */
+  readonly failure?: Failure;
+}
+
+/** The last failed delivery of an item that has used all its attempts. */
+export interface Failure {
+  /** The handler's error, truncated to 1,000 characters, or the reason why the delivery ended. */
+  readonly reason: string;
+  readonly attempts: number;
+  /** Log time in milliseconds since 1970. */
+  readonly failedAtMs: number;
+}
+
+/** Shortens a {@link Failure.reason}, and replaces unpaired surrogates, which cannot be encoded. */
+export function truncateReason(reason: string): string {
+  return reason.slice(0, 1_000).replaceAll(/\p{Surrogate}/gu, '\uFFFD');
+}
+
+/** An item that has used all its attempts. */
+export interface Failed extends Failure {
+  readonly id: number;
+  readonly body: Data;
+  /** Position in the dead-letter queue. Pass it as `after` to read the next page. */
+  readonly position: number;
 }
 
 /** An item that was delivered and not acknowledged yet. */
@@ -95,13 +178,20 @@ interface DeduplicationExpiry {
 export interface QueueState {
   settings: QueueSettings;
   readonly items: Map<number, QueueItem>;
-  /** IDs of the items that can be delivered. */
+  /** IDs of the items of priority 0 that can be delivered. */
   readonly ready: Fifo<number>;
-  /** IDs of the items that become ready later. */
-  readonly delayed: Set<number>;
+  /** Like `ready`, for the other priorities. Contains no empty lists. */
+  readonly prioritized: Map<number, Fifo<number>>;
+  /** By item ID, the oldest first. */
+  readonly results: Map<number, Data | undefined>;
+  readonly repetitions: Map<string, Repetition>;
+  /** Deliveries in the current window of the rate limit; `undefined` between windows. */
+  rateWindow: { count: number; readonly timer: TimerId } | undefined;
+  /** Timers of the items that become ready later, by item ID. */
+  readonly delayed: Map<number, TimerId>;
   /** By receipt. */
   readonly inFlight: Map<number, InFlightItem>;
-  /** In order of arrival. Empty while any item is ready. */
+  /** In order of arrival. Empty while any item can be delivered. */
   readonly receivers: Map<string, Receiver>;
   /** Item IDs by `deduplicationId`. */
   readonly known: Map<string, number>;
@@ -112,14 +202,23 @@ export function createQueueState(name: string): QueueState {
   return {
     settings: {
       maxItems: 100_000,
-      maxAttempts: 0,
+      maxAttempts: name.endsWith('.dead') ? 0 : 10,
       deadLetters: `${name}.dead`,
       deduplicationMs: 300_000,
       onSessionEnd: 'redeliver',
+      isPaused: false,
+      maxInFlight: 0,
+      rateLimit: 0,
+      rateWindowMs: 1_000,
+      maxResults: 1_000,
     },
     items: new Map(),
     ready: createFifo(),
-    delayed: new Set(),
+    prioritized: new Map(),
+    results: new Map(),
+    repetitions: new Map(),
+    rateWindow: undefined,
+    delayed: new Map(),
     inFlight: new Map(),
     receivers: new Map(),
     known: new Map(),
@@ -128,16 +227,11 @@ export function createQueueState(name: string): QueueState {
 }
 
 /** Whether the queue equals a new one, so that it can be deleted without losing anything. */
-export function isUnused(name: string, { items, known, receivers, settings }: QueueState): boolean {
-  if (items.size > 0 || receivers.size > 0 || known.size > 0) return false;
-  const byDefault = createQueueState(name).settings;
-  return (
-    settings.maxItems === byDefault.maxItems &&
-    settings.maxAttempts === byDefault.maxAttempts &&
-    settings.deadLetters === byDefault.deadLetters &&
-    settings.deduplicationMs === byDefault.deduplicationMs &&
-    settings.onSessionEnd === byDefault.onSessionEnd
-  );
+export function isUnused(name: string, queue: QueueState): boolean {
+  const { items, known, receivers, repetitions, results, settings } = queue;
+  if (items.size + receivers.size + known.size + repetitions.size + results.size > 0) return false;
+  const byDefault = Object.entries(createQueueState(name).settings);
+  return byDefault.every(([key, value]) => settings[key as keyof QueueSettings] === value);
 }
 
 /** Returns the earlier item with this `deduplicationId`; `undefined` if there is none or it was forgotten. */
@@ -165,6 +259,7 @@ export interface EnqueueRequest {
   readonly delayMs: number;
   /** An item with a remembered ID is not enqueued again. */
   readonly deduplicationId?: string;
+  readonly options?: ItemOptions;
 }
 
 /** Result of `enqueue`. */
@@ -180,6 +275,7 @@ export interface Delivered {
   readonly body: Data;
   /** Fencing token, greater than all earlier receipts. Invalid after the visibility timeout. */
   readonly receipt: number;
+  readonly keepResult?: boolean;
   /** Number of deliveries, including this one. */
   readonly attempts: number;
   /** Log time in milliseconds since 1970. */

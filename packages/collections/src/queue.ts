@@ -1,17 +1,23 @@
-import { type CallOptions, type Cluster, DecoraftError, onAbort } from 'decoraft/client';
+import { type CallOptions, type Cluster, DecoraftError, type Subscription } from 'decoraft/client';
+import { hasCode, rethrow, warn } from './calls.js';
 import { type Data, StaleReceipt } from './data.js';
 import { QueuesClient } from './generated/queues.client.js';
-import type {
-  Delivered,
-  Enqueued,
-  QueueCounts,
-  QueueDeliveryNotice,
-  QueueSettings,
-  ReceiveResponse,
+import {
+  type Completion,
+  type Delivered,
+  type Enqueued,
+  type Failure,
+  type ItemOptions,
+  type ItemStatus,
+  type QueueCounts,
+  type QueueDeliveryNotice,
+  type QueueSettings,
+  type ReceiveResponse,
+  truncateReason,
 } from './queue-state.js';
+import { consume } from './queue-worker.js';
 import {
   getWaiterSessions,
-  isRetryableOrUnknown,
   requestAndWait,
   unwrapRejection,
   type WaiterSessions,
@@ -43,12 +49,16 @@ export interface Delivery<Item> {
   readonly enqueuedAtMs: number;
   /** The queue that the item comes from, if this is a dead-letter queue. */
   readonly from?: string;
+  /** Whether the item was enqueued with `keepResult`. */
+  readonly keepResult?: boolean;
   /**
    * Deletes the item after it was processed.
    *
    * @throws StaleReceipt if another receiver may have the item.
    */
-  acknowledge(): Promise<void>;
+  acknowledge(completion?: Completion): Promise<void>;
+  /** Reports progress to `Queue.status` and `Queue.changes`. At most 64 KiB. @throws StaleReceipt */
+  readonly setProgress: (progress: Data) => Promise<void>;
   /**
    * Hides the item from other receivers for this many milliseconds from now on. @throws StaleReceipt as {@link
    * acknowledge} does.
@@ -59,13 +69,31 @@ export interface Delivery<Item> {
    *
    * @throws StaleReceipt as {@link acknowledge} does.
    */
-  reject(options?: { readonly delayMs?: number }): Promise<void>;
+  reject(options?: RejectOptions): Promise<void>;
+}
+
+export interface RejectOptions {
+  /** Delay before the item is delivered again, in milliseconds; 0 by default. */
+  readonly delayMs?: number;
+  /** Shown by `Queue.failed` if this was the last attempt. */
+  readonly reason?: string;
+}
+
+/** An item that has used all its attempts. */
+export interface FailedItem<Item> extends Failure {
+  readonly id: number;
+  readonly item: Item;
 }
 
 /** A delivery passed to a handler. */
 export interface HandledDelivery<Item> extends Delivery<Item> {
   /** Aborts when another receiver may have the item, so that its result would come too late. */
   readonly signal: AbortSignal;
+  /**
+   * Enqueues an item in a queue of the same machine when the handler returns: exactly once, however often the handler
+   * runs. The attempt fails if that queue is full.
+   */
+  readonly forward: (queue: string, item: Data) => void;
 }
 
 /** Options of `Queue.consume`. */
@@ -80,13 +108,21 @@ export interface ConsumeOptions {
    * tolerates longer pauses. Above 0, at most 2,147,483,647.
    */
   readonly visibilityMs?: number;
-  /** Delay before an item is redelivered after its handler threw, in milliseconds; 0 by default. */
+  /**
+   * Delay before an item is redelivered after its handler threw for the first time, in milliseconds; 1,000 by default.
+   * Doubles with every attempt. Jitter shortens each delay by up to a half.
+   */
   readonly retryDelayMs?: number;
-  /** Called with errors thrown by the handler, and with items lost to other receivers. Must not throw. */
+  /** Limit of the doubled delay, in milliseconds; by default 300,000, or `retryDelayMs` if that is more. */
+  readonly maxRetryDelayMs?: number;
+  /**
+   * Called with errors thrown by the handler, and with items lost to other receivers. Must not throw. By default, a
+   * warning goes to the `logger` of `connect`, or to the console if there is none.
+   */
   readonly onFailed?: (error: unknown, delivery: Delivery<unknown>) => void;
 }
 
-export interface EnqueueOptions {
+export interface EnqueueOptions extends ItemOptions {
   /** Delay before the item becomes visible, in milliseconds; 0 by default. */
   readonly delayMs?: number;
   /**
@@ -143,17 +179,77 @@ export class Queue<Item = Data> {
    * @throws DecoraftError `Overloaded` if the queue is full; `Indeterminate` if the item may have been enqueued. A
    *   `deduplicationId` makes it safe to retry.
    */
-  enqueue(item: Item, { delayMs = 0, deduplicationId }: EnqueueOptions = {}): Promise<Enqueued> {
-    const options = {
+  enqueue(item: Item, { delayMs = 0, deduplicationId, ...options }: EnqueueOptions = {}): Promise<Enqueued> {
+    const request = {
+      ...(Object.keys(options).length > 0 && { options }),
       body: item as Data,
       delayMs,
       ...(deduplicationId !== undefined && { deduplicationId }),
     };
-    return this.#queues.enqueue(this.name, options).catch(rethrow);
+    return this.#queues.enqueue(this.name, request).catch(rethrow);
   }
 
   /**
-   * Receives items in the order in which they were enqueued or became visible again.
+   * Enqueues `item` every `everyMs` milliseconds, at least 100, first after one interval. Skips a turn while the last
+   * item is unfinished. Every process may call this at its start: the same `key` updates the repetition.
+   *
+   * @throws DecoraftError `InvalidArgument`; `Overloaded` if the group has too many timers.
+   */
+  repeat(key: string, item: Item, { everyMs }: { readonly everyMs: number }): Promise<void> {
+    return this.#queues.repeat(this.name, key, item as Data, everyMs).catch(rethrow);
+  }
+
+  /** Ends a repetition. @returns Whether it existed. */
+  stopRepeating(key: string): Promise<boolean> {
+    return this.#queues.stopRepeating(this.name, key);
+  }
+
+  /** Deletes an item that is ready or delayed. @returns Whether there was such an item. */
+  remove(id: number): Promise<boolean> {
+    return this.#queues.remove(this.name, id);
+  }
+
+  /** Stops deliveries to all receivers until {@link resume}. Running handlers continue. */
+  pause(): Promise<void> {
+    return this.configure({ isPaused: true });
+  }
+
+  /** Ends a pause. */
+  resume(): Promise<void> {
+    return this.configure({ isPaused: false });
+  }
+
+  /** Returns the state of an item (a linearizable read); `undefined` if it is no longer stored. */
+  status(id: number): Promise<ItemStatus | undefined> {
+    return this.#queues.getStatus(this.name, id);
+  }
+
+  /** Yields the state of each item that reports progress, completes, fails for the last time or is removed. */
+  changes(): Subscription<ItemStatus> {
+    return this.#queues.onChanged(this.name);
+  }
+
+  /**
+   * Waits for the result of an item that was enqueued with `keepResult`. Uses one subscription meanwhile.
+   *
+   * @throws DecoraftError `CommandRejected` if the item has used all its attempts; `NotFound` if it was removed, or its
+   *   result is not stored; `SessionExpired`; and the signal's reason.
+   */
+  async result(id: number, options: Pick<WaitOptions, 'signal'> = {}): Promise<Data | undefined> {
+    const what = `item ${id} of queue ${this.name}`;
+    const status = await this.#sessions.cluster.trackWait(what, this.#awaitEnd(id, options));
+    if (status?.state === 'completed') return status.result;
+    if (status?.state === 'failed') {
+      throw new DecoraftError('CommandRejected', `${what} has failed: ${status.reason}`, { data: status });
+    }
+    throw new DecoraftError(
+      'NotFound',
+      `${what} was removed or has no result; check keepResult and maxResults`,
+    );
+  }
+
+  /**
+   * Receives items by priority, then in the order in which they were enqueued or became visible again.
    *
    * @returns At least one item if any is available within `waitMs`, otherwise none.
    * @throws DecoraftError `SessionExpired` if the client's session ended while waiting; `Overloaded` if 10,000
@@ -178,7 +274,7 @@ export class Queue<Item = Data> {
       );
       return response.kind === 'delivered' ? response.items.map((item) => this.#toDelivery(item)) : [];
     } catch (thrown) {
-      if (shouldWait && !signal?.aborted && isTimeout(thrown)) return [];
+      if (shouldWait && !signal?.aborted && hasCode(thrown, 'DeadlineExceeded')) return [];
       throw thrown;
     }
   }
@@ -189,8 +285,8 @@ export class Queue<Item = Data> {
    *
    * @throws StaleReceipt if another receiver may have the item, or it was acknowledged already.
    */
-  acknowledge(receipt: number): Promise<void> {
-    return this.#queues.acknowledge(this.name, receipt).catch(toStaleReceipt(receipt));
+  acknowledge(receipt: number, completion?: Completion): Promise<void> {
+    return this.#queues.acknowledge(this.name, receipt, completion).catch(toStaleReceipt(receipt));
   }
 
   /**
@@ -201,14 +297,16 @@ export class Queue<Item = Data> {
   }
 
   /** Returns the item of this receipt to the queue, at once or after `delayMs`. @throws StaleReceipt */
-  reject(receipt: number, { delayMs = 0 }: { readonly delayMs?: number } = {}): Promise<void> {
-    return this.#queues.reject(this.name, receipt, delayMs).catch(toStaleReceipt(receipt));
+  reject(receipt: number, { delayMs = 0, reason }: RejectOptions = {}): Promise<void> {
+    return this.#queues
+      .reject(this.name, receipt, delayMs, reason && truncateReason(reason))
+      .catch(toStaleReceipt(receipt));
   }
 
   /**
    * Receives items and passes them to `handler` until the signal aborts. Acknowledges an item when the handler
    * returns, and rejects it when the handler throws. The visibility timeout is extended while the handler runs,
-   * however long it takes.
+   * however long it takes. After the queue's `maxAttempts`, 10 by default, an item moves to {@link failed}.
    *
    * @returns After the signal aborted and all running handlers have finished.
    * @throws DecoraftError `SessionExpired` if the client's session ended and is not renewed automatically (see
@@ -218,7 +316,35 @@ export class Queue<Item = Data> {
     handler: (delivery: HandledDelivery<Item>) => unknown,
     options: ConsumeOptions = {},
   ): Promise<void> {
-    return consume(this, handler, options);
+    const { onFailed = (error, delivery) => this.#logFailure(error, delivery) } = options;
+    return consume(this, handler, { ...options, onFailed });
+  }
+
+  /** Yields the items that have used all their attempts, the earliest failure first. Reads them in pages. */
+  async *failed(): AsyncIterable<FailedItem<Item>> {
+    for (let after = -1; ;) {
+      const page = await this.#queues.listFailed(this.name, after);
+      if (page.length === 0) return;
+      for (const { body, position, ...failed } of page) {
+        after = position;
+        yield { ...failed, item: body as Item };
+      }
+    }
+  }
+
+  /**
+   * Returns {@link failed} items to the end of the queue, with all their attempts.
+   *
+   * @returns The number of items found.
+   * @throws DecoraftError `InvalidArgument` for more than 1,000 IDs.
+   */
+  retryFailed(ids: readonly number[]): Promise<number> {
+    return this.#queues.retryFailed(this.name, ids).catch(rethrow);
+  }
+
+  /** Deletes {@link failed} items. Returns and throws like {@link retryFailed}. */
+  removeFailed(ids: readonly number[]): Promise<number> {
+    return this.#queues.removeFailed(this.name, ids).catch(rethrow);
   }
 
   /** Changes settings of the queue for all clients. Omitted settings stay as they are. */
@@ -226,9 +352,28 @@ export class Queue<Item = Data> {
     return this.#queues.configure(this.name, settings).catch(rethrow);
   }
 
-  /** Returns the number of items and receivers. */
+  /** Returns the number of items and receivers (a linearizable read). */
   count(): Promise<QueueCounts> {
     return this.#queues.count(this.name);
+  }
+
+  async #awaitEnd(id: number, options: CallOptions): Promise<ItemStatus | undefined> {
+    const queues = this.#queues.with(options);
+    const ends = queues.onEnded(this.name, id);
+    try {
+      await ends.ready;
+      const status = await queues.getStatus(this.name, id);
+      if (!status || status.state === 'completed' || status.state === 'failed') return status;
+      for await (const end of ends) return end;
+      options.signal?.throwIfAborted();
+      throw new DecoraftError('Cancelled', 'the client was closed');
+    } finally {
+      ends.close().catch(() => undefined);
+    }
+  }
+
+  #logFailure(err: unknown, { attempts, id }: Delivery<unknown>): void {
+    warn(this.#sessions.cluster, `queue ${this.name}: attempt ${attempts} of item ${id} failed`, err);
   }
 
   #toDelivery({ body, ...delivered }: Delivered): Delivery<Item> {
@@ -236,19 +381,13 @@ export class Queue<Item = Data> {
     return {
       ...delivered,
       item: body as Item,
-      acknowledge: () => this.acknowledge(receipt),
+      acknowledge: (completion) => this.acknowledge(receipt, completion),
+      setProgress: (progress) =>
+        this.#queues.setProgress(this.name, receipt, progress).catch(toStaleReceipt(receipt)),
       extend: (visibilityMs) => this.extend(receipt, visibilityMs),
       reject: (options) => this.reject(receipt, options),
     };
   }
-}
-
-function isTimeout(thrown: unknown): boolean {
-  return thrown instanceof DecoraftError && thrown.code === 'DeadlineExceeded';
-}
-
-function rethrow(thrown: unknown): never {
-  throw unwrapRejection(thrown);
 }
 
 function toStaleReceipt(receipt: number): (thrown: unknown) => never {
@@ -258,174 +397,4 @@ function toStaleReceipt(receipt: number): (thrown: unknown) => never {
     const isStale = error !== thrown && error instanceof DecoraftError && error.code === 'NotFound';
     throw isStale ? new StaleReceipt(receipt, thrown) : error;
   };
-}
-
-interface ItemSource<Item> {
-  receive(options: ReceiveOptions): Promise<readonly Delivery<Item>[]>;
-}
-
-type Handler<Item> = (delivery: HandledDelivery<Item>) => unknown;
-
-/** How long a worker waits for items in one call, in milliseconds. */
-const WAIT_MS = 20_000;
-const MAX_CONCURRENCY = 1_000;
-
-/** Longer JavaScript timers fire immediately. */
-const MAX_TIMER_MS = 0x7fff_ffff;
-
-const RETRY_DELAY_MS = 200;
-
-/** Implements `Queue.consume`. */
-export async function consume<Item>(
-  source: ItemSource<Item>,
-  handler: Handler<Item>,
-  options: ConsumeOptions,
-): Promise<void> {
-  checkConsumeOptions(handler, options);
-  const { concurrency = 1 } = options;
-  // A failing worker stops the others; they would otherwise run on unnoticed.
-  const end = new AbortController();
-  const abort = (): void => end.abort();
-  if (options.signal?.aborted) return;
-  const removeAbortListener = onAbort(options.signal, abort);
-  try {
-    const workers = Array.from({ length: concurrency }, () =>
-      runWorker(source, handler, options, end.signal).finally(abort),
-    );
-    const ends = await Promise.allSettled(workers);
-    const failed = ends.find((result) => result.status === 'rejected');
-    if (failed) throw failed.reason;
-  } finally {
-    removeAbortListener();
-  }
-}
-
-/** Runs before the first item is received. Otherwise an invalid option would fail, and reject, every item. */
-function checkConsumeOptions(handler: unknown, options: ConsumeOptions): void {
-  if (typeof handler !== 'function') {
-    throw new DecoraftError('InvalidArgument', `handler must be a function, got ${typeof handler}`);
-  }
-  const { concurrency = 1, retryDelayMs = 0, visibilityMs = 1 } = options;
-  if (!Number.isSafeInteger(concurrency) || concurrency < 1 || concurrency > MAX_CONCURRENCY) {
-    const message = `concurrency must be an integer from 1 to ${MAX_CONCURRENCY}, got ${concurrency}`;
-    throw new DecoraftError('InvalidArgument', message);
-  }
-  if (!(visibilityMs > 0 && visibilityMs <= MAX_TIMER_MS)) {
-    const message = `visibilityMs must be above 0 and at most ${MAX_TIMER_MS}, got ${visibilityMs}`;
-    throw new DecoraftError('InvalidArgument', message);
-  }
-  if (!(retryDelayMs >= 0)) {
-    const message = `retryDelayMs must be a number of at least 0, got ${retryDelayMs}`;
-    throw new DecoraftError('InvalidArgument', message);
-  }
-}
-
-async function runWorker<Item>(
-  source: ItemSource<Item>,
-  handler: Handler<Item>,
-  options: ConsumeOptions,
-  end: AbortSignal,
-): Promise<void> {
-  const { visibilityMs = 30_000 } = options;
-  let isExpired = false;
-  while (!end.aborted) {
-    try {
-      const deliveries = await source.receive({ visibilityMs, waitMs: WAIT_MS, signal: end });
-      isExpired = false;
-      for (const delivery of deliveries) await handle(delivery, handler, visibilityMs, options);
-    } catch (thrown) {
-      if (end.aborted) return;
-      const isEnded = thrown instanceof DecoraftError && thrown.code === 'SessionExpired';
-      // The next call opens a new session, or fails with the same error again.
-      if (!isRetryableOrUnknown(thrown) && (!isEnded || isExpired)) throw thrown;
-      isExpired = isEnded;
-      await sleep();
-    }
-  }
-}
-
-/** Never throws: a failing item must not stop the loop. */
-async function handle<Item>(
-  delivery: Delivery<Item>,
-  handler: Handler<Item>,
-  visibilityMs: number,
-  { onFailed, retryDelayMs = 0 }: ConsumeOptions,
-): Promise<void> {
-  const extender = new DeliveryExtender(delivery, visibilityMs);
-  try {
-    await handler({ ...delivery, signal: extender.signal });
-  } catch (error) {
-    extender.end();
-    onFailed?.(error, delivery);
-    await confirm(() => delivery.reject({ delayMs: retryDelayMs })).catch(() => undefined);
-    return;
-  }
-  extender.end();
-  await confirm(() => delivery.acknowledge()).catch((error: unknown) => onFailed?.(error, delivery));
-}
-
-/**
- * Retries until the cluster has confirmed the call. If the first attempt took effect without a response, the receipt
- * is stale in the second.
- */
-async function confirm(call: () => Promise<void>): Promise<void> {
-  for (let isFirst = true; ; isFirst = false) {
-    try {
-      return await call();
-    } catch (thrown) {
-      if (!isFirst && thrown instanceof StaleReceipt) return;
-      if (!isRetryableOrUnknown(thrown)) throw thrown;
-    }
-    await sleep();
-  }
-}
-
-function sleep(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, RETRY_DELAY_MS));
-}
-
-/** Extends the visibility timeout of an item while its handler runs, and aborts its signal when the item is lost. */
-class DeliveryExtender {
-  readonly #lost = new AbortController();
-  readonly #delivery: Delivery<unknown>;
-  readonly #visibilityMs: number;
-  readonly #timer: ReturnType<typeof setInterval>;
-  /** Start of the last successful extension, in local monotonic time. */
-  #heldAtMs = performance.now();
-  #isExtending = false;
-
-  constructor(delivery: Delivery<unknown>, visibilityMs: number) {
-    this.#delivery = delivery;
-    this.#visibilityMs = visibilityMs;
-    this.#timer = setInterval(() => void this.#extend(), visibilityMs / 3);
-  }
-
-  get signal(): AbortSignal {
-    return this.#lost.signal;
-  }
-
-  end(): void {
-    clearInterval(this.#timer);
-  }
-
-  async #extend(): Promise<void> {
-    const nowMs = performance.now();
-    // After a long pause or disconnection, the timeout has certainly ended. No request is needed to find out.
-    if (nowMs - this.#heldAtMs > this.#visibilityMs) this.#lose(new StaleReceipt(this.#delivery.receipt));
-    if (this.#isExtending) return;
-    this.#isExtending = true;
-    try {
-      await this.#delivery.extend(this.#visibilityMs);
-      this.#heldAtMs = nowMs;
-    } catch (thrown) {
-      if (thrown instanceof StaleReceipt) this.#lose(thrown);
-    } finally {
-      this.#isExtending = false;
-    }
-  }
-
-  #lose(reason: StaleReceipt): void {
-    this.#lost.abort(reason);
-    this.end();
-  }
 }

@@ -1,16 +1,34 @@
 import { cmd, DecoraftError, event, qry, StateMachine, sub, type TimerId } from 'decoraft';
-import { checkDuration, checkInteger } from './checks.js';
+import { checkDuration, checkInteger, getPageLimit, takePage } from './checks.js';
 import { countBytes, MAX_PAGE_BYTES } from './count-bytes.js';
+import type { Data } from './data.js';
 import {
+  addReady,
+  checkItemOptions,
+  checkRoom,
+  checkSmall,
+  countItems,
+  describeFull,
+  findFailed,
+  getDelivery,
+  getStatus,
+  isDead,
+  keepResult,
+  MAX_BATCH,
+  peekDeliverable,
+  removeReady,
+  takeFailed,
+} from './queue-items.js';
+import {
+  type Completion,
   createQueueState,
   type Delivered,
   type Enqueued,
   type EnqueueRequest,
+  type Failed,
   findDuplicate,
-  type InFlightItem,
+  type ItemStatus,
   isUnused,
-  peek,
-  push,
   type QueueCounts,
   type QueueDeliveryNotice,
   type QueueItem,
@@ -20,7 +38,7 @@ import {
   type Receiver,
   type ReceiveRequest,
   rememberDeduplicationId,
-  shift,
+  truncateReason,
 } from './queue-state.js';
 import {
   addWaiter,
@@ -34,15 +52,13 @@ import {
 
 /** Maximum number of receivers that wait for the items of one queue. */
 const MAX_RECEIVERS = 10_000;
-/** Maximum number of items in one delivery. */
-const MAX_BATCH = 1_000;
 
 /**
  * Any number of named queues with at-least-once delivery. Names need not be created; a queue without items, receivers
  * and settings takes no memory. Each item is delivered to one receiver at a time. If the receiver does not
  * acknowledge it before the visibility timeout or the end of its session, the item is delivered again. Every delivery
- * has a receipt, and only the latest one is valid, so late receivers are rejected. Items are delivered in the order
- * in which they were enqueued or became visible again.
+ * has a receipt, and only the latest one is valid, so late receivers are rejected. Items are delivered by priority,
+ * then in the order in which they were enqueued or became visible again.
  *
  * On the nodes: `machines: { queues: new Queues() }`. In a client: `new Queue<Task>(cluster, 'queues', 'mail')`.
  */
@@ -60,6 +76,12 @@ export class Queues extends StateMachine {
   /** Notifies a waiter that one of its waiting requests got items. */
   @sub onDelivered = event<(waiter: number) => QueueDeliveryNotice>();
 
+  /** Notifies when an item of this queue reports progress, completes, fails or is removed. */
+  @sub onChanged = event<(name: string) => ItemStatus>();
+
+  /** Notifies when this item completes, fails or is removed. */
+  @sub onEnded = event<(name: string, id: number) => ItemStatus>();
+
   /** Registers the client's session as a waiter, until the session ends. @returns The waiter's ID. */
   @cmd register(): number {
     return addWaiter(this.waiters, this.context.session);
@@ -71,13 +93,19 @@ export class Queues extends StateMachine {
    * @throws DecoraftError `InvalidArgument` for numbers that are not integers of at least 0.
    */
   @cmd configure(name: string, settings: Partial<QueueSettings>): void {
-    const { deduplicationMs = 0, maxAttempts = 0, maxItems = 0 } = settings;
-    checkInteger('maxItems', maxItems);
-    checkInteger('maxAttempts', maxAttempts);
-    checkInteger('deduplicationMs', deduplicationMs);
     const queue = this.findOrCreateQueue(name);
     const named = Object.entries(settings).filter(([, value]) => value !== undefined);
+    for (const [key, value] of named) if (typeof value === 'number') checkInteger(key, value);
+    const { rateWindowMs } = queue.settings;
     queue.settings = { ...queue.settings, ...Object.fromEntries(named) };
+    if (
+      queue.rateWindow &&
+      (queue.settings.rateLimit === 0 || queue.settings.rateWindowMs !== rateWindowMs)
+    ) {
+      this.cancel(queue.rateWindow.timer);
+      queue.rateWindow = undefined;
+    }
+    this.dispatch(name, queue);
     this.save(name, queue);
   }
 
@@ -87,29 +115,52 @@ export class Queues extends StateMachine {
    * @throws DecoraftError `Overloaded` if the queue is full; `InvalidArgument`
    */
   @cmd enqueue(name: string, request: EnqueueRequest): Enqueued {
-    const { body, deduplicationId, delayMs } = request;
+    const { deduplicationId } = request;
+    checkItemOptions(request.options ?? {});
     const { time } = this.context;
     const queue = this.findOrCreateQueue(name);
     if (deduplicationId !== undefined) {
       const before = findDuplicate(queue, deduplicationId, time);
       if (before !== undefined) return { id: before, isDuplicate: true };
     }
-    const { maxItems } = queue.settings;
-    if (queue.items.size >= maxItems) {
-      throw new DecoraftError(
-        'Overloaded',
-        `queue ${name} is full (${maxItems} items); retry later or raise maxItems`,
-      );
-    }
-    const id = this.lastItem + 1;
-    if (delayMs !== 0) this.schedule(delayMs, 'endDelay', name, id);
-    this.lastItem = id;
-    queue.items.set(id, { id, body, enqueuedAtMs: time, attempts: 0 });
-    this.save(name, queue);
+    checkRoom(this.queues, name);
+    const id = this.add(name, queue, request);
     if (deduplicationId !== undefined) rememberDeduplicationId(queue, deduplicationId, id, time);
-    if (delayMs === 0) this.makeReady(name, queue, id);
-    else queue.delayed.add(id);
     return { id, isDuplicate: false };
+  }
+
+  /** Enqueues an item every `everyMs`, at least 100. Keeps the phase if `key` has this interval already. */
+  @cmd repeat(name: string, key: string, body: Data, everyMs: number): void {
+    checkInteger('everyMs', everyMs, 100);
+    const queue = this.findOrCreateQueue(name);
+    const before = queue.repetitions.get(key);
+    if (before?.everyMs === everyMs) return void (before.body = body);
+    const timer = this.schedule(everyMs, 'enqueueRepeated', name, key);
+    if (before) this.cancel(before.timer);
+    const lastItem = before?.lastItem ?? 0;
+    queue.repetitions.set(key, { body, everyMs, startMs: this.context.time, timer, lastItem });
+    this.save(name, queue);
+  }
+
+  /** Ends a repetition. @returns Whether it existed. */
+  @cmd stopRepeating(name: string, key: string): boolean {
+    const queue = this.findOrCreateQueue(name);
+    const repetition = queue.repetitions.get(key);
+    if (!repetition) return false;
+    this.cancel(repetition.timer);
+    queue.repetitions.delete(key);
+    this.save(name, queue);
+    return true;
+  }
+
+  /** Deletes an item that is ready or delayed. @returns Whether there was such an item. */
+  @cmd remove(name: string, id: number): boolean {
+    const queue = this.findOrCreateQueue(name);
+    const timer = queue.delayed.get(id);
+    if (timer !== undefined) this.cancel(timer);
+    if (!queue.delayed.delete(id) && !removeReady(queue, id)) return false;
+    this.endItem(name, queue, { id, state: 'removed' });
+    return true;
   }
 
   /**
@@ -165,13 +216,30 @@ export class Queues extends StateMachine {
   /**
    * Deletes an item after it was processed.
    *
-   * @throws DecoraftError `NotFound` if the receipt is no longer valid.
+   * @throws DecoraftError `NotFound` if the receipt is no longer valid; `Overloaded` if another queue in `forward` is
+   *   full; `InvalidArgument` for a large result.
    */
-  @cmd acknowledge(name: string, receipt: number): void {
+  @cmd acknowledge(name: string, receipt: number, completion?: Completion): void {
+    const { forward = [], result } = completion ?? {};
     const queue = this.findOrCreateQueue(name);
+    getDelivery(queue, receipt);
+    checkSmall('result', result);
+    for (const next of forward) if (next.queue !== name) checkRoom(this.queues, next.queue);
     const { item } = this.endDelivery(queue, receipt);
-    queue.items.delete(item.id);
-    this.save(name, queue);
+    if (item.options?.keepResult) keepResult(queue, item.id, result);
+    this.endItem(name, queue, { id: item.id, state: 'completed', result });
+    for (const { item: body, queue: to } of forward)
+      this.add(to, this.findOrCreateQueue(to), { body, delayMs: 0 });
+  }
+
+  /** Stores the progress of a delivered item. @throws DecoraftError `NotFound`, `InvalidArgument` like `acknowledge`. */
+  @cmd setProgress(name: string, receipt: number, progress: Data): void {
+    checkSmall('progress', progress);
+    const queue = this.findOrCreateQueue(name);
+    const { item: id } = getDelivery(queue, receipt);
+    const item = queue.items.get(id);
+    if (item) item.progress = progress;
+    this.onChanged(name).notify({ id, state: 'delivered', progress });
   }
 
   /**
@@ -181,7 +249,7 @@ export class Queues extends StateMachine {
    */
   @cmd extend(name: string, receipt: number, visibilityMs: number): void {
     checkDuration('visibilityMs', visibilityMs);
-    const delivery = this.getDelivery(this.findOrCreateQueue(name), receipt);
+    const delivery = getDelivery(this.findOrCreateQueue(name), receipt);
     const timer = this.schedule(visibilityMs, 'expire', name, receipt);
     this.cancel(delivery.timer);
     delivery.timer = timer;
@@ -192,15 +260,50 @@ export class Queues extends StateMachine {
    *
    * @throws DecoraftError `NotFound` if the receipt is no longer valid; `InvalidArgument`
    */
-  @cmd reject(name: string, receipt: number, delayMs: number): void {
+  @cmd reject(name: string, receipt: number, delayMs: number, reason?: string): void {
     checkDuration('delayMs', delayMs);
     const queue = this.findOrCreateQueue(name);
-    const { item: id } = this.getDelivery(queue, receipt);
+    const { item: id } = getDelivery(queue, receipt);
+    const isDelayed = delayMs !== 0 && !isDead(name, queue, id);
     // Throws if the group has too many timers, so it must run before any change.
-    if (delayMs !== 0) this.schedule(delayMs, 'endDelay', name, id);
+    if (isDelayed) queue.delayed.set(id, this.schedule(delayMs, 'endDelay', name, id));
     const { item } = this.endDelivery(queue, receipt);
-    if (delayMs === 0 || this.isDead(queue, item)) return this.redeliver(name, queue, item);
-    queue.delayed.add(id);
+    if (isDelayed) this.dispatch(name, queue);
+    else this.redeliver(name, queue, item, reason ?? 'rejected');
+  }
+
+  /**
+   * Returns a page of the items that have used all their attempts, the earliest failure first.
+   *
+   * @param after The last `position` of the previous page.
+   * @throws DecoraftError `InvalidArgument` unless `limit` is 1 to 1,000; it is 100 by default.
+   */
+  @qry listFailed(name: string, after?: number, limit?: number): readonly Failed[] {
+    const count = getPageLimit(limit === undefined ? {} : { limit });
+    const failed = findFailed(this.queues, name, count, (_id, position) => position > (after ?? -1));
+    return takePage(failed, ({ body, reason }) => [body, reason]);
+  }
+
+  /**
+   * Returns failed items to their queue with all attempts, even beyond `maxItems`.
+   *
+   * @returns The number of items found.
+   * @throws DecoraftError `InvalidArgument` for more than 1,000 IDs.
+   */
+  @cmd retryFailed(name: string, ids: readonly number[]): number {
+    const items = takeFailed(this.queues, name, ids);
+    const queue = this.findOrCreateQueue(name);
+    for (const { body, enqueuedAtMs, id, options } of items) {
+      queue.items.set(id, { id, body, enqueuedAtMs, attempts: 0, ...(options && { options }) });
+      this.makeReady(name, queue, id);
+    }
+    this.save(name, queue);
+    return items.length;
+  }
+
+  /** Deletes failed items. Returns and throws like `retryFailed`. */
+  @cmd removeFailed(name: string, ids: readonly number[]): number {
+    return takeFailed(this.queues, name, ids).length;
   }
 
   /** Called by a timer when the delay of an item ends. */
@@ -210,11 +313,33 @@ export class Queues extends StateMachine {
     if (queue?.delayed.delete(id)) this.makeReady(name, queue, id);
   }
 
+  /** Called by the timer of a repetition. Skips a turn while its last item is unfinished or the queue is full. */
+  @cmd enqueueRepeated(name: string, key: string): void {
+    this.assertCalledByTimer();
+    const queue = this.findOrCreateQueue(name);
+    const repetition = queue.repetitions.get(key);
+    if (!repetition) return;
+    const { body, everyMs, lastItem, startMs } = repetition;
+    const delayMs = everyMs - ((this.context.time - startMs) % everyMs);
+    repetition.timer = this.schedule(delayMs, 'enqueueRepeated', name, key);
+    if (queue.items.has(lastItem) || describeFull(this.queues, name)) return;
+    repetition.lastItem = this.add(name, queue, { body, delayMs: 0 });
+  }
+
+  /** Called by a timer when a window of the rate limit ends. */
+  @cmd endRateWindow(name: string): void {
+    this.assertCalledByTimer();
+    const queue = this.findOrCreateQueue(name);
+    queue.rateWindow = undefined;
+    this.dispatch(name, queue);
+  }
+
   /** Called by a timer when an item was not acknowledged in time. */
   @cmd expire(name: string, receipt: number): void {
     this.assertCalledByTimer();
     const queue = this.queues.get(name);
-    if (queue?.inFlight.has(receipt)) this.redeliver(name, queue, this.endDelivery(queue, receipt).item);
+    if (!queue?.inFlight.has(receipt)) return;
+    this.redeliver(name, queue, this.endDelivery(queue, receipt).item, 'the visibility timeout ended');
   }
 
   /** Returns all items of this waiter, cancels its requests and removes it. */
@@ -223,20 +348,17 @@ export class Queues extends StateMachine {
   }
 
   /** Returns the number of items and receivers. */
-  @qry count(name: string): QueueCounts {
-    const queue = this.queues.get(name);
-    if (!queue) return { ready: 0, delayed: 0, delivered: 0, receivers: 0 };
-    const { delayed, inFlight, ready, receivers } = queue;
-    return {
-      ready: ready.values.size,
-      delayed: delayed.size,
-      delivered: inFlight.size,
-      receivers: receivers.size,
-    };
+  @qry({ consistency: 'linearizable' }) count(name: string): QueueCounts {
+    return countItems(this.findOrCreateQueue(name));
+  }
+
+  /** Returns the state of an item; `undefined` if it is no longer stored. */
+  @qry({ consistency: 'linearizable' }) getStatus(name: string, id: number): ItemStatus | undefined {
+    return getStatus(this.queues, name, id);
   }
 
   /** Returns the settings of a queue. */
-  @qry getSettings(name: string): QueueSettings {
+  @qry({ consistency: 'linearizable' }) getSettings(name: string): QueueSettings {
     return this.findOrCreateQueue(name).settings;
   }
 
@@ -258,6 +380,30 @@ export class Queues extends StateMachine {
   private save(name: string, queue: QueueState): void {
     if (isUnused(name, queue)) this.queues.delete(name);
     else this.queues.set(name, queue);
+  }
+
+  private add(name: string, queue: QueueState, { body, delayMs, options }: EnqueueRequest): number {
+    const id = this.lastItem + 1;
+    if (delayMs !== 0) queue.delayed.set(id, this.schedule(delayMs, 'endDelay', name, id));
+    this.lastItem = id;
+    queue.items.set(id, {
+      id,
+      body,
+      enqueuedAtMs: this.context.time,
+      attempts: 0,
+      ...(options && { options }),
+    });
+    this.save(name, queue);
+    if (delayMs === 0) this.makeReady(name, queue, id);
+    return id;
+  }
+
+  private endItem(name: string, queue: QueueState, status: ItemStatus): void {
+    queue.items.delete(status.id);
+    this.onChanged(name).notify(status);
+    this.onEnded(name, status.id).notify(status);
+    this.dispatch(name, queue);
+    this.save(name, queue);
   }
 
   /**
@@ -283,7 +429,7 @@ export class Queues extends StateMachine {
       count += 1;
       const queue = this.queues.get(name);
       if (queue?.settings.onSessionEnd !== 'redeliver') receipts.delete(receipt);
-      else this.redeliver(name, queue, this.endDelivery(queue, receipt).item);
+      else this.redeliver(name, queue, this.endDelivery(queue, receipt).item, "the receiver's session ended");
     }
     this.receipts.delete(waiter);
     removeWaiter(this.waiters, waiter);
@@ -305,37 +451,35 @@ export class Queues extends StateMachine {
     const { max, requestId, visibilityMs, waiter } = receiver;
     const delivered: Delivered[] = [];
     let bytes = 0;
-    while (delivered.length < max && queue.ready.values.size > 0) {
-      bytes += countBytes(queue.items.get(peek(queue.ready) ?? 0)?.body);
+    const { rateLimit, rateWindowMs } = queue.settings;
+    for (let item = peekDeliverable(queue); item && delivered.length < max; item = peekDeliverable(queue)) {
+      bytes += countBytes(item.body);
       if (delivered.length > 0 && bytes > MAX_PAGE_BYTES) break;
       const receipt = Math.max(this.lastReceipt + 1, this.context.index);
       let timer: TimerId;
       try {
+        if (rateLimit > 0)
+          queue.rateWindow ??= { count: 0, timer: this.schedule(rateWindowMs, 'endRateWindow', name) };
         timer = this.schedule(visibilityMs, 'expire', name, receipt);
       } catch (thrown) {
         if (mustThrow && delivered.length === 0) throw thrown;
         break;
       }
       this.lastReceipt = receipt;
-      const item = queue.items.get(shift(queue.ready) ?? 0);
-      if (!item) throw new DecoraftError('Internal', `queue ${name}: a ready item is missing`);
+      removeReady(queue, item.id);
+      if (queue.rateWindow) queue.rateWindow.count += 1;
       item.attempts += 1;
       queue.inFlight.set(receipt, { item: item.id, waiter, requestId, timer });
       const receipts = this.receipts.get(waiter) ?? new Map<number, string>();
       this.receipts.set(waiter, receipts.set(receipt, name));
-      delivered.push({ ...item, receipt });
+      const { failure: _failure, progress: _progress, options, ...fields } = item;
+      delivered.push({ ...fields, receipt, ...(options?.keepResult && { keepResult: true }) });
     }
     return delivered;
   }
 
-  private getDelivery(queue: QueueState, receipt: number): InFlightItem {
-    const delivery = queue.inFlight.get(receipt);
-    if (delivery) return delivery;
-    throw new DecoraftError('NotFound', `receipt ${receipt} is no longer valid`, { data: { receipt } });
-  }
-
   private endDelivery(queue: QueueState, receipt: number): { readonly item: QueueItem } {
-    const { item: id, timer, waiter } = this.getDelivery(queue, receipt);
+    const { item: id, timer, waiter } = getDelivery(queue, receipt);
     const item = queue.items.get(id);
     if (!item) throw new DecoraftError('Internal', `the item of receipt ${receipt} is missing`);
     this.cancel(timer);
@@ -346,26 +490,30 @@ export class Queues extends StateMachine {
     return { item };
   }
 
-  private isDead({ settings }: QueueState, { attempts }: QueueItem): boolean {
-    return settings.maxAttempts > 0 && attempts >= settings.maxAttempts;
-  }
-
   /** Makes an item available again after a failed delivery, or moves it to the dead-letter queue. */
-  private redeliver(name: string, queue: QueueState, item: QueueItem): void {
+  private redeliver(name: string, queue: QueueState, item: QueueItem, reason: string): void {
     const { deadLetters } = queue.settings;
-    if (!this.isDead(queue, item) || deadLetters === name) return this.makeReady(name, queue, item.id);
-    queue.items.delete(item.id);
-    this.save(name, queue);
+    if (!isDead(name, queue, item.id)) return this.makeReady(name, queue, item.id);
+    this.endItem(name, queue, { id: item.id, state: 'failed', reason: truncateReason(reason) });
     const dead = this.findOrCreateQueue(deadLetters);
+    const failure = {
+      reason: truncateReason(reason),
+      attempts: item.attempts,
+      failedAtMs: this.context.time,
+    };
     // Ignores `maxItems` of the dead-letter queue, so that no item is lost.
-    dead.items.set(item.id, { ...item, attempts: 0, from: name });
+    dead.items.set(item.id, { ...item, attempts: 0, from: name, failure });
     this.save(deadLetters, dead);
     this.makeReady(deadLetters, dead, item.id);
   }
 
-  /** Makes an item ready, and delivers it to the first waiting receiver, if any. */
   private makeReady(name: string, queue: QueueState, id: number): void {
-    push(queue.ready, id);
+    addReady(queue, id);
+    this.dispatch(name, queue);
+  }
+
+  /** Delivers ready items to waiting receivers, as far as the settings allow. */
+  private dispatch(name: string, queue: QueueState): void {
     for (const [key, receiver] of queue.receivers) {
       const items = this.deliver(name, queue, receiver, false);
       if (items.length === 0) return;

@@ -139,7 +139,7 @@ export class Semaphores extends StateMachine {
   }
 
   /** Returns the state of a semaphore; `undefined` if it was never used. */
-  @qry inspect(name: string): SemaphoreState | undefined {
+  @qry({ consistency: 'linearizable' }) inspect(name: string): SemaphoreState | undefined {
     const queue = this.queues.byName.get(name);
     return queue && { permits: queue.permits, used: queue.used, waiting: queue.waiting.size };
   }

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { consume } from '../src/queue.js';
+import { consume } from '../src/queue-worker.js';
 
 it.each<[string, unknown, object]>([
   ['handler must be a function, got string', 'print', {}],

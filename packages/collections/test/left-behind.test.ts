@@ -71,7 +71,7 @@ describe('an unused queue is deleted', () => {
     run('enqueue', 'q', enqueue);
     const receipt = take('q');
     // Returning to the default settings does not delete a queue that still has an item.
-    run('configure', 'q', { maxAttempts: 0 });
+    run('configure', 'q', { maxAttempts: 10 });
     expect(names(log)).toEqual(['q']);
     run('acknowledge', 'q', receipt);
     expect(names(log)).toEqual([]);

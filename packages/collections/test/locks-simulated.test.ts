@@ -1,6 +1,6 @@
 import { DecoraftError } from 'decoraft/client';
 import { type Check, type Operation, simulate, type WorkloadContext } from 'decoraft/testing';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { Lock } from '../src/client.js';
 import { Locks } from '../src/index.js';
 import { exclusive } from './support/exclusive.js';
@@ -69,6 +69,9 @@ it('a lock has one holder at a time under faults, and cancelled requests never b
 });
 
 it('a session that ends while holding many locks passes all of them on', async () => {
+  // Development mode copies the whole state for each command. The test above runs in that mode.
+  vi.stubEnv('NODE_ENV', 'production');
+  onTestFinished(() => void vi.unstubAllEnvs());
   const count = 1_200;
   const locksAre: { phase: 'free' | 'held' | 'requested' } = { phase: 'free' };
   let passedOn = 0;

@@ -1,7 +1,7 @@
 import type { Cluster, Unsubscribe } from 'decoraft/client';
 import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { consume } from '../src/queue.js';
+import { consume } from '../src/queue-worker.js';
 import { requestAndWait, type WaiterNotice, WaiterSessions } from '../src/waiting.js';
 
 // Node warns about more than ten listeners.

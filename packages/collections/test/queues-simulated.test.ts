@@ -111,7 +111,7 @@ it('consume() handles every item, and retries those whose handler throws', async
           handled.set(item, (handled.get(item) ?? 0) + 1);
           if (handled.get(item) === 1 && Number(item) % 5 === 0) throw new Error('not the first time');
         },
-        { concurrency: 3, signal: end.signal, visibilityMs: 1_000 },
+        { concurrency: 3, signal: end.signal, visibilityMs: 1_000, onFailed: () => undefined },
       );
       await sleep(3_000);
       end.abort();

@@ -155,7 +155,7 @@ describe('a queue', () => {
     run(ann, 'configure', { maxItems: 1 });
     // Like an omitted option: otherwise it would remove the limit.
     run(ann, 'configure', { maxItems: undefined });
-    expect(log.query('getSettings', 'q')).toMatchObject({ maxItems: 1, maxAttempts: 0 });
+    expect(log.query('getSettings', 'q')).toMatchObject({ maxItems: 1, maxAttempts: 10 });
     enqueue(ann, 'a');
     receive(ann);
     expect(() => enqueue(ann, 'b')).toThrow('queue q is full (1 items)');
@@ -220,7 +220,8 @@ it('a queue behaves like plain lists: no item is lost, and old receipts are reje
         return items.map(({ attempts, id }) => ({ id, attempts }));
       };
       const assertNotified = (given: readonly Given[]): void => {
-        const notifications = log.takeNotifications() as (Given & { items: readonly Delivered[] })[];
+        const all = log.takeNotifications() as (Given & { items: readonly Delivered[] })[];
+        const notifications = all.filter((notification) => !('state' in notification));
         expect(notifications.map(({ items, requestId }) => ({ requestId, items: note(items) }))).toEqual(
           given,
         );

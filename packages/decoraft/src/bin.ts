@@ -1,8 +1,8 @@
 #!/usr/bin/env node
 /**
  * The `decoraft` command. Runs `@decoraft/cli` if it is installed, or downloads it with npx. This package does not
- * depend on the command line tool, so production installations contain no compiler. `npx decoraft init` works in an
- * empty folder.
+ * depend on the command line tool, so production installations contain no compiler. It is not even an optional peer,
+ * which `npm install --omit=dev` would install. `npx decoraft init` works in an empty folder.
  */
 import { spawn } from 'node:child_process';
 import { createRequire } from 'node:module';

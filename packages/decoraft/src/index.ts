@@ -16,6 +16,7 @@ export {
   IS_LEADER,
   type Logger,
   type LogLevel,
+  type Principal,
   type VectorClock,
   vectorClock,
 } from '@decoraft/base';

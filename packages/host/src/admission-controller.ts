@@ -1,49 +1,14 @@
-import { type Clock, FairLimiter, type FairLimiterLimits, type LimiterClientId } from '@decoraft/base';
+import {
+  type Clock,
+  FairLimiter,
+  type FairLimiterLimits,
+  type LimiterClientId,
+  WaitQueue,
+  type WaitQueueEntry,
+} from '@decoraft/base';
 import { DecoraftError } from '@decoraft/protocol';
 import type { CallContext } from '@decoraft/rpc';
 import type { HostSettings } from './ports.js';
-
-/** An entry of a {@link WaitQueue}. */
-export interface WaitQueueEntry<Item> {
-  readonly item: Item;
-  /** Whether the entry is still queued. */
-  isQueued: boolean;
-  /** The neighbours in the queue. */
-  before: WaitQueueEntry<Item> | undefined;
-  after: WaitQueueEntry<Item> | undefined;
-}
-
-/**
- * A linked list of waiting items in order of arrival. Reads the first in constant time after any removals; a `Set`
- * would have to skip recently deleted entries.
- */
-export class WaitQueue<Item> {
-  #first: WaitQueueEntry<Item> | undefined;
-  #last: WaitQueueEntry<Item> | undefined;
-
-  get first(): Item | undefined {
-    return this.#first?.item;
-  }
-
-  add(item: Item): WaitQueueEntry<Item> {
-    const entry: WaitQueueEntry<Item> = { item, isQueued: true, before: this.#last, after: undefined };
-    if (this.#last) this.#last.after = entry;
-    else this.#first = entry;
-    this.#last = entry;
-    return entry;
-  }
-
-  /** Removes an entry. Repeated calls have no effect. */
-  remove(entry: WaitQueueEntry<Item>): void {
-    if (!entry.isQueued) return;
-    entry.isQueued = false;
-    const { after, before } = entry;
-    if (before) before.after = after;
-    else this.#first = after;
-    if (after) after.before = before;
-    else this.#last = before;
-  }
-}
 
 /** Length of a measuring period. Throughput is measured over the current and the previous one. */
 const PERIOD_MS = 500;
@@ -79,13 +44,13 @@ export class ThroughputEstimator {
     this.#current = { sinceMs: nowMs, count: 0, bytes: 0 };
   }
 
-  /** Records a completed request. */
-  completed(bytes: number, nowMs: number): void {
+  /** Records a completed request with `count` calls. */
+  completed(bytes: number, nowMs: number, count = 1): void {
     if (nowMs - this.#current.sinceMs >= PERIOD_MS) {
       this.#previous = this.#current;
       this.#current = { sinceMs: nowMs, count: 0, bytes: 0 };
     }
-    this.#current.count += 1;
+    this.#current.count += count;
     this.#current.bytes += bytes;
   }
 
@@ -139,6 +104,8 @@ type Result = Uint8Array | Promise<Uint8Array>;
 
 interface AdmissionRequest {
   readonly payload: Uint8Array;
+  /** Number of commands or queries in the request; 1 by default. */
+  readonly count?: number;
   /** Identifies the client by its connection. */
   readonly call: Pick<CallContext, 'connection'>;
   /** Whether another server forwards the request of one of its clients. */
@@ -147,6 +114,7 @@ interface AdmissionRequest {
 
 interface AdmittedRequest {
   readonly client: LimiterClientId;
+  readonly count: number;
   readonly bytes: number;
   readonly sinceMs: number;
 }
@@ -177,14 +145,15 @@ class AdmissionController {
   run(request: AdmissionRequest, work: () => Result): Result {
     const { id } = request.call.connection;
     const { length: bytes } = request.payload;
+    const { count = 1 } = request;
     const nowMs = this.#clock.monotonicMs();
     this.#admit(request, nowMs);
-    const admitted = this.#pending.add({ client: id, bytes, sinceMs: nowMs });
+    const admitted = this.#pending.add({ client: id, count, bytes, sinceMs: nowMs });
     try {
       const result = work();
       // Keep only the size of the payload, not the payload itself.
       if (result instanceof Promise) return this.#releaseAfter(result, admitted);
-      this.#throughput.completed(bytes, nowMs);
+      this.#throughput.completed(bytes, nowMs, count);
       this.#release(admitted);
       return result;
     } catch (thrown) {
@@ -199,7 +168,7 @@ class AdmissionController {
   ): Promise<Uint8Array> {
     try {
       const result = await work;
-      this.#throughput.completed(admitted.item.bytes, this.#clock.monotonicMs());
+      this.#throughput.completed(admitted.item.bytes, this.#clock.monotonicMs(), admitted.item.count);
       return result;
     } finally {
       this.#release(admitted);
@@ -214,12 +183,12 @@ class AdmissionController {
 
   #release(admitted: WaitQueueEntry<AdmittedRequest>): void {
     this.#pending.remove(admitted);
-    this.#limiter.release(admitted.item.client, admitted.item.bytes);
+    this.#limiter.release(admitted.item.client, admitted.item.bytes, admitted.item.count);
   }
 
-  #admit({ call, isForwarded = false, payload }: AdmissionRequest, nowMs: number): void {
+  #admit({ call, count = 1, isForwarded = false, payload }: AdmissionRequest, nowMs: number): void {
     if (this.#limiter.count === 0) this.#throughput.begin(nowMs);
-    const options = { isMany: isForwarded, atMost: this.#getCurrentLimit(nowMs) };
+    const options = { count, isMany: isForwarded, atMost: this.#getCurrentLimit(nowMs) };
     if (!this.#limiter.tryAcquire(call.connection.id, payload.length, options))
       throw this.#createOverloadedError(nowMs);
   }

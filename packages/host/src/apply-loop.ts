@@ -18,8 +18,8 @@ export interface ApplyListener {
   configurationApplied(configuration: Configuration): void;
   /** Handles the side effects of an entry, before any later entry is applied. */
   handleEffects(effects: readonly Effect[]): void;
-  /** Entries with a total size of `bytes` have been applied. */
-  entriesApplied(bytes: number): void;
+  /** Entries have been applied. See `SnapshotScheduler.applied`. */
+  entriesApplied(bytes: number, batchedCommands: number): void;
   /** A snapshot from another server is about to be restored. When this resolves, no view of the state may be open. */
   beforeRestore(): Promise<void>;
   fail(error: unknown): void;
@@ -46,14 +46,16 @@ type Work =
  * place that resolves pending proposals.
  *
  * Entries are applied synchronously, with two exceptions. During a restore, or while an open view must first be
- * settled, they wait without blocking the event loop. After {@link MAX_TURN_MS}, the remaining entries are applied in
- * another turn.
+ * settled, they wait without blocking the event loop. After {@link MAX_TURN_MS}, the remaining entries, or the remaining
+ * commands of a batch, are applied in another turn.
  */
 export class ApplyLoop {
   readonly #options: ApplyLoopOptions;
   readonly #queue: Work[] = [];
   #isBusy = false;
   #turnEndsMs = 0;
+  /** Whether the first queued entry is a batch that was applied in part. */
+  #isPaused = false;
   #isStopped = false;
   #restoring: Deferred<void> | undefined;
 
@@ -99,7 +101,7 @@ export class ApplyLoop {
       if (!work) return;
       const pending = this.#perform(work);
       if (pending) void this.#continueAfter(pending);
-      else if (this.#queue.length > 0 && this.#hasTurnEnded)
+      else if (this.#queue.length > 0 && this.#hasTurnEnded())
         void this.#continueAfter(this.#options.yieldToEventLoop());
     }
   }
@@ -108,9 +110,7 @@ export class ApplyLoop {
     this.#turnEndsMs = this.#options.clock.monotonicMs() + MAX_TURN_MS;
   }
 
-  get #hasTurnEnded(): boolean {
-    return this.#options.clock.monotonicMs() >= this.#turnEndsMs;
-  }
+  readonly #hasTurnEnded = (): boolean => this.#options.clock.monotonicMs() >= this.#turnEndsMs;
 
   async #continueAfter(pending: Promise<void>): Promise<void> {
     this.#isBusy = true;
@@ -127,7 +127,7 @@ export class ApplyLoop {
     const { group } = this.#options;
     switch (work.kind) {
       case 'entries':
-        if (group.hasOpenViews) return this.#applySettled(work.entries);
+        if (group.hasOpenViews && !this.#isPaused) return this.#applySettled(work.entries);
         this.#apply(work.entries);
         return undefined;
       case 'snapshot':
@@ -144,33 +144,41 @@ export class ApplyLoop {
     this.#apply(entries);
   }
 
-  /** Applies entries until the turn ends, but at least one, and puts the others back at the front of the queue. */
+  /** Applies entries until the turn ends, but at least one command, and puts the others back at the front of the queue. */
   #apply(entries: readonly Entry[]): void {
     const { events, group, listener, proposals, raft, reads } = this.#options;
     const news: DeliveryNotice[] = [];
     let count = 0;
     let bytes = 0;
+    let batchedCommands = 0;
     for (const entry of entries) {
       if (this.#isStopped) return;
-      const applied = group.apply(entry);
+      const wasPaused = this.#isPaused;
+      const applied = group.apply(entry, this.#hasTurnEnded);
+      this.#isPaused = !applied;
+      if (!applied) break;
+      // A snapshot that is due can start between two slow batches. Within one, it would have to finish the batch at once.
+      if (wasPaused) this.#turnEndsMs = -Infinity;
+      batchedCommands += (applied.replies?.length ?? 1) - 1;
       count += 1;
       bytes += entry.data.length;
       proposals.settle(entry.index, entry.term, applied);
       if (applied.notices) news.push(...applied.notices);
       if (applied.effects) listener.handleEffects(applied.effects);
       // A view of the state at this entry is open: settle it before applying the next entry.
-      if ((applied.effects && group.hasOpenViews) || this.#hasTurnEnded) break;
+      if ((applied.effects && group.hasOpenViews) || this.#hasTurnEnded()) break;
     }
-    const last = entries[count - 1];
-    if (!last || this.#isStopped) return;
+    if (this.#isStopped) return;
     if (count < entries.length) this.#queue.unshift({ kind: 'entries', entries: entries.slice(count) });
+    const last = entries[count - 1];
+    if (!last) return;
     // Makes applied configuration entries take effect in the core.
     raft.applied(last.index);
     const hasConfiguration = entries.slice(0, count).some(({ kind }) => kind === 'configuration');
     if (hasConfiguration) listener.configurationApplied(group.configuration);
     reads.advance(last.index);
     if (news.length > 0) events.announce(news);
-    listener.entriesApplied(bytes);
+    listener.entriesApplied(bytes, batchedCommands);
   }
 
   async #restore({ index }: SnapshotMetadata): Promise<void> {
@@ -193,7 +201,7 @@ export class ApplyLoop {
       reads.advance(index);
       listener.configurationApplied(group.configuration);
       listener.handleEffects(findUpgrades(before, group.replica.machines.agreement.all, index));
-      listener.entriesApplied(0);
+      listener.entriesApplied(0, 0);
     } finally {
       const restored = this.#restoring;
       this.#restoring = undefined;

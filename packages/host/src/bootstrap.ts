@@ -35,7 +35,7 @@ import type { RaftNode } from './raft-node.js';
  *
  * 1. *A node has registered another disk for it, or knows that it was removed:* refused, whatever the other answers
  *    are. A disk is known once its registration is committed; the leader also knows the disks in messages it has
- *    received.
+ *    received. A refused node joins as the next generation of its name: see `MembershipChanger.join`.
  * 2. *A leader has registered this disk* in a committed entry: admitted. The new node had no part in this, so a
  *    majority without it has the entry and everything committed before. It takes over every promise that its earlier
  *    disk may have made: it starts in the leader's term with its vote given to that leader. So it cannot vote twice
@@ -58,7 +58,7 @@ import type { RaftNode } from './raft-node.js';
  * a majority of the list and no other node answers, rule 4 lets them create the cluster a second time. This cannot be
  * distinguished from a first time. Example with three nodes: c has never run, b loses its disk, and b and c start
  * while a, which has all the data, is down. Once every node of the list has run, this requires the loss of a majority
- * of the disks.
+ * of the disks. Peers given as text avoid the risk: all of them must respond before a cluster is created.
  */
 
 /** Query of a node with an empty disk to the other nodes of its list. */
@@ -197,7 +197,7 @@ export function decodeBootstrapAnswer(bytes: Uint8Array): BootstrapAnswer {
 }
 
 /** Term of the entries that create a cluster. No leader is ever elected in it. */
-const BOOTSTRAP_TERM = toTerm(1);
+export const BOOTSTRAP_TERM = toTerm(1);
 const NO_PROMISE: InitialVote = { term: BOOTSTRAP_TERM, vote: NO_NODE };
 const NO_CONTEXT = new Uint8Array(0);
 
@@ -291,7 +291,8 @@ export async function answerBootstrapQuery(
       : { kind: 'stranger' };
   }
   const { members } = node;
-  if (members.isRetired(id) || members.isOtherDisk(id, disk)) return { kind: 'refused' };
+  if (members.isRetired(id) || members.getDropped(id) || members.isOtherDisk(id, disk))
+    return { kind: 'refused' };
   if (node.cluster !== cluster) return { kind: 'stranger' };
   if (node.isLeader && members.get(id)) {
     const isRegistered = await node.membership.register(id, disk).catch(ignoreUnavailable);

@@ -6,14 +6,16 @@ import {
   encodeMembershipSnapshot,
   encodeMembershipUpdate,
   encodeProposal,
+  getNodeName,
   GROUP_METHOD,
   type MemberRecord,
   type MembershipSnapshot,
   type MembershipUpdate,
 } from '@decoraft/protocol';
 import { type NodeId, nodeId, type RaftStatus, type SingleChange } from '@decoraft/raft';
-import type { Method } from '@decoraft/rpc';
+import type { CallContext, Method } from '@decoraft/rpc';
 import { answerBootstrapQuery, decodeBootstrapQuery, encodeBootstrapAnswer } from './bootstrap.js';
+import { decodeIdentity, type Discovery, encodeIdentity, type NodeIdentity } from './discovery.js';
 import { decodeStateHashReport } from './divergence.js';
 import {
   createNotLeaderError,
@@ -30,6 +32,7 @@ import { decodeSnapshotChunk, encodeReceivedBytes } from './snapshot-transfer.js
 export interface MembershipChangerNode {
   readonly id: NodeId;
   readonly disk: number;
+  readonly address: string;
   readonly members: MemberDirectory;
   status(): RaftStatus;
   /**
@@ -72,21 +75,66 @@ export class MembershipChanger {
   }
 
   /**
-   * Adds a server as a learner; resolves when it is one.
+   * Adds a server as a learner; resolves when it is one. If its name belongs or belonged to another disk, it becomes
+   * the next generation, and the previous one is removed in the same change.
    *
-   * @throws DecoraftError `InvalidArgument`, `ClusterMismatch`, or like {@link MembershipChangerNode.change}.
+   * @throws DecoraftError `InvalidArgument`, or like {@link MembershipChangerNode.change}.
    */
-  async join(joining: MemberRecord): Promise<void> {
+  async join(joining: MemberRecord, discovery: Pick<Discovery, 'identify'>): Promise<void> {
     const { members } = this.#node;
+    const { address, disk, id: name, promote } = joining;
+    const replaces = joining.replaces === name ? '' : joining.replaces;
     for (;;) {
       checkJoining(members, joining);
-      const known = members.get(joining.id);
-      const isVoter = this.#isVoter(joining.id);
-      if (known && known.address === joining.address && (isVoter || known.promote === joining.promote))
-        return;
-      const kind = isVoter ? 'add-voter' : 'add-learner';
-      await this.#changeWhenIdle([{ kind, id: nodeId(joining.id) }], { members: [joining] });
+      const known = members.findByName(name);
+      const id = nodeId(known?.disk === disk ? known.id : members.getUnusedId(name));
+      const isVoter = this.#isVoter(id);
+      if (members.get(id)?.address === address && (isVoter || known?.promote === promote)) return;
+      const changes: SingleChange[] = [{ kind: isVoter ? 'add-voter' : 'add-learner', id }];
+      if (id === known?.id ? known.address !== address : id !== name) {
+        await checkSuccessor(joining, known && members.findAddress(known.id), discovery);
+        if (members.findByName(name) !== known || members.isRetired(id)) continue;
+        if (known && known.id !== id) changes.push({ kind: 'remove', id: nodeId(known.id) });
+      }
+      await this.#tryChange(changes, {
+        members: [{ id, address, disk, promote: promote && !isVoter, replaces }],
+      });
     }
+  }
+
+  /**
+   * Marks a learner for promotion, which follows when it has caught up. Does nothing for a voter.
+   *
+   * @throws DecoraftError `NotFound`, or like {@link MembershipChangerNode.change}.
+   */
+  async promote(name: string): Promise<void> {
+    for (;;) {
+      const member = this.#node.members.findByName(name);
+      if (!member || member.isDropped) {
+        throw new DecoraftError('NotFound', `no member of the cluster has the id ${JSON.stringify(name)}`);
+      }
+      if (member.promote || this.#isVoter(member.id)) return;
+      await this.#tryChange([this.#createNoOpChange()], { members: [{ ...member, promote: true }] });
+    }
+  }
+
+  /** Takes a member out of the configuration until {@link readmit}. Rejects like {@link MembershipChangerNode.change}. */
+  async drop(id: string): Promise<void> {
+    const member = this.#node.members.get(id);
+    if (!member) return;
+    await this.#node.change([{ kind: 'remove', id: nodeId(id) }], {
+      members: [{ ...member, isDropped: true }],
+    });
+  }
+
+  /**
+   * Adds a dropped member again, as a learner first. It keeps its id, because it still has its votes and entries.
+   * Rejects like {@link MembershipChangerNode.change}.
+   */
+  async readmit({ address, disk, id }: Pick<NodeIdentity, 'address' | 'disk' | 'id'>): Promise<void> {
+    this.#learners.delete(id);
+    const member = { id, address, disk, promote: true, replaces: '' };
+    await this.#tryChange([{ kind: 'add-learner', id: nodeId(id) }], { members: [member] });
   }
 
   /**
@@ -95,20 +143,24 @@ export class MembershipChanger {
    * @throws DecoraftError `NotFound` if there never was such a member, `InvalidArgument` for the last voter, or like
    *   {@link MembershipChangerNode.change}.
    */
-  async remove(id: string): Promise<void> {
+  async remove(name: string): Promise<void> {
     const { members } = this.#node;
-    if (!members.get(id) && !members.isRetired(id)) {
-      throw new DecoraftError('NotFound', `no member of the cluster has the id ${JSON.stringify(id)}`);
+    const id = members.findByName(name)?.id ?? name;
+    if (members.getUnusedId(name) === name) {
+      throw new DecoraftError('NotFound', `no member of the cluster has the id ${JSON.stringify(name)}`);
     }
-    while (members.get(id)) {
+    while (!members.isRetired(id)) {
       const { voters } = this.#node.status().configuration;
       if (voters.length === 1 && this.#isVoter(id)) {
         throw new DecoraftError(
           'InvalidArgument',
-          `cannot remove ${id}: it is the last voter of the cluster`,
+          `cannot remove ${name}: it is the last voter of the cluster`,
         );
       }
-      await this.#changeWhenIdle([{ kind: 'remove', id: nodeId(id) }], { members: [] });
+      const dropped = members.getDropped(id);
+      // Only an id that leaves the configuration is retired.
+      if (dropped) await this.readmit(dropped);
+      else await this.#tryChange([{ kind: 'remove', id: nodeId(id) }], { members: [] });
     }
     await this.#node.storeMembership();
   }
@@ -123,20 +175,14 @@ export class MembershipChanger {
       const member = members.get(id);
       if (!member || (this.#disksSeen.get(id) ?? disk) !== disk) return false;
       if (member.disk !== 0) return member.disk === disk;
-      try {
-        await this.#node.change([this.#createNoOpChange()], { members: [{ ...member, disk }] });
-      } catch (thrown) {
-        if (!isChangeInProgress(thrown)) throw thrown;
-        // The change in progress may register another disk of this member.
-        await this.#node.nextApplied();
-      }
+      await this.#tryChange([this.#createNoOpChange()], { members: [{ ...member, disk }] });
     }
   }
 
-  /** Must be called regularly on the leader. Promotes learners that have caught up, and registers disks. */
+  /** Must be called regularly on the leader. Promotes learners that have caught up, and stores new disks and addresses. */
   maintain(): void {
     if (this.#isMaintaining) return;
-    const work = this.#findPromotion() ?? this.#findNewDisks();
+    const work = this.#findPromotion() ?? this.#findOutdatedRecords();
     if (!work) return;
     this.#isMaintaining = true;
     this.#node
@@ -166,7 +212,8 @@ export class MembershipChanger {
       if (peer.match + this.#settings.promotionLagEntries < commit) continue;
       if (!this.#hasApplied(member.id)) continue;
       const changes: SingleChange[] = [{ kind: 'add-voter', id: nodeId(member.id) }];
-      if (members.get(member.replaces)) changes.push({ kind: 'remove', id: nodeId(member.replaces) });
+      const replaced = members.findByName(member.replaces);
+      if (replaced) changes.push({ kind: 'remove', id: nodeId(replaced.id) });
       return { changes, update: { members: [{ ...member, promote: false, replaces: '' }] } };
     }
     return undefined;
@@ -190,14 +237,16 @@ export class MembershipChanger {
     return false;
   }
 
-  /** Finds members with an unregistered disk, including this server. */
-  #findNewDisks():
+  /** Finds members with an unregistered disk or a new address, including this server. */
+  #findOutdatedRecords():
     | { readonly changes: readonly SingleChange[]; readonly update: MembershipUpdate }
     | undefined {
     const { id, members } = this.#node;
     const changed = members.all.flatMap((member): MemberRecord[] => {
-      const disk = member.id === id ? this.#node.disk : this.#disksSeen.get(member.id);
-      return member.disk === 0 && disk !== undefined ? [{ ...member, disk }] : [];
+      const isSelf = member.id === id;
+      const disk = member.disk || (isSelf ? this.#node.disk : (this.#disksSeen.get(member.id) ?? 0));
+      const address = isSelf ? this.#node.address : (members.findAddress(member.id) ?? member.address);
+      return disk === member.disk && address === member.address ? [] : [{ ...member, disk, address }];
     });
     if (changed.length === 0) return undefined;
     return { changes: [this.#createNoOpChange()], update: { members: changed } };
@@ -214,17 +263,40 @@ export class MembershipChanger {
     return voters.includes(nodeId(id));
   }
 
-  /** Proposes a change as soon as no other is in progress (§6). */
-  async #changeWhenIdle(changes: readonly SingleChange[], update: MembershipUpdate): Promise<void> {
-    for (;;) {
-      try {
-        return await this.#node.change(changes, update);
-      } catch (thrown) {
-        if (!isChangeInProgress(thrown)) throw thrown;
-        await this.#node.nextApplied();
-      }
+  /**
+   * Makes a change, or waits for one more entry if another change is in progress (§6). The caller must then check the
+   * members again, because that change may concern the same server.
+   */
+  async #tryChange(changes: readonly SingleChange[], update: MembershipUpdate): Promise<void> {
+    try {
+      await this.#node.change(changes, update);
+    } catch (thrown) {
+      if (!isChangeInProgress(thrown)) throw thrown;
+      await this.#node.nextApplied();
     }
   }
+}
+
+/** Protects a running member from a second node with its id, and from a delayed request of an earlier one. */
+async function checkSuccessor(
+  { address, disk, id }: MemberRecord,
+  previousAddress: string | undefined,
+  discovery: Pick<Discovery, 'identify'>,
+): Promise<void> {
+  const [successor, previous] = await Promise.all([
+    discovery.identify(address),
+    previousAddress === undefined ? undefined : discovery.identify(previousAddress),
+  ]);
+  const isOther = previous && (previous.disk !== disk || previous.address !== address);
+  if (isOther && previous.state !== 'stopped' && getNodeName(previous.id) === id) {
+    const message = `another node with the id ${id} runs at ${previous.address}; stop it, or choose another id`;
+    throw new DecoraftError('InvalidArgument', message);
+  }
+  if (successor?.disk === disk) return;
+  throw new DecoraftError(
+    'Unavailable',
+    `the leader cannot reach ${id} at ${address}; check its advertised address`,
+  );
 }
 
 function isChangeInProgress(thrown: unknown): boolean {
@@ -249,19 +321,40 @@ export class PeerService {
   constructor(host: GroupHost) {
     this.#host = host;
     this.methods = [
+      {
+        kind: 'unary',
+        name: GROUP_METHOD.identify,
+        handle: (payload, call) => this.#identify(payload, call),
+      },
       { kind: 'unary', name: GROUP_METHOD.joinCheck, handle: () => this.#listMachines() },
       { kind: 'unary', name: GROUP_METHOD.join, handle: (payload) => this.#join(payload) },
+      { kind: 'unary', name: GROUP_METHOD.promote, handle: (payload) => this.#promote(payload) },
       { kind: 'unary', name: GROUP_METHOD.remove, handle: (payload) => this.#remove(payload) },
       { kind: 'unary', name: GROUP_METHOD.transfer, handle: (payload) => this.#transfer(payload) },
       { kind: 'unary', name: GROUP_METHOD.configure, handle: (payload) => this.#configure(payload) },
-      { kind: 'unary', name: GROUP_METHOD.installSnapshot, handle: (payload) => this.#install(payload) },
-      { kind: 'unary', name: GROUP_METHOD.stateHashes, handle: (payload) => this.#stateHashes(payload) },
+      {
+        kind: 'unary',
+        name: GROUP_METHOD.installSnapshot,
+        handle: (payload, call) => this.#install(payload, call),
+      },
+      {
+        kind: 'unary',
+        name: GROUP_METHOD.stateHashes,
+        handle: (payload, call) => this.#stateHashes(payload, call),
+      },
       {
         kind: 'unary',
         name: GROUP_METHOD.memberDisk,
-        handle: (payload) => this.#answerBootstrapQuery(payload),
+        handle: (payload, call) => this.#answerBootstrapQuery(payload, call),
       },
     ];
+  }
+
+  #identify(payload: Uint8Array, { caller }: CallContext): Uint8Array {
+    const identity = decodeIdentity(payload);
+    caller?.assertIsNode(getNodeName(identity.id));
+    this.#host.servingNode?.locator.receive(identity);
+    return encodeIdentity(this.#host.discovery.identity);
   }
 
   #listMachines(): Uint8Array {
@@ -271,10 +364,15 @@ export class PeerService {
 
   async #join(payload: Uint8Array): Promise<Uint8Array> {
     const node = this.#getLeader();
-    await node.membership.join(decodeMember(payload));
+    await node.membership.join(decodeMember(payload), this.#host.discovery);
     const { all, clusterId } = node.members;
     const snapshot: MembershipSnapshot = { clusterId, members: all, retired: [] };
     return encodeMembershipSnapshot(snapshot);
+  }
+
+  async #promote(payload: Uint8Array): Promise<Uint8Array> {
+    await this.#getLeader().membership.promote(decodeText(payload));
+    return EMPTY;
   }
 
   async #remove(payload: Uint8Array): Promise<Uint8Array> {
@@ -298,10 +396,11 @@ export class PeerService {
     return EMPTY;
   }
 
-  async #install(payload: Uint8Array): Promise<Uint8Array> {
+  async #install(payload: Uint8Array, { caller }: CallContext): Promise<Uint8Array> {
     const node = getStartedNode(this.#host);
     const chunk = decodeSnapshotChunk(payload);
     const { cluster, disk, message, senderAddress } = chunk.header;
+    caller?.assertIsNode(getNodeName(message.from));
     if (cluster !== node.cluster) {
       throw new DecoraftError('ClusterMismatch', 'the snapshot comes from another cluster');
     }
@@ -311,9 +410,10 @@ export class PeerService {
   }
 
   /** Accepts hashes only from the server they describe, because they may put another server out of service. */
-  async #stateHashes(payload: Uint8Array): Promise<Uint8Array> {
+  async #stateHashes(payload: Uint8Array, { caller }: CallContext): Promise<Uint8Array> {
     const node = this.#getLeader();
     const { cluster, disk, proposal } = decodeStateHashReport(payload);
+    caller?.assertIsNode(getNodeName(proposal.node));
     if (cluster !== node.cluster) {
       throw new DecoraftError('ClusterMismatch', 'the state hashes come from another cluster');
     }
@@ -322,11 +422,13 @@ export class PeerService {
     return EMPTY;
   }
 
-  async #answerBootstrapQuery(payload: Uint8Array): Promise<Uint8Array> {
+  async #answerBootstrapQuery(payload: Uint8Array, { caller }: CallContext): Promise<Uint8Array> {
     const { bootstrap, outOfService, servingNode } = this.#host;
     // A server out of service has a log and must not count as a new one.
     if (outOfService) throw outOfService;
-    const answer = await answerBootstrapQuery(decodeBootstrapQuery(payload), servingNode, bootstrap);
+    const query = decodeBootstrapQuery(payload);
+    caller?.assertIsNode(getNodeName(query.id));
+    const answer = await answerBootstrapQuery(query, servingNode, bootstrap);
     if (answer) return encodeBootstrapAnswer(answer);
     throw createStartingError(this.#host);
   }

@@ -5,6 +5,7 @@ import {
   DecoraftError,
   encodeMembershipSnapshot,
   encodeMembershipUpdate,
+  getNodeName,
   type GroupMember,
   type MemberRecord,
 } from '@decoraft/protocol';
@@ -60,9 +61,12 @@ export async function planForcedCluster(log: LogStore, id: string): Promise<Forc
   const lastIndex = log.lastIndex();
   const lastTerm = log.term(lastIndex) ?? 0;
   const { clusterId } = members;
-  const lost = ids.filter((other) => other !== id).toSorted();
+  const lost = ids
+    .filter((other) => other !== id)
+    .map(getNodeName)
+    .toSorted();
   const token = createToken([clusterId, id, lastIndex, lastTerm, log.hardState().term, ...lost]);
-  return { id, clusterId, lastIndex, lastTerm, lost, token };
+  return { id: getNodeName(id), clusterId, lastIndex, lastTerm, lost, token };
 }
 
 /**

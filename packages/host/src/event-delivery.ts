@@ -1,4 +1,10 @@
-import { createDeferred, type Deferred, getErrorMessageWithoutCode, type Logger } from '@decoraft/base';
+import {
+  type CheckAccess,
+  createDeferred,
+  type Deferred,
+  getErrorMessageWithoutCode,
+  type Logger,
+} from '@decoraft/base';
 import {
   type AcknowledgedPosition,
   compareEventPositions,
@@ -98,36 +104,45 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   readonly session: SessionId;
   readonly #subscriptions: Subscriptions;
   readonly #onReturn: (stream: SessionEventStream) => void;
+  readonly #authorize: ((key: string) => void) | undefined;
+  readonly #refused = new WeakSet<Subscription>();
   readonly #deliveries = new Map<SubscriptionId, Delivery>();
   /** Deliveries with events to send, served in rotation. */
   #ready: Delivery[] = [];
   #endedRecords: SubscriptionEndedRecord[] = [];
-  /** Set after the first item, which confirms the stream even if it is empty. */
-  #hasStarted = false;
+  /** The first item confirms the stream, even if it is empty. */
+  #sentItems = 0;
   #reader: Deferred<Item> | undefined;
   #end: { readonly error: DecoraftError | undefined } | undefined;
 
-  /** @param onReturn Called when the client ends the stream. */
+  /**
+   * @param onReturn Called when the client ends the stream.
+   * @param authorize Throws unless the reader of this stream may receive the events of a key.
+   */
   constructor(
     { positions, session }: SessionPositions,
     subscriptions: Subscriptions,
     onReturn: (stream: SessionEventStream) => void,
+    authorize?: (key: string) => void,
   ) {
+    this.#authorize = authorize;
     this.session = session;
     this.#subscriptions = subscriptions;
     this.#onReturn = onReturn;
     for (const subscription of subscriptions.ofSession(session)) this.#add(subscription);
     for (const { position, subscription: id } of positions) {
       const delivery = this.#deliveries.get(id);
-      if (!delivery) this.notifyEnded(id);
-      else delivery.sent = Math.max(delivery.sent, delivery.subscription.topic.numberAfter(position));
+      if (delivery)
+        delivery.sent = Math.max(delivery.sent, delivery.subscription.topic.numberAfter(position));
+      else if (subscriptions.get(id)?.session !== session) this.notifyEnded(id);
     }
     for (const delivery of this.#deliveries.values()) this.#refresh(delivery);
   }
 
   /** Must be called when a subscription of the session may have new events. */
   note(subscription: Subscription): void {
-    this.#refresh(this.#deliveries.get(subscription.id) ?? this.#add(subscription));
+    const delivery = this.#deliveries.get(subscription.id) ?? this.#add(subscription);
+    if (delivery) this.#refresh(delivery);
   }
 
   /**
@@ -142,11 +157,9 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   }
 
   /** Tells the client that a subscription has ended. */
-  notifyEnded(id: SubscriptionId): void {
+  notifyEnded(id: SubscriptionId, reason = this.#subscriptions.ended(id)?.error): void {
     this.#deliveries.delete(id);
-    const error =
-      this.#subscriptions.ended(id)?.error ??
-      new DecoraftError('NotFound', `subscription ${id} does not exist`);
+    const error = reason ?? new DecoraftError('NotFound', `subscription ${id} does not exist`);
     this.#endedRecords.push({
       kind: 'ended',
       subscription: id,
@@ -186,12 +199,26 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
     return Promise.resolve({ done: true, value: undefined });
   }
 
-  get #hasItem(): boolean {
-    return !this.#hasStarted || this.#endedRecords.length > 0 || this.#ready.length > 0;
+  /** The items sent, and one more if it waits for credit, which may have been lost too. */
+  get dueItems(): number {
+    return this.#sentItems + Number(this.#hasItem);
   }
 
-  #add(subscription: Subscription): Delivery {
-    const { id, seen } = subscription;
+  get #hasItem(): boolean {
+    return this.#sentItems === 0 || this.#endedRecords.length > 0 || this.#ready.length > 0;
+  }
+
+  /** Returns `undefined` without permission: token and rules may have changed since the subscription began. */
+  #add(subscription: Subscription): Delivery | undefined {
+    const { id, key, seen } = subscription;
+    if (this.#refused.has(subscription)) return undefined;
+    try {
+      this.#authorize?.(key);
+    } catch (thrown) {
+      this.#refused.add(subscription);
+      this.notifyEnded(id, DecoraftError.from(thrown));
+      return undefined;
+    }
     const delivery: Delivery = { subscription, sent: seen, sentBytes: 0, consumed: seen, isReady: false };
     this.#deliveries.set(id, delivery);
     return delivery;
@@ -204,11 +231,10 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   }
 
   #item(): Uint8Array {
-    this.#hasStarted = true;
     const ended = this.#endedRecords;
     if (ended.length > 0) this.#endedRecords = [];
     const events = this.#takeRecords();
-    return encodeEventRecords(ended.length > 0 ? [...ended, ...events] : events);
+    return encodeEventRecords(ended.length > 0 ? [...ended, ...events] : events, this.#sentItems++);
   }
 
   /** Takes the next events of all ready deliveries in rotation, and sorts them by their position in the log. */
@@ -334,9 +360,16 @@ export class EventDelivery {
    *
    * @throws DecoraftError `NotLeader`; while it is read, `NotLeader` or `SessionExpired`
    */
-  open(request: SessionPositions): SessionEventStream {
+  open(request: SessionPositions, checkAccess?: CheckAccess): SessionEventStream {
     if (!this.#leading) throw createNotLeadingError();
-    const stream = new SessionEventStream(request, this.#replica.subscriptions, (left) => this.#forget(left));
+    const authorize =
+      checkAccess && ((key: string) => this.#replica.machines.checkSubscription(key, checkAccess));
+    const stream = new SessionEventStream(
+      request,
+      this.#replica.subscriptions,
+      (left) => this.#forget(left),
+      authorize,
+    );
     this.#streams.get(request.session)?.close();
     this.#streams.set(request.session, stream);
     return stream;
@@ -366,6 +399,11 @@ export class EventDelivery {
       this.#serveSoon();
     }
     return isUrgent;
+  }
+
+  /** See `GROUP_METHOD.keepAlive`. */
+  countDueItems(session: SessionId): number {
+    return this.#streams.get(session)?.dueItems ?? 0;
   }
 
   /** Returns the positions acknowledged since the last call, as proposals. */
@@ -445,4 +483,40 @@ function isNearLimit(subscription: Subscription, number: number, { limits }: Rep
 
 function createNotLeadingError(): DecoraftError {
   return createRefusal('NotLeader', 'this node is not the leader, which sends the events; retry there');
+}
+
+/**
+ * An iterator that opens its source on the first `next()`. Cheaper than an async generator around the source, which
+ * costs several microtasks for each item.
+ */
+export class LazyAsyncIterator<Value> implements AsyncIterable<Value>, AsyncIterator<Value, undefined> {
+  readonly #open: () => Promise<AsyncIterator<Value, undefined>>;
+  #opened: AsyncIterator<Value, undefined> | undefined;
+  #hasReturned = false;
+
+  constructor(open: () => Promise<AsyncIterator<Value, undefined>>) {
+    this.#open = open;
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  next(): Promise<IteratorResult<Value, undefined>> {
+    return this.#opened ? this.#opened.next() : this.#openAndRead();
+  }
+
+  async return(): Promise<IteratorResult<Value, undefined>> {
+    this.#hasReturned = true;
+    await this.#opened?.return?.();
+    return { done: true, value: undefined };
+  }
+
+  async #openAndRead(): Promise<IteratorResult<Value, undefined>> {
+    const opened = await this.#open();
+    this.#opened = opened;
+    if (!this.#hasReturned) return opened.next();
+    await opened.return?.();
+    return { done: true, value: undefined };
+  }
 }

@@ -4,12 +4,22 @@ import {
   describeWait,
   getErrorMessageWithoutCode,
   unreachable,
+  SequenceMap,
 } from '@decoraft/base';
-import { DecoraftError, isOutOfService, type RequestId, type SessionId } from '@decoraft/protocol';
+import {
+  type Call,
+  DecoraftError,
+  isOutOfService,
+  NOT_LOGGED,
+  type Reply,
+  type RequestId,
+  type SessionId,
+} from '@decoraft/protocol';
 import type { ConfigurationChangeRefusal, Raft } from '@decoraft/raft';
-import { type CallContext, type Channel, methodId, RpcError } from '@decoraft/rpc';
+import { type CallContext, type Channel, encodeValue, methodId, RpcError } from '@decoraft/rpc';
 import type { Applied } from '@decoraft/state-machine';
 import type { BootstrappingNode } from './bootstrap.js';
+import type { Discovery } from './discovery.js';
 import type { Channels, HostPorts, HostSettings } from './ports.js';
 import type { RaftNode } from './raft-node.js';
 
@@ -28,36 +38,60 @@ export class SessionSequencer {
   }
 
   /**
-   * Appends a command if its predecessor has been appended.
+   * Appends a batch if the command before it has been appended.
    *
    * @param lastApplied Last applied sequence number of the session.
-   * @param append Appends the command; resolves when it has been applied.
+   * @param append Appends the batch; resolves when it has been applied.
+   * @param count Number of commands in the batch.
    * @throws DecoraftError `Unavailable` with `data.appended` false if an earlier command is missing.
    */
-  take(origin: RequestId, lastApplied: number, append: () => Promise<Uint8Array>): Promise<Uint8Array> {
+  take<Result>(
+    origin: RequestId,
+    lastApplied: number,
+    append: () => Promise<Result>,
+    count = 1,
+  ): Promise<Result> {
     const { acknowledged, sequence, session } = origin;
     const last = Math.max(lastApplied, acknowledged, this.#appended.get(session) ?? 0);
     if (sequence > last + 1) {
-      const message = `command ${sequence} of session ${session} arrived before ${last + 1}; retry in order`;
-      throw new DecoraftError('Unavailable', message, { data: { appended: false, outOfOrder: true } });
+      throw createOutOfOrderError(`command ${sequence} of session ${session} arrived before ${last + 1}`);
     }
     const appending = append();
-    if (sequence > last) this.#appended.set(session, sequence);
-    return this.#settle(origin, appending);
-  }
-
-  async #settle({ sequence, session }: RequestId, appending: Promise<Uint8Array>): Promise<Uint8Array> {
-    try {
-      const reply = await appending;
+    const end = sequence + count - 1;
+    if (end > last) this.#appended.set(session, end);
+    appending.then(
       // From now on, the replica has the number.
-      if (this.#appended.get(session) === sequence) this.#appended.delete(session);
-      return reply;
-    } catch (thrown) {
-      const last = this.#appended.get(session);
-      if (last !== undefined && last >= sequence) this.#appended.set(session, sequence - 1);
-      throw thrown;
-    }
+      () => this.#appended.get(session) === end && this.#appended.delete(session),
+      () => (this.#appended.get(session) ?? 0) >= sequence && this.#appended.set(session, sequence - 1),
+    );
+    return appending;
   }
+}
+
+function createOutOfOrderError(reason: string): DecoraftError {
+  return new DecoraftError('Unavailable', `${reason}; retry in order`, {
+    data: { appended: false, outOfOrder: true },
+  });
+}
+
+/** The invalid calls of a proposal, with their errors. */
+export type Rejections = ReadonlyMap<Call, unknown>;
+
+/**
+ * Creates the replies to the calls of a batch from its first invalid one on. None of them is logged: the client repeats
+ * the valid ones, after it has cancelled or adapted the invalid ones.
+ */
+export function refuseCalls(calls: readonly Call[], rejections: Rejections): readonly Reply[] {
+  const outOfOrder = createOutOfOrderError('an earlier command of the batch was invalid');
+  return calls.map((call) => {
+    const error = DecoraftError.from(rejections.get(call) ?? outOfOrder);
+    const message = getErrorMessageWithoutCode(error);
+    return {
+      index: NOT_LOGGED,
+      term: 0,
+      outcome: { kind: 'error', code: error.code, message, data: encodeValue(error.data) },
+    };
+  });
 }
 
 type ProposalLimits = Pick<HostSettings, 'maxPendingProposals' | 'maxPendingProposalBytes'>;
@@ -87,7 +121,7 @@ interface QueuedProposal {
 export class PendingProposals {
   readonly #maxCount: number;
   readonly #maxBytes: number;
-  readonly #pending = new Map<number, PendingProposal>();
+  #pending = new SequenceMap<PendingProposal>();
   #queue: QueuedProposal[] = [];
   /** Total bytes of queued and pending proposals. */
   #bytes = 0;
@@ -146,7 +180,7 @@ export class PendingProposals {
   coveredBySnapshot(index: number): void {
     for (const [at, { bytes, deferred }] of this.#pending) {
       if (at > index) continue;
-      this.#pending.delete(at);
+      this.#pending.take(at);
       this.#bytes -= bytes;
       deferred.reject(
         createUnknownOutcomeError(
@@ -158,9 +192,8 @@ export class PendingProposals {
 
   /** Resolves the proposal pending at `index`, or rejects it if another leader's entry took its place. */
   settle(index: number, term: number, applied: Applied | undefined): void {
-    const pending = this.#pending.get(index);
+    const pending = this.#pending.take(index);
     if (!pending) return;
-    this.#pending.delete(index);
     this.#bytes -= pending.bytes;
     if (applied && pending.term === term) pending.deferred.resolve(applied);
     else
@@ -179,7 +212,7 @@ export class PendingProposals {
       deferred.reject(createRefusal('NotLeader', 'this node lost leadership'));
     for (const { deferred } of this.#pending.values()) deferred.reject(error);
     this.#queue = [];
-    this.#pending.clear();
+    this.#pending = new SequenceMap();
     this.#bytes = 0;
   }
 }
@@ -223,7 +256,9 @@ function toForwardingError(thrown: unknown): unknown {
       `the leader has stopped: ${getErrorMessageWithoutCode(DecoraftError.from(thrown))}`,
     );
   if (!(thrown instanceof RpcError) || thrown.sent) return thrown;
-  const { code, retryAfterMs } = thrown;
+  const { retryAfterMs } = thrown;
+  // The leader has refused this node's credentials, not those of the client.
+  const code = thrown.code === 'Unauthenticated' ? 'Unavailable' : thrown.code;
   if (code !== 'Overloaded' && code !== 'Unavailable') return thrown;
   const data = { appended: false, ...(retryAfterMs === undefined ? {} : { retryAfterMs }) };
   return new DecoraftError(
@@ -289,7 +324,8 @@ export class LeaderForwarder {
     payload: Uint8Array,
     call: CallContext,
   ): Promise<Uint8Array> {
-    const { metadata, remainingMs, signal } = call;
+    const { remainingMs, signal } = call;
+    const metadata = getForwardedMetadata(call);
     const address = getLeaderAddress(leader);
     try {
       const channel = await this.#channel(address, signal);
@@ -318,7 +354,10 @@ export class LeaderForwarder {
     call.signal.addEventListener('abort', end);
     this.#streams.set(ending, address);
     try {
-      yield* channel.stream(this.#service, methodId(method), payload, { signal, metadata: call.metadata });
+      yield* channel.stream(this.#service, methodId(method), payload, {
+        signal,
+        metadata: getForwardedMetadata(call),
+      });
     } catch (thrown) {
       throw toForwardingError(thrown);
     } finally {
@@ -337,6 +376,11 @@ export class LeaderForwarder {
   }
 }
 
+/** Names the original caller: the leader would otherwise grant the call the rights of this node. */
+function getForwardedMetadata({ caller, metadata }: CallContext): CallContext['metadata'] {
+  return caller?.toForwarded(metadata) ?? metadata;
+}
+
 function getLeaderAddress({ leaderAddress }: LeaderView): string {
   if (leaderAddress === undefined) {
     throw createRefusal('NoLeader', 'no leader is known because an election is in progress; retry later');
@@ -346,12 +390,15 @@ function getLeaderAddress({ leaderAddress }: LeaderView): string {
 
 /** The owner of a group's node. Exists before the node starts and after it stops, like the RPC services that use it. */
 export interface GroupHost {
+  /** The name of the group. */
+  readonly group: string;
   /** The running node; `undefined` before its log has begun and after it has stopped. */
   readonly servingNode: RaftNode | undefined;
   /** Set when this server must refuse all requests. */
   readonly outOfService: DecoraftError | undefined;
   /** Set if this server started with an empty disk. */
   readonly bootstrap: BootstrappingNode | undefined;
+  readonly discovery: Discovery;
   readonly ports: HostPorts;
   /** Called when this server is no longer a member; may be called repeatedly. */
   handleRemoval(reason: DecoraftError): void;

@@ -1,13 +1,17 @@
 import { createDeferred, type Deferred, withTimeout } from '@decoraft/base';
 import {
   type Consistency,
+  countOutcomeBytes,
   decodeQuery,
   DecoraftError,
-  encodeReplyWithin,
+  encodeResponse,
+  MAX_PART_BYTES,
   type QueryRequest,
+  type Reply,
 } from '@decoraft/protocol';
 import type { Raft, ReadProof, ReadState } from '@decoraft/raft';
 import type { CallContext } from '@decoraft/rpc';
+import { createAccessCheck } from './access.js';
 import { createRefusal, getStartedNode, type GroupHost } from './execute-command.js';
 import type { HostSettings } from './ports.js';
 import type { RaftNode } from './raft-node.js';
@@ -40,8 +44,7 @@ export class QueryService {
   query(payload: Uint8Array, call: CallContext): Uint8Array | Promise<Uint8Array> {
     const node = getStartedNode(this.#host);
     const request = decodeQuery(payload);
-    assertSameCluster(node, request);
-    const fresh = this.#waitUntilFresh(node, request, call);
+    const fresh = this.waitUntilFresh(node, request, call);
     if (!fresh && !node.whenRestored()) return this.#answer(node, request, call);
     return this.#answerWhenFresh(node, request, fresh, call);
   }
@@ -61,21 +64,35 @@ export class QueryService {
     return this.#answer(node, request, call);
   }
 
-  #answer(node: RaftNode, request: QueryRequest, { connection }: CallContext): Uint8Array {
-    this.#counts[request.consistency]++;
+  #answer(node: RaftNode, request: QueryRequest, call: CallContext): Uint8Array {
+    const checkAccess = createAccessCheck(call, this.#host.group);
     const { cluster, leaderAddress, replica, state } = node;
-    const head = { cluster, index: replica.appliedIndex, term: state.term };
-    const outcome = replica.query(request);
-    const reply = leaderAddress === undefined ? { ...head, outcome } : { ...head, leaderAddress, outcome };
-    return encodeReplyWithin(reply, 'query', connection.maxResultBytes);
+    const replies: Reply[] = [];
+    let bytes = 0;
+    for (const query of request.calls) {
+      const outcome = replica.query(query, checkAccess);
+      replies.push({ index: replica.visibleIndex, term: state.term, outcome });
+      bytes += countOutcomeBytes(outcome);
+      // A small request must not fill the memory with results. The client repeats the other queries.
+      if (bytes >= MAX_PART_BYTES) break;
+    }
+    this.#counts[request.consistency] += replies.length;
+    return encodeResponse({ cluster, leaderAddress, replies }, 'query', call.connection.maxResultBytes);
+  }
+
+  /** @throws DecoraftError `NoLeader` if the node has had no leader for so long that its state may be outdated. */
+  assertHasLeader(node: RaftNode): void {
+    if (node.leaderlessMs > this.#settings.maxLeaderlessMs) throw createCutOffError(node);
   }
 
   /** Resolves when the node is fresh enough; `undefined` if it already is. */
-  #waitUntilFresh(node: RaftNode, request: QueryRequest, call: CallContext): Promise<void> | undefined {
+  waitUntilFresh(node: RaftNode, request: QueryRequest, call: CallContext): Promise<void> | undefined {
+    assertSameCluster(node, request);
     switch (request.consistency) {
       case 'local':
         return undefined;
       case 'session':
+        this.assertHasLeader(node);
         return hasSeen(node, request) ? undefined : this.#catchUp(node, request, call);
       case 'lease':
         return linearize(node, request, 'lease', call);
@@ -89,7 +106,7 @@ export class QueryService {
    * node could avoid become `Behind`, which makes the client try the next node.
    */
   async #catchUp(node: RaftNode, request: QueryRequest, call: CallContext): Promise<void> {
-    this.#counts.behind++;
+    this.#counts.behind += request.calls.length;
     const waitMs = Math.min(this.#settings.maxBehindMs, call.remainingMs ?? Infinity);
     const work = linearize(node, request, 'round', call);
     try {
@@ -131,6 +148,15 @@ function assertSameCluster(node: RaftNode, { cluster }: QueryRequest): void {
   if (cluster === 0 || cluster === node.cluster) return;
   const message = 'this node belongs to another cluster than the one the client, or its token, used before';
   throw new DecoraftError('ClusterMismatch', message);
+}
+
+function createCutOffError({ id, leaderlessMs }: RaftNode): DecoraftError {
+  return new DecoraftError(
+    'NoLeader',
+    `node ${id} has had no leader for ${Math.round(leaderlessMs / 1_000)} s, so its state may be outdated; retry on ` +
+      "another node, or read with consistency 'local'",
+    { data: { appended: false, isCutOff: true } },
+  );
 }
 
 function createBehindError(

@@ -1,5 +1,7 @@
+import { assertOwnSession, createAccessCheck } from './access.js';
 import { PeerWarnings } from './peers.js';
 import {
+  type CheckAccess,
   type Clock,
   createDeferred,
   type Deferred,
@@ -8,16 +10,24 @@ import {
   type Wait,
 } from '@decoraft/base';
 import {
+  type Call,
   checkRequestBytes,
+  countCommands,
+  countQueries,
   decodeProposal,
-  decodeReply,
+  decodeResponse,
   decodeSessionPositions,
   DecoraftError,
-  encodeReplyWithin,
+  encodeProposal,
+  encodeResponse,
+  getCalls,
+  getNodeName,
+  getSession,
   GROUP_METHOD,
   type GroupInfo,
   type GroupLimits,
   type Proposal,
+  type Reply,
   type SessionId,
   type SessionPositions,
 } from '@decoraft/protocol';
@@ -25,101 +35,33 @@ import { type CallContext, type ConnectionInfo, encodeValue, type Method, type S
 import type { Applied } from '@decoraft/state-machine';
 import { type AdmissionControllers, createAdmissionControllers } from './admission-controller.js';
 import { PeerService } from './change-members.js';
+import { LazyAsyncIterator } from './event-delivery.js';
 import {
   createNotLeaderError,
   createRefusal,
   getStartedNode,
   LeaderForwarder,
   type GroupHost,
+  refuseCalls,
+  type Rejections,
   SessionSequencer,
 } from './execute-command.js';
 import { QueryService, type ReadCounts } from './execute-query.js';
 import { groupWaits } from './group-waits.js';
 import { PartsReceiver } from './large-appends.js';
+import { LiveQueryService } from './live-queries.js';
 import {
   answerSupportedVersions,
   InitialLimitsProposer,
   MachineUpgradeCoordinator,
+  type PendingUpgrade,
 } from './machine-versions.js';
 import { listMembers } from './members.js';
 import type { HostSettings } from './ports.js';
 import { type AddressedMessage, decodeMessage } from './raft-messages.js';
 import type { RaftNode } from './raft-node.js';
 import { answerMemberStatus, isNotified, RemovalCheck } from './removal.js';
-
-/**
- * An iterator that opens its source on the first `next()`. Cheaper than an async generator around the source, which
- * costs several microtasks for each item.
- */
-class LazyAsyncIterator<Item> implements AsyncIterable<Item>, AsyncIterator<Item, undefined> {
-  readonly #open: () => Promise<AsyncIterator<Item, undefined>>;
-  #opened: AsyncIterator<Item, undefined> | undefined;
-  #hasReturned = false;
-
-  constructor(open: () => Promise<AsyncIterator<Item, undefined>>) {
-    this.#open = open;
-  }
-
-  [Symbol.asyncIterator](): this {
-    return this;
-  }
-
-  next(): Promise<IteratorResult<Item, undefined>> {
-    return this.#opened ? this.#opened.next() : this.#openAndRead();
-  }
-
-  async return(): Promise<IteratorResult<Item, undefined>> {
-    this.#hasReturned = true;
-    await this.#opened?.return?.();
-    return { done: true, value: undefined };
-  }
-
-  async #openAndRead(): Promise<IteratorResult<Item, undefined>> {
-    const opened = await this.#open();
-    this.#opened = opened;
-    if (!this.#hasReturned) return opened.next();
-    await opened.return?.();
-    return { done: true, value: undefined };
-  }
-}
-
-export interface MonitoredSession {
-  readonly id: SessionId;
-  readonly timeoutMs: number;
-}
-
-/**
- * Tracks on the leader when each session last sent a request or heartbeat. Heartbeats are not logged; only the end of
- * a session is. A new leader starts without heartbeats and allows every session a full timeout.
- */
-export class SessionMonitor {
-  readonly #lastSeenMs = new Map<SessionId, number>();
-
-  touch(session: SessionId, nowMs: number): void {
-    this.#lastSeenMs.set(session, nowMs);
-  }
-
-  forgetAll(): void {
-    this.#lastSeenMs.clear();
-  }
-
-  /**
-   * Returns the sessions without a heartbeat for their whole timeout. A session seen for the first time starts a new
-   * timeout.
-   */
-  expired(sessions: Iterable<MonitoredSession>, nowMs: number): readonly SessionId[] {
-    const expired: SessionId[] = [];
-    const alive = new Set<SessionId>();
-    for (const { id, timeoutMs } of sessions) {
-      alive.add(id);
-      const seenMs = this.#lastSeenMs.get(id);
-      if (seenMs === undefined) this.touch(id, nowMs);
-      else if (nowMs - seenMs > timeoutMs) expired.push(id);
-    }
-    for (const id of this.#lastSeenMs.keys()) if (!alive.has(id)) this.#lastSeenMs.delete(id);
-    return expired;
-  }
-}
+import { SessionMonitor } from './session-monitor.js';
 
 const EMPTY = new Uint8Array(0);
 /** How often the leader checks for expired sessions. */
@@ -165,6 +107,7 @@ export class GroupService implements Service {
   readonly #removal: RemovalCheck;
   readonly #admission: AdmissionControllers;
   readonly #queries: QueryService;
+  readonly #live: LiveQueryService;
   #checkedMs = 0;
   #isDiskFull = false;
   /** Set while commands wait for a new leader. */
@@ -180,6 +123,7 @@ export class GroupService implements Service {
     this.#peerWarnings = new PeerWarnings(options.host.ports.clock, options.host.ports.logger);
     this.#removal = new RemovalCheck(options.host, options.service);
     this.#admission = createAdmissionControllers(options.settings, options.host.ports.clock);
+    this.#live = new LiveQueryService(options.host, this.#queries, this.#admission);
     options.host.ports.waits.watch(() => this.#waits());
     const { proposals, reads } = this.#admission;
     this.methods = [
@@ -192,20 +136,24 @@ export class GroupService implements Service {
       {
         kind: 'unary',
         name: GROUP_METHOD.propose,
-        handle: (payload, call) => proposals.run({ call, payload }, () => this.#propose(payload, call)),
+        handle: (payload, call) =>
+          proposals.run({ call, payload, count: countCommands(payload) }, () => this.#propose(payload, call)),
       },
       {
         kind: 'unary',
         name: GROUP_METHOD.forward,
         handle: (payload, call) =>
-          proposals.run({ call, payload, isForwarded: true }, () =>
+          proposals.run({ call, payload, count: countCommands(payload), isForwarded: true }, () =>
             this.#proposeHere(getStartedNode(this.#host), payload, call),
           ),
       },
       {
         kind: 'unary',
         name: GROUP_METHOD.query,
-        handle: (payload, call) => reads.run({ call, payload }, () => this.#queries.query(payload, call)),
+        handle: (payload, call) =>
+          reads.run({ call, payload, count: countQueries(payload) }, () =>
+            this.#queries.query(payload, call),
+          ),
       },
       {
         kind: 'unary',
@@ -238,10 +186,11 @@ export class GroupService implements Service {
         name: GROUP_METHOD.checkMembership,
         handle: (payload) => {
           const node = this.#host.servingNode;
-          if (node && isNotified(node, payload)) this.#removal.queryMembers(node);
+          if (node && isNotified(node, payload)) this.#removal.handleNotification(node);
         },
       },
       { kind: 'unary', name: GROUP_METHOD.info, handle: () => encodeValue(this.#info()) },
+      ...this.#live.methods,
       ...new PeerService(options.host).methods,
     ];
   }
@@ -249,6 +198,14 @@ export class GroupService implements Service {
   /** Queries answered by this node since its start. */
   get readCounts(): ReadCounts {
     return this.#queries.counts;
+  }
+
+  get isDiskFull(): boolean {
+    return this.#isDiskFull;
+  }
+
+  get pendingUpgrades(): readonly PendingUpgrade[] {
+    return this.#upgrades.waiting;
   }
 
   /** Must be called after this node has gained or lost leadership. */
@@ -261,8 +218,9 @@ export class GroupService implements Service {
     this.#resignIfDiskFull();
   }
 
-  /** Must be called when this server stops serving: ends the streams and commands that it forwards. */
+  /** Must be called when this server stops serving: ends live queries, and the streams and commands that it forwards. */
   stopForwarding(): void {
+    this.#live.endAll();
     this.endElection();
     this.#forwarder.endOutdatedStreams({ leaderAddress: undefined });
   }
@@ -301,6 +259,7 @@ export class GroupService implements Service {
     if (node) {
       this.#upgrades.maintain(node);
       this.#forwarder.endOutdatedStreams(node);
+      node.locator.maintain();
       this.#removal.maintain(node);
     }
     this.#resignIfDiskFull();
@@ -337,9 +296,9 @@ export class GroupService implements Service {
   }
 
   /** Handles a Raft message of another server, received alone or in a batch for several groups. */
-  step(payload: Uint8Array, { connection }: Pick<CallContext, 'connection'>): void {
+  step(payload: Uint8Array, call: CallContext): void {
     const node = this.#host.servingNode;
-    const addressed = this.#decode(payload, connection.remoteAddress);
+    const addressed = this.#decode(payload, call);
     if (!node || !addressed || !this.#accepts(node, addressed)) return;
     const { clocks, disk, message, senderAddress } = addressed;
     node.members.recordAddress(message.from, senderAddress);
@@ -355,7 +314,7 @@ export class GroupService implements Service {
     call: CallContext,
   ): Promise<Uint8Array> {
     const node = this.#host.servingNode;
-    const addressed = this.#decode(header, call.connection.remoteAddress);
+    const addressed = this.#decode(header, call);
     if (!node || !addressed || !this.#accepts(node, addressed) || addressed.message.term < node.state.term) {
       throw new DecoraftError('PermissionDenied', 'this node accepts no entries from the sender');
     }
@@ -387,15 +346,18 @@ export class GroupService implements Service {
     return true;
   }
 
-  #decode(payload: Uint8Array, sender: string): AddressedMessage | undefined {
+  #decode(payload: Uint8Array, { caller, connection }: CallContext): AddressedMessage | undefined {
+    let addressed: AddressedMessage;
     try {
-      return decodeMessage(payload);
+      addressed = decodeMessage(payload);
     } catch (thrown) {
-      this.#peerWarnings.about(sender, 'dropped an unreadable message', {
+      this.#peerWarnings.about(connection.remoteAddress, 'dropped an unreadable message', {
         reason: getErrorMessage(thrown),
       });
       return undefined;
     }
+    caller?.assertIsNode(getNodeName(addressed.message.from));
+    return addressed;
   }
 
   #propose(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
@@ -423,19 +385,14 @@ export class GroupService implements Service {
     }
     if (node.isLeader) return this.#proposeHere(node, payload, call);
     const { leaderAddress } = node;
-    const reply = decodeReply(await this.#forwarder.call(node, GROUP_METHOD.forward, payload, call));
-    const replyWithLeader = { ...reply, ...(leaderAddress !== undefined && { leaderAddress }) };
-    return encodeReplyWithin(replyWithLeader, 'command', call.connection.maxResultBytes);
+    const { cluster, replies } = decodeResponse(
+      await this.#forwarder.call(node, GROUP_METHOD.forward, payload, call),
+    );
+    return encodeResponse({ cluster, leaderAddress, replies }, 'command', call.connection.maxResultBytes);
   }
 
-  /** Validates the proposal synchronously. Does not retain the payload while the proposal is pending. */
-  #proposeHere(
-    node: RaftNode,
-    payload: Uint8Array,
-    call: CallContext,
-    mayUpgrade = true,
-  ): Promise<Uint8Array> {
-    const { connection } = call;
+  /** Validates the proposal synchronously. Does not retain the payload while a valid proposal is pending. */
+  #proposeHere(node: RaftNode, payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
     if (!node.isLeader) throw createNotLeaderError(node);
     if (this.#isDiskFull)
       throw createRefusal(
@@ -447,19 +404,73 @@ export class GroupService implements Service {
     if (LEADER_ONLY.has(proposal.kind)) {
       throw new DecoraftError('PermissionDenied', `only the leader may propose ${proposal.kind}`);
     }
-    try {
-      node.replica.check(proposal);
-    } catch (thrown) {
-      if (!mayUpgrade) throw thrown;
-      const upgraded = this.#upgrades.upgradeFor(node, proposal, thrown);
-      return upgraded.then(() => this.#proposeHere(node, payload, call, false));
+    assertOwnSession(node.replica, getSession(proposal), call);
+    const rejections = this.#check(node, proposal, createAccessCheck(call, this.#host.group));
+    if (rejections) return this.#proposeValidPart(node, proposal, rejections, call);
+    return respond(node, call.connection, this.#append(node, proposal, call, payload));
+  }
+
+  /** Validates and authorises every call of a proposal. Returns `undefined` if all are valid. */
+  #check(
+    { replica }: RaftNode,
+    proposal: Proposal,
+    checkAccess: CheckAccess | undefined,
+  ): Rejections | undefined {
+    let rejections: Map<Call, unknown> | undefined;
+    for (const call of getCalls(proposal)) {
+      try {
+        replica.machines.check(proposal.kind === 'command' ? 'cmd' : 'sub', call, checkAccess);
+      } catch (thrown) {
+        (rejections ??= new Map()).set(call, thrown);
+      }
     }
-    const append = (): Promise<Uint8Array> => toReply(node, node.proposeStamped(payload), connection);
+    return rejections;
+  }
+
+  /** Upgrades machines for calls that need a newer build. Then appends the calls before the first invalid one. */
+  async #proposeValidPart(
+    node: RaftNode,
+    proposal: Proposal,
+    firstRejections: Rejections,
+    context: CallContext,
+  ): Promise<Uint8Array> {
+    const { connection } = context;
+    const checkAccess = createAccessCheck(context, this.#host.group);
+    const failures = new Map<Call, unknown>();
+    await Promise.all(
+      [...firstRejections].map(([call, rejection]) =>
+        this.#upgrades
+          .upgradeFor(node, call, rejection, checkAccess)
+          .catch((thrown: unknown) => failures.set(call, thrown)),
+      ),
+    );
+    if (!node.isLeader) throw createNotLeaderError(node);
+    const rejections = new Map([...(this.#check(node, proposal, checkAccess) ?? []), ...failures]);
+    if (rejections.size === 0) return respond(node, connection, this.#append(node, proposal, context));
+    const calls = getCalls(proposal);
+    if (proposal.kind !== 'command' || calls.length === 1) throw [...rejections.values()][0];
+    const valid = calls.slice(
+      0,
+      calls.findIndex((call) => rejections.has(call)),
+    );
+    const applying =
+      valid.length > 0 ? this.#append(node, { ...proposal, calls: valid }, context) : undefined;
+    return respond(node, connection, applying, refuseCalls(calls.slice(valid.length), rejections));
+  }
+
+  #append(
+    node: RaftNode,
+    proposal: Proposal,
+    { caller }: CallContext,
+    payload = encodeProposal(proposal),
+  ): Promise<Applied> {
+    const append = (): Promise<Applied> => node.proposeStamped(payload, caller?.principal);
     if (!('origin' in proposal)) return append();
     const { origin } = proposal;
     this.#monitor.touch(origin.session, this.#clock.monotonicMs());
     const lastApplied = node.replica.sessions.get(origin.session)?.lastApplied;
-    return lastApplied === undefined ? append() : this.#sequencer.take(origin, lastApplied, append);
+    if (lastApplied === undefined) return append();
+    return this.#sequencer.take(origin, lastApplied, append, countCommands(payload));
   }
 
   /** Proposes without waiting for the result. Periodic maintenance repeats a failed proposal. */
@@ -479,7 +490,7 @@ export class GroupService implements Service {
     await this.#checkSession(node, session, call);
     this.#monitor.touch(session, this.#clock.monotonicMs());
     if (node.events.acknowledge(session, positions)) this.#proposeAcknowledged(node);
-    return EMPTY;
+    return encodeValue(node.events.countDueItems(session));
   }
 
   async #relayKeepAlive(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
@@ -501,7 +512,7 @@ export class GroupService implements Service {
       await this.#checkSession(node, request.session, call);
       // A new leader must apply its predecessors' entries before it can rule out that a subscription exists.
       if (!hasSubscriptions(node, request)) await node.linearize('round', call);
-      return node.events.open(request);
+      return node.events.open(request, createAccessCheck(call, this.#host.group));
     });
   }
 
@@ -511,13 +522,13 @@ export class GroupService implements Service {
   }
 
   /**
-   * Rejects unknown sessions. A new leader must first apply its predecessors' entries before it can rule out that a
-   * session exists.
+   * Rejects unknown and foreign sessions. A new leader must first apply its predecessors' entries before it can rule
+   * out that a session exists.
    */
   async #checkSession(node: RaftNode, session: SessionId, call: CallContext): Promise<void> {
     if (!node.isLeader) throw createNotLeaderError(node);
-    if (node.replica.sessions.get(session)) return;
-    await node.linearize('round', call);
+    if (!node.replica.sessions.get(session)) await node.linearize('round', call);
+    assertOwnSession(node.replica, session, call);
     if (node.replica.sessions.get(session)) return;
     throw new DecoraftError('SessionExpired', `session ${session} has ended`);
   }
@@ -536,27 +547,31 @@ export class GroupService implements Service {
     const { leader, role, term } = node.state;
     return {
       cluster: node.cluster,
-      id,
+      id: getNodeName(id),
       role,
       term,
-      leader: leader || undefined,
+      leader: getNodeName(leader) || undefined,
       commitIndex: commit,
       appliedIndex: node.replica.appliedIndex,
       lastIndex,
       members: listMembers(node.members, configuration),
       machines: node.replica.machines.agreement.all.map(({ name, version }) => ({ name, version })),
+      areUpgradesHeld: node.replica.machines.agreement.isHeld,
       waiting: this.#host.ports.waits.list(),
     };
   }
 }
 
-async function toReply(
+/** Encodes the replies to the calls that were logged, followed by `refusals` of the others. */
+async function respond(
   { cluster }: RaftNode,
-  proposed: Promise<Applied>,
   { maxResultBytes }: ConnectionInfo,
+  applying: Promise<Applied> | undefined,
+  refusals: readonly Reply[] = [],
 ): Promise<Uint8Array> {
-  const { index, outcome, term } = await proposed;
-  return encodeReplyWithin({ cluster, index, term, outcome }, 'command', maxResultBytes);
+  const applied = await applying;
+  const replies = applied ? (applied.replies ?? [applied]).concat(refusals) : refusals;
+  return encodeResponse({ cluster, leaderAddress: undefined, replies }, 'command', maxResultBytes);
 }
 
 function hasSubscriptions({ replica }: RaftNode, { positions }: SessionPositions): boolean {

@@ -191,9 +191,10 @@ export class GroupState {
     return `${this.replica.stateHash()}-${hash32(this.members.encode()).toString(16)}`;
   }
 
-  apply(entry: Entry): Applied {
+  /** See `Replica.apply`. */
+  apply(entry: Entry, shouldPause = (): boolean => false): Applied | undefined {
     this.#appliedTerm = entry.term;
-    if (entry.kind === 'normal' && entry.data.length > 0) return this.replica.apply(entry);
+    if (entry.kind === 'normal' && entry.data.length > 0) return this.replica.apply(entry, shouldPause);
     // Configurations and the empty entry that starts a term belong to Raft (§8).
     this.replica.skip(entry.index);
     if (entry.kind === 'configuration') this.#updateMembers(entry);

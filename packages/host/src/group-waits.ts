@@ -21,7 +21,7 @@ export function groupWaits(options: GroupWaitsOptions): readonly Wait[] {
   if (isDiskFull) waits.push({ what: 'free disk space', details: 'commands fail until there is free space' });
   if (node.state.leader === NO_NODE) waits.push({ what: 'a leader', details: describeVoters(options) });
   if (node.isLeader) waits.push(...membershipWaits(options));
-  return [...waits, ...versionWaits(options), ...callWaits(options)];
+  return [...waits, ...node.locator.waits, ...versionWaits(options), ...callWaits(options)];
 }
 
 /** Client calls that this node has accepted but not answered. */

@@ -13,10 +13,11 @@
  * - `peers.ts` sends messages: `peer-connections.ts`, `raft-messages.ts`, `large-appends.ts`; `quiescence.ts`
  *   silences idle groups.
  * - `bootstrap.ts`, `members.ts`, `change-members.ts`, `machine-versions.ts` and `removal.ts` change who runs what.
+ * - `discovery.ts` and `member-locator.ts` follow members that move, vanish and return.
  * - `disaster-recovery.ts` restores backups and survives the loss of a majority.
- * - `ticker.ts` counts ticks; `log-clock.ts` keeps the time of entries.
+ * - `ticker.ts` counts ticks; `log-clock.ts` keeps the time of entries; `group-meters.ts` measures.
  *
- * Not implemented: repairing a server whose state has diverged. Replace it with a new id and an empty disk.
+ * Not implemented: repairing a server whose state has diverged. Restart it with an empty disk.
  */
 export {
   type BootstrapDecision,
@@ -28,22 +29,19 @@ export {
   type InitialVote,
 } from './bootstrap.js';
 export type { BootstrappingNode } from './bootstrap.js';
-export { bootstrapLog, deriveClusterId } from './bootstrap.js';
+export { type ConfiguredPeers, Discovery, type NodeIdentity, type Survey } from './discovery.js';
+export { BOOTSTRAP_TERM, bootstrapLog, deriveClusterId } from './bootstrap.js';
 export { PeerWarnings } from './peers.js';
 export { type StoredCluster, readStoredCluster } from './disaster-recovery.js';
 export { type ForcedClusterPlan, forceNewCluster, planForcedCluster } from './disaster-recovery.js';
 export { GroupService } from './group-service.js';
 export type { ReadCounts } from './execute-query.js';
-export { GroupState } from './group-state.js';
+export { GroupMeters } from './group-meters.js';
+export type { PendingUpgrade } from './machine-versions.js';
+export { GroupState, readNodeSnapshot } from './group-state.js';
 export { type Observed, type ObservedEvent, LocalEventObservers, type SkippedEvents } from './observers.js';
 export { createNotLeaderError, type GroupHost } from './execute-command.js';
-export {
-  getClusterFingerprint,
-  getMemberIds,
-  listMembers,
-  MemberDirectory,
-  createDiskMismatchError,
-} from './members.js';
+export { getClusterFingerprint, getMemberIds, listMembers, MemberDirectory } from './members.js';
 export { type Channels, DEFAULT_SETTINGS, type HostPorts, type HostSettings } from './ports.js';
 export type { NodeState, RaftNodeOptions, SharedServerParts } from './ports.js';
 export { PeerConnections } from './peer-connections.js';
@@ -66,3 +64,4 @@ export {
 } from './raft-messages.js';
 export { SharedTicker } from './ticker.js';
 export type { ClockJump } from './log-clock.js';
+export { addAccess } from './access.js';

@@ -1,5 +1,6 @@
-import { ByteReader, ByteWriter, getErrorMessage, hash128 } from '@decoraft/base';
+import { ByteReader, ByteWriter, type CheckAccess, getErrorMessage, hash128 } from '@decoraft/base';
 import {
+  type Call,
   DecoraftError,
   encodeOperationTable,
   GROUP_METHOD,
@@ -7,7 +8,6 @@ import {
   type MachineDefinition,
   type MachineId,
   type OperationTable,
-  type Proposal,
   type SetGroupLimitsProposal,
 } from '@decoraft/protocol';
 import { methodId } from '@decoraft/rpc';
@@ -266,11 +266,10 @@ export class MachineUpgradeCoordinator {
    * @returns Resolves when the proposal should be checked again.
    * @throws `rejection` if no upgrade can help. Rejects with `SchemaMismatch` while members or a hold prevent it.
    */
-  upgradeFor(node: RaftNode, proposal: Proposal, rejection: unknown): Promise<void> {
-    if (!('machine' in proposal)) throw rejection;
-    const call = node.replica.machines.findFirstUse(proposal);
-    if (call === undefined) throw rejection;
-    return this.#upgrade(node, proposal.machine, call);
+  async upgradeFor(node: RaftNode, call: Call, rejection: unknown, checkAccess?: CheckAccess): Promise<void> {
+    const name = node.replica.machines.findFirstUse(call, checkAccess);
+    if (name === undefined) throw rejection;
+    await this.#upgrade(node, call.machine, name);
   }
 
   async #upgrade(node: RaftNode, machine: MachineId, call: string): Promise<void> {

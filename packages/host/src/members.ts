@@ -1,12 +1,15 @@
 import { stableHash } from '@decoraft/base';
 import {
+  checkNodeName,
   DecoraftError,
   encodeMembershipSnapshot,
+  getNodeName,
   type GroupMember,
   type MemberRecord,
   type MemberRole,
   type MembershipSnapshot,
   type MembershipUpdate,
+  toMemberId,
 } from '@decoraft/protocol';
 import type { Configuration } from '@decoraft/raft';
 
@@ -55,6 +58,10 @@ export class MemberDirectory {
   readonly #retired = new Set<string>();
   /** Addresses of members whose entries have not been applied yet. */
   readonly #hints: AddressHints;
+  /** Not replicated: addresses from members' messages that differ from those in use, until they are verified. */
+  readonly #reported = new Map<string, string>();
+  /** Not replicated: verified addresses that override the records until the leader has stored them. */
+  readonly #moved = new Map<string, string>();
   #clusterId = '';
 
   /** @param hints Addresses by id from the startup options. */
@@ -68,25 +75,59 @@ export class MemberDirectory {
   }
 
   get all(): readonly MemberRecord[] {
-    return [...this.#records.values()];
+    return [...this.#records.values()].filter(({ isDropped }) => !isDropped);
   }
 
   get(id: string): MemberRecord | undefined {
-    return this.#records.get(id);
+    const record = this.#records.get(id);
+    return record?.isDropped ? undefined : record;
+  }
+
+  /** See `MemberRecord.isDropped`. */
+  getDropped(id: string): MemberRecord | undefined {
+    const record = this.#records.get(id);
+    return record?.isDropped ? record : undefined;
+  }
+
+  /** Returns the record of the current generation of a node, also if it was dropped. */
+  findByName(name: string): MemberRecord | undefined {
+    return [...this.#records.values()].find(({ id }) => getNodeName(id) === name);
+  }
+
+  /** Returns an id for a node of this name that no member has ever had. */
+  getUnusedId(name: string): string {
+    for (let generation = 1; ; generation++) {
+      const id = toMemberId(name, generation);
+      if (!this.#records.has(id) && !this.#retired.has(id)) return id;
+    }
   }
 
   /**
-   * Returns the address in the configuration, or else a hint. A removed member has no address, whatever its messages
+   * Returns the address to which a member has moved, that in its record, or a hint. A removed member has no address, whatever its messages
    * say.
    */
   findAddress(id: string): string | undefined {
     if (this.#retired.has(id)) return undefined;
-    return this.#records.get(id)?.address ?? this.#hints.get(id);
+    return this.#moved.get(id) ?? this.get(id)?.address ?? this.#hints.get(id);
   }
 
-  /** Records the address in a message from a server of this cluster, unless an applied entry names it. */
+  /** Records the address in a message from a server of this cluster: as a hint, unless an applied entry names it. */
   recordAddress(id: string, address: string): void {
-    if (address !== '' && !this.#records.has(id) && !this.#retired.has(id)) this.#hints.record(id, address);
+    if (address === '' || this.#retired.has(id)) return;
+    if (!this.get(id)) this.#hints.record(id, address);
+    else if (address !== this.findAddress(id)) this.#reported.set(id, address);
+  }
+
+  /** Returns and forgets the new addresses that members have reported, by id. */
+  takeReportedAddresses(): readonly (readonly [string, string])[] {
+    const reported = [...this.#reported];
+    this.#reported.clear();
+    return reported;
+  }
+
+  /** Overrides a member's address on this server, until the address in its record changes. */
+  move(id: string, address: string): void {
+    if (this.get(id)) this.#moved.set(id, address);
   }
 
   /** Whether a member with this id was removed. Its id must not be reused (checklist C9, C45). */
@@ -103,6 +144,9 @@ export class MemberDirectory {
   update({ clusterId, members }: MembershipUpdate): void {
     if (clusterId !== undefined) this.#clusterId = clusterId;
     for (const member of members) {
+      const previous = this.findByName(getNodeName(member.id));
+      if (previous && previous.id !== member.id) this.#retire(previous.id);
+      if (member.isDropped || previous?.address !== member.address) this.#moved.delete(member.id);
       this.#records.set(member.id, member);
       this.#retired.delete(member.id);
     }
@@ -114,22 +158,27 @@ export class MemberDirectory {
   retire(before: Configuration, after: Configuration): void {
     const remaining = new Set(getMemberIds(after));
     for (const id of getMemberIds(before)) {
-      if (remaining.has(id)) continue;
-      this.#records.delete(id);
-      this.#retired.add(id);
+      if (!remaining.has(id) && !this.getDropped(id)) this.#retire(id);
     }
+  }
+
+  #retire(id: string): void {
+    this.#records.delete(id);
+    this.#moved.delete(id);
+    this.#retired.add(id);
   }
 
   encode(): Uint8Array {
     return encodeMembershipSnapshot({
       clusterId: this.#clusterId,
-      members: this.all,
+      members: [...this.#records.values()],
       retired: [...this.#retired],
     });
   }
 
   restore({ clusterId, members, retired }: MembershipSnapshot): void {
     this.#clusterId = clusterId;
+    for (const { address, id } of members) if (this.get(id)?.address !== address) this.#moved.delete(id);
     this.#records.clear();
     this.#retired.clear();
     for (const member of members) this.#records.set(member.id, member);
@@ -151,7 +200,11 @@ export function getMemberIds(configuration: Configuration): readonly string[] {
 export function listMembers(members: MemberDirectory, configuration: Configuration): readonly GroupMember[] {
   return getMemberIds(configuration)
     .toSorted()
-    .map((id) => ({ id, address: members.findAddress(id) ?? '', role: getRole(id, configuration) }));
+    .map((id) => ({
+      id: getNodeName(id),
+      address: members.get(id)?.address ?? members.findAddress(id) ?? '',
+      role: getRole(id, configuration),
+    }));
 }
 
 function getRole(id: string, { voters, votersOutgoing }: Configuration): MemberRole {
@@ -165,32 +218,23 @@ function getRole(id: string, { voters, votersOutgoing }: Configuration): MemberR
 /**
  * Checks that a server may join. Also accepts a repeated request, whose response may have been lost.
  *
- * @throws DecoraftError `InvalidArgument` for an empty id or address, a removed id, or an address that another member
- *   uses; `ClusterMismatch` for a member with another disk.
+ * @param joining Has no generation in its id.
+ * @throws DecoraftError `InvalidArgument` for an invalid id or address, or an address that another member uses.
  */
 export function checkJoining(members: MemberDirectory, joining: MemberRecord): void {
-  const { address, disk, id } = joining;
+  const { address, id } = joining;
+  checkNodeName(id);
   if (id === '' || address === '')
     throw new DecoraftError(
       'InvalidArgument',
       `a member needs an id and an address, got ${JSON.stringify(id)} at ${JSON.stringify(address)}`,
     );
-  if (members.isRetired(id)) {
+  const owner = members.all.find((member) => member.address === address && getNodeName(member.id) !== id);
+  if (owner && getNodeName(owner.id) !== joining.replaces) {
     throw new DecoraftError(
       'InvalidArgument',
-      `${id} was removed from this cluster and its id cannot be reused; join with a new id`,
+      `member ${getNodeName(owner.id)} already has the address ${address}; remove that member, or use another address`,
     );
-  }
-  if (members.isOtherDisk(id, disk)) throw createDiskMismatchError(id);
-  if (members.get(id)?.disk === 0) {
-    throw new DecoraftError(
-      'InvalidArgument',
-      `${id} is already a member that has not started yet; join with another id`,
-    );
-  }
-  const owner = members.all.find((member) => member.address === address && member.id !== id);
-  if (owner && owner.id !== joining.replaces) {
-    throw new DecoraftError('InvalidArgument', `member ${owner.id} already has the address ${address}`);
   }
 }
 
@@ -198,6 +242,6 @@ export function checkJoining(members: MemberDirectory, joining: MemberRecord): v
 export function createDiskMismatchError(id: string): DecoraftError {
   return new DecoraftError(
     'ClusterMismatch',
-    `${id} is registered with another disk; a node that lost its disk must join with a new id, replacing ${id}`,
+    `${id} is registered with another disk; start the node with an empty directory`,
   );
 }

@@ -1,4 +1,4 @@
-import type { Clock, Logger } from '@decoraft/base';
+import type { Clock, Logger, Timer } from '@decoraft/base';
 import { GROUP_METHOD } from '@decoraft/protocol';
 import type { Message, NodeId } from '@decoraft/raft';
 import { methodId } from '@decoraft/rpc';
@@ -39,13 +39,81 @@ export interface PeerMessengerOptions {
   readonly connections: PeerConnections;
   /** Age at which kept messages are dropped. */
   readonly electionTimeoutMs: number;
+  readonly clock: Clock;
   readonly logger: Logger;
+}
+
+/** How long a new commit index waits for entries to travel with. */
+const COMMIT_DELAY_MS = 4;
+/** A peer is busy while entries for it follow each other within this time. */
+const BUSY_MS = 20;
+/** How long a peer counts as serving reads after it has requested a read index. */
+const READING_MS = 1_000;
+
+/**
+ * Leaves out messages to one peer that would wake both sides for nothing. Safe, because Raft tolerates lost and late
+ * messages. With one command in flight, this halves the messages between the nodes.
+ *
+ * - A request that carries only a commit index waits briefly for the next entries, which replace it. It leaves at once
+ *   if the group is idle, or if reads on the peer may be waiting for it.
+ * - An acknowledgement that repeats the previous message is dropped. If that one was lost, the leader repeats its request
+ *   after the next heartbeat response, which lets the acknowledgement through.
+ */
+export class PeerOutbox {
+  readonly #clock: Clock;
+  readonly #send: (message: Message) => void;
+  #lastAcknowledged: { readonly term: number; readonly matchIndex: number } | undefined;
+  #delayed: Message | undefined;
+  #timer: Timer | undefined;
+  #lastEntriesMs = -Infinity;
+  #lastReadMs = -Infinity;
+  #mayDelay = false;
+
+  constructor(clock: Clock, send: (message: Message) => void) {
+    this.#clock = clock;
+    this.#send = send;
+  }
+
+  add(message: Message): void {
+    if (this.#isRepeated(message)) return;
+    if (message.kind === 'read-index-response') {
+      this.#lastReadMs = this.#clock.monotonicMs();
+      this.#mayDelay = false;
+    } else if (message.kind === 'append-request' && message.entries.length > 0) {
+      const nowMs = this.#clock.monotonicMs();
+      this.#mayDelay = nowMs - this.#lastEntriesMs < BUSY_MS && nowMs - this.#lastReadMs > READING_MS;
+      this.#lastEntriesMs = nowMs;
+      this.#delayed = undefined;
+    } else if (message.kind === 'append-request' && this.#mayDelay) {
+      this.#delayed = message;
+      this.#timer ??= this.#clock.after(COMMIT_DELAY_MS, () => this.flush());
+      return;
+    }
+    this.flush();
+    this.#send(message);
+  }
+
+  /** Sends the delayed message, if there is one. */
+  flush(): void {
+    const delayed = this.#delayed;
+    this.#timer?.cancel();
+    this.#delayed = this.#timer = undefined;
+    if (delayed) this.#send(delayed);
+  }
+
+  #isRepeated(message: Message): boolean {
+    const previous = this.#lastAcknowledged;
+    const current = message.kind === 'append-response' && !message.rejected ? message : undefined;
+    this.#lastAcknowledged = current;
+    return !!current && current.term === previous?.term && current.matchIndex === previous.matchIndex;
+  }
 }
 
 /** Sends the Raft messages of one group and keeps connections to all its other members open. */
 export class PeerMessenger {
   readonly #options: PeerMessengerOptions;
   readonly #largeAppends: LargeAppends;
+  readonly #outboxes = new Map<NodeId, PeerOutbox>();
   #isClosed = false;
 
   constructor(options: PeerMessengerOptions) {
@@ -54,6 +122,7 @@ export class PeerMessenger {
   }
 
   close(): void {
+    this.#flushAll();
     this.#isClosed = true;
     this.#largeAppends.cancelAll();
     this.#options.connections.removeGroup(this.#options.service);
@@ -62,6 +131,7 @@ export class PeerMessenger {
   /** Sets the members to stay connected to. Must be called again after members or their addresses have changed. */
   setMembers(ids: readonly string[]): void {
     if (this.#isClosed) return;
+    this.#flushAll();
     const { connections, node, service } = this.#options;
     const others = ids.filter((id) => id !== node.id);
     const addresses = others
@@ -71,6 +141,21 @@ export class PeerMessenger {
   }
 
   send(message: Message): void {
+    const { clock, node } = this.#options;
+    if (this.#isClosed || node.members.findAddress(message.to) === undefined) return;
+    let outbox = this.#outboxes.get(message.to);
+    if (!outbox)
+      this.#outboxes.set(message.to, (outbox = new PeerOutbox(clock, (due) => this.#sendNow(due))));
+    outbox.add(message);
+  }
+
+  /** A member that leaves must still receive the commit index of its removal. */
+  #flushAll(): void {
+    for (const outbox of this.#outboxes.values()) outbox.flush();
+    this.#outboxes.clear();
+  }
+
+  #sendNow(message: Message): void {
     const { connections, node } = this.#options;
     const to = this.#isClosed ? undefined : node.members.findAddress(message.to);
     if (to === undefined) return;

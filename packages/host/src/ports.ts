@@ -3,7 +3,9 @@ import { DecoraftError, MIN_MESSAGE_BYTES } from '@decoraft/protocol';
 import type { Configuration, LogStore, NodeId, RaftOptions, SoftState } from '@decoraft/raft';
 import type { ChannelPool } from '@decoraft/rpc';
 import type { DivergenceFound, MachineUpgraded, MigrationFailed } from '@decoraft/state-machine';
+import type { ConfiguredPeers, Discovery } from './discovery.js';
 import type { LinearizableReadsOptions } from './execute-query.js';
+import type { GroupMeters } from './group-meters.js';
 import type { GroupState } from './group-state.js';
 import type { PeerConnections } from './peer-connections.js';
 import type { QuiescenceCoordinator } from './quiescence.js';
@@ -68,14 +70,19 @@ export interface HostSettings {
   readonly maxPendingReadBytes: number;
   /** Milliseconds that a `session` read waits for this node to catch up before it fails with `Behind`. */
   readonly maxBehindMs: number;
-  /** Applied entries after which a node takes a snapshot and compacts its log. */
+  /**
+   * Milliseconds without a leader after which this node refuses `session` reads with `NoLeader`, so that its clients
+   * move to a node that is not cut off. `local` reads continue.
+   */
+  readonly maxLeaderlessMs: number;
+  /** Applied entries after which a node takes a snapshot and compacts its log. Each command of a batch counts as one. */
   readonly snapshotEntries: number;
   /**
    * Bytes of applied entries after which a node takes a snapshot. The log tail kept after it is at most about half of
    * this.
    */
   readonly snapshotBytes: number;
-  /** Entries to keep in the log before a snapshot's index, for followers that lag only slightly. */
+  /** Entries to keep in the log before a snapshot's index, for followers that lag only slightly. Counted like `snapshotEntries`. */
   readonly snapshotTailEntries: number;
   /** Maximum size in bytes of a snapshot accepted from the leader. */
   readonly maxSnapshotBytes: number;
@@ -99,6 +106,11 @@ export interface HostSettings {
   readonly onDivergence: 'report' | 'stop-minority';
   /** A learner is promoted to voter once it lacks at most this many committed entries and has applied the log. */
   readonly promotionLagEntries: number;
+  /**
+   * Milliseconds after which the leader drops an unreachable voter that is not among its `peers`; 0 disables this. All
+   * peers must respond, and at least three voters remain. A dropped member joins again when it returns.
+   */
+  readonly dropUnlistedMs: number;
   /**
    * Lets reads with `lease` consistency rely on the leader's lease instead of a round of heartbeats (thesis §6.4.1).
    * Faster, but only safe if no node's clock runs more than 10% faster than another's. Off by default: `lease` reads
@@ -125,6 +137,7 @@ export const DEFAULT_SETTINGS: HostSettings = {
   maxPendingReads: 16_384,
   maxPendingReadBytes: 16 * 1024 * 1024,
   maxBehindMs: 1_000,
+  maxLeaderlessMs: 5_000,
   snapshotEntries: 100_000,
   snapshotBytes: 256 * 1024 * 1024,
   snapshotTailEntries: 10_000,
@@ -132,12 +145,14 @@ export const DEFAULT_SETTINGS: HostSettings = {
   stateCheckEntries: 100_000,
   onDivergence: 'report',
   promotionLagEntries: 1_000,
+  dropUnlistedMs: 30_000,
   leaseReads: false,
   quiesceIdleGroups: false,
 };
 
 /** Minimum values other than 1. */
 const MIN_SETTINGS: Partial<Record<keyof HostSettings, number>> = {
+  dropUnlistedMs: 0,
   maxBehindMs: 0,
   promotionLagEntries: 0,
   snapshotTailEntries: 0,
@@ -220,10 +235,14 @@ export interface RaftNodeOptions {
   readonly id: NodeId;
   /** Identifies the disk that holds `log` (checklist C45). */
   readonly disk: number;
-  /** This node's address for its peers. Applied entries override it. */
+  /** The advertised address. */
   readonly address: string;
+  readonly peers: ConfiguredPeers | undefined;
+  readonly discovery: Discovery;
   /** Name of the cluster. An applied entry or snapshot overrides it. */
   readonly clusterId: string;
+  /** Name of the cluster that the node has joined. Overrides the log, whose beginning may have an earlier name. */
+  readonly joinedClusterId: string | undefined;
   /** ID of the group's RPC service, the same on all its servers. */
   readonly service: number;
   /** Already restored from the snapshot of `log`, if there is one. */
@@ -235,6 +254,7 @@ export interface RaftNodeOptions {
   readonly log: LogStore;
   readonly ports: HostPorts;
   readonly shared: SharedServerParts;
+  readonly meters: GroupMeters;
   /** Called after role, leader or term has changed. */
   readonly onState: (state: NodeState, previous: NodeState) => void;
   /** Called after a new configuration has taken effect. */

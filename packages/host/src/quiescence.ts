@@ -375,7 +375,7 @@ interface QuiescenceNode {
 
 export interface QuiescenceOptions {
   readonly service: number;
-  /** This server's address until an applied entry names it. */
+  /** The advertised address. */
   readonly address: string;
   readonly node: QuiescenceNode;
   readonly raft: Raft;
@@ -425,7 +425,7 @@ export class Quiescence implements QuiescentGroup {
       const reached = members.findAddress(to);
       if (reached === undefined) return undefined;
       const entry = { service, cluster, disk, to, at };
-      offers.push({ address: reached, senderAddress: members.findAddress(id) ?? address, entry });
+      offers.push({ address: reached, senderAddress: address, entry });
     }
     return offers;
   }

@@ -1,4 +1,4 @@
-import { type Clock, createDeferred, type Deferred, getErrorMessage } from '@decoraft/base';
+import { type Clock, createDeferred, type Deferred, getErrorMessage, type Principal } from '@decoraft/base';
 import {
   DecoraftError,
   encodeProposal,
@@ -31,7 +31,8 @@ import { LinearizableReads, type ReadCaller } from './execute-query.js';
 import type { GroupState } from './group-state.js';
 import { LogClock } from './log-clock.js';
 import { queryMember } from './machine-versions.js';
-import { getClusterFingerprint, type MemberDirectory } from './members.js';
+import { MemberLocator } from './member-locator.js';
+import { getClusterFingerprint, getMemberIds, type MemberDirectory } from './members.js';
 import { PeerMessenger } from './peers.js';
 import { getRaftOptions, getReadsOptions, type NodeState, type RaftNodeOptions } from './ports.js';
 import { Quiescence } from './quiescence.js';
@@ -112,6 +113,9 @@ const NO_DATA = new Uint8Array(0);
 export class RaftNode {
   readonly id: NodeId;
   readonly disk: number;
+  /** The advertised address. */
+  readonly address: string;
+  readonly locator: MemberLocator;
   readonly events: EventDelivery;
   readonly membership: MembershipChanger;
   readonly logClock: LogClock;
@@ -129,13 +133,18 @@ export class RaftNode {
   #state: NodeState;
   #leaveTicker: (() => void) | undefined;
   #stopped = false;
+  /** Monotonic time at which this node started or last had a leader. */
+  #leaderLostMs: number;
 
   constructor(options: RaftNodeOptions) {
     const { group, log, ports, service, settings } = options;
     this.#options = options;
     this.id = options.id;
     this.disk = options.disk;
+    this.address = options.address;
+    this.locator = new MemberLocator({ ...options, node: this });
     this.#group = group;
+    this.#leaderLostMs = ports.clock.monotonicMs();
     this.#state = { role: 'follower', leader: NO_NODE, term: log.hardState().term };
     this.events = new EventDelivery(group.replica, ports.soon, ports.logger);
     this.membership = new MembershipChanger(this, settings, ports.logger);
@@ -151,6 +160,7 @@ export class RaftNode {
       channels,
       connections,
       electionTimeoutMs,
+      clock,
       logger,
     });
     const replicas = new ReplicaManager(this, options, {
@@ -195,6 +205,11 @@ export class RaftNode {
     return this.#state.role === 'leader';
   }
 
+  /** Milliseconds for which this node has had no leader; 0 while it has one. */
+  get leaderlessMs(): number {
+    return this.#state.leader ? 0 : this.#options.ports.clock.monotonicMs() - this.#leaderLostMs;
+  }
+
   /** Whether the group is quiescent on this node: idle, and without messages of its own. */
   get isQuiet(): boolean {
     return this.#raft.isQuiet;
@@ -202,12 +217,19 @@ export class RaftNode {
 
   /** Fingerprint that identifies messages of this cluster. */
   get cluster(): number {
-    return getClusterFingerprint(this.members.clusterId || this.#options.clusterId);
+    const { clusterId, joinedClusterId } = this.#options;
+    return getClusterFingerprint(joinedClusterId ?? (this.members.clusterId || clusterId));
   }
 
   /** Address of the leader; `undefined` if none is known. */
   get leaderAddress(): string | undefined {
-    return this.members.findAddress(this.#state.leader);
+    return this.isLeader ? this.address : this.members.findAddress(this.#state.leader);
+  }
+
+  /** Sends to a member at a new address from now on. */
+  moveMember(id: string, address: string): void {
+    this.members.move(id, address);
+    this.#peers.setMembers(getMemberIds(this.#group.configuration));
   }
 
   status(): RaftStatus {
@@ -272,8 +294,7 @@ export class RaftNode {
 
   /** See `SendingNode.addSender`. */
   addSender<Sent extends Message>(message: Sent): AddressedMessage & { readonly message: Sent } {
-    const { cluster, disk, id, members } = this;
-    const senderAddress = members.findAddress(id) ?? this.#options.address;
+    const { address: senderAddress, cluster, disk } = this;
     return { cluster, disk, senderAddress, clocks: this.logClock.read(), message };
   }
 
@@ -284,14 +305,16 @@ export class RaftNode {
    */
   propose(data: Uint8Array): Promise<Applied> {
     if (this.#stopped) return Promise.reject(createClosedError());
+    const startsBatch = !this.#proposals.hasQueued;
     const applied = this.#proposals.add(data);
+    this.#options.meters.proposed(applied, startsBatch);
     this.turnSoon();
     return applied;
   }
 
   /** {@link propose} with the current time of {@link LogClock}. */
-  proposeStamped(proposal: Uint8Array): Promise<Applied> {
-    return this.propose(encodeTimestampedProposal(this.logClock.now(), proposal));
+  proposeStamped(proposal: Uint8Array, principal?: Principal): Promise<Applied> {
+    return this.propose(encodeTimestampedProposal(this.logClock.now(), proposal, principal));
   }
 
   /** {@link proposeStamped} for a proposal made by the leader itself. */
@@ -332,7 +355,7 @@ export class RaftNode {
    */
   async transferLeadership(to?: string): Promise<void> {
     if (this.#stopped) throw createClosedError();
-    const ended = this.#transfer.begin(to);
+    const ended = this.#transfer.begin(to && (this.members.findByName(to)?.id ?? to));
     this.#loop.turnSoon();
     await ended;
   }
@@ -371,6 +394,11 @@ export class RaftNode {
   /** See `MembershipChangerNode.queryAppliedIndex`. */
   async queryAppliedIndex(id: string): Promise<number> {
     return (await queryMember(this, id, this.#options))?.appliedIndex ?? 0;
+  }
+
+  /** Whether another member responds within two election timeouts. Never rejects. */
+  async isReachable(id: string): Promise<boolean> {
+    return (await queryMember(this, id, this.#options)) !== undefined;
   }
 
   /** Takes a snapshot now. @returns Its index; 0 if nothing has been applied yet. */
@@ -429,6 +457,8 @@ export class RaftNode {
     const before = this.#state;
     if (next.role === before.role && next.leader === before.leader && next.term === before.term) return;
     this.#state = next;
+    if (next.leader) this.#options.meters.leaderFound(next.term);
+    else if (before.leader) this.#leaderLostMs = this.#options.ports.clock.monotonicMs();
     if (before.role === 'leader' && next.role !== 'leader') this.#resign();
     this.#reads.abandon();
     this.events.setLeading(next.role === 'leader');

@@ -141,7 +141,13 @@ export class ReadyLoop {
     this.#node.updateState(ready);
     replicas.apply(ready.committedEntries);
     reads.confirm(ready.readStates);
-    this.turnSoon();
+    this.#turnIfNeeded();
+  }
+
+  /** A turn without work would cost another round of the event loop. */
+  #turnIfNeeded(): void {
+    const { quiescence, raft, reads } = this.#parts;
+    if (quiescence || reads.hasQueued || raft.hasReady()) this.turnSoon();
   }
 
   #send(messages: readonly Message[]): void {
@@ -164,7 +170,7 @@ export class ReadyLoop {
     this.#parts.raft.advance(ready);
     if (batch.snapshot) this.#parts.replicas.restore(batch.snapshot);
     this.#send(ready.responses);
-    this.turnSoon();
+    this.#turnIfNeeded();
   }
 
   #guard(run: () => void): void {

@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter, getErrorMessage } from '@decoraft/base';
-import { DecoraftError, GROUP_METHOD } from '@decoraft/protocol';
+import { DecoraftError, getNodeName, GROUP_METHOD } from '@decoraft/protocol';
 import { methodId } from '@decoraft/rpc';
 import type { GroupHost } from './execute-command.js';
 import type { RaftNode } from './raft-node.js';
@@ -18,7 +18,7 @@ const REQUEST_TIMEOUT_MS = 1_000;
 /**
  * Detects that this server was removed. Raft does not say so: the others stop sending as soon as the change is
  * committed, and ignore messages of a removed server. So a server without a leader queries the other members, and a
- * leader notifies the servers that it has removed. One response is proof, because ids are never reused.
+ * leader notifies the servers that it has removed. One response is proof, because generations are never reused.
  */
 export class RemovalCheck {
   readonly #host: Pick<GroupHost, 'handleRemoval' | 'ports'>;
@@ -57,6 +57,12 @@ export class RemovalCheck {
     else if (node.state.leader === '') this.queryMembers(node);
   }
 
+  /** Queries the members at once, even if the last round was a moment ago. */
+  handleNotification(node: RaftNode): void {
+    this.#notBeforeMs = 0;
+    this.queryMembers(node);
+  }
+
   /** Queries all other members, at most once per second. */
   queryMembers(node: RaftNode): void {
     const nowMs = this.#host.ports.clock.monotonicMs();
@@ -64,9 +70,9 @@ export class RemovalCheck {
     this.#isQuerying = true;
     this.#notBeforeMs = nowMs + ROUND_MS;
     const others = node.members.all.filter(({ id }) => id !== node.id);
-    void Promise.all(others.map(({ address }) => this.#queryMember(node, address))).then(
-      () => (this.#isQuerying = false),
-    );
+    void Promise.all(
+      others.map(({ address, id }) => this.#queryMember(node, node.members.findAddress(id) ?? address)),
+    ).then(() => (this.#isQuerying = false));
   }
 
   async #queryMember(node: RaftNode, address: string): Promise<void> {
@@ -115,8 +121,8 @@ function checkCluster(own: number, other: number): void {
 function createRemovedError(id: string, status: 'removed' | 'other-disk'): DecoraftError {
   const reason =
     status === 'removed'
-      ? `node ${id} was removed from the cluster`
-      : `node ${id} runs with another disk than the one registered`;
-  const message = `${reason} and serves no clients; stop it, or join again with an empty directory and a new id`;
+      ? `node ${getNodeName(id)} was removed from the cluster`
+      : `node ${getNodeName(id)} runs with another disk than the one registered`;
+  const message = `${reason} and serves no clients; stop it, or start it with an empty directory to join again`;
   return new DecoraftError('NotMember', message, { data: { appended: false } });
 }

@@ -158,8 +158,8 @@ export class ReplicaManager implements ApplyListener {
     this.#node.maybeCampaign();
   }
 
-  entriesApplied(bytes: number): void {
-    this.#snapshots.applied(bytes);
+  entriesApplied(bytes: number, batchedCommands: number): void {
+    this.#snapshots.applied(bytes, batchedCommands);
     this.#checker.maybePropose();
     // The core may have more entries to apply.
     this.#node.turnSoon();
@@ -236,7 +236,7 @@ export class ReplicaManager implements ApplyListener {
     const names = found.map(({ machine }) => machine).join(', ');
     const message =
       `this server's state of machine ${names} differs from the majority's at index ${found[0]?.index}; ` +
-      `replace it with a server with a new id and an empty directory`;
+      `start it with an empty directory`;
     this.#node.fail(new DecoraftError('Corrupted', message, { data: found }));
   }
 }

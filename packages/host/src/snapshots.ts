@@ -85,6 +85,10 @@ export class SnapshotScheduler {
   #notBefore = 0;
   /** See {@link requireCoverage}. */
   #requiredIndex = 0;
+  /** Since the last snapshot, see {@link applied}. */
+  #batchedCommands = 0;
+  /** The average between the last two snapshots. The tail is that much shorter in entries. */
+  #commandsPerEntry = 1;
 
   constructor(options: SnapshotSchedulerOptions) {
     this.#options = options;
@@ -104,8 +108,13 @@ export class SnapshotScheduler {
     this.#requiredIndex = index;
   }
 
-  /** Must be called after entries with a total size of `bytes` have been applied. Takes a snapshot if one is due. */
-  applied(bytes: number): void {
+  /**
+   * Must be called after entries with a total size of `bytes` have been applied. Takes a snapshot if one is due.
+   *
+   * @param batchedCommands Commands that followed another one in their entry. Each takes as long to replay as an entry.
+   */
+  applied(bytes: number, batchedCommands = 0): void {
+    this.#batchedCommands += batchedCommands;
     this.#bytes.applied(this.#options.group.appliedIndex, bytes);
     this.#maybeTake();
   }
@@ -142,7 +151,8 @@ export class SnapshotScheduler {
     const newest = log.snapshot();
     const index = newest?.index ?? 0;
     if (appliedIndex < this.#notBefore || appliedIndex <= index) return false;
-    if (index < this.#requiredIndex || appliedIndex - index >= settings.snapshotEntries) return true;
+    if (index < this.#requiredIndex) return true;
+    if (appliedIndex - index + this.#batchedCommands >= settings.snapshotEntries) return true;
     if (this.#bytes.since(index) >= settings.snapshotBytes) return true;
     const known = newest && getMemberIds(newest.configuration);
     return known !== undefined && this.#members.some((id) => !known.includes(id));
@@ -169,6 +179,9 @@ export class SnapshotScheduler {
       (await checker.viewToCompare()) ?? (cancelled === this.#cancelled ? group.view() : undefined);
     if (!view) return 0;
     const { metadata } = view;
+    const entries = metadata.index - (log.snapshot()?.index ?? 0);
+    if (entries > 0) this.#commandsPerEntry = 1 + this.#batchedCommands / entries;
+    this.#batchedCommands = 0;
     try {
       if (metadata.index > (log.snapshot()?.index ?? 0)) {
         await log.saveSnapshot(metadata, this.#chunks(view, cancelled));
@@ -185,7 +198,7 @@ export class SnapshotScheduler {
       if (cancelled !== this.#cancelled) {
         throw new DecoraftError(
           'Cancelled',
-          'the snapshot was cancelled because the state is being replaced',
+          'the snapshot was cancelled because the node is closing or its state is being replaced',
         );
       }
       yield chunk;
@@ -205,7 +218,7 @@ export class SnapshotScheduler {
     const { settings, transfers } = this.#options;
     const { snapshotBytes, snapshotEntries, snapshotTailEntries } = settings;
     const byBytes = this.#bytes.reachingBack(newest, snapshotBytes / 2);
-    const through = Math.max(newest - snapshotTailEntries, byBytes);
+    const through = Math.max(newest - Math.floor(snapshotTailEntries / this.#commandsPerEntry), byBytes);
     const earliest = newest - MAX_DELAYED_SNAPSHOTS * snapshotEntries;
     return Math.min(through, Math.max(transfers.oldestSent ?? Infinity, earliest));
   }

@@ -18,7 +18,7 @@ let turns: (() => void)[];
 let loop: ApplyLoop;
 
 class SlowGroup extends GroupState {
-  override apply(entry: Entry): Applied {
+  override apply(entry: Entry): Applied | undefined {
     nowMs += COST_MS;
     applied.push(entry.index);
     return super.apply(entry);

@@ -24,8 +24,7 @@ describe('members', () => {
     members.retire(createConfiguration({ voters: [a, b, c] }), createConfiguration({ voters: [a, b] }));
     expect(members.get('c')).toBeUndefined();
     expect(members.isRetired('c')).toBe(true);
-    const joining = { ...memberRecord({ id: 'c', address: 'h:9' }), disk: 5 };
-    expect(() => checkJoining(members, joining)).toThrow('its id cannot be reused');
+    expect(members.getUnusedId('c')).toBe('c#2');
   });
 
   it('stay while either half of a joint configuration has them', () => {
@@ -41,8 +40,6 @@ describe('members', () => {
     members.update({ members: [{ ...memberRecord({ id: 'a', address: 'h:a' }), disk: 7 }] });
     expect(members.isOtherDisk('a', 7)).toBe(false);
     expect(members.isOtherDisk('a', 8)).toBe(true);
-    const returning = { ...memberRecord({ id: 'a', address: 'h:a' }), disk: 8 };
-    expect(() => checkJoining(members, returning)).toThrow(/another disk.*new id/);
   });
 
   it('cannot use the address of another member unless they replace it', () => {

@@ -47,6 +47,7 @@ async function maintain(known: Partial<Peer>): Promise<void> {
   const node: MembershipChangerNode = {
     id: nodeId('a'),
     disk: 1,
+    address: 'h:a',
     members,
     status: () => ({
       id: nodeId('a'),

@@ -1,6 +1,6 @@
 import type { SessionId } from '@decoraft/protocol';
 import { describe, expect, it } from 'vitest';
-import { SessionMonitor } from '../src/group-service.js';
+import { SessionMonitor } from '../src/session-monitor.js';
 
 const one = { id: 1 as SessionId, timeoutMs: 100 };
 const two = { id: 2 as SessionId, timeoutMs: 500 };

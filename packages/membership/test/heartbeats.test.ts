@@ -37,6 +37,7 @@ class PausableClock extends VirtualClock {
 class TestNode {
   readonly clock = new PausableClock();
   readonly raft: { -readonly [Name in keyof MembershipRaft]: MembershipRaft[Name] } = {
+    id: 'a',
     group: 'main',
     isLeader: true,
     term: 3,

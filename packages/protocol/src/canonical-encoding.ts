@@ -1,5 +1,6 @@
-import { ByteWriter } from '@decoraft/base';
+import { ByteReader, ByteWriter } from '@decoraft/base';
 import { DecoraftError } from './errors.js';
+import { readMany } from './log-entries.js';
 
 /** One byte before every value. Stored on disk, so never renumber. */
 const TAG = {
@@ -51,6 +52,46 @@ export function canonicalKey(value: unknown): string {
     chunks.push(String.fromCharCode(...bytes.subarray(at, at + CHUNK_BYTES)));
   }
   return chunks.join('');
+}
+
+/** Returns a value with this {@link canonicalKey}. Only for trusted keys. */
+export function parseCanonicalKey(key: string): unknown {
+  return read(new ByteReader(Uint8Array.from(key, (character) => character.charCodeAt(0))));
+}
+
+function read(reader: ByteReader): unknown {
+  const next = (): unknown => read(reader);
+  const tag = reader.u8();
+  switch (tag) {
+    case TAG.number:
+      return reader.f64();
+    case TAG.bigint: {
+      const digits = reader.text();
+      return digits.startsWith('-') ? -BigInt(`0x${digits.slice(1)}`) : BigInt(`0x${digits}`);
+    }
+    case TAG.string:
+      return readString(reader);
+    case TAG.date:
+      return new Date(reader.f64());
+    case TAG.bytes:
+      return reader.bytes();
+    case TAG.array:
+      return readMany(reader, next);
+    case TAG.object:
+      return Object.fromEntries(readMany(reader, () => [readString(reader), next()]));
+    case TAG.map:
+      return new Map(readMany(reader, () => [next(), next()] as const));
+    case TAG.set:
+      return new Set(readMany(reader, next));
+    case TAG.typedArray:
+      return Reflect.construct(Reflect.get(globalThis, reader.text()), [readMany(reader, next)]);
+    default:
+      return [undefined, null, false, true][tag];
+  }
+}
+
+function readString(reader: ByteReader): string {
+  return readMany(reader, () => String.fromCharCode(reader.u16())).join('');
 }
 
 function write(writer: ByteWriter, value: unknown, depth: number): void {

@@ -1,4 +1,4 @@
-import { stableHash } from '@decoraft/base';
+import { ByteReader, ByteWriter, stableHash } from '@decoraft/base';
 import { checkArguments } from './check-arguments.js';
 import {
   type CallSignature,
@@ -98,18 +98,15 @@ const HEADER_BYTES = 5;
 
 /** Adds the hash of the caller's contract to encoded arguments. */
 export function prependContractHash(hash: number, args: Uint8Array): Uint8Array {
-  const bytes = new Uint8Array(HEADER_BYTES + args.length);
-  bytes[0] = CONTRACT_MARK;
-  new DataView(bytes.buffer).setUint32(1, hash);
-  bytes.set(args, HEADER_BYTES);
-  return bytes;
+  return new ByteWriter(HEADER_BYTES + args.length).u8(CONTRACT_MARK).u32(hash).raw(args).finish();
 }
 
 /** Splits the output of {@link prependContractHash}. Calls made without a contract have no hash. */
 export function splitContractHash(bytes: Uint8Array): { readonly hash?: number; readonly args: Uint8Array } {
   if (bytes[0] !== CONTRACT_MARK || bytes.length <= HEADER_BYTES) return { args: bytes };
-  const hash = new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
-  return { hash, args: bytes.subarray(HEADER_BYTES) };
+  const reader = new ByteReader(bytes);
+  reader.u8();
+  return { hash: reader.u32(), args: reader.rest() };
 }
 
 /**

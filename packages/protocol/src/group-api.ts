@@ -8,12 +8,17 @@ import {
   unreachable,
 } from '@decoraft/base';
 import { DecoraftError, type ErrorCode, isErrorCode } from './errors.js';
-import type { MachineId, OperationId, SessionId, SubscriptionId } from './ids.js';
+import type { SessionId, SubscriptionId } from './ids.js';
 import {
+  type Call,
+  countCallBytes,
   type EventPosition,
+  readCallCount,
+  readCalls,
   readMany,
   readPositions,
   type SubscriptionPosition,
+  writeCalls,
   writePositions,
 } from './log-entries.js';
 
@@ -66,9 +71,16 @@ export const GROUP_METHOD = {
   propose: 'propose',
   /** Unary, between servers: a forwarded proposal, which must not be forwarded again. */
   forward: 'forward',
-  /** Unary: a query with a consistency level. */
+  /** Unary: a batch of queries with one consistency level. */
   query: 'query',
-  /** Unary, to the leader: keeps a session alive, and acknowledges events up to these positions. */
+  /** Server stream, from any node: the results of live queries. See `live-queries.ts`. */
+  live: 'live',
+  /** Unary: adds and removes the queries of a {@link live} stream on the same connection. */
+  watch: 'watch',
+  /**
+   * Unary, to the leader: keeps a session alive, and acknowledges events up to these positions. Returns the number of
+   * items that the session's event stream should have delivered; 0 if it has no stream.
+   */
   keepAlive: 'keep-alive',
   /** Server stream, from the leader: the events of a session after these positions. */
   events: 'events',
@@ -80,6 +92,8 @@ export const GROUP_METHOD = {
   info: 'info',
   /** Unary, to the leader: adds a server. Returns the new members. */
   join: 'join',
+  /** Unary, to the leader: lets a learner become a voter when it has caught up. */
+  promote: 'promote',
   /** Unary, to the leader: removes a member permanently. */
   remove: 'remove',
   /** Unary, to the leader: transfers leadership to another voter. The leader chooses one if the name is empty. */
@@ -88,6 +102,8 @@ export const GROUP_METHOD = {
   configure: 'configure',
   /** Unary, to the leader: the machines that a joining server must be able to run, as an `agree-machines` proposal. */
   joinCheck: 'join-check',
+  /** Unary, between servers: exchanges the identities of both, also while they start. */
+  identify: 'identify',
   /** Unary: the disk ID of a member; 0 if unknown. */
   memberDisk: 'member-disk',
   /** Unary, to the leader: the hashes of a server's state. */
@@ -107,113 +123,129 @@ export type Outcome =
   | { readonly kind: 'value'; readonly value: Uint8Array }
   | { readonly kind: 'error'; readonly code: ErrorCode; readonly message: string; readonly data: Uint8Array };
 
-/** Reply to a proposal or query. */
+/** Reply to one command, query or other proposal. */
 export interface Reply {
-  /** Identifies the cluster: log indexes are only comparable within one cluster. */
-  readonly cluster: number;
-  /** Log index of the entry. For a query, the last applied index. */
+  /** Log index of the entry; {@link NOT_LOGGED} if the leader refused the call. For a query, the last applied index. */
   readonly index: number;
   readonly term: number;
-  /** Where to send the next proposal, if the server knows the leader. */
-  readonly leaderAddress?: string;
   readonly outcome: Outcome;
 }
 
-export function encodeReply(reply: Reply): Uint8Array {
-  const { outcome } = reply;
-  const writer = new ByteWriter(52)
-    .u32(reply.cluster)
-    .u53(reply.index)
-    .u53(reply.term)
-    .text(reply.leaderAddress ?? '');
-  switch (outcome.kind) {
-    case 'value':
-      return writer.u8(0).raw(outcome.value).finish();
-    case 'error':
-      return writer.u8(1).text(outcome.code).text(outcome.message).raw(outcome.data).finish();
-    default:
-      return unreachable(outcome);
-  }
+/** The index in the reply to a call that the leader refused. */
+export const NOT_LOGGED = 0;
+
+/** Response to a proposal or to a batch of queries. */
+export interface BatchResponse {
+  /** Identifies the cluster: log indexes are only comparable within one cluster. */
+  readonly cluster: number;
+  /** Where to send the next proposal, if the server knows the leader. */
+  readonly leaderAddress: string | undefined;
+  /** One reply per call, in order. If the results are large, only the first ones: the client repeats the other calls. */
+  readonly replies: readonly Reply[];
 }
 
 const NO_DATA = new Uint8Array(0);
-/** Upper bound of the bytes that a reply adds to its result. */
-const MAX_REPLY_HEAD_BYTES = 1_024;
+/** Upper bound of the bytes that a response adds to a single result. */
+const MAX_RESPONSE_HEAD_BYTES = 1_024;
+const REPLY_HEAD_BYTES = 21;
 const MAX_TRUNCATED_MESSAGE_CHARACTERS = 4_096;
 
-/**
- * Encodes a reply for a caller that accepts `maxBytes`. Replaces a larger result by the error `ResultTooLarge`. Truncates
- * the message of a larger error and drops its data.
- */
-export function encodeReplyWithin(reply: Reply, request: 'command' | 'query', maxBytes: number): Uint8Array {
-  const { outcome } = reply;
-  const maxResultBytes = maxBytes - MAX_REPLY_HEAD_BYTES;
-  if (outcome.kind === 'error') {
-    const { data, message } = outcome;
-    if (data.length + 3 * message.length <= maxResultBytes) return encodeReply(reply);
-    const truncated = toWellFormed(message.slice(0, MAX_TRUNCATED_MESSAGE_CHARACTERS));
-    return encodeReply({ ...reply, outcome: { ...outcome, message: truncated, data: NO_DATA } });
+/** Encodes as many replies as fit into `maxBytes`, and at least one. */
+export function encodeResponse(
+  { cluster, leaderAddress = '', replies }: BatchResponse,
+  request: 'command' | 'query',
+  maxBytes: number,
+): Uint8Array {
+  const maxResultBytes = maxBytes - MAX_RESPONSE_HEAD_BYTES;
+  const fitting: Reply[] = [];
+  let bytes = 0;
+  for (const whole of replies) {
+    const reply = limitReply(whole, request, maxResultBytes);
+    const replyBytes = REPLY_HEAD_BYTES + countOutcomeBytes(reply.outcome);
+    if (bytes > 0 && bytes + replyBytes > maxResultBytes) break;
+    fitting.push(reply);
+    bytes += replyBytes;
   }
-  const { length } = outcome.value;
-  if (length <= maxResultBytes) return encodeReply(reply);
-  const message =
-    (request === 'command' ? 'the command was executed, but its' : 'the') +
-    ` result has ${length} bytes, but the caller accepts ${maxResultBytes}; return less, for example in pages, ` +
-    'or raise limits.maxMessageBytes on all nodes and clients';
-  return encodeReply({
-    ...reply,
-    outcome: { kind: 'error', code: 'ResultTooLarge', message, data: NO_DATA },
-  });
+  const writer = new ByteWriter(8 + leaderAddress.length + bytes).u32(cluster).text(leaderAddress);
+  for (const { index, outcome, term } of fitting) {
+    writer.u53(index).u53(term);
+    if (outcome.kind === 'value') writer.u8(0).bytes(outcome.value);
+    else writer.u8(1).text(outcome.code).text(outcome.message).bytes(outcome.data);
+  }
+  return writer.finish();
 }
 
-export function decodeReply(bytes: Uint8Array): Reply {
+/** Returns the encoded size of a result, or an upper bound of that of an error. */
+export function countOutcomeBytes(outcome: Outcome): number {
+  if (outcome.kind === 'value') return outcome.value.length;
+  return 8 + outcome.code.length + 3 * outcome.message.length + outcome.data.length;
+}
+
+/** Replaces a result above `maxBytes` by `ResultTooLarge`. Truncates the message of such an error and drops its data. */
+function limitReply(reply: Reply, request: 'command' | 'query', maxBytes: number): Reply {
+  const { outcome } = reply;
+  const bytes = countOutcomeBytes(outcome);
+  if (bytes <= maxBytes) return reply;
+  if (outcome.kind === 'error') {
+    const truncated = toWellFormed(outcome.message.slice(0, MAX_TRUNCATED_MESSAGE_CHARACTERS));
+    return { ...reply, outcome: { ...outcome, message: truncated, data: NO_DATA } };
+  }
+  const message =
+    (request === 'command' ? 'the command was executed, but its' : 'the') +
+    ` result has ${bytes} bytes, but the caller accepts ${maxBytes}; return less, for example in pages, ` +
+    'or raise limits.maxMessageBytes on all nodes and clients';
+  return { ...reply, outcome: { kind: 'error', code: 'ResultTooLarge', message, data: NO_DATA } };
+}
+
+export function decodeResponse(bytes: Uint8Array): BatchResponse {
   const reader = new ByteReader(bytes);
-  const head = { cluster: reader.u32(), index: reader.u53(), term: reader.u53() };
-  const leaderAddress = reader.text();
-  const outcome = readOutcome(reader);
-  return leaderAddress ? { ...head, leaderAddress, outcome } : { ...head, outcome };
+  const cluster = reader.u32();
+  const leaderAddress = reader.text() || undefined;
+  const replies: Reply[] = [];
+  do replies.push({ index: reader.u53(), term: reader.u53(), outcome: readOutcome(reader) });
+  while (reader.remaining > 0);
+  return { cluster, leaderAddress, replies };
 }
 
 function readOutcome(reader: ByteReader): Outcome {
-  const code = reader.u8();
-  if (code === 0) return { kind: 'value', value: reader.rest() };
-  const errorCode = reader.text();
-  const message = reader.text();
-  if (!isErrorCode(errorCode)) return { kind: 'error', code: 'Internal', message, data: reader.rest() };
-  return { kind: 'error', code: errorCode, message, data: reader.rest() };
+  if (reader.u8() === 0) return { kind: 'value', value: reader.bytes() };
+  const code = reader.text();
+  return {
+    kind: 'error',
+    code: isErrorCode(code) ? code : 'Internal',
+    message: reader.text(),
+    data: reader.bytes(),
+  };
 }
 
+/** A batch of queries that need the same freshness. */
 export interface QueryRequest {
+  readonly calls: readonly Call[];
   readonly consistency: Consistency;
-  readonly machine: MachineId;
-  readonly operation: OperationId;
-  /** The cluster that the client has seen, as in {@link Reply.cluster}; 0 if none. */
+  /** The cluster that the client has seen, as in {@link BatchResponse.cluster}; 0 if none. */
   readonly cluster: number;
   /** The highest index that the client has seen. Results must not be older, except for `local`. */
   readonly minIndex: number;
-  readonly args: Uint8Array;
 }
 
-export function encodeQuery(query: QueryRequest): Uint8Array {
-  return new ByteWriter(36 + query.args.length)
-    .u8(CONSISTENCY_CODE[query.consistency])
-    .u32(query.machine)
-    .u32(query.operation)
-    .u32(query.cluster)
-    .u53(query.minIndex)
-    .raw(query.args)
-    .finish();
+export function encodeQuery({ calls, cluster, consistency, minIndex }: QueryRequest): Uint8Array {
+  const writer = new ByteWriter(16 + countCallBytes(calls));
+  writeCalls(writer, calls);
+  return writer.u8(CONSISTENCY_CODE[consistency]).u32(cluster).u53(minIndex).finish();
+}
+
+/** Returns the number of queries in an encoded request, without decoding them. */
+export function countQueries(request: Uint8Array): number {
+  return readCallCount(new ByteReader(request));
 }
 
 export function decodeQuery(bytes: Uint8Array): QueryRequest {
   const reader = new ByteReader(bytes);
   return {
+    calls: readCalls(reader),
     consistency: decodeConsistency(reader.u8()),
-    machine: reader.u32() as MachineId,
-    operation: reader.u32() as OperationId,
     cluster: reader.u32(),
     minIndex: reader.u53(),
-    args: reader.rest(),
   };
 }
 
@@ -238,7 +270,7 @@ export function decodeSessionPositions(bytes: Uint8Array): SessionPositions {
 
 /** Reply to `info`, from the point of view of the server. */
 export interface GroupInfo {
-  /** See {@link Reply.cluster}. */
+  /** See {@link BatchResponse.cluster}. */
   readonly cluster: number;
   readonly id: string;
   readonly role: string;
@@ -250,6 +282,7 @@ export interface GroupInfo {
   readonly members: readonly GroupMember[];
   /** Agreed versions of the group's machines. */
   readonly machines: readonly { readonly name: string; readonly version: number }[];
+  readonly areUpgradesHeld: boolean;
   /** Operations that the server is waiting for. */
   readonly waiting?: readonly PendingWait[];
 }
@@ -327,13 +360,15 @@ export function getEventValue(body: Uint8Array): Uint8Array {
 /**
  * Encodes several records as one stream item, so that all records of one turn are sent together. An item without records
  * confirms that the stream is open.
+ *
+ * @param number Counts the items of a stream from 0, so that the client detects a lost one.
  */
-export function encodeEventRecords(records: readonly OutgoingEventRecord[]): Uint8Array {
-  let bytes = 4;
+export function encodeEventRecords(records: readonly OutgoingEventRecord[], number: number): Uint8Array {
+  let bytes = 8;
   for (const record of records) {
     bytes += RECORD_HEAD_BYTES + getRecordBytes(record);
   }
-  const writer = new ByteWriter(bytes).u32(records.length);
+  const writer = new ByteWriter(bytes).u32(number >>> 0).u32(records.length);
   for (const record of records) {
     switch (record.kind) {
       case 'event':
@@ -357,8 +392,12 @@ function getRecordBytes(record: OutgoingEventRecord): number {
   return record.kind === 'part' ? PART_HEAD_BYTES + record.part.length : 64 + record.message.length;
 }
 
-export function decodeEventRecords(bytes: Uint8Array): readonly EventRecord[] {
+/** @throws DecoraftError `Unavailable` unless the item has this number. Resume the stream to receive what was lost. */
+export function decodeEventRecords(bytes: Uint8Array, number: number): readonly EventRecord[] {
   const reader = new ByteReader(bytes);
+  if (reader.u32() !== number >>> 0) {
+    throw new DecoraftError('Unavailable', `item ${number} of the event stream was lost`);
+  }
   return readMany(reader, (): EventRecord => {
     const kind = reader.u8();
     const subscription = reader.u53() as SubscriptionId;
@@ -408,7 +447,7 @@ const TOKEN_FORMAT = 1;
 
 /** The state that a client has seen. Another client that uses the token sees at least the same. */
 export interface ReadToken {
-  /** As in {@link Reply.cluster}; 0 if the client has seen nothing. */
+  /** As in {@link BatchResponse.cluster}; 0 if the client has seen nothing. */
   readonly cluster: number;
   /** ID of the group's RPC service. */
   readonly service: number;

@@ -21,6 +21,7 @@ export {
 } from './errors.js';
 export * from './ids.js';
 export type * from './schema.js';
+export { getUnionOptions, isPlainObject } from './schema.js';
 export { checkArguments, checkValue, matchesSchema } from './check-arguments.js';
 export {
   argumentsHash,
@@ -61,15 +62,18 @@ export {
   type AcknowledgedPosition,
   type AcknowledgeEventsProposal,
   BEFORE_ALL_EVENTS,
+  type Call,
   type ClientProposal,
   type CommandProposal,
   compareEventPositions,
+  countCommands,
   decodeProposal,
   decodeTimestampedProposal,
   encodeClientProposal,
   encodeProposal,
   encodeTimestampedProposal,
   type EventPosition,
+  getCalls,
   type MachineHash,
   type OpenSessionProposal,
   type Proposal,
@@ -79,9 +83,13 @@ export {
   type StateHashesProposal,
   type SubscribeProposal,
   type SubscriptionPosition,
+  getSession,
+  readPrincipal,
   type TimestampedProposal,
+  writePrincipal,
   type UnsubscribeProposal,
   type UpgradeMachinesProposal,
+  readMany,
 } from './log-entries.js';
 export * from './members.js';
 export {
@@ -100,11 +108,13 @@ export * from './group-api.js';
 export {
   checkMaxMessageBytes,
   checkRequestBytes,
+  MAX_BATCH_ARGUMENT_BYTES,
+  MAX_BATCH_CALLS,
   MAX_PART_BYTES,
   MIN_MESSAGE_BYTES,
   REQUEST_HEADROOM_BYTES,
 } from './message-limits.js';
-export { canonicalEncode, canonicalKey } from './canonical-encoding.js';
+export { canonicalEncode, canonicalKey, parseCanonicalKey } from './canonical-encoding.js';
 export {
   type ArgumentsEncoder,
   type CallTarget,
@@ -113,3 +123,4 @@ export {
   usesPositionalEncoding,
 } from './positional/arguments.js';
 export { formatTable, parseTable } from './table-text.js';
+export * from './live-queries.js';

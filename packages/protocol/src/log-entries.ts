@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, unreachable } from '@decoraft/base';
+import { ByteReader, ByteWriter, type Principal, unreachable } from '@decoraft/base';
 import { DecoraftError } from './errors.js';
 import {
   type GroupLimits,
@@ -9,6 +9,7 @@ import {
   writeMachineDefinition,
 } from './group-settings.js';
 import type { MachineId, OperationId, SessionId, SubscriptionId } from './ids.js';
+import { MAX_BATCH_CALLS } from './message-limits.js';
 
 /**
  * A request that is replicated through the log. Each session numbers its requests by `sequence`, from 1 without gaps. The
@@ -44,13 +45,21 @@ export interface RequestId {
   readonly acknowledged: number;
 }
 
-export interface CommandProposal {
-  readonly kind: 'command';
-  readonly origin: RequestId;
+/** A call of a command or query, or a subscription to an event. */
+export interface Call {
   readonly machine: MachineId;
   readonly operation: OperationId;
   /** Positional arguments as encoded by the client. */
   readonly args: Uint8Array;
+}
+
+/** A batch of commands of one session. Each is a transaction of its own and has its own reply. */
+export interface CommandProposal {
+  readonly kind: 'command';
+  /** Identifies the first command. The others have the following sequence numbers. */
+  readonly origin: RequestId;
+  /** From 1 to {@link MAX_BATCH_CALLS} commands. */
+  readonly calls: readonly Call[];
 }
 
 export interface OpenSessionProposal {
@@ -70,12 +79,9 @@ interface ExpireSessionsProposal {
   readonly sessions: readonly SessionId[];
 }
 
-export interface SubscribeProposal {
+export interface SubscribeProposal extends Call {
   readonly kind: 'subscribe';
   readonly origin: RequestId;
-  readonly machine: MachineId;
-  readonly operation: OperationId;
-  readonly args: Uint8Array;
 }
 
 export interface UnsubscribeProposal {
@@ -174,11 +180,11 @@ export function compareEventPositions(left: EventPosition, right: EventPosition)
 }
 
 /**
- * One byte on the wire and on disk. Never renumber, and do not reuse 7. A node stops at an entry that it cannot decode, so
+ * One byte on the wire and on disk. Never renumber, and do not reuse 1 or 7. A node stops at an entry that it cannot decode, so
  * a release that adds a kind or a field must not log it before all members run that release.
  */
 const KIND = {
-  command: 1,
+  command: 15,
   'open-session': 2,
   'close-session': 3,
   'expire-sessions': 4,
@@ -202,9 +208,12 @@ const KIND_BY_CODE: ReadonlyMap<number, Proposal['kind']> = /* @__PURE__ */ new 
 
 /** Separate from {@link encodeProposal}, so that bundles of clients do not include the encoders of all other proposals. */
 export function encodeClientProposal(proposal: ClientProposal): Uint8Array {
-  const writer = new ByteWriter(64).u8(KIND[proposal.kind]);
+  const writer = new ByteWriter(32 + countCallBytes(getCalls(proposal))).u8(KIND[proposal.kind]);
   switch (proposal.kind) {
     case 'command':
+      writeCalls(writer, proposal.calls);
+      writeOrigin(writer, proposal.origin);
+      return writer.finish();
     case 'subscribe':
       writeOrigin(writer, proposal.origin);
       return writer.u32(proposal.machine).u32(proposal.operation).raw(proposal.args).finish();
@@ -272,6 +281,7 @@ export function decodeProposal(bytes: Uint8Array): Proposal {
 function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
   switch (kind) {
     case 'command':
+      return { kind, calls: readCalls(reader), origin: readOrigin(reader) };
     case 'subscribe':
       return {
         kind,
@@ -327,6 +337,58 @@ function readOpenSession(timeoutMs: number, reader: ByteReader): OpenSessionProp
   throw new DecoraftError('InvalidArgument', 'unsupported open-session proposal: sessions must be ordered');
 }
 
+/** Returns the calls of machines in a proposal. */
+export function getCalls(proposal: Proposal): readonly Call[] {
+  if (proposal.kind === 'command') return proposal.calls;
+  return proposal.kind === 'subscribe' ? [proposal] : [];
+}
+
+/** Returns the number of commands in an encoded proposal, without decoding them; 1 for other kinds. */
+export function countCommands(proposal: Uint8Array): number {
+  const reader = new ByteReader(proposal);
+  return reader.u8() === KIND.command ? readCallCount(reader) : 1;
+}
+
+const CALL_HEAD_BYTES = 12;
+
+export function countCallBytes(calls: readonly Call[]): number {
+  let bytes = 0;
+  for (const { args } of calls) bytes += CALL_HEAD_BYTES + args.length;
+  return bytes;
+}
+
+export function writeCalls(writer: ByteWriter, calls: readonly Call[]): void {
+  writer.u16(calls.length);
+  for (const { args, machine, operation } of calls) writer.u32(machine).u32(operation).bytes(args);
+}
+
+export function readCalls(reader: ByteReader): readonly Call[] {
+  const calls: Call[] = [];
+  for (let left = readCallCount(reader); left > 0; left--) {
+    calls.push({
+      machine: reader.u32() as MachineId,
+      operation: reader.u32() as OperationId,
+      args: reader.bytes(),
+    });
+  }
+  return calls;
+}
+
+export function readCallCount(reader: ByteReader): number {
+  const count = reader.u16();
+  if (count >= 1 && count <= MAX_BATCH_CALLS) return count;
+  throw new DecoraftError(
+    'InvalidArgument',
+    `a request must have 1 to ${MAX_BATCH_CALLS} calls, got ${count}`,
+  );
+}
+
+/** Returns the existing session that a client's proposal uses, if any. */
+export function getSession(proposal: Proposal): SessionId | undefined {
+  if ('origin' in proposal) return proposal.origin.session;
+  return proposal.kind === 'close-session' ? proposal.session : undefined;
+}
+
 function writeOrigin(writer: ByteWriter, origin: RequestId): void {
   writer.u53(origin.session).u53(origin.sequence).u53(origin.acknowledged);
 }
@@ -358,17 +420,30 @@ export function readMany<Item>(reader: ByteReader, readItem: () => Item): readon
 
 /** Format of log entries. Every version reads this format and all earlier ones. */
 const ENTRY_FORMAT = 1;
+/** Format 1 with a principal after the time. */
+const PRINCIPAL_FORMAT = 2;
 const HEADER_BYTES = 9;
 
 /** A proposal in the log, with the time assigned by the leader. */
 export interface TimestampedProposal {
   /** Milliseconds since 1970 on the leader's clock. */
   readonly time: number;
+  /** The client that made the proposal, if the leader has authenticated it. */
+  readonly principal?: Principal;
   readonly proposal: Proposal;
 }
 
-/** Adds format and time to a proposal. The client's bytes are logged unchanged. */
-export function encodeTimestampedProposal(time: number, proposal: Uint8Array): Uint8Array {
+/** Adds format, time and principal to a proposal. The client's bytes are logged unchanged. */
+export function encodeTimestampedProposal(
+  time: number,
+  proposal: Uint8Array,
+  principal?: Principal,
+): Uint8Array {
+  if (principal) {
+    const header = new ByteWriter(64).u8(PRINCIPAL_FORMAT).f64(time);
+    writePrincipal(header, principal);
+    return new ByteWriter(header.length + proposal.length).raw(header.finish()).raw(proposal).finish();
+  }
   return new ByteWriter(HEADER_BYTES + proposal.length).u8(ENTRY_FORMAT).f64(time).raw(proposal).finish();
 }
 
@@ -376,8 +451,20 @@ export function encodeTimestampedProposal(time: number, proposal: Uint8Array): U
 export function decodeTimestampedProposal(data: Uint8Array): TimestampedProposal {
   const reader = new ByteReader(data);
   const format = reader.u8();
+  if (format === PRINCIPAL_FORMAT) {
+    return { time: reader.f64(), principal: readPrincipal(reader), proposal: decodeProposal(reader.rest()) };
+  }
   if (format !== ENTRY_FORMAT) {
     throw new DecoraftError('Corrupted', `unknown log entry format ${format}`);
   }
   return { time: reader.f64(), proposal: decodeProposal(reader.raw(reader.remaining)) };
+}
+
+export function writePrincipal(writer: ByteWriter, { id, roles }: Principal): void {
+  writer.text(id).u32(roles.length);
+  for (const role of roles) writer.text(role);
+}
+
+export function readPrincipal(reader: ByteReader): Principal {
+  return { id: reader.text(), roles: readMany(reader, () => reader.text()) };
 }

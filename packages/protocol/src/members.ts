@@ -4,6 +4,36 @@ import { readMany } from './log-entries.js';
 
 const MEMBERS_FORMAT = 2;
 
+const GENERATION_MARK = '#';
+
+/**
+ * Returns the ID by which Raft identifies a member: `c` for the first node of that name, then `c#2`, `c#3`. A node that
+ * returns with an empty disk has forgotten its votes and entries, so it must be another server for Raft (checklist C45).
+ */
+export function toMemberId(name: string, generation = 1): string {
+  return generation === 1 ? name : `${name}${GENERATION_MARK}${generation}`;
+}
+
+/** Returns a member's ID without its generation, as in the options of its node. */
+export function getNodeName(memberId: string): string {
+  const end = memberId.indexOf(GENERATION_MARK);
+  return end < 0 ? memberId : memberId.slice(0, end);
+}
+
+/** See {@link toMemberId}. */
+export function getGeneration(memberId: string): number {
+  return Number(memberId.split(GENERATION_MARK)[1] ?? 1);
+}
+
+/** @throws DecoraftError `InvalidArgument` if the name could be confused with a generation of another one. */
+export function checkNodeName(name: string): void {
+  if (!name.includes(GENERATION_MARK)) return;
+  throw new DecoraftError(
+    'InvalidArgument',
+    `the id of a node must not contain ${GENERATION_MARK}, got '${name}'`,
+  );
+}
+
 /** A server of the group and the address where other servers and clients reach it. */
 export interface MemberAddress {
   readonly id: string;
@@ -22,6 +52,8 @@ export interface MemberRecord extends MemberAddress {
   readonly promote: boolean;
   /** ID of the member that leaves when this one becomes a voter; empty for none. */
   readonly replaces: string;
+  /** Set if the server has left the configuration, but may return with its disk. */
+  readonly isDropped?: true;
 }
 
 /** Data of a Raft configuration entry, besides the voters: new or changed members. */
@@ -35,7 +67,7 @@ export interface MembershipUpdate {
 export interface MembershipSnapshot {
   readonly clusterId: string;
   readonly members: readonly MemberRecord[];
-  /** IDs of removed members. They are never reused. */
+  /** IDs of removed members, with their generations. They are never reused. */
   readonly retired: readonly string[];
 }
 
@@ -102,17 +134,17 @@ function writeMembers(writer: ByteWriter, members: readonly MemberRecord[]): Byt
   return writer;
 }
 
+const [PROMOTE, DROPPED] = [1, 2];
+
 function writeMember(writer: ByteWriter, member: MemberRecord): ByteWriter {
-  const { address, disk, id, promote, replaces } = member;
-  return writer.text(id).text(address).u32(disk).u8(Number(promote)).text(replaces);
+  const { address, disk, id, isDropped, promote, replaces } = member;
+  const flags = (promote ? PROMOTE : 0) | (isDropped ? DROPPED : 0);
+  return writer.text(id).text(address).u32(disk).u8(flags).text(replaces);
 }
 
 function readMember(reader: ByteReader): MemberRecord {
-  return {
-    id: reader.text(),
-    address: reader.text(),
-    disk: reader.u32(),
-    promote: reader.u8() === 1,
-    replaces: reader.text(),
-  };
+  const server = { id: reader.text(), address: reader.text(), disk: reader.u32() };
+  const flags = reader.u8();
+  const member = { ...server, promote: (flags & PROMOTE) !== 0, replaces: reader.text() };
+  return flags & DROPPED ? { ...member, isDropped: true } : member;
 }

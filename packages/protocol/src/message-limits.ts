@@ -10,7 +10,8 @@ import { DecoraftError } from './errors.js';
  * | --------------------------------------- | --------------------------- | -------------------------------------------- |
  * | metadata of a call                      | `maxMetadataBytes`, 8 KiB   | `InvalidArgument`, not sent                  |
  * | request: command, query or subscription | M of the node − 64 KiB      | `InvalidArgument`, not logged                |
- * | log entry                               | a request and 9 bytes       | cannot exist                                 |
+ * | batch of commands or queries            | 256 calls and 64 KiB        | the rest goes into the next request          |
+ * | log entry                               | a request and 4 KiB         | cannot exist                                 |
  * | result, whole reply                     | M of the client             | `ResultTooLarge`; a command stays applied    |
  * | event                                   | `pendingEventBytes`, 64 MiB | `SubscriptionOverflow` on all replicas       |
  * | part of a log entry or of an event      | 256 KiB                     | entries and events travel in parts           |
@@ -24,6 +25,12 @@ import { DecoraftError } from './errors.js';
 
 /** The smallest `maxMessageBytes` of a node or client: all that nodes send on their own fits. */
 export const MIN_MESSAGE_BYTES = 1_048_576;
+
+/** The most commands or queries in one request. */
+export const MAX_BATCH_CALLS = 256;
+
+/** Clients add no call to a request if its arguments would then exceed this size. A larger call travels alone. */
+export const MAX_BATCH_ARGUMENT_BYTES = 65_536;
 
 /** The largest part of a log entry or of an event in one message. Heartbeats wait for no more than one part. */
 export const MAX_PART_BYTES = 262_144;

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { canonicalEncode, canonicalKey, DecoraftError } from '../src/index.js';
+import { canonicalEncode, canonicalKey, DecoraftError, parseCanonicalKey } from '../src/index.js';
 import { scaled } from '../../../test/support/seeds.js';
 
 const same = (left: unknown, right: unknown): boolean =>
@@ -247,3 +247,21 @@ function sortKeys(_: string, value: unknown): unknown {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
   return Object.fromEntries(Object.entries(value).toSorted(([left], [right]) => (left < right ? -1 : 1)));
 }
+
+it('parses a key into an equal value', () => {
+  const value = [
+    undefined,
+    null,
+    true,
+    false,
+    1.5,
+    -255n,
+    'ü\uD800',
+    new Date(5),
+    Uint8Array.of(200),
+    Float64Array.of(0.5),
+    { list: [1] },
+    new Map([['a', new Set([2n])]]),
+  ];
+  expect(parseCanonicalKey(canonicalKey(value))).toEqual(value);
+});

@@ -9,7 +9,7 @@ import {
   decodeMembershipUpdate,
   decodeProposal,
   decodeQuery,
-  decodeReply,
+  decodeResponse,
   decodeSessionPositions,
   decodeTimestampedProposal,
   DEFAULT_GROUP_LIMITS,
@@ -21,7 +21,7 @@ import {
   memberRecord,
   encodeProposal,
   encodeQuery,
-  encodeReply,
+  encodeResponse,
   encodeSessionPositions,
   EventJoiner,
   type EventPartRecord,
@@ -44,7 +44,7 @@ const args = Uint8Array.of(1, 2, 3);
 const positions = [{ subscription, position: { index: 2 ** 50, ordinal: 4 } }];
 
 const proposals: readonly Proposal[] = [
-  { kind: 'command', origin, machine, operation, args },
+  { kind: 'command', origin, calls: [{ machine, operation, args }] },
   { kind: 'subscribe', origin, machine, operation, args },
   { kind: 'unsubscribe', origin, subscription },
   { kind: 'open-session', timeoutMs: 30_000 },
@@ -75,16 +75,13 @@ const proposals: readonly Proposal[] = [
 ];
 
 const replies: readonly Reply[] = [
-  { cluster: 9, index: 5, term: 2, outcome: { kind: 'value', value: args } },
+  { index: 5, term: 2, outcome: { kind: 'value', value: args } },
   {
-    cluster: 9,
     index: 5,
     term: 2,
-    leaderAddress: '[::1]:2100',
     outcome: { kind: 'value', value: new Uint8Array(0) },
   },
   {
-    cluster: 9,
     index: 5,
     term: 2,
     outcome: { kind: 'error', code: 'CommandRejected', message: 'no', data: args },
@@ -109,22 +106,28 @@ describe('values survive a round trip', () => {
     expect(decodeTimestampedProposal(data)).toEqual({ time: 1_234.5, proposal });
   });
 
-  it.each(replies)('a reply', (reply) => {
-    expect(decodeReply(encodeReply(reply))).toEqual(reply);
+  it.each([undefined, '[::1]:2100'])('a response with the leader %s', (leaderAddress) => {
+    const response = { cluster: 9, leaderAddress, replies };
+    expect(decodeResponse(encodeResponse(response, 'command', Infinity))).toEqual(response);
   });
 
   it('event records, positions and queries', () => {
     const outgoing = records.map((record) =>
       record.kind === 'event' ? { ...record, body: encodeEventBody(record.position, record.value) } : record,
     );
-    expect(decodeEventRecords(encodeEventRecords(outgoing))).toEqual(records);
-    expect(decodeEventRecords(encodeEventRecords([]))).toEqual([]);
+    expect(decodeEventRecords(encodeEventRecords(outgoing, 7), 7)).toEqual(records);
+    expect(decodeEventRecords(encodeEventRecords([], 2 ** 32), 2 ** 32)).toEqual([]);
     expect(decodeSessionPositions(encodeSessionPositions({ session, positions }))).toEqual({
       session,
       positions,
     });
     for (const consistency of CONSISTENCIES) {
-      const query = { consistency, machine, operation, cluster: 2 ** 32 - 1, minIndex: 5, args } as const;
+      const query = {
+        consistency,
+        calls: [{ machine, operation, args }],
+        cluster: 2 ** 32 - 1,
+        minIndex: 5,
+      } as const;
       expect(decodeQuery(encodeQuery(query))).toEqual(query);
     }
   });
@@ -172,10 +175,10 @@ describe('values survive a round trip', () => {
 describe('malformed bytes', () => {
   const decoders = {
     decodeProposal,
-    decodeReply,
+    decodeResponse,
     decodeQuery,
     decodeSessionPositions,
-    decodeEventRecords,
+    decodeEventRecords: (input: Uint8Array) => decodeEventRecords(Uint8Array.of(0, 0, 0, 0, ...input), 0),
     decodeStampedProposal: decodeTimestampedProposal,
     decodeMember,
     decodeMembersImage: decodeMembershipSnapshot,

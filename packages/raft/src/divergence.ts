@@ -92,5 +92,5 @@ export function assertNotBeyondLog({ id, log, term }: RaftState, { from, matchIn
 }
 
 function replace(id: string): string {
-  return `Replace this node: start another one with an empty directory, a new id and join: { seeds, replaces: '${id}' }`;
+  return `Keep the directory for examination, and start node ${id} with an empty one`;
 }

@@ -9,6 +9,9 @@ import { applyCommitHint, commitHint, isInLease } from './terms.js';
 export function tickElection(state: RaftState): void {
   state.electionElapsed++;
   tickVoteSuppression(state);
+  // A learner never campaigns, so nothing else ends its trust in a failed leader. Any lease has ended by now.
+  if (state.electionElapsed >= state.electionTimeout && !state.tracker.isVoter(state.id))
+    state.leader = NO_NODE;
   // A server that may not campaign keeps counting: a reset would make it protect a failed leader forever.
   if (state.electionElapsed < state.electionTimeout || !isPromotable(state)) return;
   state.electionElapsed = 0;

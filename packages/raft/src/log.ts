@@ -69,7 +69,7 @@ export class RaftLog {
       throw new CodedError(
         'Corrupted',
         `entries up to ${committed} were committed, but the log ends at ${lastIndex}; ` +
-          'replace this node with one that has a new id and an empty directory',
+          'start this node with an empty directory',
         { data: { committed, lastIndex } },
       );
     }

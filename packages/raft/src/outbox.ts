@@ -36,14 +36,16 @@ export function takeReady(state: RaftState): Ready {
   const committedEntries = state.log.takeCommitted();
   const hardState = takeHardState(state, committedEntries);
   trackConfigurationChanges(state, committedEntries);
+  const { entries, snapshot } = state.log.beginWrite();
   const ready: Ready = {
-    ...(softState && { softState }),
-    ...(hardState && { hardState }),
-    ...state.log.beginWrite(),
+    entries,
     messages,
     responses,
     committedEntries,
     readStates,
+    ...(softState && { softState }),
+    ...(hardState && { hardState }),
+    ...(snapshot && { snapshot }),
   };
   state.outstanding.push({ ready, ownVote: state.ownVote });
   if (softState) state.reportedSoftState = softState;

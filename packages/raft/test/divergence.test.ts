@@ -63,7 +63,7 @@ describe('a server with committed entries that its leader lacks', () => {
     const { cluster, copy } = withOlderCopy();
     electWithout(cluster, 'b', copy, 2).raft.tick();
     expect(() => cluster.settle()).toThrow(
-      /entries up to 9 are committed on this node, and leader b .* new id and join: \{ seeds, replaces: 'a' \}/,
+      /entries up to 9 are committed on this node, and leader b .* start node a with an empty one/,
     );
   });
 });
@@ -77,7 +77,7 @@ describe('a follower that lost entries which it acknowledged', () => {
     cluster.settle();
     expect(c.status).toMatchObject({ commit: 2, lastIndex: 3 });
     cluster.tick('a');
-    expect(() => cluster.settle()).toThrow(/acknowledged entry 9 to leader a .* replaces: 'c'/);
+    expect(() => cluster.settle()).toThrow(/acknowledged entry 9 to leader a .* start node c/);
   });
 
   test('stops if it has other entries at their indexes, and commits none of those', () => {
@@ -138,7 +138,7 @@ describe('a leader that lost entries of its own term', () => {
     cluster.settle(['c']);
     expect(a.status).toMatchObject({ role: 'leader', term: 1, lastIndex: 1 });
     cluster.tick('a');
-    expect(() => cluster.settle()).toThrow(/node c acknowledged entry 6 .* replaces: 'a'/);
+    expect(() => cluster.settle()).toThrow(/node c acknowledged entry 6 .* start node a/);
   });
 });
 
@@ -151,7 +151,7 @@ describe('restoring an older copy at a random moment', () => {
       } catch (thrown) {
         expect(thrown).toMatchObject({ code: 'Corrupted' });
         const { message } = thrown as Error;
-        stopped.add(/replaces: '(\w)'/.exec(message)?.[1] ?? '');
+        stopped.add(/start node (\w)/.exec(message)?.[1] ?? '');
       }
     }
   }

@@ -9,8 +9,9 @@ import {
   systemRandom,
 } from '@decoraft/base';
 import type { Channel, ChannelOptions } from './channel.js';
-import { createCancelledError, openChannel } from './client-channel.js';
+import { createCancelledError } from './client-channel.js';
 import { RpcError } from './errors.js';
+import { openChannel } from './open-channel.js';
 
 const DEFAULT_BACKOFF: BackoffOptions = { baseMs: 50, maxMs: 5_000 };
 

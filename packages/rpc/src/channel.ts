@@ -1,5 +1,6 @@
 import { ByteReader, ByteWriter, type Clock } from '@decoraft/base';
 import type { Dialer } from './connection.js';
+import type { ClientCredentials } from './credentials.js';
 import type { RpcError } from './errors.js';
 import type { RpcLimits } from './limits.js';
 
@@ -115,7 +116,9 @@ export interface Channel {
   closeWhenIdle(): void;
 }
 
-export interface ChannelOptions {
+export interface ChannelOptions extends ClientCredentials {
+  /** Verifies servers whose address does not end with `#<pin>` itself. */
+  readonly pin?: string | undefined;
   /** By default `webSocketDialer()`: WebSockets, or a direct connection to a server in the same process. */
   readonly transport?: Dialer | undefined;
   /** Time limit in milliseconds for connecting and the hello exchange together. Default: 5,000. */

@@ -5,8 +5,7 @@ import {
   DeadlineTimer,
   getErrorMessageWithoutCode,
   MalformedBytes,
-  onAbort,
-  systemClock,
+  type Timer,
 } from '@decoraft/base';
 import {
   type CallOptions,
@@ -22,31 +21,27 @@ import {
   StreamRequest,
   UnaryRequest,
 } from './client-requests.js';
-import {
-  type Connection,
-  type ConnectionEvents,
-  FrameBatcher,
-  KeepAlive,
-  WriteBackpressure,
-} from './connection.js';
+import { type Connection, FrameBatcher, KeepAlive, WriteBackpressure } from './connection.js';
+import { resolveToken } from './credentials.js';
 import { RpcError } from './errors.js';
 import {
   CloseCode,
   decodeFailure,
+  decodeHello,
   decodeRefusal,
   type Frame,
   FRAME_OVERHEAD_BYTES,
   type Hello,
   readFrames,
-  readHello,
   type RequestFrame,
   writeBare,
   writeCredit,
   writeHello,
   writeRequest,
 } from './frames.js';
-import { resolveLimits, type RpcLimits } from './limits.js';
-import { webSocketDialer } from './websocket-dialer.js';
+import type { RpcLimits } from './limits.js';
+
+const MIN_RENEWAL_DELAY_MS = 250;
 
 /** Current load of a channel. */
 interface ChannelLoad {
@@ -138,10 +133,11 @@ interface ClientChannelOptions {
   readonly clock: Clock;
   /** See {@link ChannelOptions.metadata}. */
   readonly metadata?: ChannelOptions['metadata'];
+  readonly token?: ChannelOptions['token'];
 }
 
 /** The client side of a connection: assigns request IDs, matches responses, and fails all requests when it ends. */
-class ClientChannel implements Channel, ChannelLoad {
+export class ClientChannel implements Channel, ChannelLoad {
   readonly #connection: Connection;
   readonly #limits: ChannelLimits;
   readonly #metadata: ChannelOptions['metadata'];
@@ -159,8 +155,12 @@ class ClientChannel implements Channel, ChannelLoad {
   #closesWhenIdle = false;
   /** The reason why the connection has ended. */
   #end: RpcError | undefined;
+  readonly #options: ClientChannelOptions;
+  #renewal: Timer | undefined;
 
-  constructor({ connection, hello, limits, clock, metadata }: ClientChannelOptions) {
+  constructor(options: ClientChannelOptions) {
+    const { connection, hello, limits, clock, metadata } = options;
+    this.#options = options;
     this.#connection = connection;
     this.#limits = negotiateLimits(limits, hello);
     this.#streamWindowBytes = limits.streamWindowBytes;
@@ -179,6 +179,7 @@ class ClientChannel implements Channel, ChannelLoad {
       ping: () => writeBare(this.#batcher, 'ping'),
       onDead: (silentMs) => this.#fail(CloseCode.policyViolation, `the server was silent for ${silentMs} ms`),
     });
+    this.#scheduleRenewal(hello.expiresInMs);
   }
 
   get bufferedBytes(): number {
@@ -406,6 +407,8 @@ class ClientChannel implements Channel, ChannelLoad {
         this.#isDraining = true;
         return;
       case 'hello':
+        if (!this.#renewal) throw new MalformedBytes('a server must not send hello');
+        return this.#scheduleRenewal(decodeHello(frame).expiresInMs);
       case 'call':
       case 'open':
       case 'send':
@@ -414,6 +417,19 @@ class ClientChannel implements Channel, ChannelLoad {
       case 'cancel':
         throw new MalformedBytes(`a server must not send ${frame.kind}`);
     }
+  }
+
+  /** Sends a new token at half the remaining life of the current one. Calls and streams continue. */
+  #scheduleRenewal(expiresInMs: number | undefined): void {
+    const { limits, token: source } = this.#options;
+    if (expiresInMs === undefined || typeof source !== 'function' || this.#end) return;
+    this.#renewal?.cancel();
+    this.#renewal = this.#clock.after(Math.max(expiresInMs / 2, MIN_RENEWAL_DELAY_MS), () => {
+      resolveToken(source).then(
+        (token) => writeHello(this.#batcher, limits, { token }),
+        () => this.#scheduleRenewal(expiresInMs / 2),
+      );
+    });
   }
 
   /** Ignores late responses to unknown requests. A response of the wrong kind closes the connection. */
@@ -472,86 +488,11 @@ class ClientChannel implements Channel, ChannelLoad {
     this.#batcher.close();
     this.#deadlines.stop();
     this.#keepAlive.stop();
+    this.#renewal?.cancel();
     for (const request of this.#requests.takeAll()) {
       request.fail(new RpcError('Unavailable', reason, { cause: end, sent: request.writtenAt < flushCount }));
     }
     this.drained();
     this.#closed.resolve(end);
-  }
-}
-
-const DEFAULT_CONNECT_TIMEOUT_MS = 5_000;
-
-/**
- * Opens a channel; resolves after the hello exchange.
- *
- * @param address `host:port`, `[::1]:port`, or a `ws:` or `wss:` URL.
- * @throws RpcError `Unavailable` if the server does not respond in time or uses another protocol or version;
- *   `Cancelled` if the signal aborts; `InvalidArgument` for an invalid address.
- */
-export async function openChannel(address: string, options: ChannelOptions = {}): Promise<Channel> {
-  const { transport = webSocketDialer(), clock = systemClock, signal } = options;
-  const { connectTimeoutMs = DEFAULT_CONNECT_TIMEOUT_MS } = options;
-  const limits = resolveLimits(options.limits);
-  if (signal?.aborted) throw createCancelledError(signal);
-
-  const opened = createDeferred<ClientChannel>();
-  const dialing = new AbortController();
-  let connection: Connection | undefined;
-  let channel: ClientChannel | undefined;
-  let isCancelled = false;
-
-  const cancel = (error: RpcError) => {
-    isCancelled = true;
-    opened.reject(error);
-    dialing.abort();
-    connection?.close(CloseCode.normal, error.message);
-  };
-  const handleHello = (message: Uint8Array) => {
-    try {
-      if (!connection) throw new RpcError('Unavailable', 'it sent a message before the client');
-      channel = new ClientChannel({
-        connection,
-        hello: readHello(message),
-        limits,
-        clock,
-        metadata: options.metadata,
-      });
-      opened.resolve(channel);
-    } catch (cause) {
-      const refusal = `${address} does not speak this protocol: ${getErrorMessageWithoutCode(cause)}`;
-      cancel(new RpcError('Unavailable', refusal, { cause }));
-    }
-  };
-  const events: ConnectionEvents = {
-    message: (message) => (channel ? channel.receive(message) : handleHello(message)),
-    drained: () => channel?.drained(),
-    closed(code, reason) {
-      if (channel) channel.disconnected(code, reason);
-      else cancel(new RpcError('Unavailable', `${address} closed the connection with ${code}: ${reason}`));
-    },
-  };
-
-  const release = onAbort(signal, () => signal && cancel(createCancelledError(signal)));
-  const timer = clock.after(connectTimeoutMs, () =>
-    cancel(new RpcError('Unavailable', `${address} did not respond within ${connectTimeoutMs} ms`)),
-  );
-  const dial = async () => {
-    try {
-      connection = await transport.dial(address, events, { limits, signal: dialing.signal });
-      if (isCancelled) return connection.close(CloseCode.normal, 'cancelled');
-      const batcher = new FrameBatcher(connection);
-      writeHello(batcher, limits);
-      batcher.flush();
-    } catch (error) {
-      cancel(RpcError.from(error));
-    }
-  };
-  try {
-    void dial();
-    return await opened.promise;
-  } finally {
-    timer.cancel();
-    release();
   }
 }

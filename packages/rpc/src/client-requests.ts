@@ -1,4 +1,10 @@
-import { type CodedError, getErrorMessage, getErrorMessageWithoutCode, onAbort } from '@decoraft/base';
+import {
+  type CodedError,
+  getErrorMessage,
+  getErrorMessageWithoutCode,
+  onAbort,
+  SequenceMap,
+} from '@decoraft/base';
 import { RpcError } from './errors.js';
 import { FRAME_OVERHEAD_BYTES, type FrameSink, writeBare, writePayload } from './frames.js';
 import { StreamReceiver, type StreamReceiverPort, StreamSender } from './streams.js';
@@ -198,7 +204,7 @@ const MAX_REQUEST_ID = 0xffff_ffff;
 
 /** The requests in flight on a channel, by request ID. */
 export class PendingRequests {
-  readonly #requests = new Map<number, PendingRequest>();
+  readonly #requests = new SequenceMap<PendingRequest>();
   #lastId = 0;
 
   get size(): number {
@@ -222,10 +228,8 @@ export class PendingRequests {
 
   /** Removes and returns a request, so that it ends only once; `undefined` if it has already ended. */
   take(requestId: number): PendingRequest | undefined {
-    const request = this.#requests.get(requestId);
-    if (!request) return undefined;
-    this.#requests.delete(requestId);
-    request.release();
+    const request = this.#requests.take(requestId);
+    request?.release();
     return request;
   }
 
@@ -242,9 +246,6 @@ export class PendingRequests {
 
   /** Removes and returns all requests. */
   takeAll(): readonly PendingRequest[] {
-    const requests = [...this.#requests.values()];
-    this.#requests.clear();
-    for (const request of requests) request.release();
-    return requests;
+    return [...this.#requests].flatMap(([requestId]) => this.take(requestId) ?? []);
   }
 }

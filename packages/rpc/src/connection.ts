@@ -1,4 +1,12 @@
-import { ByteWriter, type Clock, createDeferred, type Deferred, type Timer } from '@decoraft/base';
+import {
+  afterEventLoopTurn,
+  ByteWriter,
+  type Clock,
+  createDeferred,
+  type Deferred,
+  type Timer,
+} from '@decoraft/base';
+import type { DialCredentials } from './credentials.js';
 import { RpcError } from './errors.js';
 import type { FrameSink } from './frames.js';
 import type { RpcLimits } from './limits.js';
@@ -22,10 +30,23 @@ export interface Connection {
   close(code: number, reason: string): void;
 }
 
+/** A client certificate from a trusted authority. */
+export interface VerifiedCertificate {
+  readonly commonName: string;
+  /** The URIs among its subject alternative names. */
+  readonly uris: readonly string[];
+}
+
+export type ClientCertificate = VerifiedCertificate | { readonly problem: string };
+
 /** The accepting side of a connection. It can also pause reading, which eventually stops the sender, and abort. */
 export interface AcceptedConnection extends Connection {
   /** Address of the other side, for logs and handlers. */
   readonly remoteAddress: string;
+  /** Set if the client has presented a certificate. */
+  readonly certificate?: ClientCertificate | undefined;
+  /** Called when the client is authenticated. Until then, a transport may limit the bytes that it reads. */
+  readonly authenticated?: (() => void) | undefined;
   /** Stops `message` events until {@link resume}, except for messages already read. */
   pause(): void;
   resume(): void;
@@ -47,6 +68,8 @@ export interface ConnectionEvents {
 }
 
 export interface DialOptions {
+  /** If set, the transport must encrypt the connection and verify the server. The channel sends the token. */
+  readonly credentials?: DialCredentials | undefined;
   readonly limits: RpcLimits;
   /** Cancels the attempt. Ignored once `dial` has resolved. */
   readonly signal: AbortSignal;
@@ -105,14 +128,6 @@ export function isLoopback(host: string): boolean {
 }
 
 /**
- * Calls `callback` at the end of this turn of the event loop, so that everything written during the turn is sent
- * together. Node has a phase for this. Browsers batch socket writes themselves, so the end of the current task's
- * microtasks is good enough there.
- */
-const afterEventLoopTurn: (callback: () => void) => void =
-  typeof setImmediate === 'function' ? (callback) => void setImmediate(callback) : queueMicrotask;
-
-/**
  * Sends part of a batch before the turn ends, so that the other side can start working: this many bytes at first, then
  * twice as many each time. Measured with 512 calls in flight: 1.7 times the calls per second of one message per turn.
  */
@@ -157,7 +172,8 @@ export class FrameBatcher implements FrameSink {
   }
 
   reserve(bytes: number): ByteWriter {
-    if (this.#batch && this.#batch.length + bytes > this.#messageBytes) {
+    const isFull = this.#batch && this.#batch.length + bytes > this.#messageBytes;
+    if (isFull) {
       this.#send();
       this.#messageBytes = Math.min(this.#messageBytes * 2, this.#maxMessageBytes);
     }
@@ -165,7 +181,7 @@ export class FrameBatcher implements FrameSink {
       this.#isScheduled = true;
       afterEventLoopTurn(this.#flush);
     }
-    return (this.#batch ??= new ByteWriter(Math.max(bytes, this.#messageBytes)));
+    return (this.#batch ??= new ByteWriter(Math.max(bytes, isFull ? this.#messageBytes : 0)));
   }
 
   /** Sends the current batch without waiting for the end of the turn. */

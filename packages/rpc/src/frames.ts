@@ -15,7 +15,7 @@ import { decodeValue, encodeValue } from './values.js';
  * A message contains one or more frames. All numbers are little-endian:
  *
  *     frame    length u32 (of everything after it) · kind u8 · request ID u32 · body
- *     hello    magic u32 · version u16 · limits: see {@link writeHello}
+ *     hello    magic u32 · version u16 · limits · [token] · [its life u32]: see {@link writeHello}
  *     call, open, send, gather, converse
  *              flags u8 · service u32 · method u32 · [remaining milliseconds u32] · [metadata] · [credit u32] · payload
  *     reply, item, fail, refuse
@@ -26,7 +26,7 @@ import { decodeValue, encodeValue } from './values.js';
  *
  * Clients send requests and `cancel`. Servers send `reply`, `fail`, `refuse` and `goodbye`. Both send `hello`, `item`,
  * `end`, `credit`, `ping` and `pong`. The client assigns request IDs. A hello has no request ID; the field contains
- * feature bits instead.
+ * feature bits instead. A server that does not accept the client responds to its hello with `refuse`.
  *
  * The client sends the items of a `gather` or `converse` only as the server grants credit. It finishes them with `end` or
  * `cancel`, even if the server has already replied; until then, the server drops further items.
@@ -269,9 +269,20 @@ const PROTOCOL_VERSION = 1;
  * them, so a new feature needs no new protocol version.
  */
 const ACCEPTS_ITEMS = 1;
+/** Bits for the optional fields of a hello. */
+const HAS_TOKEN = 2;
+const HAS_EXPIRY = 4;
+
+/** A client renews its token with another hello, and the server responds with one. */
+interface HelloAuthentication {
+  /** Sent by clients. */
+  readonly token?: string | undefined;
+  /** Sent by servers: the remaining life of the token. */
+  readonly expiresInMs?: number | undefined;
+}
 
 /** Limits and features that each side announces in its first message. */
-export interface Hello {
+export interface Hello extends HelloAuthentication {
   readonly maxMessageBytes: number;
   readonly maxInFlightCalls: number;
   readonly maxStreams: number;
@@ -279,14 +290,21 @@ export interface Hello {
   readonly acceptsItems: boolean;
 }
 
-export function writeHello(sink: FrameSink, limits: RpcLimits): void {
+export function writeHello(
+  sink: FrameSink,
+  limits: RpcLimits,
+  { expiresInMs, token }: HelloAuthentication = {},
+): void {
   const body = new ByteWriter()
     .u32(MAGIC)
     .u16(PROTOCOL_VERSION)
     .u32(limits.maxMessageBytes)
     .u32(limits.maxInFlightCalls)
     .u32(limits.maxStreams);
-  writePayload(sink, 'hello', ACCEPTS_ITEMS, body.finish());
+  if (token) body.text(token);
+  if (expiresInMs) body.u32(Math.min(Math.ceil(expiresInMs), MAX_U32 - 1));
+  const features = ACCEPTS_ITEMS | (token ? HAS_TOKEN : 0) | (expiresInMs ? HAS_EXPIRY : 0);
+  writePayload(sink, 'hello', features, body.finish());
 }
 
 /** Reads a message that must contain a hello and nothing else. Throws MalformedBytes otherwise. */
@@ -295,6 +313,11 @@ export function readHello(message: Uint8Array): Hello {
   const frame = readFrame(outer);
   if (frame.kind !== 'hello') throw new MalformedBytes(`the first frame must be hello, got ${frame.kind}`);
   outer.end();
+  return decodeHello(frame);
+}
+
+/** Throws MalformedBytes. */
+export function decodeHello(frame: HelloFrame): Hello {
   const reader = new ByteReader(frame.body);
   if (reader.u32() !== MAGIC) throw new MalformedBytes('the first frame belongs to another protocol');
   const version = reader.u16();
@@ -308,6 +331,8 @@ export function readHello(message: Uint8Array): Hello {
     maxInFlightCalls: reader.u32(),
     maxStreams: reader.u32(),
     acceptsItems: (frame.features & ACCEPTS_ITEMS) !== 0,
+    ...(frame.features & HAS_TOKEN ? { token: reader.text() } : {}),
+    ...(frame.features & HAS_EXPIRY ? { expiresInMs: reader.u32() } : {}),
   };
   reader.end();
   return hello;

@@ -3,24 +3,26 @@
  *
  * Many services over one connection: unary calls, streams in both directions and one-way messages. Payloads are bytes.
  * A lost connection fails all pending calls, and `RpcError.sent` tells whether a handler may have run. This package never
- * retries, never picks another server and is independent of Raft. TLS, authentication and compression are missing so far.
+ * retries, never picks another server and is independent of Raft.
  *
  * 1. `channel.ts`, `service.ts`, `errors.ts`, `limits.ts`: the API of clients and services.
  * 2. `frames.ts`, `values.ts`: the wire format, and plain data as MessagePack.
  * 3. `connection.ts`: the transport port, implemented by `websocket-dialer.ts` and `memory-transport.ts`.
- * 4. `client-channel.ts`, `client-requests.ts`, `streams.ts`, `channel-pool.ts`: the client.
- * 5. `server/index.ts`: the server, for Node only. Everything else also runs in browsers.
+ * 4. `open-channel.ts`, `credentials.ts`, `client-channel.ts`, `client-requests.ts`, `streams.ts`, `channel-pool.ts`: the client.
+ * 5. `server/index.ts`: the server and `security/`, for Node only. Everything else also runs in browsers.
  */
 export type { CallOptions, Channel, ChannelOptions } from './channel.js';
 export { isRpcErrorCode, RemoteError, RpcError, type RpcErrorCode, type RpcErrorOptions } from './errors.js';
 export { type Frame, readFrames, type RawFrame, splitFrames } from './frames.js';
 export { defaultLimits, type RpcLimits } from './limits.js';
 export { memoryNetwork, type MemoryNetwork } from './memory-transport.js';
-export { openChannel } from './client-channel.js';
+export { openChannel } from './open-channel.js';
+export type { ClientCredentials, Secret, TlsFiles } from './credentials.js';
 export { ChannelPool, type ChannelPoolOptions } from './channel-pool.js';
 export {
   type BidirectionalStreamMethod,
   type CallContext,
+  type Caller,
   type ClientStreamMethod,
   type ConnectionInfo,
   type Method,
@@ -40,6 +42,7 @@ export type {
   Listener,
   BoundListener,
 } from './connection.js';
+export { formatAddress, isLoopback, parseAddress } from './connection.js';
 export { callFunction, type FunctionHandlers, createFunctionService, withContext } from './service.js';
 export { decodeValue, encodeValue } from './values.js';
 export { webSocketDialer, type WebSocketDialerOptions } from './websocket-dialer.js';

@@ -1,5 +1,5 @@
-import { stableHash } from '@decoraft/base';
-import type { CallOptions, Channel } from './channel.js';
+import { type Access, type Principal, type RequestedCall, stableHash } from '@decoraft/base';
+import type { CallOptions, Channel, Metadata } from './channel.js';
 import { RpcError } from './errors.js';
 import { decodeValue, encodeValue } from './values.js';
 
@@ -17,6 +17,23 @@ export interface CallContext {
   /** Metadata sent by the caller. The object has no prototype. */
   readonly metadata: Readonly<Record<string, string>>;
   readonly connection: ConnectionInfo;
+  /** The caller's identity; `decoraft:anonymous` on a server without authentication. */
+  readonly principal: Principal;
+  /** Checks further permissions; `undefined` on a server without authentication, which allows everything. */
+  readonly caller: Caller | undefined;
+}
+
+/** An authenticated caller. Its checks log a refusal and throw `PermissionDenied`. */
+export interface Caller {
+  /** For a call that a node forwards: the principal of the original caller. */
+  readonly principal: Principal;
+  checkAccess(access: Access, call: RequestedCall): void;
+  /** Checks that the certificate of the connection names this node. */
+  assertIsNode(id: string): void;
+  /** @param action Completes the message "… may not". */
+  refuse(action: string): never;
+  /** Returns the metadata with which a node forwards a call of this caller. */
+  toForwarded(metadata: Metadata): Metadata;
 }
 
 export interface ConnectionInfo {
@@ -33,6 +50,10 @@ interface MethodBase {
   readonly id?: number | undefined;
   /** Any data for reflection. Not used by this package. */
   readonly description?: unknown;
+  /** Checked before interceptors and handler. */
+  readonly access?: Access;
+  /** Decodes the arguments for the server's `authorize`, which receives the payload otherwise. */
+  readonly readArguments?: (payload: Uint8Array) => readonly unknown[];
 }
 
 /** One payload in, one payload out. The payload is a view of the received message: copy it to keep it. */
@@ -151,6 +172,7 @@ export function createFunctionService(handlers: FunctionHandlers): Service {
     methods: Object.entries(handlers).map(([name, handler]) => ({
       kind: 'unary',
       name,
+      readArguments: (payload) => decodeArguments(name, payload),
       handle(payload, context) {
         const args = decodeArguments(name, payload);
         const all: readonly unknown[] = contextHandlers.has(handler) ? [context, ...args] : args;

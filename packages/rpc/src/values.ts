@@ -1,7 +1,15 @@
 import { getErrorMessage, isWellFormed } from '@decoraft/base';
-import { addExtension, Packr, REUSE_BUFFER_MODE, Unpackr } from 'msgpackr';
+import { pack, unpack } from '#msgpack';
 import { RpcError } from './errors.js';
 import { MAX_BIGINT_BYTES, MAX_VALUE_DEPTH, MAX_VALUE_ITEMS } from './limits.js';
+import {
+  BIGINT_EXTENSION,
+  DATE_EXTENSION,
+  TAGGED_VALUE_EXTENSION,
+  TaggedValue,
+  UNDEFINED_EXTENSION,
+  VALUE_TAGS,
+} from './msgpack-extensions.js';
 
 /**
  * Encodes plain data: undefined, null, booleans, numbers, bigints of up to 1,024 bytes, well-formed strings, Date,
@@ -14,9 +22,7 @@ import { MAX_BIGINT_BYTES, MAX_VALUE_DEPTH, MAX_VALUE_ITEMS } from './limits.js'
 export function encodeValue(value: unknown): Uint8Array {
   const prepared = toWireValue(value);
   try {
-    // In this mode, msgpackr returns its own buffer with the range of the result, and never writes to that range again.
-    const { buffer, byteOffset, start, end }: Packed = Object(packr.pack(prepared, REUSE_BUFFER_MODE));
-    return new Uint8Array(buffer, byteOffset + start, end - start);
+    return pack(prepared);
   } catch (cause) {
     throw new RpcError('InvalidArgument', `value cannot be encoded: ${getErrorMessage(cause)}`, { cause });
   }
@@ -30,89 +36,10 @@ export function encodeValue(value: unknown): Uint8Array {
 export function decodeValue(bytes: Uint8Array): unknown {
   validateEncodedValue(bytes);
   try {
-    if (bytes.length > scratch.length) return unpackr.unpack(toView(bytes));
-    scratch.set(bytes);
-    return unpackr.unpack(scratch, bytes.length);
+    return unpack(bytes);
   } catch (cause) {
     throw new RpcError('InvalidArgument', `encoded value: ${getErrorMessage(cause)}`, { cause });
   }
-}
-
-const options = {
-  // Records are only faster with shared structures, and make the decoder compile code from a peer's data.
-  useRecords: false,
-  mapsAsObjects: true,
-  // Required for objects with more than 65,535 keys.
-  variableMapSize: true,
-  // References would allow decoded values that cannot be encoded again.
-  structuredClone: false,
-  // Otherwise msgpackr calls the `toJSON` of plain data.
-  useToJSON: false,
-  useBigIntExtension: true,
-  // Otherwise decoded byte arrays are views of the receive buffer.
-  copyBuffers: true,
-};
-
-/** Result of `pack` in {@link REUSE_BUFFER_MODE}: the whole buffer and the range of the encoded value. */
-type Packed = Uint8Array & { readonly start: number; readonly end: number };
-
-const packr = new Packr({ ...options });
-const unpackr = new Unpackr({ ...options });
-
-/**
- * Small values are copied here before decoding. msgpackr adds a view and a property to every array that it decodes from,
- * which takes half of the time for small values.
- */
-const scratch = new Uint8Array(4_096);
-
-/** Creates a new array over the same bytes, because msgpackr modifies the object. */
-function toView(bytes: Uint8Array): Uint8Array {
-  return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-}
-/**
- * Types that MessagePack lacks are encoded as an array in a single extension. The class is private to this package,
- * because msgpackr's extensions are global: registering `Map` itself would change how all other users of msgpackr in the
- * process encode maps.
- */
-class TaggedValue {
-  /** The tag, followed by its values. */
-  readonly items: readonly unknown[];
-
-  constructor(tag: ValueTag, items: readonly unknown[]) {
-    this.items = [tag, ...items];
-  }
-}
-
-/**
- * Map: keys and values in turn. Set: its items. Object with a key `__proto__`: keys and values in turn. Also the number
- * -0, which msgpackr would write as 0.
- */
-const VALUE_TAGS = { map: 'm', set: 's', object: 'o', negativeZero: '0' } as const;
-
-type ValueTag = (typeof VALUE_TAGS)[keyof typeof VALUE_TAGS];
-
-/** Extension type, not used by msgpackr itself. */
-const TAGGED_VALUE_EXTENSION = 0x44;
-
-/** Decodes the items of a tagged value that the validator has accepted. */
-function fromTaggedValue(items: readonly unknown[]): unknown {
-  switch (items[0]) {
-    case VALUE_TAGS.map:
-      return new Map(pairs(items));
-    case VALUE_TAGS.set:
-      return new Set(items.slice(1));
-    case VALUE_TAGS.object:
-      // fromEntries defines properties instead of assigning them, so `__proto__` becomes an ordinary key.
-      return Object.fromEntries(pairs(items).map(([key, item]) => [String(key), item]));
-    default:
-      return -0;
-  }
-}
-
-function pairs(items: readonly unknown[]): (readonly [unknown, unknown])[] {
-  const found: (readonly [unknown, unknown])[] = [];
-  for (let at = 1; at < items.length; at += 2) found.push([items[at], items[at + 1]]);
-  return found;
 }
 
 /** State of the current traversal. Encoding is synchronous, so there is only one at a time. */
@@ -283,9 +210,6 @@ function isValidSecondByte(second: number, first: number): boolean {
   }
 }
 
-const UNDEFINED_EXTENSION = 0x00;
-const BIGINT_EXTENSION = 0x42;
-const DATE_EXTENSION = 0xff;
 const PROTO_BYTES = new TextEncoder().encode('__proto__');
 
 /**
@@ -497,10 +421,3 @@ class ValueScanner {
     throw new RpcError('InvalidArgument', `encoded value, byte ${at}: ${what}`);
   }
 }
-
-addExtension({
-  Class: TaggedValue,
-  type: TAGGED_VALUE_EXTENSION,
-  write: (tagged: TaggedValue) => tagged.items,
-  read: fromTaggedValue,
-});

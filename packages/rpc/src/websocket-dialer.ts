@@ -1,4 +1,4 @@
-import { PlatformWebSocket } from '#websocket';
+import { PlatformWebSocket, prepareTls } from '#websocket';
 import { getErrorMessage } from '@decoraft/base';
 import {
   type Connection,
@@ -8,6 +8,7 @@ import {
   formatAddress,
   parseAddress,
 } from './connection.js';
+import type { DialCredentials } from './credentials.js';
 import { RpcError } from './errors.js';
 import { CloseCode, truncateCloseReason } from './frames.js';
 import type { RpcLimits } from './limits.js';
@@ -43,6 +44,13 @@ export interface WebSocketOptions {
   readonly maxBufferedChunks: number;
   readonly closeTimeout: number;
 }
+
+/** Opens a verified TLS connection, and returns the options that make a WebSocket use it. */
+export type PrepareTls = (
+  url: URL,
+  credentials: DialCredentials,
+  options: { readonly isUrl: boolean; readonly signal: AbortSignal },
+) => Promise<object>;
 
 export type WebSocketConstructor = new (
   url: string,
@@ -81,17 +89,20 @@ export interface WebSocketDialerOptions {
 }
 
 /**
- * Connects over WebSockets, to `ws://address` or to any `ws:` or `wss:` URL. Servers in this process are reached without a
+ * Connects over WebSockets, to `host:port` (with TLS if there are credentials) or to any `ws:` or `wss:` URL.
+ * Unless a certificate is involved, servers in this process are reached without a
  * socket: see {@link WebSocketDialerOptions.shortcut}.
  */
 export function webSocketDialer(options: WebSocketDialerOptions = {}): Dialer {
   const { shortcut = options.WebSocket === undefined, WebSocket: Constructor = PlatformWebSocket } = options;
   return {
     async dial(address, events, dialOptions) {
-      if (shortcut && findLocalServer(address)) {
+      const { credentials, limits, signal } = dialOptions;
+      const needsTls = (credentials?.secret ?? credentials?.tls ?? credentials?.pin) !== undefined;
+      if (shortcut && !needsTls && findLocalServer(address)) {
         // Asynchronous, like a real network. The server may close meanwhile.
         await Promise.resolve();
-        if (dialOptions.signal.aborted) {
+        if (signal.aborted) {
           throw new RpcError('Unavailable', `connection attempt to ${address} was cancelled`);
         }
         const server = findLocalServer(address);
@@ -99,14 +110,28 @@ export function webSocketDialer(options: WebSocketDialerOptions = {}): Dialer {
       }
       if (!Constructor)
         throw new RpcError('Unavailable', 'this platform has no WebSocket; pass one to webSocketDialer()');
-      const url = toUrl(address);
+      const url = toUrl(address, credentials ? 'wss' : 'ws');
+      const isPlain = url.startsWith('ws:');
+      if (isPlain && needsTls)
+        throw new RpcError('InvalidArgument', `${address} is not encrypted; remove ws://`);
       try {
+        const tls =
+          credentials && !isPlain
+            ? await prepareTls(new URL(url), credentials, { isUrl: url === address, signal })
+            : {};
         return await open(
-          new Constructor(url, [], webSocketOptions(dialOptions.limits)),
+          new Constructor(url, [], { ...webSocketOptions(limits), ...tls }),
           events,
           dialOptions,
         );
       } catch (cause) {
+        if (cause instanceof RpcError) throw cause;
+        if (getErrorMessage(cause).endsWith('response: 426')) {
+          throw new RpcError(
+            'Unauthenticated',
+            `${address} requires TLS; connect with \`secret\` or \`token\``,
+          );
+        }
         throw new RpcError('Unavailable', `cannot connect to ${address}: ${getErrorMessage(cause)}`, {
           cause,
         });
@@ -115,8 +140,8 @@ export function webSocketDialer(options: WebSocketDialerOptions = {}): Dialer {
   };
 }
 
-function toUrl(address: string): string {
-  return /^wss?:\/\//.test(address) ? address : `ws://${formatAddress(parseAddress(address))}`;
+function toUrl(address: string, scheme: string): string {
+  return /^wss?:\/\//.test(address) ? address : `${scheme}://${formatAddress(parseAddress(address))}`;
 }
 
 function open(

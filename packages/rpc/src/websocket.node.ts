@@ -1,5 +1,6 @@
 import { WebSocket } from 'ws';
-import type { WebSocketConstructor, WebSocketOptions } from './websocket-dialer.js';
+import type * as ClientTls from './security/client-tls.js';
+import type { PrepareTls, WebSocketConstructor, WebSocketOptions } from './websocket-dialer.js';
 
 /**
  * The WebSocket of `ws`: Node 20 has none, and Node 22's supports no limits.
@@ -14,3 +15,12 @@ class UnmaskedWebSocket extends WebSocket {
 }
 
 export const PlatformWebSocket: WebSocketConstructor | undefined = UnmaskedWebSocket;
+
+let clientTls: Promise<typeof ClientTls> | undefined;
+
+export const prepareTls: PrepareTls = async ({ hostname, port }, credentials, { isUrl, signal }) => {
+  const { connectTls } = await (clientTls ??= import('./security/client-tls.js'));
+  const target = { host: hostname.replaceAll(/[[\]]/g, ''), port: Number(port || 443), signal };
+  const socket = await connectTls(target, credentials, isUrl);
+  return { createConnection: () => socket };
+};

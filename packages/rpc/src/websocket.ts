@@ -1,6 +1,13 @@
-import type { WebSocketConstructor } from './websocket-dialer.js';
+import { RpcError } from './errors.js';
+import type { PrepareTls, WebSocketConstructor } from './websocket-dialer.js';
 
 /** The platform's WebSocket; `undefined` if there is none and the dialer needs one as an option. */
 export const PlatformWebSocket: WebSocketConstructor | undefined = (
   globalThis as { readonly WebSocket?: WebSocketConstructor }
 ).WebSocket;
+
+/** Browsers open and verify TLS connections themselves. */
+export const prepareTls: PrepareTls = async (_url, { pin, secret, tls }) => {
+  if ((secret ?? tls ?? pin) === undefined) return {};
+  throw new RpcError('InvalidArgument', 'secret, tls and pins need Node.js; give a browser a token');
+};

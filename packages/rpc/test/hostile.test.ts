@@ -312,7 +312,7 @@ describe('a connection that violates the protocol is closed with a code and a re
   });
 
   test('without any data after connecting to the port', async () => {
-    const { server, isFine } = await victim({ helloTimeoutMs: 100 });
+    const { server, isFine } = await victim({ helloTimeoutMs: 2_000 });
     const [host = '', port] = server.address.split(':');
     const socket = connect({ host, port: Number(port) });
     socket.resume();
@@ -321,6 +321,13 @@ describe('a connection that violates the protocol is closed with a code and a re
   });
 });
 
+/** Returns the bytes of all reachable buffers. Garbage, also that of earlier tests, does not count. */
+function measureBuffers(): number {
+  // The second collection waits until the buffers of the first are freed.
+  for (let count = 0; count < 2; count++) globalThis.gc!();
+  return process.memoryUsage().arrayBuffers;
+}
+
 describe('a client that exceeds its share', () => {
   test('by never reading is paused, then closed, in bounded memory', async () => {
     const log = vi.fn<Logger['log']>();
@@ -328,7 +335,7 @@ describe('a client that exceeds its share', () => {
     const { server, isFine } = await victim(limits, { log });
     const client = await RawClient.connect(server.address);
     client.socket.pause();
-    const before = process.memoryUsage().arrayBuffers;
+    const before = measureBuffers();
     let requestId = 0;
     const flood = setInterval(() => {
       if (client.socket.bufferedAmount > 1_000_000) return;
@@ -340,7 +347,7 @@ describe('a client that exceeds its share', () => {
     const ended = () =>
       log.mock.calls.some(([, , fields]) => String(fields?.reason).includes('bytes are unsent'));
     await until(ended, 'the end of the connection');
-    expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(100_000_000);
+    expect(measureBuffers() - before).toBeLessThan(100_000_000);
     await isFine();
   });
 
@@ -535,12 +542,12 @@ describe('a client that exceeds its share', () => {
     const client = await RawClient.connect(server.address);
     client.socket.pause();
     const method = methodId('count');
-    const before = process.memoryUsage().arrayBuffers;
+    const before = measureBuffers();
     for (let id = 1; id <= 20; id++) {
       client.send((sink) => writeRequest(sink, request('open', id, { method, creditBytes: 0xffff_ffff })));
     }
     for (let round = 0; round < 50; round++) await isFine();
-    expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(50_000_000);
+    expect(measureBuffers() - before).toBeLessThan(50_000_000);
     client.socket.resume();
     await until(() => client.frames.length > 200, 'items after the pause');
     client.socket.terminate();
@@ -682,7 +689,7 @@ describe('an older build', () => {
   test('may be ours one day: unknown feature bits are ignored', () => {
     const ours = readFrame(new ByteReader(message((sink) => writeHello(sink, defaultLimits))));
     if (ours.kind !== 'hello') throw new Error('no hello');
-    const later = message((sink) => writePayload(sink, 'hello', 0xffff_ffff, ours.body));
+    const later = message((sink) => writePayload(sink, 'hello', 0xffff_fff9, ours.body));
     expect(readHello(later)).toEqual(readHello(message((sink) => writeHello(sink, defaultLimits))));
     expect(readHello(olderHello())).toMatchObject({ acceptsItems: false });
   });

@@ -1,4 +1,3 @@
-import { request } from 'node:http';
 import { createDeferred, VirtualClock } from '@decoraft/base';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
@@ -127,16 +126,20 @@ describe('browsers', () => {
     });
   });
 
-  test('plain HTTP gets 426', async () => {
+  test('plain HTTP reaches the handler of its path, and other paths list what is served', async () => {
     const server = await listening();
-    const [host, port] = server.address.split(':');
-    const status = await new Promise((resolve) => {
-      request({ host, port }, (response) => {
-        response.resume();
-        resolve(response.statusCode);
-      }).end();
-    });
-    expect(status).toBe(426);
+    server.route('/hello', ({ path }) => ({ status: 200, body: path }));
+    server.route('/broken', () => Promise.reject(new Error('private')));
+    const get = async (path: string, method = 'GET') => {
+      const response = await fetch(`http://${server.address}${path}`, { method });
+      return `${response.status} ${await response.text()}`;
+    };
+    expect(await get('/hello?verbose')).toBe('200 /hello');
+    expect(await get('/hello', 'HEAD')).toBe('200 ');
+    expect(await get('/hello', 'POST')).toMatch(/^405/);
+    expect(await get('/broken')).toBe('500 /broken failed; see the log of the server\n');
+    expect(await get('/')).toMatch(/^200 .*WebSocket, \/hello/);
+    expect(await get('/other')).toMatch(/^404 .*WebSocket, \/hello/);
   });
 });
 

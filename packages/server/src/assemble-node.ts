@@ -2,7 +2,12 @@ import { type Clock, createDeferred, type Logger, onAbort, type Random } from '@
 import type { HostSettings } from '@decoraft/host';
 import { DecoraftError, type GroupLimits, groupServiceName } from '@decoraft/protocol';
 import type { Dialer, Listener, RpcLimits, Service } from '@decoraft/rpc';
-import { RpcServer, type ServerInterceptor, type ServiceOptions } from '@decoraft/rpc/server';
+import {
+  RpcServer,
+  type SecurityOptions,
+  type ServerInterceptor,
+  type ServiceOptions,
+} from '@decoraft/rpc/server';
 import {
   Health,
   HEALTH_SERVICE,
@@ -14,8 +19,10 @@ import {
 import type { StateMachine } from '@decoraft/state-machine';
 import type { DurableStorageOptions, Storage } from '@decoraft/storage';
 import type { JoinOptions, JoinTarget } from './join-cluster.js';
+import { addMonitor, type Monitor } from './monitoring/monitor.js';
 import { NodeGroups } from './node-groups.js';
 import type { GroupDescription } from './options.js';
+import { findListedAddress, parsePeers, type Peers, type ResolveHost } from './peers.js';
 import type { RaftService } from './raft-service.js';
 
 /** A service with its own ID, limits or interceptors. */
@@ -116,14 +123,14 @@ function toHealthStatus(isServing: boolean): HealthStatus {
 }
 
 /** Describes a node, independent of the environment it runs in. */
-export interface NodeDescription {
+export interface NodeDescription extends SecurityOptions {
   /** Id of this node in `peers`. */
   readonly id: string;
   /**
-   * Addresses (`host:port`) of all initial members by id, including this node. They create the cluster together.
-   * Afterwards, the members stored on disk override this list.
+   * The nodes of the cluster, including this one. With an empty disk, the node joins their cluster, or creates it with
+   * them. Afterwards, the members stored on disk apply, and the peers only provide addresses.
    */
-  readonly peers: Readonly<Record<string, string>>;
+  readonly peers: Peers;
   /**
    * Joins a running cluster instead: addresses of members, at least one of which must respond. `peers` then only
    * needs the address of this node.
@@ -150,9 +157,16 @@ export interface NodeDescription {
    * `decoraft/client`.
    */
   readonly reflection?: boolean;
+  /**
+   * Restricts `/metrics` and the reasons of failed probes to requests with `Authorization: Bearer <monitorToken>`. Any
+   * random text other than the secret. `startNode` defaults to `DECORAFT_MONITOR_TOKEN`; without one, they are public.
+   */
+  readonly monitorToken?: string | undefined;
   /** Address to listen on, if it differs from the node's address in `peers`. */
   readonly listen?: string;
-  /** Allows addresses other than loopback, without encryption or authentication. */
+  /** Address at which other nodes and clients reach this node; by default, from `peers`. May change between restarts. */
+  readonly advertise?: string;
+  /** Accepts unencrypted connections from other machines. With a `secret`, clients still need a token. */
   readonly insecure?: boolean;
   /**
    * Origins of web pages that may connect, such as `https://app.example.com`; none by default. See
@@ -197,6 +211,8 @@ export interface NodePorts {
   readonly dialer?: Dialer;
   /** Accepts connections; uses WebSockets by default. */
   readonly listener?: Listener;
+  /** Resolves a DNS name in `peers`; the system's resolver by default. */
+  readonly resolveHost?: ResolveHost;
 }
 
 /** A running node. Changes of role, leader and term are events on `raft`. */
@@ -230,6 +246,8 @@ export interface DecoraftNode {
   readonly server: RpcServer;
   /** The health service, to set further statuses; `undefined` if `health` is false. */
   readonly health: Health | undefined;
+  /** The source of `/livez`, `/readyz` and `/metrics`. */
+  readonly monitor: Monitor;
   /** The address it listens on. */
   readonly address: string;
   /** Stops all groups, completes running calls, and releases port and disk. */
@@ -258,6 +276,7 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   registerServices(server, node.services ?? {}, started.promise);
   const standard = { server, groups: () => groups.all.values(), clock };
   const health = node.health === false ? undefined : addHealth(standard);
+  const monitor = addMonitor({ ...standard, health, token: node.monitorToken });
   if (node.reflection !== false) addReflection(standard);
   const close = async (): Promise<void> => {
     health?.drain();
@@ -283,6 +302,7 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
     stopGroup: (name) => groups.stop(name),
     server,
     health,
+    monitor,
     address: server.address,
     close,
     [Symbol.asyncDispose]: close,
@@ -292,18 +312,30 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
 function createServer(node: NodeDescription, { clock, listener, logger }: NodePorts): RpcServer {
   const { id, insecure, interceptors, limits, listen, origins, peers } = node;
   const address = listen ?? getAddress(peers, id);
+  const { auth, authorize, defaultRoles, isRevoked, secret, tls } = node;
+  const security = { auth, authorize, defaultRoles, isRevoked, secret, tls };
   try {
-    return new RpcServer({ address, clock, insecure, interceptors, limits, listener, logger, origins });
+    return new RpcServer({
+      ...security,
+      address,
+      clock,
+      insecure,
+      interceptors,
+      limits,
+      listener,
+      logger,
+      origins,
+    });
   } catch (thrown) {
     throw DecoraftError.from(thrown);
   }
 }
 
-function getAddress(peers: Readonly<Record<string, string>>, id: string): string {
-  const address = Object.hasOwn(peers, id) ? peers[id] : undefined;
+function getAddress(peers: Peers, id: string): string {
+  const address = findListedAddress(parsePeers(peers), id);
   if (address !== undefined) return address;
   throw new DecoraftError(
     'InvalidArgument',
-    `node ${id} is not among the peers ${Object.keys(peers).join(', ')}`,
+    `node ${id} needs the option listen, because its peers are a DNS name`,
   );
 }

@@ -15,7 +15,15 @@ import {
   nodeId,
   type StoredSnapshot,
 } from '@decoraft/raft';
-import { ChannelPool, type Dialer, type Method, methodId, type Service, serviceId } from '@decoraft/rpc';
+import {
+  ChannelPool,
+  type ClientCredentials,
+  type Dialer,
+  type Method,
+  methodId,
+  type Service,
+  serviceId,
+} from '@decoraft/rpc';
 import {
   assertDirectoryIsUnused,
   assertPathIsFree,
@@ -42,7 +50,7 @@ const PROGRESS_INTERVAL_MS = 1_000;
 const EMPTY_ITEM = new Uint8Array(0);
 
 /** The group whose backups are served. */
-type BackedUpGroup = Pick<GroupLifecycle, 'log' | 'ports' | 'servingNode'>;
+type BackedUpGroup = Pick<GroupLifecycle, 'log' | 'meters' | 'ports' | 'servingNode'>;
 
 /**
  * Serves backups from any node, as part of the group's service. The stream has the content of a backup file: the
@@ -59,7 +67,14 @@ export class BackupService implements Service {
 
   constructor(group: BackedUpGroup) {
     this.#group = group;
-    this.methods = [{ kind: 'stream', name: BACKUP_METHOD, handle: (_, { signal }) => this.#stream(signal) }];
+    this.methods = [
+      {
+        kind: 'stream',
+        name: BACKUP_METHOD,
+        access: ['admin'],
+        handle: (_, { signal }) => this.#stream(signal),
+      },
+    ];
   }
 
   async *#stream(signal: AbortSignal): AsyncGenerator<Uint8Array> {
@@ -88,6 +103,7 @@ export class BackupService implements Service {
         for (let at = 0; at < chunk.length; at += MAX_ITEM_BYTES)
           yield chunk.subarray(at, at + MAX_ITEM_BYTES);
       }
+      this.#group.meters.lastBackupMs = ports.clock.now();
     } finally {
       // The caller may disconnect before the snapshot is ready.
       void preparing.then((snapshot) => snapshot.close()).catch(() => undefined);
@@ -285,7 +301,8 @@ async function* readWithProgress(
   signal?.throwIfAborted();
 }
 
-export interface TakeBackupOptions {
+/** A cluster with authentication requires credentials with the role `admin`. */
+export interface TakeBackupOptions extends ClientCredentials {
   /** Addresses of members, `host:port`. The first that can serve the backup is used. */
   readonly from: readonly string[];
   /** Path of the new file. Must not exist. */
@@ -321,12 +338,15 @@ const BACKOFF = { baseMs: 50, maxMs: 500 } as const;
  *   the backup, `DiskFull`, `PermissionDenied`, `DiskFailed`; the signal's reason.
  */
 export async function takeBackup(options: TakeBackupOptions): Promise<BackupDescription> {
-  const { from, to, transport } = options;
+  const { from, secret, tls, to, token, transport } = options;
   if (from.length === 0) throw new DecoraftError('InvalidArgument', 'a backup needs the address of a node');
   const channels = new ChannelPool({
     clock: systemClock,
     random: systemRandom,
     backoff: BACKOFF,
+    secret,
+    tls,
+    token,
     transport,
   });
   try {
@@ -372,6 +392,7 @@ async function downloadFromAny(
       if (!mayServeElsewhere(reason)) throw reason;
     }
   }
+  if (reason?.code === 'Unauthenticated') throw reason;
   const message = `none of ${options.from.join(', ')} served a backup: ${reason?.message ?? 'no reason'}`;
   throw new DecoraftError('Unavailable', message, { cause: reason });
 }

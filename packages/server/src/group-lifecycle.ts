@@ -12,7 +12,12 @@ import {
   type Timer,
 } from '@decoraft/base';
 import {
+  BOOTSTRAP_TERM,
+  type ConfiguredPeers,
+  Discovery,
+  addAccess,
   type GroupHost,
+  GroupMeters,
   GroupService,
   GroupState,
   type HostPorts,
@@ -20,7 +25,9 @@ import {
   listMembers,
   LocalEventObservers,
   MemberDirectory,
+  type NodeIdentity,
   type NodeState,
+  type PendingUpgrade,
   RaftNode,
   type ReadCounts,
   resolveSettings,
@@ -31,10 +38,12 @@ import {
   CONFIGURATION_NAME,
   DecoraftError,
   DEFAULT_GROUP,
+  getNodeName,
   type GroupMember,
   groupServiceName,
   isOutOfService,
   MASTER_NAME,
+  toMemberId,
 } from '@decoraft/protocol';
 import { nodeId } from '@decoraft/raft';
 import { decodeValue, encodeValue, serviceId } from '@decoraft/rpc';
@@ -42,7 +51,8 @@ import { Configuration, Master } from '@decoraft/service/standard';
 import { type NondeterministicCommand, Replica } from '@decoraft/state-machine';
 import type { NodeLog } from '@decoraft/storage';
 import { BackupService } from './backup.js';
-import type { ClusterBootstrap, StartupContext } from './join-cluster.js';
+import { ClusterBootstrap } from './cluster-bootstrap.js';
+import type { StartupContext } from './join-cluster.js';
 import { type RaftEvents, type RaftServiceOptions, stderrLogger } from './options.js';
 import { GroupPeerLinks } from './server-links.js';
 
@@ -68,11 +78,18 @@ export interface GroupLifecycleOptions extends RaftServiceOptions {
   readonly events: EventEmitter<RaftEvents>;
 }
 
+/** The advertised address of a node, and the nodes that its options name. */
+export interface NodeLocation {
+  readonly address: string;
+  readonly peers: ConfiguredPeers | undefined;
+}
+
 /**
  * One node of one group, from construction to close. Decides when it starts and stops, and how it answers afterwards.
  */
 export class GroupLifecycle implements GroupHost {
   readonly ports: HostPorts;
+  readonly discovery: Discovery;
   readonly replica: Replica = new Replica(
     { encode: encodeValue, decode: decodeValue },
     {
@@ -85,6 +102,7 @@ export class GroupLifecycle implements GroupHost {
   );
   /** Listeners for events in this process. */
   readonly observers: LocalEventObservers;
+  readonly meters: GroupMeters;
   /** ID of the group's RPC service. */
   readonly service: number;
   readonly #options: GroupLifecycleOptions;
@@ -92,6 +110,7 @@ export class GroupLifecycle implements GroupHost {
   readonly #service: GroupService;
   readonly #links: GroupPeerLinks;
   #group: GroupState;
+  #location: NodeLocation = { address: '', peers: undefined };
   #opening: Promise<NodeLog> | undefined;
   #log: NodeLog | undefined;
   #node: RaftNode | undefined;
@@ -101,6 +120,7 @@ export class GroupLifecycle implements GroupHost {
   #outOfService: DecoraftError | undefined;
   #phase: 'new' | 'starting' | 'running' | 'closed' = 'new';
   #hasStopped = false;
+  #failure: DecoraftError | undefined;
   #closing: Promise<void> | undefined;
 
   constructor(options: GroupLifecycleOptions) {
@@ -119,7 +139,10 @@ export class GroupLifecycle implements GroupHost {
     this.service = serviceId(name);
     const { server, transport } = options;
     checkMaxMessageBytes(server.limits.maxMessageBytes);
-    this.#links = new GroupPeerLinks({ server, clock, random, logger, soon, transport }, this.service);
+    this.#links = new GroupPeerLinks(
+      { server, node: id, clock, random, logger, soon, transport },
+      this.service,
+    );
     const ownLogger = createChildLogger(logger, { node: id, group });
     this.ports = {
       clock,
@@ -129,6 +152,9 @@ export class GroupLifecycle implements GroupHost {
       channels: this.#links,
       soon,
     };
+    this.discovery = new Discovery(this.ports, this.service, () => this.#getIdentity());
+    this.meters = new GroupMeters(clock);
+    this.replica.machines.getObserver = (machine, method) => this.meters.getCommand(machine, method);
     const isLeader = (): boolean => this.#node?.isLeader ?? false;
     this.observers = new LocalEventObservers({
       soon,
@@ -149,9 +175,13 @@ export class GroupLifecycle implements GroupHost {
     // From now on, callers receive the reason why the node is not ready instead of an unknown service.
     const backups = new BackupService(this);
     const methods = [...this.#service.methods, ...backups.methods];
-    options.server.register(name, { methods, ignoresContext: true });
+    options.server.register(name, { methods: methods.map(addAccess), ignoresContext: true });
     // `IS_LEADER` in the handlers of other services refers to the default group.
     if (group === DEFAULT_GROUP) options.server.wrapHandlers((handle) => IS_LEADER.run(isLeader(), handle));
+  }
+
+  get group(): string {
+    return this.#options.group;
   }
 
   get phase(): 'new' | 'starting' | 'running' | 'closed' {
@@ -193,8 +223,37 @@ export class GroupLifecycle implements GroupHost {
     return this.#group.stateHash;
   }
 
+  /** The fatal error that has stopped the node. */
+  get failure(): DecoraftError | undefined {
+    return this.#failure;
+  }
+
+  get isDiskFull(): boolean {
+    return this.#service.isDiskFull;
+  }
+
+  get pendingUpgrades(): readonly PendingUpgrade[] {
+    return this.#service.pendingUpgrades;
+  }
+
   get readCounts(): ReadCounts {
     return this.#service.readCounts;
+  }
+
+  #getIdentity(): NodeIdentity {
+    const node = this.#node;
+    const own = {
+      id: node?.id ?? this.#options.id,
+      disk: this.#log?.diskId ?? 0,
+      address: this.#location.address,
+    };
+    const outside = { ...own, cluster: 0, leaderAddress: '', founders: [] };
+    if (this.#hasStopped) return { ...outside, state: 'stopped' };
+    if (!node) return { ...outside, state: this.#bootstrap ? 'empty' : 'starting' };
+    if (!node.members.clusterId && !this.#log?.owner.clusterId) return { ...outside, state: 'starting' };
+    const { cluster, leaderAddress = '', members, state } = node;
+    const founders = state.term === BOOTSTRAP_TERM && !this.#log?.snapshot() ? members.all : [];
+    return { ...own, state: 'running', cluster, leaderAddress, founders };
   }
 
   /** @throws DecoraftError `Unavailable` before the node has started and after it was closed. */
@@ -211,7 +270,10 @@ export class GroupLifecycle implements GroupHost {
    * @throws DecoraftError From `prepare`, the storage or its state; `Cancelled` if the node was closed in the
    *   meantime. The node is then closed.
    */
-  async start(prepare: (log: NodeLog) => StartupContext | Promise<StartupContext>): Promise<void> {
+  async start(
+    location: NodeLocation,
+    prepare: (log: NodeLog) => ClusterBootstrap | StartupContext | Promise<StartupContext>,
+  ): Promise<void> {
     if (this.#phase !== 'new') {
       throw new DecoraftError(
         'InvalidArgument',
@@ -219,6 +281,7 @@ export class GroupLifecycle implements GroupHost {
       );
     }
     this.#phase = 'starting';
+    this.#location = location;
     this.#scheduleMaintenance();
     try {
       this.#links.open((payload, call) => this.#service.step(payload, call));
@@ -227,11 +290,10 @@ export class GroupLifecycle implements GroupHost {
       const log = await this.#opening;
       this.#assertOpen();
       this.#log = log;
-      const context = await prepare(log);
+      const prepared = await prepare(log);
       this.#assertOpen();
-      this.#bootstrap = context.bootstrap;
-      if (!this.#bootstrap || (await this.#bootstrap.tryOnce())) await this.#run(log, context);
-      else void this.#runAfterBootstrap(log, this.#bootstrap, context);
+      if (prepared instanceof ClusterBootstrap) await this.#startBootstrap(log, prepared);
+      else await this.#run(log, prepared);
       this.#assertOpen();
     } catch (thrown) {
       await this.close();
@@ -240,15 +302,15 @@ export class GroupLifecycle implements GroupHost {
   }
 
   /** Stops the node and releases its disk. A leader first transfers leadership. */
-  close(): Promise<void> {
-    this.#closing ??= this.#close();
+  close(handOver = true): Promise<void> {
+    this.#closing ??= this.#close(handOver);
     return this.#closing;
   }
 
-  async #close(): Promise<void> {
+  async #close(handOver: boolean): Promise<void> {
     const wasRunning = this.#phase === 'running';
     this.#phase = 'closed';
-    if (wasRunning) await this.#prepareStop();
+    if (wasRunning && handOver) await this.#prepareStop();
     this.#stop();
     // If the log is still opening, wait for it; otherwise its directory would stay locked.
     const log = this.#log ?? (await this.#opening?.catch(() => undefined));
@@ -307,29 +369,35 @@ export class GroupLifecycle implements GroupHost {
     });
   }
 
-  async #runAfterBootstrap(
-    log: NodeLog,
-    bootstrap: ClusterBootstrap,
-    context: StartupContext,
-  ): Promise<void> {
+  async #startBootstrap(log: NodeLog, bootstrap: ClusterBootstrap): Promise<void> {
+    this.#bootstrap = bootstrap;
+    const context = await bootstrap.tryOnce();
+    if (context) await this.#run(log, context);
+    else void this.#runAfterBootstrap(log, bootstrap);
+  }
+
+  async #runAfterBootstrap(log: NodeLog, bootstrap: ClusterBootstrap): Promise<void> {
     try {
-      if (await bootstrap.keepTrying(() => this.#phase !== 'starting')) await this.#run(log, context);
+      const context = await bootstrap.keepTrying(() => this.#phase !== 'starting');
+      if (context) await this.#run(log, context);
     } catch (thrown) {
       if (this.#phase === 'starting') this.#failed(DecoraftError.from(thrown));
     }
   }
 
   async #run(log: NodeLog, { clusterId, hints }: StartupContext): Promise<void> {
-    const { events, id, priority = 0, server } = this.#options;
+    const { events, id, priority = 0 } = this.#options;
     const group = new GroupState(new MemberDirectory(hints), this.replica);
     this.#group = group;
     await group.restoreNewest(log, () => new Promise((resolve) => this.ports.soon(resolve)));
     if (this.#phase !== 'starting') return;
     this.#node = new RaftNode({
-      id: nodeId(id),
+      id: nodeId(toMemberId(id, log.owner.generation)),
       disk: log.diskId,
-      address: server.address,
+      ...this.#location,
+      discovery: this.discovery,
       clusterId,
+      joinedClusterId: log.owner.clusterId,
       service: this.service,
       group,
       settings: this.#settings,
@@ -337,13 +405,17 @@ export class GroupLifecycle implements GroupHost {
       log,
       ports: this.ports,
       shared: this.#links.shared(this.#settings),
+      meters: this.meters,
       onState: (state, previous) => this.#emitStateChange(state, previous),
       onConfiguration: () => {
         this.#service.membersChanged();
         emitSafely(() => events.emit('membersChanged', { members: this.members }));
       },
       onVersion: (change) => emitSafely(() => events.emit('versionChanged', change)),
-      onDiverged: (found) => emitSafely(() => events.emit('diverged', found)),
+      onDiverged: (found) => {
+        this.meters.hasDiverged = true;
+        emitSafely(() => events.emit('diverged', found));
+      },
       onFatal: (error) => this.#failed(error),
     });
     this.#phase = 'running';
@@ -351,7 +423,10 @@ export class GroupLifecycle implements GroupHost {
   }
 
   #scheduleMaintenance(): void {
-    this.#maintenance = this.ports.clock.after(MAINTENANCE_MS, () => {
+    const { clock } = this.ports;
+    const dueMs = clock.monotonicMs() + MAINTENANCE_MS;
+    this.#maintenance = clock.after(MAINTENANCE_MS, () => {
+      this.meters.eventLoopDelay.record(Math.max(0, clock.monotonicMs() - dueMs));
       this.#service.maintain();
       this.ports.waits.report();
       const jump = this.#node?.logClock.maintain();
@@ -368,7 +443,7 @@ export class GroupLifecycle implements GroupHost {
     }
     if (state.leader !== previous.leader) {
       if (state.leader) this.#service.endElection();
-      emitSafely(() => events.emit('leaderChanged', { leader: state.leader || undefined }));
+      emitSafely(() => events.emit('leaderChanged', { leader: getNodeName(state.leader) || undefined }));
     }
     if (state.term !== previous.term) emitSafely(() => events.emit('termChanged', { term: state.term }));
   }
@@ -405,6 +480,7 @@ export class GroupLifecycle implements GroupHost {
     // Many loggers print an error in a field as `{}`.
     const reason = getErrorMessage(error);
     this.ports.logger.log('error', 'the node stopped after a fatal error', { reason, err: error });
+    this.#failure = DecoraftError.from(error);
     if (isOutOfService(error)) this.#outOfService = DecoraftError.from(error);
     this.#stop();
     emitSafely(() => this.#options.events.emit('failed', error));

@@ -1,15 +1,9 @@
 import { ByteWriter, type Clock, getErrorMessage, type PendingWaits, sleep } from '@decoraft/base';
 import {
-  bootstrapLog,
-  type BootstrappingNode,
   type BootstrapQuery,
   type Channels,
-  createDiskMismatchError,
-  decideBootstrap,
   decodeBootstrapAnswer,
-  deriveClusterId,
   encodeBootstrapQuery,
-  getClusterFingerprint,
   type HostPorts,
   type PeerBootstrapAnswer,
 } from '@decoraft/host';
@@ -19,10 +13,11 @@ import {
   DecoraftError,
   encodeMember,
   encodeProposal,
+  getGeneration,
+  getNodeName,
   GROUP_METHOD,
   type MachineDefinition,
   type MemberAddress,
-  type MembershipSnapshot,
   type Proposal,
 } from '@decoraft/protocol';
 import { type LogReader, nodeId } from '@decoraft/raft';
@@ -178,7 +173,8 @@ export type JoinTarget = readonly string[] | (JoinOptions & { readonly seeds: re
 export interface JoiningNode {
   /** Its address for its peers. */
   readonly address: string;
-  readonly disk: number;
+  /** Must be empty. */
+  readonly log: NodeLog;
   /** Addresses of members. */
   readonly seeds: readonly string[];
   /** Throws if the node cannot run a machine of the group. */
@@ -211,13 +207,13 @@ export class ClusterJoiner {
     this.#calls.close();
   }
 
-  /** Joins as a learner, if this node can run the group's machines. @returns The members after the change. */
+  /** Joins as a learner, if this node can run the group's machines, and stores its cluster and generation. */
   async join(
-    { address, assertRunnable, disk, seeds }: JoiningNode,
+    { address, assertRunnable, log, seeds }: JoiningNode,
     options: JoinOptions,
-  ): Promise<MembershipSnapshot> {
+  ): Promise<StartupContext> {
     const { learner = false, replaces = '', timeoutMs = DEFAULT_TIMEOUT_MS } = options;
-    const member = { id: this.#options.id, address, disk, promote: !learner, replaces };
+    const member = { id: this.#options.id, address, disk: log.diskId, promote: !learner, replaces };
     const { clock } = this.#options.ports;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     const agreed = decodeProposal(
@@ -228,7 +224,11 @@ export class ClusterJoiner {
       addresses: seeds,
       timeoutMs: Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs())),
     });
-    return decodeMembershipSnapshot(response);
+    const { clusterId, members } = decodeMembershipSnapshot(response);
+    const own = members.find(({ disk, id }) => disk === member.disk && getNodeName(id) === member.id);
+    if (!own) throw new DecoraftError('Unavailable', `${member.id} was removed while it was joining; retry`);
+    await log.updateOwner({ clusterId, generation: getGeneration(own.id) });
+    return createStartupContext(clusterId, members);
   }
 
   async remove(id: string, addresses: readonly string[]): Promise<void> {
@@ -292,87 +292,16 @@ function encodeText(text: string): Uint8Array {
   return new ByteWriter().text(text).finish();
 }
 
-export interface ClusterBootstrapOptions {
-  readonly id: string;
-  /** Must be empty. */
-  readonly log: NodeLog;
-  /** All initial members of the cluster, including this node. */
-  readonly list: readonly MemberAddress[];
-  readonly joiner: ClusterJoiner;
-  readonly ports: HostPorts;
-}
-
-/**
- * A node of the initial member list with an empty disk, while it finds out whether it may take part. See the rules in
- * `bootstrap.ts` of the host package. It keeps answering such queries of other nodes after it has started.
- */
-export class ClusterBootstrap implements BootstrappingNode {
-  readonly disk: number;
-  readonly cluster: number;
-  readonly #options: ClusterBootstrapOptions;
-  #countedOn: ReadonlyMap<string, number> = new Map();
-  /** Number of responses in the last round. */
-  #responseCount = 0;
-
-  constructor(options: ClusterBootstrapOptions) {
-    this.disk = options.log.diskId;
-    this.cluster = getClusterFingerprint(deriveClusterId(options.list));
-    this.#options = options;
-  }
-
-  get countedOn(): ReadonlyMap<string, number> {
-    return this.#countedOn;
-  }
-
-  /**
-   * Queries all other nodes once and decides from their responses.
-   *
-   * @returns Whether the log has begun.
-   * @throws DecoraftError `ClusterMismatch` if another disk is registered for this node; also like {@link
-   *   bootstrapLog}.
-   */
-  async tryOnce(): Promise<boolean> {
-    const { cluster, disk } = this;
-    const { joiner, id, list, log } = this.#options;
-    const others = list.filter((member) => member.id !== id);
-    const responses = await joiner.queryPeers({ id, disk, cluster }, others);
-    this.#responseCount = responses.length;
-    const decision = decideBootstrap(disk, list.length, responses);
-    if (decision.kind === 'refused') throw createDiskMismatchError(id);
-    if (decision.kind === 'undecided') return false;
-    this.#countedOn = decision.countedOn;
-    await bootstrapLog(log, list, decision.promise && { promise: decision.promise });
-    return true;
-  }
-
-  /** Repeats {@link tryOnce} until the log has begun or `isCancelled` returns true. Returns and throws like it. */
-  keepTrying(isCancelled: () => boolean): Promise<boolean> {
-    const { list, ports } = this.#options;
-    return ports.waits.during(
-      'other initial members, to start with an empty disk',
-      this.#keepTrying(isCancelled),
-      () => `${this.#responseCount} of ${list.length - 1} responded`,
-    );
-  }
-
-  async #keepTrying(isCancelled: () => boolean): Promise<boolean> {
-    const { ports } = this.#options;
-    while (!isCancelled()) {
-      await sleep(ports.clock, RETRY_DELAY_MS);
-      if (!isCancelled() && (await this.tryOnce())) return true;
-    }
-    return false;
-  }
-}
-
 /** Information about the cluster when a node starts. */
 export interface StartupContext {
   /** Empty if the log names the cluster. */
   readonly clusterId: string;
   /** Addresses by id, used until the log has the members. */
   readonly hints: ReadonlyMap<string, string>;
-  /** Set if the log is empty. The node starts once this has created the log. */
-  readonly bootstrap?: ClusterBootstrap;
+}
+
+export function createStartupContext(clusterId = '', members: readonly MemberAddress[] = []): StartupContext {
+  return { clusterId, hints: new Map(members.map(({ address, id }) => [id, address])) };
 }
 
 /** Whether the log belongs to no cluster yet. */

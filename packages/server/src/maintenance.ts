@@ -5,7 +5,7 @@ import {
   readStoredCluster,
   type StoredCluster,
 } from '@decoraft/host';
-import { DecoraftError, memberRecord } from '@decoraft/protocol';
+import { DecoraftError, memberRecord, toMemberId } from '@decoraft/protocol';
 import { nodeId } from '@decoraft/raft';
 import {
   inspectDirectory,
@@ -30,13 +30,13 @@ export interface Survivor {
  * @throws DecoraftError `InvalidArgument`, `Unavailable` while the node runs, `Corrupted`
  */
 export async function planForcedCluster({ id, storage }: Survivor): Promise<ForcedClusterPlan> {
-  return withLog({ id, storage }, (log) => plan(log, id));
+  return withLog({ id, storage }, (log) => plan(log, toMemberId(id, log.owner.generation)));
 }
 
 /**
  * Second step: makes the survivor the only member of a new cluster. **Data that only the other nodes had is lost, and
- * they must never be started again with their disks.** Afterwards, start the node as usual; others join it under new
- * ids.
+ * they must never be started again with their disks.** Afterwards, start the node as usual; others join it with empty
+ * directories.
  *
  * @param options.address Future address of the node.
  * @param options.token From {@link planForcedCluster}.
@@ -47,8 +47,14 @@ export async function forceNewCluster(
   survivor: Survivor,
   { address, token }: { readonly address: string; readonly token: string },
 ): Promise<void> {
-  await withLog(survivor, (log) => {
-    const member = { ...memberRecord({ id: survivor.id, address }), disk: log.diskId };
+  await withLog(survivor, async (log) => {
+    const { generation } = log.owner;
+    // The log names the cluster from now on.
+    if (generation !== undefined) await log.updateOwner({ generation });
+    const member = {
+      ...memberRecord({ id: toMemberId(survivor.id, generation), address }),
+      disk: log.diskId,
+    };
     return force(log, member, token);
   });
 }

@@ -3,6 +3,7 @@ import { DecoraftError, DEFAULT_GROUP } from '@decoraft/protocol';
 import type { RpcServer } from '@decoraft/rpc/server';
 import type { NodeDescription, NodePorts } from './assemble-node.js';
 import { checkGroup, type GroupDescription } from './options.js';
+import { findListedAddress, parsePeers } from './peers.js';
 import { RaftService } from './raft-service.js';
 
 export interface NodeGroupsOptions {
@@ -135,6 +136,8 @@ export class NodeGroups {
       server,
       storage: ports.storage(name, segmentBytes === undefined ? {} : { segmentBytes }),
       id: node.id,
+      advertise: node.advertise ?? findListedAddress(parsePeers(group.peers ?? node.peers), node.id),
+      resolveHost: ports.resolveHost,
       group: name,
       clock,
       random,

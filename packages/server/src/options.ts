@@ -18,6 +18,7 @@ import type {
 } from '@decoraft/state-machine';
 import { MIN_SEGMENT_BYTES, type Storage } from '@decoraft/storage';
 import type { JoinTarget } from './join-cluster.js';
+import type { Peers, ResolveHost } from './peers.js';
 import type { NodeOptions } from './start-node.js';
 
 /** An additional Raft group of a node. Omitted options default to those of the node. */
@@ -26,8 +27,8 @@ export interface GroupDescription {
   readonly machines: Readonly<Record<string, StateMachine>>;
   /** Keeps a membership in this group, like the node's `membership` option in its main group. */
   readonly membership?: boolean;
-  /** Initial members of the group by id, including this node; the node's own `peers` by default. */
-  readonly peers?: Readonly<Record<string, string>>;
+  /** Nodes of the group, including this node; the node's own `peers` by default. */
+  readonly peers?: Peers;
   /** Joins the group where it already runs. Defaults to the node's own `join`, unless `peers` is set. */
   readonly join?: JoinTarget;
   /** Overrides settings of the node. `quiesceIdleGroups` is true unless either sets it. */
@@ -142,9 +143,12 @@ interface Rule {
 
 /** Rules for all options. Options with their own checks elsewhere are only checked roughly. */
 const RULES: { readonly [Option in keyof Required<NodeOptions>]: Rule } = {
-  id: { isRequired: true, check: isText, description: 'a non-empty string' },
-  dataDir: { isRequired: true, check: isText, description: 'the path of a directory' },
-  peers: { isRequired: true, check: isRecordOf(isText), description: 'an object of addresses by id' },
+  id: { check: isText, description: 'a non-empty string' },
+  dataDir: { check: isText, description: 'the path of a directory' },
+  peers: {
+    check: (value) => isText(value) || isRecordOf(isText)(value),
+    description: 'an object of addresses by id, or text as in DECORAFT_PEERS',
+  },
   machines: {
     isRequired: true,
     check: isRecordOf(isMachineLike),
@@ -159,8 +163,23 @@ const RULES: { readonly [Option in keyof Required<NodeOptions>]: Rule } = {
     check: (value) => isListOf(isText)(value) || isJoinOptions(value),
     description: 'a list of addresses, or an object with seeds',
   },
+  monitorToken: { check: isText, description: 'a non-empty string' },
   listen: { check: isText, description: 'an address' },
+  advertise: { check: isText, description: 'an address' },
+  handleSignals: { check: (value) => typeof value === 'boolean', description: 'true or false' },
   insecure: { check: (value) => typeof value === 'boolean', description: 'true or false' },
+  secret: {
+    check: (value) => typeof value === 'string' || Array.isArray(value),
+    description: 'a string or a list of strings',
+  },
+  tls: { check: isObject, description: 'an object with the paths cert and key' },
+  auth: {
+    check: (value) => isObject(value) || isFunction(value),
+    description: 'a function, or an object with issuer and audience',
+  },
+  authorize: { check: isFunction, description: 'a function' },
+  defaultRoles: { check: isListOf(isText), description: 'a list of roles' },
+  isRevoked: { check: isFunction, description: 'a function' },
   origins: { check: Array.isArray, description: 'a list of origins' },
   interceptors: { check: isListOf(isFunction), description: 'a list of functions' },
   settings: { check: isObject, description: 'an object' },
@@ -254,8 +273,12 @@ export interface RaftServiceOptions {
   /** Serves the group. Other services and groups may share it. */
   readonly server: RpcServer;
   readonly storage: Storage;
-  /** Id of this node in the member list. Must not be reused after the node has lost its disk. */
+  /** Id of this node in the member list. Must not contain `#`. */
   readonly id: string;
+  /** Address at which others reach this node. By default its address in the peers, or else that of the server. */
+  readonly advertise?: string | undefined;
+  /** Resolves a DNS name in the peers; the system's resolver by default. */
+  readonly resolveHost?: ResolveHost | undefined;
   /** Name of the group; the same on all nodes. Required if the server hosts several. */
   readonly group?: string;
   /** Timing and limits; must be the same on all nodes. */

@@ -9,8 +9,10 @@ import {
 import {
   checkGroupLimits,
   checkGroupName,
+  checkNodeName,
   DecoraftError,
   DEFAULT_GROUP,
+  getNodeName,
   type GroupLimits,
   type GroupMember,
   type Proposal,
@@ -24,10 +26,22 @@ import {
   type StateMachine,
 } from '@decoraft/state-machine';
 import type { NodeLog } from '@decoraft/storage';
+import { ClusterBootstrap } from './cluster-bootstrap.js';
 import { GroupLifecycle } from './group-lifecycle.js';
-import { ClusterBootstrap, ClusterJoiner, isEmptyLog, type JoinOptions } from './join-cluster.js';
+import {
+  ClusterJoiner,
+  createStartupContext,
+  isEmptyLog,
+  type JoiningNode,
+  type JoinOptions,
+  type StartupContext,
+} from './join-cluster.js';
 import type { RaftServiceOptions } from './options.js';
+import { findListedAddress, isWildcard, parsePeers, type Peers } from './peers.js';
 import { RaftEventEmitter } from './raft-events.js';
+
+/** Returns the inner parts of a group, for probes and metrics. Not exported from the package. */
+export let getLifecycle: (raft: RaftService) => GroupLifecycle;
 
 /** One Raft group on this server. Replicates its machines to all members of the group. */
 export class RaftService extends RaftEventEmitter {
@@ -37,9 +51,14 @@ export class RaftService extends RaftEventEmitter {
   readonly #lifecycle: GroupLifecycle;
   readonly #joiner: ClusterJoiner;
 
+  static {
+    getLifecycle = (raft) => raft.#lifecycle;
+  }
+
   constructor(options: RaftServiceOptions) {
     super();
     const { group = DEFAULT_GROUP, id } = options;
+    checkNodeName(id);
     this.id = id;
     this.group = checkGroupName(group);
     this.#options = options;
@@ -70,32 +89,31 @@ export class RaftService extends RaftEventEmitter {
   }
 
   /**
-   * Creates a cluster, or resumes it after a restart. Safe to call on every node with the same list. If the disk
-   * already belongs to a cluster, the list only provides addresses of other nodes.
+   * Creates, resumes or joins a cluster. Safe to call on every node and at every start with the same peers. If the disk
+   * already belongs to a cluster, the peers only provide addresses.
    *
-   * With an empty disk, the node takes part once a majority of the list is ready to start, or once a leader has
-   * registered its disk. The returned promise does not wait for that. Until then, {@link status} is `undefined`, and
-   * errors are emitted as `failed` events.
+   * With an empty disk, the node joins the cluster that runs among the peers, also under the id of a member that was
+   * lost or removed. If there is none, the peers create it together. The returned promise does not wait for missing
+   * peers: until they respond, {@link status} is `undefined`, {@link waiting} has the reason, and errors are emitted as
+   * `failed` events.
    *
-   * @param members Addresses by id, including this node.
-   * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`; `ClusterMismatch` if another disk is
-   *   registered for this node, which must then {@link join} under a new id.
+   * @param members Includes this node.
+   * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`; `SchemaMismatch` like {@link join}.
    */
-  async bootstrap(members: Readonly<Record<string, string>>): Promise<void> {
-    checkMembers(members);
-    const list = Object.entries(members).map(([id, address]) => ({ id, address }));
-    if (!Object.hasOwn(members, this.id)) {
-      const ids = Object.keys(members).join(', ');
-      throw new DecoraftError('InvalidArgument', `node ${this.id} is not among the members ${ids}`);
-    }
-    const context = { clusterId: deriveClusterId(list), hints: new Map(Object.entries(members)) };
-    await this.#lifecycle.start((log) => {
-      if (!isEmptyLog(log)) return context;
-      const { ports } = this.#lifecycle;
-      return {
-        ...context,
-        bootstrap: new ClusterBootstrap({ id: this.id, log, list, joiner: this.#joiner, ports }),
-      };
+  async bootstrap(members: Peers): Promise<void> {
+    const { id } = this;
+    const { resolveHost } = this.#options;
+    let peers = parsePeers(members, resolveHost);
+    const address = this.#getAdvertisedAddress(findListedAddress(peers, id));
+    // A single node may be listed with port 0.
+    if (peers.list?.length === 1) peers = parsePeers({ [id]: address });
+    await this.#lifecycle.start({ address, peers }, (log) => {
+      if (!isEmptyLog(log))
+        return createStartupContext(peers.list && deriveClusterId(peers.list), peers.list);
+      const { discovery, ports } = this.#lifecycle;
+      const join = (seeds: readonly string[], timeoutMs: number) =>
+        this.#join({ address, log, seeds }, { timeoutMs });
+      return new ClusterBootstrap({ id, log, peers, discovery, joiner: this.#joiner, join, ports });
     });
   }
 
@@ -104,34 +122,48 @@ export class RaftService extends RaftEventEmitter {
    * node is already a member.
    *
    * @param seeds Addresses of members, at least one of which must respond.
-   * @throws DecoraftError `InvalidArgument` if the id or address is in use or was removed, `ClusterMismatch` for a
-   *   member with another disk, `SchemaMismatch` if this build cannot run a machine of the group (the node does not
+   * @throws DecoraftError `InvalidArgument` if the id or address is in use by another node,
+   *   `SchemaMismatch` if this build cannot run a machine of the group (the node does not
    *   become a member), `Unavailable` if no leader responded in time.
    */
   async join(seeds: readonly string[], options: JoinOptions = {}): Promise<void> {
     checkSeeds(seeds);
-    await this.#lifecycle.start(async (log) => {
-      if (!isEmptyLog(log)) return { clusterId: '', hints: new Map() };
-      const { address } = this.#options.server;
-      const { machines } = this.#lifecycle.replica;
-      const { clusterId, members } = await this.#joiner.join(
-        { address, disk: log.diskId, seeds, assertRunnable: (machine) => machines.assertRunnable(machine) },
-        options,
-      );
-      return { clusterId, hints: new Map(members.map((member) => [member.id, member.address])) };
-    });
+    const address = this.#getAdvertisedAddress();
+    // Seeds need not be complete, so no member counts as unlisted.
+    const peers = { expect: Infinity, resolve: async () => seeds };
+    await this.#lifecycle.start({ address, peers }, (log) =>
+      isEmptyLog(log) ? this.#join({ address, log, seeds }, options) : createStartupContext(),
+    );
+  }
+
+  #join(node: Omit<JoiningNode, 'assertRunnable'>, options: JoinOptions): Promise<StartupContext> {
+    const { machines } = this.#lifecycle.replica;
+    return this.#joiner.join(
+      { ...node, assertRunnable: (machine) => machines.assertRunnable(machine) },
+      options,
+    );
+  }
+
+  #getAdvertisedAddress(listed?: string): string {
+    const { server, advertise = listed ?? server.address } = this.#options;
+    if (isWildcard(advertise)) {
+      const message = `other nodes cannot reach ${this.id} at ${advertise}; use this address in listen, and a host name or IP address in peers or advertise`;
+      throw new DecoraftError('InvalidArgument', message);
+    }
+    return advertise.replace(/:0$/, server.address.slice(server.address.lastIndexOf(':')));
   }
 
   /** Resumes the cluster stored on disk. @throws DecoraftError `InvalidArgument` if the disk is empty. */
   async start(): Promise<void> {
-    await this.#lifecycle.start((log) => {
-      if (!isEmptyLog(log)) return { clusterId: '', hints: new Map() };
+    await this.#lifecycle.start({ address: this.#getAdvertisedAddress(), peers: undefined }, (log) => {
+      if (!isEmptyLog(log)) return createStartupContext();
       throw new DecoraftError('InvalidArgument', 'the disk belongs to no cluster; call bootstrap or join');
     });
   }
 
   /**
-   * Leaves the cluster permanently and closes the node. A leader first transfers leadership. The id cannot be reused.
+   * Leaves the cluster permanently and closes the node. A leader first transfers leadership.
+   * Only a node with an empty disk can use the id again.
    *
    * @throws DecoraftError `InvalidArgument` for the last voter, `Unavailable` if no leader responded in time.
    */
@@ -263,7 +295,12 @@ export class RaftService extends RaftEventEmitter {
     return Object.fromEntries(all.map(({ name, version }) => [name, version]));
   }
 
-  /** Takes a snapshot now and compacts the log. @returns Its index; 0 if nothing has been applied yet. */
+  /**
+   * Takes a snapshot now and compacts the log.
+   *
+   * @returns Its index; 0 if nothing has been applied yet.
+   * @throws DecoraftError `Cancelled` if the node closes or installs the leader's snapshot in the meantime.
+   */
   async takeSnapshot(): Promise<number> {
     return this.#lifecycle.getRunningNode().takeSnapshot();
   }
@@ -302,7 +339,7 @@ export class RaftService extends RaftEventEmitter {
 
   /** Id of the leader; `undefined` if none is known. */
   get leader(): string | undefined {
-    return this.#lifecycle.node?.state.leader || undefined;
+    return getNodeName(this.#lifecycle.node?.state.leader ?? '') || undefined;
   }
 
   /**
@@ -336,7 +373,10 @@ export class RaftService extends RaftEventEmitter {
     return this.#lifecycle.log?.lastIndex() ?? 0;
   }
 
-  /** State of the Raft core, which on a leader includes the progress of its peers; `undefined` before the start. */
+  /**
+   * State of the Raft core, which on a leader includes the progress of its peers; `undefined` before the start. A
+   * reused id has its generation here: `c#2`.
+   */
   get status(): RaftStatus | undefined {
     return this.#lifecycle.node?.status();
   }
@@ -366,9 +406,14 @@ export class RaftService extends RaftEventEmitter {
    * Stops the group on this node and releases its disk. A leader first transfers leadership. After 1,000 entries
    * or more without a snapshot, the node then takes one, for at most 5 s. Other services of the server continue.
    */
-  async close(): Promise<void> {
+  async close(
+    options: {
+      /** False skips the transfer of leadership and the last snapshot: for stopping all members at once. */
+      readonly handOver?: boolean;
+    } = {},
+  ): Promise<void> {
     this.#joiner.close();
-    await this.#lifecycle.close();
+    await this.#lifecycle.close(options.handOver);
   }
 
   /** Addresses that may lead to the leader, the known leader first. */
@@ -376,12 +421,6 @@ export class RaftService extends RaftEventEmitter {
     const leader = this.#lifecycle.node?.leaderAddress;
     return [...(leader === undefined ? [] : [leader]), ...this.members.map(({ address }) => address)];
   }
-}
-
-function checkMembers(members: unknown): void {
-  if (typeof members === 'object' && members !== null && !Array.isArray(members)) return;
-  const message = `bootstrap needs an object of addresses by id, got ${String(members)}`;
-  throw new DecoraftError('InvalidArgument', message);
 }
 
 function checkSeeds(seeds: unknown): void {

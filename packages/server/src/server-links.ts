@@ -12,7 +12,7 @@ import {
   type SharedServerParts,
   SharedTicker,
 } from '@decoraft/host';
-import { DecoraftError } from '@decoraft/protocol';
+import { DecoraftError, getNodeName } from '@decoraft/protocol';
 import {
   type CallContext,
   type Channel,
@@ -29,6 +29,8 @@ const MAX_INCARNATION = 2 ** 52;
 
 export interface PeerLinksOptions {
   readonly server: RpcServer;
+  /** The ID that this server's certificate names. */
+  readonly node: string;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -38,7 +40,7 @@ export interface PeerLinksOptions {
 }
 
 /** Handles a Raft message for one group. */
-export type ReceiveRaftMessage = (payload: Uint8Array, call: Pick<CallContext, 'connection'>) => void;
+export type ReceiveRaftMessage = (payload: Uint8Array, call: CallContext) => void;
 
 const LINKS = new WeakMap<RpcServer, SharedPeerLinks>();
 
@@ -58,7 +60,8 @@ export class SharedPeerLinks {
     | undefined;
 
   private constructor(options: PeerLinksOptions) {
-    const { clock, logger, random, server, soon, transport } = options;
+    const { clock, logger, node, random, server, soon } = options;
+    const transport = server.dialAsNode(node, options.transport);
     this.#options = options;
     this.#peerWarnings = new PeerWarnings(clock, logger);
     this.channels = new ChannelPool({ clock, random, backoff: PEER_BACKOFF, transport });
@@ -78,6 +81,12 @@ export class SharedPeerLinks {
       throw new DecoraftError(
         'InvalidArgument',
         'all groups of one server must use the same transport and clock',
+      );
+    }
+    if (server.certificateExpiresAtMs !== undefined && links.#options.node !== options.node) {
+      throw new DecoraftError(
+        'InvalidArgument',
+        `all groups of a server with TLS must use one id, got ${links.#options.node} and ${options.node}`,
       );
     }
     LINKS.set(server, links);
@@ -139,9 +148,11 @@ export class SharedPeerLinks {
         for (const { payload, service } of decodeGroupMessages(bytes))
           this.#receivers.get(service)?.(payload, call);
       }),
-      this.#oneWay(PEER_SERVICE_METHOD.quiet, (bytes) =>
-        this.#quiescence?.coordinator.handleHeartbeat(decodeQuiescenceHeartbeat(bytes)),
-      ),
+      this.#oneWay(PEER_SERVICE_METHOD.quiet, (bytes, { caller }) => {
+        const heartbeat = decodeQuiescenceHeartbeat(bytes);
+        for (const { at } of heartbeat.entries ?? []) caller?.assertIsNode(getNodeName(at.leader));
+        this.#quiescence?.coordinator.handleHeartbeat(heartbeat);
+      }),
       this.#oneWay(PEER_SERVICE_METHOD.quietAnswer, (bytes) =>
         this.#quiescence?.coordinator.handleAnswer(decodeQuiescenceAnswer(bytes)),
       ),
@@ -159,7 +170,7 @@ export class SharedPeerLinks {
         this.#peerWarnings.about(sender, 'dropped an unreadable message', { reason });
       }
     };
-    return { kind: 'one-way', name, handle };
+    return { kind: 'one-way', name, access: 'node', handle };
   }
 }
 

@@ -2,14 +2,26 @@ import { type Logger, systemClock, systemRandom } from '@decoraft/base';
 import { DEFAULT_GROUP } from '@decoraft/protocol';
 import { durableStorage, type DurableStorageOptions, memoryStorage, type Storage } from '@decoraft/storage';
 import { assembleNode, type DecoraftNode, type NodeDescription } from './assemble-node.js';
+import { type Placement, readEnvironment, resolvePlacement } from './environment.js';
 import { checkNodeOptions, stderrLogger } from './options.js';
+import type { Peers } from './peers.js';
+import { closeOnSignal } from './signals.js';
 
-export interface NodeOptions extends Omit<NodeDescription, 'onFatal'> {
+export interface NodeOptions extends Omit<NodeDescription, 'id' | 'peers' | 'onFatal'> {
+  /** Name of this node in its cluster. Default: `DECORAFT_ID`, or the host name. */
+  readonly id?: string;
+  /** See {@link NodeDescription.peers}. Default: `DECORAFT_PEERS`, or a single node at `127.0.0.1:2100`. */
+  readonly peers?: Peers;
+  /**
+   * Whether SIGTERM and SIGINT close the node; true by default. The process then exits, unless the program listens
+   * for the signal itself.
+   */
+  readonly handleSignals?: boolean;
   /**
    * Data directory; created if missing. The group `x` of `groups` uses the subdirectory `groups/x`. `':memory:'`
-   * stores nothing on disk, for tests.
+   * stores nothing on disk, for tests. Default: `DECORAFT_DATA`, or `./data/<id>`.
    */
-  readonly dataDir: string;
+  readonly dataDir?: string;
   readonly logger?: Logger;
   /**
    * Called when the node has stopped because its disk failed. By default, the process exits with the error: without
@@ -24,15 +36,42 @@ const IN_MEMORY = ':memory:';
 
 /**
  * Starts a node in this process, with the system clock, files and WebSockets. {@link assembleNode} accepts other
- * ones.
+ * ones. Omitted options come from `DECORAFT_ID`, `DECORAFT_PEERS`, `DECORAFT_DATA`, `DECORAFT_LISTEN`,
+ * `DECORAFT_ADVERTISE` and `DECORAFT_SECRET`.
  *
  * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`, `Unavailable` if the port is in use.
  */
 export async function startNode(options: NodeOptions): Promise<DecoraftNode> {
   checkNodeOptions(options);
+  const starting = assembleWithSystem({ ...options, ...resolvePlacement(options, readEnvironment()) });
+  return options.handleSignals === false ? starting : withSignals(starting, options.logger ?? stderrLogger());
+}
+
+/** Also covers the start, because the first process of a container ignores signals without a listener. */
+async function withSignals(starting: Promise<DecoraftNode>, logger: Logger): Promise<DecoraftNode> {
+  let node: DecoraftNode | undefined;
+  const close = (): Promise<void> => starting.then((started) => started.close()).finally(release);
+  const release = closeOnSignal(async () => {
+    const closing = close();
+    closing.catch((err: unknown) => logger.log('error', 'could not close the node', { err }));
+    // A start may take long, and has nothing to hand over.
+    if (node) await closing;
+  });
+  try {
+    node = await starting;
+  } catch (error) {
+    release();
+    throw error;
+  }
+  return { ...node, close, [Symbol.asyncDispose]: close };
+}
+
+async function assembleWithSystem(options: NodeOptions & Placement): Promise<DecoraftNode> {
   const { dataDir, logger = stderrLogger(), onFatal = throwUncaught, ...description } = options;
+  const { secret = options.tls?.ca === undefined ? process.env['DECORAFT_SECRET'] : undefined } = options;
+  const { monitorToken = process.env['DECORAFT_MONITOR_TOKEN']?.trim() || undefined } = options;
   return assembleNode(
-    { ...description, onFatal },
+    { ...description, monitorToken, onFatal, secret },
     {
       clock: systemClock,
       random: systemRandom,

@@ -10,6 +10,7 @@ import {
   splitContractHash,
 } from '@decoraft/protocol';
 import { type CallContext, decodeValue, encodeValue, type Method } from '@decoraft/rpc';
+import { getRoles } from '@decoraft/state-machine';
 import type { RpcService } from './rpc-service.js';
 
 /**
@@ -29,10 +30,10 @@ function decodeArguments(
   const called = { operation: method, types: table.types, where };
   const args = readArguments(called, encoded, decodeValue);
   const { source } = method;
-  if (!source || !payloads) return args;
+  if (!source) return args;
   // Pads omitted optional arguments before the stream.
   const before = Array.from({ length: source.at }, (_, at) => args[at]);
-  return [...before, readItems(procedure, source, payloads), ...args.slice(source.at)];
+  return [...before, payloads && readItems(procedure, source, payloads), ...args.slice(source.at)];
 }
 
 /** Decodes and checks the items of the caller's stream. Throws `InvalidArgument` into the handler's loop if one is invalid. */
@@ -183,7 +184,13 @@ function createMethod(procedure: Procedure): Method {
   const { method, table } = procedure;
   const { id, kind, name } = method;
   const description: ProcedureDescription = { table, method };
-  const common = { id, name, description };
+  const common = {
+    id,
+    name,
+    description,
+    access: getRoles(procedure.service, name),
+    readArguments: (payload: Uint8Array) => decodeArguments(procedure, payload),
+  };
   const read = (payload: Uint8Array, payloads?: AsyncIterable<Uint8Array>): readonly unknown[] =>
     decodeArguments(procedure, payload, payloads);
   switch (kind) {

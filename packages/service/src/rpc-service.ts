@@ -6,6 +6,7 @@ import {
   type MemberTag,
   type MethodTag,
   type OptionalCallDecorator,
+  type RoleOptions,
 } from '@decoraft/state-machine';
 import { createMethods, type ErrorCodes, getCurrentCall } from './methods.js';
 
@@ -110,6 +111,9 @@ function createMistake(className: string, member: string, what: string): Decoraf
  * ```
  */
 export abstract class RpcService implements Service {
+  /** The roles of all methods that declare none, including inherited ones: see `RoleOptions.roles`. */
+  static readonly roles: readonly string[] | undefined = undefined;
+
   /**
    * Read by a server at registration. A service may be registered on several servers and under several names.
    *
@@ -128,7 +132,7 @@ export abstract class RpcService implements Service {
   }
 
   /**
-   * The current call: its metadata, the signal that aborts when the call is cancelled, the remaining time and the connection.
+   * The current call: principal, metadata, the signal that aborts when the call is cancelled, the remaining time and the connection.
    * Stays available in everything that the handler awaits.
    *
    * @throws DecoraftError `InvalidArgument` outside a call, and if {@link ignoresContext} is true.
@@ -138,8 +142,8 @@ export abstract class RpcService implements Service {
   }
 }
 
-/** Options of `@rpc`. There are none yet; `@rpc()` is the same as `@rpc`. */
-export type RpcOptions = Readonly<Record<string, never>>;
+/** Options of `@rpc`. */
+export type RpcOptions = RoleOptions;
 
 /**
  * Marks a method that clients can call. It runs once per call, on the node that receives the call. It may be asynchronous,

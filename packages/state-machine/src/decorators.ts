@@ -1,11 +1,21 @@
+import { toRoles } from '@decoraft/base';
 import 'reflect-metadata';
 import type { Consistency, OperationKind } from '@decoraft/protocol';
 
+export interface RoleOptions {
+  /**
+   * The caller needs one of these roles, or `admin`; otherwise the call fails with `PermissionDenied`. Defaults to the
+   * roles of the overridden member, then the static `roles` of the class, then the node's `defaultRoles`. Timers and
+   * calls within the class are not checked, and a node without authentication checks nothing.
+   */
+  readonly roles?: readonly string[];
+}
+
 /**
  * Options that keep an operation compatible with existing logs, snapshots and clients. The generator reads them from
- * the source, so both must be literals. An override inherits the options that it does not set.
+ * the source, so `was` and `retired` must be literals. An override inherits the options that it does not set.
  */
-export interface OperationOptions {
+export interface OperationOptions extends RoleOptions {
   /**
    * The operation's original name, if it was renamed. It keeps its ID, which logs, snapshots and older clients refer
    * to. Names in between are not needed.
@@ -130,11 +140,14 @@ const METADATA: symbol = ((Symbol as { metadata?: symbol }).metadata ??= Symbol.
 const TAGS = 'decoraft:tags';
 
 /**
- * Picks the options needed to detect an outdated operation table. The generator reads all of them from the source.
+ * Picks the roles, and the options needed to detect an outdated operation table.
  */
 function toOptions(options: unknown): OperationOptions {
-  const { was, retired } = (options ?? {}) as { readonly was?: unknown; readonly retired?: unknown };
+  const given = Object(options) as Readonly<Record<string, unknown>>;
+  const { was, retired } = given;
   return {
+    // Rejects `undefined` too: a missing constant must not open a method to all callers.
+    ...('roles' in given ? { roles: toRoles(given['roles'], 'the option roles') } : {}),
     ...(typeof was === 'string' ? { was } : {}),
     ...(typeof retired === 'boolean' ? { retired } : {}),
   };
@@ -177,6 +190,19 @@ export function getMemberTags(instance: object): readonly (readonly MemberTag[])
     classes.push([...ownTags(prototype), ...(metadata ? ownTags(metadata) : [])]);
   }
   return classes;
+}
+
+/**
+ * Returns the roles that a member or its class declares, if any.
+ *
+ * @throws CodedError `InvalidArgument` for invalid roles of the class.
+ */
+export function getRoles(instance: object, member: string): readonly string[] | undefined {
+  const tag = getMemberTags(instance)
+    .flat()
+    .find((each) => each.member === member && each.roles);
+  const { name, roles } = instance.constructor as { readonly name: string; readonly roles?: unknown };
+  return tag?.roles ?? (roles === undefined ? undefined : toRoles(roles, `${name}.roles`));
 }
 
 function ownMetadata(prototype: object): object | undefined {

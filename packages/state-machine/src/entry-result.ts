@@ -3,6 +3,7 @@ import {
   DecoraftError,
   type ErrorCode,
   type Outcome,
+  type Reply,
   type SessionId,
   type SubscriptionId,
   type TimerId,
@@ -23,10 +24,9 @@ export type DeliveryNotice =
   | { readonly kind: 'session-over'; readonly session: SessionId };
 
 /** The result of applying one entry; the same on every replica. Only the leader acts on it. */
-export interface Applied {
-  readonly index: number;
-  readonly term: number;
-  readonly outcome: Outcome;
+export interface Applied extends Reply {
+  /** For a batch of commands, the replies to all of them. The other fields are then those of the first. */
+  readonly replies?: readonly Reply[];
   /** Changes for event delivery, in order; usually absent. */
   readonly notices?: readonly DeliveryNotice[];
   /** Further instructions, in order; usually absent. */
@@ -168,14 +168,5 @@ function encodeData(codec: ValueCodec, data: unknown): Uint8Array {
     return codec.encode(data);
   } catch {
     return NO_BYTES;
-  }
-}
-
-/** Thrown if this build cannot run an entry: the replica must stop, so the error is not an outcome. */
-export class ReplicaStopped {
-  readonly error: DecoraftError;
-
-  constructor(error: DecoraftError) {
-    this.error = error;
   }
 }

@@ -9,6 +9,7 @@
  * - `replica.ts`: applies entries. Uses `run-command.ts`, `entry-result.ts`, `sessions.ts`, `subscriptions.ts`,
  *   `topic.ts`, `timers.ts` and `machine-host.ts`; `machine-versions.ts` upgrades machines.
  * - `transaction.ts`, `undo-log.ts`, `object-graph.ts`: roll back a command that throws.
+ * - `live-queries.ts`: finds the live queries that a command may have changed.
  * - `snapshot/`: encodes and restores all of it. Start with `replica-view.ts` and `machine-state.ts`.
  * - `determinism-check.ts`, `read-only-check.ts`, `divergence.ts`: find mistakes in machines.
  */
@@ -29,6 +30,8 @@ export {
   type MemberTag,
   type TagKind,
   getMemberTags,
+  getRoles,
+  type RoleOptions,
 } from './decorators.js';
 export {
   event,
@@ -54,7 +57,7 @@ export type {
 export type { NondeterministicCommand } from './determinism-check.js';
 export { Replica, type ReplicaOptions } from './replica.js';
 export type { ReplicaView } from './snapshot/replica-view.js';
-export { removeSessions } from './snapshot/image-stream.js';
+export { removeSessions, decodeSnapshotHead } from './snapshot/image-stream.js';
 export type { DivergenceFound, NodeHash } from './divergence.js';
 export {
   eventPrefix,
@@ -65,3 +68,5 @@ export {
   type Subscriptions,
 } from './subscriptions.js';
 export type { PublishedEvent, Subscription, Topic } from './topic.js';
+export type { CommandObserver } from './run-command.js';
+export { areEqualOutcomes, type WatchedResult } from './live-queries.js';

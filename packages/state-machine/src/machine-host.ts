@@ -1,5 +1,6 @@
-import { assertInvariant } from '@decoraft/base';
+import { assertInvariant, type CheckAccess } from '@decoraft/base';
 import {
+  type Call,
   DecoraftError,
   isReservedMachine,
   type MachineDefinition,
@@ -8,6 +9,8 @@ import {
   type SessionId,
 } from '@decoraft/protocol';
 import type { CommandExecution, NondeterministicCommand } from './determinism-check.js';
+import { detachError, toErrorOutcome } from './entry-result.js';
+import { LiveResults, type WatchedResult, type WriteSet } from './live-queries.js';
 import {
   type AgreedOperations,
   AgreedVersions,
@@ -25,8 +28,8 @@ import type { StateMachine, ValueCodec } from './machine.js';
 import type { QueryVerifier } from './read-only-check.js';
 import { assertNotRetired, type RegisteredMachine, validateBuiltInMachine } from './registration.js';
 import {
-  type Call,
   type CommandName,
+  type CommandObserver,
   type CommandPosition,
   CommandRunner,
   decodeCall,
@@ -44,58 +47,14 @@ import {
   decodePart,
   type YieldToEventLoop,
   type Incremental,
-  openMachineState,
   restoreMachineState,
   restoresAsynchronously,
   runToCompletion,
 } from './snapshot/machine-state.js';
-import type { PartView } from './snapshot/replica-view.js';
-import type { Subscriptions } from './subscriptions.js';
+import { MachineViews, type PartView } from './snapshot/replica-view.js';
+import { parseSubscriptionKey, type Subscriptions } from './subscriptions.js';
 import { addNextContract, canWaitForUse, findFirstUse } from './table-changes.js';
 import { MachineTimerScheduler, type Timers } from './timers.js';
-
-/**
- * Open views of machine states. Each must be settled before the machine's next command, so that it shows the state
- * from before.
- */
-class MachineViews {
-  readonly #views = new Map<MachineId, Set<PartView>>();
-
-  /** @throws DecoraftError See {@link openMachineState}. */
-  open(machine: RegisteredMachine): PartView {
-    const source = openMachineState(machine);
-    const views = this.#views.get(machine.id) ?? new Set();
-    const view: PartView = {
-      machine: machine.id,
-      source,
-      close: () => {
-        source.close();
-        views.delete(view);
-      },
-    };
-    this.#views.set(machine.id, views.add(view));
-    return view;
-  }
-
-  /** Encodes the unread rest of a machine's views. Call it before the machine changes. */
-  settle(machine: MachineId): void {
-    const views = this.#views.get(machine);
-    if (!views || views.size === 0) return;
-    for (const { source } of views) source.settle();
-    views.clear();
-  }
-
-  /** Encodes the next piece of an unread view. Returns true if nothing is left. */
-  settleSome(): boolean {
-    for (const views of this.#views.values()) {
-      for (const view of views) {
-        if (!view.source.settleSome()) return false;
-        views.delete(view);
-      }
-    }
-    return true;
-  }
-}
 
 /** Decoded machine states of a snapshot, not installed yet. */
 export interface DecodedMachines {
@@ -182,6 +141,8 @@ function encodeInitialState({ initial, name }: RunnableVersion): Uint8Array {
 
 /** Hosts the machines of a group, validates calls and dispatches them. */
 export class MachineDispatcher {
+  /** Returns the observer of a command method, for metrics. */
+  getObserver: ((machine: string, method: string) => CommandObserver) | undefined;
   readonly #codec: ValueCodec;
   readonly #guard: QueryVerifier;
   readonly #commands: CommandRunner;
@@ -196,6 +157,7 @@ export class MachineDispatcher {
   /** States from a restored snapshot whose machines are not registered. Kept for them and for the next snapshot. */
   #unclaimed: ReadonlyMap<MachineId, Uint8Array> = new Map();
   readonly #views = new MachineViews();
+  readonly #live = new LiveResults();
 
   /**
    * @param subscriptions Only read: events without subscribers are not even encoded.
@@ -347,6 +309,7 @@ export class MachineDispatcher {
    * @throws DecoraftError `Internal` if a machine's `restore()` throws or is asynchronous.
    */
   install({ states, tables, waiting }: DecodedMachines): void {
+    this.#live.invalidateAll();
     for (const { machine, part, stage, table } of states) {
       this.#views.settle(machine.id);
       machine.become(stage, table);
@@ -388,10 +351,18 @@ export class MachineDispatcher {
     return agreed ? canWaitForUse(agreed, own) : !this.agreement.isEmpty;
   }
 
-  /** Returns the name of a call that failed its {@link check} only because the group has not agreed on this build. */
-  findFirstUse(call: Call): string | undefined {
+  /**
+   * Returns the name of a call that failed its {@link check} only because the group has not agreed on this build. Such a
+   * call upgrades the group, so it throws like {@link check} unless `checkAccess` allows it.
+   */
+  findFirstUse(call: Call, checkAccess?: CheckAccess): string | undefined {
     const own = this.#machines.get(call.machine)?.newest;
-    return own && findFirstUse(this.agreement.of(call.machine), own, call, this.#codec);
+    const name = own && findFirstUse(this.agreement.of(call.machine), own, call, this.#codec);
+    if (own && name !== undefined && checkAccess) {
+      const { kind } = own.operations.get(call.operation)!;
+      this.#authorize(call, decodeCall(kind, own, call, this.#codec, true).args, checkAccess);
+    }
+    return name;
   }
 
   /** @throws DecoraftError `SchemaMismatch` if this build cannot run the machine. */
@@ -410,6 +381,7 @@ export class MachineDispatcher {
 
   /** See {@link VersionUpgrade.agree}. */
   agree(...entry: Parameters<VersionUpgrade['agree']>): ReturnType<VersionUpgrade['agree']> {
+    this.#live.invalidateAll();
     const effects = this.#versions.agree(...entry);
     this.#updateSessionListeners();
     return effects;
@@ -423,16 +395,38 @@ export class MachineDispatcher {
   /**
    * Validates a new call before it is logged.
    *
-   * @throws DecoraftError `NotFound`, `Unimplemented`, `SchemaMismatch` or `InvalidArgument`
+   * @throws DecoraftError `NotFound`, `Unimplemented`, `SchemaMismatch` or `InvalidArgument`; errors of `checkAccess`.
    */
-  check(kind: 'cmd' | 'sub', call: Call): void {
+  check(kind: 'cmd' | 'sub', call: Call, checkAccess?: CheckAccess): void {
     try {
-      const { operation, stage } = this.#resolve(kind, call, true);
+      const { args, operation, stage } = this.#resolve(kind, call, true);
+      if (checkAccess) this.#authorize(call, args, checkAccess);
       assertNotRetired(stage, operation);
       assertNotRetired(stage, stage.operations.get(operation.id) ?? operation);
     } catch (thrown) {
       throw addNextContract(thrown, this.#machines.get(call.machine)?.newest, call);
     }
+  }
+
+  /** Authorises an existing subscription again. Throws like `checkAccess`. */
+  checkSubscription(key: string, checkAccess: CheckAccess): void {
+    const { parameters, ...event } = parseSubscriptionKey(key);
+    this.#authorize(event, parameters, checkAccess);
+  }
+
+  /** Uses the newest class that has the operation, so that new roles apply before the group has upgraded. */
+  #authorize(
+    { machine, operation: id }: Omit<Call, 'args'>,
+    args: readonly unknown[],
+    checkAccess: CheckAccess,
+  ): void {
+    const own =
+      this.#builtIn.get(machine) ??
+      this.#machines.get(machine)?.stages.findLast(({ roles }) => roles.has(id));
+    const operation = own?.operations.get(id);
+    if (!own || !operation)
+      throw new DecoraftError('Unimplemented', `machine ${machine} has no operation with id ${id}`);
+    checkAccess(own.roles.get(id), { kind: operation.kind, target: own.name, method: operation.name, args });
   }
 
   /**
@@ -490,10 +484,23 @@ export class MachineDispatcher {
     command: CommandName,
     position: CommandPosition,
     run: (self: RegisteredMachine) => Result,
+    writes?: WriteSet,
   ): CommandExecution<Result> {
+    const watched = !writes && this.#live.find(machine.id);
+    if (watched)
+      return watched.runCommand(machine.instance, (own) => this.#run(machine, command, position, run, own));
     this.#views.settle(machine.id);
     machine.pending.reset(machine.instance);
-    return this.#commands.run(machine, command, position, run);
+    const observer = this.getObserver?.(machine.name, command.name);
+    observer?.started();
+    try {
+      const execution = this.#commands.run(machine, command, position, run, writes);
+      observer?.ended(false);
+      return execution;
+    } catch (thrown) {
+      observer?.ended(true);
+      throw thrown;
+    }
   }
 
   /**
@@ -501,13 +508,44 @@ export class MachineDispatcher {
    *
    * @throws DecoraftError For an invalid call, or `CommandRejected` if the query throws.
    */
-  query(call: Call): Uint8Array {
+  query(call: Call, checkAccess?: CheckAccess): Uint8Array {
+    const { args, machine, operation } = this.#resolveQuery(call, checkAccess);
+    return this.#guard.run(machine, operation, () => this.#codec.encode(invoke(machine, operation, args)));
+  }
+
+  /** See `Replica.watch`. Throws for an invalid or refused call. */
+  watch(call: Call, onChange: () => void, checkAccess?: CheckAccess): WatchedResult {
+    const { machine, operation } = this.#resolveQuery(call, checkAccess);
+    const query = (self: RegisteredMachine): Uint8Array => {
+      try {
+        // A query may change its arguments, so each run needs its own copy.
+        return this.#codec.encode(invoke(self, operation, this.#resolveQuery(call).args));
+      } catch (thrown) {
+        // The data of the error counts as read.
+        throw detachError(this.#codec, thrown);
+      }
+    };
+    return this.#live.watch(machine, call, onChange, (reads) => {
+      try {
+        // A copy, because the codec's buffer is much larger than one result.
+        return {
+          kind: 'value',
+          value: this.#guard.run(machine, operation, () => reads.run(machine, query)).slice(),
+        };
+      } catch (thrown) {
+        return toErrorOutcome(this.#codec, thrown);
+      }
+    });
+  }
+
+  #resolveQuery(call: Call, checkAccess?: CheckAccess) {
     // A new machine has its initial state until its first command makes the group agree on it.
     const isNew = !this.agreement.isEmpty && !this.agreement.of(call.machine);
     const machine = (isNew && this.#machines.get(call.machine)?.newest) || this.#getCallable(call.machine);
     const { args, operation } = decodeCall('qry', machine, call, this.#codec, true);
+    if (checkAccess) this.#authorize(call, args, checkAccess);
     assertNotRetired(machine, operation);
-    return this.#guard.run(machine, operation, () => this.#codec.encode(invoke(machine, operation, args)));
+    return { machine, operation, args };
   }
 
   /**
@@ -515,11 +553,12 @@ export class MachineDispatcher {
    * code get the same result. If the group has not activated any, each replica uses the table of its code and skips
    * the contract check: the call was checked against the contract of its time, which is unknown now.
    */
-  #resolve(kind: 'cmd' | 'sub', call: Call, isNew = false) {
+  #resolve(kind: 'cmd' | 'sub', call: Call, isCheckOnly = false) {
     const stage = this.#getCallable(call.machine);
     const agreed = this.agreement.of(call.machine);
-    const byContract = isNew || agreed !== undefined;
-    return { stage, ...decodeCall(kind, agreed ?? stage, call, this.#codec, byContract) };
+    const byContract = isCheckOnly || agreed !== undefined;
+    const { args, operation } = decodeCall(kind, agreed ?? stage, call, this.#codec, byContract, isCheckOnly);
+    return { stage, operation, args };
   }
 
   #getCallable(id: MachineId): RunnableVersion {

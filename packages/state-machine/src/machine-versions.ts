@@ -3,6 +3,7 @@ import {
   argumentsText,
   decodeOperationTable,
   DecoraftError,
+  getCalls,
   describeDifference,
   describeOperation,
   findArgumentDifferences,
@@ -13,7 +14,7 @@ import {
   type Schema,
   type UpgradeMachinesProposal,
 } from '@decoraft/protocol';
-import { type MachineUpgraded, type MigrationFailed, ReplicaStopped } from './entry-result.js';
+import { type MachineUpgraded, type MigrationFailed } from './entry-result.js';
 import type { StateMachine } from './machine.js';
 import {
   getClassVersions,
@@ -423,20 +424,13 @@ export class VersionUpgrade {
    * Checks that this build can run an entry, before the entry has any effect.
    *
    * @param isFresh Whether no entry was applied before.
-   * @throws ReplicaStopped
+   * @throws DecoraftError `SchemaMismatch`
    */
   assertAcceptable(proposal: Proposal, isFresh: boolean): void {
-    try {
-      this.#checkRunnable(proposal, isFresh);
-    } catch (thrown) {
-      throw new ReplicaStopped(DecoraftError.from(thrown));
-    }
-  }
-
-  #checkRunnable(proposal: Proposal, isFresh: boolean): void {
     const { agreement, machines } = this.#options;
-    if (proposal.kind === 'command' || proposal.kind === 'subscribe') {
-      const [machine, table] = [machines.get(proposal.machine), agreement.of(proposal.machine)];
+    for (const call of getCalls(proposal)) {
+      const machine = machines.get(call.machine);
+      const table = agreement.of(call.machine);
       if (table && !machine) selectRunnableVersion(undefined, table);
       if (agreement.isEmpty) machine?.selectStage(undefined);
     }

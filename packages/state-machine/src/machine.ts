@@ -1,4 +1,4 @@
-import type { Random } from '@decoraft/base';
+import type { Principal, Random } from '@decoraft/base';
 import { DecoraftError, type SessionId, type TimerId } from '@decoraft/protocol';
 
 /** Types that {@link DeepMutable} does not descend into. */
@@ -29,8 +29,13 @@ export interface CommandContext {
    * For a timer, this is the time of the entry at which it fires, at or after its due time.
    */
   readonly time: number;
-  /** The log index of the command's entry; for a timer, of the entry at which it fires. */
+  /**
+   * The log index of the command's entry; for a timer, of the entry at which it fires. Not unique: commands that a
+   * client calls in one turn of its event loop share an entry.
+   */
   readonly index: number;
+  /** Numbers the commands that run at one entry, from 0. Together with `index`, it identifies the command. */
+  readonly ordinal: number;
   readonly term: number;
   /**
    * The version of the machine that is active in the group at this entry, see {@link StateMachine.version}. 1 if the
@@ -42,6 +47,11 @@ export interface CommandContext {
    * when a timer runs the command.
    */
   readonly session: SessionId | undefined;
+  /**
+   * The authenticated caller, as the leader has stored it in the entry. For a timer, the principal that scheduled it; in
+   * `sessionEnded()`, the one that opened the session. Without authentication, `decoraft:anonymous` without roles.
+   */
+  readonly principal: Principal;
   /** Returns a number in [0, 1). Seeded by the entry and, if they run the command, by the timer or ended session. */
   readonly random: Random;
 }
@@ -95,6 +105,9 @@ export abstract class StateMachine {
    * start and changes nothing.
    */
   static readonly oldestVersion: number = 1;
+
+  /** The roles of all operations that declare none, including inherited ones: see `RoleOptions.roles`. */
+  static readonly roles: readonly string[] | undefined = undefined;
 
   /**
    * Whether a command that throws is rolled back. Set it to false only if every command checks all conditions before

@@ -31,12 +31,17 @@ export function createEmpty(value: object): object {
   return Array.isArray(value) ? [] : (Object.create(Reflect.getPrototypeOf(value)) as object);
 }
 
+/** Returns a view of binary data. */
+export function getBytes(value: object): Uint8Array {
+  return ArrayBuffer.isView(value)
+    ? new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
+    : new Uint8Array(value as ArrayBuffer);
+}
+
 /** Returns a function that restores the current content of a date or of binary data. */
 export function saveContent(value: object): () => void {
   if (value instanceof Date) return value.setTime.bind(value, value.getTime());
-  const bytes = ArrayBuffer.isView(value)
-    ? new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
-    : new Uint8Array(value as ArrayBuffer);
+  const bytes = getBytes(value);
   const copy = bytes.slice();
   return () => {
     if (bytes.length > 0) bytes.set(copy);
@@ -142,4 +147,43 @@ function isLocked(object: object): boolean {
       return !(key === 'length' && Array.isArray(object) ? property?.writable : property?.configurable);
     })
   );
+}
+
+/** Large frozen objects without mutable parts, so that not every command searches them. */
+const immutables = new WeakSet<object>();
+const MIN_CACHED_PARTS = 16;
+/** Deeper objects count as mutable, so that the search cannot overflow the stack. */
+const MAX_IMMUTABLE_DEPTH = 16;
+
+export function isImmutable(value: object, parents: readonly object[] = []): boolean {
+  if (immutables.has(value)) return true;
+  if (
+    parents.length > MAX_IMMUTABLE_DEPTH ||
+    parents.includes(value) ||
+    getKind(value) !== 'plain' ||
+    !Object.isFrozen(value)
+  )
+    return false;
+  const parts = Object.values(value);
+  if (!parts.every((part) => !isObject(part) || isImmutable(part, [...parents, value]))) return false;
+  if (parts.length >= MIN_CACHED_PARTS) immutables.add(value);
+  return true;
+}
+
+/** Keeps holes, and takes more elements than a call can have arguments. */
+export function replaceTail(array: unknown[], start: number, tail: readonly unknown[]): void {
+  array.length = start;
+  tail.forEach((item, at) => (array[start + at] = item));
+  array.length = start + tail.length;
+}
+
+/** The key of an access that concerns a whole object. */
+export const ALL_KEYS = Symbol('decoraft.allKeys');
+
+/** Receives the accesses that pass the proxies of an undo log, before they happen. See `live-queries.ts`. */
+export interface AccessObserver {
+  read(target: object, key: unknown): void;
+  write(target: object, key: unknown): void;
+  /** Receives a date or binary data, which have no proxies. */
+  expose(value: object): void;
 }

@@ -9,7 +9,7 @@ import {
   parseTable,
   type Schema,
 } from '@decoraft/protocol';
-import { getMemberTags, type MemberTag } from './decorators.js';
+import { getMemberTags, getRoles, type MemberTag } from './decorators.js';
 import { isEvent } from './event.js';
 import type { StateMachine } from './machine.js';
 import { Checkpoint } from './object-graph.js';
@@ -117,6 +117,8 @@ export interface RegisteredMachine {
   readonly isTransactional: boolean;
   /** The IDs of the commands that need no undo log. Local to this build: never part of the table. */
   readonly atomicCommands: ReadonlySet<number>;
+  /** The declared roles by operation ID. Local to this build, because applying an entry never checks them. */
+  readonly roles: ReadonlyMap<number, readonly string[] | undefined>;
 }
 
 /**
@@ -166,6 +168,7 @@ export function validateMachine(name: string, instance: StateMachine): Registere
     hasSynchronousHooks,
     isTransactional,
     hasPrivateFields,
+    roles: new Map(table.operations.map((operation) => [operation.id, getRoles(instance, operation.name)])),
     atomicCommands: new Set(
       table.operations
         .filter((operation) => atomicCommands.get(instance.constructor)?.includes(operation.name))

@@ -1,12 +1,23 @@
-import { assertInvariant, getErrorMessageWithoutCode, hash128, unreachable } from '@decoraft/base';
 import {
+  assertInvariant,
+  type CheckAccess,
+  getErrorMessageWithoutCode,
+  hash128,
+  type Principal,
+  unreachable,
+} from '@decoraft/base';
+import {
+  type Call,
+  type CommandProposal,
   decodeTimestampedProposal,
   DecoraftError,
+  getCalls,
+  getSession,
   type MachineHash,
   type OperationId,
   type Outcome,
   type Proposal,
-  type QueryRequest,
+  type Reply,
   type SessionId,
   type SubscribeProposal,
   type SubscriptionId,
@@ -15,19 +26,13 @@ import {
 } from '@decoraft/protocol';
 import type { NondeterministicCommand } from './determinism-check.js';
 import { DivergenceCheckView, DivergenceDetector } from './divergence.js';
-import {
-  type Applied,
-  ApplyEffects,
-  EMPTY_OUTCOME,
-  type LogEntry,
-  ReplicaStopped,
-  toErrorOutcome,
-} from './entry-result.js';
+import { type Applied, ApplyEffects, EMPTY_OUTCOME, type LogEntry, toErrorOutcome } from './entry-result.js';
+import type { WatchedResult } from './live-queries.js';
 import { MachineDispatcher } from './machine-host.js';
 import type { StateMachine, ValueCodec } from './machine.js';
 import { ReadOnlyQueryVerifier, trustQueries } from './read-only-check.js';
 import { EntryExecutor } from './run-command.js';
-import { AgreedLimits, type CachedReply, Sessions } from './sessions.js';
+import { AgreedLimits, Sessions } from './sessions.js';
 import { concatBytes, SnapshotReader } from './snapshot/image-stream.js';
 import {
   encodeHead,
@@ -71,6 +76,16 @@ const WORK_PER_COMMAND = 20;
 /** The cost of an ended session that holds nothing: every machine is still called. */
 const WORK_PER_SESSION = 10;
 
+/** An entry of commands that is being applied. */
+interface Batch {
+  readonly entry: LogEntry;
+  readonly proposal: CommandProposal;
+  /** Replies to the commands that have run. */
+  readonly replies: Reply[];
+}
+
+const never = (): boolean => false;
+
 /**
  * The replicated state of one group: sessions, subscriptions, timers, log time and machines. A pure function of the
  * log, without clock, network or promises. Invalid calls produce error outcomes and never throw; only an entry that
@@ -85,6 +100,10 @@ export class Replica {
   readonly #codec: ValueCodec;
   #time = 0;
   #applied = 0;
+  /** Set from the start of a batch until its result is returned. */
+  #batch: Batch | undefined;
+  /** The principal of the entry being applied. */
+  #principal: Principal | undefined;
   readonly #effects = new ApplyEffects();
   readonly #commands: EntryExecutor;
   readonly #getExternalHashes: () => readonly MachineHash[];
@@ -125,6 +144,11 @@ export class Replica {
     return this.#applied;
   }
 
+  /** The index of the last entry whose changes a query may see: {@link appliedIndex}, or a paused batch after it. */
+  get visibleIndex(): number {
+    return this.#batch?.entry.index ?? this.#applied;
+  }
+
   /**
    * Registers a machine under a name. If a restored snapshot contains state for this name, the machine takes it over.
    *
@@ -137,7 +161,8 @@ export class Replica {
 
   /** Skips an entry that belongs to Raft itself. */
   skip(index: number): void {
-    this.#advance(index);
+    this.#assertNext(index);
+    this.#applied = index;
   }
 
   /**
@@ -146,11 +171,30 @@ export class Replica {
    * @throws DecoraftError `SchemaMismatch` if this build cannot decode or run the entry. The entry has had no
    *   effect, and the owner must stop the replica.
    */
-  apply(entry: LogEntry): Applied {
-    this.#advance(entry.index);
-    this.#effects.reset();
-    const { index, outcome, term } = this.#applyEntry(entry);
-    return this.#effects.attachTo({ index, term, outcome });
+  apply(entry: LogEntry): Applied;
+  /**
+   * Like the above, but a batch of slow commands need not block the event loop.
+   *
+   * @param shouldPause Called between two commands. Has no influence on the result.
+   * @returns `undefined` after a pause. Pass the same entry again to continue.
+   */
+  apply(entry: LogEntry, shouldPause: () => boolean): Applied | undefined;
+  apply(entry: LogEntry, shouldPause = never): Applied | undefined {
+    if (this.#batch?.entry.index !== entry.index) {
+      this.#assertNext(entry.index);
+      const isFresh = this.#time === 0;
+      const proposal = this.#begin(entry, isFresh);
+      if (proposal.kind !== 'command')
+        return this.#effects.attachTo(this.#applyProposal(proposal, entry, isFresh));
+      this.#batch = { entry, proposal, replies: [] };
+    }
+    if (!this.#runBatch(this.#batch, shouldPause)) return undefined;
+    const { replies } = this.#batch;
+    this.#batch = undefined;
+    const { index, outcome, term } = replies[0]!;
+    return this.#effects.attachTo(
+      replies.length > 1 ? { index, term, outcome, replies } : { index, term, outcome },
+    );
   }
 
   /**
@@ -170,6 +214,8 @@ export class Replica {
   }
 
   #getHead(): ReplicaSnapshotHeader {
+    // A snapshot covers whole entries.
+    if (this.#batch) this.#runBatch(this.#batch, never);
     return {
       index: this.#applied,
       time: this.#time,
@@ -283,6 +329,7 @@ export class Replica {
     this.subscriptions.localListener?.skipped(this.#applied, index);
     this.timers.restore(timers ?? []);
     this.#applied = index;
+    this.#batch = undefined;
     this.#time = time;
     this.machines.announceRestored();
   }
@@ -305,11 +352,29 @@ export class Replica {
   }
 
   /** Runs a query on the current state. Never throws: errors are part of the outcome. */
-  query(request: Omit<QueryRequest, 'cluster'>): Outcome {
+  query(call: Call, checkAccess?: CheckAccess): Outcome {
     try {
-      return { kind: 'value', value: this.machines.query(request) };
+      return { kind: 'value', value: this.machines.query(call, checkAccess) };
     } catch (thrown) {
       return toErrorOutcome(this.#codec, thrown);
+    }
+  }
+
+  /**
+   * Like {@link query}, and calls `onChange` once, as soon as the result may have changed. An invalid or refused call is not
+   * watched.
+   *
+   * @param onChange Called while an entry is applied: must not throw or use the replica.
+   */
+  watch(
+    call: Call,
+    onChange: () => void,
+    checkAccess?: CheckAccess,
+  ): WatchedResult | { readonly outcome: Outcome } {
+    try {
+      return this.machines.watch(call, onChange, checkAccess);
+    } catch (thrown) {
+      return { outcome: toErrorOutcome(this.#codec, thrown) };
     }
   }
 
@@ -318,49 +383,87 @@ export class Replica {
    *
    * @throws DecoraftError `NotFound`, `Unimplemented` or `InvalidArgument`
    */
-  check(proposal: Proposal): void {
-    if (proposal.kind === 'command') this.machines.check('cmd', proposal);
-    if (proposal.kind === 'subscribe') this.machines.check('sub', proposal);
+  check(proposal: Proposal, checkAccess?: CheckAccess): void {
+    for (const call of getCalls(proposal))
+      this.machines.check(proposal.kind === 'command' ? 'cmd' : 'sub', call, checkAccess);
   }
 
-  #advance(index: number): void {
+  #assertNext(index: number): void {
     assertInvariant(
       index === this.#applied + 1,
       `entry ${index} cannot be applied after entry ${this.#applied}`,
     );
-    this.#applied = index;
   }
 
-  #applyEntry(entry: LogEntry): CachedReply {
+  /** Decodes an entry, advances the time, and does the work that is due before the entry's proposal. */
+  #begin(entry: LogEntry, isFresh: boolean): Proposal {
+    const { time, principal, proposal } = decodeEntry(entry);
+    this.#principal = principal;
+    this.machines.assertAcceptable(proposal, isFresh);
+    if (time > this.#time && Number.isFinite(time)) this.#time = time;
+    const limit = proposal.kind === 'advance-time' ? WORK_PER_ENTRY : WORK_PER_COMMAND;
+    this.#effects.reset();
+    this.#commands.begin(entry, this.#time, limit);
+    this.#releaseSessions(limit);
+    return proposal;
+  }
+
+  /** Runs the remaining commands of a batch. Returns false after a pause. */
+  #runBatch({ entry, proposal, replies }: Batch, shouldPause: () => boolean): boolean {
+    const { index, term } = entry;
+    const { acknowledged, sequence, session } = proposal.origin;
+    const { calls } = proposal;
+    while (replies.length < calls.length) {
+      const call = calls[replies.length]!;
+      const origin = { session, sequence: sequence + replies.length, acknowledged };
+      try {
+        this.#assertOwnSession(session);
+        replies.push(
+          this.sessions.once(origin, () => ({
+            index,
+            term,
+            outcome: this.#commands.run(call, session, this.#principal),
+          })),
+        );
+      } catch (thrown) {
+        replies.push(this.#toErrorReply(entry, thrown));
+      }
+      if (replies.length < calls.length && shouldPause()) return false;
+    }
+    this.#applied = index;
+    return true;
+  }
+
+  #applyProposal(proposal: Exclude<Proposal, CommandProposal>, entry: LogEntry, isFresh: boolean): Reply {
+    this.#applied = entry.index;
     try {
-      const { time, proposal } = decodeEntry(entry);
-      const isFresh = this.#time === 0;
-      this.machines.assertAcceptable(proposal, isFresh);
-      if (time > this.#time && Number.isFinite(time)) this.#time = time;
-      const limit = proposal.kind === 'advance-time' ? WORK_PER_ENTRY : WORK_PER_COMMAND;
-      this.#commands.begin(entry, this.#time, limit);
-      this.#releaseSessions(limit);
+      this.#assertOwnSession(getSession(proposal));
       return this.#execute(proposal, entry, isFresh);
     } catch (thrown) {
-      if (thrown instanceof ReplicaStopped) return this.#undoAndThrow(entry, thrown);
-      const { index, term } = entry;
-      return { index, term, outcome: toErrorOutcome(this.#codec, thrown) };
+      return this.#toErrorReply(entry, thrown);
     }
   }
 
-  #undoAndThrow({ index }: LogEntry, { error }: ReplicaStopped): never {
-    this.#applied = index - 1;
-    throw error;
+  /** Repeats the check of the leader, which may not have applied the entry that opened the session. */
+  #assertOwnSession(session: SessionId | undefined): void {
+    if (session === undefined || !this.#principal || !this.sessions.isForeign(session, this.#principal))
+      return;
+    throw new DecoraftError(
+      'PermissionDenied',
+      `another principal has opened session ${session}; connect again`,
+    );
   }
 
-  #execute(proposal: Proposal, entry: LogEntry, isFresh: boolean): CachedReply {
+  #toErrorReply({ index, term }: LogEntry, thrown: unknown): Reply {
+    return { index, term, outcome: toErrorOutcome(this.#codec, thrown) };
+  }
+
+  #execute(proposal: Exclude<Proposal, CommandProposal>, entry: LogEntry, isFresh: boolean): Reply {
     const { index, term } = entry;
-    const reply = (outcome: Outcome): CachedReply => ({ index, term, outcome });
+    const reply = (outcome: Outcome): Reply => ({ index, term, outcome });
     switch (proposal.kind) {
-      case 'command':
-        return this.sessions.once(proposal.origin, () => reply(this.#commands.run(proposal)));
       case 'open-session':
-        this.sessions.open(index as SessionId, proposal);
+        this.sessions.open(index as SessionId, proposal, this.#principal);
         return reply(EMPTY_OUTCOME);
       case 'close-session':
         return reply(this.#endSessions([proposal.session]));
@@ -462,6 +565,6 @@ function decodeEntry({ data, index }: LogEntry): TimestampedProposal {
     return decodeTimestampedProposal(data);
   } catch (cause) {
     const message = `cannot read log entry ${index}: ${getErrorMessageWithoutCode(cause)}; start this node with the newest version of Decoraft that any member has run`;
-    throw new ReplicaStopped(new DecoraftError('SchemaMismatch', message, { cause }));
+    throw new DecoraftError('SchemaMismatch', message, { cause });
   }
 }

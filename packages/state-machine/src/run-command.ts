@@ -1,9 +1,15 @@
-import { forbidContext, getErrorMessage, seededRandom, stableHash } from '@decoraft/base';
 import {
+  ANONYMOUS,
+  forbidContext,
+  getErrorMessage,
+  type Principal,
+  seededRandom,
+  stableHash,
+} from '@decoraft/base';
+import {
+  type Call,
   checkContract,
-  type CommandProposal,
   DecoraftError,
-  type MachineId,
   type Operation,
   type OperationId,
   type OperationKind,
@@ -20,14 +26,9 @@ import {
   type NondeterministicCommand,
   trustCommands,
 } from './determinism-check.js';
-import {
-  type ApplyEffects,
-  detachError,
-  type LogEntry,
-  ReplicaStopped,
-  toErrorOutcome,
-} from './entry-result.js';
+import { type ApplyEffects, detachError, type LogEntry, toErrorOutcome } from './entry-result.js';
 import { bindEvent } from './event.js';
+import type { WriteSet } from './live-queries.js';
 import type { MachineDispatcher } from './machine-host.js';
 import type { AgreedVersions, CallTable, RunnableVersion } from './machine-versions.js';
 import { runWithCommandContext, type ValueCodec } from './machine.js';
@@ -35,27 +36,28 @@ import type { RegisteredMachine } from './registration.js';
 import type { Session } from './sessions.js';
 import { subscriptionKey, type Subscriptions } from './subscriptions.js';
 import type { Timers } from './timers.js';
-import { runTransaction } from './transaction.js';
+import { runObserved, runTransaction } from './transaction.js';
 import { ABORTED, type UndoLog } from './undo-log.js';
-
-/** A call as received or logged. */
-export interface Call {
-  readonly machine: MachineId;
-  readonly operation: OperationId;
-  /** Positional arguments, encoded. */
-  readonly args: Uint8Array;
-}
 
 /** The position and identity of a running command. */
 export interface CommandPosition {
   readonly index: number;
+  /** See `CommandContext.ordinal`. */
+  readonly ordinal: number;
   readonly term: number;
   readonly time: number;
   readonly session: SessionId | undefined;
+  readonly principal: Principal | undefined;
   /** The seed of its random numbers. */
   readonly seed: number;
   /** Numbers the events of an entry across all commands that run at it. */
   readonly ordinals: { next: number };
+}
+
+/** Measures the runs of a command method. Must not throw or touch the state. */
+export interface CommandObserver {
+  started(): void;
+  ended(hasFailed: boolean): void;
 }
 
 /** An event notified by a command. */
@@ -66,6 +68,9 @@ export interface Notification {
 }
 
 export const NO_BYTES = new Uint8Array(0);
+
+/** Keeps the seeds of one batch far from those of nearby entries: 2³² divided by the golden ratio. */
+const SEED_STRIDE = 0x9e3779b9;
 
 /** The result of one command or hook. */
 interface CommandResult {
@@ -84,12 +89,14 @@ export interface EntryExecutorOptions {
 }
 
 /**
- * Runs the commands of one entry: those of due timers first, then the one in the entry or the `sessionEnded()`
+ * Runs the commands of one entry: those of due timers first, then those in the entry or the `sessionEnded()`
  * methods.
  */
 export class EntryExecutor {
   readonly #options: EntryExecutorOptions;
   #position: EntryPosition = { index: 0, term: 0, time: 0, ordinals: { next: 0 } };
+  /** Number of commands that have run at this entry. */
+  #count = 0;
 
   constructor(options: EntryExecutorOptions) {
     this.#options = options;
@@ -98,14 +105,15 @@ export class EntryExecutor {
   /** Starts an entry: sets the position for its commands and fires due timers, at most `limit` per machine. */
   begin({ index, term }: LogEntry, time: number, limit: number): void {
     this.#position = { index, term, time, ordinals: { next: 0 } };
+    this.#count = 0;
     if (this.#options.timers.nextDueMs <= time) this.#fireDueTimers(limit);
   }
 
   /** Runs a client's command. Its errors are part of the outcome. */
-  run(proposal: CommandProposal): Outcome {
+  run(call: Call, session: SessionId, principal: Principal | undefined): Outcome {
     const { index, term } = this.#position;
-    const identity = { session: proposal.origin.session, seed: index * 31 + term };
-    return this.#run(identity, (position) => this.#options.machines.command(proposal, position));
+    const identity = { session, principal, seed: index * 31 + term + this.#count * SEED_STRIDE };
+    return this.#run(identity, (position) => this.#options.machines.command(call, position));
   }
 
   /**
@@ -118,11 +126,11 @@ export class EntryExecutor {
   endSession(ended: Session, limit: number): boolean {
     const { effects, machines } = this.#options;
     const { index } = this.#position;
-    const { id: session } = ended;
+    const { id: session, principal } = ended;
     for (const id of machines.sessionListeners) {
       if (id <= ended.acknowledged) continue;
       let hasMore = false;
-      const identity = { session, seed: createSeed(this.#position, `end/${id}/${session}`) };
+      const identity = { session, principal, seed: createSeed(this.#position, `end/${id}/${session}`) };
       const outcome = this.#run(identity, (position) => {
         const { notifications, result } = machines.sessionEnded(id, session, limit, position);
         hasMore = result === 'more';
@@ -144,6 +152,7 @@ export class EntryExecutor {
     for (const timer of timers.takeDue(time, limit)) {
       const identity = {
         session: undefined,
+        principal: timer.principal,
         seed: createSeed(this.#position, `${timer.machine}/${timer.id}`),
       };
       const outcome = this.#run(identity, (position) => machines.command(timer, position));
@@ -155,20 +164,28 @@ export class EntryExecutor {
   }
 
   #run(
-    identity: Pick<CommandPosition, 'session' | 'seed'>,
+    identity: Pick<CommandPosition, 'session' | 'principal' | 'seed'>,
     run: (position: CommandPosition) => CommandResult,
   ): Outcome {
     const { codec, effects, subscriptions } = this.#options;
     try {
       const { index, ordinals, term, time } = this.#position;
-      const { seed, session } = identity;
-      const { result, notifications } = run({ index, ordinals, term, time, seed, session });
+      const { principal, seed, session } = identity;
+      const { result, notifications } = run({
+        index,
+        ordinal: this.#count++,
+        ordinals,
+        term,
+        time,
+        seed,
+        session,
+        principal,
+      });
       for (const { key, ordinal, value } of notifications) {
         effects.addNotices(subscriptions.publish(key, { index, ordinal }, value));
       }
       return { kind: 'value', value: result };
     } catch (thrown) {
-      if (thrown instanceof ReplicaStopped) throw thrown;
       return toErrorOutcome(codec, thrown);
     }
   }
@@ -316,14 +333,15 @@ export class CommandRunner {
     { id, name }: CommandName,
     position: CommandPosition,
     perform: Perform<Result>,
+    writes?: WriteSet,
   ): CommandExecution<Result> {
     const { atomicCommands, isTransactional, timers } = machine;
     const needsRollback = isTransactional && (id === undefined || !atomicCommands.has(id));
     const firstOrdinal = position.ordinals.next;
     try {
       return this.#verifier.run(name, { machine, timers, position }, (run) =>
-        needsRollback && run.machine === machine
-          ? this.#transact(machine, run, perform)
+        (needsRollback || (writes && isTransactional)) && run.machine === machine
+          ? this.#transact(machine, run, perform, needsRollback, writes)
           : this.#perform(run, perform),
       );
     } catch (thrown) {
@@ -333,7 +351,7 @@ export class CommandRunner {
       }
       throw thrown;
     } finally {
-      timers.commit();
+      timers.commit(position.principal);
     }
   }
 
@@ -341,26 +359,32 @@ export class CommandRunner {
     machine: RunnableVersion,
     run: CommandRun,
     perform: Perform<Result>,
+    needsRollback: boolean,
+    writes: WriteSet | undefined,
   ): CommandExecution<Result> {
     const { ordinals } = run.position;
     const firstOrdinal = ordinals.next;
-    return runTransaction(machine, (log) => {
+    const attempt = (log?: UndoLog): CommandExecution<Result> => {
       machine.timers.discard();
       ordinals.next = firstOrdinal;
       run.onRestarted?.();
       try {
         return this.#perform(run, perform, log);
       } catch (thrown) {
-        throw thrown === ABORTED ? thrown : detachError(this.#codec, thrown);
+        throw thrown === ABORTED || !needsRollback ? thrown : detachError(this.#codec, thrown);
       }
-    });
+    };
+    return (needsRollback ? runTransaction : runObserved)(machine, attempt, writes);
   }
 
   #perform<Result>(run: CommandRun, perform: Perform<Result>, log?: UndoLog): CommandExecution<Result> {
     const { machine, onNotified, position, timers } = run;
-    const { index, ordinals, seed, session, term, time } = position;
+    const { index, ordinal, ordinals, seed, session, term, time } = position;
     const version = this.#agreement.of(machine.id)?.agreed.version ?? 1;
-    const context = { index, term, time, version, session, random: seededRandom(seed) };
+    // A copy, because a command may store or change it.
+    const { id, roles } = position.principal ?? ANONYMOUS;
+    const principal = { id, roles: [...roles] };
+    const context = { index, ordinal, term, time, version, session, principal, random: seededRandom(seed) };
     const notifications: Notification[] = [];
     this.#running = { notifications, ordinals, onNotified, log };
     try {
@@ -406,6 +430,7 @@ export interface DecodedCall {
  * Decodes and validates the arguments of a call.
  *
  * @param byContract Whether a contract hash in the call must match the table.
+ * @param isCheckOnly See `CallTarget.isCheckOnly`.
  * @throws DecoraftError `Unimplemented`, `SchemaMismatch` or `InvalidArgument`
  */
 export function decodeCall(
@@ -414,6 +439,7 @@ export function decodeCall(
   call: Call,
   codec: ValueCodec,
   byContract: boolean,
+  isCheckOnly = false,
 ): DecodedCall {
   const { name, operations, types } = table;
   const operation = operations.get(call.operation);
@@ -423,6 +449,8 @@ export function decodeCall(
   const where = `${name}.${operation.name}`;
   const { args: encoded, hash } = splitContractHash(call.args);
   if (byContract) checkContract(hash, operation, types, where);
-  const args = readArguments({ operation, types, where }, encoded, (bytes) => codec.decode(bytes));
+  const args = readArguments({ operation, types, where, isCheckOnly }, encoded, (bytes) =>
+    codec.decode(bytes),
+  );
   return { operation, args };
 }

@@ -1,10 +1,10 @@
-import { Heap } from '@decoraft/base';
+import { Heap, type Principal, SequenceMap } from '@decoraft/base';
 import {
   DecoraftError,
   DEFAULT_GROUP_LIMITS,
   type GroupLimits,
   type OpenSessionProposal,
-  type Outcome,
+  type Reply,
   type RequestId,
   type SessionId,
   type SetGroupLimitsProposal,
@@ -38,13 +38,6 @@ export class AgreedLimits {
   }
 }
 
-/** A reply that is kept until its client has acknowledged it. */
-export interface CachedReply {
-  readonly index: number;
-  readonly term: number;
-  readonly outcome: Outcome;
-}
-
 /**
  * The timeout that marks an ended session which still holds subscriptions or items in machines. No client can request
  * it.
@@ -53,6 +46,8 @@ const ENDED_SESSION_TIMEOUT_MS = 0;
 
 export interface Session {
   readonly id: SessionId;
+  /** The principal that opened it. */
+  principal?: Principal;
   /** Time without a heartbeat after which it expires; {@link ENDED_SESSION_TIMEOUT_MS} once it has ended. */
   readonly timeoutMs: number;
   /**
@@ -63,7 +58,7 @@ export interface Session {
   /** The last applied sequence number; 0 before the first. */
   lastApplied: number;
   /** Replies after `acknowledged`, by sequence number. */
-  readonly replies: Map<number, CachedReply>;
+  readonly replies: SequenceMap<Reply>;
   /** Total size of `replies`. */
   replyBytes: number;
 }
@@ -83,7 +78,7 @@ export class Sessions {
   }
 
   /** @throws DecoraftError `Overloaded` if the group's limit of sessions is reached. */
-  open(id: SessionId, { timeoutMs }: OpenSessionProposal): Session {
+  open(id: SessionId, { timeoutMs }: OpenSessionProposal, principal?: Principal): Session {
     const { sessions: limit } = this.#limits.current;
     if (this.#sessions.size >= limit) {
       throw new DecoraftError(
@@ -96,8 +91,9 @@ export class Sessions {
       timeoutMs: Math.max(timeoutMs, ENDED_SESSION_TIMEOUT_MS + 1),
       acknowledged: 0,
       lastApplied: 0,
-      replies: new Map(),
+      replies: new SequenceMap(),
       replyBytes: 0,
+      ...(principal && { principal }),
     };
     this.#sessions.set(id, session);
     return session;
@@ -106,6 +102,12 @@ export class Sessions {
   get(id: SessionId): Session | undefined {
     const session = this.#sessions.get(id);
     return session && hasEnded(session) ? undefined : session;
+  }
+
+  /** Whether another principal has opened the session. Session IDs are easy to guess. */
+  isForeign(id: SessionId, principal: Principal): boolean {
+    const session = this.get(id);
+    return session !== undefined && session.principal?.id !== principal.id;
   }
 
   /** All sessions that have not ended. */
@@ -154,7 +156,7 @@ export class Sessions {
    *   unacknowledged replies, `Unavailable` if an earlier request is missing, `InvalidArgument` if the reply was
    *   already acknowledged.
    */
-  once(origin: RequestId, execute: () => CachedReply): CachedReply {
+  once(origin: RequestId, execute: () => Reply): Reply {
     const session = this.get(origin.session);
     if (!session) {
       throw new DecoraftError(
@@ -202,14 +204,21 @@ const hasEnded = ({ timeoutMs }: Session): boolean => timeoutMs === ENDED_SESSIO
 export function toEnded(session: Session): Session {
   if (hasEnded(session)) return session;
   const timeoutMs = ENDED_SESSION_TIMEOUT_MS;
-  return { ...session, timeoutMs, acknowledged: 0, lastApplied: 0, replies: new Map(), replyBytes: 0 };
+  return {
+    ...session,
+    timeoutMs,
+    acknowledged: 0,
+    lastApplied: 0,
+    replies: new SequenceMap(),
+    replyBytes: 0,
+  };
 }
 
 /** Errors up to this size all count the same: their texts may differ between builds, and the limit must not. */
 const MIN_ERROR_BYTES = 4_096;
 
 /** The size of a reply, as counted by the limit of cached replies. */
-export function countReplyBytes({ outcome }: CachedReply): number {
+export function countReplyBytes({ outcome }: Reply): number {
   if (outcome.kind === 'value') return outcome.value.length;
   return Math.max(MIN_ERROR_BYTES, outcome.message.length + outcome.data.length);
 }
@@ -217,10 +226,7 @@ export function countReplyBytes({ outcome }: CachedReply): number {
 function forgetAcknowledged(session: Session, acknowledged: number): void {
   if (acknowledged <= session.acknowledged) return;
   session.acknowledged = acknowledged;
-  // Replies were added in order, so the acknowledged ones come first.
-  for (const [sequence, reply] of session.replies) {
-    if (sequence > acknowledged) break;
-    session.replies.delete(sequence);
-    session.replyBytes -= countReplyBytes(reply);
-  }
+  const { replies } = session;
+  while (replies.firstKey <= acknowledged)
+    session.replyBytes -= countReplyBytes(replies.take(replies.firstKey)!);
 }

@@ -5,6 +5,7 @@ import {
   type EventPosition,
   type MachineId,
   type OperationId,
+  parseCanonicalKey,
   type SessionId,
   type SubscriptionId,
 } from '@decoraft/protocol';
@@ -353,6 +354,14 @@ export function subscriptionKey(
   parameters: readonly unknown[],
 ): string {
   return `${eventPrefix(machine, operation)}${canonicalKey(parameters)}`;
+}
+
+/** Reverses {@link subscriptionKey}. */
+export function parseSubscriptionKey(key: string) {
+  const prefix = getEventPrefix(key);
+  const [machine, operation] = prefix.split('/').map(Number);
+  const parameters = parseCanonicalKey(key.slice(prefix.length)) as readonly unknown[];
+  return { machine: machine as MachineId, operation: operation as OperationId, parameters };
 }
 
 /** The prefix that the keys of one event share. */

@@ -3,6 +3,7 @@
  * can start, so a group agrees as late as it can: on additions only when a call uses one.
  */
 import {
+  type Call,
   type Contract,
   createCallAdapter,
   createContract,
@@ -15,7 +16,7 @@ import {
 import type { AgreedOperations, CallTable } from './machine-versions.js';
 import type { ValueCodec } from './machine.js';
 import type { RegisteredMachine } from './registration.js';
-import { type Call, decodeCall } from './run-command.js';
+import { decodeCall } from './run-command.js';
 
 /**
  * Whether the agreement on a class can wait for a call that needs it. A new field cannot: any command may write to it,

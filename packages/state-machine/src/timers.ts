@@ -1,4 +1,4 @@
-import { assertInvariant, getErrorMessageWithoutCode, Heap } from '@decoraft/base';
+import { assertInvariant, getErrorMessageWithoutCode, Heap, type Principal } from '@decoraft/base';
 import {
   checkArguments,
   DecoraftError,
@@ -25,6 +25,8 @@ export interface Timer {
   readonly operation: OperationId;
   /** Positional arguments, encoded when it was scheduled. */
   readonly args: Uint8Array;
+  /** The principal of the command that scheduled it. */
+  principal?: Principal;
 }
 
 /** The pending timers of a machine. */
@@ -33,7 +35,7 @@ export interface PendingMachineTimers {
   /** The ID of the next timer. IDs are never reused. */
   readonly nextId: TimerId;
   /** In order of their IDs. */
-  readonly waiting: Iterable<Timer>;
+  readonly waiting: readonly Timer[];
 }
 
 /** The IDs of timers that are due at the same time, in the order in which they were scheduled. */
@@ -216,7 +218,7 @@ export class Timers {
   /** The timers of every machine that has ever scheduled one, by machine ID. */
   all(): readonly PendingMachineTimers[] {
     return [...this.#byMachine]
-      .map(([machine, { nextId, waiting }]) => ({ machine, nextId, waiting: waiting.values() }))
+      .map(([machine, { nextId, waiting }]) => ({ machine, nextId, waiting: [...waiting.values()] }))
       .toSorted((left, right) => left.machine - right.machine);
   }
 
@@ -306,9 +308,9 @@ export class MachineTimerScheduler implements TimerScheduler {
     return true;
   }
 
-  commit(): void {
+  commit(principal: Principal | undefined): void {
     for (const request of this.#requests) {
-      if (typeof request === 'object') this.#timers.add(request);
+      if (typeof request === 'object') this.#timers.add(principal ? { ...request, principal } : request);
       else this.#timers.cancel(this.#machine.id, request);
     }
     this.discard();

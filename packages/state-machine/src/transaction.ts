@@ -6,6 +6,7 @@
  * methods give the same state, and neither adds an error of its own to the outcome.
  */
 import { memoizeOutcome } from './determinism-check.js';
+import type { WriteSet } from './live-queries.js';
 import { Checkpoint } from './object-graph.js';
 import type { RegisteredMachine } from './registration.js';
 import {
@@ -20,17 +21,21 @@ import { UndoLog } from './undo-log.js';
  * Runs a command. If it throws, so does this function, and the fields are as before.
  *
  * @param attempt Runs the command, and discards the events and timers of an earlier attempt.
+ * @param writes Receives the writes, if the machine has live queries.
  */
 export function runTransaction<Result>(
   machine: RegisteredMachine,
   attempt: (log?: UndoLog) => Result,
+  writes?: WriteSet,
 ): Result {
   if (!machine.hasPrivateFields) {
-    const log = new UndoLog(machine.instance);
+    const log = new UndoLog(machine.instance, writes);
     try {
       return log.run(() => attempt(log));
     } catch (thrown) {
       if (!log.isAborted) throw thrown;
+    } finally {
+      if (writes) writes.isComplete = !log.isAborted;
     }
     // Commands are deterministic, so this one will succeed again.
     if (log.hasSucceeded) return attempt();
@@ -50,6 +55,30 @@ export function runTransaction<Result>(
     }
     throw thrown;
   }
+}
+
+/**
+ * Runs an atomic command with an undo log, only to find its writes. If it throws, it runs again as on replicas without
+ * live queries, so the states stay equal even where the proof of atomicity has trusted a wrong type.
+ */
+export function runObserved<Result>(
+  machine: RegisteredMachine,
+  attempt: (log?: UndoLog) => Result,
+  writes?: WriteSet,
+): Result {
+  if (!writes || machine.hasPrivateFields) return attempt();
+  const log = new UndoLog(machine.instance, writes);
+  try {
+    const result = log.run(() => attempt(log));
+    writes.isComplete = true;
+    return result;
+  } catch {
+    writes.isComplete = !log.isAborted;
+  }
+  const result = attempt();
+  // Only the proxies made the first run fail, so its writes are incomplete.
+  writes.isComplete = false;
+  return result;
 }
 
 /** Returns a function that restores what only the machine's own hooks can reach. Only that function throws. */

@@ -11,13 +11,17 @@
  */
 import { isEvent } from './event.js';
 import {
+  type AccessObserver,
+  ALL_KEYS,
   type Collection,
   copyGraph,
   createEmpty,
   getKind,
   insert,
+  isImmutable,
   isObject,
   type Properties,
+  replaceTail,
   saveContent,
   ShallowCopy,
 } from './object-graph.js';
@@ -34,6 +38,7 @@ export class UndoLog {
   isAborted = false;
   /** Whether the command returned. The commit may still abort, if a new object cannot give up its proxies. */
   hasSucceeded = false;
+  readonly observer: AccessObserver | undefined;
   readonly #fields: Properties;
   readonly #names: readonly string[];
   readonly #values: readonly unknown[];
@@ -44,7 +49,8 @@ export class UndoLog {
   readonly #undo: (() => void)[] = [];
   readonly #deferred: (() => void)[] = [];
 
-  constructor(machine: object) {
+  constructor(machine: object, observer?: AccessObserver) {
+    this.observer = observer;
     this.#fields = machine as Properties;
     this.#names = Object.keys(machine);
     this.#values = this.#names.map((name) => this.#fields[name]);
@@ -133,8 +139,11 @@ export class UndoLog {
       return (Array.isArray(value) ? new ArrayHandler(this, value) : new ObjectHandler(this, value)).proxy;
     }
     if (kind === 'instance' && Object.isExtensible(value)) return new InstanceHandler(this, value).proxy;
-    if (kind === 'date' || kind === 'binary') this.onRollback(saveContent(value));
-    else if (value !== this.#fields && !isImmutable(value) && !isEvent(value)) {
+    if (kind === 'date' || kind === 'binary') {
+      this.observer?.expose(value);
+      this.onRollback(saveContent(value));
+    } else if (value === this.#fields) this.observer?.read(value, ALL_KEYS);
+    else if (!isImmutable(value) && !isEvent(value)) {
       const isFrozen = kind !== 'opaque' && Object.isFrozen(value);
       return (isFrozen ? new FrozenHandler(this, value, createEmpty(value)) : new OpaqueHandler(this, value))
         .proxy;
@@ -192,27 +201,6 @@ export class UndoLog {
     for (const name of Object.keys(fields)) if (!this.#names.includes(name)) delete fields[name];
     for (const [at, name] of this.#names.entries()) Reflect.set(fields, name, this.#values[at]);
   }
-}
-
-/** Large frozen objects without mutable parts, so that not every command searches them. */
-const immutables = new WeakSet<object>();
-const MIN_CACHED_PARTS = 16;
-/** Deeper objects count as mutable, so that the search cannot overflow the stack. */
-const MAX_IMMUTABLE_DEPTH = 16;
-
-function isImmutable(value: object, parents: readonly object[] = []): boolean {
-  if (immutables.has(value)) return true;
-  if (
-    parents.length > MAX_IMMUTABLE_DEPTH ||
-    parents.includes(value) ||
-    getKind(value) !== 'plain' ||
-    !Object.isFrozen(value)
-  )
-    return false;
-  const parts = Object.values(value);
-  if (!parts.every((part) => !isObject(part) || isImmutable(part, [...parents, value]))) return false;
-  if (parts.length >= MIN_CACHED_PARTS) immutables.add(value);
-  return true;
 }
 
 function findHandler(value: object): Handler<object> | undefined {
@@ -312,20 +300,24 @@ class ObjectHandler<Target extends object> extends Handler<Target> {
 
   get(target: Target, key: string | symbol): unknown {
     if (key === HANDLER) return this;
+    this.log.observer?.read(target, key);
     if (this.#deleted?.has(key)) return (Object.getPrototypeOf(target) as Properties | null)?.[key];
     const value = (target as Properties)[key];
     return isObject(value) && Object.hasOwn(target, key) ? this.log.wrap(value) : value;
   }
 
   has(target: Target, key: string | symbol): boolean {
+    this.log.observer?.read(target, key);
     return this.#deleted?.has(key) ? this.get(target, key) !== undefined : key in target;
   }
 
   ownKeys(target: Target): (string | symbol)[] {
+    this.log.observer?.read(target, ALL_KEYS);
     return Reflect.ownKeys(target).filter((key) => !this.#deleted?.has(key));
   }
 
   getOwnPropertyDescriptor(target: Target, key: string | symbol): PropertyDescriptor | undefined {
+    this.log.observer?.read(target, key);
     const property: PropertyDescriptor | undefined = this.#deleted?.has(key)
       ? undefined
       : Reflect.getOwnPropertyDescriptor(target, key);
@@ -342,6 +334,7 @@ class ObjectHandler<Target extends object> extends Handler<Target> {
   }
 
   override deleteProperty(target: Target, key: string | symbol): boolean {
+    this.log.observer?.write(target, key);
     if (!Object.hasOwn(target, key)) return true;
     if (!this.#deleted) this.log.onCommit(() => this.#applyDeletions());
     (this.#deleted ??= new Set()).add(key);
@@ -350,6 +343,7 @@ class ObjectHandler<Target extends object> extends Handler<Target> {
 
   protected save(key: string | symbol): void {
     const { log, target } = this;
+    log.observer?.write(target, key);
     const before = (target as Properties)[key];
     if (Object.hasOwn(target, key)) log.onRollback(() => Reflect.set(target, key, before));
     else log.onRollback(() => Reflect.deleteProperty(target, key));
@@ -378,6 +372,7 @@ class ObjectHandler<Target extends object> extends Handler<Target> {
 /** Accessors of the class receive the proxy as `this`, like its methods. */
 class InstanceHandler extends ObjectHandler<object> {
   override get(target: object, key: string | symbol): unknown {
+    if (key !== HANDLER) this.log.observer?.read(target, key);
     return key === HANDLER || Object.hasOwn(target, key)
       ? super.get(target, key)
       : Reflect.get(target, key, this.proxy);
@@ -410,18 +405,12 @@ class ArrayHandler extends ObjectHandler<unknown[]> {
 
   splice(start: number, count: number, items: readonly unknown[]): unknown[] {
     const { log, target } = this;
+    log.observer?.write(target, ALL_KEYS);
     const from = start < 0 ? Math.max(0, target.length + start) : Math.min(start, target.length);
     const removed = target.splice(from, count, ...items.map((item) => log.store(item)));
     log.onRollback(() => replaceTail(target, from, removed.concat(target.slice(from + items.length))));
     return removed.map((item) => log.wrap(item));
   }
-}
-
-/** Keeps holes, and takes more elements than a call can have arguments. */
-function replaceTail(array: unknown[], start: number, tail: readonly unknown[]): void {
-  array.length = start;
-  tail.forEach((item, at) => (array[start + at] = item));
-  array.length = start + tail.length;
 }
 
 type Method<Self> = (self: Self, ...args: unknown[]) => unknown;
@@ -445,6 +434,7 @@ function replaceMethods<Self>(
 /** Only for speed: the native methods would call traps for every element that they move or compare. */
 const ARRAY_METHODS = replaceMethods<ArrayHandler>(Array.prototype, {
   push: ({ log, target }, ...items) => {
+    log.observer?.write(target, ALL_KEYS);
     const { length } = target;
     log.onRollback(() => (target.length = length));
     for (const item of items) target.push(log.store(item));
@@ -478,19 +468,23 @@ class CollectionHandler extends Handler<Collection> {
 
   get(target: Collection, key: string | symbol): unknown {
     if (key === HANDLER) return this;
-    if (key === 'size')
+    if (key === 'size') {
+      this.log.observer?.read(target, ALL_KEYS);
       return (this.#isCleared ? 0 : target.size - (this.#deleted?.size ?? 0)) + (this.#added?.size ?? 0);
+    }
     const value = (target as unknown as Properties)[key];
     if (!isObject(value)) return value;
     return COLLECTION_METHODS.get(value) ?? (key in Object.prototype ? value : this.log.abort());
   }
 
   contains(key: unknown): boolean {
+    this.log.observer?.read(this.target, key);
     return this.#isKept(key) || this.#added?.has(key) === true;
   }
 
   read(key: unknown): unknown {
     const { log, target } = this;
+    log.observer?.read(target, key);
     if (this.#added?.has(key)) return log.wrap(this.#added.get(key));
     return this.#isCleared || this.#deleted?.has(key)
       ? undefined
@@ -499,6 +493,7 @@ class CollectionHandler extends Handler<Collection> {
 
   write(key: unknown, value: unknown): Collection {
     const { log, target } = this;
+    log.observer?.write(target, key);
     if (this.#isKept(key)) {
       const before = target instanceof Map ? target.get(key) : undefined;
       log.onRollback(() => insert(target, key, before));
@@ -514,6 +509,7 @@ class CollectionHandler extends Handler<Collection> {
   }
 
   remove(key: unknown): boolean {
+    this.log.observer?.write(this.target, key);
     if (!this.#isKept(key)) return this.#added?.delete(key) === true;
     this.#markChanged();
     (this.#deleted ??= new Set()).add(key);
@@ -521,6 +517,7 @@ class CollectionHandler extends Handler<Collection> {
   }
 
   clear(): void {
+    this.log.observer?.write(this.target, ALL_KEYS);
     this.#markChanged();
     this.#isCleared = true;
     this.#added?.clear();
@@ -528,6 +525,7 @@ class CollectionHandler extends Handler<Collection> {
 
   /** Like a native iterator, the result sees later changes and stays open after a `break`. */
   iterate<Item>(toItem: (key: unknown, value: unknown) => Item): Iterable<Item> {
+    this.log.observer?.read(this.target, ALL_KEYS);
     return Object.defineProperty(this.#generate(toItem), 'return', { value: undefined });
   }
 

@@ -158,7 +158,7 @@ export class AlarmLog {
 
   commandOn(machine: string, operation: string, ...args: unknown[]): Applied {
     const origin = { session: this.session, sequence: ++this.#sequence, acknowledged: 0 };
-    return this.append({ kind: 'command', origin, ...call(machine, operation, ...args) });
+    return this.append({ kind: 'command', origin, calls: [call(machine, operation, ...args)] });
   }
 
   subscribe(name: string): number {
@@ -167,7 +167,7 @@ export class AlarmLog {
   }
 
   rung(replica = this.replicas[0], machine = 'alarm'): readonly Rung[] {
-    const request = { consistency: 'local', minIndex: 0, ...call(machine, 'heard') } as const;
+    const request = call(machine, 'heard');
     return getValue(replica.query(request)) as readonly Rung[];
   }
 

@@ -41,7 +41,7 @@ function curious(): { readonly replica: Replica; readonly machine: BindingReader
 
 function apply(replica: Replica, method: string): Outcome {
   const origin = { session: 1 as SessionId, sequence: 1, acknowledged: 0 };
-  const data = encodeProposal({ kind: 'command', origin, ...call('curious', method) });
+  const data = encodeProposal({ kind: 'command', origin, calls: [call('curious', method)] });
   return replica.apply({ index: 2, term: 1, data: encodeTimestampedProposal(1, data) }).outcome;
 }
 
@@ -65,8 +65,7 @@ describe('a command that reads a binding', () => {
 describe('a query that reads a binding', () => {
   it('always fails', () => {
     const { replica } = curious();
-    const query = (): Outcome =>
-      replica.query({ ...call('curious', 'metadata'), consistency: 'local' } as never);
+    const query = (): Outcome => replica.query(call('curious', 'metadata'));
     const rejected = CALL_METADATA.run({ tenant: 'mine' }, query);
     expect(rejected).toMatchObject({ kind: 'error', code: 'CommandRejected' });
     expect(JSON.stringify(rejected)).toContain('CALL_METADATA cannot be read in curious.metadata');

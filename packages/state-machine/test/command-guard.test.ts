@@ -213,7 +213,7 @@ class Run {
   command(name: string, ...args: unknown[]): unknown {
     const origin = { session: 1 as SessionId, sequence: this.#index, acknowledged: 0 };
     const encoded = { ...call('machine', name), args: this.codec.encode(args) };
-    const outcome = this.apply({ kind: 'command', origin, ...encoded });
+    const outcome = this.apply({ kind: 'command', origin, calls: [encoded] });
     return outcome.kind === 'value' ? this.codec.decode(outcome.value) : outcome.message;
   }
 }

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { cmd, type CommandContext, defineOperations, Replica, StateMachine } from '../src/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 
-type Seen = Omit<CommandContext, 'random'> & { readonly random: readonly number[] };
+type Seen = Omit<CommandContext, 'principal' | 'ordinal' | 'random'> & { readonly random: readonly number[] };
 
 /** Records the context of its commands, once when called and once when their timer fires. */
 class ContextRecorder extends StateMachine {
@@ -44,7 +44,7 @@ function runReplicas(): readonly (readonly Seen[])[] {
   for (let at = 3; at < 13; at++) {
     if (at === 8) late.restore(one.snapshot());
     const origin = { session: (1 + (at & 1)) as SessionId, sequence: at, acknowledged: at - 1 };
-    const proposal: Proposal = { kind: 'command', origin, ...call('witness', 'look') };
+    const proposal: Proposal = { kind: 'command', origin, calls: [call('witness', 'look')] };
     apply(proposal, at, getTimestamp(at), at < 8 ? [one, other] : [one, other, late]);
   }
   return machines.map(({ seen }) => seen);

@@ -38,7 +38,7 @@ class Group {
 
   pay(sequence: number): void {
     const origin = { session: 1 as SessionId, sequence, acknowledged: 0 };
-    this.apply({ kind: 'command', origin, ...call('ledger', 'pay', 'ann', 5) });
+    this.apply({ kind: 'command', origin, calls: [call('ledger', 'pay', 'ann', 5)] });
   }
 
   corrupt(node: string, total = 1n): void {

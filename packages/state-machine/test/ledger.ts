@@ -232,12 +232,12 @@ function toProposal({
         places: [{ subscriptions: [subscription], position: { index: amount, ordinal: 0 } }],
       };
     case 7:
-      return { kind: 'command', origin, ...call('ledger', 'befriend', name, 'ann') };
+      return { kind: 'command', origin, calls: [call('ledger', 'befriend', name, 'ann')] };
     case 8:
-      return { kind: 'command', origin, ...call('ledger', amount < 50 ? 'drop' : 'fail', name) };
+      return { kind: 'command', origin, calls: [call('ledger', amount < 50 ? 'drop' : 'fail', name)] };
     case 9:
-      return { kind: 'command', origin, ...call('shelf', 'put', name) };
+      return { kind: 'command', origin, calls: [call('shelf', 'put', name)] };
     default:
-      return { kind: 'command', origin, ...call('ledger', 'pay', name, amount) };
+      return { kind: 'command', origin, calls: [call('ledger', 'pay', name, amount)] };
   }
 }

@@ -69,7 +69,7 @@ describe('a built-in machine', () => {
   });
 
   it('answers queries about the replica', () => {
-    const runQuery = () => replica.query({ ...call(MASTER_NAME, 'seen'), consistency: 'local', minIndex: 0 });
+    const runQuery = () => replica.query(call(MASTER_NAME, 'seen'));
     expect(runQuery()).toEqual({ kind: 'value', value: jsonCodec.encode(0) });
     applyTo(replica, [OPEN], 0);
     expect(runQuery()).toEqual({ kind: 'value', value: jsonCodec.encode(1) });
@@ -78,7 +78,7 @@ describe('a built-in machine', () => {
   it('is not part of snapshots, hashes and lists, and not notified of restores', () => {
     const log: Proposal[] = [
       OPEN,
-      { kind: 'command', origin: origin(1), ...call('ledger', 'pay', 'ann', 3) },
+      { kind: 'command', origin: origin(1), calls: [call('ledger', 'pay', 'ann', 3)] },
     ];
     for (const one of [replica, twin]) for (const at of log.keys()) applyTo(one, log, at);
     expect(replica.snapshot()).toEqual(twin.snapshot());
@@ -91,7 +91,7 @@ describe('a built-in machine', () => {
   });
 
   it('rejects commands and subscriptions by name, before the log and in it', () => {
-    const command: Proposal = { kind: 'command', origin: origin(1), ...call(MASTER_NAME, 'seen') };
+    const command: Proposal = { kind: 'command', origin: origin(1), calls: [call(MASTER_NAME, 'seen')] };
     const subscribe: Proposal = { kind: 'subscribe', origin: origin(2), ...call(MASTER_NAME, 'seen') };
     expect(() => replica.check(command)).toThrow(`machine ${MASTER_NAME} has no @cmd`);
     expect(() => replica.check(subscribe)).toThrow(`machine ${MASTER_NAME} has no @sub`);
@@ -113,7 +113,7 @@ describe('a built-in machine', () => {
     defineOperations(Writer, createTable('Writer', { seen: ['qry'] }));
     const frozen = new Replica(jsonCodec, { freezeQueries: true });
     frozen.machines.registerBuiltIn(CONFIGURATION_NAME, new Writer());
-    const question = { ...call(CONFIGURATION_NAME, 'seen'), consistency: 'local', minIndex: 0 } as const;
+    const question = call(CONFIGURATION_NAME, 'seen');
     expect(frozen.query(question)).toMatchObject({ kind: 'error', code: 'CommandRejected' });
   });
 

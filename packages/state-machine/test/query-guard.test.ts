@@ -102,7 +102,7 @@ function shelf(options: ReplicaOptions = { freezeQueries: true }) {
   const replica = new Replica(jsonCodec, options);
   replica.register('shelf', new Shelf());
   const query = (name: string) => {
-    const outcome = replica.query({ consistency: 'local', minIndex: 0, ...call('shelf', name) });
+    const outcome = replica.query(call('shelf', name));
     return outcome.kind === 'value'
       ? jsonCodec.decode(outcome.value)
       : { code: outcome.code, message: outcome.message, data: jsonCodec.decode(outcome.data) };
@@ -172,7 +172,7 @@ function queryLarge(bytes: number, name: string, times: number): readonly string
   const replica = new Replica(jsonCodec, { freezeQueries: true });
   replica.register('large', new Large(bytes));
   return Array.from({ length: times }, () => {
-    const outcome = replica.query({ consistency: 'local', minIndex: 0, ...call('large', name) });
+    const outcome = replica.query(call('large', name));
     return outcome.kind === 'value' ? 'answered' : outcome.message;
   });
 }

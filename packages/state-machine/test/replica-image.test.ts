@@ -1,3 +1,4 @@
+import { SequenceMap } from '@decoraft/base';
 import {
   DecoraftError,
   encodeProposal,
@@ -29,13 +30,13 @@ const subscribe = (sequence: number, owner: string): Proposal => ({
 const pay = (sequence: number, amount: number, acknowledged = 0): Proposal => ({
   kind: 'command',
   origin: origin(sequence, acknowledged),
-  ...call('ledger', 'pay', 'ann', amount),
+  calls: [call('ledger', 'pay', 'ann', amount)],
 });
 
 /** A session with cached replies for these sequence numbers. */
 function replied(...sequences: readonly number[]): Session {
   const outcome = { kind: 'value', value: new Uint8Array(0) } as const;
-  const replies = new Map(sequences.map((sequence) => [sequence, { index: 0, term: 0, outcome }]));
+  const replies = new SequenceMap(sequences.map((sequence) => [sequence, { index: 0, term: 0, outcome }]));
   return { id: session, timeoutMs: 0, acknowledged: 0, lastApplied: 0, replies, replyBytes: 0 };
 }
 
@@ -172,7 +173,7 @@ describe('machines, across a restore', () => {
   const log = [
     open,
     pay(1, 5),
-    { kind: 'command', origin: origin(2), ...call('shelf', 'put', 'cup') } as Proposal,
+    { kind: 'command', origin: origin(2), calls: [call('shelf', 'put', 'cup')] } as Proposal,
   ];
 
   it('the state of an unregistered machine is kept until it is registered, and included in the next snapshot', () => {

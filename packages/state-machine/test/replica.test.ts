@@ -97,7 +97,7 @@ class AppliedLog {
 
   command(session: SessionId, sequence: number, operation: string, ...args: unknown[]): Applied {
     const origin = { session, sequence, acknowledged: 0 };
-    return this.append({ kind: 'command', origin, ...call('notes', operation, ...args) });
+    return this.append({ kind: 'command', origin, calls: [call('notes', operation, ...args)] });
   }
 
   subscribe(session: SessionId, sequence: number, topic: unknown): Applied {
@@ -106,7 +106,7 @@ class AppliedLog {
   }
 
   query(operation: string): Outcome {
-    return this.replica.query({ consistency: 'local', minIndex: 0, ...call('notes', operation) });
+    return this.replica.query(call('notes', operation));
   }
 
   getPending(subscription: SubscriptionId): readonly unknown[] {
@@ -138,7 +138,7 @@ describe('a command', () => {
   it('is forgotten once its reply was acknowledged, and never runs again', () => {
     log.command(session, 1, 'add', 'news', 'a');
     const origin = { session, sequence: 2, acknowledged: 1 };
-    log.append({ kind: 'command', origin, ...call('notes', 'add', 'news', 'b') });
+    log.append({ kind: 'command', origin, calls: [call('notes', 'add', 'news', 'b')] });
     expect(log.replica.sessions.get(session)?.replies.has(1)).toBe(false);
     expect(getValue(log.command(session, 1, 'add', 'news', 'a').outcome)).toContain('already acknowledged');
     expect(getValue(log.query('all'))).toEqual(['a', 'b']);
@@ -183,7 +183,7 @@ describe('a command', () => {
   it('never sees time go back', () => {
     const at = (sequence: number, time: number): unknown => {
       const origin = { session, sequence, acknowledged: 0 };
-      const applied = log.append({ kind: 'command', origin, ...call('notes', 'look') }, time);
+      const applied = log.append({ kind: 'command', origin, calls: [call('notes', 'look')] }, time);
       return (getValue(applied.outcome) as { time: number }).time;
     };
     expect([at(1, 5_000), at(2, 4_000), at(3, 6_000)]).toEqual([5_000, 5_000, 6_000]);
@@ -197,7 +197,7 @@ describe('an invalid call cannot stop a replica', () => {
       {
         kind: 'command',
         origin: { session: 1 as SessionId, sequence: 1, acknowledged: 0 },
-        ...call('nobody', 'add'),
+        calls: [call('nobody', 'add')],
       },
       'NotFound',
     ],
@@ -206,7 +206,7 @@ describe('an invalid call cannot stop a replica', () => {
       {
         kind: 'command',
         origin: { session: 1 as SessionId, sequence: 1, acknowledged: 0 },
-        ...call('notes', 'drop'),
+        calls: [call('notes', 'drop')],
       },
       'Unimplemented',
     ],
@@ -215,7 +215,7 @@ describe('an invalid call cannot stop a replica', () => {
       {
         kind: 'command',
         origin: { session: 1 as SessionId, sequence: 1, acknowledged: 0 },
-        ...call('notes', 'all'),
+        calls: [call('notes', 'all')],
       },
       'Unimplemented',
     ],
@@ -224,7 +224,7 @@ describe('an invalid call cannot stop a replica', () => {
       {
         kind: 'command',
         origin: { session: 1 as SessionId, sequence: 1, acknowledged: 0 },
-        ...call('notes', 'add', 1, 2),
+        calls: [call('notes', 'add', 1, 2)],
       },
       'InvalidArgument',
     ],
@@ -241,8 +241,7 @@ describe('an invalid call cannot stop a replica', () => {
         encodeProposal({
           kind: 'command',
           origin: { session: 1 as SessionId, sequence: 1, acknowledged: 0 },
-          ...call('notes', 'add'),
-          args: Uint8Array.of(0xff),
+          calls: [{ ...call('notes', 'add'), args: Uint8Array.of(0xff) }],
         }),
       ),
     ],
@@ -327,7 +326,7 @@ describe('the same log', () => {
     log.command(session, 2, 'add', 'news', 'a');
     log.command(session, 3, 'fail', 'x');
     log.command(session, 4, 'look');
-    const replies = (of: Replica): unknown => of.sessions.get(session)?.replies;
+    const replies = (of: Replica): unknown => [...of.sessions.get(session)!.replies];
     const twin = new Replica(jsonCodec);
     twin.register('notes', new Notes());
     for (const [at, data] of log.entries.entries()) twin.apply({ index: at + 1, term: 3, data });

@@ -59,7 +59,7 @@ function started(): Replica {
 
 const origin: RequestId = { session: 1 as SessionId, sequence: 1, acknowledged: 0 };
 const command = (operation: string, ...args: unknown[]): Proposal => {
-  return { kind: 'command', origin, ...call('things', operation, ...args) };
+  return { kind: 'command', origin, calls: [call('things', operation, ...args)] };
 };
 const subscribe: Proposal = { kind: 'subscribe', origin, ...call('things', 'onSet') };
 const all = (replica: Replica): unknown => {

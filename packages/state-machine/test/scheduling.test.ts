@@ -185,7 +185,7 @@ describe('schedule rejects, and the command fails with it,', () => {
   });
 
   it.each(['peek', 'silence'])('%s: not available in queries', (query) => {
-    const request = { consistency: 'local', minIndex: 0, ...call('alarm', query) } as const;
+    const request = call('alarm', query);
     const outcome = log.replicas[0].query(request);
     expect(getValue(outcome)).toContain('is only available while a command runs');
   });
@@ -243,7 +243,9 @@ describe('events notified by timers', () => {
     log.subscribe('any');
     log.command('setFor', 10, 'a');
     const origin = { session: 77 as typeof log.session, sequence: 1, acknowledged: 0 };
-    const applied = log.at(2_000).append({ kind: 'command', origin, ...call('alarm', 'ring', 'no session') });
+    const applied = log
+      .at(2_000)
+      .append({ kind: 'command', origin, calls: [call('alarm', 'ring', 'no session')] });
     expect(getValue(applied.outcome)).toContain('SessionExpired');
     expect(applied.notices).toEqual([{ kind: 'events', key: keyOfAny() }]);
     expect(log.names()).toEqual(['a']);

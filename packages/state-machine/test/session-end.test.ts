@@ -117,11 +117,11 @@ class Cluster {
   ask(session: SessionId, kind: 'command' | 'subscribe', machine: string, name: string, ...args: unknown[]) {
     const sequence = (this.#sequences.get(session) ?? 0) + 1;
     this.#sequences.set(session, sequence);
-    return this.append({
-      kind,
-      origin: { session, sequence, acknowledged: 0 },
-      ...call(machine, name, ...args),
-    });
+    const origin = { session, sequence, acknowledged: 0 };
+    const encoded = call(machine, name, ...args);
+    return this.append(
+      kind === 'command' ? { kind, origin, calls: [encoded] } : { kind, origin, ...encoded },
+    );
   }
 
   of(name: string, replica = this.replicas[0]): Claims {

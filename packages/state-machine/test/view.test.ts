@@ -22,7 +22,7 @@ const open: Proposal = { kind: 'open-session', timeoutMs: 5_000 };
 const put = (sequence: number, key: string, value: string): Proposal => ({
   kind: 'command',
   origin: { session: 1 as SessionId, sequence, acknowledged: 0 },
-  ...call('things', 'put', key, value),
+  calls: [call('things', 'put', key, value)],
 });
 
 interface Item {
@@ -421,7 +421,7 @@ describe('a machine that streams', () => {
 describe('the hashes of a view', () => {
   it('are one for each machine and one for the rest, and change only with their part', async () => {
     const [one, other] = [createReplica(), createReplica()];
-    const shelf: Proposal = { ...put(1, 'a', 'b'), ...call('shelf', 'put', 'cup') };
+    const shelf = { ...put(1, 'a', 'b'), calls: [call('shelf', 'put', 'cup')] };
     const log = [open, shelf];
     for (const replica of [one, other]) for (const at of log.keys()) applyTo(replica, log, at);
     const yieldToEventLoop = async (): Promise<void> => {};
@@ -447,7 +447,7 @@ describe('the hashes of a view', () => {
         .map(({ machine }) => machine);
     other.skip(3);
     expect(changed(other)).toEqual([MASTER_MACHINE]);
-    const again: Proposal = { ...put(2, 'a', 'b'), ...call('shelf', 'put', 'cup') };
+    const again = { ...put(2, 'a', 'b'), calls: [call('shelf', 'put', 'cup')] };
     one.apply({ index: 3, term: 1, data: stamped(again) });
     expect(changed(one)).toEqual([MASTER_MACHINE, machineId('shelf')]);
   });

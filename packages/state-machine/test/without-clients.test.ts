@@ -16,7 +16,7 @@ const session = 1 as SessionId;
 const payment: Proposal = {
   kind: 'command',
   origin: { session, sequence: 2, acknowledged: 0 },
-  ...call('ledger', 'pay', 'ann', 5),
+  calls: [call('ledger', 'pay', 'ann', 5)],
 };
 const log: readonly Proposal[] = [
   { kind: 'open-session', timeoutMs: 5_000 },

@@ -1,5 +1,6 @@
 import type { Clock, Logger } from '@decoraft/base';
 import { StorageError, systemCode } from './errors.js';
+import type { DiskUsage } from './storage.js';
 
 /**
  * The file system operations that this package uses, as a port: tests can simulate losses, delays and damage. Failures
@@ -20,6 +21,8 @@ export interface Disk {
   /** Renames a file, replacing `to` if it exists. Durable only after {@link fsyncDirectory}. */
   rename(from: string, to: string): Promise<void>;
   remove(path: string): Promise<void>;
+  /** Measures the log in a directory, for metrics. */
+  measureUsage?(directory: string): Promise<DiskUsage>;
   /** Makes the names in the directory durable. */
   fsyncDirectory(path: string): Promise<void>;
   /**

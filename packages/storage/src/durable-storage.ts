@@ -22,17 +22,10 @@ import {
   parseSegmentName,
   segmentPath,
 } from './log/segment.js';
-import {
-  type LogOwner,
-  type Metadata,
-  METADATA_FILE,
-  readMetadata,
-  resolveLogOwner,
-  writeMetadata,
-} from './metadata.js';
+import { type Metadata, METADATA_FILE, readMetadata, resolveLogOwner, writeMetadata } from './metadata.js';
 import { nodeDisk } from './node-disk.js';
 import { recoverSnapshots, SnapshotFiles } from './snapshots/snapshot-store.js';
-import type { LogStoreWithStatistics, OpenOptions, Storage } from './storage.js';
+import type { LogOwner, LogStoreWithStatistics, OpenOptions, Storage } from './storage.js';
 
 export interface DurableStorageOptions {
   /** Logs records that recovery discarded (`warn`) and failures (`error`). Silent by default. */
@@ -54,7 +47,7 @@ export interface DurableStorageOptions {
   readonly keptSnapshots?: number;
   /** The file system; {@link nodeDisk} by default. */
   readonly disk?: Disk;
-  /** Times the retries while the disk is full; the system clock by default. */
+  /** Times flushes, and the retries while the disk is full; the system clock by default. */
   readonly clock?: Clock;
   /** Random source for the directory's salt; the system's by default. */
   readonly random?: Random;
@@ -145,8 +138,8 @@ async function openDirectory(
       onDiskFull: options.onDiskFull ?? (() => undefined),
     });
     const snapshots = new SnapshotFiles(places, location);
-    const { cacheBytes } = location;
-    return new DurableLog({ directory, diskId: salt, view, segments, snapshots, lock, logger, cacheBytes });
+    const writeOwner = (next: LogOwner) => writeMetadata(disk, directory, { owner: next, salt });
+    return new DurableLog({ ...location, diskId: salt, owner, writeOwner, view, segments, snapshots, lock });
   } catch (error) {
     await lock.release().catch((failure: unknown) => {
       logger.log('error', `could not release the lock: ${getErrorMessage(failure)}`, { directory });

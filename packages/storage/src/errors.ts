@@ -50,7 +50,7 @@ export class StorageError extends CodedError {
 export function corrupted(file: string, offset: number, problem: string, cause?: unknown): StorageError {
   const message =
     `${file}, byte ${offset}: ${problem}; nothing was changed. ` +
-    `Keep the directory for examination, and replace this node with one that has a new id and an empty directory`;
+    `Keep the directory for examination, and start this node with an empty one`;
   return new StorageError('Corrupted', message, {
     data: { file, offset, problem },
     ...(cause ? { cause } : {}),

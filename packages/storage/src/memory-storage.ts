@@ -14,9 +14,9 @@ import { crc32 } from 'node:zlib';
 import { StorageError } from './errors.js';
 import { toLogChange, withoutSnapshotData } from './log/log-change.js';
 import { LogView } from './log/log-view.js';
-import { type LogOwner, resolveLogOwner } from './metadata.js';
+import { resolveLogOwner } from './metadata.js';
 import { isSameSnapshot } from './snapshots/snapshot-file.js';
-import type { NodeLog, OpenOptions, Storage } from './storage.js';
+import type { LogOwner, NodeLog, OpenOptions, Storage } from './storage.js';
 
 /** A snapshot in memory. Readers share its chunks, which never change. */
 interface SavedSnapshot extends SnapshotDescription {
@@ -166,7 +166,10 @@ export function memoryStorage(random: Random = systemRandom): Storage {
       owner = resolveLogOwner(owner, options, 'this memory log');
       isOpen = true;
       content.view.recoverSnapshot(content.snapshots.newest);
-      return new MemoryLog(content, diskId, () => void (isOpen = false));
+      return new MemoryLog(content, diskId, owner, (last) => {
+        owner = last;
+        isOpen = false;
+      });
     },
   };
 }
@@ -179,18 +182,24 @@ interface Content {
 
 class MemoryLog implements NodeLog {
   readonly diskId: number;
+  owner: LogOwner;
   readonly #content: Content;
   readonly #view: LogView;
-  readonly #release: () => void;
+  readonly #release: (owner: LogOwner) => void;
   /** Resolves when all pending snapshots are saved. Never rejects. */
   #saving: Promise<void> = Promise.resolve();
   #isClosed = false;
 
-  constructor(content: Content, diskId: number, release: () => void) {
+  constructor(content: Content, diskId: number, owner: LogOwner, release: (owner: LogOwner) => void) {
+    this.owner = owner;
     this.diskId = diskId;
     this.#content = content;
     this.#view = content.view;
     this.#release = release;
+  }
+
+  async updateOwner(update: Omit<LogOwner, 'nodeId'>): Promise<void> {
+    this.owner = { nodeId: this.owner.nodeId, ...update };
   }
 
   firstIndex(): Index {
@@ -253,7 +262,7 @@ class MemoryLog implements NodeLog {
     if (this.#isClosed) return this.#saving;
     this.#isClosed = true;
     await this.#saving;
-    this.#release();
+    this.#release(this.owner);
   }
 
   #check(problem?: string): void {

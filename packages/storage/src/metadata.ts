@@ -3,13 +3,7 @@ import { crc32 } from 'node:zlib';
 import { type Disk, readAll, writeAll } from './disk.js';
 import { corrupted, StorageError } from './errors.js';
 import { FORMAT_VERSION } from './log/segment.js';
-import type { OpenOptions } from './storage.js';
-
-/** The node that owns a log. Votes and entries of one node must never be used by another (thesis §3.8). */
-export interface LogOwner {
-  readonly nodeId: string;
-  readonly clusterId?: string;
-}
+import type { LogOwner, OpenOptions } from './storage.js';
 
 /** Checks `options` against the owner of a log. The first node to open a log becomes its owner; others are rejected. */
 export function resolveLogOwner(owner: LogOwner | undefined, options: OpenOptions, place: string): LogOwner {
@@ -28,7 +22,7 @@ export function resolveLogOwner(owner: LogOwner | undefined, options: OpenOption
     );
   }
   const known = owner?.clusterId ?? clusterId;
-  return known === undefined ? { nodeId } : { nodeId, clusterId: known };
+  return { ...owner, nodeId, ...(known !== undefined && { clusterId: known }) };
 }
 
 /**
@@ -87,7 +81,13 @@ function decode(text: string, path: string): Metadata {
   if (typeof nodeId !== 'string' || typeof salt !== 'number') {
     throw corrupted(path, 0, 'nodeId or salt is missing');
   }
-  return { owner: typeof clusterId === 'string' ? { nodeId, clusterId } : { nodeId }, salt };
+  const generation = getField(value, 'generation');
+  const owner = {
+    nodeId,
+    ...(typeof clusterId === 'string' && { clusterId }),
+    ...(typeof generation === 'number' && { generation }),
+  };
+  return { owner, salt };
 }
 
 /** Rejects data in another format: misinterpreting it could lose data. */

@@ -10,16 +10,23 @@ import {
   readSync,
   write,
 } from 'node:fs';
-import { mkdir, open as openHandle, readdir, rename, rm, rmdir, unlink } from 'node:fs/promises';
+import { chmod, mkdir, open as openHandle, readdir, rename, rm, rmdir, unlink } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { lockDirectory } from './directory-lock.js';
+import { measureUsage } from './disk-usage.js';
 import type { Disk, DiskFile, ReadOnlyFile } from './disk.js';
 import { StorageError, systemCode } from './errors.js';
 
+const OWNER_ONLY = 0o700;
+
 export const nodeDisk: Disk = {
   async createDirectory(path) {
-    const created = await mkdir(path, { recursive: true });
-    if (created === undefined) return;
+    const created = await mkdir(path, { recursive: true, mode: OWNER_ONLY });
+    if (created === undefined) {
+      // Best effort: a mounted volume may have another owner. The files themselves are private in any case.
+      if ((await readdir(path)).length === 0) await chmod(path, OWNER_ONLY).catch(() => undefined);
+      return;
+    }
     // A directory's name is stored in its parent, so the parent must be flushed.
     const top = dirname(resolve(created));
     for (let at = resolve(path); at !== top; at = dirname(at)) await fsyncDirectory(dirname(at));
@@ -29,6 +36,7 @@ export const nodeDisk: Disk = {
   openForReading,
   rename,
   remove: unlink,
+  measureUsage,
   fsyncDirectory,
   lock: lockDirectory,
 };

@@ -1,3 +1,4 @@
+import type { DurationHistogram } from '@decoraft/base';
 import type { LogStore, NodeId } from '@decoraft/raft';
 
 export interface OpenOptions {
@@ -28,6 +29,14 @@ export interface Storage {
   open(options: OpenOptions): Promise<NodeLog>;
 }
 
+/** The node that owns a log. Votes and entries of one node must never be used by another (thesis §3.8). */
+export interface LogOwner {
+  readonly nodeId: string;
+  readonly clusterId?: string;
+  /** Set if the node has joined a running cluster: 1 for the first member with its id, 2 for the next. */
+  readonly generation?: number;
+}
+
 /** The log of one node. */
 export interface NodeLog extends LogStore {
   /**
@@ -35,12 +44,32 @@ export interface NodeLog extends LogStore {
    * number has lost its log and votes.
    */
   readonly diskId: number;
+  readonly owner: LogOwner;
+  /** Replaces the owner's cluster and generation, atomically and durably. One call at a time. */
+  updateOwner(update: Omit<LogOwner, 'nodeId'>): Promise<void>;
+  /** Measures the files and their file system; `undefined` if the disk cannot. Absent for a log without files. */
+  measureUsage?(): Promise<DiskUsage | undefined>;
+}
+
+/** Space that a log uses, and that its file system has. */
+export interface DiskUsage {
+  /** Available to this process. */
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+  /** All segments, including preallocated space. */
+  readonly logBytes: number;
+  /** The newest snapshot; 0 if there is none. */
+  readonly snapshotBytes: number;
 }
 
 /** Counters since the log was opened, updated when data becomes durable. */
 export interface LogStatistics {
   /** Flushes of appended batches. Does not count the preparation of segments. */
   readonly fdatasyncs: number;
+  /** Durations of these flushes. */
+  readonly flushDuration: DurationHistogram;
+  /** Milliseconds for which the current flush has been running; 0 between flushes. */
+  readonly flushingMs: number;
   readonly appendedEntries: number;
   /** Bytes of entry data, without format overhead. */
   readonly appendedBytes: number;

@@ -1,10 +1,9 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { spawnSync } from 'node:child_process';
+import { mkdtemp, open, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { identifyProcess, isRunning, lockDirectory } from '../src/directory-lock.js';
+import { lockDirectory, tryLockWithProgram } from '../src/directory-lock.js';
 import type { Disk } from '../src/disk.js';
 import { durableStorage } from '../src/durable-storage.js';
 import { StorageError } from '../src/errors.js';
@@ -23,10 +22,6 @@ afterEach(async () => {
   await rm(directory, { recursive: true, force: true });
 });
 
-async function heldBy(pid: number, started: string): Promise<void> {
-  await writeFile(join(directory, 'lock.5'), JSON.stringify({ state: 'held', holder: { pid, started } }));
-}
-
 describe('the lock', () => {
   it('rejects a second process, naming the first, until the first is killed', async () => {
     const writer = new WriterProcess(directory, 1);
@@ -36,7 +31,6 @@ describe('the lock', () => {
       await expect(storage.open({ nodeId: NODE_A })).rejects.toMatchObject({
         code: 'Unavailable',
         message: expect.stringContaining(`process ${writer.pid}`) as unknown,
-        data: { pid: writer.pid },
       });
       await writer.kill();
       await (await storage.open({ nodeId: NODE_A })).close();
@@ -45,16 +39,12 @@ describe('the lock', () => {
     }
   });
 
-  it('is taken over from a process that no longer runs', async () => {
-    const child = spawn(process.execPath, ['-e', '']);
-    await once(child, 'exit');
-    await heldBy(child.pid ?? 0, '');
-    await (await lockDirectory(directory)).release();
-  });
-
-  it('is taken over from an earlier process whose pid was reused', async () => {
-    await heldBy(process.pid, 'another boot/1');
-    await (await lockDirectory(directory)).release();
+  it('does not depend on process ids, which mean nothing in another container', async () => {
+    await writeFile(join(directory, 'lock'), `process ${process.pid} on db-0`);
+    const lock = await lockDirectory(directory);
+    await writeFile(join(directory, 'lock'), 'process 4194303 on db-1');
+    await expect(lockDirectory(directory)).rejects.toThrow('is in use by process 4194303 on db-1');
+    await lock.release();
   });
 
   it('cannot be acquired twice by the same process', async () => {
@@ -65,36 +55,18 @@ describe('the lock', () => {
   });
 
   it('is acquired by only one of many processes that find it stale at once', async () => {
-    for (let round = 0; round < 20; round++) {
-      await heldBy(process.pid, 'another boot/1');
-      const results = await Promise.allSettled(Array.from({ length: 8 }, () => lockDirectory(directory)));
-      const locks = results.filter((result) => result.status === 'fulfilled');
-      expect(locks.length).toBe(1);
-      await locks[0]?.value.release();
-      for (const name of await readdir(directory)) await rm(join(directory, name));
-    }
+    const results = await Promise.allSettled(Array.from({ length: 8 }, () => lockDirectory(directory)));
+    const locks = results.filter((result) => result.status === 'fulfilled');
+    expect(locks.length).toBe(1);
+    await locks[0]?.value.release();
   });
 
-  it('leaves one file, however often it was acquired', async () => {
-    for (let round = 0; round < 5; round++) await (await lockDirectory(directory)).release();
-    expect(await readdir(directory)).toHaveLength(1);
-  });
-
-  it('leaves no files of interrupted attempts', async () => {
-    await writeFile(join(directory, 'lock.1-0.5.tmp'), '');
-    await (await lockDirectory(directory)).release();
-    expect(await readdir(directory)).toEqual([expect.stringMatching(/^lock\.\d+$/)]);
-  });
-
-  it.each(['garbage', ''])('with content %j is not treated as free', async (content) => {
-    await writeFile(join(directory, 'lock.5'), content);
-    await expect(lockDirectory(directory)).rejects.toMatchObject({ code: 'Corrupted' });
-  });
-
-  it('distinguishes a running process from one that ended', async () => {
-    expect(await isRunning(await identifyProcess(process.pid))).toBe(true);
-    expect(await isRunning({ pid: process.pid, started: '' })).toBe(true);
-    expect(await isRunning({ pid: 2 ** 22 + 1, started: '' })).toBe(false);
+  it('works through the program flock, or says that it is missing', async () => {
+    const [one, other] = [await open(join(directory, 'lock'), 'w'), await open(join(directory, 'lock'), 'w')];
+    const lockBoth = () => [one, other].map(({ fd }) => tryLockWithProgram(fd, 'exclusive'));
+    if (spawnSync('flock').error) expect(lockBoth).toThrow('install one of them');
+    else expect(lockBoth()).toEqual([true, false]);
+    await Promise.all([one.close(), other.close()]);
   });
 });
 

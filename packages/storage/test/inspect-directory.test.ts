@@ -1,6 +1,6 @@
 import type { Index } from '@decoraft/raft';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { durableStorage, type InspectedDirectory, inspectDirectory } from '../src/index.js';
@@ -45,7 +45,7 @@ it('a directory that is written, compacted and recycled during inspection never 
     const before = progress.durable;
     const { damages, lock, log: found } = await inspected(directory, round % 2 === 0);
     expect(damages).toEqual([]);
-    expect(lock).toEqual({ kind: 'held', pid: process.pid });
+    expect(lock).toEqual({ kind: 'held', holder: `process ${process.pid} on ${hostname()}` });
     expect(found?.lastIndex).toBeGreaterThanOrEqual(Math.max(last, before));
     expect(found?.lastIndex).toBeLessThanOrEqual(log.lastIndex());
     last = found?.lastIndex ?? 0;
@@ -54,5 +54,5 @@ it('a directory that is written, compacted and recycled during inspection never 
   progress.isEnded = true;
   await writing;
   await log.close();
-  expect((await inspected(directory, true)).lock.kind).toBe('released');
-}, 60_000);
+  expect((await inspected(directory, true)).lock.kind).toBe('free');
+});

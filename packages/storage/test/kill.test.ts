@@ -23,6 +23,8 @@ it(`a writer killed ${ROUNDS} times loses no acknowledged entry and leaves none 
       expect(await writer.line()).toBe('open');
       const until = 1 + Math.floor(random() * 60);
       for (let count = 0; count < until; count++) await writer.line();
+      // The writer waits for its snapshots and compactions, so this many batches include some.
+      if (round === 1) for (let count = 0; count < 100; count++) await writer.line();
       await writer.kill();
       for await (const line of { [Symbol.asyncIterator]: () => writer.lines }) acknowledged = Number(line);
 
@@ -45,4 +47,4 @@ it(`a writer killed ${ROUNDS} times loses no acknowledged entry and leaves none 
   } finally {
     await rm(directory, { recursive: true });
   }
-}, 120_000);
+});

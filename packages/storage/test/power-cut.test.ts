@@ -105,7 +105,6 @@ it.each(SCRIPTS)(
       expect(operations).toBeLessThan(400);
     }
   },
-  120_000,
 );
 
 /** Cuts the power before one operation of the script. Returns false if the script has fewer operations. */

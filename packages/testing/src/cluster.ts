@@ -103,6 +103,8 @@ export interface ClusterOptions {
   readonly randomness: Randomness;
   readonly machines: Machines;
   readonly membership: boolean;
+  /** Whether clients need a token: their principal as JSON. */
+  readonly authenticates: boolean;
   readonly settings: Partial<HostSettings>;
   readonly limits: Partial<RpcLimits>;
   readonly nodes: number;
@@ -265,8 +267,6 @@ export class SimulatedCluster {
     if (!this.#mayEnd(node, code, phase)) return world.fail(error);
     if (DISK_ERRORS.has(code)) this.#endedByDisk += 1;
     if (code === 'Corrupted') node.disk.noticed();
-    // A node without its data waits for the operator.
-    if (node.isWiped) return;
     world.after(millisecondsBetween(this.#supervision, ...RESTART_MS), 'restart', () => {
       if (this.#heldDown.has(node.id)) return;
       this.#lastStartMs = world.nowMs;
@@ -278,7 +278,6 @@ export class SimulatedCluster {
     if (DISK_ERRORS.has(code)) return this.#excused.has(node.id);
     // A node without free disk space cannot create its log. A running node waits for space instead.
     if (code === 'DiskFull') return phase === 'starting' && node.disk.isFull;
-    if (node.isWiped) return code === 'ClusterMismatch';
     // A joining node found no leader, or was removed before it had joined.
     return !node.hasStarted && (code === 'Unavailable' || (code === 'InvalidArgument' && node.isNewcomer));
   }
@@ -286,5 +285,5 @@ export class SimulatedCluster {
 
 export function createProbe(node: SimulatedNode): NodeProbe | undefined {
   const { id, isWiped, lives: life, machines, raft } = node;
-  return raft && !isWiped ? { id, life, raft, machines } : undefined;
+  return raft && !isWiped ? { id: raft.status?.id ?? id, life, raft, machines } : undefined;
 }

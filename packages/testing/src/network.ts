@@ -310,7 +310,10 @@ export class SimulatedNetwork {
     client.events = events;
     this.#connections.add(connection);
     port.accepted.add(server);
-    const serverEvents = port.accept(server);
+    const node = options.credentials?.node;
+    const certificate =
+      node === undefined ? undefined : { commonName: node, uris: [`decoraft://cluster/${node}`] };
+    const serverEvents = port.accept(Object.assign(server, { certificate }));
     server.events = {
       message: (message) => serverEvents.message(message),
       drained: () => serverEvents.drained(),

@@ -1,5 +1,5 @@
-import { getErrorMessage, type Random } from '@decoraft/base';
-import type { Cluster } from '@decoraft/client';
+import { getErrorMessage, type Principal, type Random, toPrincipal } from '@decoraft/base';
+import type { Cluster, ConnectOptions } from '@decoraft/client';
 import { DEFAULT_SETTINGS, type HostSettings } from '@decoraft/host';
 import { DecoraftError } from '@decoraft/protocol';
 import type { Message } from '@decoraft/raft';
@@ -57,6 +57,8 @@ export interface WorkloadContext {
   readonly client: Cluster;
   /** The client's name, such as `client-1`. */
   readonly name: string;
+  /** The client's entry in the option `principals`; anonymous without it. */
+  readonly principal: Principal;
   /** How often this client has run the workload before. */
   readonly round: number;
   /**
@@ -72,6 +74,14 @@ export interface WorkloadContext {
    * @returns The result of the call; `undefined` if it failed.
    */
   readonly record: <Output>(input: unknown, call: () => Promise<Output>) => Promise<Output | undefined>;
+  /**
+   * Starts another process on this client's computer, and calls `main` in it with a connection of its own. `kill` ends
+   * the process without any cleanup. Kill it in `lastRound` at the latest.
+   */
+  readonly spawn: (
+    main: (client: Cluster) => unknown,
+    options?: Pick<ConnectOptions, 'logger' | 'onSessionExpired' | 'sessionTimeoutMs'>,
+  ) => { kill(): void };
   /** Waits in virtual time. */
   readonly sleep: (durationMs: number) => Promise<void>;
 }
@@ -95,6 +105,11 @@ export interface SimulationOptions {
   readonly nodes?: number;
   /** Number of clients, 0 to 100; 2 by default. */
   readonly clients?: number;
+  /**
+   * Enables authentication and the check of roles. The first client acts as the first principal, and so on in rotation.
+   * TLS is not simulated. By default, all clients are anonymous and may call everything.
+   */
+  readonly principals?: readonly Principal[];
   /**
    * Number of clients that reach only one node, as behind a load balancer. That node must serve them even as a
    * follower. The first client is tied to the first node, the second to the second, and so on. 0 by default.
@@ -199,6 +214,7 @@ export function checkOptions(options: SimulationOptions): void {
     faultEveryMs,
   );
   checkSettings(settings);
+  checkPrincipals(options.principals);
   assertOption(limits === undefined || isRecord(limits), 'limits', 'an object', limits);
   const areFaultIds =
     withoutFaults === undefined || (Array.isArray(withoutFaults) && withoutFaults.every(isFaultId));
@@ -228,6 +244,15 @@ function checkSettings(settings: unknown = {}): void {
       type === 'number' ? 'a number of at least 0' : `a ${type}`,
       value,
     );
+  }
+}
+
+function checkPrincipals(principals: unknown = []): void {
+  assertOption(Array.isArray(principals), 'principals', 'an array', principals);
+  try {
+    for (const principal of principals as readonly Principal[]) toPrincipal(principal);
+  } catch (thrown) {
+    throw createOptionError(`principals: ${getErrorMessage(thrown)}`);
   }
 }
 

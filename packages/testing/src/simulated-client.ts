@@ -1,5 +1,5 @@
-import { type Random, sleep } from '@decoraft/base';
-import { type Cluster, connect } from '@decoraft/client';
+import { ANONYMOUS, type Principal, type Random, sleep } from '@decoraft/base';
+import { type Cluster, connect, type ConnectOptions } from '@decoraft/client';
 import type { RpcLimits } from '@decoraft/rpc';
 import type { HistoryRecorder } from './checkers/history.js';
 import { ClientMonitor, isCertainlyNotDone, isExpected } from './client-monitor.js';
@@ -11,6 +11,7 @@ import type { SimulatedProcess } from './simulated-process.js';
 export interface ClientOptions {
   readonly world: World;
   readonly name: string;
+  readonly principal: Principal | undefined;
   readonly randomness: Randomness;
   readonly history: HistoryRecorder;
   readonly workload: Workload;
@@ -32,6 +33,7 @@ export class SimulatedClient {
   readonly #process: SimulatedProcess;
   readonly #random: Random;
   #rounds = 0;
+  #spawned = 0;
   #phase: 'working' | 'stopping' | 'stopped' = 'working';
   #isPaused = false;
   #isIdle = false;
@@ -102,7 +104,8 @@ export class SimulatedClient {
   }
 
   async #work(): Promise<void> {
-    const client = await this.#connect();
+    const client = await this.#connect(this.#process, { interceptors: [this.monitor.interceptor] });
+    if (client) this.monitor.connected(client);
     while (this.#phase === 'working') {
       this.#isIdle = this.#isPaused;
       if (client && !this.#isIdle) await this.#round(client, this.#options.workload);
@@ -113,34 +116,55 @@ export class SimulatedClient {
     await client?.close();
   }
 
-  async #connect(): Promise<Cluster | undefined> {
-    const { addresses, limits, name, randomness, world } = this.#options;
-    const random = randomness.fork(`connection of ${name}`);
-    const transport = world.network.dialer(name, this.#process);
-    while (this.#phase === 'working') {
+  #spawn(main: (client: Cluster) => unknown, options: ConnectOptions = {}): { kill(): void } {
+    const { randomness, world } = this.#options;
+    const name = `${this.name}.${++this.#spawned}`;
+    const random = randomness.fork(`workload of ${name}`);
+    const clock = new MachineClock(world.scheduler, integerBetween(random, -CLOCK_SKEW_MS, CLOCK_SKEW_MS));
+    const onUncaught = (error: unknown): void => world.fail(error);
+    const child = world.process({ name, clock, random, onUncaught });
+    child.schedule(0, 'start', () => {
+      this.#connect(child, options)
+        .then((client) => client && main(client))
+        .catch(rethrowUnexpected)
+        .catch(onUncaught);
+    });
+    return {
+      kill: () => {
+        child.kill();
+        world.network.ended(child, this.name, 'killed');
+      },
+    };
+  }
+
+  async #connect(process: SimulatedProcess, options: ConnectOptions): Promise<Cluster | undefined> {
+    const { addresses, limits, name, principal, randomness, world } = this.#options;
+    const token = principal && JSON.stringify(principal);
+    const random = randomness.fork(`connection of ${process.name}`);
+    const transport = world.network.dialer(name, process);
+    const { clock } = process;
+    while (this.#phase === 'working' || process !== this.#process) {
       try {
-        const { clock } = this.#process;
-        const interceptors = [this.monitor.interceptor];
-        const client = await connect(addresses(), { clock, random, transport, limits, interceptors });
-        this.monitor.connected(client);
-        return client;
+        return await connect(addresses(), { clock, random, transport, limits, token, ...options });
       } catch (error) {
         rethrowUnexpected(error);
-        await sleep(this.#process.clock, RECONNECT_MS);
+        await sleep(clock, RECONNECT_MS);
       }
     }
     return undefined;
   }
 
   async #round(client: Cluster, workload: Workload): Promise<void> {
-    const { name } = this.#options;
+    const { name, principal = ANONYMOUS } = this.#options;
     try {
       await workload({
         client,
         name,
+        principal,
         round: this.#rounds,
         random: this.#random,
         record: (input, call) => this.#record(input, call),
+        spawn: (main, options) => this.#spawn(main, options),
         sleep: (durationMs) => sleep(this.#process.clock, durationMs),
       });
     } catch (error) {

@@ -1,4 +1,4 @@
-import type { Random } from '@decoraft/base';
+import type { Principal, Random } from '@decoraft/base';
 import type { HostSettings } from '@decoraft/host';
 import { defaultLimits, type RpcLimits } from '@decoraft/rpc';
 import { assembleNode, type DecoraftNode, type JoinOptions, type RaftService } from '@decoraft/server';
@@ -31,6 +31,8 @@ export interface NodeOptions {
   readonly join?: JoinOptions & { readonly seeds: readonly string[] };
   readonly machines: Machines;
   readonly membership: boolean;
+  /** Whether clients need a token: their principal as JSON. */
+  readonly authenticates: boolean;
   readonly settings: Partial<HostSettings>;
   readonly limits: Partial<RpcLimits>;
   readonly randomness: Randomness;
@@ -104,9 +106,9 @@ export class SimulatedNode {
     return this.#options.join !== undefined;
   }
 
-  /** Whether the node lost its disk. The other nodes must then reject it under its old ID. */
+  /** Whether the node lost its disk and has not joined as a new generation. */
   get isWiped(): boolean {
-    return this.#isWiped;
+    return this.#isWiped && (this.raft?.status?.id ?? this.id) === this.id;
   }
 
   get isUp(): boolean {
@@ -189,9 +191,10 @@ export class SimulatedNode {
     this.#isWiped = true;
   }
 
-  /** A node that lost votes or acknowledged entries must not take part under its old ID. */
+  /** A node that lost votes or acknowledged entries may only take part as a new generation. */
   #assertStaysOut(raft: RaftService): void {
     const fail = (): void => {
+      if (!this.isWiped) return;
       this.#options.world.fail(new Error(`${this.id} takes part under its old ID although it lost its disk`));
     };
     if (raft.status) fail();
@@ -225,6 +228,7 @@ export class SimulatedNode {
           limits: this.#limits,
           listen: address,
           onFatal: ended,
+          ...(this.#options.authenticates && { auth: ({ token = '' }) => JSON.parse(token) as Principal }),
           ...(join && { join }),
         },
         {

@@ -68,12 +68,13 @@ export class Simulation {
     this.#world = world;
     world.scheduler.trace.observe = options.onEvent;
     this.#history = new HistoryRecorder(() => world.nowMs);
-    const { limits = {}, machines, membership = false } = options;
+    const { limits = {}, machines, membership = false, principals = [] } = options;
     const settings = { ...drawSettings(randomness.fork('settings')), ...options.settings };
     this.#cluster = new SimulatedCluster({
       world,
       randomness,
       machines,
+      authenticates: principals.length > 0,
       membership,
       settings,
       limits,
@@ -90,6 +91,7 @@ export class Simulation {
         world,
         name,
         randomness,
+        principal: principals[at % principals.length],
         history: this.#history,
         workload,
         lastRound,

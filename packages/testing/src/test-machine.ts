@@ -1,4 +1,4 @@
-import { getErrorMessage } from '@decoraft/base';
+import { type CheckAccess, getErrorMessage, type Principal, toPrincipal } from '@decoraft/base';
 import {
   checkArguments,
   DecoraftError,
@@ -14,6 +14,7 @@ import {
   type SessionId,
 } from '@decoraft/protocol';
 import { decodeValue, encodeValue } from '@decoraft/rpc';
+import { AuthenticatedCaller } from '@decoraft/rpc/server';
 import {
   type EventSource,
   getOperations,
@@ -26,6 +27,8 @@ import {
 export interface TestMachineOptions {
   /** Log time at the start, in milliseconds since 1970, above 0. 2030-01-01T00:00:00Z by default. */
   readonly timeMs?: number;
+  /** The first value of {@link TestMachineControls.$principal}. */
+  readonly principal?: Principal;
 }
 
 /** Controls the time and the caller of a {@link TestMachine}. The `$` separates these names from its operations. */
@@ -34,6 +37,11 @@ export interface TestMachineControls {
   readonly $time: number;
   /** The `context.session` of the next command. One is open from the start; assign another to act as another client. */
   $session: SessionId;
+  /**
+   * The caller of the next operations, which throw `PermissionDenied` without a declared role. Assigning it also selects
+   * a session of that principal. By default `undefined`: as on a node without authentication, no role is checked.
+   */
+  $principal: Principal | undefined;
   /**
    * Advances the time by `durationMs`, at least 0, and fires each timer at its due time.
    *
@@ -94,12 +102,12 @@ const MAX_ENTRIES_AT_ONE_TIME = 1_000;
  */
 export function testMachine<Machine extends StateMachine>(
   machine: Machine,
-  { timeMs = DEFAULT_TIME_MS }: TestMachineOptions = {},
+  { principal, timeMs = DEFAULT_TIME_MS }: TestMachineOptions = {},
 ): TestMachine<Machine> {
   if (!Number.isFinite(timeMs) || timeMs <= 0) {
     throw new DecoraftError('InvalidArgument', `testMachine: timeMs must be a number above 0, got ${timeMs}`);
   }
-  return new MachineDriver(machine, timeMs) as TestMachineControls as TestMachine<Machine>;
+  return new MachineDriver(machine, timeMs, principal) as TestMachineControls as TestMachine<Machine>;
 }
 
 /** Writes the entries that a leader would, and applies each at once. Defines a method per operation. */
@@ -111,10 +119,13 @@ class MachineDriver implements TestMachineControls {
   /** Encoded values by subscription key. */
   readonly #events = new Map<string, Uint8Array[]>();
   #timeMs: number;
+  #principal: Principal | undefined;
+  /** The last session of each principal ID. */
+  readonly #sessions = new Map<string | undefined, SessionId>();
   /** Never cleared, so that a test that expects another error does not hide it. */
   #defect: DecoraftError | undefined;
 
-  constructor(machine: StateMachine, timeMs: number) {
+  constructor(machine: StateMachine, timeMs: number, principal: Principal | undefined) {
     this.#timeMs = timeMs;
     this.#table = getOperations(machine);
     this.#replica = new Replica(
@@ -130,6 +141,7 @@ class MachineDriver implements TestMachineControls {
     this.#recordEvents();
     const machines = [{ machine: id, name, version, table: encodeOperationTable(table) }];
     this.#apply({ kind: 'agree-machines', onlyFirst: true, machines });
+    this.#principal = principal && toPrincipal(principal);
     this.$session = this.$openSession();
     for (const operation of table.operations) {
       Object.defineProperty(this, operation.name, {
@@ -137,6 +149,26 @@ class MachineDriver implements TestMachineControls {
       });
     }
   }
+
+  get $principal(): Principal | undefined {
+    return this.#principal;
+  }
+
+  set $principal(principal: Principal | undefined) {
+    this.#sessions.set(this.#principal?.id, this.$session);
+    this.#principal = principal && toPrincipal(principal);
+    this.$session = this.#sessions.get(principal?.id) ?? this.$openSession();
+  }
+
+  readonly #checkAccess: CheckAccess = (access, call) => {
+    if (!this.#principal) return;
+    const identity = { principal: this.#principal, node: undefined, expiresAtMs: Infinity };
+    try {
+      new AuthenticatedCaller(identity, {}, () => undefined).checkAccess(access, call);
+    } catch (thrown) {
+      throw DecoraftError.from(thrown);
+    }
+  };
 
   get $time(): number {
     return this.#timeMs;
@@ -163,7 +195,7 @@ class MachineDriver implements TestMachineControls {
   }
 
   $endSession(session: SessionId): void {
-    this.#apply({ kind: 'close-session', session });
+    this.#apply({ kind: 'expire-sessions', sessions: [session] });
     this.#runDueWork();
   }
 
@@ -189,21 +221,21 @@ class MachineDriver implements TestMachineControls {
         event: operation.name,
         parameters: args,
       });
+      replica.machines.checkSubscription(key, this.#checkAccess);
       return (this.#events.get(key) ?? []).map((value) => decodeValue(value));
     }
     checkArguments(operation, types, args, `${machine}.${operation.name}`);
     const call = { machine: this.#id, operation: operation.id as OperationId, args: encodeValue(args) };
-    if (operation.kind === 'qry')
-      return unwrap(replica.query({ ...call, consistency: 'local', minIndex: 0 }));
+    if (operation.kind === 'qry') return unwrap(replica.query(call, this.#checkAccess));
     const acknowledged = replica.sessions.get(this.$session)?.lastApplied ?? 0;
     const origin = { session: this.$session, sequence: acknowledged + 1, acknowledged };
-    return this.#apply({ kind: 'command', origin, ...call });
+    return this.#apply({ kind: 'command', origin, calls: [call] });
   }
 
   #apply(proposal: Proposal): unknown {
     const replica = this.#replica;
-    replica.check(proposal);
-    const data = encodeTimestampedProposal(this.#timeMs, encodeProposal(proposal));
+    replica.check(proposal, this.#checkAccess);
+    const data = encodeTimestampedProposal(this.#timeMs, encodeProposal(proposal), this.#principal);
     const { effects = [], outcome } = replica.apply({ index: replica.appliedIndex + 1, term: 1, data });
     if (this.#defect) throw this.#defect;
     // A node only logs the errors of timers and hooks.

@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { FAULT_KINDS, type FaultWeights, simulate } from '../src/index.js';
 import { counterRun } from './support/counter-run.js';
+import { scaled } from '../../../test/support/seeds.js';
 
 vi.setConfig({ testTimeout: 300_000 });
 
@@ -41,7 +42,7 @@ describe('fixed bugs', () => {
 
   it('a node that lost its disk waits if the only node that replies is too far behind to know it', async () => {
     // Before the fix, such nodes joined and had to be killed by the simulator. See `test/membership.test.ts`.
-    for (const seed of [7004, 9002, 9007, 9035]) {
+    for (const seed of [7004, 9002, 9007, 9035].slice(0, scaled(1))) {
       const { operations } = await simulate(
         counterRun({ seed, clients: 3, faultEveryMs: 300, faults: DISKS_ARE_LOST }),
       );

@@ -22,7 +22,7 @@ function countFaults({ report }: SimulationFailed): number {
 it('a failure is reduced to the faults that it needs', async () => {
   const options = counterRun({ seed: 2, durationMs: 8_000, checks: [noRestarts] });
   const failure = await catchFailure(options);
-  const shorter = await shrink(options, failure);
+  const shorter = await shrink(options, failure, { limitMs: Infinity });
   expect(countFaults(failure)).toBeGreaterThan(1);
   expect(countFaults(shorter)).toBe(1);
   expect(shorter.broken).toBe(failure.broken);

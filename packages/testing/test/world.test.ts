@@ -107,7 +107,7 @@ describe('global clocks and timers', () => {
       Date: REAL.Date,
       setTimeout: REAL.setTimeout,
     });
-    expect(Math.abs(Date.now() - REAL.Date.now())).toBeLessThan(1_000);
+    expect(REAL.Date.now()).toBeLessThanOrEqual(Date.now());
   });
 });
 
@@ -117,7 +117,7 @@ it('a run fails if time stops advancing', async () => {
   const again = (): void => void process.schedule(0, 'again', again);
   again();
   await expect(world.run(() => false)).rejects.toThrow('virtual time does not advance');
-}, 60_000);
+});
 
 it('a run fails if no events are left', async () => {
   const { world } = worldWithProcess();

@@ -12,7 +12,7 @@ const PROCESS_FAULTS = 0.65;
 /** Probability that both occur at once. Three nodes then rarely have a majority. */
 const DOUBLE_FAULTS = 0.15;
 
-/** Faults that come first, so that even short runs include them. */
+/** Faults that come first, so that even short runs include them. A fault of links between nodes always follows. */
 const CERTAIN: readonly ProcessFault[] = [
   { kind: 'kill', victim: 'leader', forMs: 500 },
   { kind: 'pause', victim: 'leader', forMs: 2_000 },
@@ -47,13 +47,13 @@ async function breakNodes(
   mayGoOn: () => boolean,
 ): Promise<void> {
   const random = seededRandom(seed);
-  const certain = [...CERTAIN];
-  while (mayGoOn()) {
+  for (let round = 0; round <= CERTAIN.length || mayGoOn(); round++) {
     await pause(500 + random() * 2_500);
-    const first = certain.shift();
-    const [kind, isDouble] = first ? [0, false] : [random(), random() < DOUBLE_FAULTS];
+    const first = CERTAIN[round];
+    const [kind, isDouble] =
+      round <= CERTAIN.length ? [first ? 0 : 1, false] : [random(), random() < DOUBLE_FAULTS];
     const [ofProcess, ofLinks] = [first ?? planProcessFault(random), planNetworkFault(random, 'nodes')];
-    if (!mayGoOn()) return;
+    if (round > CERTAIN.length && !mayGoOn()) return;
     await Promise.all([
       ...(kind < PROCESS_FAULTS || isDouble ? [processes.perform(ofProcess)] : []),
       ...(kind >= PROCESS_FAULTS || isDouble ? [network.perform(ofLinks)] : []),

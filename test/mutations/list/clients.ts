@@ -32,9 +32,8 @@ export const CLIENTS: readonly Mutation[] = [
     point: 'C39',
     theme: 'everything',
     file: 'packages/client/src/command-pipeline.ts',
-    find: 'encodeClientProposal(createProposal({ ...origin, acknowledged: session.acknowledged }));\n',
-    replace:
-      'encodeClientProposal(createProposal({ ...session.next(), acknowledged: 0 * origin.acknowledged }));\n',
+    find: '      sequence: first.origin!.sequence,\n      acknowledged: session.acknowledged,\n',
+    replace: '      sequence: 1_000 * number,\n      acknowledged: 1_000 * number - 1,\n',
   },
   {
     name: 'a command with a lost reply is reported as not executed',

@@ -11,7 +11,8 @@ const PAGE = 50;
 const room = decodeURIComponent(location.hash.slice(1)) || 'lobby';
 const view = new View(room);
 const addresses = (await (await fetch('/cluster.json')).json()) as readonly string[];
-const cluster = await connect(addresses);
+// A closed page stays in the list of those present until its session ends.
+const cluster = await connect(addresses, { sessionTimeoutMs: 15_000 });
 const chat = new ChatRoomClient(cluster, 'chat').with({ timeoutMs: TIMEOUT_MS });
 
 showConnection(cluster);

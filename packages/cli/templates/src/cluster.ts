@@ -4,8 +4,12 @@ import { fileURLToPath } from 'node:url';
 import { peers } from './peers.js';
 
 const nodeFile = fileURLToPath(new URL('./node.ts', import.meta.url));
+const list = Object.entries(peers).map(([id, address]) => `${id}=${address}`);
 const nodes = Object.keys(peers).map((id) =>
-  spawn(process.execPath, ['--import', 'tsx', nodeFile, id], { stdio: 'inherit' }),
+  spawn(process.execPath, ['--import', 'tsx', nodeFile], {
+    stdio: 'inherit',
+    env: { ...process.env, DECORAFT_ID: id, DECORAFT_PEERS: list.join() },
+  }),
 );
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {

@@ -2,13 +2,13 @@ import { createDeferred, type Random, type VirtualClock } from '@decoraft/base';
 import {
   decodeProposal,
   DecoraftError,
-  encodeReply,
+  encodeResponse,
   type ErrorCode,
   type RequestId,
   type Outcome,
   type Reply,
 } from '@decoraft/protocol';
-import { type CallOptions, type Channel, encodeValue, RpcError } from '@decoraft/rpc';
+import { type CallOptions, type Channel, decodeValue, encodeValue, RpcError } from '@decoraft/rpc';
 import type { NodeRouter, Route } from '../../src/nodes.js';
 
 const NO_BYTES = new Uint8Array(0);
@@ -94,10 +94,16 @@ export class LossyGroup {
     await this.#after(1);
     if (this.#happens(0.3)) throw refusal(this.#random);
     if (this.#happens(0.3)) throw new RpcError('Unavailable', 'the request was lost', { sent: true });
-    const reply = this.#apply(payload);
+    const replies = this.#apply(payload);
     await this.#after(1);
     if (this.#happens(0.3)) throw new RpcError('Unavailable', 'the reply was lost', { sent: true });
-    return encodeReply(reply);
+    // Like a response that has no room for all replies.
+    const count = this.#happens(0.3) ? Math.ceil(replies.length / 2) : replies.length;
+    return encodeResponse(
+      { cluster: 1, leaderAddress: undefined, replies: replies.slice(0, count) },
+      'command',
+      Infinity,
+    );
   }
 
   /** Applies the request after its deadline, or never. */
@@ -107,10 +113,9 @@ export class LossyGroup {
     throw new RpcError('DeadlineExceeded', 'x', { sent: true });
   }
 
-  #apply(payload: Uint8Array): Reply {
+  #apply(payload: Uint8Array): readonly Reply[] {
     const proposal = decodeProposal(payload);
     const reply = (outcome: Outcome): Reply => ({
-      cluster: 1,
       index: ++this.#index,
       term: 1,
       outcome,
@@ -118,14 +123,17 @@ export class LossyGroup {
     if (proposal.kind === 'open-session') {
       const opened = reply({ kind: 'value', value: NO_BYTES });
       this.sessions.set(opened.index, { last: 0, acknowledged: 0, replies: new Map() });
-      return opened;
+      return [opened];
     }
     if (proposal.kind !== 'command') throw new Error(`${proposal.kind} is not for this group`);
-    this.received++;
-    return this.#once(proposal.origin, reply, () => {
-      this.applied.push(new TextDecoder().decode(proposal.args));
-      return reply({ kind: 'value', value: encodeValue(this.applied.length) });
-    });
+    const { calls, origin } = proposal;
+    this.received += calls.length;
+    return calls.map(({ args }, at) =>
+      this.#once({ ...origin, sequence: origin.sequence + at }, reply, () => {
+        this.applied.push(...(decodeValue(args) as string[]));
+        return reply({ kind: 'value', value: encodeValue(this.applied.length) });
+      }),
+    );
   }
 
   #once(origin: RequestId, reply: (outcome: Outcome) => Reply, execute: () => Reply): Reply {

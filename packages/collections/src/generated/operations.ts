@@ -2,10 +2,13 @@
 /* eslint-disable */
 export * from './barriers.operations.js';
 export * from './counter.operations.js';
+export * from './cron-jobs.operations.js';
 export * from './elections.operations.js';
 export * from './locks.operations.js';
 export * from './queues.operations.js';
+export * from './rate-limits.operations.js';
 export * from './replicated-map.operations.js';
 export * from './replicated-set.operations.js';
+export * from './result-store.operations.js';
 export * from './semaphores.operations.js';
 export * from './value.operations.js';

@@ -4,7 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Queues as Source } from '../queues.machine.js';
 import { TABLE } from './queues.table.js';
 
-export const Queues: typeof Source = defineOperations(Source, TABLE, {
-  atomic: ['register', 'acknowledge', 'extend'],
-});
+export const Queues: typeof Source = defineOperations(Source, TABLE, { atomic: ['register', 'extend'] });
 export type Queues = Source;

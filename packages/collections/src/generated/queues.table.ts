@@ -5,30 +5,50 @@
 export const TABLE = `
 machine Queues
 sub onDelivered(waiter: number): QueueDeliveryNotice
+sub onChanged(name: string): ItemStatus
+sub onEnded(name: string, id: number): ItemStatus
 cmd register(): number
 cmd configure(name: string, settings: { maxItems?: number; maxAttempts?: number; deadLetters?: string;
-  deduplicationMs?: number; onSessionEnd?: "redeliver" | "wait" }): void
+  deduplicationMs?: number; onSessionEnd?: "redeliver" | "wait"; isPaused?: boolean; maxInFlight?: number;
+  rateLimit?: number; rateWindowMs?: number; maxResults?: number }): void
 cmd enqueue(name: string, request: EnqueueRequest): Enqueued
+cmd repeat(name: string, key: string, body: Data, everyMs: number): void
+cmd stopRepeating(name: string, key: string): boolean
+cmd remove(name: string, id: number): boolean
 cmd receive(name: string, request: ReceiveRequest): ReceiveResponse
 cmd withdraw(name: string, waiter: number, requestId: number): void
-cmd acknowledge(name: string, receipt: number): void
+cmd acknowledge(name: string, receipt: number, completion?: Completion): void
+cmd setProgress(name: string, receipt: number, progress: Data): void
 cmd extend(name: string, receipt: number, visibilityMs: number): void
-cmd reject(name: string, receipt: number, delayMs: number): void
+cmd reject(name: string, receipt: number, delayMs: number, reason?: string): void
+qry listFailed(name: string, after?: number, limit?: number): Failed[]
+cmd retryFailed(name: string, ids: number[]): number
+cmd removeFailed(name: string, ids: number[]): number
 cmd endDelay(name: string, id: number): void
+cmd enqueueRepeated(name: string, key: string): void
+cmd endRateWindow(name: string): void
 cmd expire(name: string, receipt: number): void
 cmd unregister(waiter: number): void
 qry count(name: string): QueueCounts
+qry getStatus(name: string, id: number): ItemStatus | undefined
 qry getSettings(name: string): QueueSettings
+type Completion = { result?: Data | undefined; forward?: { queue: string; item: Data }[] }
 type Data = null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data |
   undefined> | Map<Data, Data> | Set<Data>
-type Delivered = { id: number; body: Data; receipt: number; attempts: number; enqueuedAtMs: number;
-  from?: string }
-type EnqueueRequest = { body: Data; delayMs: number; deduplicationId?: string }
+type Delivered = { id: number; body: Data; receipt: number; keepResult?: boolean; attempts: number;
+  enqueuedAtMs: number; from?: string }
+type EnqueueRequest = { body: Data; delayMs: number; deduplicationId?: string; options?: ItemOptions }
 type Enqueued = { id: number; isDuplicate: boolean }
+type Failed = { id: number; body: Data; position: number; reason: string; attempts: number;
+  failedAtMs: number }
+type ItemOptions = { priority?: number; maxAttempts?: number; keepResult?: boolean }
+type ItemStatus = { id: number; state: "ready" | "delayed" | "delivered" | "completed" | "failed" | "removed";
+  progress?: Data | undefined; result?: Data | undefined; reason?: string }
 type QueueCounts = { ready: number; delayed: number; delivered: number; receivers: number }
 type QueueDeliveryNotice = { requestId: number; kind: "delivered"; items: Delivered[] }
 type QueueSettings = { maxItems: number; maxAttempts: number; deadLetters: string; deduplicationMs: number;
-  onSessionEnd: "redeliver" | "wait" }
+  onSessionEnd: "redeliver" | "wait"; isPaused: boolean; maxInFlight: number; rateLimit: number;
+  rateWindowMs: number; maxResults: number }
 type ReceiveRequest = { waiter: number; requestId: number; max: number; visibilityMs: number;
   shouldWait: boolean }
 type ReceiveResponse = { kind: "delivered"; items: Delivered[] } | { kind: "waiting" } | { kind: "empty" } |

@@ -358,7 +358,7 @@ describe('a replicated map', () => {
       for (let at = 0; at < COUNT; at++) log.command(session, 'set', key(at), at, { ttlMs: 100 });
       log.command(session, 'set', 'kept', 1);
       log.takeNotifications();
-    }, 60_000);
+    });
 
     it('hides all of them at once and removes 2,000 per entry, even if restored in between', () => {
       const removed: number[] = [];

@@ -125,13 +125,14 @@ export class MachineLog {
   /** @throws Refused */
   command(session: SessionId, name: string, ...args: readonly unknown[]): unknown {
     return getValue(
-      this.#append({ kind: 'command', origin: this.#origin(session), ...createCall(name, args) }).outcome,
+      this.#append({ kind: 'command', origin: this.#origin(session), calls: [createCall(name, args)] })
+        .outcome,
     );
   }
 
   /** @throws Refused */
   query(name: string, ...args: readonly unknown[]): unknown {
-    const request = { consistency: 'local', minIndex: 0, ...createCall(name, args) } as const;
+    const request = createCall(name, args);
     const [first, ...others] = this.#replicas.map((replica) => getValue(replica.query(request)));
     for (const other of others)
       assertEqual(other, first, `two replicas return different results for ${name}`);

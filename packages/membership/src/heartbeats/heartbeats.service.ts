@@ -1,5 +1,5 @@
 import { DecoraftError } from '@decoraft/protocol';
-import type { Service } from '@decoraft/rpc';
+import type { Dialer, Service } from '@decoraft/rpc';
 import { rpc, RpcService } from '@decoraft/service';
 import type { StateMachine } from '@decoraft/state-machine';
 import type { HeartbeatResponse, MemberIncarnation, MemberRecord } from '../records.js';
@@ -12,10 +12,13 @@ export interface MembershipServer {
   readonly address: string;
   register(name: string, service: Service): void;
   unregister(name: string): void;
+  dialAsNode(node: string, transport?: Dialer): Dialer;
 }
 
 /** The Raft group that keeps a membership; implemented by `RaftService`. */
 export interface MembershipRaft {
+  /** ID of this node. */
+  readonly id: string;
   readonly group: string;
   /** Whether this node is the leader, as far as it knows. */
   readonly isLeader: boolean;
@@ -47,6 +50,8 @@ export interface HeartbeatsOptions {
 
 /** Receives the heartbeats of members. Heartbeats only create a log entry when an offline member returns. */
 export class Heartbeats extends RpcService {
+  static override readonly roles = ['admin'];
+
   readonly #options: HeartbeatsOptions;
 
   constructor(options: HeartbeatsOptions) {

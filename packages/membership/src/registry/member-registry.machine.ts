@@ -30,10 +30,14 @@ import {
 
 /** Keeps members, their groups and the leader of each group, and makes all decisions about them. */
 export class MemberRegistry extends StateMachine {
+  static override readonly roles = ['admin'];
+
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
 
   private readonly state = createState();
+  /** Joins of one batch share a log index, but not an incarnation. */
+  private lastIncarnation = 0;
 
   @sub onAnyMemberJoined = event<() => MemberChange>();
   @sub onAnyMemberLeft = event<() => MemberChange>();
@@ -56,13 +60,12 @@ export class MemberRegistry extends StateMachine {
    */
   @cmd join(request: JoinRequest): JoinResponse {
     checkJoin(request);
-    const { index } = this.context;
-    const { groups, id = `member-${index}` } = request;
+    const incarnation = Math.max(this.lastIncarnation + 1, this.context.index);
+    const { groups, id = `member-${incarnation}` } = request;
     if (!this.state.members.has(id)) checkRoomForMember(this.state);
     checkRoomForGroups(this.state, groups);
-    const member = this.transact((transaction) =>
-      decisions.join(transaction, request, { id, incarnation: index }),
-    );
+    const member = this.transact((transaction) => decisions.join(transaction, request, { id, incarnation }));
+    this.lastIncarnation = incarnation;
     return { version: this.state.version, member };
   }
 

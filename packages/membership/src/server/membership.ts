@@ -50,7 +50,7 @@ export class Membership {
 
   private constructor(server: MembershipServer, raft: MembershipRaft, options: MembershipOptions) {
     const { clock = systemClock, random = systemRandom, logger = noopLogger, transport } = options;
-    this.#options = { clock, random, logger, transport };
+    this.#options = { clock, random, logger, transport: server.dialAsNode(raft.id, transport) };
     this.#server = server;
     this.#raft = raft;
     this.#service = heartbeatServiceName(raft.group);

@@ -48,11 +48,11 @@ export class RegistryLog {
   /** @throws DecoraftError The error of the command. */
   command(name: string, ...args: readonly unknown[]): unknown {
     const origin = { session: SESSION, sequence: ++this.#sequence, acknowledged: this.#sequence - 1 };
-    return getValue(this.#append({ kind: 'command', origin, ...encodeCall(name, args) }).outcome);
+    return getValue(this.#append({ kind: 'command', origin, calls: [encodeCall(name, args)] }).outcome);
   }
 
   query(name: string, ...args: readonly unknown[]): unknown {
-    const request = { consistency: 'local', minIndex: 0, ...encodeCall(name, args) } as const;
+    const request = encodeCall(name, args);
     const [first, second] = this.#replicas.map((replica) => getValue(replica.query(request)));
     expect(second).toEqual(first);
     return first;

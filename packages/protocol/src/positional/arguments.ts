@@ -27,6 +27,7 @@
  * `compose.ts` builds an encoder or decoder from the types in a generated table when an operation is first called, without
  * `eval`; `write.ts` and `read.ts` are the parts. Tests compare them with `test/support/reference-codec.ts`.
  */
+import { ByteWriter } from '@decoraft/base';
 import { checkArguments } from '../check-arguments.js';
 import { DecoraftError } from '../errors.js';
 import { argumentsHash } from '../schema-text.js';
@@ -41,8 +42,8 @@ type Parameters = Pick<Operation, 'parameters' | 'rest'>;
 /** Encodes the arguments of one operation; returns `undefined` if they do not fit its parameters. */
 export type ArgumentsEncoder = (args: readonly unknown[]) => Uint8Array | undefined;
 
-/** Decodes what the encoder of the same operation wrote. @param where The call, for errors: `users.set`. */
-type ArgumentsDecoder = (bytes: Uint8Array, where: string) => readonly unknown[];
+/** Decodes what the encoder of the same operation wrote. */
+type ArgumentsDecoder = (from: PositionalReader) => readonly unknown[];
 
 /** Reused by every encoder; taken while one is at work, because a getter of an argument may make another call. */
 let idleWriter: PositionalWriter | undefined;
@@ -72,7 +73,9 @@ export function createArgumentsEncoder(
     const to = idleWriter ?? new PositionalWriter();
     idleWriter = undefined;
     to.begin(hash);
-    const encoded = write(to, args) ? to.bytes.slice(0, to.at) : undefined;
+    const encoded = write(to, args)
+      ? new ByteWriter(to.at).raw(to.bytes.subarray(0, to.at)).finish()
+      : undefined;
     if (to.bytes.length <= MAX_KEPT_BYTES) idleWriter = to;
     return encoded;
   };
@@ -84,8 +87,7 @@ function createArgumentsDecoder({ parameters, rest }: Parameters, types: NamedTy
     optional ? readOptional(composer.get(schema)) : composer.get(schema),
   );
   const readOther = rest && composer.get(rest.schema);
-  return (bytes, where) => {
-    const from = new PositionalReader(bytes, HEADER_BYTES, where);
+  return (from) => {
     from.count(reads.length);
     const args = reads.map((read) => readValue(from, read));
     if (readOther) args.push(...readRest(from, readOther));
@@ -139,6 +141,8 @@ export interface CallTarget {
   readonly types: NamedTypes;
   /** For errors: `users.set`. */
   readonly where: string;
+  /** Whether the caller discards the arguments, so that byte arrays need no copy. */
+  readonly isCheckOnly?: boolean;
 }
 
 /**
@@ -149,7 +153,7 @@ export interface CallTarget {
  *   arguments of other types. Errors of `decode` are passed on.
  */
 export function readArguments(
-  { operation, types, where }: CallTarget,
+  { operation, types, where, isCheckOnly = false }: CallTarget,
   bytes: Uint8Array,
   decode: (bytes: Uint8Array) => unknown,
 ): readonly unknown[] {
@@ -167,7 +171,9 @@ export function readArguments(
       `${where}: the caller encoded arguments of other types; regenerate its client`,
     );
   }
-  return shape.decode(bytes, where);
+  const from = new PositionalReader(bytes, HEADER_BYTES, where);
+  from.isCheckOnly = isCheckOnly;
+  return shape.decode(from);
 }
 
 interface PositionalShape {

@@ -30,6 +30,8 @@ export class PositionalReader {
   readonly #where: string;
   /** The offset of the next byte. */
   at: number;
+  /** See `CallTarget.isCheckOnly`. */
+  isCheckOnly = false;
   #items = 1;
   #depth = 1;
 

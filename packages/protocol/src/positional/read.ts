@@ -111,8 +111,9 @@ function shortText(source: Uint8Array, start: number, length: number): string | 
 function bytes(from: PositionalReader): Uint8Array {
   const length = from.number(0x1_0000_0000, 'length');
   const at = from.take(length);
+  const view = from.bytes.subarray(at, at + length);
   // Copied, so that a small value does not keep a whole message in memory. `slice` of a Buffer would not copy.
-  return new Uint8Array(from.bytes.subarray(at, at + length));
+  return from.isCheckOnly ? view : new Uint8Array(view);
 }
 
 function array(element: Read): Read {

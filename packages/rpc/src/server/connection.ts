@@ -12,10 +12,12 @@ import { type AcceptedConnection, type ConnectionEvents, FrameBatcher, KeepAlive
 import { RpcError } from '../errors.js';
 import {
   CloseCode,
+  decodeHello,
   encodeError,
   type Frame,
   FRAME_OVERHEAD_BYTES,
   type FrameSink,
+  type Hello,
   readFrames,
   readHello,
   writeBare,
@@ -23,6 +25,8 @@ import {
   writeHello,
   writePayload,
 } from '../frames.js';
+import type { AuthenticatedCaller, Identity } from '../security/access.js';
+import type { Authenticator } from '../security/authenticator.js';
 import type { ConnectionInfo } from '../service.js';
 import { Dispatcher, type ServerScope, SHUTTING_DOWN } from './dispatcher.js';
 
@@ -40,13 +44,13 @@ function toPublicError(thrown: unknown, fullName: string, logger: Logger): Coded
 export class ResponseWriter {
   readonly #sink: FrameSink;
   readonly #maxPayloadBytes: number;
-  readonly #logger: Logger;
+  readonly #scope: ServerScope;
 
   /** @param maxMessageBytes Largest message that the client accepts. */
-  constructor(sink: FrameSink, maxMessageBytes: number, logger: Logger) {
+  constructor(sink: FrameSink, maxMessageBytes: number, scope: ServerScope) {
     this.#sink = sink;
     this.#maxPayloadBytes = maxMessageBytes - FRAME_OVERHEAD_BYTES;
-    this.#logger = logger;
+    this.#scope = scope;
   }
 
   /** Sends a payload. Throws if it is not a Uint8Array or too large for the client. */
@@ -82,12 +86,14 @@ export class ResponseWriter {
 
   /** Sends an error thrown by a handler. */
   fail(requestId: number, thrown: unknown, fullName: string): void {
-    const failure = toPublicError(thrown, fullName, this.#logger);
+    const failure = toPublicError(thrown, fullName, this.#scope.logger);
+    this.#scope.countError(failure.code);
     writePayload(this.#sink, 'fail', requestId, encodeError(failure, this.#maxPayloadBytes));
   }
 
   /** Refuses a request before its handler was called. */
   refuse(requestId: number, error: RpcError): void {
+    this.#scope.countError(error.code);
     writePayload(this.#sink, 'refuse', requestId, encodeError(error, this.#maxPayloadBytes));
   }
 }
@@ -106,6 +112,8 @@ export class ServerConnection implements ConnectionEvents {
   /** Set while there are too many unsent bytes. Resolves when they have been sent or the connection has ended. */
   #congestion: Deferred<void> | undefined;
   #hasEnded = false;
+  #identity: Identity | undefined;
+  #isAuthenticating = false;
   /** Unsent bytes as last reported to the server. */
   #bufferedBytes = 0;
 
@@ -136,7 +144,7 @@ export class ServerConnection implements ConnectionEvents {
     this.#keepAlive?.recordActivity();
     try {
       if (this.#dispatcher) readFrames(message, (frame) => this.#handle(frame, this.#dispatcher));
-      else this.#handleHello(message);
+      else this.#handleHello(readHello(message));
     } catch (thrown) {
       this.#reject(thrown);
     }
@@ -187,14 +195,59 @@ export class ServerConnection implements ConnectionEvents {
     this.#connection.abort();
   }
 
-  #handleHello(message: Uint8Array): void {
-    const { maxMessageBytes } = readHello(message);
-    const { clock, limits, logger } = this.#scope;
+  /** Closes the connection if its principal has expired or is revoked. */
+  review(): void {
+    if (this.#hasEnded || !this.#identity) return;
+    const reason = this.#scope.authenticator?.review(this.#identity, this.#info.remoteAddress);
+    if (reason !== undefined) this.end(CloseCode.policyViolation, reason);
+  }
+
+  #handleHello(hello: Hello): void {
+    const { authenticator } = this.#scope;
+    if (!authenticator) return this.#open(hello, undefined);
+    if (this.#isAuthenticating) throw new MalformedBytes('a client must wait for the response to its hello');
+    this.#authenticate(authenticator, hello).catch((thrown: unknown) => {
+      const error = RpcError.from(thrown);
+      writePayload(this.#batcher, 'refuse', 0, encodeError(error, hello.maxMessageBytes));
+      this.end(CloseCode.policyViolation, getErrorMessageWithoutCode(error));
+    });
+  }
+
+  /** Handles the first hello, and those that renew the token. */
+  async #authenticate(authenticator: Authenticator, hello: Hello): Promise<void> {
+    this.#isAuthenticating = true;
+    const identity = await authenticator.authenticate(this.#connection, hello.token);
+    this.#isAuthenticating = false;
+    if (this.#hasEnded) return;
+    const previous = this.#identity;
+    this.#identity = identity;
+    if (!previous) {
+      this.#connection.authenticated?.();
+      this.#open(hello, authenticator.createCaller(identity, this.#info.remoteAddress));
+    } else if (JSON.stringify(previous.principal) === JSON.stringify(identity.principal)) {
+      this.#sendHello();
+    } else {
+      // Open streams were authorised for the previous principal.
+      this.end(CloseCode.normal, 'the new token has another ID or other roles; connect again');
+    }
+  }
+
+  #sendHello(): void {
+    const { clock, limits } = this.#scope;
+    const expiresAtMs = this.#identity?.expiresAtMs ?? Infinity;
+    const expiresInMs = expiresAtMs === Infinity ? undefined : Math.max(1, expiresAtMs - clock.now());
+    writeHello(this.#batcher, limits, { expiresInMs });
+    this.#batcher.flush();
+  }
+
+  #open({ maxMessageBytes }: Hello, caller: AuthenticatedCaller | undefined): void {
+    const { clock, limits } = this.#scope;
     this.#helloTimer.cancel();
     this.#batcher.limitTo(maxMessageBytes);
     this.#dispatcher = new Dispatcher({
       scope: this.#scope,
-      responses: new ResponseWriter(this.#batcher, maxMessageBytes, logger),
+      caller,
+      responses: new ResponseWriter(this.#batcher, maxMessageBytes, this.#scope),
       connection: { ...this.#info, maxResultBytes: maxMessageBytes - FRAME_OVERHEAD_BYTES },
       whenWritable: () => this.#congestion?.promise,
     });
@@ -205,8 +258,7 @@ export class ServerConnection implements ConnectionEvents {
       ping: () => writeBare(this.#batcher, 'ping'),
       onDead: (silentMs) => this.end(CloseCode.policyViolation, `silent for ${silentMs} ms`),
     });
-    writeHello(this.#batcher, limits);
-    this.#batcher.flush();
+    this.#sendHello();
     if (this.#scope.isDraining) writeBare(this.#batcher, 'goodbye');
   }
 
@@ -238,6 +290,9 @@ export class ServerConnection implements ConnectionEvents {
       case 'pong':
         break;
       case 'hello':
+        if (!this.#identity) throw new MalformedBytes('a client must not send hello after its hello');
+        this.#handleHello(decodeHello(frame));
+        break;
       case 'reply':
       case 'fail':
       case 'refuse':

@@ -1,4 +1,5 @@
 import {
+  ANONYMOUS,
   CALL_METADATA,
   type Clock,
   DeadlineTimer,
@@ -7,13 +8,17 @@ import {
   type LimiterClientId,
   type Logger,
   MalformedBytes,
+  type Principal,
+  type RequestedCall,
   runWithoutContext,
 } from '@decoraft/base';
 import { decodeMetadata, type Metadata, NO_METADATA } from '../channel.js';
 import { RpcError } from '../errors.js';
 import type { RequestFrame } from '../frames.js';
 import type { RpcLimits } from '../limits.js';
-import type { CallContext, ConnectionInfo, Method } from '../service.js';
+import type { AuthenticatedCaller } from '../security/access.js';
+import type { Authenticator } from '../security/authenticator.js';
+import type { CallContext, Caller, ConnectionInfo, Method } from '../service.js';
 import type { ResponseWriter } from './connection.js';
 import type { HandlerWrapper } from './rpc-server.js';
 import type { RegisteredMethod, ServiceRegistry } from './service-registry.js';
@@ -23,6 +28,7 @@ import { type ActiveStream, IncomingRequestStreams, runStream, type StreamingMet
 export class IncomingCall implements CallContext {
   readonly connection: ConnectionInfo;
   readonly metadata: Metadata;
+  caller: Caller | undefined;
   /** In monotonic time; Infinity without a deadline. */
   readonly deadlineMs: number;
   readonly #clock: Clock;
@@ -34,6 +40,10 @@ export class IncomingCall implements CallContext {
     this.metadata = metadata;
     this.deadlineMs = deadlineMs;
     this.#clock = clock;
+  }
+
+  get principal(): Principal {
+    return this.caller?.principal ?? ANONYMOUS;
   }
 
   /** Created on first use: most handlers never use it, and it costs more than the rest of a call. */
@@ -56,6 +66,37 @@ export class IncomingCall implements CallContext {
   abort(reason: RpcError): void {
     this.#reason ??= reason;
     this.#controller?.abort(this.#reason);
+  }
+}
+
+/** Carries the error of invalid arguments past `authorize`: after a `SchemaMismatch`, clients try another contract. */
+class InvalidCall extends Error {}
+
+/** Decodes the arguments only if `authorize` reads them. */
+class ServiceCall implements RequestedCall {
+  readonly kind = 'rpc';
+  readonly target: string;
+  readonly method: string;
+  readonly #readArguments: Method['readArguments'];
+  readonly #payload: Uint8Array;
+  #args: readonly unknown[] | undefined;
+  /** Set if the arguments are invalid. */
+  error: unknown;
+
+  constructor({ method, service }: RegisteredMethod, payload: Uint8Array) {
+    this.target = service;
+    this.method = method.name;
+    this.#readArguments = method.readArguments;
+    this.#payload = payload;
+  }
+
+  get args(): readonly unknown[] {
+    try {
+      return (this.#args ??= this.#readArguments?.(this.#payload) ?? [this.#payload]);
+    } catch (thrown) {
+      this.error = thrown;
+      throw thrown;
+    }
   }
 }
 
@@ -108,6 +149,8 @@ function checkBelowLimit(kind: string, pending: number, running: number, limit: 
 /** Shared by all connections of a server. */
 export interface ServerScope {
   readonly registry: ServiceRegistry;
+  /** `undefined` if the server accepts every client. */
+  readonly authenticator: Authenticator | undefined;
   readonly limits: RpcLimits;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -121,11 +164,14 @@ export interface ServerScope {
   onIdle(): void;
   /** Adds to the server's number of unsent bytes; negative when they have been sent. */
   countBuffered(bytes: number): void;
+  /** Counts a request that was refused or has failed. */
+  countError(code: string): void;
 }
 
 export interface DispatcherOptions {
   readonly scope: ServerScope;
   readonly responses: ResponseWriter;
+  readonly caller: AuthenticatedCaller | undefined;
   readonly connection: ConnectionInfo;
   /** See {@link StreamSenderPort.whenWritable}. */
   readonly whenWritable: () => Promise<void> | undefined;
@@ -144,6 +190,7 @@ const METHOD_KIND = {
 export class Dispatcher {
   readonly #scope: ServerScope;
   readonly #responses: ResponseWriter;
+  readonly #caller: AuthenticatedCaller | undefined;
   readonly #connection: ConnectionInfo;
   readonly #whenWritable: () => Promise<void> | undefined;
   readonly #deadlines: DeadlineTimer;
@@ -156,7 +203,8 @@ export class Dispatcher {
   #callCount = 0;
   #streamCount = 0;
 
-  constructor({ scope, responses, connection, whenWritable }: DispatcherOptions) {
+  constructor({ scope, caller, responses, connection, whenWritable }: DispatcherOptions) {
+    this.#caller = caller;
     this.#scope = scope;
     this.#responses = responses;
     this.#connection = connection;
@@ -186,6 +234,8 @@ export class Dispatcher {
           return this.#send(frame);
       }
     } catch (thrown) {
+      if (thrown instanceof InvalidCall)
+        return this.#responses.fail(frame.requestId, thrown.cause, thrown.message);
       if (!(thrown instanceof RpcError)) throw thrown;
       if (frame.kind !== 'send') this.#responses.refuse(frame.requestId, thrown);
     }
@@ -229,7 +279,8 @@ export class Dispatcher {
   #call(frame: RequestFrame): void {
     const { requestId, payload } = frame;
     const registered = this.#scope.registry.resolve(frame.service, frame.method);
-    const { method, fullName } = registered;
+    const { fullName } = registered;
+    const method = this.#selectMethod(registered);
     if (method.kind !== 'unary') throw createWrongKindError('unary', method.kind, fullName);
     checkBelowLimit('calls', this.#calls.size, this.#callCount, this.#scope.limits.maxInFlightCalls);
     const call = this.#createContext(frame, registered);
@@ -260,7 +311,8 @@ export class Dispatcher {
   #open(frame: RequestFrame): void {
     const { requestId, service } = frame;
     const registered = this.#scope.registry.resolve(service, frame.method);
-    const { method, fullName } = registered;
+    const { fullName } = registered;
+    const method = this.#selectMethod(registered);
     if (method.kind === 'unary' || method.kind === 'one-way' || method.kind !== METHOD_KIND[frame.kind]) {
       throw createWrongKindError(METHOD_KIND[frame.kind], method.kind, fullName);
     }
@@ -312,9 +364,16 @@ export class Dispatcher {
       const call = this.#createContext(frame, registered);
       this.#callHandler(registered, call, () => method.handle(frame.payload, call));
     } catch (thrown) {
+      // Refusals have their own log, with a rate limit.
+      if (thrown instanceof RpcError && thrown.code === 'PermissionDenied') return;
       const message = `the handler of ${fullName} failed: ${getErrorMessage(thrown)}`;
       this.#scope.logger.log('error', message, { err: thrown });
     }
+  }
+
+  /** Interceptors have seen a forwarded call on the first node, and must not refuse the own calls of nodes. */
+  #selectMethod({ bare, method }: RegisteredMethod): Method {
+    return this.#caller?.node === undefined ? method : bare;
   }
 
   /** Calls a handler with its context variables: the caller's metadata, and those set by the server's owner. */
@@ -327,8 +386,9 @@ export class Dispatcher {
   }
 
   /** Reserves room on the server and in the service. Returns a function that releases it. Throws if there is none. */
-  #acquire({ serviceLimiter }: RegisteredMethod, bytes: number): () => void {
-    const startedMs = serviceLimiter?.acquire() ?? 0;
+  #acquire({ duration, serviceLimiter }: RegisteredMethod, bytes: number): () => void {
+    const { clock } = this.#scope;
+    const startedMs = serviceLimiter?.acquire() ?? clock.monotonicMs();
     try {
       this.#limiter.acquire(bytes);
     } catch (refusal) {
@@ -336,6 +396,7 @@ export class Dispatcher {
       throw refusal;
     }
     return () => {
+      duration?.record(clock.monotonicMs() - startedMs);
       serviceLimiter?.release(startedMs);
       this.#limiter.release(bytes);
     };
@@ -343,7 +404,7 @@ export class Dispatcher {
 
   #createContext(
     { requestId, metadata, payload, remainingMs }: RequestFrame,
-    { serviceLimiter }: RegisteredMethod,
+    registered: RegisteredMethod,
   ): IncomingCall {
     if (this.#calls.has(requestId) || this.#streams.has(requestId) || this.#requestStreams.has(requestId)) {
       throw new MalformedBytes(`request ID ${requestId} is already in use`);
@@ -354,12 +415,15 @@ export class Dispatcher {
         `the metadata has ${metadata.length} bytes, above the limit of ${this.#scope.limits.maxMetadataBytes}`,
       );
     }
-    const tooLarge = serviceLimiter?.checkPayload(payload.length);
+    const tooLarge = registered.serviceLimiter?.checkPayload(payload.length);
     if (tooLarge) throw tooLarge;
     const { clock } = this.#scope;
     const deadlineMs = remainingMs === undefined ? Infinity : clock.monotonicMs() + remainingMs;
     const decoded = metadata ? decodeMetadata(metadata) : NO_METADATA;
-    return new IncomingCall(this.#connection, decoded, deadlineMs, clock);
+    const call = new IncomingCall(this.#connection, decoded, deadlineMs, clock);
+    call.caller = this.#caller?.resolve(decoded);
+    if (call.caller) checkMethodAccess(call.caller, registered, payload);
+    return call;
   }
 
   /** Handles a settled handler. Sends the response only if the request is still pending. */
@@ -415,4 +479,13 @@ export class Dispatcher {
 
 function createWrongKindError(kind: string, actual: string, fullName: string): RpcError {
   return new RpcError('Unimplemented', `${fullName} is a ${actual} method, but was called as ${kind}`);
+}
+
+function checkMethodAccess(caller: Caller, registered: RegisteredMethod, payload: Uint8Array): void {
+  const call = new ServiceCall(registered, payload);
+  try {
+    caller.checkAccess(registered.method.access, call);
+  } catch (refusal) {
+    throw call.error ? new InvalidCall(registered.fullName, { cause: call.error }) : refusal;
+  }
 }

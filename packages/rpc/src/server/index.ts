@@ -8,9 +8,13 @@
  * 3. `dispatcher.ts`, `streams.ts`: pass requests to handlers and send the results; limits and deadlines.
  * 4. `service-registry.ts`: registered services, their limits and interceptors.
  * 5. `websocket-listener.ts`: the only user of Node's HTTP server and `ws`.
+ * 6. `http-routes.ts`: plain HTTP on the same port.
+ * 7. `../security/`: `server-security.ts` combines TLS (`keys.ts`, `certificates.ts`, `server-tls.ts`, `client-tls.ts`)
+ *    and authentication (`authenticator.ts`, `tokens.ts`). `access.ts` decides on every call.
  *
  * Input is never trusted: every length, count and kind is checked before use. Handlers' exceptions end at the dispatcher.
  */
+export type { HttpHandler, HttpRequest, HttpResponse } from './http-routes.js';
 export { type HandlerWrapper, RpcServer, type RpcServerOptions } from './rpc-server.js';
 export type {
   MethodDescription,
@@ -22,3 +26,7 @@ export type {
   ServiceLimits,
   ServiceOptions,
 } from './service-registry.js';
+export type { Authenticate, Credentials, SecurityOptions } from '../security/authenticator.js';
+export { createSecret, getPin } from '../security/keys.js';
+export { createToken, type OpenIdOptions, type TokenOptions } from '../security/tokens.js';
+export { AuthenticatedCaller } from '../security/access.js';

@@ -1,25 +1,24 @@
 import {
   type Clock,
   createDeferred,
+  type DurationHistogram,
   FairLimiter,
   type Logger,
   noopLogger,
   systemClock,
 } from '@decoraft/base';
-import {
-  type AcceptedConnection,
-  type BoundListener,
-  type ConnectionEvents,
-  isLoopback,
-  type Listener,
-  parseAddress,
-} from '../connection.js';
+import type { AcceptedConnection, BoundListener, ConnectionEvents, Dialer, Listener } from '../connection.js';
 import { RpcError } from '../errors.js';
 import { CloseCode } from '../frames.js';
 import { resolveLimits, type RpcLimits } from '../limits.js';
+import type { SecurityOptions } from '../security/authenticator.js';
+import { ServerSecurity } from '../security/server-security.js';
+import type { CertificateLifetime } from '../security/server-tls.js';
 import type { Service } from '../service.js';
+import { webSocketDialer } from '../websocket-dialer.js';
 import { ServerConnection } from './connection.js';
 import type { ServerScope } from './dispatcher.js';
+import { type HttpHandler, HttpRoutes } from './http-routes.js';
 import {
   checkInterceptors,
   type ServerInterceptor,
@@ -37,10 +36,10 @@ export type HandlerWrapper = <Result>(handle: () => Result) => Result;
 
 const DEFAULT_DRAIN_MS = 2_000;
 
-export interface RpcServerOptions {
+export interface RpcServerOptions extends SecurityOptions {
   /** `host:port` or `[::1]:port`. Port 0 selects a free port. */
   readonly address: string;
-  /** Required to listen on addresses beyond loopback, because there is no TLS and no authentication yet. */
+  /** Accepts unencrypted connections from other machines. With `secret` or `auth`, clients still need a token. */
   readonly insecure?: boolean | undefined;
   /**
    * Browser origins that may connect, such as `https://app.example.org`, exactly as browsers send them: without a path, a
@@ -56,19 +55,38 @@ export interface RpcServerOptions {
    * are copied. True by default; ignored if `listener` is set.
    */
   readonly shortcut?: boolean | undefined;
-  /** By default WebSockets. The `insecure` check does not apply to custom listeners. */
+  /** By default WebSockets. A custom listener is responsible for its own encryption. */
   readonly listener?: Listener | undefined;
   /** By default nothing is logged. */
   readonly logger?: Logger | undefined;
   readonly clock?: Clock | undefined;
 }
 
+/** Measures of a server since its start. */
+export interface ServerStatistics {
+  /** Empty without TLS. */
+  readonly certificates: readonly CertificateLifetime[];
+  /** Open connections. */
+  readonly connections: number;
+  /** Durations of the unary methods that have been called, by `service/method`. */
+  readonly durations: ReadonlyMap<string, DurationHistogram>;
+  /** Refused and failed requests by error code. Codes after the first 64 count as `_OTHER`. */
+  readonly errors: ReadonlyMap<string, number>;
+}
+
+/** Handlers may throw any code, and each one becomes a time series. */
+const MAX_ERROR_CODES = 64;
+
 /** Serves many services on one port. */
 export class RpcServer {
   readonly #listener: Listener;
   readonly #scope: ServerScope;
+  readonly #security: ServerSecurity;
   readonly #registry: ServiceRegistry;
+  readonly #routes: HttpRoutes;
   readonly #connections = new Set<ServerConnection>();
+  /** `Overloaded` starts at 0, so that a rate includes its first errors. */
+  readonly #errors = new Map([['Overloaded', 0]]);
   readonly #drained = createDeferred<void>();
   #handlerWrapper: HandlerWrapper | undefined;
   #address: string;
@@ -82,30 +100,33 @@ export class RpcServer {
 
   /**
    * @throws RpcError `InvalidArgument` for an invalid address, limit, origin or interceptor, and for an address beyond
-   *   loopback without `insecure`.
+   *   loopback without `secret`, own certificates or `insecure`.
    */
   constructor(options: RpcServerOptions) {
     const { address, insecure = false, origins = [], logger = noopLogger, clock = systemClock } = options;
-    const { host } = parseAddress(address);
-    if (!options.listener && !insecure && !isLoopback(host)) {
-      throw new RpcError(
-        'InvalidArgument',
-        `${address} can be reached from other machines, but there is no TLS and no authentication yet; listen on ` +
-          '127.0.0.1, or set `insecure: true` if the network itself is protected',
-      );
-    }
+    const limits = resolveLimits(options.limits);
+    this.#security = new ServerSecurity(options, limits, clock, logger);
+    const { authenticator, refusals, tls } = this.#security;
     const { interceptors = [], shortcut = true } = options;
     checkOrigins(origins);
     checkInterceptors(interceptors);
     this.#registry = new ServiceRegistry(interceptors, clock);
     this.#address = address;
-    const sockets = webSocketListener({ origins, logger });
+    this.#routes = new HttpRoutes(logger);
+    const sockets = webSocketListener({
+      origins,
+      logger,
+      routes: this.#routes,
+      tls,
+      requireTls: tls && !insecure ? refusals : undefined,
+      authenticates: authenticator !== undefined,
+    });
     this.#listener = options.listener ?? (shortcut ? listenLocally(sockets) : sockets);
     const isDraining = () => this.#closing !== undefined;
     const handlerWrapper = () => this.#handlerWrapper;
-    const limits = resolveLimits(options.limits);
     this.#scope = {
       registry: this.#registry,
+      authenticator,
       limits,
       limiter: new FairLimiter({
         maxCount: limits.maxServerCalls,
@@ -123,12 +144,36 @@ export class RpcServer {
       },
       onIdle: () => this.#maybeDrained(),
       countBuffered: (bytes) => this.#countBuffered(bytes),
+      countError: (code) => this.#countError(code),
     };
   }
 
   /** The actual address once the server listens; before, the one from the options. */
   get address(): string {
     return this.#address;
+  }
+
+  /** The time at which the first of this server's certificates expires, in milliseconds since 1970; `undefined` without TLS. */
+  get certificateExpiresAtMs(): number | undefined {
+    return this.#security.tls?.expiresAtMs;
+  }
+
+  /**
+   * Issues new certificates and reads the files of `tls` now. The server also does so by itself when needed.
+   *
+   * @throws RpcError `InvalidArgument` for unusable files. The previous ones stay in use.
+   */
+  async renewCertificates(): Promise<void> {
+    await this.#security.tls?.refresh(true);
+  }
+
+  /**
+   * Returns a dialer that identifies itself as a node, with this server's secret or certificate.
+   *
+   * @throws RpcError `InvalidArgument` if the server has `auth` or `tls`, but neither `secret` nor `tls.ca`.
+   */
+  dialAsNode(node: string, transport: Dialer = webSocketDialer()): Dialer {
+    return this.#security.dialAsNode(node, transport);
   }
 
   get limits(): RpcLimits {
@@ -147,9 +192,29 @@ export class RpcServer {
     this.#registry.register(name, service, options);
   }
 
+  /**
+   * Serves plain HTTP `GET` requests for a path on the same port, unless the server has a custom `listener`.
+   * Interceptors do not apply: the handler decides who may read.
+   *
+   * @throws RpcError `InvalidArgument` if the path does not start with `/` or already has a handler.
+   */
+  route(path: string, handler: HttpHandler): void {
+    this.#routes.add(path, handler);
+  }
+
   /** Registered services in the order of registration, for reflection. */
   services(): readonly ServiceDescription[] {
     return this.#registry.list();
+  }
+
+  /** Returns the current measures, for metrics. */
+  statistics(): ServerStatistics {
+    return {
+      certificates: this.#security.tls?.lifetimes ?? [],
+      connections: this.#connections.size,
+      durations: this.#registry.durations(),
+      errors: this.#errors,
+    };
   }
 
   /** Removes a service at once: its streams end with `Unavailable`, running calls finish. */
@@ -168,17 +233,26 @@ export class RpcServer {
   /** @throws RpcError `Unavailable` if the address cannot be used or the server is closed. */
   async listen(): Promise<void> {
     if (this.#closing) throw new RpcError('Unavailable', 'this server is closed');
-    this.#listening ??= this.#listener.listen(
-      this.#address,
-      (connection) => this.#accept(connection),
-      this.#scope.limits,
-    );
+    this.#listening ??= this.#listen();
     try {
       ({ address: this.#address } = await this.#listening);
     } catch (error) {
       this.#listening = undefined;
       throw error;
     }
+  }
+
+  async #listen(): Promise<BoundListener> {
+    if (this.#security.tls) await this.#security.tls.refresh();
+    const bound = await this.#listener.listen(
+      this.#address,
+      (connection) => this.#accept(connection),
+      this.#scope.limits,
+    );
+    this.#security.start(() => {
+      for (const connection of this.#connections) connection.review();
+    });
+    return bound;
   }
 
   /**
@@ -202,6 +276,7 @@ export class RpcServer {
     await this.#drained.promise;
     timer.cancel();
     this.#hasClosed = true;
+    this.#security.stop();
     for (const connection of this.#connections) connection.end(CloseCode.goingAway, 'the server has closed');
     await stopped;
   }
@@ -230,6 +305,11 @@ export class RpcServer {
       if (!slowest || connection.bufferedBytes > slowest.bufferedBytes) slowest = connection;
     }
     slowest?.abort('the server has too many unsent bytes, and this connection has the most');
+  }
+
+  #countError(code: string): void {
+    const key = this.#errors.has(code) || this.#errors.size < MAX_ERROR_CODES ? code : '_OTHER';
+    this.#errors.set(key, (this.#errors.get(key) ?? 0) + 1);
   }
 
   #maybeDrained(): void {

@@ -1,4 +1,4 @@
-import { type Clock, unreachable } from '@decoraft/base';
+import { type Access, type Clock, DurationHistogram, toRoles, unreachable } from '@decoraft/base';
 import { RpcError } from '../errors.js';
 import { type CallContext, type Method, methodId, type Service, serviceId } from '../service.js';
 
@@ -32,8 +32,8 @@ export type ServerHandler = (request: ServerRequest) => Promise<ServerResponse>;
  * and measure. The first one of a list is the outermost. Coded errors are sent to the caller; all others are logged and
  * sent as `Internal`.
  *
- * Interceptors see unary calls and streams of all services, including internal calls between nodes. They do not see one-way
- * messages, which nodes use for Raft.
+ * Interceptors see unary calls and streams of all services, after the check of the method's access. They see neither
+ * one-way messages nor calls between authenticated nodes. Without a secret, nodes are callers like any other.
  *
  * ```ts
  * const signedIn: ServerInterceptor = (next) => async (request) => {
@@ -265,15 +265,21 @@ export interface MethodDescription {
   readonly kind: Method['kind'];
   /** See {@link Method.description}. */
   readonly description: unknown;
+  readonly access: Access;
 }
 
 export interface RegisteredMethod {
   readonly method: Method;
+  /** The method without interceptors, for the calls of authenticated nodes. */
+  readonly bare: Method;
+  readonly service: string;
   readonly fullName: string;
   /** Limits of the service, if it has any. */
   readonly serviceLimiter: ServiceLimiter | undefined;
   /** Whether the handler or an interceptor may read context variables. */
   readonly readsContext: boolean;
+  /** Only for unary methods: the duration of a stream says nothing about the server. */
+  readonly duration: DurationHistogram | undefined;
 }
 
 interface RegisteredService {
@@ -333,8 +339,20 @@ export class ServiceRegistry {
         id: wireId,
         kind: method.kind,
         description: method.description,
+        access: method.access,
       })),
     }));
+  }
+
+  /** Durations of the unary methods that have been called, by `service/method`. */
+  durations(): ReadonlyMap<string, DurationHistogram> {
+    const durations = new Map<string, DurationHistogram>();
+    for (const { methods, name } of this.#services.values()) {
+      for (const { duration, method } of methods.values()) {
+        if (duration?.count) durations.set(`${name}/${method.name}`, duration);
+      }
+    }
+    return durations;
   }
 
   /** Returns the ID that is now free; `undefined` if there was no such service. */
@@ -380,6 +398,9 @@ function indexMethods(
   for (const method of getMethods(serviceName, service)) {
     const id = method.id ?? methodId(method.name);
     checkId(id, `method '${method.name}' of service '${serviceName}'`);
+    const { access = [] } = method;
+    if (access !== 'node' && access !== 'authenticated')
+      toRoles(access, `the roles of ${serviceName}.${method.name}`);
     const other = methods.get(id);
     if (other) {
       throw new RpcError(
@@ -389,8 +410,11 @@ function indexMethods(
     }
     methods.set(id, {
       method: applyInterceptors(method, serviceName, interceptors),
+      bare: method,
+      service: serviceName,
       fullName: `${serviceName}.${method.name}`,
       serviceLimiter,
+      duration: method.kind === 'unary' ? new DurationHistogram() : undefined,
       readsContext: interceptors.length > 0 || !service.ignoresContext,
     });
   }

@@ -1,5 +1,12 @@
 import { createDeferred, getErrorMessage, type Logger } from '@decoraft/base';
-import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'node:http';
+import {
+  createServer,
+  type IncomingMessage,
+  type Server,
+  type ServerResponse,
+  STATUS_CODES,
+} from 'node:http';
+import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type RawData, type WebSocket, WebSocketServer } from 'ws';
 import {
@@ -7,6 +14,7 @@ import {
   type BoundListener,
   type ConnectionEvents,
   formatAddress,
+  isLoopback,
   type Listener,
   parseAddress,
 } from '../connection.js';
@@ -14,7 +22,10 @@ import { RpcError } from '../errors.js';
 import { CloseCode, truncateCloseReason } from '../frames.js';
 import type { RpcLimits } from '../limits.js';
 import { MemoryEndpoint, registerLocalServer } from '../memory-transport.js';
+import type { RefusalLog } from '../security/access.js';
+import { getClientCertificate, type ServerTls } from '../security/server-tls.js';
 import { webSocketOptions } from '../websocket-dialer.js';
+import { HttpRoutes } from './http-routes.js';
 
 /** Limits the log: each origin is logged once, and no more than this many origins. */
 const MAX_LOGGED_ORIGINS = 64;
@@ -63,21 +74,38 @@ export interface WebSocketListenerOptions {
   /** Browser origins that may connect. */
   readonly origins: readonly string[];
   readonly logger: Logger;
+  /** Handlers of requests that are not WebSockets; none by default. */
+  readonly routes?: HttpRoutes;
+  readonly tls?: ServerTls | undefined;
+  /** If set, WebSockets from other machines need TLS, and refusals are logged here. */
+  readonly requireTls?: RefusalLog | undefined;
+  /** Whether clients must authenticate before they may send large messages. */
+  readonly authenticates?: boolean;
 }
+
+/** Enough for a hello with a large token. */
+const MAX_UNAUTHENTICATED_BYTES = 65_536;
+/** With Node's default of 511, clients that reconnect together lose packets and wait for a second. */
+const BACKLOG = 4_096;
 
 type Accept = (connection: AcceptedConnection) => ConnectionEvents;
 
-/** Listens for WebSockets on its own HTTP server, which replies to all other requests with 426. */
+/** Listens for WebSockets on its own HTTP server, which passes all other requests to the routes. */
 export function webSocketListener(options: WebSocketListenerOptions): Listener {
   return {
     async listen(address, accept, limits): Promise<BoundListener> {
       const { host, port } = parseAddress(address);
       const server = createHttpServer(limits);
+      if (options.tls) addTls(server, options.tls);
       const warnings = new OriginWarnings(options.logger);
       const webSockets = new WebSocketServer({
         noServer: true,
         clientTracking: false,
         ...webSocketOptions(limits),
+      });
+      const { routes = new HttpRoutes(options.logger) } = options;
+      server.on('request', (request, response) => {
+        respond(routes, request, response).catch(() => response.destroy());
       });
       server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
         socket.on('error', () => undefined);
@@ -87,30 +115,95 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
           warnings.log(origin, getRemoteAddress(request));
           return rejectUpgrade(socket, 403, `Origin ${origin} is not in this server's \`origins\`.\n`);
         }
+        if (options.requireTls && !isPrivate(request.socket)) {
+          options.requireTls.log(
+            'refused a connection without TLS: the client needs the secret or a token',
+            getRemoteAddress(request),
+          );
+          return rejectUpgrade(socket, 426, 'This server requires TLS; connect with wss://.\n');
+        }
         webSockets.handleUpgrade(request, socket, head, (webSocket) => {
-          adopt(webSocket, getRemoteAddress(request), accept, options.logger);
+          const security = options.authenticates && {
+            certificate: getClientCertificate(request.socket),
+            authenticated: limitBytes(socket),
+          };
+          adopt(
+            webSocket,
+            getRemoteAddress(request),
+            (connection) => accept(Object.assign(connection, security)),
+            options.logger,
+          );
         });
       });
       await listenOn(server, host, port);
       const bound = server.address();
       const actualPort = typeof bound === 'object' && bound ? bound.port : port;
-      return { address: formatAddress({ host, port: actualPort }), close: () => closeServer(server) };
+      return {
+        address: formatAddress({ host, port: actualPort }),
+        close: () => closeServer(server, options.tls),
+      };
     },
   };
 }
 
-function createHttpServer(limits: RpcLimits): Server {
-  const server = createServer(
-    {
-      headersTimeout: limits.helloTimeoutMs,
-      requestTimeout: limits.helloTimeoutMs,
-      connectionsCheckingInterval: 1_000,
-    },
-    (_request, response) =>
-      response.writeHead(426, { connection: 'close' }).end('This port speaks WebSocket.\n'),
+/** Inserts TLS before the HTTP parser. The server's limits and timeouts then apply to both protocols. */
+function addTls(server: Server, tls: ServerTls): void {
+  const parsers = server.listeners('connection');
+  server.removeAllListeners('connection').on('connection', (socket: Socket) =>
+    tls.accept(socket, (ready) => {
+      for (const parse of parsers) parse.call(server, ready);
+    }),
   );
+}
+
+/** Whether the network cannot read the connection. */
+function isPrivate(socket: Socket): boolean {
+  return 'encrypted' in socket || isLoopback(socket.remoteAddress?.replace(/^::ffff:/, '') ?? '');
+}
+
+/** Keeps unknown clients from filling the memory with incomplete messages. Returns a function that lifts the limit. */
+function limitBytes(socket: Duplex): () => void {
+  let bytes = 0;
+  const count = (chunk: Buffer): void => {
+    bytes += chunk.length;
+    if (bytes > MAX_UNAUTHENTICATED_BYTES) socket.destroy();
+  };
+  socket.on('data', count);
+  return () => void socket.off('data', count);
+}
+
+function createHttpServer(limits: RpcLimits): Server {
+  const server = createServer({
+    headersTimeout: limits.helloTimeoutMs,
+    requestTimeout: limits.helloTimeoutMs,
+    connectionsCheckingInterval: 1_000,
+  });
   server.maxConnections = limits.maxConnections;
+  // Pipelined requests would run their handlers although the connection closes after the first response.
+  server.maxRequestsPerSocket = 1;
   return server;
+}
+
+async function respond(
+  routes: HttpRoutes,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  const { status, body, headers } = await routes.respond({
+    method: request.method ?? 'GET',
+    path: request.url?.split('?', 1)[0] ?? '/',
+    headers: request.headers,
+    remoteAddress: getRemoteAddress(request),
+    isEncrypted: 'encrypted' in request.socket,
+  });
+  response.writeHead(status, {
+    'content-type': 'text/plain; charset=utf-8',
+    'content-length': Buffer.byteLength(body),
+    'cache-control': 'no-store',
+    connection: 'close',
+    ...headers,
+  });
+  response.end(body);
 }
 
 function rejectUpgrade(socket: Duplex, status: number, message: string): void {
@@ -122,7 +215,7 @@ function rejectUpgrade(socket: Duplex, status: number, message: string): void {
     '',
     message,
   ];
-  socket.end(lines.join('\r\n'));
+  socket.end(lines.join('\r\n'), () => socket.destroy());
 }
 
 function getRemoteAddress({ socket }: IncomingMessage): string {
@@ -132,7 +225,7 @@ function getRemoteAddress({ socket }: IncomingMessage): string {
 async function listenOn(server: Server, host: string, port: number): Promise<void> {
   const listening = createDeferred<void>();
   server.once('error', listening.reject);
-  server.listen({ host, port }, listening.resolve);
+  server.listen({ host, port, backlog: BACKLOG }, listening.resolve);
   try {
     await listening.promise;
   } catch (cause) {
@@ -142,11 +235,12 @@ async function listenOn(server: Server, host: string, port: number): Promise<voi
   server.off('error', listening.reject);
 }
 
-function closeServer(server: Server): Promise<void> {
+function closeServer(server: Server, tls: ServerTls | undefined): Promise<void> {
   return new Promise((resolve) => {
     server.close(() => resolve());
     // Connections that are not WebSockets have nothing to finish.
     server.closeAllConnections();
+    tls?.close();
   });
 }
 

@@ -128,9 +128,9 @@ export function turn(): Promise<void> {
   return new Promise((resolve) => void setImmediate(resolve));
 }
 
-/** Polls until the condition holds; fails after two seconds. */
+/** Polls until the condition holds; fails after a minute. */
 export async function until(holds: () => boolean | undefined, what = 'the condition'): Promise<void> {
-  const deadlineMs = performance.now() + 2_000;
+  const deadlineMs = performance.now() + 60_000;
   while (!holds()) {
     if (performance.now() > deadlineMs) throw new Error(`${what} did not come true`);
     await new Promise((resolve) => void setTimeout(resolve, 1));

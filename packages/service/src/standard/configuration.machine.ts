@@ -55,6 +55,8 @@ export interface KnownGroup {
  * reads the replica of the node that replies. Registered as `CONFIGURATION_NAME` in every group.
  */
 export class Configuration extends StateMachine {
+  static override readonly roles = ['admin'];
+
   @derived private readonly group: KnownGroup;
 
   constructor(group: KnownGroup) {

@@ -16,6 +16,8 @@ export interface KnownMachine {
  * `MASTER_NAME` in every group.
  */
 export class Master extends StateMachine {
+  static override readonly roles = ['admin'];
+
   @derived private readonly registered: () => Iterable<KnownMachine>;
 
   /** @param registered Returns the current machines of the group. */

@@ -27,6 +27,8 @@ export interface ReflectionOptions {
 
 /** Describes the services and machines of a server, for tools without generated code. */
 export class Reflection extends RpcService {
+  static override readonly roles = ['admin'];
+
   readonly #options: ReflectionOptions;
 
   constructor(options: ReflectionOptions) {

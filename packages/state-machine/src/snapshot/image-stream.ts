@@ -148,6 +148,13 @@ export class SnapshotReader {
   }
 }
 
+/** Decodes the head from the first bytes of a snapshot. @throws CodedError if they are too few or invalid. */
+export function decodeSnapshotHead(beginning: Uint8Array): ReturnType<typeof decodeHead> {
+  const reader = new ByteReader(beginning);
+  checkFormat(reader.u8());
+  return decodeHead(reader.bytes());
+}
+
 type Parser<Result> = Generator<number, Result, Uint8Array>;
 
 /** Each `yield` requests a number of bytes and returns them. */

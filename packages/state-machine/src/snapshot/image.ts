@@ -1,4 +1,11 @@
-import { ByteReader, ByteWriter, getErrorMessageWithoutCode, unreachable } from '@decoraft/base';
+import {
+  ByteReader,
+  ByteWriter,
+  getErrorMessageWithoutCode,
+  type Principal,
+  SequenceMap,
+  unreachable,
+} from '@decoraft/base';
 import {
   compareEventPositions,
   DecoraftError,
@@ -12,13 +19,16 @@ import {
   type Outcome,
   readGroupLimits,
   readMachineDefinition,
+  readPrincipal,
+  type Reply,
   type SessionId,
   type SubscriptionId,
   type TimerId,
   writeGroupLimits,
   writeMachineDefinition,
+  writePrincipal,
 } from '@decoraft/protocol';
-import { type CachedReply, countReplyBytes, type Session } from '../sessions.js';
+import { countReplyBytes, type Session } from '../sessions.js';
 import type {
   EndedSubscription,
   EventImage,
@@ -70,19 +80,18 @@ function assertUncorrupted(condition: boolean, message: string): void {
 
 function writeSession(writer: ByteWriter, { acknowledged, id, replies, timeoutMs }: Session): void {
   writer.u53(id).u32(timeoutMs).u53(acknowledged);
-  // In insertion order: acknowledged replies are removed from the front.
-  writeList(writer, [...replies], (to, [sequence, { index, outcome, term }]) => {
+  writeList(writer, replies.entries(), (to, [sequence, { index, outcome, term }]) => {
     writeOutcome(to.u53(sequence).u53(index).u53(term), outcome);
   });
 }
 
 function readSession(reader: ByteReader): Session {
   const head = { id: reader.u53() as SessionId, timeoutMs: reader.u32(), acknowledged: reader.u53() };
-  const given = readList(reader, (): [number, CachedReply] => [
+  const given = readList(reader, (): [number, Reply] => [
     reader.u53(),
     { index: reader.u53(), term: reader.u53(), outcome: readOutcome(reader) },
   ]);
-  const replies = new Map(given);
+  const replies = new SequenceMap(given);
   assertUncorrupted(replies.size === given.length, `session ${head.id} has two replies to one request`);
   const bytes = given.reduce((sum, [, reply]) => sum + countReplyBytes(reply), 0);
   return { ...head, lastApplied: 0, replies, replyBytes: bytes };
@@ -243,7 +252,7 @@ const MAX_MACHINE_ID = 0xffff_ffff;
 export function writeTimers(writer: ByteWriter, timers: readonly PendingMachineTimers[]): void {
   writeList(writer, timers, (to, { machine, nextId, waiting }) => {
     to.u32(machine).u53(nextId);
-    writeList(to, [...waiting], writeTimer);
+    writeList(to, waiting, writeTimer);
   });
 }
 
@@ -306,7 +315,37 @@ export interface ReplicaSnapshot extends ReplicaSnapshotHeader {
 }
 
 /** Flags in the byte before the limits. */
-const [HAS_LIMITS, IS_HELD] = [1, 2];
+const [HAS_LIMITS, IS_HELD, HAS_PRINCIPALS] = [1, 2, 4];
+
+/** Sessions and timers, in the order of the snapshot. */
+type Owned = readonly { principal?: Principal }[];
+
+function listOwned({ sessions, timers = [] }: Pick<ReplicaSnapshotHeader, 'sessions' | 'timers'>): Owned {
+  return [...sessions, ...timers.flatMap(({ waiting }) => waiting)];
+}
+
+/** Writes a number for each item, 0 without a principal. A principal follows the first use of its number. */
+function writePrincipals(writer: ByteWriter, owned: Owned): void {
+  const numbers = new Map<string, number>();
+  for (const { principal } of owned) {
+    const key = JSON.stringify(principal);
+    const known = principal ? numbers.get(key) : 0;
+    writer.u32(known ?? numbers.size + 1);
+    if (!principal || known !== undefined) continue;
+    numbers.set(key, numbers.size + 1);
+    writePrincipal(writer, principal);
+  }
+}
+
+/** Reads what {@link writePrincipals} wrote, into `owned`. */
+function readPrincipals(reader: ByteReader, owned: Owned): void {
+  const principals: Principal[] = [];
+  for (const item of owned) {
+    const number = reader.u32();
+    assertUncorrupted(number <= principals.length + 1, `principal ${number} is missing`);
+    if (number > 0) item.principal = principals[number - 1] ??= readPrincipal(reader);
+  }
+}
 
 /**
  * Returns the head as replicas compare it: errors only by their codes, because builds may word them differently. The
@@ -317,7 +356,7 @@ export function withoutErrorTexts(head: ReplicaSnapshotHeader): ReplicaSnapshotH
   if (ended.length === 0 && !head.sessions.some(hasErrors)) return head;
   const data = new Uint8Array(0);
   const sessions = head.sessions.map((session) => {
-    const replies = new Map(session.replies);
+    const replies = new SequenceMap(session.replies);
     for (const [sequence, { index, outcome, term }] of session.replies) {
       if (outcome.kind === 'error')
         replies.set(sequence, { index, term, outcome: { ...outcome, message: '', data } });
@@ -343,9 +382,14 @@ export function encodeHead(head: ReplicaSnapshotHeader): Uint8Array {
   writeList(writer, head.sessions, writeSession);
   writeSubscriptions(writer, head.subscriptions);
   writeOrders(writer, head.sessions);
-  writer.u8((head.limits ? HAS_LIMITS : 0) | (head.isHeld ? IS_HELD : 0));
+  const owned = listOwned(head);
+  const hasPrincipals = owned.some(({ principal }) => principal);
+  writer.u8(
+    (head.limits ? HAS_LIMITS : 0) | (head.isHeld ? IS_HELD : 0) | (hasPrincipals ? HAS_PRINCIPALS : 0),
+  );
   if (head.limits) writeGroupLimits(writer, head.limits);
   writeTimers(writer, head.timers ?? []);
+  if (hasPrincipals) writePrincipals(writer, owned);
   writeList(writer, head.agreed ?? [], writeMachineDefinition);
   return writer.finish();
 }
@@ -366,6 +410,8 @@ export function decodeHead(bytes: Uint8Array): ReplicaSnapshotHeader {
   const flags = readSection('limits', () => reader.u8());
   const limits = readSection('limits', () => (flags & HAS_LIMITS ? readGroupLimits(reader) : undefined));
   const timers = readSection('timers', () => readTimers(reader));
+  if (flags & HAS_PRINCIPALS)
+    readSection('principals', () => readPrincipals(reader, listOwned({ sessions, timers })));
   const agreed = readSection('versions of the machines', () => {
     const read = readAscending(reader, readMachineDefinition, ({ machine }) => machine, MAX_MACHINE_ID);
     reader.end();

@@ -1,7 +1,8 @@
 import { Hasher128 } from '@decoraft/base';
 import { DecoraftError, type MachineHash, type MachineId, MASTER_MACHINE } from '@decoraft/protocol';
+import type { RegisteredMachine } from '../registration.js';
 import { BlockWriter, CHUNK_BYTES, FixedSizeChunker, headBytes, imageEnd, partHead } from './image-stream.js';
-import type { YieldToEventLoop, MachineStateSource } from './machine-state.js';
+import { type MachineStateSource, openMachineState, type YieldToEventLoop } from './machine-state.js';
 
 /** The state of one machine in a view. */
 export interface PartView {
@@ -154,4 +155,47 @@ export class ReplicaView {
 function createAsyncError(): DecoraftError {
   const message = 'a machine has an asynchronous snapshot(): its state cannot be read synchronously';
   return new DecoraftError('Unimplemented', message);
+}
+
+/**
+ * Open views of machine states. Each must be settled before the machine's next command, so that it shows the state
+ * from before.
+ */
+export class MachineViews {
+  readonly #views = new Map<MachineId, Set<PartView>>();
+
+  /** @throws DecoraftError See {@link openMachineState}. */
+  open(machine: RegisteredMachine): PartView {
+    const source = openMachineState(machine);
+    const views = this.#views.get(machine.id) ?? new Set();
+    const view: PartView = {
+      machine: machine.id,
+      source,
+      close: () => {
+        source.close();
+        views.delete(view);
+      },
+    };
+    this.#views.set(machine.id, views.add(view));
+    return view;
+  }
+
+  /** Encodes the unread rest of a machine's views. Call it before the machine changes. */
+  settle(machine: MachineId): void {
+    const views = this.#views.get(machine);
+    if (!views || views.size === 0) return;
+    for (const { source } of views) source.settle();
+    views.clear();
+  }
+
+  /** Encodes the next piece of an unread view. Returns true if nothing is left. */
+  settleSome(): boolean {
+    for (const views of this.#views.values()) {
+      for (const view of views) {
+        if (!view.source.settleSome()) return false;
+        views.delete(view);
+      }
+    }
+    return true;
+  }
 }

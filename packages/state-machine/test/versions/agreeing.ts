@@ -44,7 +44,7 @@ export function command(operation: string, ...args: unknown[]): Proposal {
   return {
     kind: 'command',
     origin: { session, sequence, acknowledged: sequence - 1 },
-    ...call('ledger', operation, ...args),
+    calls: [call('ledger', operation, ...args)],
   };
 }
 
@@ -68,7 +68,7 @@ export function said({ outcome }: Applied): unknown {
 }
 
 export function getSum(replica: Replica, ...args: unknown[]): unknown {
-  const request = { ...call('ledger', 'sum', ...args), consistency: 'local', minIndex: 0 } as const;
+  const request = call('ledger', 'sum', ...args);
   const outcome = replica.query(request);
   return outcome.kind === 'error' ? `${outcome.code}: ${outcome.message}` : jsonCodec.decode(outcome.value);
 }

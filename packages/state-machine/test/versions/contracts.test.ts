@@ -8,8 +8,12 @@ import { FirstLedger, SecondLedger } from './ledgers.js';
 function callFrom(machine: StateMachine, proposal: Proposal): Proposal {
   if (proposal.kind !== 'command') throw new Error('no command');
   const { operations, types } = getOperations(machine);
-  const operation = operations.find(({ id }) => id === Number(proposal.operation)) as Operation;
-  return { ...proposal, args: prependContractHash(getContractHash(operation, types), proposal.args) };
+  const call = proposal.calls[0]!;
+  const operation = operations.find(({ id }) => id === Number(call.operation)) as Operation;
+  return {
+    ...proposal,
+    calls: [{ ...call, args: prependContractHash(getContractHash(operation, types), call.args) }],
+  };
 }
 
 describe('a call by a client generated from another version', () => {

@@ -94,12 +94,12 @@ describe('a group switches to another version at one entry', () => {
     };
     applyAll(replica, [agree(new FirstLedger(), true), OPEN, subscribe]);
     const origin = { session: 2 as typeof session, sequence: 2, acknowledged: 0 };
-    apply(replica, { kind: 'command', origin, ...call('ledger', 'later', 1_000) });
+    apply(replica, { kind: 'command', origin, calls: [call('ledger', 'later', 1_000)] });
     apply(replica, agree(new SecondLedger()));
     apply(replica, { kind: 'advance-time' }, 5_000);
     apply(
       replica,
-      { kind: 'command', origin: { ...origin, sequence: 3 }, ...call('ledger', 'add', 1) },
+      { kind: 'command', origin: { ...origin, sequence: 3 }, calls: [call('ledger', 'add', 1)] },
       5_001,
     );
     expect(
@@ -217,7 +217,7 @@ describe('replicas whose builds differ but have the same version', () => {
     const calls = [1, 2].map((sequence): Proposal => ({
       kind: 'command',
       origin: { session, sequence, acknowledged: 0 },
-      ...call('ledger', 'add', 1),
+      calls: [call('ledger', 'add', 1)],
     }));
     const [short, long] = ['no', 'no'.repeat(500)].map((text) => {
       const value = (): never => {
@@ -236,7 +236,7 @@ describe('replicas whose builds differ but have the same version', () => {
     const [without, withIt] = [createReplica(new FirstLedger()), createReplica(new FirstLedger())];
     withIt.register('other', new FirstLedger());
     const origin = { session, sequence: 900, acknowledged: 899 };
-    const other: Proposal = { kind: 'command', origin, ...call('other', 'add', 1) };
+    const other: Proposal = { kind: 'command', origin, calls: [call('other', 'add', 1)] };
     const log = [
       agree(new FirstLedger(), true),
       OPEN,
@@ -451,7 +451,7 @@ it('replicas that run the same versions with different classes are equal at ever
         const asCommand = (name: string, ...args: unknown[]): Proposal => ({
           kind: 'command',
           origin,
-          ...call('ledger', name, ...args),
+          calls: [call('ledger', name, ...args)],
         });
         if (one.kind === 'add')
           both(asCommand('add', one.amount, ...(one.name === undefined ? [] : [one.name])));

@@ -2,7 +2,7 @@ import { getErrorMessage, systemClock } from '@decoraft/base';
 import type { Entry, HardState, Index, SnapshotMetadata } from '@decoraft/raft';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readLockState } from '../directory-lock.js';
+import { LOCK_FILE, readLockState } from '../directory-lock.js';
 import { type Disk, lengthWithoutTrailingZeros } from '../disk.js';
 import { corrupted, StorageError, systemCode } from '../errors.js';
 import type { TermRange } from '../log/log-change.js';
@@ -64,12 +64,8 @@ interface DirectoryOwner {
   readonly diskId: number;
 }
 
-export type LockState =
-  | { readonly kind: 'held'; readonly pid: number }
-  /** Held by a process that no longer runs. The next start takes it over. */
-  | { readonly kind: 'left-behind'; readonly pid: number }
-  | { readonly kind: 'released' }
-  | { readonly kind: 'never-taken' };
+/** `holder` is text such as `process 7 on db-0`. */
+export type LockState = { readonly kind: 'held'; readonly holder: string } | { readonly kind: 'free' };
 
 export interface InspectedLog {
   readonly hardState: HardState;
@@ -85,6 +81,8 @@ export interface InspectedLog {
   readonly snapshotBeginning: Uint8Array | undefined;
   /** Configuration changes after that snapshot. */
   readonly configurationEntries: readonly Entry[];
+  /** The entries that {@link InspectOptions.select} has accepted. */
+  readonly selectedEntries?: readonly Entry[] | undefined;
 }
 
 /**
@@ -136,6 +134,8 @@ export interface InspectionProgress {
 export interface InspectOptions {
   /** Reads all data that the node may ever need. By default, reads only as much as a start of the node. */
   readonly verify?: boolean;
+  /** Reads all entries of the log, and keeps those for which it returns true. */
+  readonly select?: (entry: Entry) => boolean;
   /** Called after every chunk. */
   readonly onProgress?: (progress: InspectionProgress) => void;
 }
@@ -219,7 +219,6 @@ function unreadable(directory: string, error: unknown): Inspection {
   }
 }
 
-const LOCK_FILE = /^lock\.\d+$/;
 const UNFINISHED_FILE = /\.tmp$/;
 
 /** A single pass over a directory. */
@@ -239,7 +238,7 @@ class Inspector {
 
   async inspect(): Promise<Inspection> {
     const directory = this.#directory;
-    const lock = await this.#lock();
+    const lock = await readLockState(this.#directory);
     const metadata = await this.#damages.catchDamage(() => readMetadata(this.#disk, directory));
     const hasDataFiles = this.#names.some(isDataFile);
     if (!metadata && !hasDataFiles) {
@@ -297,11 +296,6 @@ class Inspector {
     };
   }
 
-  async #lock(): Promise<LockState> {
-    const state = await this.#damages.catchDamage(() => readLockState(this.#directory));
-    return state ?? { kind: 'released' };
-  }
-
   /** Whether there is only the first segment, still empty. It is created before the metadata. */
   async #isCutShort(): Promise<boolean> {
     const dataFiles = this.#names.filter(isDataFile);
@@ -334,8 +328,9 @@ class Inspector {
       configuration && index !== undefined && term !== undefined ? { configuration, index, term } : undefined;
     view.recoverSnapshot(snapshot);
     const configurationEntries = await this.#damages.catchDamage(() =>
-      configurationsBehind(view, snapshot?.index),
+      findEntries(view, ({ kind }) => kind === 'configuration', snapshot?.index),
     );
+    const { select } = this.#options;
     return {
       hardState: view.hardState(),
       compactedUpTo,
@@ -345,6 +340,7 @@ class Inspector {
       snapshot,
       snapshotBeginning: first ? await readBeginning(first.file) : undefined,
       configurationEntries: configurationEntries ?? [],
+      ...(select && { selectedEntries: await this.#damages.catchDamage(() => findEntries(view, select)) }),
     };
   }
 
@@ -400,16 +396,18 @@ function getOwner({ owner, salt }: Metadata): InspectedDirectory['owner'] {
 }
 
 function isKnown(name: string): boolean {
-  return isDataFile(name) || name === METADATA_FILE || LOCK_FILE.test(name) || UNFINISHED_FILE.test(name);
+  return isDataFile(name) || name === METADATA_FILE || name === LOCK_FILE || UNFINISHED_FILE.test(name);
 }
 
 /** The configuration changes after `snapshot`. Reads all later entries, as a start does. */
-function configurationsBehind(view: LogView, snapshot = 0): readonly Entry[] {
+function findEntries(view: LogView, select: (entry: Entry) => boolean, after = 0): readonly Entry[] {
   const found: Entry[] = [];
   const end = (view.lastIndex() + 1) as Index;
-  for (let from = Math.max(snapshot + 1, view.firstIndex()); from < end;) {
+  for (let from = Math.max(after + 1, view.firstIndex()); from < end;) {
     const entries = view.entries(from as Index, end, READ_BYTES);
-    found.push(...entries.filter(({ kind }) => kind === 'configuration'));
+    // Copies, so that an entry does not keep its whole chunk in memory.
+    for (const entry of entries)
+      if (select(entry)) found.push({ ...entry, data: new Uint8Array(entry.data) });
     from += entries.length;
   }
   return found;

@@ -1,4 +1,11 @@
-import { createDeferred, type Deferred, getErrorMessage, type Logger } from '@decoraft/base';
+import {
+  type Clock,
+  createDeferred,
+  DurationHistogram,
+  type Deferred,
+  getErrorMessage,
+  type Logger,
+} from '@decoraft/base';
 import type {
   AppendBatch,
   Entry,
@@ -10,11 +17,11 @@ import type {
   StoredSnapshot,
   Term,
 } from '@decoraft/raft';
-import { type DirectoryLock, isDiskFull } from '../disk.js';
+import { type DirectoryLock, type Disk, isDiskFull } from '../disk.js';
 import { isCorrupted, StorageError } from '../errors.js';
 import { SnapshotSourceFailed, wrapIncomingSnapshot } from '../snapshots/snapshot-file.js';
 import type { SnapshotFiles } from '../snapshots/snapshot-store.js';
-import type { LogStatistics, LogStoreWithStatistics } from '../storage.js';
+import type { DiskUsage, LogOwner, LogStatistics, LogStoreWithStatistics } from '../storage.js';
 import { type LogBase, type LogChange, toLogChange } from './log-change.js';
 import type { LogView } from './log-view.js';
 import { encodeChange, encodedChangeBytes, RecordBuffer } from './record.js';
@@ -237,11 +244,15 @@ class CommitQueue {
 export interface DurableLogParts {
   readonly directory: string;
   readonly diskId: number;
+  readonly owner: LogOwner;
+  readonly writeOwner: (owner: LogOwner) => Promise<void>;
   readonly view: LogView;
   readonly segments: SegmentWriter;
   readonly snapshots: SnapshotFiles;
   readonly lock: DirectoryLock;
   readonly logger: Logger;
+  readonly clock: Clock;
+  readonly disk: Disk;
   /** Maximum memory for cached entries. */
   readonly cacheBytes: number;
 }
@@ -255,6 +266,9 @@ const TOO_LARGE = `the batch exceeds the limit of ${MAX_BATCH_BYTES} bytes; spli
  */
 export class DurableLog implements LogStoreWithStatistics {
   readonly #parts: DurableLogParts;
+  #owner: LogOwner;
+  /** Must settle before the lock is released. */
+  #writingOwner: Promise<void> | undefined;
   readonly #queue = new CommitQueue();
   /** Beginning, last index and hard state of the changes written to segments so far. */
   #writtenBeginning: LogBase;
@@ -265,15 +279,35 @@ export class DurableLog implements LogStoreWithStatistics {
   #saving: Promise<void> = Promise.resolve();
   #closing: Promise<void> | undefined;
   #failure: StorageError | undefined;
+  readonly #flushDuration = new DurationHistogram();
+  #flushStartedMs: number | undefined;
+  #measuring: Promise<DiskUsage> | undefined;
   #fdatasyncs = 0;
   #appendedEntries = 0;
   #appendedBytes = 0;
 
   constructor(parts: DurableLogParts) {
+    this.#owner = parts.owner;
     this.#parts = parts;
     this.#writtenBeginning = parts.view.beginning();
     this.#writtenIndex = parts.view.lastIndex();
     this.#writtenState = parts.view.hardState();
+  }
+
+  get owner(): LogOwner {
+    return this.#owner;
+  }
+
+  async updateOwner(update: Omit<LogOwner, 'nodeId'>): Promise<void> {
+    const { directory, writeOwner } = this.#parts;
+    if (this.#closing) throw new StorageError('Unavailable', 'the log is closed');
+    const owner = { nodeId: this.#owner.nodeId, ...update };
+    try {
+      await (this.#writingOwner = writeOwner(owner));
+    } catch (error) {
+      throw StorageError.from(error, `could not write to ${directory}`);
+    }
+    this.#owner = owner;
   }
 
   get diskId(): number {
@@ -311,10 +345,23 @@ export class DurableLog implements LogStoreWithStatistics {
   statistics(): LogStatistics {
     return {
       fdatasyncs: this.#fdatasyncs,
+      flushDuration: this.#flushDuration,
+      flushingMs: this.#flushingMs,
       appendedEntries: this.#appendedEntries,
       appendedBytes: this.#appendedBytes,
       cachedBytes: this.#parts.view.cachedBytes,
     };
+  }
+
+  /** Callers share a pending measurement: on a disk that hangs, each would block another thread. */
+  async measureUsage(): Promise<DiskUsage | undefined> {
+    const { directory, disk } = this.#parts;
+    return (this.#measuring ??= disk.measureUsage?.(directory).finally(() => (this.#measuring = undefined)));
+  }
+
+  get #flushingMs(): number {
+    const startedMs = this.#flushStartedMs;
+    return startedMs === undefined || this.#failure ? 0 : this.#parts.clock.monotonicMs() - startedMs;
   }
 
   append(batch: AppendBatch): Promise<void> {
@@ -460,11 +507,14 @@ export class DurableLog implements LogStoreWithStatistics {
     const mustStartSegment = segments.remainingBytes() < minBytes;
     if (mustStartSegment) await segments.rollOver(minBytes, this.#writtenIndex + 1);
     const [front, rest] = batch.split(segments.remainingBytes() - (mustStartSegment ? openingBytes : 0));
+    this.#flushStartedMs = this.#parts.clock.monotonicMs();
     const written = segments.write(front, mustStartSegment ? opening : undefined);
     // While the disk is busy, this adds no latency.
     this.#queue.prepareNext();
     this.#evict();
     await written;
+    this.#flushDuration.record(this.#flushingMs);
+    this.#flushStartedMs = undefined;
     this.#trackWritten(front);
     if (rest) await this.#writeBatch(rest);
   }
@@ -509,6 +559,7 @@ export class DurableLog implements LogStoreWithStatistics {
   }
 
   async #close(): Promise<void> {
+    if (this.#writingOwner) await this.#writingOwner.catch(() => undefined);
     const { lock, segments, snapshots } = this.#parts;
     segments.stopWaiting();
     await this.#flushing;

@@ -210,8 +210,8 @@ export const remove: Fault = (context) => {
 };
 
 /**
- * Replaces a machine that lost its disk. Sometimes it first restarts with an empty disk. The others must reject it
- * under its old ID, because it has forgotten its votes.
+ * Replaces a machine that lost its disk. Sometimes it first restarts with an empty disk. It must then join as a
+ * new generation, because it has forgotten its votes.
  */
 export const replace: Fault = (context) => {
   const { cluster, operator, random } = context;

@@ -1,0 +1,201 @@
+/**
+ * `npm run bench:rivals [-- SECONDS]`: each ready-made machine and the library that it replaces, as a Markdown table.
+ * Needs `redis-server`. The rivals have their own package.json, so that `npm install` does not fetch them.
+ */
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { availableParallelism } from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Cache, Cron, IdempotencyKeys, Lock, Queue, RateLimiter } from '@decoraft/collections/client';
+import { createKeyv } from '@keyv/redis';
+import { Idempotency } from '@node-idempotency/core';
+import { RedisStorageAdapter } from '@node-idempotency/storage-adapter-redis';
+import { Queue as BullQueue, Worker } from 'bullmq';
+import { createCache } from 'cache-manager';
+import { connect } from 'decoraft/client';
+import { Redis } from 'ioredis';
+import { nodeCron } from 'node-cron';
+import { RateLimiterRedis } from 'rate-limiter-flexible';
+import Redlock from 'redlock';
+import { freePeers } from '../../examples/key-value/src/node-process.js';
+import { findLeader, withNodes } from '../processes.js';
+
+const DURATION_MS = 1_000 * Number(process.argv[2] ?? 2.5);
+const CALLERS = 100;
+const VALUE = { text: 'x'.repeat(100) };
+let lastId = 0;
+
+/** Returns calls per second, after a warm-up of half the duration. */
+async function measure(call, callers = CALLERS) {
+  const run = async (durationMs) => {
+    const [startMs, firstId] = [performance.now(), lastId];
+    const loop = async () => {
+      while (performance.now() - startMs < durationMs) await call(++lastId);
+    };
+    await Promise.all(Array.from({ length: callers }, loop));
+    return ((lastId - firstId) * 1_000) / (performance.now() - startMs);
+  };
+  await run(DURATION_MS / 2);
+  return run(DURATION_MS);
+}
+
+/** Each caller enqueues an item, and waits until a handler has received it. */
+async function measureQueue({ consume, enqueue }) {
+  const pending = new Map();
+  const stop = consume(({ id }) => pending.get(id)?.());
+  const rate = await measure(async (id) => {
+    await Promise.all([new Promise((resolve) => pending.set(id, resolve)), enqueue({ ...VALUE, id })]);
+    pending.delete(id);
+  });
+  await stop();
+  return rate;
+}
+
+/** Returns the median delay of five runs, in milliseconds. */
+async function measureCron({ schedule }) {
+  const delaysMs = [];
+  const task = schedule('* * * * * *', (dueMs) => delaysMs.push(Date.now() - dueMs));
+  while (delaysMs.length < 5) await sleep(100);
+  await task.stop();
+  return delaysMs.toSorted((left, right) => left - right)[2];
+}
+
+const ROWS = [
+  ['Queue: items enqueued and handled per second', 'BullMQ', measureQueue],
+  [
+    'Rate limit: calls per second, 1,000 keys',
+    'rate-limiter-flexible',
+    ({ limit }) => measure((id) => limit(`${id % 1_000}`)),
+  ],
+  [
+    'Rate limit: calls per second, one key, `reserve: 1000`',
+    'rate-limiter-flexible',
+    ({ limitHot }) => measure(limitHot),
+  ],
+  [
+    'Idempotency: new keys per second',
+    '@node-idempotency/core',
+    ({ runOnce }) => measure((id) => runOnce(`${id}`)),
+  ],
+  [
+    'Cache: writes per second',
+    'cache-manager',
+    ({ cache }) => measure((id) => cache.set(`${id % 100}`, VALUE)),
+  ],
+  [
+    'Cache: hits per second',
+    'cache-manager',
+    ({ cache }) => measure(async (id) => (await cache.get(`${id % 100}`)).text),
+  ],
+  ['Lock: acquired and released per second', 'redlock', ({ lock }) => measure(lock)],
+  ['Lock: the same with one caller', 'redlock', ({ lock }) => measure(lock, 1)],
+  ['Cron: delay of a start, ms', 'node-cron, without Redis', measureCron],
+];
+
+function openDecoraft(cluster) {
+  const queue = new Queue(cluster, 'queues', 'bench');
+  const limiter = new RateLimiter(cluster, 'limits', 'bench', { limit: 1e9, windowMs: 60_000 });
+  const hot = new RateLimiter(cluster, 'limits', 'hot', { limit: 1e9, windowMs: 60_000, reserve: 1_000 });
+  const keys = new IdempotencyKeys(cluster, 'keys', { maxEntries: 1e7, maxBytes: 1e10 });
+  return {
+    enqueue: (item) => queue.enqueue(item),
+    consume(handle) {
+      const end = new AbortController();
+      const consuming = queue.consume(({ item }) => handle(item), {
+        concurrency: CALLERS,
+        signal: end.signal,
+      });
+      return () => {
+        end.abort();
+        return consuming;
+      };
+    },
+    limit: (key) => limiter.consume(key),
+    limitHot: () => hot.consume('hot'),
+    runOnce: (key) => keys.run(key, () => VALUE),
+    cache: new Cache(cluster, 'cache'),
+    lock: (id) => new Lock(cluster, 'locks', `${id}`).using(() => undefined),
+    schedule: (pattern, job) =>
+      new Cron(cluster, 'cron').schedule('bench', pattern, ({ dueMs }) => job(dueMs)),
+    close: () => cluster.close(),
+  };
+}
+
+async function openRivals(address) {
+  const url = `redis://${address}`;
+  const connection = new Redis(url, { maxRetriesPerRequest: null });
+  const queue = new BullQueue('bench', { connection });
+  const limiter = new RateLimiterRedis({ storeClient: connection, points: 1e9, duration: 60 });
+  const storage = new RedisStorageAdapter({ url });
+  await storage.connect();
+  const keys = new Idempotency(storage);
+  const cache = createCache({ stores: [createKeyv(url)], ttl: 300_000 });
+  await cache.set('connected', true);
+  const redlock = new Redlock([connection]);
+  return {
+    enqueue: (item) => queue.add('item', item, { removeOnComplete: true }),
+    consume(handle) {
+      const worker = new Worker('bench', async ({ data }) => handle(data), {
+        connection,
+        concurrency: CALLERS,
+      });
+      return () => worker.close();
+    },
+    limit: (key) => limiter.consume(key),
+    limitHot: () => limiter.consume('hot'),
+    async runOnce(key) {
+      const request = { method: 'POST', path: '/', headers: { 'idempotency-key': key } };
+      await keys.onRequest(request);
+      await keys.onResponse(request, { body: VALUE });
+    },
+    cache,
+    lock: (id) => redlock.using([`lock:${id}`], 30_000, async () => undefined),
+    schedule: (pattern, job) => nodeCron.schedule(pattern, ({ date }) => job(date.getTime())),
+    close: () => Promise.all([queue.close(), storage.disconnect(), cache.disconnect(), connection.quit()]),
+  };
+}
+
+const servers = [];
+process.on('exit', () => servers.forEach((server) => server.kill('SIGKILL')));
+
+async function startRedis(address, ...flags) {
+  const [host, port] = address.split(':');
+  const server = spawn('redis-server', ['--bind', host, '--port', port, '--save', '', ...flags]);
+  servers.push(server);
+  await new Promise((resolve, reject) => {
+    let output = '';
+    server.stdout.on('data', (text) => (output += text).includes('Ready to accept') && resolve());
+    server.on('exit', () => reject(new Error(`redis-server has ended: ${output}`)));
+  });
+  return address;
+}
+
+if (spawnSync('redis-server', ['--version']).error)
+  throw new Error('redis-server is missing: apt-get install redis-server');
+
+await withNodes({ node: 'rivals-node' }, async (addresses, directory) => {
+  await findLeader(addresses);
+  const { a, b } = await freePeers();
+  const sides = [
+    openDecoraft(await connect(addresses)),
+    await openRivals(
+      await startRedis(a, '--dir', directory, '--appendonly', 'yes', '--appendfsync', 'always'),
+    ),
+    await openRivals(await startRedis(b, '--dir', directory)),
+  ];
+  console.log(
+    `Node ${process.version}, ${availableParallelism()} cores for all processes, ${CALLERS} callers.\n`,
+  );
+  console.log(
+    '| Measure | Rival | Decoraft: 3 nodes, fsync | Rival: 1 Redis, fsync | Rival: 1 Redis, no disk |',
+  );
+  console.log('| --- | --- | --: | --: | --: |');
+  for (const [title, rival, run] of ROWS) {
+    const cells = [title, rival];
+    for (const side of sides)
+      cells.push((await run(side)).toLocaleString('en', { maximumSignificantDigits: 3 }));
+    console.log(`| ${cells.join(' | ')} |`);
+  }
+  for (const side of sides) await side.close();
+  for (const server of servers) if (server.kill('SIGKILL')) await once(server, 'exit');
+});

@@ -1,0 +1,130 @@
+import { useCommand, useConnection, useLive } from '@decoraft/react';
+import type { Cluster } from 'decoraft/client';
+import { type DragEvent, type KeyboardEvent, type ReactNode, useEffect, useRef } from 'react';
+import type { Visitor } from './boards.machine.js';
+import { type Card, type Column, COLUMNS, moveCard } from './cards.js';
+import type { BoardsClient } from './generated/boards.client.js';
+
+interface Props {
+  readonly cluster: Cluster;
+  readonly boards: BoardsClient;
+  readonly board: string;
+  readonly visitor: Visitor;
+}
+
+export function App({ board, boards, cluster, visitor }: Props): ReactNode {
+  const cards = useLive(boards.get, board);
+  const add = useCommand(boards.add, {
+    optimistic: (update, name, card) => update(boards.live.get(name), (all) => [...all, card]),
+  });
+  const move = useCommand(boards.move, {
+    optimistic: (update, name, ...target) => update(boards.live.get(name), (all) => moveCard(all, ...target)),
+  });
+  const remove = useCommand(boards.remove, {
+    optimistic: (update, name, id) =>
+      update(boards.live.get(name), (all) => all.filter((card) => card.id !== id)),
+  });
+  const isOffline = useConnection(cluster) !== 'connected' || cards.status === 'stale';
+  const isSaving = add.isPending || move.isPending || remove.isPending;
+  const error = cards.error ?? add.error ?? move.error ?? remove.error;
+  /** The card that needs the focus again, because a key has moved it to another list. */
+  const movedByKey = useRef('');
+
+  function handleDrop(event: DragEvent, column: Column, before?: string): void {
+    event.preventDefault();
+    event.stopPropagation();
+    void move.run(board, event.dataTransfer.getData('text/plain'), column, before);
+  }
+
+  function handleKey({ key }: KeyboardEvent, card: Card): void {
+    const step = { ArrowLeft: -1, ArrowRight: 1 }[key];
+    const column = step && COLUMNS[COLUMNS.indexOf(card.column) + step];
+    if (!column) return;
+    movedByKey.current = card.id;
+    void move.run(board, card.id, column);
+  }
+
+  function restoreFocus(element: HTMLElement | null, card: Card): void {
+    if (!element || movedByKey.current !== card.id) return;
+    movedByKey.current = '';
+    element.focus();
+  }
+
+  function handleAdd(form: FormData, column: Column): void {
+    void add.run(board, { id: crypto.randomUUID(), title: form.get('title') as string, column });
+  }
+
+  return (
+    <>
+      <header>
+        <h1>{board}</h1>
+        <Presence board={board} boards={boards} visitor={visitor} />
+        <p role="status" data-offline={isOffline}>
+          {isOffline ? 'Offline' : isSaving ? 'Saving…' : 'Live'}
+        </p>
+      </header>
+      <main aria-busy={cards.status === 'loading'}>
+        {COLUMNS.map((column) => (
+          <section
+            key={column}
+            onDragOver={(event) => event.preventDefault()}
+            onDrop={(event) => handleDrop(event, column)}
+          >
+            <h2>{column}</h2>
+            <ul>
+              {cards.value
+                ?.filter((card) => card.column === column)
+                .map((card) => (
+                  <li
+                    key={card.id}
+                    ref={(element) => restoreFocus(element, card)}
+                    tabIndex={0}
+                    draggable
+                    onDragStart={(event) => event.dataTransfer.setData('text/plain', card.id)}
+                    onDrop={(event) => handleDrop(event, column, card.id)}
+                    onKeyDown={(event) => handleKey(event, card)}
+                  >
+                    <span>{card.title}</span>
+                    <button
+                      aria-label={`Remove ${card.title}`}
+                      onClick={() => void remove.run(board, card.id)}
+                    >
+                      ×
+                    </button>
+                  </li>
+                ))}
+            </ul>
+            <form action={(form) => handleAdd(form, column)}>
+              <input
+                name="title"
+                aria-label={`Add a card to ${column}`}
+                placeholder="+ Add a card"
+                autoComplete="off"
+                required
+              />
+            </form>
+          </section>
+        ))}
+      </main>
+      {error && <p role="alert">{error.message}</p>}
+    </>
+  );
+}
+
+function Presence({ board, boards, visitor }: Omit<Props, 'cluster'>): ReactNode {
+  const { status, value: visitors = [] } = useLive(boards.present, board);
+  const { error, run: join } = useCommand(boards.join);
+  // Also true after the session has expired, for example while a laptop slept. The first join then fails.
+  const isMissing = status === 'live' && !visitors.some(({ id }) => id === visitor.id);
+  const hasExpired = error?.code === 'SessionExpired';
+  useEffect(() => {
+    if (isMissing) void join(board, visitor);
+  }, [board, hasExpired, isMissing, join, visitor]);
+  return (
+    <ul aria-label="Present">
+      {visitors.map(({ id, name }) => (
+        <li key={id}>{name}</li>
+      ))}
+    </ul>
+  );
+}

@@ -1,0 +1,70 @@
+import { isWellFormed } from './bytes.js';
+import { CodedError } from './errors.js';
+
+/** An authenticated user or program. */
+export interface Principal {
+  /** The subject of its token. IDs that start with `decoraft:` are reserved for nodes and holders of the secret. */
+  readonly id: string;
+  /** The role `admin` may call everything except the methods between nodes. */
+  readonly roles: readonly string[];
+}
+
+/** The principal of all callers of a server without authentication. */
+export const ANONYMOUS: Principal = /* @__PURE__ */ Object.freeze({
+  id: 'decoraft:anonymous',
+  roles: /* @__PURE__ */ Object.freeze([]),
+});
+
+/** Every log entry and every forwarded call contains a principal. */
+const MAX_PRINCIPAL_CHARACTERS = 1_024;
+
+const isName = (value: unknown): value is string =>
+  typeof value === 'string' && value !== '' && isWellFormed(value);
+
+/**
+ * Returns a frozen copy without further fields.
+ *
+ * @throws CodedError `InvalidArgument` unless ID and roles are non-empty strings, at most 1,024 characters as JSON.
+ */
+export function toPrincipal({ id, roles }: { readonly id?: unknown; readonly roles?: unknown }): Principal {
+  if (!isName(id))
+    throw new CodedError('InvalidArgument', 'the id of a principal must be a non-empty string');
+  const principal = Object.freeze({ id, roles: toRoles(roles, 'the roles of a principal') });
+  const { length } = JSON.stringify(principal);
+  if (length <= MAX_PRINCIPAL_CHARACTERS) return principal;
+  throw new CodedError(
+    'InvalidArgument',
+    `the principal has ${length} characters, above the limit of ${MAX_PRINCIPAL_CHARACTERS}; use fewer roles`,
+  );
+}
+
+/** Returns a frozen copy. @throws CodedError `InvalidArgument` unless `roles` is a list of non-empty strings. */
+export function toRoles(roles: unknown, what: string): readonly string[] {
+  if (Array.isArray(roles) && roles.every(isName)) return Object.freeze([...roles]);
+  throw new CodedError('InvalidArgument', `${what} must be a list of names, such as ['editor']`);
+}
+
+/** A call that needs permission. */
+export interface RequestedCall {
+  readonly kind: 'cmd' | 'qry' | 'sub' | 'rpc';
+  /** The Raft group of a machine. */
+  readonly group?: string;
+  /** The registered name of the machine or service. */
+  readonly target: string;
+  readonly method: string;
+  /** Decoded arguments; do not change them. A stream is `undefined`, and a method on raw bytes has its payload. */
+  readonly args: readonly unknown[];
+}
+
+/**
+ * The callers that a method accepts.
+ *
+ * - A list: principals with one of these roles, if `authorize` agrees, and those with the role `admin`.
+ * - `undefined`: the same with the server's `defaultRoles`; without those, no role is needed.
+ * - `authenticated`: every principal, regardless of `defaultRoles` and `authorize`.
+ * - `node`: only connections with the certificate of a node.
+ */
+export type Access = readonly string[] | 'authenticated' | 'node' | undefined;
+
+/** Throws `PermissionDenied` unless the current caller may make the call. */
+export type CheckAccess = (access: Access, call: RequestedCall) => void;

@@ -1,0 +1,56 @@
+# Three nodes on one host. Compose reads DECORAFT_SECRET from .env.
+#
+#   docker compose up --build --wait
+#
+# To add a node, copy a service and its volume.
+name: '{{service}}'
+
+x-environment: &environment
+  DECORAFT_PEERS: nodes:2100?expect=3
+  DECORAFT_SECRET: ${DECORAFT_SECRET:?put the output of npx decoraft secret into .env}
+
+x-node: &node
+  build: .
+  restart: unless-stopped
+  networks:
+    default:
+      aliases: [nodes]
+  healthcheck:
+    test:
+      - CMD
+      - node
+      - -e
+      - "fetch('http://127.0.0.1:2100/readyz').then((response) => process.exit(response.ok ? 0 : 1))"
+    interval: 5s
+    start_period: 5m
+
+services:
+  node-1:
+    <<: *node
+    hostname: node-1
+    environment:
+      <<: *environment
+      DECORAFT_ADVERTISE: node-1:2100
+    ports: ['127.0.0.1:2101:2100']
+    volumes: ['data-1:/data']
+  node-2:
+    <<: *node
+    hostname: node-2
+    environment:
+      <<: *environment
+      DECORAFT_ADVERTISE: node-2:2100
+    ports: ['127.0.0.1:2102:2100']
+    volumes: ['data-2:/data']
+  node-3:
+    <<: *node
+    hostname: node-3
+    environment:
+      <<: *environment
+      DECORAFT_ADVERTISE: node-3:2100
+    ports: ['127.0.0.1:2103:2100']
+    volumes: ['data-3:/data']
+
+volumes:
+  data-1:
+  data-2:
+  data-3:

@@ -1,0 +1,23 @@
+FROM node:22-slim AS build
+WORKDIR /app
+COPY package.json package-lock.json ./
+RUN npm ci
+COPY . .
+RUN npx decoraft generate --check
+RUN npx tsc --noEmit false --rootDir src --outDir dist
+RUN npm prune --omit=dev
+
+FROM node:22-slim
+WORKDIR /app
+COPY --from=build /app/package.json ./
+COPY --from=build /app/node_modules node_modules
+COPY --from=build /app/dist dist
+RUN install -d -o node -g node /data
+USER 1000:1000
+ENV NODE_ENV=production
+# A subdirectory, because the root of a volume may belong to another user and contain lost+found.
+ENV DECORAFT_DATA=/data/decoraft
+VOLUME /data
+EXPOSE 2100
+# Without npm or a shell in between, so that the node receives SIGTERM.
+CMD ["node", "dist/node.js"]

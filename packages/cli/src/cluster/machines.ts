@@ -1,0 +1,171 @@
+import { getErrorMessageWithoutCode, type Logger } from '@decoraft/base';
+import { type Cluster, connect, type MachineCall } from '@decoraft/client';
+import {
+  checkArguments,
+  CONSISTENCIES,
+  DEFAULT_GROUP,
+  describeOperation,
+  isConsistency,
+  type Operation,
+  type OperationKind,
+} from '@decoraft/protocol';
+import { type ReflectedMachine, REFLECTION_SERVICE, ReflectionClient } from '@decoraft/service/client';
+import { readCredentials } from '../credentials.js';
+import { createInterruptSignal, Interrupted } from '../output.js';
+import { UsageError } from '../run.js';
+import { defineClusterCommand, type Invocation } from './command.js';
+import { parseValue, toJson } from './values.js';
+
+const COMMAND_BY_KIND = { qry: 'get', cmd: 'call', sub: 'watch' } as const;
+const CONNECT_TIMEOUT_MS = 10_000;
+const ARGUMENTS_HELP = [
+  'Without a name, or with only that of a machine, lists the choices with their types.',
+  'Strings need no quotes. Other arguments are JSON: a Date as ISO text, bytes as Base64, a Set as an array,',
+  'a Map as an array of pairs.',
+];
+
+export const getCommand = defineClusterCommand({
+  usage: 'get [MACHINE.QUERY] [ARGUMENT…]',
+  description: ['Runs a query and prints its result.', ...ARGUMENTS_HELP],
+  options: [['--consistency LEVEL', 'Default: linearizable. `local` also works without a leader.']],
+  run(invocation) {
+    const { options, timeoutMs } = invocation;
+    const { consistency = 'linearizable' } = options;
+    if (!isConsistency(consistency)) {
+      throw new UsageError(
+        `--consistency must be one of ${CONSISTENCIES.join(', ')}, got ${toJson(consistency)}`,
+      );
+    }
+    return withCall('qry', invocation, async (cluster, call) => {
+      printValue(invocation, await cluster.query(call, { consistency, timeoutMs }));
+    });
+  },
+});
+
+export const callCommand = defineClusterCommand({
+  usage: 'call [MACHINE.COMMAND] [ARGUMENT…]',
+  description: ['Runs a command once and prints its result.', ...ARGUMENTS_HELP],
+  run: (invocation) =>
+    withCall('cmd', invocation, async (cluster, call) => {
+      printValue(invocation, await cluster.command(call, { timeoutMs: invocation.timeoutMs }));
+    }),
+});
+
+export const watchCommand = defineClusterCommand({
+  usage: 'watch [MACHINE.EVENT] [ARGUMENT…]',
+  description: ['Prints events until Ctrl+C, without gaps across leader changes.', ...ARGUMENTS_HELP],
+  run: (invocation) =>
+    withCall('sub', invocation, async (cluster, call) => {
+      const { terminal, timeoutMs } = invocation;
+      const signal = createInterruptSignal(terminal);
+      const events = cluster.subscribe(call, { signal, timeoutMs });
+      try {
+        await events.ready;
+        terminal.printError(`Watching ${call.machine}.${call.name}. Stop with Ctrl+C.`);
+        for await (const value of events) printValue(invocation, value);
+      } catch (thrown) {
+        if (!(signal.reason instanceof Interrupted)) throw thrown;
+      }
+    }),
+});
+
+function printValue({ report }: Invocation, value: unknown): void {
+  report(value, [typeof value === 'string' || value === undefined ? String(value) : toJson(value, 2)]);
+}
+
+/** An operation of a machine, under its name on the command line. */
+interface Choice {
+  readonly name: string;
+  readonly machine: ReflectedMachine;
+  readonly operation: Operation;
+}
+
+/** Connects, and passes the checked call to `work`. Lists the choices instead if no operation is named. */
+async function withCall(
+  kind: OperationKind,
+  invocation: Invocation,
+  work: (cluster: Cluster, call: MachineCall) => Promise<void>,
+): Promise<void> {
+  const { addresses, positionals, terminal, timeoutMs } = invocation;
+  const [name, ...texts] = positionals;
+  const logger: Logger = {
+    log: (level, message) => void (level !== 'debug' && terminal.printError(message)),
+  };
+  const connectTimeoutMs = Math.min(timeoutMs, CONNECT_TIMEOUT_MS);
+  const cluster = await connect(addresses, { ...readCredentials(terminal), connectTimeoutMs, logger });
+  try {
+    const choices = await readChoices(cluster, invocation);
+    const listed = choices.filter(({ machine }) => machine.name === (name ?? machine.name));
+    if (name === undefined || (listed.length > 0 && texts.length === 0))
+      return printChoices(invocation, kind, listed);
+    const choice = select(choices, kind, name);
+    await work(cluster.group(choice.machine.group), toCall(choice, texts));
+  } finally {
+    await cluster.close();
+  }
+}
+
+async function readChoices(cluster: Cluster, { group, timeoutMs }: Invocation): Promise<readonly Choice[]> {
+  const reflection = new ReflectionClient(cluster, REFLECTION_SERVICE, { timeoutMs });
+  const names = (await reflection.list()).filter(({ kind }) => kind === 'machine').map(({ name }) => name);
+  const described = await Promise.all(Array.from(new Set(names), (name) => reflection.describe(name)));
+  const machines = described.flat().filter((found) => found.kind === 'machine');
+  const selected = machines.filter((machine) => machine.group === (group ?? machine.group));
+  if (group !== undefined && selected.length === 0) {
+    const groups = [...new Set(machines.map((machine) => machine.group))].join(', ');
+    throw new UsageError(`the node hosts no machine in group ${group}; choose one of ${groups}`);
+  }
+  return selected.flatMap((machine) =>
+    machine.operations
+      .filter(({ retired }) => !retired)
+      .map((operation) => ({ name: `${machine.name}.${operation.name}`, machine, operation })),
+  );
+}
+
+function printChoices({ report }: Invocation, kind: OperationKind, choices: readonly Choice[]): void {
+  const fitting = choices.filter(({ operation }) => operation.kind === kind);
+  report(
+    fitting.map(({ machine, name, operation }) => ({
+      name,
+      group: machine.group,
+      signature: describeOperation(operation),
+    })),
+    fitting.length === 0 ? [`There is nothing to ${COMMAND_BY_KIND[kind]}.`] : fitting.map(describeChoice),
+  );
+}
+
+function describeChoice({ machine: { group, name }, operation }: Choice): string {
+  return `${name}.${describeOperation(operation)}${group === DEFAULT_GROUP ? '' : `  (--group ${group})`}`;
+}
+
+function select(choices: readonly Choice[], kind: OperationKind, name: string): Choice {
+  const named = choices.filter((choice) => choice.name === name);
+  const [choice] = named;
+  if (!choice) {
+    const fitting = choices.filter(({ operation }) => operation.kind === kind);
+    const near = fitting.filter(({ machine }) => `${name}.`.startsWith(`${machine.name}.`));
+    const lines = (near.length > 0 ? near : fitting).map((other) => `\n  ${describeChoice(other)}`);
+    throw new UsageError(`there is no @${kind} ${name}; choose one of:${lines.join('')}`);
+  }
+  if (named.length > 1) {
+    const groups = named.map(({ machine }) => machine.group).join(', ');
+    throw new UsageError(`${name} exists in the groups ${groups}; choose one with --group`);
+  }
+  const actual = choice.operation.kind;
+  if (actual === kind) return choice;
+  throw new UsageError(`${name} is a @${actual}; run \`decoraft ${COMMAND_BY_KIND[actual]} ${name}\``);
+}
+
+function toCall(choice: Choice, texts: readonly string[]): MachineCall {
+  const { machine, name, operation } = choice;
+  const args = texts.map((text, at) => {
+    const parameter = operation.parameters[at] ?? operation.rest;
+    return parameter ? parseValue(text, parameter.schema, machine.types) : text;
+  });
+  try {
+    checkArguments(operation, machine.types, args, name);
+  } catch (cause) {
+    throw new UsageError(`${getErrorMessageWithoutCode(cause)}\n  ${describeChoice(choice)}`, { cause });
+  }
+  return { machine: machine.name, operation: operation.id, name: operation.name, args };
+}

@@ -1,0 +1,206 @@
+import { describeWait, sleep, systemClock } from '@decoraft/base';
+import { DecoraftError, type GroupInfo, type GroupMember } from '@decoraft/protocol';
+import { ClusterAdmin, type ClusterSurvey } from '@decoraft/server';
+import { readCredentials } from '../credentials.js';
+import { formatNumber, formatTable } from '../output.js';
+import { EXIT, UsageError } from '../run.js';
+import { defineClusterCommand, type Invocation } from './command.js';
+
+const POLL_MS = 200;
+const REPORT_INTERVAL_MS = 5_000;
+/** Shorter waits are part of normal work. */
+const MIN_SHOWN_WAIT_MS = 1_000;
+
+export const statusCommand = defineClusterCommand({
+  usage: 'status',
+  description: [
+    'Shows the role and progress of every member, and what it waits for. Also works without a leader.',
+    'Exits with 1 unless every member responds and follows the same leader.',
+  ],
+  run: withAdmin(async (admin, { report }) => {
+    const status = toStatus(await admin.survey());
+    report(status, describeStatus(status));
+    return status.healthy ? EXIT.done : EXIT.failed;
+  }),
+});
+
+export const membersCommand = defineClusterCommand({
+  usage: 'members',
+  description: ['Lists the members with their addresses and votes.'],
+  run: withAdmin(async (admin, { report }) => {
+    const { members } = (await admin.survey()).view;
+    const rows = members.map(({ address, id, role }) => [id, address, role]);
+    report(members, formatTable([{ title: 'ID' }, { title: 'ADDRESS' }, { title: 'ROLE' }], rows));
+  }),
+});
+
+export const addCommand = defineClusterCommand({
+  usage: 'add ID',
+  description: [
+    'Adds a voter: waits until the node has joined, promotes it if it is a learner, and returns when it votes.',
+    'Start the node with an empty directory and the addresses of the cluster, before or after this command.',
+  ],
+  run: withAdmin(async (admin, invocation) => {
+    const [id = ''] = invocation.positionals;
+    const find = ({ members }: GroupInfo): GroupMember | undefined => members.find((one) => one.id === id);
+    const start = `start it with an empty directory, DECORAFT_ID=${id} and DECORAFT_PEERS, or read its log`;
+    await waitFor(admin, invocation, `${id} to join; ${start}`, find);
+    await admin.promote(id);
+    const votes = (view: GroupInfo): boolean => find(view)?.role === 'voter';
+    await waitFor(admin, invocation, `${id} to catch up; it will then vote by itself`, votes);
+    invocation.report({ added: id }, [`${id} is a voter.`]);
+  }),
+});
+
+export const removeCommand = defineClusterCommand({
+  usage: 'remove ID',
+  description: ['Removes a member from the group, whether it runs or not. A leader first hands over.'],
+  options: [['--force', 'Remove it even if no majority of the remaining voters responds to this command.']],
+  run: withAdmin(async (admin, { options, positionals: [id = ''], report }) => {
+    if (!options['force']) assertMajorityRemains(toStatus(await admin.survey()), id);
+    await admin.remove(id);
+    report({ removed: id }, [`${id} was removed. Stop it, unless it is a member of other groups.`]);
+  }),
+});
+
+export const transferCommand = defineClusterCommand({
+  usage: 'transfer [ID]',
+  description: ['Makes a voter the leader: by default, the most up-to-date other one.'],
+  run: withAdmin(async (admin, invocation) => {
+    const [to] = invocation.positionals;
+    // Commands pause during each attempt, so none is made for a node that is down.
+    if (to !== undefined) assertCanLead(toStatus(await admin.survey()), to);
+    await admin.transferLeadership(to);
+    const { id } = await waitFor(
+      admin,
+      invocation,
+      'the new leader to respond',
+      ({ role }) => role === 'leader',
+    );
+    if (id !== (to ?? id)) throw new DecoraftError('NotLeader', `${id} was elected instead of ${to}; retry`);
+    invocation.report({ leader: id }, [`${id} is the leader.`]);
+  }),
+});
+
+export const upgradesCommand = defineClusterCommand({
+  usage: 'upgrades hold|release',
+  description: [
+    '`hold` keeps all machines at their versions, so that a new build can be rolled back.',
+    'After `release`, the group switches when all members can, and the previous build no longer starts.',
+  ],
+  run: withAdmin(async (admin, { positionals: [action], report }) => {
+    const upgradesHeld = action === 'hold';
+    if (!upgradesHeld && action !== 'release')
+      throw new UsageError(`expected hold or release, got ${action}`);
+    await admin.setUpgradesHeld(upgradesHeld);
+    report({ upgradesHeld }, [describeHold(upgradesHeld)]);
+  }),
+});
+
+function withAdmin<Result>(work: (admin: ClusterAdmin, invocation: Invocation) => Promise<Result>) {
+  return async (invocation: Invocation): Promise<Result> => {
+    const { addresses, group, terminal, timeoutMs } = invocation;
+    const admin = new ClusterAdmin({ ...readCredentials(terminal), addresses, group, timeoutMs });
+    try {
+      return await work(admin, invocation);
+    } finally {
+      admin.close();
+    }
+  };
+}
+
+/** Polls the cluster until its view meets a condition, and says every few seconds what it waits for. */
+async function waitFor(
+  admin: ClusterAdmin,
+  { terminal, timeoutMs }: Invocation,
+  what: string,
+  isMet: (view: GroupInfo) => unknown,
+): Promise<GroupInfo> {
+  const startedMs = systemClock.monotonicMs();
+  for (let reportMs = MIN_SHOWN_WAIT_MS; ; await sleep(systemClock, POLL_MS)) {
+    const { view } = await admin.survey();
+    if (isMet(view)) return view;
+    const waitedMs = systemClock.monotonicMs() - startedMs;
+    if (waitedMs >= timeoutMs) throw new DecoraftError('DeadlineExceeded', `timed out waiting for ${what}`);
+    if (waitedMs < reportMs) continue;
+    terminal.printError(`Waiting for ${what}.`);
+    reportMs += REPORT_INTERVAL_MS;
+  }
+}
+
+type Status = ReturnType<typeof toStatus>;
+
+function toStatus({ nodes, view }: ClusterSurvey) {
+  const members = view.members.map((member) => {
+    const info = nodes.find((node) => node.info?.id === member.id)?.info;
+    const error = nodes.find(({ address }) => address === member.address)?.error;
+    return {
+      ...member,
+      state: info?.role ?? 'unreachable',
+      leader: info?.leader ?? null,
+      term: info?.term ?? null,
+      appliedIndex: info?.appliedIndex ?? null,
+      behind: info ? Math.max(0, view.commitIndex - info.appliedIndex) : null,
+      waiting: info?.waiting ?? [],
+      error: info ? null : (error?.message ?? 'it was not found at its address'),
+    };
+  });
+  return {
+    healthy: view.role === 'leader' && members.every(({ leader }) => leader === view.id),
+    leader: view.leader ?? null,
+    commitIndex: view.commitIndex,
+    members,
+    machines: view.machines,
+    upgradesHeld: view.areUpgradesHeld,
+  };
+}
+
+function describeStatus({ healthy, leader, machines, members, upgradesHeld }: Status): readonly string[] {
+  const columns = [
+    ...['ID', 'ADDRESS', 'STATE'].map((title) => ({ title })),
+    ...['TERM', 'APPLIED', 'BEHIND'].map((title) => ({ title, align: 'right' as const })),
+  ];
+  const rows = members.map(({ address, appliedIndex, behind, id, role, state, term }) => [
+    id,
+    address,
+    role === 'voter' ? state : `${state} (${role})`,
+    ...[term, appliedIndex, behind].map((value) => (value === null ? '-' : formatNumber(value))),
+  ]);
+  const lines = [...formatTable(columns, rows), ''];
+  for (const { error, id, waiting } of members) {
+    if (error) lines.push(`${id}: ${error}`);
+    for (const wait of waiting)
+      if (wait.waitedMs >= MIN_SHOWN_WAIT_MS) lines.push(`${id}: ${describeWait(wait)}`);
+  }
+  lines.push(`Machines: ${machines.map(({ name, version }) => `${name} v${version}`).join(', ') || 'none'}`);
+  if (upgradesHeld) lines.push(describeHold(true));
+  if (healthy) lines.push(`Healthy: all members follow ${leader}.`);
+  else if (leader) lines.push(`Degraded: not all members follow ${leader}. Start them, or read their logs.`);
+  else lines.push('No leader: commands fail. Start or reconnect a majority of the voters.');
+  return lines;
+}
+
+function describeHold(isHeld: boolean): string {
+  return isHeld ? 'Upgrades are held until `decoraft upgrades release`.' : 'Upgrades are released.';
+}
+
+/** Removing a healthy voter while another one is down can stop the group, which then cannot undo the change. */
+function assertMajorityRemains({ members }: Status, id: string): void {
+  const voters = members.filter(({ role }) => role !== 'learner');
+  const remaining = voters.filter((voter) => voter.id !== id);
+  const down = remaining.filter(({ leader }) => leader === null).map((voter) => voter.id);
+  if (remaining.length === voters.length || down.length === 0 || 2 * down.length < remaining.length) return;
+  throw new DecoraftError(
+    'InvalidArgument',
+    `without ${id}, no majority of the voters would work; first repair or remove ${down.join(', ')}, or pass --force`,
+  );
+}
+
+function assertCanLead({ members }: Status, id: string): void {
+  const able = members.filter(({ error, role }) => role === 'voter' && !error).map((voter) => voter.id);
+  if (able.includes(id)) return;
+  throw new DecoraftError(
+    'InvalidArgument',
+    `${id} is not a voter that responds; choose one of ${able.join(', ')}`,
+  );
+}

@@ -1,0 +1,97 @@
+/** Runs nodes inside a dev server, and restarts them with new code and the same state. */
+import { getErrorMessage, sleep, systemClock } from '@decoraft/base';
+import type { DecoraftNode, NodeOptions } from '@decoraft/server';
+
+/** The parts of vite's dev server that load server code. */
+export interface ModuleServer {
+  readonly resolvedUrls: { readonly local: readonly string[] } | null;
+  readonly environments: {
+    readonly ssr: {
+      readonly moduleGraph: { getModulesByFile(path: string): unknown; invalidateAll(): void };
+    };
+  };
+  ssrLoadModule(path: string): Promise<Record<string, unknown>>;
+}
+
+const SNAPSHOT_ATTEMPTS = 100;
+const SNAPSHOT_RETRY_MS = 50;
+
+export class DevNodes {
+  readonly #server: ModuleServer;
+  readonly #entry: string;
+  #nodes: readonly DecoraftNode[] = [];
+  /** Restarts run one after the other. Never rejects. */
+  #queue: Promise<unknown> = Promise.resolve();
+  #isClosed = false;
+
+  /** @param entry Absolute path of the module that exports the options of the nodes. */
+  constructor(server: ModuleServer, entry: string) {
+    this.#server = server;
+    this.#entry = entry;
+  }
+
+  /** Whether the nodes run code from this file. */
+  uses(path: string): boolean {
+    return (
+      this.#server.environments.ssr.moduleGraph.getModulesByFile(path.replaceAll('\\', '/')) !== undefined
+    );
+  }
+
+  /** If the new code does not load, rejects and leaves the nodes running. */
+  restart(): Promise<void> {
+    const restarted = this.#queue.then(() => (this.#isClosed ? undefined : this.#restart()));
+    this.#queue = restarted.catch(() => undefined);
+    return restarted;
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await (this.#queue = this.#queue.then(() => this.#stop()));
+  }
+
+  async #restart(): Promise<void> {
+    const { startNode } = await import('@decoraft/server');
+    this.#server.environments.ssr.moduleGraph.invalidateAll();
+    const { default: all } = await this.#server.ssrLoadModule(this.#entry);
+    if (!Array.isArray(all))
+      throw new Error(
+        `the default export of ${this.#entry} must be an array with the startNode options of each node`,
+      );
+    await this.#stop();
+    const origins = (this.#server.resolvedUrls?.local ?? []).map((url) => new URL(url).origin);
+    const results = await Promise.allSettled(
+      all.map((options: NodeOptions) =>
+        startNode({ handleSignals: false, ...options, origins: [...origins, ...(options.origins ?? [])] }),
+      ),
+    );
+    this.#nodes = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+    const cause: unknown = results.find((result) => result.status === 'rejected')?.reason;
+    if (cause === undefined) return;
+    const remedy =
+      'If the state does not fit the new code, undo the change, or delete the data directories and save again.';
+    throw new Error(`a node did not start: ${getErrorMessage(cause)}\n    ${remedy}`, { cause });
+  }
+
+  /** Repeats until all replicas have snapshots of the same commands, so that the new code continues equally on all. */
+  async #takeSnapshots(group: string): Promise<void> {
+    const replicas = this.#nodes.flatMap(({ groups }) => groups.get(group) ?? []);
+    for (let attempt = 0; attempt < SNAPSHOT_ATTEMPTS; attempt++) {
+      if (new Set(replicas.map(({ appliedIndex }) => appliedIndex)).size === 1) {
+        const indexes = await Promise.all(replicas.map((raft) => raft.takeSnapshot()));
+        // The leader first appends a state check.
+        if (Math.max(...indexes) - Math.min(...indexes) <= 1) return;
+      }
+      await sleep(systemClock, SNAPSHOT_RETRY_MS);
+    }
+  }
+
+  async #stop(): Promise<void> {
+    // Without snapshots, the new code would run the old commands again, with other results.
+    const names = new Set(this.#nodes.flatMap(({ groups }) => [...groups.keys()]));
+    await Promise.allSettled([...names].map((name) => this.#takeSnapshots(name)));
+    const replicas = this.#nodes.flatMap(({ groups }) => [...groups.values()]);
+    await Promise.allSettled(replicas.map((raft) => raft.close({ handOver: false })));
+    await Promise.allSettled(this.#nodes.map((node) => node.close()));
+    this.#nodes = [];
+  }
+}

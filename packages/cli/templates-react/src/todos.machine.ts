@@ -1,0 +1,30 @@
+import { cmd, qry, StateMachine } from 'decoraft';
+
+export interface Todo {
+  id: number;
+  title: string;
+  isDone: boolean;
+}
+
+/** A shared list. Every node holds an identical copy of its fields. */
+export class Todos extends StateMachine {
+  private readonly items = new Map<number, Todo>();
+  private lastId = 0;
+
+  /** Adds an item and returns its ID. */
+  @cmd add(title: string): number {
+    if (title.trim() === '') throw new Error('the title is empty');
+    const id = ++this.lastId;
+    this.items.set(id, { id, title, isDone: false });
+    return id;
+  }
+
+  @cmd setDone(id: number, isDone: boolean): void {
+    const item = this.items.get(id);
+    if (item) item.isDone = isDone;
+  }
+
+  @qry list(): Todo[] {
+    return [...this.items.values()];
+  }
+}

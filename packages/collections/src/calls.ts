@@ -1,0 +1,53 @@
+import { type Cluster, DecoraftError, type ErrorCode } from 'decoraft/client';
+import { unwrapRejection } from './waiting.js';
+
+/** Longer JavaScript timers fire immediately. */
+export const MAX_TIMER_MS = 0x7fff_ffff;
+
+export function sleep(durationMs: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, durationMs));
+}
+
+export function hasCode(thrown: unknown, code: ErrorCode): boolean {
+  return thrown instanceof DecoraftError && thrown.code === code;
+}
+
+/** Throws the machine's own error instead of `CommandRejected`. */
+export function rethrow(thrown: unknown): never {
+  throw unwrapRejection(thrown);
+}
+
+export function describeError(thrown: unknown): string {
+  try {
+    return String(thrown);
+  } catch {
+    return 'the handler threw a value without a text';
+  }
+}
+
+/** Writes to the `logger` of `connect`, or to the console if there is none. */
+export function warn({ logger }: Cluster, what: string, err?: unknown): void {
+  const message = err === undefined ? what : `${what}: ${describeError(err)}`;
+  if (logger) logger.log('warn', message, { err });
+  // oxlint-disable-next-line no-console -- Without a logger, the failure would be invisible.
+  else console.warn(message);
+}
+
+/** @throws DecoraftError `InvalidArgument` unless all options are integers from 1 to `max`. */
+export function checkPositive(options: Readonly<Record<string, number>>, max = 1e15): void {
+  for (const [name, value] of Object.entries(options)) {
+    if (Number.isInteger(value) && value >= 1 && value <= max) continue;
+    throw new DecoraftError('InvalidArgument', `${name} must be an integer from 1 to ${max}, got ${value}`);
+  }
+}
+
+/** Runs a command, and again in a new session if the session has expired. The command must tolerate a repetition. */
+export async function callInSession<Result>(cluster: Cluster, call: () => Promise<Result>): Promise<Result> {
+  try {
+    return await call();
+  } catch (thrown) {
+    if (!hasCode(thrown, 'SessionExpired')) rethrow(thrown);
+    await cluster.renewSession();
+    return call().catch(rethrow);
+  }
+}

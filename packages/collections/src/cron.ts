@@ -1,0 +1,296 @@
+import { type Cluster, DecoraftError, type Unsubscribe } from 'decoraft/client';
+import { checkPositive, describeError, hasCode, MAX_TIMER_MS, rethrow, warn } from './calls.js';
+import type { CronAttempt, CronPlan, CronSchedule, CronStatus } from './cron-jobs.machine.js';
+import { getNextDueMs, type MissedRunOptions, planRun } from './cron-times.js';
+import { CronJobsClient } from './generated/cron-jobs.client.js';
+import { truncateReason } from './queue-state.js';
+import { isRetryableOrUnknown, unwrapRejection } from './waiting.js';
+
+export interface CronOptions extends MissedRunOptions {
+  /** An IANA name such as `Europe/Berlin`. `UTC` by default, because the local zone may differ between processes. */
+  readonly timeZone?: string;
+}
+
+/** The argument of a job. */
+export interface CronRun extends CronAttempt {
+  /** Aborts when the client learns that its session has ended, so that another process may repeat the run. */
+  readonly signal: AbortSignal;
+}
+
+/** A job. If it throws, the error is logged and recorded, and the run is not repeated. */
+export type CronHandler = (run: CronRun) => unknown;
+
+/** A job that this process is ready to run. */
+export interface CronTask {
+  /** Resolves when the cluster has stored the schedule. Rejects, and logs, if the cluster refuses it. */
+  readonly ready: Promise<void>;
+  /** Stops running the job in this process. Resolves when a current run has finished and is recorded. */
+  stop(): Promise<void>;
+}
+
+/** Limits the drift between a local timer and log time. */
+const MAX_SLEEP_MS = 600_000;
+const MAX_BACKOFF_MS = 5_000;
+
+/**
+ * Runs scheduled jobs once in the cluster. Every process schedules the same jobs, and one of them gets each run. If
+ * that process dies, another one repeats the run. Nodes need `machines: { cron: new CronJobs() }`.
+ *
+ * Renews the session of its connection when it expires: a schedule must survive an outage.
+ *
+ * @example
+ * ```ts
+ * const cron = new Cron(cluster, 'cron');
+ * cron.schedule('invoices', '0 8 * * 1-5', { timeZone: 'Europe/Berlin' }, () => sendInvoices());
+ * ```
+ */
+export class Cron {
+  readonly #connection: CronConnection;
+
+  /**
+   * @param cluster From `connect`. All `Cron` objects of a connection and machine share their tasks.
+   * @param machine The name under which `CronJobs` is registered on the nodes.
+   */
+  constructor(cluster: Cluster, machine: string) {
+    const byMachine = connections.get(cluster) ?? new Map<string, CronConnection>();
+    this.#connection = byMachine.get(machine) ?? new CronConnection(cluster, machine);
+    connections.set(cluster, byMachine.set(machine, this.#connection));
+  }
+
+  /**
+   * Stores a schedule, and runs the job whenever this process gets a run. The latest call in the cluster sets the
+   * pattern and time zone for all processes.
+   *
+   * @param name Identifies the job in the cluster; at most 1,024 characters.
+   * @param pattern Five fields, or six with seconds first, in the syntax of `croner`.
+   * @throws DecoraftError `InvalidArgument` for an invalid pattern or option, or a name that this connection has
+   *   scheduled already.
+   */
+  schedule(name: string, pattern: string, handler: CronHandler): CronTask;
+  schedule(name: string, pattern: string, options: CronOptions, handler: CronHandler): CronTask;
+  schedule(name: string, pattern: string, ...rest: [CronHandler] | [CronOptions, CronHandler]): CronTask {
+    const [options, handler]: [CronOptions, CronHandler] = rest.length === 1 ? [{}, rest[0]] : rest;
+    const { graceMs = 1, missed = 'latest', timeZone = 'UTC', ...unknown } = options;
+    const refuse = (problem: string): never => {
+      throw new DecoraftError('InvalidArgument', `cron job ${name}: ${problem}`);
+    };
+    if (typeof handler !== 'function') refuse(`handler must be a function, got ${typeof handler}`);
+    // node-cron's `timezone` would otherwise run the job at the wrong hour.
+    for (const key of Object.keys(unknown)) refuse(`unknown option ${key}; use timeZone, missed or graceMs`);
+    if (!['latest', 'all', 'skip'].includes(missed))
+      refuse(`missed must be latest, all or skip, got ${missed}`);
+    checkPositive({ graceMs });
+    const schedule = { pattern, timeZone };
+    if (getNextDueMs(schedule, 0) === undefined) refuse(`the pattern '${pattern}' matches no date`);
+    const { tasks } = this.#connection;
+    if (tasks.has(name)) refuse('scheduled already on this connection; await stop() of that task first');
+    const task = new Task(this.#connection, { name, schedule, options, handler });
+    tasks.set(name, task);
+    return task;
+  }
+
+  /** Returns the next run, the current run and the history (a linearizable read); `undefined` for an unknown job. */
+  status(name: string): Promise<CronStatus | undefined> {
+    return this.#connection.jobs.getStatus(name);
+  }
+
+  /** Returns the names of all jobs in the cluster. */
+  names(): Promise<readonly string[]> {
+    return this.#connection.jobs.listNames();
+  }
+
+  /** Requests an additional run, after the current one. Does not wait for it. @throws DecoraftError `NotFound` */
+  trigger(name: string): Promise<void> {
+    return this.#connection.jobs.trigger(name).catch(rethrow);
+  }
+
+  /** Starts no scheduled run in any process until {@link resume}. @throws DecoraftError `NotFound` */
+  pause(name: string): Promise<void> {
+    return this.#connection.jobs.setPaused(name, true).catch(rethrow);
+  }
+
+  /** Ends a pause. Runs that were due meanwhile count as missed. @throws DecoraftError `NotFound` */
+  resume(name: string): Promise<void> {
+    return this.#connection.jobs.setPaused(name, false).catch(rethrow);
+  }
+
+  /** Deletes a job and its history, and ends its tasks in all processes. @returns Whether the job existed. */
+  remove(name: string): Promise<boolean> {
+    return this.#connection.jobs.remove(name);
+  }
+
+  /** Stops all tasks of this process. Call it before `cluster.close()`, or current runs are repeated elsewhere. */
+  async stop(): Promise<void> {
+    await Promise.all([...this.#connection.tasks.values()].map((task) => task.stop()));
+  }
+}
+
+/** Runs are granted to sessions, so a connection must have only one task for each job. */
+const connections = new WeakMap<Cluster, Map<string, CronConnection>>();
+
+/** The tasks of one connection, and the subscription that wakes them. */
+class CronConnection {
+  readonly cluster: Cluster;
+  readonly jobs: CronJobsClient;
+  readonly tasks = new Map<string, Task>();
+  #subscription: Promise<Unsubscribe> | undefined;
+
+  constructor(cluster: Cluster, machine: string) {
+    this.cluster = cluster;
+    this.jobs = new CronJobsClient(cluster, machine);
+    cluster.on('sessionExpired', () => this.#interrupt('SessionExpired', "the client's session has ended"));
+    cluster.on('statusChanged', () => {
+      if (cluster.status === 'closed') this.#interrupt('Cancelled', 'the client was closed');
+    });
+  }
+
+  /** Subscribes, unless the subscription is active. */
+  subscribe(): Promise<unknown> {
+    if (this.#subscription) return this.#subscription;
+    this.#subscription = this.jobs.onChanged((name) => this.tasks.get(name)?.wake());
+    void this.#forgetAtEnd(this.#subscription);
+    return this.#subscription;
+  }
+
+  async #forgetAtEnd(subscription: Promise<Unsubscribe>): Promise<void> {
+    const active = await subscription.catch(() => undefined);
+    await active?.ended;
+    this.#subscription = undefined;
+    if (active) for (const task of this.tasks.values()) task.wake();
+  }
+
+  #interrupt(code: 'SessionExpired' | 'Cancelled', message: string): void {
+    for (const task of this.tasks.values()) task.interrupt(new DecoraftError(code, message));
+  }
+}
+
+interface JobDefinition {
+  readonly name: string;
+  readonly schedule: CronSchedule;
+  readonly options: CronOptions;
+  readonly handler: CronHandler;
+}
+
+/** Follows the steps that the machine returns for one job. Never reads the local wall clock. */
+class Task implements CronTask {
+  readonly ready: Promise<void>;
+  readonly #connection: CronConnection;
+  readonly #job: JobDefinition;
+  readonly #ended: Promise<void>;
+  #lost = new AbortController();
+  #endSleep: (() => void) | undefined;
+  #isWoken = false;
+  #isDefined = false;
+  #isStopping = false;
+
+  constructor(connection: CronConnection, job: JobDefinition) {
+    this.#connection = connection;
+    this.#job = job;
+    this.ready = this.#define();
+    this.#ended = this.ready
+      .then(() => this.#loop())
+      .catch((error: unknown) => {
+        if (!this.#isClosed) this.#warn('no longer runs in this process', error);
+      })
+      .finally(() => connection.tasks.delete(job.name));
+  }
+
+  stop(): Promise<void> {
+    this.#isStopping = true;
+    this.wake();
+    return this.#ended;
+  }
+
+  wake(): void {
+    this.#isWoken = true;
+    this.#endSleep?.();
+  }
+
+  interrupt(reason: DecoraftError): void {
+    this.#lost.abort(reason);
+    this.wake();
+  }
+
+  get #isClosed(): boolean {
+    return ['closed', 'draining'].includes(this.#connection.cluster.status);
+  }
+
+  async #define(): Promise<void> {
+    const { jobs } = this.#connection;
+    const { name, schedule } = this.#job;
+    await this.#retry(async () => jobs.define(name, schedule, getNextDueMs(schedule, await jobs.readTime())));
+    this.#isDefined = true;
+  }
+
+  async #loop(): Promise<void> {
+    const { name, options } = this.#job;
+    let plan: CronPlan | undefined;
+    while (!this.#isStopping) {
+      // Retries even after `stop`: a call without a response may have granted a run.
+      const step = await this.#retry(async () => {
+        this.#isWoken = false;
+        await this.#connection.subscribe();
+        this.#lost = new AbortController();
+        return this.#connection.jobs.advance(name, plan);
+      });
+      plan = step.kind === 'plan' ? planRun(step.schedule, step.dueMs, step.nowMs, options) : undefined;
+      if (step.kind === 'unknown') return this.#warn('was removed, and no longer runs in this process');
+      if (step.kind === 'run') await this.#run(step.attempt, (step.nextDueMs ?? Infinity) - step.nowMs);
+      if (step.kind === 'wait' && !this.#isWoken && !this.#isStopping) {
+        await this.#sleep(Math.min(MAX_SLEEP_MS, (step.untilMs ?? Infinity) - step.nowMs));
+      }
+    }
+  }
+
+  async #run(attempt: CronAttempt, untilNextMs: number): Promise<void> {
+    const { handler, name } = this.#job;
+    const { signal } = this.#lost;
+    if (signal.aborted) return;
+    const overdue = setTimeout(
+      () => this.#warn('is still running and delays its next run'),
+      Math.min(MAX_TIMER_MS, Math.max(5_000, untilNextMs)),
+    );
+    let error: string | undefined;
+    try {
+      await handler({ ...attempt, signal });
+    } catch (thrown) {
+      // A job that obeys its signal has not failed: the run must be repeated.
+      if (this.#lost.signal.aborted) return this.#warn('was interrupted', thrown);
+      this.#warn('failed', thrown);
+      error = truncateReason(describeError(thrown));
+    } finally {
+      clearTimeout(overdue);
+    }
+    await this.#retry(() => this.#connection.jobs.finish(name, attempt.token, error));
+  }
+
+  /** Retries an idempotent call. Once the job is defined, only closing the client ends the retries. */
+  async #retry<Result>(call: () => Promise<Result>): Promise<Result> {
+    let isExpired = false;
+    for (let backoffMs = 100; ; backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS)) {
+      try {
+        if (isExpired) await this.#connection.cluster.renewSession();
+        return await call();
+      } catch (thrown) {
+        isExpired = hasCode(thrown, 'SessionExpired');
+        const isTemporary = isExpired || isRetryableOrUnknown(thrown);
+        if (this.#isClosed || (!isTemporary && !this.#isDefined)) throw unwrapRejection(thrown);
+        if (!isExpired) this.#warn('retries a call to the cluster', thrown);
+        await this.#sleep(backoffMs);
+      }
+    }
+  }
+
+  async #sleep(durationMs: number): Promise<void> {
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    await new Promise<void>((resolve) => {
+      this.#endSleep = resolve;
+      timer = setTimeout(resolve, durationMs);
+    });
+    clearTimeout(timer);
+  }
+
+  #warn(what: string, error?: unknown): void {
+    warn(this.#connection.cluster, `cron job ${this.#job.name} ${what}`, error);
+  }
+}

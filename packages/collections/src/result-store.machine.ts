@@ -1,0 +1,195 @@
+import { cmd, DecoraftError, derived, qry, StateMachine, type TimerId } from 'decoraft';
+import { checkInteger } from './checks.js';
+import { countBytes } from './count-bytes.js';
+import type { Data } from './data.js';
+import { ExpiryIndex } from './entry-ends.js';
+import { checkKey } from './map-index.js';
+import { getFirst } from './removal.js';
+
+const MAX_EXPIRED_PER_COMMAND = 1_000;
+
+/** Limits of a write. They travel in the log, so that all replicas apply the same ones. */
+export interface StorePolicy {
+  readonly ttlMs: number;
+  readonly maxEntries: number;
+  readonly maxBytes: number;
+  /** Whether a full store deletes the entries that expire first. Otherwise it refuses new keys. */
+  readonly mayEvict: boolean;
+}
+
+/** Response to `claim`. `mismatch`: the key has another fingerprint. */
+export type ClaimResponse =
+  | { readonly kind: 'claimed'; readonly token: number; readonly attempt: number }
+  | { readonly kind: 'stored'; readonly value: Data | undefined }
+  | { readonly kind: 'pending' }
+  | { readonly kind: 'mismatch' };
+
+interface Entry {
+  readonly fingerprint: string;
+  /** Token of the latest claim; 0 for a value from `set`. */
+  readonly token: number;
+  /** Only while the value is being computed. */
+  readonly lease?: { readonly untilMs: number; readonly attempt: number };
+  readonly value?: Data | undefined;
+}
+
+interface StoredEntry extends Entry {
+  readonly expiresAtMs: number;
+  readonly bytes: number;
+}
+
+/**
+ * Expiring values that one client at a time computes. A store serves one `Cache` or one `IdempotencyKeys`.
+ *
+ * On the nodes: `machines: { pages: new ResultStore() }`. In a client: `new Cache(cluster, 'pages')`.
+ */
+export class ResultStore extends StateMachine {
+  /** Every command checks its conditions before its first change. */
+  static override readonly transactional: boolean = false;
+
+  private readonly entries = new Map<string, StoredEntry>();
+  private bytes = 0;
+  private mayEvict = true;
+  private lastToken = 0;
+  /** Log time of the latest `expire`. Queries have no clock. */
+  private nowMs = 0;
+  private expiryTimer: { readonly dueMs: number; readonly timer: TimerId } | undefined;
+  @derived private readonly expiries = new ExpiryIndex();
+
+  override restored(): void {
+    this.expiries.reset(Array.from(this.entries, ([key, { expiresAtMs }]) => [key, expiresAtMs]));
+  }
+
+  /** Returns the value; `undefined` if there is none yet. */
+  @qry get(key: string): Data | undefined {
+    return this.find(key, this.nowMs)?.value;
+  }
+
+  /** Returns the number and size of the entries, including claims. */
+  @qry getUsage(): { readonly entries: number; readonly bytes: number } {
+    return { entries: this.entries.size, bytes: this.bytes };
+  }
+
+  /** Stores a value, and invalidates a claim. @throws DecoraftError `InvalidArgument`, `Overloaded` */
+  @cmd set(key: string, value: Data, policy: StorePolicy): void {
+    this.put(key, { fingerprint: '', token: 0, value }, policy);
+  }
+
+  /** Returns the value, or the right to compute it. @throws DecoraftError `InvalidArgument`, `Overloaded` */
+  @cmd claim(key: string, fingerprint: string, leaseMs: number, policy: StorePolicy): ClaimResponse {
+    checkInteger('leaseMs', leaseMs, 1);
+    const { index, time } = this.context;
+    const entry = this.find(key, time);
+    if (entry && entry.fingerprint !== fingerprint) return { kind: 'mismatch' };
+    if (entry && !entry.lease) return { kind: 'stored', value: entry.value };
+    if (entry?.lease && entry.lease.untilMs > time) return { kind: 'pending' };
+    const token = Math.max(this.lastToken + 1, index);
+    const attempt = (entry?.lease?.attempt ?? 0) + 1;
+    this.put(key, { fingerprint, token, lease: { untilMs: time + leaseMs, attempt } }, policy);
+    this.lastToken = token;
+    return { kind: 'claimed', token, attempt };
+  }
+
+  /** Extends a claim. @returns Whether it is still the latest one. */
+  @cmd extend(key: string, token: number, leaseMs: number, policy: StorePolicy): boolean {
+    checkInteger('leaseMs', leaseMs, 1);
+    const entry = this.entries.get(key);
+    if (entry?.token !== token) return false;
+    const untilMs = this.context.time + leaseMs;
+    if (entry.lease) this.put(key, { ...entry, lease: { ...entry.lease, untilMs } }, policy);
+    return true;
+  }
+
+  /** Stores the value of the latest claim, even after its lease. Idempotent. @returns Whether the value is stored. */
+  @cmd complete(key: string, token: number, value: Data | undefined, policy: StorePolicy): boolean {
+    const entry = this.entries.get(key);
+    if (entry?.token !== token) return false;
+    if (entry.lease) this.put(key, { fingerprint: entry.fingerprint, token, value }, policy);
+    return true;
+  }
+
+  /** Ends a claim without a value. */
+  @cmd abandon(key: string, token: number): void {
+    const entry = this.entries.get(key);
+    if (entry?.token === token && entry.lease) this.delete(key);
+  }
+
+  /** Deletes a value, or invalidates a claim. @returns Whether there was either. */
+  @cmd delete(key: string): boolean {
+    const entry = this.entries.get(key);
+    if (!entry) return false;
+    this.bytes -= entry.bytes;
+    this.expiries.delete(key, entry.expiresAtMs);
+    return this.entries.delete(key);
+  }
+
+  /** Empties a cache. @throws DecoraftError `InvalidArgument` if the store holds idempotency keys. */
+  @cmd clear(): void {
+    this.checkUse(true);
+    this.entries.clear();
+    this.expiries.reset([]);
+    this.bytes = 0;
+  }
+
+  /** Called by a timer when an entry expires. */
+  @cmd expire(): void {
+    if (this.context.session !== undefined) {
+      throw new DecoraftError('PermissionDenied', 'only timers may call this command');
+    }
+    this.nowMs = this.context.time;
+    this.expiryTimer = undefined;
+    for (const key of getFirst(this.expiries.through(this.nowMs), MAX_EXPIRED_PER_COMMAND)) this.delete(key);
+    if (this.entries.size > 0) this.ensureTimer(Math.max(this.nowMs + 1, this.expiries.after(0)));
+  }
+
+  private find(key: string, nowMs: number): StoredEntry | undefined {
+    const entry = this.entries.get(key);
+    return entry && entry.expiresAtMs > nowMs ? entry : undefined;
+  }
+
+  private checkUse(mayEvict: boolean): void {
+    if (this.entries.size === 0 || mayEvict === this.mayEvict) return;
+    const message = 'a Cache and IdempotencyKeys cannot share a ResultStore; register one for each';
+    throw new DecoraftError('InvalidArgument', message);
+  }
+
+  private put(key: string, entry: Entry, { maxBytes, maxEntries, mayEvict, ttlMs }: StorePolicy): void {
+    checkKey(key);
+    checkInteger('ttlMs', ttlMs, 1);
+    checkInteger('maxEntries', maxEntries, 1);
+    checkInteger('maxBytes', maxBytes, 1);
+    this.checkUse(mayEvict);
+    const bytes = countBytes(key) + countBytes(entry.fingerprint) + countBytes(entry.value);
+    if (mayEvict && bytes > maxBytes) {
+      throw new DecoraftError(
+        'InvalidArgument',
+        `${key} counts ${bytes} bytes; raise maxBytes from ${maxBytes}`,
+      );
+    }
+    const isFull = (): boolean => this.entries.size >= maxEntries || this.bytes + bytes > maxBytes;
+    // The result of work that was admitted is always stored.
+    if (!mayEvict && !this.entries.has(key) && isFull()) {
+      const message = `the store is full (${this.entries.size} keys, ${this.bytes} bytes); raise maxEntries or maxBytes`;
+      throw new DecoraftError('Overloaded', message);
+    }
+    const fromMs = entry.lease?.untilMs ?? this.context.time;
+    const expiresAtMs = Math.min(Math.ceil(fromMs + ttlMs), Number.MAX_SAFE_INTEGER);
+    this.ensureTimer(expiresAtMs);
+    this.delete(key);
+    this.mayEvict = mayEvict;
+    while (this.mayEvict && isFull()) {
+      for (const first of getFirst(this.expiries.through(Infinity), 1)) this.delete(first);
+    }
+    this.entries.set(key, { ...entry, expiresAtMs, bytes });
+    this.expiries.add(key, expiresAtMs);
+    this.bytes += bytes;
+  }
+
+  /** Makes sure that `expire` runs at `dueMs` or earlier. */
+  private ensureTimer(dueMs: number): void {
+    if (this.expiryTimer && this.expiryTimer.dueMs <= dueMs) return;
+    if (this.expiryTimer) this.cancel(this.expiryTimer.timer);
+    this.expiryTimer = undefined;
+    this.expiryTimer = { dueMs, timer: this.schedule(dueMs - this.context.time, 'expire') };
+  }
+}

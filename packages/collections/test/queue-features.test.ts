@@ -1,0 +1,110 @@
+import { expect, it } from 'vitest';
+import { sleep } from '../src/calls.js';
+import { Queue } from '../src/client.js';
+import { runScenario } from './support/scenario.js';
+
+const receiveAll = async (queue: Queue, waitMs = 0) =>
+  (await queue.receive({ max: 100, waitMs })).map(({ item }) => item);
+
+it('priorities order items, also after a delay, a failure and a removal', () =>
+  runScenario(async ({ client }) => {
+    const queue = new Queue(client, 'queues', 'q');
+    const failed = await queue.enqueue('failed', { priority: 7, maxAttempts: 1 });
+    await (await queue.receive())[0]?.reject({ reason: 'no' });
+    expect(await queue.status(failed.id)).toMatchObject({ state: 'failed', reason: 'no' });
+    await queue.enqueue('last', { priority: 10 });
+    await queue.enqueue('delayed', { priority: 2, delayMs: 500 });
+    await queue.enqueue('second', { priority: 2 });
+    for (const options of [{ priority: 2 }, { priority: 1 }, { delayMs: 500 }]) {
+      expect(await queue.remove((await queue.enqueue('removed', options)).id)).toBe(true);
+    }
+    await queue.enqueue('first');
+    await queue.retryFailed([failed.id]);
+    await expect(queue.enqueue('', { priority: 1_001 })).rejects.toThrow('at most 1000');
+    await sleep(1_000);
+    expect(await queue.count()).toMatchObject({ ready: 5, delayed: 0 });
+    expect(await receiveAll(queue)).toEqual(['first', 'second', 'delayed', 'failed', 'last']);
+    expect(await queue.remove(failed.id)).toBe(false);
+  }));
+
+it('a pause and a rate limit hold items back, and their end wakes receivers', () =>
+  runScenario(async ({ client }) => {
+    const queue = new Queue(client, 'queues', 'q');
+    await queue.pause();
+    await queue.configure({ rateLimit: 2, rateWindowMs: 3_000 });
+    for (const item of [1, 2, 3, 4, 5]) await queue.enqueue(item);
+    expect(await receiveAll(queue, 500)).toEqual([]);
+    const waiting = receiveAll(queue, 1_000);
+    await sleep(200);
+    await queue.resume();
+    expect(await waiting).toEqual([1, 2]);
+    expect(await receiveAll(queue, 2_500)).toEqual([]);
+    expect(await receiveAll(queue, 1_000)).toEqual([3, 4]);
+    await queue.configure({ rateLimit: 0 });
+    expect(await receiveAll(queue)).toEqual([5]);
+  }));
+
+it.each(['acknowledged', 'delayed', 'failed'])('maxInFlight admits the next item when one is %s', (end) =>
+  runScenario(async ({ client }) => {
+    const queue = new Queue(client, 'queues', 'q');
+    await queue.configure({ maxInFlight: 1, maxAttempts: end === 'failed' ? 1 : 0 });
+    for (const item of [1, 2, 3]) await queue.enqueue(item);
+    const [first] = await queue.receive({ max: 3 });
+    const waiting = receiveAll(queue, 1_000);
+    await sleep(200);
+    await (end === 'acknowledged' ? first?.acknowledge() : first?.reject({ delayMs: 9_000 }));
+    expect(await waiting).toEqual([2]);
+  }),
+);
+
+it('a repetition keeps its phase, does not pile up, and stops', () =>
+  runScenario(async ({ client }) => {
+    const queue = new Queue(client, 'queues', 'q');
+    for (let count = 0; count < 7; count++) {
+      await queue.repeat('sync', count, { everyMs: 1_000 });
+      await sleep(600);
+    }
+    for (const item of [1, 6]) {
+      const deliveries = await queue.receive({ max: 9, waitMs: 1_200 });
+      expect(deliveries).toMatchObject([{ item }]);
+      await deliveries[0]?.acknowledge();
+    }
+    await queue.stopRepeating('sync');
+    expect(await receiveAll(queue, 2_000)).toEqual([]);
+  }));
+
+it('progress and results reach the producer, and only a successful attempt forwards', () =>
+  runScenario(async ({ client }) => {
+    const queue = new Queue<string>(client, 'queues', 'q');
+    await queue.configure({ maxAttempts: 2, maxResults: 1 });
+    await new Queue(client, 'queues', 'full').configure({ maxItems: 0 });
+    const changes = queue.changes();
+    await changes.ready;
+    const end = new AbortController();
+    const consuming = queue.consume(
+      async ({ attempts, forward, item, setProgress }) => {
+        forward(item === 'blocked' ? 'full' : 'next', item);
+        await setProgress(attempts);
+        if (attempts === 1) throw new Error('once');
+        return item === 'no data' ? end : item.toUpperCase();
+      },
+      { signal: end.signal, onFailed: () => undefined },
+    );
+    const run = async (item: string, keepResult = true) =>
+      queue.result((await queue.enqueue(item, { keepResult })).id);
+    expect([await run('a'), await queue.result(1), await run('b')]).toEqual(['A', 'A', 'B']);
+    await expect(queue.result(1)).rejects.toThrow('NotFound');
+    await expect(run('no data')).rejects.toThrow('has failed');
+    await expect(run('x'.repeat(30_000))).rejects.toThrow('above the limit');
+    await expect(run('blocked')).rejects.toThrow('queue full is full');
+    await run('no data', false);
+    expect(await receiveAll(new Queue(client, 'queues', 'next'))).toEqual(['a', 'b', 'no data']);
+    const seen = [];
+    for await (const change of changes) if (seen.push(change) === 3) break;
+    expect(seen).toMatchObject([{ progress: 1 }, { progress: 2 }, { state: 'completed', result: 'A' }]);
+
+    const { id } = await queue.enqueue('late', { delayMs: 60_000 });
+    setTimeout(() => end.abort(new Error('enough')), 500);
+    await expect(queue.result(id, { signal: end.signal })).rejects.toThrow('enough');
+    await consuming;
+  }));

@@ -1,0 +1,126 @@
+# Alerts for Prometheus. docs/operations/alerts.md explains each one.
+groups:
+  - name: decoraft
+    rules:
+      - alert: DecoraftNodeDown
+        expr: up == 0 and on (job, instance) last_over_time(decoraft_live[1d])
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Prometheus cannot reach {{ $labels.instance }}.'
+          description: 'Read the last lines of its log, then start it. If its disk is lost, replace it. Restart no other node in the meantime.'
+
+      - alert: DecoraftMemberUnreachable
+        expr: max without (instance, pod) (decoraft_peer_up == 0)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Member {{ $labels.peer }} of group {{ $labels.group }} does not respond to another member.'
+          description: 'Run `decoraft status`. If the member runs, check names, firewalls and the secret: the logs of the others name the reason. If it is gone for good, run `decoraft remove ID`.'
+
+      - alert: DecoraftQuorumLost
+        expr: decoraft_voters_up * 2 <= (decoraft_voters > 0)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.instance }} reaches no majority of group {{ $labels.group }}.'
+          description: 'If one node reports it, repair the network of that node. If all do, commands fail: start the missing nodes with their disks. Only if those are lost, use `force-new-cluster` or a backup.'
+
+      - alert: DecoraftNoLeader
+        expr: decoraft_has_leader == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.instance }} has no leader in group {{ $labels.group }}.'
+          description: '`/readyz` of that node says what it waits for, or why it has stopped. If all voters are reachable, elections take too long: look for slow disks and busy processors.'
+
+      - alert: DecoraftFrequentLeaderChanges
+        expr: increase(decoraft_leader_changes_total[15m]) >= 4
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} has seen frequent leader changes in group {{ $labels.group }}.'
+          description: 'A rolling restart of five nodes can cause this. Otherwise compare event-loop delay, disk flushes and round trips with the election timeout of 500 ms. Remove the cause, such as a processor limit, or raise `electionTicks`.'
+
+      - alert: DecoraftSlowCommits
+        expr: histogram_quantile(0.99, rate(decoraft_commit_duration_seconds_bucket[5m])) > 0.25
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Commits of group {{ $labels.group }} on {{ $labels.instance }} are slow.'
+          description: 'A commit needs a disk flush, a round trip and the commands before it. Find the slow one on the dashboard. If only the leader is slow, run `decoraft transfer`.'
+
+      - alert: DecoraftSlowDisk
+        expr: histogram_quantile(0.99, rate(decoraft_fdatasync_duration_seconds_bucket[5m])) > 0.5
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} is slow.'
+          description: 'Put the data directory on its own SSD. On a cloud volume, check the limit of operations per second.'
+
+      - alert: DecoraftSlowCommand
+        expr: histogram_quantile(0.99, rate(decoraft_apply_duration_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.machine }}.{{ $labels.method }} is slow on {{ $labels.instance }}.'
+          description: 'The method blocks every node while it runs. Check that `NODE_ENV` is `production`. Then split the work into smaller commands, for example with timers.'
+
+      - alert: DecoraftApplyBehind
+        expr: decoraft_commit_index - decoraft_applied_index > 5000
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} has not applied {{ $value }} committed entries of group {{ $labels.group }}.'
+          description: 'After a start, wait while the number falls. Otherwise the processor or the disk of this node is slower than those of the others.'
+
+      - alert: DecoraftFollowerBehind
+        expr: decoraft_peer_lag_entries > 10000
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Member {{ $labels.peer }} lacks {{ $value }} entries of group {{ $labels.group }}.'
+          description: 'Restart no other node: commands could wait until this one has caught up. Check its disk and network. `decoraft status` shows a snapshot that is too large to send.'
+
+      - alert: DecoraftReplicasDiverged
+        expr: decoraft_diverged > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The replicas of group {{ $labels.group }} have different states.'
+          description: 'The log names the machine and the nodes that differ. Back up from a node of the majority, make the command deterministic, and replace the nodes that differ with empty disks.'
+
+      - alert: DecoraftDiskSpaceLow
+        expr: min without (group) (decoraft_disk_free_bytes / decoraft_disk_size_bytes) < 0.15
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} is almost full.'
+          description: 'Enlarge the volume. Never delete files in a data directory. A node with a full disk loses nothing, and continues when there is space.'
+
+      - alert: DecoraftBackupOld
+        expr: time() - max without (instance, pod) (max_over_time(decoraft_backup_timestamp_seconds[14d])) > 25 * 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The last backup of group {{ $labels.group }} is older than 25 hours.'
+          description: 'Run `decoraft backup`, and repair the job that should. Watch its exit code too: nodes cannot tell whether a backup was stored.'
+
+      - alert: DecoraftCertificateExpiring
+        expr: decoraft_certificate_remaining_seconds{source="file"} < 7 * 86400 or decoraft_certificate_remaining_seconds < 6 * 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A certificate of {{ $labels.instance }} expires soon.'
+          description: 'Renew the files of `tls`; the node reloads them. Certificates from the secret renew themselves at half their life: check the clock and the log of the node.'

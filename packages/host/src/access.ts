@@ -1,0 +1,66 @@
+import type { Access, CheckAccess } from '@decoraft/base';
+import { GROUP_METHOD, type SessionId } from '@decoraft/protocol';
+import type { CallContext, Method } from '@decoraft/rpc';
+import type { Replica } from '@decoraft/state-machine';
+
+const ADMIN = ['admin'];
+
+/**
+ * The callers of each method of a group. Methods for all principals check each call of a machine, and the owner of
+ * the session, themselves.
+ */
+const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Access>>> = {
+  propose: 'authenticated',
+  query: 'authenticated',
+  live: 'authenticated',
+  watch: 'authenticated',
+  keepAlive: 'authenticated',
+  events: 'authenticated',
+  relayKeepAlive: 'authenticated',
+  relayEvents: 'authenticated',
+  info: 'authenticated',
+  join: ADMIN,
+  joinCheck: ADMIN,
+  promote: ADMIN,
+  remove: ADMIN,
+  transfer: ADMIN,
+  configure: ADMIN,
+  step: 'node',
+  identify: 'node',
+  stepInParts: 'node',
+  forward: 'node',
+  installSnapshot: 'node',
+  stateHashes: 'node',
+  machines: 'node',
+  memberDisk: 'node',
+  memberStatus: 'node',
+  checkMembership: 'node',
+};
+
+const ACCESS_BY_NAME: ReadonlyMap<string, Access> = new Map(
+  Object.entries(GROUP_METHOD).map(([key, name]) => [name, GROUP_ACCESS[key as keyof typeof GROUP_METHOD]]),
+);
+
+/** Adds the access of {@link GROUP_ACCESS} to a method of a group. Other methods need `admin` by default. */
+export function addAccess(method: Method): Method {
+  return { ...method, access: ACCESS_BY_NAME.get(method.name) ?? method.access ?? ADMIN };
+}
+
+/** Returns the check for calls of a group's machines; `undefined` on a server without authentication. */
+export function createAccessCheck({ caller }: CallContext, group: string): CheckAccess | undefined {
+  return (
+    caller &&
+    ((access, { args, kind, method, target }) =>
+      caller.checkAccess(access, { kind, group, target, method, args }))
+  );
+}
+
+/** Protects the cached replies, events and locks of a session from other principals. Throws `PermissionDenied`. */
+export function assertOwnSession(
+  { sessions }: Replica,
+  session: SessionId | undefined,
+  { caller }: CallContext,
+): void {
+  if (!caller || session === undefined || !sessions.isForeign(session, caller.principal)) return;
+  caller.refuse(`use session ${session}: another principal has opened it; connect again`);
+}

@@ -1,0 +1,178 @@
+/**
+ * # React bindings
+ *
+ * Hooks for React 18 and 19. They take the methods of generated clients, so they need no provider. Create a client
+ * outside of components, or in `useMemo`.
+ */
+import {
+  type Cluster,
+  type ConnectionStatus,
+  DecoraftError,
+  getLiveTwin,
+  type LiveQuery,
+  type LiveSnapshot,
+  type Unsubscribe,
+} from 'decoraft/client';
+import { useCallback, useEffect, useInsertionEffect, useRef, useState, useSyncExternalStore } from 'react';
+
+type Method<Args extends readonly unknown[], Result> = (...args: Args) => Promise<Result>;
+
+const LOADING = { status: 'loading' } as const;
+/** How long a query stays subscribed after its first result, so that a suspended component can take it over. */
+const HOLD_MS = 2_000;
+
+/**
+ * Returns `{ status, value, error }` of a query, and renders again when they change. Arguments are compared by value.
+ * The status is `loading` on a server and during hydration.
+ *
+ * @throws DecoraftError `InvalidArgument` unless `query` is a query of a generated client, such as `boards.get`.
+ */
+export function useLive<Args extends readonly unknown[], Value>(
+  query: Method<Args, Value>,
+  ...args: NoInfer<Args>
+): LiveSnapshot<Value> {
+  const { getSnapshot, subscribe } = getLiveTwin(query)(...args);
+  return useSyncExternalStore(subscribe, getSnapshot, () => LOADING);
+}
+
+/**
+ * Like {@link useLive}, but returns the value. Suspends until there is one, and throws errors to the nearest error
+ * boundary. A streaming server render waits for a live value.
+ */
+export function useSuspenseLive<Args extends readonly unknown[], Value>(
+  query: Method<Args, Value>,
+  ...args: NoInfer<Args>
+): Value {
+  const live = getLiveTwin(query)(...args);
+  const { error, status, value } = useSyncExternalStore(live.subscribe, live.getSnapshot, live.getSnapshot);
+  if (status === 'failed') throw error;
+  // A server renders once, so a value from an earlier request would never be corrected.
+  const isOutdated = status === 'stale' && !('window' in globalThis) && !loads.get(live)?.isDone;
+  if (status === 'loading' || isOutdated) throw load(live);
+  return value;
+}
+
+/** Subscriptions for suspended components, which have no effects yet. */
+const loads = new WeakMap<object, { readonly promise: Promise<unknown>; isDone: boolean }>();
+
+function load<Value>(live: LiveQuery<Value>): Promise<unknown> {
+  const running = loads.get(live);
+  if (running) return running.promise;
+  let unsubscribe: () => void;
+  const promise = new Promise((resolve) => (unsubscribe = live.subscribe(resolve))).finally(() => {
+    loads.set(live, { promise, isDone: true });
+    setTimeout(() => {
+      loads.delete(live);
+      unsubscribe();
+    }, HOLD_MS);
+  });
+  loads.set(live, { promise, isDone: false });
+  return promise;
+}
+
+/** Shows a changed copy of a live query's value until the result of the command has arrived. */
+export type OptimisticUpdate = <Value>(query: LiveQuery<Value>, update: (value: Value) => Value) => void;
+
+export interface CommandOptions<Args extends readonly unknown[]> {
+  /** Called with the arguments of each run. See `LiveQuery.optimistic`. */
+  readonly optimistic?: (update: OptimisticUpdate, ...args: Args) => void;
+}
+
+export interface CommandState<Args extends readonly unknown[], Result> {
+  /** Calls the command; the same function in every render. Ignoring its promise causes no unhandled rejection. */
+  readonly run: Method<Args, Result>;
+  /** Whether any run has not settled yet. */
+  readonly isPending: boolean;
+  /** The last failure, until the next run. */
+  readonly error: DecoraftError | undefined;
+}
+
+/** Returns a function that calls a command, and the state of its calls. */
+export function useCommand<Args extends readonly unknown[], Result>(
+  command: Method<Args, Result>,
+  options: NoInfer<CommandOptions<Args>> = {},
+): CommandState<Args, Result> {
+  const [pending, setPending] = useState(0);
+  const [error, setError] = useState<DecoraftError>();
+  const latest = useLatest({ command, options });
+  const run = useCallback(
+    (...args: Args) => {
+      const result = latest.current.command(...args);
+      setPending((count) => count + 1);
+      setError(undefined);
+      void result
+        .catch((thrown: unknown) => setError(DecoraftError.from(thrown)))
+        .finally(() => setPending((count) => count - 1));
+      latest.current.options.optimistic?.((query, update) => query.optimistic(result, update), ...args);
+      return result;
+    },
+    [latest],
+  );
+  return { run, isPending: pending > 0, error };
+}
+
+/**
+ * Calls a listener with each event while the component is mounted: `useEvent(boards.onMoved, id, listener)`. A new
+ * listener keeps the subscription. After an expired session, it subscribes again; events in between are lost.
+ *
+ * @returns The error that has prevented or ended the subscription, if any.
+ */
+export function useEvent<Args extends readonly unknown[]>(
+  event: Method<Args, Unsubscribe>,
+  ...args: Args
+): DecoraftError | undefined {
+  const [error, setError] = useState<DecoraftError>();
+  const listener = useLatest(args.at(-1) as (value: unknown) => void);
+  const parameters = args.slice(0, -1);
+  useEffect(() => {
+    let isMounted = true;
+    let unsubscribe: Unsubscribe | undefined;
+    const stop = (): void => {
+      isMounted = false;
+      unsubscribe?.().catch(() => undefined);
+    };
+    const deliver = (value: unknown): unknown => isMounted && listener.current(value);
+    const follow = async (): Promise<void> => {
+      unsubscribe = await event(...([...parameters, deliver] as unknown as Args));
+      if (!isMounted) return stop();
+      for await (const status of unsubscribe.statusChanges()) {
+        if (status.kind !== 'ended' || !status.reason || !isMounted) continue;
+        if (status.reason.code === 'SessionExpired') return follow();
+        throw status.reason;
+      }
+    };
+    setError(undefined);
+    follow().catch((thrown: unknown) => isMounted && setError(DecoraftError.from(thrown)));
+    return stop;
+  }, [event, JSON.stringify(parameters, toComparable)]);
+  return error;
+}
+
+/** Returns the status of a connection, and renders again when it changes. `connected` on a server. */
+export function useConnection(cluster: Cluster): ConnectionStatus {
+  const subscribe = useCallback(
+    (onChange: () => void) => {
+      cluster.on('statusChanged', onChange);
+      return () => void cluster.off('statusChanged', onChange);
+    },
+    [cluster],
+  );
+  return useSyncExternalStore(
+    subscribe,
+    () => cluster.status,
+    () => 'connected',
+  );
+}
+
+/** Holds the value of the last committed render. */
+function useLatest<Value>(value: Value): { readonly current: Value } {
+  const ref = useRef(value);
+  useInsertionEffect(() => void (ref.current = value));
+  return ref;
+}
+
+/** Converts the values that JSON lacks. */
+function toComparable(_key: string, value: unknown): unknown {
+  if (value instanceof Map || value instanceof Set) return [...value];
+  return typeof value === 'bigint' ? `${value}n` : value;
+}

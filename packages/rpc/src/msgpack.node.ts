@@ -1,0 +1,54 @@
+/** MessagePack in Node.js, where speed matters more than size. See `msgpack.ts`. */
+import { addExtension, Packr, REUSE_BUFFER_MODE, Unpackr } from 'msgpackr';
+import { fromTaggedValue, TAGGED_VALUE_EXTENSION, TaggedValue } from './msgpack-extensions.js';
+
+export function pack(prepared: unknown): Uint8Array {
+  // In this mode, msgpackr returns its own buffer with the range of the result, and never writes to that range again.
+  const { buffer, byteOffset, start, end }: Packed = Object(packr.pack(prepared, REUSE_BUFFER_MODE));
+  return new Uint8Array(buffer, byteOffset + start, end - start);
+}
+
+export function unpack(bytes: Uint8Array): unknown {
+  if (bytes.length > scratch.length) return unpackr.unpack(toView(bytes));
+  scratch.set(bytes);
+  return unpackr.unpack(scratch, bytes.length);
+}
+
+const options = {
+  // Records are only faster with shared structures, and make the decoder compile code from a peer's data.
+  useRecords: false,
+  mapsAsObjects: true,
+  // Required for objects with more than 65,535 keys.
+  variableMapSize: true,
+  // References would allow decoded values that cannot be encoded again.
+  structuredClone: false,
+  // Otherwise msgpackr calls the `toJSON` of plain data.
+  useToJSON: false,
+  useBigIntExtension: true,
+  // Otherwise decoded byte arrays are views of the receive buffer.
+  copyBuffers: true,
+};
+
+/** Result of `pack` in {@link REUSE_BUFFER_MODE}: the whole buffer and the range of the encoded value. */
+type Packed = Uint8Array & { readonly start: number; readonly end: number };
+
+const packr = new Packr({ ...options });
+const unpackr = new Unpackr({ ...options });
+
+/**
+ * Small values are copied here before decoding. msgpackr adds a view and a property to every array that it decodes from,
+ * which takes half of the time for small values.
+ */
+const scratch = new Uint8Array(4_096);
+
+/** Creates a new array over the same bytes, because msgpackr modifies the object. */
+function toView(bytes: Uint8Array): Uint8Array {
+  return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+}
+
+addExtension({
+  Class: TaggedValue,
+  type: TAGGED_VALUE_EXTENSION,
+  write: (tagged: TaggedValue) => tagged.items,
+  read: fromTaggedValue,
+});

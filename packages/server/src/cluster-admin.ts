@@ -1,0 +1,151 @@
+import { ByteWriter, noopLogger, PendingWaits, systemClock, systemRandom } from '@decoraft/base';
+import {
+  DecoraftError,
+  DEFAULT_GROUP,
+  encodeProposal,
+  GROUP_METHOD,
+  type GroupInfo,
+  groupServiceName,
+} from '@decoraft/protocol';
+import { type ChannelOptions, ChannelPool, decodeValue, serviceId } from '@decoraft/rpc';
+import { LeaderClient } from './join-cluster.js';
+
+export interface ClusterAdminOptions extends ChannelOptions {
+  /** Addresses of members, at least one of which must respond. */
+  readonly addresses: readonly string[];
+  /** `main` by default. */
+  readonly group?: string | undefined;
+  /** Time limit of each change in milliseconds; 30,000 by default. */
+  readonly timeoutMs?: number;
+}
+
+/** The response of one node to a survey, or the reason why there is none. */
+export interface NodeReport {
+  readonly address: string;
+  readonly info?: GroupInfo;
+  readonly error?: DecoraftError;
+}
+
+export interface ClusterSurvey {
+  /** The view of the leader or, without one, of the node that has applied the most. */
+  readonly view: GroupInfo;
+  /** All given addresses, and all members. */
+  readonly nodes: readonly NodeReport[];
+}
+
+const INFO_TIMEOUT_MS = 3_000;
+
+const leaderTerm = ({ role, term }: GroupInfo): number => (role === 'leader' ? term : 0);
+
+/**
+ * Inspects and changes a running group from outside, as the command line does. Changes go to the leader. They throw
+ * `Unavailable` if none confirms them in time, and are safe to repeat.
+ */
+export class ClusterAdmin {
+  readonly #options: ClusterAdminOptions;
+  readonly #channels: ChannelPool;
+  readonly #client: LeaderClient;
+
+  constructor(options: ClusterAdminOptions) {
+    const clock = systemClock;
+    this.#options = options;
+    this.#channels = new ChannelPool({
+      // Also applies to the addresses that the cluster reports.
+      pin: options.addresses.map((address) => address.split('#')[1]).find((pin) => pin !== undefined),
+      ...options,
+      clock,
+      random: systemRandom,
+      backoff: { baseMs: 50, maxMs: 500 },
+    });
+    this.#client = new LeaderClient({
+      channels: this.#channels,
+      service: serviceId(groupServiceName(options.group ?? DEFAULT_GROUP)),
+      clock,
+      waits: new PendingWaits(clock, noopLogger),
+    });
+  }
+
+  /**
+   * Queries the given addresses and all members once. Needs no leader.
+   *
+   * @throws DecoraftError With each node's reason if none responds; `ClusterMismatch` if the given addresses belong to
+   *   different clusters.
+   */
+  async survey(): Promise<ClusterSurvey> {
+    const given = await Promise.all(this.#options.addresses.map((address) => this.#query(address)));
+    const { cluster, members } = selectView(given);
+    const stranger = given.find(({ info }) => info && info.cluster !== cluster);
+    if (stranger) {
+      const message = `${stranger.address} belongs to another cluster than the other addresses; correct the list`;
+      throw new DecoraftError('ClusterMismatch', message);
+    }
+    const missing = members.filter(
+      ({ address, id }) => !given.some((node) => node.info?.id === id || node.address === address),
+    );
+    const others = await Promise.all(missing.map(({ address }) => this.#query(address, cluster)));
+    const nodes = [...given, ...others];
+    return { view: selectView(nodes), nodes };
+  }
+
+  /** Lets a learner become a voter when it has caught up. @throws DecoraftError `NotFound` */
+  promote(id: string): Promise<void> {
+    return this.#change(GROUP_METHOD.promote, new ByteWriter().text(id).finish());
+  }
+
+  /** See `RaftService.remove`. */
+  remove(id: string): Promise<void> {
+    return this.#change(GROUP_METHOD.remove, new ByteWriter().text(id).finish());
+  }
+
+  /** See `RaftService.transferLeadership`. */
+  transferLeadership(to = ''): Promise<void> {
+    return this.#change(GROUP_METHOD.transfer, new ByteWriter().text(to).finish());
+  }
+
+  /** See `RaftService.holdUpgrades` and `releaseUpgrades`. */
+  setUpgradesHeld(isHeld: boolean): Promise<void> {
+    return this.#change(GROUP_METHOD.configure, encodeProposal({ kind: 'hold-upgrades', isHeld }));
+  }
+
+  /** Cancels pending requests and closes the connections. */
+  close(): void {
+    this.#client.close();
+    this.#channels.close();
+  }
+
+  /** Surveys first: the given node may be the one that is removed, and a list of two clusters must change neither. */
+  async #change(method: string, payload: Uint8Array): Promise<void> {
+    const { timeoutMs = 30_000 } = this.#options;
+    const { nodes } = await this.survey();
+    const addresses = nodes.filter(({ info }) => info).map(({ address }) => address);
+    await this.#client.call(method, payload, { addresses, timeoutMs });
+  }
+
+  async #query(address: string, cluster?: number): Promise<NodeReport> {
+    try {
+      const response = await this.#client.callOne(
+        address,
+        GROUP_METHOD.info,
+        new Uint8Array(0),
+        INFO_TIMEOUT_MS,
+      );
+      const info = decodeValue(response) as GroupInfo;
+      if (info.cluster === (cluster ?? info.cluster)) return { address, info };
+      return { address, error: new DecoraftError('ClusterMismatch', 'the node belongs to another cluster') };
+    } catch (thrown) {
+      return { address, error: DecoraftError.from(thrown) };
+    }
+  }
+}
+
+function selectView(nodes: readonly NodeReport[]): GroupInfo {
+  const [view] = nodes
+    .flatMap(({ info }) => info ?? [])
+    .toSorted(
+      (left, right) => leaderTerm(right) - leaderTerm(left) || right.appliedIndex - left.appliedIndex,
+    );
+  if (view) return view;
+  const cause = nodes.find(({ error }) => error?.code !== 'Unavailable')?.error;
+  const reasons = nodes.map(({ address, error }) => `\n  ${address}: ${error?.message}`).join('');
+  throw new DecoraftError(cause?.code ?? 'Unavailable', `no node reported its status${reasons}`, { cause });
+}

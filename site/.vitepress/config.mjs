@@ -1,0 +1,101 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { defineConfig } from 'vitepress';
+import llms from 'vitepress-plugin-llms';
+
+const PAGES = new URL('../generated/', import.meta.url);
+const BASE = process.env.SITE_BASE ?? '/';
+/** Sections and pages that are not listed here follow in alphabetical order. */
+const SECTIONS = [
+  'guide',
+  'machines',
+  'coming-from',
+  'about',
+  'concepts',
+  'operations',
+  'reference',
+  'problems',
+  'api',
+];
+const FIRST_PAGES = ['index', 'getting-started', 'nightly-job', 'three-nodes', 'collections', 'clients'];
+const TITLES = { api: 'API', about: 'Is it for you?', problems: 'Generator problems' };
+
+const rank = (order, name) => (order.includes(name) ? order.indexOf(name) : order.length);
+const byOrder = (order) => (left, right) =>
+  rank(order, left) - rank(order, right) || left.localeCompare(right);
+
+/** One section for each folder, one item for each page. */
+function createSidebar() {
+  const pages = readdirSync(PAGES, { recursive: true })
+    .filter((path) => path.endsWith('.md') && path !== 'index.md')
+    .map((path) => {
+      const parts = path.slice(0, -'.md'.length).split(/[\\/]/);
+      const [, title = path] = /^# (.*)/m.exec(readFileSync(new URL(path, PAGES), 'utf8')) ?? [];
+      const text = title.replaceAll(/^Coming from |[`\\]/g, '');
+      return { section: parts.at(-2) ?? 'guide', name: parts.at(-1), text, link: `/${parts.join('/')}` };
+    })
+    .toSorted((left, right) => byOrder(FIRST_PAGES)(left.name, right.name));
+  return [...new Set(pages.map(({ section }) => section))].toSorted(byOrder(SECTIONS)).map((name) => ({
+    text: TITLES[name] ?? name[0].toUpperCase() + name.slice(1).replaceAll('-', ' '),
+    items: pages.filter(({ section }) => section === name).map(({ link, text }) => ({ link, text })),
+  }));
+}
+
+/** On the pages "Coming from…", shows two consecutive code blocks side by side. */
+function pairCodeBlocks(markdown) {
+  const render = markdown.renderer.rules.fence;
+  markdown.renderer.rules.fence = (tokens, at, options, env, self) => {
+    const html = render(tokens, at, options, env, self);
+    if (!env.relativePath?.startsWith('coming-from/')) return html;
+    const visible = tokens.filter(({ content }) => !content.startsWith('<!--'));
+    const isCode = (offset) => visible[visible.indexOf(tokens[at]) + offset]?.type === 'fence';
+    if (isCode(-1) === isCode(1)) return html;
+    return isCode(1) ? `<div class="side-by-side">${html}` : `${html}</div>`;
+  };
+}
+
+export default defineConfig({
+  title: 'Decoraft',
+  description:
+    'Jobs, locks, queues and your own TypeScript classes, replicated inside your Node.js processes.',
+  base: BASE,
+  srcDir: 'generated',
+  outDir: 'dist',
+  head: [['link', { rel: 'icon', href: 'data:,' }]],
+  ignoreDeadLinks: 'localhostLinks',
+  markdown: {
+    theme: { light: 'github-light-high-contrast', dark: 'github-dark-high-contrast' },
+    // The anchors of GitHub, so that the same links work in both places.
+    anchor: {
+      slugify: (heading) =>
+        heading
+          .toLowerCase()
+          .replaceAll(/[^\p{L}\p{N}\s_-]/gu, '')
+          .trim()
+          .replaceAll(/\s/g, '-'),
+    },
+    attrs: { disable: true },
+    config: pairCodeBlocks,
+  },
+  transformPageData({ frontmatter, relativePath }) {
+    if (relativePath.startsWith('coming-from/')) frontmatter.aside = false;
+    if (relativePath.startsWith('api/')) frontmatter.outline = [2, 3];
+  },
+  themeConfig: {
+    nav: [
+      { text: 'Guide', link: '/guide/getting-started' },
+      { text: 'Comparisons', link: '/about/comparisons' },
+      { text: 'Limits', link: '/about/limits' },
+      { text: 'API', link: '/api/' },
+    ],
+    sidebar: createSidebar(),
+    search: {
+      provider: 'local',
+      options: {
+        // Keeps thousands of headings such as "Returns" out of the results, and ranks guides above the API.
+        _render: (text, env, markdown) => markdown.render(text.replaceAll(/^#{4,} /gm, ''), env),
+        miniSearch: { searchOptions: { boostDocument: (id) => (id.includes('/api/') ? 0.3 : 1) } },
+      },
+    },
+  },
+  vite: { plugins: [llms({ injectLLMHint: false })], build: { chunkSizeWarningLimit: 2_000 } },
+});

@@ -1,0 +1,262 @@
+/**
+ * Causes the condition of each alert on real nodes in virtual time, and passes their metrics to Prometheus' own rule
+ * engine. Each scrape counts as two minutes.
+ */
+import { VirtualClock } from '@decoraft/base';
+import { addMonitor, createSecret, RpcServer, takeBackup } from 'decoraft/server';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { expect, it, onTestFinished, type TestContext, vi } from 'vitest';
+import { Counter } from '../../examples/counter/src/counter.machine.js';
+import { createAuthority } from '../../packages/rpc/src/security/certificates.js';
+import { deriveKeys } from '../../packages/rpc/src/security/keys.js';
+import { PAGES } from '../support/documentation.js';
+import { IDS, type MonitoredCluster, startMonitored } from './monitored-cluster.js';
+import { createDirectory, parseMetrics, runPromtool } from './promtool.js';
+
+const { resolve } = createRequire(import.meta.url);
+const RULES = resolve('decoraft/monitoring/alerts.yml');
+const INTERVAL_MINUTES = 2;
+/** Enough for the longest `for` of a rule. */
+const SCRAPES = 8;
+
+/** The time series that Prometheus would store. */
+class Recording {
+  /** Nodes that cannot be scraped. */
+  readonly down = new Set<string>();
+  readonly #scrapes: Map<string, number>[] = [];
+
+  add(textByNode: readonly (readonly [string, string])[]): void {
+    const scrape = new Map<string, number>();
+    for (const [id, text] of textByNode) {
+      const target = `{job="test",instance="${id}"`;
+      for (const [series, value] of parseMetrics(`${text}up ${Number(text !== '')}`)) {
+        scrape.set(series.includes('{') ? series.replace('{', `${target},`) : `${series}${target}}`, value);
+      }
+    }
+    this.#scrapes.push(scrape);
+  }
+
+  async scrape(
+    { cluster, monitor }: MonitoredCluster,
+    count = SCRAPES,
+    before?: () => Promise<unknown>,
+  ): Promise<this> {
+    const read = async (id: string) =>
+      [id, this.down.has(id) ? '' : await monitor(id).collectMetrics()] as const;
+    for (let round = 0; round < count; round++) {
+      if (before) await cluster.during(before());
+      this.add(await cluster.during(Promise.all(IDS.map(read))));
+    }
+    return this;
+  }
+
+  /** Expects that these alerts have fired, and that no other one has at any time. */
+  expectAlerts(context: TestContext, alerts: readonly string[], minutes?: number): void {
+    const expr = 'group by (alertname) (last_over_time(ALERTS{alertstate="firing"}[2d]))';
+    this.expectResults(context, [[expr, alerts.map((name) => `{alertname="${name}"}`)]], minutes);
+  }
+
+  /** Expects each expression to return the value 1 for exactly these labels. */
+  expectResults(
+    context: TestContext,
+    results: readonly (readonly [expr: string, labels: readonly string[]])[],
+    minutes = (this.#scrapes.length - 1) * INTERVAL_MINUTES,
+  ): void {
+    const interval = `${INTERVAL_MINUTES}m`;
+    const names = new Set(this.#scrapes.flatMap((scrape) => [...scrape.keys()]));
+    const test = {
+      interval,
+      input_series: [...names].map((series) => ({
+        series,
+        values: this.#scrapes.map((scrape) => scrape.get(series) ?? 'stale').join(' '),
+      })),
+      promql_expr_test: results.map(([expr, expected]) => ({
+        expr,
+        eval_time: `${minutes}m`,
+        exp_samples: expected.map((labels) => ({ labels, value: 1 })),
+      })),
+    };
+    const file = join(createDirectory(), 'test.json');
+    const evaluation = minutes > 60 ? '1h' : interval;
+    writeFileSync(
+      file,
+      JSON.stringify({ rule_files: [RULES], evaluation_interval: evaluation, tests: [test] }),
+    );
+    runPromtool(context, ['test', 'rules', file]);
+  }
+}
+
+async function kill(world: MonitoredCluster, recording: Recording, id: string): Promise<void> {
+  recording.down.add(id);
+  await world.cluster.stopNode(id);
+}
+
+function backUp({ cluster, leader }: MonitoredCluster): Promise<unknown> {
+  const to = join(createDirectory(), 'backup');
+  return takeBackup({ from: [cluster.address(leader)], to, transport: cluster.network });
+}
+
+it('no alert fires under load and during a rolling restart', async (context) => {
+  const world = await startMonitored();
+  const load = () => world.counter.add(1);
+  const recording = await new Recording().scrape(world, SCRAPES, load);
+  for (const id of IDS) {
+    await world.cluster.closeNode(id);
+    recording.down.add(id);
+    await recording.scrape(world, 1, load);
+    await world.cluster.startNode(id);
+    await world.cluster.until('it serves', () => world.cluster.node(id).isServing);
+    recording.down.clear();
+    await recording.scrape(world, 1, load);
+  }
+  recording.expectAlerts(context, []);
+});
+
+it('one killed node is a warning, and a second one is critical', async (context) => {
+  const world = await startMonitored();
+  const recording = await new Recording().scrape(world, 1);
+  const warnings = ['DecoraftNodeDown', 'DecoraftMemberUnreachable'];
+  await kill(world, recording, world.follower);
+  (await recording.scrape(world)).expectAlerts(context, warnings);
+  await kill(world, recording, world.other);
+  await world.cluster.pass(1_000);
+  (await recording.scrape(world)).expectAlerts(context, [
+    ...warnings,
+    'DecoraftQuorumLost',
+    'DecoraftNoLeader',
+  ]);
+});
+
+it('frequent leader changes fire their alert', async (context) => {
+  const world = await startMonitored();
+  const recording = await new Recording().scrape(world, SCRAPES, async () => {
+    await world.cluster.node('a').transferLeadership();
+    await world.counter.add(1);
+  });
+  recording.expectAlerts(context, ['DecoraftFrequentLeaderChanges']);
+});
+
+it.for([
+  { flushMs: 300, alerts: ['DecoraftSlowCommits'] },
+  { flushMs: 600, alerts: ['DecoraftSlowCommits', 'DecoraftSlowDisk'] },
+])('flushes of $flushMs ms fire $alerts', async ({ alerts, flushMs }, context) => {
+  const world = await startMonitored({ electionTicks: 60 });
+  for (const id of IDS) world.disk(id).flushMs = flushMs;
+  (await new Recording().scrape(world, SCRAPES, () => world.counter.add(1))).expectAlerts(context, alerts);
+});
+
+it('a slow command fires its alert', async (context) => {
+  const spentMs = new Map<string, number>();
+  const world = await startMonitored(
+    {},
+    {
+      clock: (id, clock) => ({
+        now: () => clock.now() + (spentMs.get(id) ?? 0),
+        monotonicMs: () => clock.monotonicMs() + (spentMs.get(id) ?? 0),
+        after: (delayMs, callback) => clock.after(delayMs, callback),
+      }),
+    },
+  );
+  const { cluster, counter, follower } = world;
+  const slow = vi.spyOn(Counter.prototype, 'add').mockImplementation(function (this: Counter) {
+    if (this === cluster.machine(follower)) spentMs.set(follower, (spentMs.get(follower) ?? 0) + 150);
+    return 0;
+  });
+  onTestFinished(() => slow.mockRestore());
+  const recording = await new Recording().scrape(world, 2 * SCRAPES, () => counter.add(1));
+  recording.expectAlerts(context, ['DecoraftSlowCommand']);
+});
+
+it('a follower whose disk stalls falls behind', async (context) => {
+  const world = await startMonitored();
+  const { cluster, follower, leader } = world;
+  const append = async (thousands: number): Promise<void> => {
+    for (let round = 0; round < thousands; round++) {
+      const entries = Array.from({ length: 1_000 }, () => cluster.node(leader).releaseUpgrades());
+      await cluster.during(Promise.all(entries));
+    }
+  };
+  world.disk(follower).stall();
+  await append(7);
+  (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftApplyBehind']);
+  await append(4);
+  (await new Recording().scrape(world)).expectAlerts(context, [
+    'DecoraftApplyBehind',
+    'DecoraftFollowerBehind',
+  ]);
+});
+
+it('a replica that differs fires its alert', async (context) => {
+  const world = await startMonitored({ stateCheckEntries: 2 });
+  const load = () => world.counter.add(1);
+  (await new Recording().scrape(world, SCRAPES, load)).expectAlerts(context, []);
+  Object.assign(world.cluster.machine(world.follower), { value: -1_000 });
+  (await new Recording().scrape(world, SCRAPES, load)).expectAlerts(context, ['DecoraftReplicasDiverged']);
+});
+
+it('a disk that fills up fires its alert', async (context) => {
+  const world = await startMonitored();
+  world.disk('a').freeBytes = 160;
+  (await new Recording().scrape(world)).expectAlerts(context, []);
+  world.disk('a').freeBytes = 140;
+  (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftDiskSpaceLow']);
+});
+
+it('a backup is old after 25 hours, even if its node no longer reports it', async (context) => {
+  const world = await startMonitored();
+  await backUp(world);
+  const recording = await new Recording().scrape(world, 1);
+  recording.expectAlerts(context, [], 24 * 60);
+  recording.expectAlerts(context, ['DecoraftBackupOld'], 26 * 60);
+});
+
+it.for([
+  { days: 8, alerts: [] },
+  { days: 6, alerts: ['DecoraftCertificateExpiring'] },
+])('a certificate with $days days left fires $alerts', async ({ alerts, days }, context) => {
+  const secret = createSecret();
+  const clock = new VirtualClock(Date.now());
+  const authority = await createAuthority(deriveKeys(secret));
+  const issued = await authority.issue({
+    hosts: ['localhost'],
+    nowMs: clock.now() + (days - 1) * 86_400_000,
+  });
+  const tls = { cert: join(createDirectory(), 'cert'), key: join(createDirectory(), 'key') };
+  for (const part of ['cert', 'key'] as const) writeFileSync(tls[part], issued[part]);
+  const server = new RpcServer({ address: '127.0.0.1:0', clock, secret, tls });
+  onTestFinished(() => server.close());
+  await server.listen();
+  const text = await addMonitor({ server, groups: () => [] }).collectMetrics();
+  expect(text).toContain('decoraft_certificate_remaining_seconds{source="secret"} 86');
+  const recording = new Recording();
+  for (let round = 0; round < SCRAPES; round++) recording.add([['a', text]]);
+  recording.expectAlerts(context, alerts);
+});
+
+it('every alert has a test and instructions', () => {
+  const alerts = readFileSync(RULES, 'utf8').match(/(?<=alert: )\w+/g) ?? [];
+  const tests = readFileSync(new URL(import.meta.url), 'utf8');
+  expect(alerts.filter((name) => !tests.includes(`'${name}'`))).toEqual([]);
+  expect(PAGES.get('docs/operations/alerts.md')?.match(/(?<=^## )\w+/gm)).toEqual(alerts);
+});
+
+it('every query of the dashboard returns data', async (context) => {
+  const world = await startMonitored();
+  await backUp(world);
+  const recording = await new Recording().scrape(world, 3, () =>
+    Promise.all([world.counter.add(1), world.cluster.pass(300)]),
+  );
+  const text = readFileSync(resolve('decoraft/monitoring/dashboard.json'), 'utf8')
+    .replaceAll('$job', 'test')
+    .replaceAll('$group', 'main')
+    .replaceAll('$__rate_interval', '5m');
+  const { panels } = JSON.parse(text) as { panels: { targets: { expr: string }[] }[] };
+  const queries = panels.flatMap(({ targets }) => targets);
+  expect(queries.length).toBeGreaterThan(20);
+  recording.expectResults(
+    context,
+    queries.map(({ expr }) => [`group((${expr}) > -Inf)`, ['{}']]),
+  );
+});

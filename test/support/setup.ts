@@ -1,0 +1,8 @@
+/** Runs before each test file. */
+import { configureGlobal } from 'fast-check';
+import './equal-bytes.js';
+import { SEED } from './seeds.js';
+
+// A normal run gives the same result every time. Larger runs search with new seeds.
+configureGlobal({ seed: SEED });
+if (SEED !== 1) console.log(`DECORAFT_TEST_SEED=${SEED}`);
