@@ -21,7 +21,7 @@ const ROUNDS = Number(process.env['FAN_OUT_ROUNDS'] ?? 3);
 /** Commands in flight during the measurement. With several, events to one connection are batched. */
 const LEVELS = [1, 8] as const;
 const VALUE = 'x'.repeat(64);
-const FRAME_BYTES = 9;
+const FRAME_BYTES = 11;
 /** Events for the stopped subscriber: more than fit into all buffers on the way. */
 const BACKLOG = { commands: 2_000, value: 'y'.repeat(4_096) } as const;
 
@@ -117,7 +117,7 @@ function getProfileFlags(name: string): readonly string[] {
 function getMessageBytes(): number {
   const body = encodeEventBody({ index: 1, ordinal: 1 }, encodeValue(VALUE));
   const record = { kind: 'event', subscription: 1 as SubscriptionId, body } as const;
-  return encodeEventRecords([record], 0).length + FRAME_BYTES;
+  return encodeEventRecords([record]).length + FRAME_BYTES;
 }
 
 interface Sender {

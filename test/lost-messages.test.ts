@@ -1,11 +1,15 @@
-import { seededRandom } from '@decoraft/base';
+import { seededRandom, sleep } from '@decoraft/base';
 import { type Dialer, type Frame, splitFrames } from '@decoraft/rpc';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { CounterClient } from '../examples/counter/src/generated/counter.client.js';
+import { GreeterClient } from './services/generated/greeter.client.js';
+import { Greeter } from './services/generated/operations.js';
 import { VirtualCluster } from './support/virtual-cluster.js';
 
-/** Subscribes through a proxy that swallows the messages, in both directions, that have a selected frame. */
-async function subscribeThrough(swallows: (kind: Frame['kind']) => boolean) {
+type Swallows = (kind: Frame['kind']) => boolean;
+
+/** Connects through a proxy that swallows the messages, in both directions, that have a selected frame. */
+async function connectThrough(swallows: Swallows) {
   const cluster = await VirtualCluster.start();
   onTestFinished(() => cluster.close());
   const passes = (message: Uint8Array): boolean => !splitFrames(message).some(({ kind }) => swallows(kind));
@@ -22,6 +26,11 @@ async function subscribeThrough(swallows: (kind: Frame['kind']) => boolean) {
   };
   const writer = new CounterClient(await cluster.connect(), 'counter');
   const proxied = await cluster.connect({ transport, limits: { streamWindowBytes: 256 } });
+  return { cluster, proxied, writer };
+}
+
+async function subscribeThrough(swallows: Swallows) {
+  const { cluster, proxied, writer } = await connectThrough(swallows);
   const received: number[] = [];
   await cluster.during(new CounterClient(proxied, 'counter').onChanged((value) => void received.push(value)));
   await cluster.pass(200);
@@ -75,4 +84,39 @@ describe('a subscription delivers every event once and in order', () => {
     await cluster.pass(5_000);
     expect(kinds).not.toContain('open');
   });
+});
+
+it('a live query receives a last change that a proxy has swallowed', async () => {
+  let lossesLeft = 0;
+  const { cluster, proxied, writer } = await connectThrough((kind) => kind === 'item' && lossesLeft-- > 0);
+  let value: number | undefined;
+  new CounterClient(proxied, 'counter').live.current().subscribe((snapshot) => (value = snapshot.value));
+  await cluster.until('the first value arrives', () => value === 0);
+  lossesLeft = 1;
+  await cluster.during(writer.add(1));
+  await cluster.pass(500);
+  expect(value).toBe(0);
+  await cluster.pass(10_000);
+  expect(value).toBe(1);
+});
+
+it.each([
+  { sender: 'client', lost: 3 },
+  { sender: 'server', lost: 4 },
+])('a service stream fails at a swallowed item of the $sender', async ({ lost }) => {
+  let count = 0;
+  const { cluster, proxied } = await connectThrough((kind) => kind === 'item' && ++count === lost);
+  for (const id of 'abc') cluster.server(id).register('greeter', new Greeter());
+  async function* letters() {
+    for (const letter of 'xyz') yield await sleep(cluster.clock, 100).then(() => letter);
+  }
+  const received: string[] = [];
+  const read = async (): Promise<void> => {
+    for await (const letter of new GreeterClient(proxied, 'greeter').echo(letters())) received.push(letter);
+  };
+  await expect(cluster.during(read())).rejects.toMatchObject({
+    code: 'Unavailable',
+    message: expect.stringContaining('a proxy that loses messages'),
+  });
+  expect(received).toEqual(['x']);
 });

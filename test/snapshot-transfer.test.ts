@@ -1,5 +1,5 @@
 import type { Logger } from '@decoraft/base';
-import type { Dialer } from '@decoraft/rpc';
+import { type Dialer, splitFrames } from '@decoraft/rpc';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { CounterClient } from '../examples/counter/src/generated/counter.client.js';
 import { Counter } from '../examples/counter/src/counter.machine.js';
@@ -36,21 +36,30 @@ class Link {
         if (address !== this.address) return connection;
         let left = this.breaksAfter;
         let last = Promise.resolve();
+        const sendInOrder = (bytes: Uint8Array, delayMs: number): void => {
+          last = after(last, delayMs, () => connection.send(bytes));
+        };
         return {
           get bufferedBytes() {
             return connection.bufferedBytes;
           },
           close: (code, reason) => connection.close(code, reason),
           send: (message) => {
-            if (message.length < PIECE_BYTES / 2) return connection.send(message);
+            if (message.length < PIECE_BYTES / 2) {
+              // Only Raft's messages may overtake others: they have no numbers.
+              for (const { bytes, kind } of splitFrames(message)) {
+                if (kind === 'send') connection.send(bytes);
+                else sendInOrder(bytes, 0);
+              }
+              return;
+            }
             this.bytes += message.length;
             left -= message.length;
             if (left < 0) {
               this.breaks += 1;
               return connection.close(1_006, 'the link is lost');
             }
-            if (!this.isSlow) return connection.send(message);
-            last = after(last, () => connection.send(message));
+            sendInOrder(message, this.isSlow ? SLOW_MS : 0);
           },
         };
       },
@@ -59,9 +68,9 @@ class Link {
 }
 
 /** Runs an action after a delay. */
-async function after(earlier: Promise<void>, act: () => void): Promise<void> {
+async function after(earlier: Promise<void>, delayMs: number, act: () => void): Promise<void> {
   await earlier;
-  await new Promise<void>((resolve) => void cluster.clock.after(SLOW_MS, resolve));
+  if (delayMs > 0) await new Promise<void>((resolve) => void cluster.clock.after(delayMs, resolve));
   act();
 }
 

@@ -41,8 +41,6 @@ import { ClientSubscription, type SubscriptionFeed } from './subscription.js';
 const EVENTS = methodId(GROUP_METHOD.events);
 const RELAY_EVENTS = methodId(GROUP_METHOD.relayEvents);
 const BACKOFF = { baseMs: 20, maxMs: 500 } as const;
-/** An item that is due and has not arrived after this time was lost. Shorter than the interval of heartbeats. */
-const ITEM_TIMEOUT_MS = 900;
 
 /** A complete event, or the end of a subscription. */
 export type WholeRecord = Exclude<EventRecord, EventPartRecord>;
@@ -70,10 +68,6 @@ export class EventReader {
   #requestedFrom: string | undefined;
   #isLive = false;
   #lastFailure = '';
-  /** Items that the current stream has delivered. */
-  #receivedItems = 0;
-  /** Monotonic time since which the next item is due. */
-  #dueSinceMs: number | undefined;
 
   constructor(options: EventReaderOptions) {
     this.#options = options;
@@ -105,18 +99,6 @@ export class EventReader {
    */
   suspect(address: string): void {
     if (this.#requestedFrom === address) this.resume();
-  }
-
-  /**
-   * Reopens the stream if its last item, its request, its credit or its end was lost: no later item reveals that.
-   *
-   * @param dueItems See `GROUP_METHOD.keepAlive`.
-   */
-  expectItems(dueItems: number): void {
-    if (this.#requestedFrom === undefined || (dueItems > 0 && dueItems <= this.#receivedItems)) return;
-    const nowMs = this.#options.ports.clock.monotonicMs();
-    this.#dueSinceMs ??= nowMs;
-    if (nowMs - this.#dueSinceMs >= ITEM_TIMEOUT_MS) this.resume();
   }
 
   /**
@@ -156,16 +138,12 @@ export class EventReader {
     const method = insteadOf === undefined ? EVENTS : RELAY_EVENTS;
     const request = encodeSessionPositions({ session, positions: positions() });
     this.#requestedFrom = address;
-    this.#receivedItems = 0;
-    this.#dueSinceMs = undefined;
     const joiner = new EventJoiner();
     try {
       for await (const item of channel.stream(service, method, request, { signal })) {
-        const records = decodeEventRecords(item, this.#receivedItems++);
-        this.#dueSinceMs = undefined;
         onItem();
         this.#setLive(true);
-        for (const record of records) {
+        for (const record of decodeEventRecords(item)) {
           const whole = record.kind === 'part' ? joiner.add(record) : record;
           if (whole) onRecord(whole);
         }
@@ -245,7 +223,6 @@ export class EventDispatcher implements SubscriptionFeed {
       session: () => commands.session?.id,
       positions: (which) => this.#getConsumedPositions(which),
       onLeader: (address) => this.#reader.follow(address),
-      onDueItems: (count) => this.#reader.expectItems(count),
       onTimeout: (address) => this.#reader.suspect(address),
       onExpired,
     });

@@ -12,7 +12,7 @@ import {
   type SessionId,
   type SubscriptionPosition,
 } from '@decoraft/protocol';
-import { decodeValue, methodId } from '@decoraft/rpc';
+import { methodId } from '@decoraft/rpc';
 import { getReplyValue, type GroupCallContext } from './group-call.js';
 import { isTransient, getLeaderHint } from './retry.js';
 
@@ -157,8 +157,6 @@ export interface SessionKeepAliveOptions extends GroupCallContext {
   readonly positions: (which: 'changed' | 'all') => readonly SubscriptionPosition[];
   /** The node at `address` responded as the leader. */
   readonly onLeader: (address: string) => void;
-  /** Receives the response: see `GROUP_METHOD.keepAlive`. */
-  readonly onDueItems: (count: number) => void;
   /** The node at `address` did not respond in time. */
   readonly onTimeout: (address: string) => void;
   /** The cluster has expired the session. */
@@ -235,10 +233,7 @@ export class SessionKeepAlive {
     this.#lastReceiver = undefined;
     try {
       const method = route.insteadOf === undefined ? KEEP_ALIVE : RELAY_KEEP_ALIVE;
-      const response = await route.channel.call(service, method, request, {
-        timeoutMs: HEARTBEAT_TIMEOUT_MS,
-      });
-      this.#options.onDueItems(decodeValue(response) as number);
+      await route.channel.call(service, method, request, { timeoutMs: HEARTBEAT_TIMEOUT_MS });
       this.#lastReceiver = route.address;
       if (route.insteadOf === undefined) onLeader(route.address);
       return false;

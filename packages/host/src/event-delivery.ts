@@ -110,8 +110,8 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   /** Deliveries with events to send, served in rotation. */
   #ready: Delivery[] = [];
   #endedRecords: SubscriptionEndedRecord[] = [];
-  /** The first item confirms the stream, even if it is empty. */
-  #sentItems = 0;
+  /** Set after the first item, which confirms the stream even if it is empty. */
+  #hasStarted = false;
   #reader: Deferred<Item> | undefined;
   #end: { readonly error: DecoraftError | undefined } | undefined;
 
@@ -199,13 +199,8 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
     return Promise.resolve({ done: true, value: undefined });
   }
 
-  /** The items sent, and one more if it waits for credit, which may have been lost too. */
-  get dueItems(): number {
-    return this.#sentItems + Number(this.#hasItem);
-  }
-
   get #hasItem(): boolean {
-    return this.#sentItems === 0 || this.#endedRecords.length > 0 || this.#ready.length > 0;
+    return !this.#hasStarted || this.#endedRecords.length > 0 || this.#ready.length > 0;
   }
 
   /** Returns `undefined` without permission: token and rules may have changed since the subscription began. */
@@ -231,10 +226,11 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   }
 
   #item(): Uint8Array {
+    this.#hasStarted = true;
     const ended = this.#endedRecords;
     if (ended.length > 0) this.#endedRecords = [];
     const events = this.#takeRecords();
-    return encodeEventRecords(ended.length > 0 ? [...ended, ...events] : events, this.#sentItems++);
+    return encodeEventRecords(ended.length > 0 ? [...ended, ...events] : events);
   }
 
   /** Takes the next events of all ready deliveries in rotation, and sorts them by their position in the log. */
@@ -399,11 +395,6 @@ export class EventDelivery {
       this.#serveSoon();
     }
     return isUrgent;
-  }
-
-  /** See `GROUP_METHOD.keepAlive`. */
-  countDueItems(session: SessionId): number {
-    return this.#streams.get(session)?.dueItems ?? 0;
   }
 
   /** Returns the positions acknowledged since the last call, as proposals. */

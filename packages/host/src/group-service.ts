@@ -490,7 +490,7 @@ export class GroupService implements Service {
     await this.#checkSession(node, session, call);
     this.#monitor.touch(session, this.#clock.monotonicMs());
     if (node.events.acknowledge(session, positions)) this.#proposeAcknowledged(node);
-    return encodeValue(node.events.countDueItems(session));
+    return EMPTY;
   }
 
   async #relayKeepAlive(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {

@@ -77,10 +77,7 @@ export const GROUP_METHOD = {
   live: 'live',
   /** Unary: adds and removes the queries of a {@link live} stream on the same connection. */
   watch: 'watch',
-  /**
-   * Unary, to the leader: keeps a session alive, and acknowledges events up to these positions. Returns the number of
-   * items that the session's event stream should have delivered; 0 if it has no stream.
-   */
+  /** Unary, to the leader: keeps a session alive, and acknowledges events up to these positions. */
   keepAlive: 'keep-alive',
   /** Server stream, from the leader: the events of a session after these positions. */
   events: 'events',
@@ -360,15 +357,13 @@ export function getEventValue(body: Uint8Array): Uint8Array {
 /**
  * Encodes several records as one stream item, so that all records of one turn are sent together. An item without records
  * confirms that the stream is open.
- *
- * @param number Counts the items of a stream from 0, so that the client detects a lost one.
  */
-export function encodeEventRecords(records: readonly OutgoingEventRecord[], number: number): Uint8Array {
-  let bytes = 8;
+export function encodeEventRecords(records: readonly OutgoingEventRecord[]): Uint8Array {
+  let bytes = 4;
   for (const record of records) {
     bytes += RECORD_HEAD_BYTES + getRecordBytes(record);
   }
-  const writer = new ByteWriter(bytes).u32(number >>> 0).u32(records.length);
+  const writer = new ByteWriter(bytes).u32(records.length);
   for (const record of records) {
     switch (record.kind) {
       case 'event':
@@ -392,12 +387,8 @@ function getRecordBytes(record: OutgoingEventRecord): number {
   return record.kind === 'part' ? PART_HEAD_BYTES + record.part.length : 64 + record.message.length;
 }
 
-/** @throws DecoraftError `Unavailable` unless the item has this number. Resume the stream to receive what was lost. */
-export function decodeEventRecords(bytes: Uint8Array, number: number): readonly EventRecord[] {
+export function decodeEventRecords(bytes: Uint8Array): readonly EventRecord[] {
   const reader = new ByteReader(bytes);
-  if (reader.u32() !== number >>> 0) {
-    throw new DecoraftError('Unavailable', `item ${number} of the event stream was lost`);
-  }
   return readMany(reader, (): EventRecord => {
     const kind = reader.u8();
     const subscription = reader.u53() as SubscriptionId;

@@ -115,8 +115,8 @@ describe('values survive a round trip', () => {
     const outgoing = records.map((record) =>
       record.kind === 'event' ? { ...record, body: encodeEventBody(record.position, record.value) } : record,
     );
-    expect(decodeEventRecords(encodeEventRecords(outgoing, 7), 7)).toEqual(records);
-    expect(decodeEventRecords(encodeEventRecords([], 2 ** 32), 2 ** 32)).toEqual([]);
+    expect(decodeEventRecords(encodeEventRecords(outgoing))).toEqual(records);
+    expect(decodeEventRecords(encodeEventRecords([]))).toEqual([]);
     expect(decodeSessionPositions(encodeSessionPositions({ session, positions }))).toEqual({
       session,
       positions,
@@ -178,7 +178,7 @@ describe('malformed bytes', () => {
     decodeResponse,
     decodeQuery,
     decodeSessionPositions,
-    decodeEventRecords: (input: Uint8Array) => decodeEventRecords(Uint8Array.of(0, 0, 0, 0, ...input), 0),
+    decodeEventRecords,
     decodeStampedProposal: decodeTimestampedProposal,
     decodeMember,
     decodeMembersImage: decodeMembershipSnapshot,

@@ -31,6 +31,7 @@ import {
   decodeRefusal,
   type Frame,
   FRAME_OVERHEAD_BYTES,
+  type FrameCounter,
   type Hello,
   readFrames,
   type RequestFrame,
@@ -144,6 +145,7 @@ export class ClientChannel implements Channel, ChannelLoad {
   readonly #streamWindowBytes: number;
   readonly #clock: Clock;
   readonly #batcher: FrameBatcher;
+  readonly #received: FrameCounter = { count: 0 };
   readonly #deadlines: DeadlineTimer;
   readonly #keepAlive: KeepAlive;
   readonly #requests = new PendingRequests();
@@ -279,11 +281,12 @@ export class ClientChannel implements Channel, ChannelLoad {
   receive(message: Uint8Array): void {
     if (this.#end) return;
     this.#keepAlive.recordActivity();
+    const handle = (frame: Frame): boolean => {
+      this.#handle(frame);
+      return !this.#end;
+    };
     try {
-      readFrames(message, (frame) => {
-        this.#handle(frame);
-        return !this.#end;
-      });
+      readFrames(message, handle, this.#received);
     } catch (thrown) {
       this.#fail(
         CloseCode.protocolError,

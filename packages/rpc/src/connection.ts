@@ -8,7 +8,7 @@ import {
 } from '@decoraft/base';
 import type { DialCredentials } from './credentials.js';
 import { RpcError } from './errors.js';
-import type { FrameSink } from './frames.js';
+import type { FrameCounter, FrameSink } from './frames.js';
 import type { RpcLimits } from './limits.js';
 
 /**
@@ -139,6 +139,7 @@ const MAX_BATCHED_MESSAGE_BYTES = 8_192;
  * calls per second of one write per frame.
  */
 export class FrameBatcher implements FrameSink {
+  readonly sent: FrameCounter = { count: 0 };
   readonly #connection: Connection;
   readonly #onFlushed: () => void;
   readonly #flush = () => this.flush();

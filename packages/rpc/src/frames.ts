@@ -14,7 +14,7 @@ import { decodeValue, encodeValue } from './values.js';
 /**
  * A message contains one or more frames. All numbers are little-endian:
  *
- *     frame    length u32 (of everything after it) · kind u8 · request ID u32 · body
+ *     frame    length u32 (of everything after it) · kind u8 · [number u16] · request ID u32 · body
  *     hello    magic u32 · version u16 · limits · [token] · [its life u32]: see {@link writeHello}
  *     call, open, send, gather, converse
  *              flags u8 · service u32 · method u32 · [remaining milliseconds u32] · [metadata] · [credit u32] · payload
@@ -27,6 +27,9 @@ import { decodeValue, encodeValue } from './values.js';
  * Clients send requests and `cancel`. Servers send `reply`, `fail`, `refuse` and `goodbye`. Both send `hello`, `item`,
  * `end`, `credit`, `ping` and `pong`. The client assigns request IDs. A hello has no request ID; the field contains
  * feature bits instead. A server that does not accept the client responds to its hello with `refuse`.
+ *
+ * Each side numbers its frames, so that the other one detects a message that a proxy has swallowed. `hello` and `send`,
+ * which may be lost, have no number. The highest bit of the kind says whether there is one.
  *
  * The client sends the items of a `gather` or `converse` only as the server grants credit. It finishes them with `end` or
  * `cancel`, even if the server has already replied; until then, the server drops further items.
@@ -99,6 +102,8 @@ const KINDS = [
 
 const LENGTH_BYTES = 4;
 const HEADER_BYTES = 5;
+const NUMBER_BYTES = 2;
+const HAS_NUMBER = 0x80;
 const HAS_DEADLINE = 1;
 const HAS_METADATA = 2;
 const MAX_U32 = 0xffff_ffff;
@@ -106,8 +111,17 @@ const MAX_U32 = 0xffff_ffff;
 /** Upper bound of the bytes that a frame adds to its payload and metadata. */
 export const FRAME_OVERHEAD_BYTES = 32;
 
+/** Counts the numbered frames in one direction of a connection. */
+export interface FrameCounter {
+  count: number;
+}
+
+const nextNumber = (counter: FrameCounter): number => (counter.count = (counter.count + 1) & 0xffff);
+
 /** Destination of frames. */
 export interface FrameSink {
+  /** If omitted, frames have no numbers. */
+  readonly sent?: FrameCounter;
   /** Returns a writer with room for `bytes` in the next message. */
   reserve(bytes: number): ByteWriter;
 }
@@ -149,20 +163,28 @@ function hasCredit(kind: RequestFrame['kind']): boolean {
 }
 
 function writeHeader(sink: FrameSink, kind: Frame['kind'], requestId: number, bodyBytes: number): ByteWriter {
-  const writer = sink.reserve(LENGTH_BYTES + HEADER_BYTES + bodyBytes);
-  return writer
-    .u32(HEADER_BYTES + bodyBytes)
-    .u8(KINDS.indexOf(kind) + 1)
-    .u32(requestId);
+  const counter = kind === 'hello' || kind === 'send' ? undefined : sink.sent;
+  const length = HEADER_BYTES + (counter ? NUMBER_BYTES : 0) + bodyBytes;
+  const writer = sink.reserve(LENGTH_BYTES + length).u32(length);
+  const code = KINDS.indexOf(kind) + 1;
+  if (counter) writer.u8(code | HAS_NUMBER).u16(nextNumber(counter));
+  else writer.u8(code);
+  return writer.u32(requestId);
 }
 
 /**
  * Passes the frames of a message to `handle` until it returns false. Payloads are views of the message. Throws
  * MalformedBytes for an invalid frame, and for a message above {@link MAX_BATCH_BYTES} with several frames.
+ *
+ * @param received If given, also throws at the first frame after a lost one.
  */
-export function readFrames(message: Uint8Array, handle: (frame: Frame) => boolean): void {
+export function readFrames(
+  message: Uint8Array,
+  handle: (frame: Frame) => boolean,
+  received?: FrameCounter,
+): void {
   const reader = new ByteReader(message);
-  while (handle(readFrame(reader)) && reader.remaining > 0) {
+  while (handle(readFrame(reader, received)) && reader.remaining > 0) {
     if (message.length > MAX_BATCH_BYTES) {
       throw new MalformedBytes(`${message.length} bytes hold more than one frame`);
     }
@@ -183,7 +205,7 @@ export function splitFrames(message: Uint8Array): readonly RawFrame[] {
   while (reader.remaining > 0) {
     const start = reader.offset;
     const length = reader.u32();
-    const kind = KINDS[reader.u8() - 1];
+    const kind = KINDS[(reader.u8() & ~HAS_NUMBER) - 1];
     if (kind === undefined || length === 0) throw new MalformedBytes('unknown frame kind');
     reader.raw(length - 1);
     frames.push({ kind, bytes: message.subarray(start, reader.offset) });
@@ -192,15 +214,23 @@ export function splitFrames(message: Uint8Array): readonly RawFrame[] {
 }
 
 /** Reads the next frame. Throws MalformedBytes. */
-export function readFrame(reader: ByteReader): Frame {
+export function readFrame(reader: ByteReader, received?: FrameCounter): Frame {
   const length = reader.u32();
   const end = reader.offset + length;
   if (length > reader.remaining) {
     throw new MalformedBytes(`a frame of ${length} bytes declared, ${reader.remaining} left`);
   }
   const kindByte = reader.u8();
-  const kind = KINDS[kindByte - 1];
+  const kind = KINDS[(kindByte & ~HAS_NUMBER) - 1];
   if (kind === undefined) throw new MalformedBytes(`unknown frame kind ${kindByte}`);
+  if (kindByte & HAS_NUMBER) {
+    const number = reader.u16();
+    if (received && number !== nextNumber(received)) {
+      throw new MalformedBytes(
+        `expected frame ${received.count}, got ${number}; check for a proxy that loses messages`,
+      );
+    }
+  }
   const requestId = reader.u32();
   switch (kind) {
     case 'call':

@@ -83,6 +83,14 @@ describe('frames', () => {
     );
   });
 
+  test('have numbers that wrap around, and reveal a lost frame', () => {
+    const [sent, received] = [{ count: 65_534 }, { count: 65_534 }];
+    const ping = () => message((sink) => writeBare({ ...sink, sent }, 'ping'));
+    for (let round = 0; round < 3; round++) readFrames(ping(), () => true, received);
+    ping();
+    expect(() => readFrames(ping(), () => true, received)).toThrow('expected frame 2, got 3');
+  });
+
   test('that are truncated or unknown are malformed', () => {
     const attempt = (bytes: Uint8Array) => {
       try {

@@ -16,6 +16,7 @@ import {
   encodeError,
   type Frame,
   FRAME_OVERHEAD_BYTES,
+  type FrameCounter,
   type FrameSink,
   type Hello,
   readFrames,
@@ -104,6 +105,7 @@ export class ServerConnection implements ConnectionEvents {
   readonly #connection: AcceptedConnection;
   readonly #info: Omit<ConnectionInfo, 'maxResultBytes'>;
   readonly #batcher: FrameBatcher;
+  readonly #received: FrameCounter = { count: 0 };
   readonly #onClosed: () => void;
   readonly #helloTimer: Timer;
   /** Both are set after the client's hello. */
@@ -143,7 +145,8 @@ export class ServerConnection implements ConnectionEvents {
     if (this.#hasEnded) return;
     this.#keepAlive?.recordActivity();
     try {
-      if (this.#dispatcher) readFrames(message, (frame) => this.#handle(frame, this.#dispatcher));
+      if (this.#dispatcher)
+        readFrames(message, (frame) => this.#handle(frame, this.#dispatcher), this.#received);
       else this.#handleHello(readHello(message));
     } catch (thrown) {
       this.#reject(thrown);
