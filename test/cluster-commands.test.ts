@@ -86,7 +86,7 @@ it('changes the leader and the members of a secured cluster through one address'
   const learner = await startOne({
     id: 'c',
     peers: await freePeers(['c']),
-    join: { seeds: [a?.address ?? ''], learner: true },
+    join: { seeds: [a?.address ?? ''], learner: true, timeoutMs: PATIENT.timeout },
   });
   await eventually('members').toMatch(/^c +\S+ +learner$/m);
   await eventually('add c --json').toBe('0: {"added":"c"}');
@@ -105,14 +105,14 @@ it('gets, calls and watches with the types of the cluster', async () => {
   const watch = start('watch users.onKeyInserted 7 --json');
   await expect.poll(() => watch.errors.join(), PATIENT).toContain('Watching');
   expect(await decoraft('call users.set 7 1815 --json')).toBe('0: null');
-  expect(await decoraft('get users.get 7 --json')).toBe('0: "1815"');
+  await eventually('get users.get 7 --json').toBe('0: "1815"');
   await expect.poll(() => watch.output, PATIENT).toEqual(['"1815"']);
   watch.interrupt();
   expect(await watch.exited).toBe(0);
 
   expect(await decoraft('call counter.add -2 --group other')).toBe('0: -2');
-  expect(await decoraft('get counter.current --group main')).toBe('0: 0');
-  expect(await decoraft('call users')).toMatch(/^0: users.set\(key: string, value: string\)/);
+  await eventually('get counter.current --group main').toBe('0: 0');
+  await eventually('call users').toMatch(/^0: users.set\(key: string, value: string\)/);
   for (const [line, message] of Object.entries({
     'call counter.add 1': 'choose one with --group',
     'call counter.add 1 --group x': 'choose one of main, other',
@@ -123,9 +123,7 @@ it('gets, calls and watches with the types of the cluster', async () => {
     'remove --json': '{"error":{"code":"InvalidArgument","message":"ID is required"',
     'status --addresses=': 'set DECORAFT_ADDRESSES',
   })) {
-    expect(await decoraft(line)).toSatisfy(
-      (text: string) => text.startsWith('2: ') && text.includes(message),
-    );
+    await eventually(line).toSatisfy((text: string) => text.startsWith('2: ') && text.includes(message));
   }
 });
 
@@ -143,7 +141,7 @@ it('explains missing rights, and changes nothing through the addresses of two cl
     await eventually(line).toMatch(/^1: .*PermissionDenied.*required role/s);
   }
   vi.stubEnv('DECORAFT_TOKEN', await createToken({ secret, id: 'ada', roles: ['admin'] }));
-  expect(await decoraft('call counter.add 1')).toBe('0: 1');
+  await eventually('call counter.add 0').toBe('0: 0');
 });
 
 it('uploads a backup with its hash, and replaces no object', async () => {

@@ -2,6 +2,7 @@ import { seededRandom } from '@decoraft/base';
 import { forceNewCluster, memoryStorage, planForcedCluster } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Counter } from '../examples/counter/src/counter.machine.js';
+import { seeds } from './support/seeds.js';
 import { VirtualDeployment } from './support/virtual-deployment.js';
 
 const DNS = 'db:1?expect=3';
@@ -173,6 +174,30 @@ describe('empty nodes', () => {
     expect(getWait('d')).toContain('a cluster ran here before');
   });
 
+  it('create one cluster although DNS responses go back to fewer nodes', async () => {
+    usePeers(DNS);
+    for (const id of 'abcd') nodes.cachedDns.set(id, 'abcde');
+    nodes.cachedDns.set('e', 'e');
+    await nodes.startAll('abcde');
+    await nodes.world.pass(1_000);
+    // With the agreement that a, b and c have given, d and e could create a cluster of five.
+    for (const id of 'abc') nodes.cachedDns.set(id, 'abc');
+    await nodes.world.pass(1_000);
+    expect(getVoters('a')).toBe('');
+    expect(getWait('a')).toContain('d, e may have created the cluster');
+    nodes.cachedDns.clear();
+    await nodes.settle();
+  });
+
+  it('join neither of two clusters under one name', async () => {
+    for (const id of 'ab') await nodes.start(id, id, { peers: list(id) });
+    await nodes.world.pass(500);
+    await nodes.start('c');
+    expect(getWait('c')).toContain('a:1 and b:1 lead different clusters');
+    await nodes.stop('b');
+    await nodes.settle();
+  });
+
   it('report lists that differ', async () => {
     await nodes.start('a', 'a', { peers: list('ab') });
     await nodes.start('b', 'b', { peers: list('abc') });
@@ -233,9 +258,7 @@ describe('an unreachable member', () => {
   });
 });
 
-const SEEDS = Array.from({ length: 2 * Number(process.env['DECORAFT_TEST_SCALE'] ?? 1) }, (_, at) => at + 1);
-
-it.each(SEEDS)(
+it.each(seeds(2))(
   'nodes that start, move, vanish and lose disks at random stay one cluster, seed %i',
   async (seed) => {
     nodes = new VirtualDeployment(seed);

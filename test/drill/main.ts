@@ -93,10 +93,8 @@ class Deployment {
   }
 
   async kill(...ordinals: readonly number[]): Promise<void> {
-    for (const ordinal of ordinals) {
-      await this.containers.get(ordinal)?.stop('SIGKILL');
-      this.containers.delete(ordinal);
-    }
+    await Promise.all(ordinals.map(async (ordinal) => this.containers.get(ordinal)?.stop('SIGKILL')));
+    for (const ordinal of ordinals) this.containers.delete(ordinal);
   }
 
   wipe(...ordinals: readonly number[]): void {
@@ -104,7 +102,11 @@ class Deployment {
   }
 
   findLeader(): Promise<number> {
-    return until('a node leads', () => [...this.containers].find(([, { isLeader }]) => isLeader)?.[0]);
+    return until(
+      'a node leads',
+      () => [...this.containers].find(([, { isLeader }]) => isLeader)?.[0],
+      LIMIT_MS,
+    );
   }
 
   /** Restarts one container after the other, paced only by the readiness probe. */
@@ -196,6 +198,31 @@ const UNPLANNED: Steps = {
   },
 };
 
+/** Cuts the power of two nodes and restores it, and prints how closely the probes of the third follow. */
+async function measureProbes(nodes: Deployment, role: 'leader' | 'follower'): Promise<void> {
+  const ordinal = ((await nodes.findLeader()) + (role === 'leader' ? 0 : 1)) % nodes.replicas;
+  const survivor = nodes.containers.get(ordinal)!;
+  const others = nodes.ordinals.filter((other) => other !== ordinal);
+  const measureUntil = async (isReady: boolean): Promise<number> => {
+    const startMs = performance.now();
+    await until('/readyz changes', async () => Boolean(await survivor.get('/readyz')) === isReady, LIMIT_MS);
+    return Math.round(performance.now() - startMs);
+  };
+  const killing = nodes.kill(...others);
+  const failsMs = await measureUntil(false);
+  await killing;
+  const hasLeader = async () => (await survivor.get('/metrics'))?.includes('has_leader{group="main"} 1');
+  await until('the survivor has no leader', async () => (await hasLeader()) === false, LIMIT_MS);
+  ok(await survivor.get('/livez'));
+  nodes.start(...others);
+  await nodes.findLeader();
+  const succeedsMs = await measureUntil(true);
+  await nodes.settle();
+  console.log(
+    `  /readyz of a ${role} fails ${failsMs} ms after the quorum is lost, succeeds ${succeedsMs} ms after the election`,
+  );
+}
+
 /** The procedure in docs/operations/backups.md. */
 async function backUpAndRestore(nodes: Deployment): Promise<void> {
   const [instance, volume] = [nodes.describe(0), nodes.getVolume(0)];
@@ -230,6 +257,8 @@ async function drill(nodes: Deployment): Promise<void> {
   await load.stop();
   deepStrictEqual(load.violations, []);
   await assertStored(await nodes.connect(), load.acknowledged);
+  await measureProbes(nodes, 'leader');
+  await measureProbes(nodes, 'follower');
   await backUpAndRestore(nodes);
   await assertStored(await nodes.connect(), load.acknowledged);
   await nodes.kill(...nodes.ordinals);

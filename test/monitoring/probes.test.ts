@@ -3,10 +3,11 @@ import { GroupMeters } from '@decoraft/host';
 import { connect } from 'decoraft/client';
 import { createSecret, type NodeOptions, startNode } from 'decoraft/server';
 import { readFileSync } from 'node:fs';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { freePeers } from '../../examples/key-value/src/node-process.js';
+import { MembershipChanger } from '../../packages/host/src/change-members.js';
 import { PAGES } from '../support/documentation.js';
 import { IDS, startMonitored } from './monitored-cluster.js';
 import { createDirectory, parseMetrics, runPromtool } from './promtool.js';
@@ -117,6 +118,21 @@ describe('probes', () => {
     await cluster.pass(1_000);
     expect(await cluster.during(monitor(follower).checkReadiness())).toEqual([]);
     expect(monitor(follower).checkLiveness()).toEqual([]);
+  });
+
+  it('of a joining node succeed only when it votes, unless it is to stay a learner', async () => {
+    const { cluster, leader, monitor } = await startMonitored();
+    const promotions = vi.spyOn(MembershipChanger.prototype, 'maintain').mockReturnValue();
+    onTestFinished(() => promotions.mockRestore());
+    await cluster.joinNode('d');
+    await cluster.joinNode('e', { learner: true });
+    await cluster.pass(1_000);
+    const check = (id: string) => cluster.during(monitor(id).checkReadiness());
+    expect(await check('d')).toEqual([expect.stringContaining('joining')]);
+    expect(await check('e')).toEqual([]);
+    promotions.mockRestore();
+    await cluster.until('d votes', () => cluster.node(leader).status?.configuration.voters.length === 4);
+    expect(await check('d')).toEqual([]);
   });
 
   it('and scrapes do not wake a quiescent group', async () => {

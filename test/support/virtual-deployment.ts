@@ -16,6 +16,8 @@ export class VirtualDeployment {
   readonly world = new VirtualCluster();
   /** The hosts to which the name `db` resolves. */
   readonly dns = new Set<string>();
+  /** Outdated DNS responses, by the node that receives them. */
+  readonly cachedDns = new Map<string, Iterable<string>>();
   readonly warnings: string[] = [];
   /** Options of the nodes that start from now on. */
   options: () => Partial<NodeDescription> = () => ({});
@@ -64,7 +66,7 @@ export class VirtualDeployment {
         soon: (callback) => void setImmediate(callback),
         dialer: network,
         listener: network,
-        resolveHost: async () => [...this.dns],
+        resolveHost: async () => [...(this.cachedDns.get(name) ?? this.dns)],
       },
     );
     this.#nodes.set(name, { node: await this.world.during(starting), host });

@@ -114,7 +114,7 @@ groups:
           severity: warning
         annotations:
           summary: 'The last backup of group {{ $labels.group }} is older than 25 hours.'
-          description: 'Run `decoraft backup`, and repair the job that should. Watch its exit code too: nodes cannot tell whether a backup was stored.'
+          description: 'Run `decoraft backup`, and repair the scheduled job. Watch its exit code too: nodes cannot tell whether a backup was stored.'
 
       - alert: DecoraftCertificateExpiring
         expr: decoraft_certificate_remaining_seconds{source="file"} < 7 * 86400 or decoraft_certificate_remaining_seconds < 6 * 3600

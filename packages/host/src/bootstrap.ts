@@ -58,7 +58,8 @@ import type { RaftNode } from './raft-node.js';
  * a majority of the list and no other node answers, rule 4 lets them create the cluster a second time. This cannot be
  * distinguished from a first time. Example with three nodes: c has never run, b loses its disk, and b and c start
  * while a, which has all the data, is down. Once every node of the list has run, this requires the loss of a majority
- * of the disks. Peers given as text avoid the risk: all of them must respond before a cluster is created.
+ * of the disks. A list given as text avoids the risk: all its nodes must respond before a cluster is created. For DNS
+ * names, see docs/operations/deploy.md.
  */
 
 /** Query of a node with an empty disk to the other nodes of its list. */

@@ -103,8 +103,8 @@ export class MemberDirectory {
   }
 
   /**
-   * Returns the address to which a member has moved, that in its record, or a hint. A removed member has no address, whatever its messages
-   * say.
+   * Returns the address to which a member has moved, that in its record, or a hint. A removed member has no address,
+   * whatever its messages say.
    */
   findAddress(id: string): string | undefined {
     if (this.#retired.has(id)) return undefined;

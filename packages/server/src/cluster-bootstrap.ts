@@ -40,7 +40,11 @@ const JOIN_TIMEOUT_MS = 3_000;
  *   `bootstrap.ts` of the host package decide whether it starts as an initial member.
  * - If the cluster has other initial members, or knows this node with another disk, the node joins as a new member.
  *
- * A node that has seen a cluster never creates another one, even if that cluster becomes unreachable.
+ * Two rules prevent a second cluster. Both are kept in memory, so a restart lifts them:
+ *
+ * - A node that has seen a cluster never creates another one, even if that cluster becomes unreachable.
+ * - A node that has agreed to initial members only agrees to lists that contain them all. One of them may already have
+ *   created the cluster, and be missing from an outdated DNS response.
  */
 export class ClusterBootstrap implements BootstrappingNode {
   readonly disk: number;
@@ -48,11 +52,13 @@ export class ClusterBootstrap implements BootstrappingNode {
   readonly #options: ClusterBootstrapOptions;
   /** The initial members that this node agrees to. */
   #founders: readonly MemberAddress[] | undefined;
+  /** Names in the last list from DNS that this node has agreed to. */
+  #agreedNames: readonly string[] = [];
   /** Fingerprint of the last running cluster among the peers. */
   #seenCluster: number | undefined;
   #mustJoin: boolean;
-  /** The reason why the last round did not succeed. */
-  #obstacle = '';
+  /** The reasons why the last round did not succeed. */
+  #obstacles: string[] = [];
 
   constructor(options: ClusterBootstrapOptions) {
     this.disk = options.log.diskId;
@@ -76,17 +82,23 @@ export class ClusterBootstrap implements BootstrappingNode {
    */
   async tryOnce(): Promise<StartupContext | undefined> {
     const { discovery, peers } = this.#options;
-    const survey = this.#withoutMisplaced(await discovery.survey(peers));
+    const complete = await discovery.survey(peers);
+    const survey = this.#withoutMisplaced(complete);
     const running = [...survey.found.values()].filter(({ state }) => state === 'running');
-    this.#obstacle = describeSurvey(survey, peers);
+    const led = running.filter(({ leaderAddress }) => leaderAddress !== '');
+    const leaders = [...new Set(led.map(({ leaderAddress }) => leaderAddress))];
+    this.#obstacles = [describeSurvey(survey, peers)];
     this.#chooseFounders(survey, running);
+    if (new Set(led.map(({ cluster }) => cluster)).size > 1) {
+      this.#obstacles.push(`${leaders.join(' and ')} lead different clusters: keep only one among the peers`);
+      return undefined;
+    }
     const started = await this.#tryAsFounder(survey);
-    if (started) return started;
-    const leaders = running.map(({ leaderAddress }) => leaderAddress).filter((address) => address !== '');
-    // A leader among the peers registers an initial member in the next round.
-    const isLeaderListed = running.some(({ address }) => leaders.includes(address));
-    if (leaders.length === 0 || (this.cluster !== 0 && isLeaderListed)) return undefined;
-    return this.#tryToJoin(leaders);
+    if (started || leaders.length === 0) return started;
+    // A leader among the peers registers an initial member in a later round, also if it was too slow in this one.
+    const silent = peers.list?.filter(({ address }) => !complete.found.has(address)) ?? [];
+    const isLeaderListed = [...running, ...silent].some(({ address }) => leaders.includes(address));
+    return this.cluster !== 0 && isLeaderListed ? undefined : this.#tryToJoin(leaders);
   }
 
   /** Repeats {@link tryOnce} until it succeeds or `isCancelled` returns true. Returns and throws like it. */
@@ -94,7 +106,7 @@ export class ClusterBootstrap implements BootstrappingNode {
     return this.#options.ports.waits.during(
       'the peers, to create or join the cluster with an empty disk',
       this.#keepTrying(isCancelled),
-      () => this.#obstacle,
+      () => this.#obstacles.join('; '),
     );
   }
 
@@ -119,28 +131,41 @@ export class ClusterBootstrap implements BootstrappingNode {
     return { found, failures };
   }
 
-  #chooseFounders({ failures, found }: Survey, running: readonly NodeIdentity[]): void {
+  #chooseFounders(survey: Survey, running: readonly NodeIdentity[]): void {
     const { id, peers } = this.#options;
-    const includesSelf = (list: readonly MemberAddress[]): boolean => list.some((one) => one.id === id);
     // A cluster that has held an election may have data, and so takes precedence.
     const existing = running.find(({ founders }) => founders.length === 0) ?? running[0];
     if (existing) {
       this.#seenCluster = existing.cluster;
-      if (includesSelf(existing.founders)) this.#founders = existing.founders;
+      if (existing.founders.some((founder) => founder.id === id)) this.#founders = existing.founders;
+    } else if (this.#seenCluster !== undefined) {
+      this.#obstacles.push(
+        'a cluster ran here before: start its nodes, or restart this one to create a new cluster',
+      );
+    } else if (!peers.list) {
+      this.#founders = this.#agreeToResolved(survey);
     }
-    if (!existing && this.#seenCluster !== undefined) {
-      this.#obstacle +=
-        '; a cluster ran here before: start its nodes, or restart this one to create a new cluster';
-    }
-    if (peers.list || this.#seenCluster !== undefined) return;
+  }
+
+  /** Returns the nodes of the DNS name, if they may become the initial members. */
+  #agreeToResolved({ failures, found }: Survey): readonly MemberAddress[] | undefined {
+    const { id, peers } = this.#options;
+    // One node may respond at several addresses.
     const nodes = [...new Map(Array.from(found.values(), (node) => [node.disk, node])).values()];
-    const isUnique = (key: 'id' | 'address'): boolean =>
-      new Set(nodes.map((node) => node[key])).size === nodes.length;
-    const areDistinct = isUnique('id') && isUnique('address');
-    if (!areDistinct) this.#obstacle += '; every node needs its own id and advertised address';
-    if (!includesSelf(nodes)) this.#obstacle += '; the DNS name does not lead to this node';
-    const isComplete = failures.length === 0 && nodes.length >= peers.expect;
-    this.#founders = isComplete && areDistinct && includesSelf(nodes) ? nodes : undefined;
+    const names = nodes.map((node) => getNodeName(node.id));
+    const vanished = this.#agreedNames.filter((name) => !names.includes(name));
+    const problems: string[] = [];
+    if (hasDuplicates(names) || hasDuplicates(nodes.map(({ address }) => address))) {
+      problems.push('every node needs its own id and advertised address');
+    }
+    if (!names.includes(id)) problems.push('the DNS name does not lead to this node');
+    if (vanished.length > 0) {
+      problems.push(`${vanished.join(', ')} may have created the cluster: start them, or restart this node`);
+    }
+    this.#obstacles.push(...problems);
+    if (problems.length > 0 || failures.length > 0 || nodes.length < peers.expect) return undefined;
+    this.#agreedNames = names;
+    return nodes;
   }
 
   async #tryAsFounder({ found }: Survey): Promise<StartupContext | undefined> {
@@ -162,15 +187,15 @@ export class ClusterBootstrap implements BootstrappingNode {
     const decision = decideBootstrap(disk, founders.length, counted);
     if (decision.kind === 'refused') this.#mustJoin = true;
     const strangers = responses.filter(({ answer }) => answer.kind === 'stranger').map(({ from }) => from);
-    if (strangers.length > 0) this.#obstacle += `; the peers differ on ${strangers.join(', ')}`;
+    if (strangers.length > 0) this.#obstacles.push(`the peers differ on ${strangers.join(', ')}`);
     if (decision.kind !== 'admitted') return undefined;
-    const hasAll = responses.length === founders.length - 1;
-    if (isNew && (strangers.length > 0 || !(hasAll || peers.allowsMissing))) return undefined;
+    const agreeing = responses.filter(({ answer }) => answer.kind !== 'stranger');
+    const hasAll = founders.every((one) => one.id === id || agreeing.some(({ from }) => from === one.id));
     // Rule 4 counts on the silence of the others, which proves nothing once the cluster has been seen.
-    const isClusterSilent = !responses.some(
-      ({ answer }) => answer.kind === 'begun' || answer.kind === 'registered',
-    );
-    if (!isNew && isClusterSilent && !hasAll) return undefined;
+    const allowsMissing = isNew
+      ? peers.allowsMissing && strangers.length === 0
+      : agreeing.some(({ answer }) => answer.kind !== 'fresh');
+    if (!hasAll && !allowsMissing) return undefined;
     this.countedOn = decision.countedOn;
     await bootstrapLog(log, founders, decision.promise && { promise: decision.promise });
     return createStartupContext(deriveClusterId(founders), founders);
@@ -185,13 +210,17 @@ export class ClusterBootstrap implements BootstrappingNode {
       const { code, message } = DecoraftError.from(thrown);
       // An id or address in use becomes free when its member stops or moves.
       if (code !== 'Unavailable' && code !== 'InvalidArgument') throw thrown;
-      this.#obstacle = message;
+      this.#obstacles = [message];
       return undefined;
     }
   }
 }
 
-/** `found 2 nodes, expecting 3: a has an empty disk; b is starting; db-2:2100: connection refused`. */
+function hasDuplicates(values: readonly string[]): boolean {
+  return new Set(values).size < values.length;
+}
+
+/** `found 2 of 3 expected nodes: a has an empty disk; b is starting; db-2:2100: connection refused`. */
 function describeSurvey({ failures, found }: Survey, { expect }: ParsedPeers): string {
   const nodes = Array.from(found.values(), ({ id, leaderAddress, state }) => {
     const running = leaderAddress === '' ? 'is in a cluster without a leader' : 'is in a cluster';

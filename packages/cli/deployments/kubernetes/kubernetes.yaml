@@ -9,7 +9,7 @@ kind: StatefulSet
 metadata:
   name: '{{service}}'
 spec:
-  # To scale, change only this number: 3, 5 or 7, one step at a time.
+  # To scale, change only this number: 3 or 5. From 5 to 7, also set `expect=5` below.
   replicas: 3
   serviceName: '{{service}}-peers'
   # No pod is ready before a majority runs, so pods must not wait for each other.
@@ -51,7 +51,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            # `expect` is the smallest size of the cluster.
+            # `expect` is the smallest size of the cluster. Keep it above half of the replicas.
             - name: DECORAFT_PEERS
               value: '{{service}}-peers:2100?expect=3'
             - name: DECORAFT_ADVERTISE

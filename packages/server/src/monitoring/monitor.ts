@@ -96,7 +96,7 @@ function checkLiveness({ groups }: MonitorOptions): readonly string[] {
 async function checkReadiness({ groups, health }: MonitorOptions): Promise<readonly string[]> {
   const checks = [...groups()].map(async (raft) => {
     const group = getLifecycle(raft);
-    const problem = findLocalProblem(group) ?? (await findLag(group));
+    const problem = findLocalProblem(group) ?? (await findLag(group)) ?? findMissingVote(group);
     return problem === undefined ? [] : `group ${raft.group}: ${problem}`;
   });
   const problems = (await Promise.all(checks)).flat();
@@ -127,6 +127,12 @@ async function findLag({ node, ports }: GroupLifecycle): Promise<string | undefi
   } finally {
     caller.isAwaited = false;
   }
+}
+
+/** A rolling restart stops the next voter when this node is ready. Permanent learners are not affected. */
+function findMissingVote({ node }: GroupLifecycle): string | undefined {
+  const member = node?.members.get(node.id);
+  return member && !member.promote ? undefined : 'joining; the leader has not made this node a voter yet';
 }
 
 async function collectMetrics(options: MonitorOptions): Promise<string> {
