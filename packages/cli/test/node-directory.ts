@@ -70,7 +70,8 @@ export async function createStoppedNode(directory: string): Promise<void> {
   await node.raft.takeSnapshot();
   await fill([address], 41, 80);
   await node.raft.takeSnapshot();
-  await fill([address], 81, 160);
+  // Ends in the middle of a segment: tests damage records of the open one.
+  await fill([address], 81, 172);
   await node.close();
 }
 

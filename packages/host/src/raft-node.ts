@@ -401,6 +401,11 @@ export class RaftNode {
     return (await queryMember(this, id, this.#options)) !== undefined;
   }
 
+  /** Number of commands and other entries that a restart would replay now. */
+  get replayLength(): number {
+    return this.#replicas.replayLength;
+  }
+
   /** Takes a snapshot now. @returns Its index; 0 if nothing has been applied yet. */
   async takeSnapshot(): Promise<number> {
     if (this.#stopped) throw createClosedError();

@@ -113,6 +113,10 @@ export class ReplicaManager implements ApplyListener {
     return this.#snapshots.take();
   }
 
+  get replayLength(): number {
+    return this.#snapshots.replayLength;
+  }
+
   send(message: InstallSnapshotRequest): void {
     this.#transfers.send(message);
   }

@@ -145,6 +145,12 @@ export class SnapshotScheduler {
     );
   }
 
+  /** Number of commands and other entries that a restart would replay now. */
+  get replayLength(): number {
+    const { group, log } = this.#options;
+    return group.appliedIndex - (log.snapshot()?.index ?? 0) + this.#batchedCommands;
+  }
+
   get #isDue(): boolean {
     const { group, log, settings } = this.#options;
     const { appliedIndex } = group;
@@ -152,7 +158,7 @@ export class SnapshotScheduler {
     const index = newest?.index ?? 0;
     if (appliedIndex < this.#notBefore || appliedIndex <= index) return false;
     if (index < this.#requiredIndex) return true;
-    if (appliedIndex - index + this.#batchedCommands >= settings.snapshotEntries) return true;
+    if (this.replayLength >= settings.snapshotEntries) return true;
     if (this.#bytes.since(index) >= settings.snapshotBytes) return true;
     const known = newest && getMemberIds(newest.configuration);
     return known !== undefined && this.#members.some((id) => !known.includes(id));

@@ -64,8 +64,8 @@ function addStandardMachines(replica: Replica, members: () => readonly GroupMemb
 }
 
 const MAINTENANCE_MS = 250;
-/** Fewer entries are replayed faster than a large state is written. */
-const MIN_CLOSING_SNAPSHOT_ENTRIES = 1_000;
+/** Fewer commands are replayed faster than a large state is written. */
+const MIN_CLOSING_SNAPSHOT_COMMANDS = 1_000;
 /** Below the 10 s after which Docker kills a process that it stops. */
 const CLOSING_SNAPSHOT_TIMEOUT_MS = 5_000;
 
@@ -324,8 +324,7 @@ export class GroupLifecycle implements GroupHost {
     closingTransfers.set(server, closingTransfers.get(server)?.then(() => transfer) ?? transfer);
     await transfer;
     const node = this.#node;
-    const entries = this.replica.appliedIndex - (this.#log?.snapshot()?.index ?? 0);
-    if (!node || this.#hasStopped || entries < MIN_CLOSING_SNAPSHOT_ENTRIES) return;
+    if (!node || this.#hasStopped || node.replayLength < MIN_CLOSING_SNAPSHOT_COMMANDS) return;
     // After a failed transfer, the others elect a leader only when this one has stopped.
     if (node.isLeader && node.voters.length > 1) return;
     // Encoding a state would delay the transfers of other groups.

@@ -1,6 +1,6 @@
 import { getErrorMessage, sleep, systemClock } from '@decoraft/base';
 import { spawnSync } from 'node:child_process';
-import { constants, type FileHandle, open } from 'node:fs/promises';
+import { access, constants, type FileHandle, open } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import type { DirectoryLock } from './disk.js';
@@ -21,6 +21,8 @@ type LockMode = 'exclusive' | 'shared';
  * excludes processes in other containers. Rejects with `Unavailable`, naming the holder.
  */
 export async function lockDirectory(directory: string): Promise<DirectoryLock> {
+  // Files of a read-only directory can still be written, so the log would only fail at its next segment.
+  await access(directory, constants.W_OK);
   const file = await open(join(directory, LOCK_FILE), constants.O_RDWR | constants.O_CREAT, 0o600);
   try {
     for (let attempt = 1; !(await tryLock(file, 'exclusive')); attempt++) {

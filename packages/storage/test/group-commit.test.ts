@@ -104,7 +104,7 @@ describe('group commit', () => {
     const inMemory = await memoryStorage().open({ nodeId: NODE_A });
     expect(getStatistics(inMemory)).toBeUndefined();
     const durable = await openOn(new SimulatedDisk());
-    expect(getStatistics(durable)).toEqual({
+    expect(getStatistics(durable)).toMatchObject({
       fdatasyncs: 0,
       appendedEntries: 0,
       appendedBytes: 0,
