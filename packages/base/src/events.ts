@@ -1,3 +1,6 @@
+/** Typed events by name. */
+export { EventEmitter } from 'eventemitter3';
+
 /** Emits an event. If a listener throws, the error surfaces as an uncaught one and does not disturb the emitter. */
 export function emitSafely(emit: () => void): void {
   try {

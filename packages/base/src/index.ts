@@ -43,8 +43,7 @@ export {
   type Deferred,
   withTimeout,
 } from './async.js';
-export { EventEmitter } from './event-emitter.js';
-export { emitSafely, onAbort } from './events.js';
+export { emitSafely, EventEmitter, onAbort } from './events.js';
 export { ByteReader, ByteWriter, isWellFormed, MalformedBytes, toWellFormed } from './bytes.js';
 export { type Brand, hash128, hash32, Hasher128, stableHash } from './hash.js';
 export { DurationHistogram } from './histogram.js';

@@ -1,6 +1,7 @@
 import {
   type Clock,
   emitSafely,
+  EventEmitter,
   type Logger,
   noopLogger,
   type PendingWait,
@@ -31,7 +32,6 @@ import {
   type StatusChange,
 } from './connection-status.js';
 import { ContractNegotiator } from './contracts.js';
-import { Emitter } from './emitter.js';
 import { EventDispatcher } from './events.js';
 import { CommandExecutor, type InFlightLimits } from './execute-command.js';
 import { QueryExecutor } from './execute-query.js';
@@ -136,7 +136,7 @@ export interface ClusterParts {
  * A connection to a cluster, created by `connect` and used by generated clients. Emits {@link ClusterEvents}; an
  * error thrown by a listener surfaces as an uncaught exception.
  */
-export class Cluster extends Emitter<ClusterEvents> implements ServiceTarget {
+export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarget {
   /** The name of the connected Raft group. */
   readonly groupName: string;
   /** Untyped calls to services; generated service clients use it. */

@@ -256,27 +256,29 @@ export class ServiceCalls implements ServiceCaller {
   }
 
   async #call(call: ServiceCall, request: ClientRequest): Promise<unknown> {
+    const { address, nodes } = this.#options;
     const { metadata, signal, timeoutMs } = request.options;
     const source = createSource(call, request);
     // Sending a stream may take any length of time.
-    const limitMs = timeoutMs ?? (source ? undefined : DEFAULT_TIMEOUT_MS);
+    const getLeftMs = this.#startCountdown(timeoutMs ?? (source ? undefined : DEFAULT_TIMEOUT_MS));
     try {
-      const { args, getLeftMs, route } = await this.#prepare(call, request, limitMs);
+      const args = this.#encode(call, request);
+      const route = nodes.findConnected(address) ?? (await this.#connect(call, request.options));
       const { method, service } = getServiceIds(call);
-      const attempt = ({ channel }: Route): Promise<Uint8Array> => {
+      const attempt = (to: Route): Promise<unknown> => {
         const options = { timeoutMs: getLeftMs(), signal, metadata };
-        return source
-          ? channel.clientStream(service, method, args.bytes, source.payloads, options)
-          : channel.call(service, method, args.bytes, options);
+        const reply = source
+          ? to.channel.clientStream(service, method, args.bytes, source.payloads, options)
+          : to.channel.call(service, method, args.bytes, options);
+        return reply.then(decodeValue, (thrown: unknown) => {
+          // A call with a rejected contract had no effect. A stream cannot be sent again: only later calls adapt.
+          if (args.adapt(DecoraftError.from(thrown)) && !source) return attempt(to);
+          throw thrown;
+        });
       };
-      const { address, nodes } = this.#options;
-      return decodeValue(
-        await nodes.tryInTurn(
-          route,
-          (to) => callWithContract(args, () => attempt(to), !source),
-          (thrown) => !source && address === undefined && isRefusal(thrown),
-        ),
-      );
+      return await (source || address !== undefined
+        ? attempt(route)
+        : nodes.tryInTurn(route, attempt, isRefusal));
     } catch (thrown) {
       signal?.throwIfAborted();
       throw source ? source.toCallerError(thrown) : toServiceError(thrown, call);
@@ -292,8 +294,9 @@ export class ServiceCalls implements ServiceCaller {
     const { metadata, timeoutMs } = request.options;
     const source = createSource(call, request);
     try {
-      const { args, getLeftMs, route } = await this.#prepare(call, request, timeoutMs);
-      const { channel } = route;
+      const getLeftMs = this.#startCountdown(timeoutMs);
+      const args = this.#encode(call, request);
+      const { channel } = await this.#connect(call, request.options);
       const { method, service } = getServiceIds(call);
       const options = { timeoutMs: getLeftMs(), signal, metadata };
       const open = (): AsyncIterable<Uint8Array> =>
@@ -309,27 +312,25 @@ export class ServiceCalls implements ServiceCaller {
     }
   }
 
-  /**
-   * Encodes the arguments and finds a node.
-   *
-   * @param limitMs Limit of the whole call. `getLeftMs` returns the remaining time.
-   */
-  async #prepare(call: ServiceCall, { args, options }: ClientRequest, limitMs: number | undefined) {
-    const { clock } = this.#options;
-    const startMs = clock.monotonicMs();
+  #encode(call: ServiceCall, { args }: ClientRequest): CallArguments {
     const { contract, encode } = call;
-    const contracted = { target: getServiceName(call), contract, encode, args };
-    const encoded = new CallArguments(this.#options.contracts, contracted);
-    const route = await this.#findRoute(call, options);
-    const getLeftMs = (): number | undefined =>
-      limitMs === undefined ? undefined : limitMs - (clock.monotonicMs() - startMs);
-    return { args: encoded, route, getLeftMs };
+    return new CallArguments(this.#options.contracts, {
+      target: getServiceName(call),
+      contract,
+      encode,
+      args,
+    });
   }
 
-  async #findRoute(call: ServiceCall, options: CallOptions): Promise<Route> {
+  /** The result returns the remaining milliseconds. */
+  #startCountdown(limitMs = Infinity): () => number {
+    const { clock } = this.#options;
+    const startMs = clock.monotonicMs();
+    return () => limitMs - (clock.monotonicMs() - startMs);
+  }
+
+  #connect(call: ServiceCall, options: CallOptions): Promise<Route> {
     const { address, clock, nodes } = this.#options;
-    const connected = nodes.findConnected(address);
-    if (connected) return connected;
     const createTimeoutError = (): DecoraftError =>
       new DecoraftError(
         'Unavailable',
@@ -348,15 +349,9 @@ function isRefusal(thrown: unknown): boolean {
 }
 
 function createRequest(kind: 'service' | 'stream', call: ServiceCall, options: CallOptions): ClientRequest {
-  const { args, source } = call;
-  return {
-    kind,
-    target: getServiceName(call),
-    method: call.name,
-    args,
-    ...('source' in call ? { source } : {}),
-    options,
-  };
+  const { args } = call;
+  const request = { kind, target: getServiceName(call), method: call.name, args, options };
+  return 'source' in call ? { ...request, source: call.source } : request;
 }
 
 function createSource(call: ServiceCall, { source }: ClientRequest): ArgumentStream | undefined {
@@ -364,27 +359,10 @@ function createSource(call: ServiceCall, { source }: ClientRequest): ArgumentStr
 }
 
 /**
- * Runs a call, and repeats it with the node's contract if the node rejected the client's: rejected calls have no
- * effect.
+ * Opens a stream, and opens it again with the node's contract if the node rejects the client's, before any item.
  *
- * @param mayRepeat False if the caller sends a stream, which cannot be sent again. Then only later calls use the
- *   node's contract.
+ * @param mayRepeat False if the caller sends a stream, which cannot be sent again.
  */
-async function callWithContract<Response>(
-  args: CallArguments,
-  attempt: () => Promise<Response>,
-  mayRepeat: boolean,
-): Promise<Response> {
-  for (;;) {
-    try {
-      return await attempt();
-    } catch (thrown) {
-      if (!args.adapt(DecoraftError.from(thrown)) || !mayRepeat) throw thrown;
-    }
-  }
-}
-
-/** Like {@link callWithContract}, for streams: a rejection arrives before any item. */
 function streamWithContract(
   args: CallArguments,
   open: () => AsyncIterable<Uint8Array>,

@@ -28,7 +28,7 @@ type ValueTag = (typeof VALUE_TAGS)[keyof typeof VALUE_TAGS];
 /** Extension type, not used by msgpackr itself. */
 export const TAGGED_VALUE_EXTENSION = 0x44;
 
-/** Decodes the items of a tagged value that the validator has accepted. */
+/** Decodes the items of a tagged value. */
 export function fromTaggedValue(items: readonly unknown[]): unknown {
   switch (items[0]) {
     case VALUE_TAGS.map:

@@ -1,6 +1,7 @@
 /** MessagePack in Node.js, where speed matters more than size. See `msgpack.ts`. */
 import { addExtension, Packr, REUSE_BUFFER_MODE, Unpackr } from 'msgpackr';
 import { fromTaggedValue, TAGGED_VALUE_EXTENSION, TaggedValue } from './msgpack-extensions.js';
+import { validateEncodedValue } from './msgpack-validation.js';
 
 export function pack(prepared: unknown): Uint8Array {
   // In this mode, msgpackr returns its own buffer with the range of the result, and never writes to that range again.
@@ -9,6 +10,7 @@ export function pack(prepared: unknown): Uint8Array {
 }
 
 export function unpack(bytes: Uint8Array): unknown {
+  validateEncodedValue(bytes);
   if (bytes.length > scratch.length) return unpackr.unpack(toView(bytes));
   scratch.set(bytes);
   return unpackr.unpack(scratch, bytes.length);

@@ -1,8 +1,9 @@
 /**
- * MessagePack in browsers: only the types that `values.ts` allows, which saves every page 11 kB of msgpackr. Checks
- * nothing, because `values.ts` prepares values and validates bytes first.
+ * MessagePack in browsers: only the types that `values.ts` allows, which saves every page 11 kB of msgpackr.
+ * Decoding takes time and memory proportional to the input, and throws for malformed bytes.
  */
 import { ByteWriter } from '@decoraft/base';
+import { MAX_BIGINT_BYTES } from './limits.js';
 import {
   BIGINT_EXTENSION,
   DATE_EXTENSION,
@@ -13,7 +14,7 @@ import {
 } from './msgpack-extensions.js';
 
 const encoder = new TextEncoder();
-const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
+const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const float = new DataView(new ArrayBuffer(8));
 
 export function pack(prepared: unknown): Uint8Array {
@@ -71,16 +72,25 @@ export function pack(prepared: unknown): Uint8Array {
 }
 
 export function unpack(bytes: Uint8Array): unknown {
-  const view = new DataView(bytes.buffer, bytes.byteOffset);
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   let at = 0;
-  const take = (length: number): Uint8Array => bytes.subarray(at, (at += length));
+  const reject = (): never => {
+    throw new RangeError(`malformed at byte ${at}`);
+  };
+  const take = (length: number): Uint8Array =>
+    at + length > bytes.length ? reject() : bytes.subarray(at, (at += length));
   const readNumber = (length: number): number => take(length).reduce((sum, byte) => sum * 256 + byte, 0);
   const readUnsigned = (length: number): bigint =>
     take(length).reduce((sum, byte) => sum * 256n + BigInt(byte), 0n);
   const readSigned = (length: number): bigint => BigInt.asIntN(8 * length, readUnsigned(length));
-  const readArray = (length: number): unknown[] => Array.from({ length }, read);
+  const readMany = <Item>(length: number, readItem: () => Item): Item[] => {
+    const items: Item[] = [];
+    while (items.length < length) items.push(readItem());
+    return items;
+  };
+  const readArray = (length: number): unknown[] => readMany(length, read);
   const readObject = (length: number): unknown =>
-    Object.fromEntries(Array.from({ length }, () => [read(), read()]));
+    Object.fromEntries(readMany(length, () => [read(), read()]));
   const readTimeMs = (length: number): number => {
     const first = readNumber(4);
     if (length === 4) return first * 1_000;
@@ -90,17 +100,20 @@ export function unpack(bytes: Uint8Array): unknown {
   };
   const readExtension = (length: number): unknown => {
     const type = readNumber(1);
-    if (type === BIGINT_EXTENSION) return readSigned(length);
+    if (type === BIGINT_EXTENSION) return length > MAX_BIGINT_BYTES ? reject() : readSigned(length);
     if (length === 1) at++;
     if (type === DATE_EXTENSION) return new Date(length === 1 ? Number.NaN : readTimeMs(length));
-    return type === TAGGED_VALUE_EXTENSION ? fromTaggedValue(read() as unknown[]) : undefined;
+    if (type === UNDEFINED_EXTENSION) return undefined;
+    const items = type === TAGGED_VALUE_EXTENSION && read();
+    return Array.isArray(items) ? fromTaggedValue(items) : reject();
   };
   const read = (): unknown => {
-    const token = bytes[at++]!;
+    const token = bytes[at++] ?? reject();
     if (token < 0x80) return token;
     if (token < 0x90) return readObject(token - 0x80);
     if (token < 0xa0) return readArray(token - 0x90);
     if (token < 0xc0) return decoder.decode(take(token - 0xa0));
+    if (token === 0xc1) reject();
     if (token < 0xc4) return token === 0xc0 ? null : token === 0xc3;
     if (token < 0xc7) return new Uint8Array(take(readNumber(1 << (token - 0xc4))));
     if (token < 0xca) return readExtension(readNumber(1 << (token - 0xc7)));
@@ -115,5 +128,6 @@ export function unpack(bytes: Uint8Array): unknown {
     if (token < 0xde) return readArray(readNumber(2 << (token - 0xdc)));
     return token < 0xe0 ? readObject(readNumber(2 << (token - 0xde))) : token - 0x100;
   };
-  return read();
+  const value = read();
+  return at === bytes.length ? value : reject();
 }

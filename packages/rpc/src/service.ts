@@ -193,7 +193,8 @@ function decodeArguments(name: string, payload: Uint8Array): readonly unknown[] 
 }
 
 /** Whether the bytes start with the header of a MessagePack array. */
-function isEncodedArray([first = 0]: Uint8Array): boolean {
+function isEncodedArray(bytes: Uint8Array): boolean {
+  const first = bytes[0] ?? 0;
   return (first >= 0x90 && first <= 0x9f) || first === 0xdc || first === 0xdd;
 }
 

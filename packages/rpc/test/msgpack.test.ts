@@ -42,3 +42,20 @@ it('browsers and nodes agree at the limits of every form', () => {
   expectCompatible(new Map([[-0.5, new Set([1])]]), new TaggedValue('m', [-0.5, new TaggedValue('s', [1])]));
   expectCompatible(-0, new TaggedValue('0', []));
 });
+
+it('browsers reject every truncated value', () => {
+  const bytes = encodeValue([{ text: 'äb' }, 1.5, 70_000, 2n ** 70n, new Date(5), new Set([1]), undefined]);
+  for (let length = 0; length < bytes.length; length++)
+    expect(() => unpack(bytes.subarray(0, length))).toThrow(RangeError);
+});
+
+it.each([
+  ['trailing bytes', '0101'],
+  ['an unknown type', 'c1'],
+  ['an unknown extension', 'd47200'],
+  ['invalid UTF-8', 'a1ff'],
+  ['four billion declared items', 'ddffffffff01'],
+  ['endless nesting', '91'.repeat(100_000)],
+])('browsers reject %s', (_, hex) => {
+  expect(() => unpack(Buffer.from(hex, 'hex'))).toThrow(Error);
+});

@@ -2,7 +2,7 @@ import { getErrorMessage } from '@decoraft/base';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { decodeValue, encodeValue, RpcError } from '../src/index.js';
-import { isUtf8 } from '../src/values.js';
+import { isUtf8 } from '../src/msgpack-validation.js';
 import { isSameValue } from './support/same-value.js';
 import { scaled } from '../../../test/support/seeds.js';
 
