@@ -66,7 +66,7 @@ async function measureSessions(address: string, sample: () => Promise<Sample>) {
   const channel = await openChannel(address);
   const propose = async (proposal: protocol.ClientProposal): Promise<number> => {
     const response = await channel.call(GROUP, methodId('propose'), protocol.encodeClientProposal(proposal));
-    const { index, outcome } = protocol.decodeResponse(response).replies[0]!;
+    const { index, outcome } = protocol.decodeResponse(response).replies.at(0)!;
     if (outcome.kind === 'error') throw new Error(outcome.message);
     return index;
   };

@@ -1,4 +1,3 @@
-import { sleep, systemClock } from '@decoraft/base';
 import { type CallOptions, type Cluster, connect, type Interceptor } from 'decoraft/client';
 import { RpcServer } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -55,8 +54,7 @@ async function* from<Item>(items: Iterable<Item>, onEnd?: () => void): AsyncGene
 }
 
 async function until(isTrue: () => boolean): Promise<void> {
-  for (let tries = 0; !isTrue() && tries < 12_000; tries++) await sleep(systemClock, 5);
-  expect(isTrue()).toBe(true);
+  await expect.poll(isTrue, { interval: 5 }).toBe(true);
 }
 
 async function catchMessage(work: Promise<unknown>): Promise<string> {

@@ -1,4 +1,3 @@
-import { sleep, systemClock } from '@decoraft/base';
 import {
   type Cluster,
   connect,
@@ -42,11 +41,7 @@ const createReflectionClient = (cluster: Cluster): ReflectionClient =>
   new ReflectionClient(cluster, REFLECTION_SERVICE);
 
 async function until(isTrue: () => boolean | Promise<boolean>): Promise<void> {
-  for (let tries = 0; tries < 12_000; tries++) {
-    if (await isTrue()) return;
-    await sleep(systemClock, 5);
-  }
-  expect.fail('it did not become true');
+  await expect.poll(isTrue, { interval: 5 }).toBe(true);
 }
 
 const getErrorCode = (work: Promise<unknown>): Promise<string> =>

@@ -59,7 +59,7 @@ export class Greeter extends RpcService {
   /** Returns the caller's metadata as the handler sees it, before and after an await. */
   @rpc async whoAsks(): Promise<(string | undefined)[]> {
     const before = this.context.metadata['user'];
-    await new Promise((resolve) => setTimeout(resolve, 1));
+    await new Promise((resolve) => setImmediate(resolve));
     return [before, this.context.metadata['user']];
   }
 

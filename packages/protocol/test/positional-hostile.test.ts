@@ -2,7 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { decodeValue, encodeValue } from '../../rpc/src/index.js';
 import { argumentsHash, DecoraftError, readArguments, type Schema } from '../src/index.js';
 import type { RandomOperation } from './support/random-values.js';
-import { decodePositional, encodePositional } from './support/reference-codec.js';
+import { decodePositional } from './support/reference-decoder.js';
+import { encodePositional } from './support/reference-encoder.js';
 
 const MEBIBYTE = 1_048_576;
 const number: Schema = { kind: 'number' };

@@ -11,7 +11,8 @@ import {
   type RandomOperation,
   randomOperation,
 } from './support/random-values.js';
-import { decodePositional, encodePositional } from './support/reference-codec.js';
+import { decodePositional } from './support/reference-decoder.js';
+import { encodePositional } from './support/reference-encoder.js';
 
 test('composed codecs agree with the reference on random types, values and forged bytes', () => {
   let fitting = 0;

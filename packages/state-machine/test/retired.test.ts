@@ -63,7 +63,7 @@ const command = (operation: string, ...args: unknown[]): Proposal => {
 };
 const subscribe: Proposal = { kind: 'subscribe', origin, ...call('things', 'onSet') };
 const all = (replica: Replica): unknown => {
-  const outcome = replica.query(call('things', 'all') as never);
+  const outcome = replica.query(call('things', 'all'));
   return outcome.kind === 'value' ? jsonCodec.decode(outcome.value) : outcome;
 };
 
