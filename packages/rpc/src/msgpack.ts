@@ -83,11 +83,6 @@ export function unpack(bytes: Uint8Array): unknown {
   const readUnsigned = (length: number): bigint =>
     take(length).reduce((sum, byte) => sum * 256n + BigInt(byte), 0n);
   const readSigned = (length: number): bigint => BigInt.asIntN(8 * length, readUnsigned(length));
-  const readMany = <Item>(length: number, readItem: () => Item): Item[] => {
-    const items: Item[] = [];
-    while (items.length < length) items.push(readItem());
-    return items;
-  };
   const readArray = (length: number): unknown[] => readMany(length, read);
   const readObject = (length: number): unknown =>
     Object.fromEntries(readMany(length, () => [read(), read()]));
@@ -130,4 +125,11 @@ export function unpack(bytes: Uint8Array): unknown {
   };
   const value = read();
   return at === bytes.length ? value : reject();
+}
+
+/** Grows with the items that exist, because `length` may be forged. */
+function readMany<Item>(length: number, readItem: () => Item): Item[] {
+  const items: Item[] = [];
+  while (items.length < length) items.push(readItem());
+  return items;
 }

@@ -8,7 +8,7 @@ import { FirstLedger, SecondLedger } from './ledgers.js';
 function callFrom(machine: StateMachine, proposal: Proposal): Proposal {
   if (proposal.kind !== 'command') throw new Error('no command');
   const { operations, types } = getOperations(machine);
-  const call = proposal.calls[0];
+  const call = proposal.calls.at(0)!;
   const operation = operations.find(({ id }) => id === Number(call.operation)) as Operation;
   return {
     ...proposal,
