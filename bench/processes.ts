@@ -32,6 +32,8 @@ export async function runClient(name: string, args: readonly string[]): Promise<
 export interface NodesOptions {
   /** Program in this directory that each node runs. */
   readonly node?: string;
+  /** Number of nodes; 3 by default. */
+  readonly count?: 1 | 3;
   /** Further start options of the nodes. */
   readonly more?: Readonly<Record<string, unknown>>;
   /** Further Node flags for each node. */
@@ -40,13 +42,13 @@ export interface NodesOptions {
   readonly signal?: NodeJS.Signals;
 }
 
-/** Runs `work` with three node processes on empty disks. */
+/** Runs `work` with node processes on empty disks. */
 export async function withNodes<Result>(
-  { flags = () => [], more = {}, node = 'durable-node', signal = 'SIGKILL' }: NodesOptions,
+  { count = 3, flags = () => [], more = {}, node = 'durable-node', signal = 'SIGKILL' }: NodesOptions,
   work: (addresses: readonly string[], directory: string) => Promise<Result>,
 ): Promise<Result> {
   const directory = await mkdtemp(join(tmpdir(), 'decoraft-bench-'));
-  const peers = await freePeers();
+  const peers = Object.fromEntries(Object.entries(await freePeers()).slice(0, count));
   const processes = Object.keys(peers).map((id) => {
     const command = [...flags(id), ...TYPESCRIPT_FLAGS, getProgramPath(node)];
     return new NodeProcess(id, join(directory, id), peers, { program: command, more });

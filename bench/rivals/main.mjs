@@ -20,7 +20,7 @@ import Redlock from 'redlock';
 import { freePeers } from '../../examples/key-value/src/node-process.js';
 import { findLeader, withNodes } from '../processes.js';
 
-const DURATION_MS = 1_000 * Number(process.argv[2] ?? 2.5);
+const DURATION_MS = 1_000 * Number(process.argv[2] ?? 2);
 const CALLERS = 100;
 const VALUE = { text: 'x'.repeat(100) };
 let lastId = 0;
@@ -113,7 +113,7 @@ function openDecoraft(cluster) {
     limit: (key) => limiter.consume(key),
     limitHot: () => hot.consume('hot'),
     runOnce: (key) => keys.run(key, () => VALUE),
-    cache: new Cache(cluster, 'cache'),
+    cache: new Cache(cluster, 'cache', { consistency: 'linearizable' }),
     lock: (id) => new Lock(cluster, 'locks', `${id}`).using(() => undefined),
     schedule: (pattern, job) =>
       new Cron(cluster, 'cron').schedule('bench', pattern, ({ dueMs }) => job(dueMs)),
@@ -124,14 +124,15 @@ function openDecoraft(cluster) {
 async function openRivals(address) {
   const url = `redis://${address}`;
   const connection = new Redis(url, { maxRetriesPerRequest: null });
+  const pipelined = new Redis(url, { enableAutoPipelining: true });
   const queue = new BullQueue('bench', { connection });
-  const limiter = new RateLimiterRedis({ storeClient: connection, points: 1e9, duration: 60 });
+  const limiter = new RateLimiterRedis({ storeClient: pipelined, points: 1e9, duration: 60 });
   const storage = new RedisStorageAdapter({ url });
   await storage.connect();
   const keys = new Idempotency(storage);
   const cache = createCache({ stores: [createKeyv(url)], ttl: 300_000 });
   await cache.set('connected', true);
-  const redlock = new Redlock([connection]);
+  const redlock = new Redlock([pipelined]);
   return {
     enqueue: (item) => queue.add('item', item, { removeOnComplete: true }),
     consume(handle) {
@@ -151,7 +152,14 @@ async function openRivals(address) {
     cache,
     lock: (id) => redlock.using([`lock:${id}`], 30_000, async () => undefined),
     schedule: (pattern, job) => nodeCron.schedule(pattern, ({ date }) => job(date.getTime())),
-    close: () => Promise.all([queue.close(), storage.disconnect(), cache.disconnect(), connection.quit()]),
+    close: () =>
+      Promise.all([
+        queue.close(),
+        storage.disconnect(),
+        cache.disconnect(),
+        connection.quit(),
+        pipelined.quit(),
+      ]),
   };
 }
 
@@ -167,35 +175,51 @@ async function startRedis(address, ...flags) {
     server.stdout.on('data', (text) => (output += text).includes('Ready to accept') && resolve());
     server.on('exit', () => reject(new Error(`redis-server has ended: ${output}`)));
   });
-  return address;
 }
 
-if (spawnSync('redis-server', ['--version']).error)
-  throw new Error('redis-server is missing: apt-get install redis-server');
-
-await withNodes({ node: 'rivals-node' }, async (addresses, directory) => {
-  await findLeader(addresses);
-  const { a, b } = await freePeers();
-  const sides = [
-    openDecoraft(await connect(addresses)),
-    await openRivals(
-      await startRedis(a, '--dir', directory, '--appendonly', 'yes', '--appendfsync', 'always'),
-    ),
-    await openRivals(await startRedis(b, '--dir', directory)),
-  ];
-  console.log(
-    `Node ${process.version}, ${availableParallelism()} cores for all processes, ${CALLERS} callers.\n`,
-  );
-  console.log(
-    '| Measure | Rival | Decoraft: 3 nodes, fsync | Rival: 1 Redis, fsync | Rival: 1 Redis, no disk |',
-  );
-  console.log('| --- | --- | --: | --: | --: |');
+async function printTable(sides) {
+  const printRow = (cells) => console.log(`| ${cells.join(' | ')} |`);
+  printRow(['Measure', 'Rival', ...Object.keys(sides)]);
+  printRow(['---', '---', ...Object.keys(sides).map(() => '--:')]);
   for (const [title, rival, run] of ROWS) {
-    const cells = [title, rival];
-    for (const side of sides)
-      cells.push((await run(side)).toLocaleString('en', { maximumSignificantDigits: 3 }));
-    console.log(`| ${cells.join(' | ')} |`);
+    const figures = [];
+    for (const side of Object.values(sides)) figures.push(await run(side));
+    printRow([
+      title,
+      rival,
+      ...figures.map((figure) => figure.toLocaleString('en', { maximumSignificantDigits: 2 })),
+    ]);
   }
-  for (const side of sides) await side.close();
-  for (const server of servers) if (server.kill('SIGKILL')) await once(server, 'exit');
-});
+}
+
+/** Runs `work` with the Decoraft side of a cluster of `count` nodes. */
+function withDecoraft(count, work) {
+  return withNodes({ node: 'rivals-node', count }, async (addresses, directory) => {
+    await findLeader(addresses);
+    await work(openDecoraft(await connect(addresses)), directory);
+  });
+}
+
+const redisVersion = /v=(\S+)/.exec(String(spawnSync('redis-server', ['--version']).stdout))?.[1];
+if (!redisVersion) throw new Error('redis-server is missing: apt-get install redis-server');
+
+await withDecoraft(3, (threeNodes) =>
+  withDecoraft(1, async (oneNode, directory) => {
+    const { a, b } = await freePeers();
+    await startRedis(a, '--dir', directory, '--appendonly', 'yes', '--appendfsync', 'always');
+    await startRedis(b, '--dir', directory);
+    const sides = {
+      'Decoraft, 3 nodes, fsync': threeNodes,
+      'Decoraft, 1 node, fsync': oneNode,
+      'Redis, fsync': await openRivals(a),
+      'Redis, no disk': await openRivals(b),
+    };
+    console.log('## Results\n');
+    console.log(
+      `Node ${process.version}, Redis ${redisVersion}, ${availableParallelism()} cores for all processes.\n`,
+    );
+    await printTable(sides);
+    for (const side of Object.values(sides)) await side.close();
+    for (const server of servers) if (server.kill('SIGKILL')) await once(server, 'exit');
+  }),
+);
