@@ -99,6 +99,8 @@ describe.each([
       await serve(await cluster.connect(), route),
       await serve(await cluster.connect(), route),
     ];
+    // After a stall, a server would close an idle socket just as `fetch` reuses it.
+    for (const server of servers) server.keepAliveTimeout = 0;
     onTestFinished(() => servers.forEach((server) => server.close().closeAllConnections()));
     const send = async (path: string, init?: RequestInit) => {
       servers.reverse();
@@ -175,7 +177,8 @@ describe.each([
     await call('/limited');
     const caller = new AbortController();
     send('/pay', { ...payment('a'), signal: caller.signal }).catch(() => undefined);
-    await cluster.until('the route runs', () => finish);
+    const isRunning = (): boolean => finish !== undefined;
+    while (!isRunning()) await cluster.pass(10);
     caller.abort();
     expect(await call('/pay', payment('a'))).toMatchObject({ status: 409 });
     finish?.({ status: 201, chunks: ['paid'] });
