@@ -1,5 +1,5 @@
 import { type Cluster, type Consistency, DecoraftError } from 'decoraft/client';
-import { checkPositive, warn } from './calls.js';
+import { checkPositive, describeFailedCall, warn } from './calls.js';
 import type { Data } from './data.js';
 import type { ResultStoreClient } from './generated/result-store.client.js';
 import { type Flight, SingleFlight, type StoreOptions } from './single-flight.js';
@@ -108,7 +108,7 @@ export class Cache<Value = Data> {
     }
     const value = await flights.hold(key, claim, load);
     await flights.complete(key, claim.token, value, ttlMs).catch((error: unknown) => {
-      warn(flights.cluster, `cache key ${key} was not stored`, error);
+      warn(flights.cluster, `cache key ${key} may not be stored: ${describeFailedCall(error)}`);
       return flights.abandon(key, claim.token);
     });
     return value;

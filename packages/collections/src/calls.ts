@@ -25,6 +25,12 @@ export function describeError(thrown: unknown): string {
   }
 }
 
+/** Describes the error of a call in the background, without its advice on retries: the user did not make the call. */
+export function describeFailedCall(thrown: unknown): string {
+  if (!hasCode(thrown, 'Indeterminate') && !hasCode(thrown, 'Unavailable')) return describeError(thrown);
+  return 'no leader has responded; check that a majority of the nodes is running and reachable';
+}
+
 /** Writes to the `logger` of `connect`, or to the console if there is none. */
 export function warn({ logger }: Cluster, what: string, err?: unknown): void {
   const message = err === undefined ? what : `${what}: ${describeError(err)}`;
@@ -39,6 +45,13 @@ export function checkPositive(options: Readonly<Record<string, number>>, max = 1
     if (Number.isInteger(value) && value >= 1 && value <= max) continue;
     throw new DecoraftError('InvalidArgument', `${name} must be an integer from 1 to ${max}, got ${value}`);
   }
+}
+
+/** Catches the options of other libraries, such as `timezone` or `delay`, which would otherwise have no effect. */
+export function checkOptionNames(what: string, options: object, known: readonly string[]): void {
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  if (unknown === undefined) return;
+  throw new DecoraftError('InvalidArgument', `${what}: unknown option ${unknown}; use ${known.join(', ')}`);
 }
 
 /** Runs a command, and again in a new session if the session has expired. The command must tolerate a repetition. */

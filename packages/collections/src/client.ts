@@ -1,11 +1,11 @@
 /** # Clients of the collections, for Node.js and browsers */
 export { Barrier, type BarrierOptions, type BarrierEntry } from './barrier.js';
 export type { BarrierState } from './barriers.machine.js';
-export type { ConsumeOptions, FailedItem, RejectOptions } from './queue.js';
+export type { ConsumeOptions, FailedItem, PendingItem, RejectOptions } from './queue.js';
 export type { Data } from './data.js';
 export type { Delivery, HandledDelivery, ReceiveOptions } from './queue.js';
 export type { Leader, LeaderChange } from './elections.machine.js';
-export { BrokenBarrier, StaleReceipt } from './data.js';
+export { BrokenBarrier, StaleReceipt, UnrecoverableError } from './data.js';
 export { CounterClient } from './generated/counter.client.js';
 export { type CampaignOptions, LeaderElection, type Leadership } from './leader-election.js';
 export { type HeldLock, Lock } from './lock.js';
@@ -14,7 +14,7 @@ export type { KeyPage, RemovalReason, SetOptions } from './map-index.js';
 export type { PageOptions } from './checks.js';
 export type { WaitOptions } from './waiting.js';
 export type { Completion, Enqueued, ItemStatus, QueueCounts } from './queue-state.js';
-export type { QueueSettings } from './queue-state.js';
+export type { PendingState, QueueSettings } from './queue-state.js';
 export { type EnqueueOptions, Queue } from './queue.js';
 export { type ChangeOf, type EntryOf, type PageOf, ReplicatedMapClient } from './replicated-map.js';
 export { ReplicatedSetClient, type ValuesOf } from './replicated-set.js';

@@ -70,6 +70,8 @@ export interface CronPlan {
 interface Job {
   schedule: CronSchedule;
   nextDueMs: number | undefined;
+  /** Due time of the latest scheduled run that has started; 0 before the first. */
+  lastDueMs: number;
   triggeredAtMs: number | undefined;
   isPaused: boolean;
   running: CronAttempt | undefined;
@@ -94,17 +96,20 @@ export class CronJobs extends StateMachine {
   /** Notifies of the name of a job whose next step may have changed. */
   @sub onChanged = event<() => string>();
 
-  /** Returns the log time, in milliseconds since 1970. */
-  @cmd readTime(): number {
-    return this.context.time;
+  /** Returns the log time after which a new schedule applies: now, or just before the first missed run. */
+  @cmd readScheduleStart(name: string): number {
+    const { lastDueMs = 0, nextDueMs = Infinity } = this.jobs.get(name) ?? {};
+    return Math.max(lastDueMs, Math.min(this.context.time, nextDueMs - 1));
   }
 
   /**
-   * Creates a job or changes its schedule. An overdue run stays due.
+   * Creates a job or changes its schedule. Missed runs of the previous schedule are recorded as skipped.
    *
+   * @param nextDueMs The first due time after {@link readScheduleStart}.
+   * @returns `false`, without a change, if a run for that time or a later one has started meanwhile.
    * @throws DecoraftError `Overloaded` if there are 10,000 jobs; `InvalidArgument`
    */
-  @cmd define(name: string, schedule: CronSchedule, nextDueMs: number | undefined): void {
+  @cmd define(name: string, schedule: CronSchedule, nextDueMs: number | undefined): boolean {
     checkKey(name);
     checkInteger('nextDueMs', nextDueMs ?? 0);
     const job = this.jobs.get(name);
@@ -112,15 +117,19 @@ export class CronJobs extends StateMachine {
       if (this.jobs.size >= MAX_JOBS) {
         throw new DecoraftError('Overloaded', `there are ${MAX_JOBS} cron jobs already; remove unused ones`);
       }
-      const idle = { triggeredAtMs: undefined, running: undefined, owner: undefined };
+      const idle = { lastDueMs: 0, triggeredAtMs: undefined, running: undefined, owner: undefined };
       this.jobs.set(name, { ...idle, schedule, nextDueMs, isPaused: false, history: [] });
     } else if (isSameSchedule(job.schedule, schedule)) {
-      return;
+      return true;
     } else {
+      if ((nextDueMs ?? Infinity) <= job.lastDueMs) return false;
+      const previousMs = job.nextDueMs ?? Infinity;
+      if (previousMs <= this.context.time && previousMs !== nextDueMs) this.recordSkipped(job, previousMs);
       job.schedule = schedule;
-      if ((job.nextDueMs ?? Infinity) > this.context.time) job.nextDueMs = nextDueMs;
+      job.nextDueMs = nextDueMs;
     }
     this.onChanged().notify(name);
+    return true;
   }
 
   /** Returns the caller's next step. Repeats the step `run` until `finish`, so a lost response loses no run. */
@@ -214,8 +223,10 @@ export class CronJobs extends StateMachine {
   private applyPlan(job: Job, { dueMs, nextDueMs, runMs, schedule }: CronPlan): void {
     if (dueMs !== job.nextDueMs || !isSameSchedule(schedule, job.schedule)) return;
     job.nextDueMs = nextDueMs;
-    if (runMs !== dueMs) this.record(job, { dueMs, attempt: 0, startedAtMs: this.context.time }, 'skipped');
-    if (runMs !== undefined) this.start(job, runMs, 1);
+    if (runMs !== dueMs) this.recordSkipped(job, dueMs);
+    if (runMs === undefined) return;
+    job.lastDueMs = runMs;
+    this.start(job, runMs, 1);
   }
 
   private start(job: Job, dueMs: number, attempt: number): void {
@@ -223,6 +234,10 @@ export class CronJobs extends StateMachine {
     this.lastToken = Math.max(this.lastToken + 1, index);
     job.running = { dueMs, attempt, token: this.lastToken, startedAtMs: time };
     job.owner = session;
+  }
+
+  private recordSkipped(job: Job, dueMs: number): void {
+    this.record(job, { dueMs, attempt: 0, startedAtMs: this.context.time }, 'skipped');
   }
 
   private record(

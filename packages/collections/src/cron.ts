@@ -1,5 +1,14 @@
 import { type Cluster, DecoraftError, type Unsubscribe } from 'decoraft/client';
-import { checkPositive, describeError, hasCode, MAX_TIMER_MS, rethrow, warn } from './calls.js';
+import {
+  checkOptionNames,
+  checkPositive,
+  describeError,
+  describeFailedCall,
+  hasCode,
+  MAX_TIMER_MS,
+  rethrow,
+  warn,
+} from './calls.js';
 import type { CronAttempt, CronPlan, CronSchedule, CronStatus } from './cron-jobs.machine.js';
 import { getNextDueMs, type MissedRunOptions, planRun } from './cron-times.js';
 import { CronJobsClient } from './generated/cron-jobs.client.js';
@@ -70,13 +79,12 @@ export class Cron {
   schedule(name: string, pattern: string, options: CronOptions, handler: CronHandler): CronTask;
   schedule(name: string, pattern: string, ...rest: [CronHandler] | [CronOptions, CronHandler]): CronTask {
     const [options, handler]: [CronOptions, CronHandler] = rest.length === 1 ? [{}, rest[0]] : rest;
-    const { graceMs = 1, missed = 'latest', timeZone = 'UTC', ...unknown } = options;
+    const { graceMs = 1, missed = 'latest', timeZone = 'UTC' } = options;
     const refuse = (problem: string): never => {
       throw new DecoraftError('InvalidArgument', `cron job ${name}: ${problem}`);
     };
     if (typeof handler !== 'function') refuse(`handler must be a function, got ${typeof handler}`);
-    // node-cron's `timezone` would otherwise run the job at the wrong hour.
-    for (const key of Object.keys(unknown)) refuse(`unknown option ${key}; use timeZone, missed or graceMs`);
+    checkOptionNames(`cron job ${name}`, options, ['timeZone', 'missed', 'graceMs']);
     if (!['latest', 'all', 'skip'].includes(missed))
       refuse(`missed must be latest, all or skip, got ${missed}`);
     checkPositive({ graceMs });
@@ -119,7 +127,10 @@ export class Cron {
     return this.#connection.jobs.remove(name);
   }
 
-  /** Stops all tasks of this process. Call it before `cluster.close()`, or current runs are repeated elsewhere. */
+  /**
+   * Stops all tasks of this process. Call it before `cluster.close()`, or current runs are repeated elsewhere. Without a
+   * majority of nodes, it may wait until the majority is back or the client is closed.
+   */
   async stop(): Promise<void> {
     await Promise.all([...this.#connection.tasks.values()].map((task) => task.stop()));
   }
@@ -218,8 +229,12 @@ class Task implements CronTask {
   async #define(): Promise<void> {
     const { jobs } = this.#connection;
     const { name, schedule } = this.#job;
-    await this.#retry(async () => jobs.define(name, schedule, getNextDueMs(schedule, await jobs.readTime())));
-    this.#isDefined = true;
+    while (!this.#isDefined) {
+      this.#isDefined = await this.#retry(async () => {
+        const startMs = await jobs.readScheduleStart(name);
+        return jobs.define(name, schedule, getNextDueMs(schedule, startMs));
+      });
+    }
   }
 
   async #loop(): Promise<void> {
@@ -275,7 +290,8 @@ class Task implements CronTask {
         isExpired = hasCode(thrown, 'SessionExpired');
         const isTemporary = isExpired || isRetryableOrUnknown(thrown);
         if (this.#isClosed || (!isTemporary && !this.#isDefined)) throw unwrapRejection(thrown);
-        if (!isExpired) this.#warn('retries a call to the cluster', thrown);
+        if (!isExpired)
+          this.#warn(`waits for the cluster and retries by itself: ${describeFailedCall(thrown)}`);
         await this.#sleep(backoffMs);
       }
     }

@@ -51,3 +51,8 @@ export class BrokenBarrier extends DecoraftError {
     this.generation = generation;
   }
 }
+
+/** Throw it from a handler of `Queue.consume` to move the item to the failed list without further attempts. */
+export class UnrecoverableError extends Error {
+  override name = 'UnrecoverableError';
+}

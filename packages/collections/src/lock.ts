@@ -52,19 +52,23 @@ export interface HeldLock {
  * ```
  */
 export class Lock {
+  /** The name, or all names joined by commas. */
   readonly name: string;
+  readonly #names: readonly string[];
   readonly #locks: LocksClient;
   readonly #sessions: WaiterSessions<LockGrant>;
 
   /**
    * @param cluster From `connect`.
    * @param machine The name under which `Locks` is registered on the nodes.
-   * @param name Name of the lock, any string. Locks need not be created or deleted.
+   * @param name Name of the lock, any string. Locks need not be created or deleted. A list of 1 to 100 names, in
+   *   any order, locks all of them or none, with one token.
    * @param options Defaults for every call made through this object. `timeoutMs` limits one call, not the wait for
    *   the lock.
    */
-  constructor(cluster: Cluster, machine: string, name: string, options?: CallOptions) {
-    this.name = name;
+  constructor(cluster: Cluster, machine: string, name: string | readonly string[], options?: CallOptions) {
+    this.#names = typeof name === 'string' ? [name] : [...name];
+    this.name = this.#names.join(', ');
     this.#locks = new LocksClient(cluster, machine, options);
     this.#sessions = getWaiterSessions(cluster, `locks ${machine}`, () => {
       const locks = new LocksClient(cluster, machine);
@@ -92,7 +96,7 @@ export class Lock {
   /**
    * Acquires the lock if it is free. Does not wait.
    *
-   * @returns `undefined` if the lock is taken.
+   * @returns `undefined` if the lock is taken, or an earlier request waits for it.
    * @throws DecoraftError The errors of commands.
    */
   tryAcquire(options: Pick<WaitOptions, 'signal'> = {}): Promise<HeldLock | undefined> {
@@ -122,14 +126,14 @@ export class Lock {
     throw new DecoraftError('SessionExpired', message);
   }
 
-  /** Returns the current holder (a linearizable read); `undefined` if the lock is free. */
+  /** Returns the holder of the first name that is held (a linearizable read); `undefined` if none is. */
   holder(): Promise<LockHolder | undefined> {
-    return this.#locks.holderOf(this.name);
+    return this.#locks.holderOf(this.#names);
   }
 
   /** Returns the number of waiting requests (a linearizable read). */
   waiting(): Promise<number> {
-    return this.#locks.waitingFor(this.name);
+    return this.#locks.waitingFor(this.#names);
   }
 
   async #acquire(options: WaitOptions): Promise<HeldLock | undefined> {
@@ -139,7 +143,7 @@ export class Lock {
       this.#sessions,
       {
         resource: `lock ${this.name}`,
-        send: ({ id }, newId, call) => locks.with(call).acquire(this.name, id, newId, shouldWait),
+        send: ({ id }, newId, call) => locks.with(call).acquire(this.#names, id, newId, shouldWait),
         withdraw: ({ id }, newId) => locks.release(id, newId),
       },
       options,

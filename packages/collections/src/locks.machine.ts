@@ -1,19 +1,17 @@
-import { cmd, event, qry, StateMachine, sub } from 'decoraft';
+import { cmd, DecoraftError, event, qry, StateMachine, sub } from 'decoraft';
 import {
-  addClaim,
   addWaiter,
-  createPermitQueues,
-  findHolder,
+  checkClaim,
+  createWaiters,
   findWaiter,
+  getClaimKey,
   getSessionEndedResult,
-  getPermitQueue,
   getWaitersOfSession,
-  grantPermits,
-  isFree,
-  isUnusedQueue,
-  removeClaim,
-  removeClaims,
+  removeWaiter,
 } from './wait-line.js';
+
+/** Maximum number of names in one request. */
+const MAX_NAMES = 100;
 
 /** A waiting request got the lock. */
 export interface LockGrant {
@@ -38,10 +36,22 @@ export interface LockHolder {
   readonly sinceMs: number;
 }
 
+interface LockRequest {
+  readonly waiter: number;
+  readonly requestId: number;
+  readonly session: number;
+  readonly names: readonly string[];
+  /** `undefined` while the request waits. */
+  holder: LockHolder | undefined;
+}
+
 /**
  * Any number of named locks. Names need not be created or deleted. One client holds a lock at a time; waiting clients
  * get it in order of arrival. A lock belongs to the client's session: it passes on when the client closes, or
  * sends no heartbeats for its `sessionTimeoutMs`.
+ *
+ * A request for several names joins all their lines in one command, and is granted when it is first in each. All lines
+ * therefore agree on the order of any two requests, so waiting requests cannot deadlock or starve.
  *
  * Every grant has a fencing token greater than all earlier ones. A paused or disconnected client may not know yet
  * that it lost a lock, so the protected resource must reject tokens smaller than the greatest it has seen.
@@ -53,79 +63,128 @@ export class Locks extends StateMachine {
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
 
-  private readonly queues = createPermitQueues();
+  private readonly waiters = createWaiters();
+  /** Granted and waiting requests, by claim key. */
+  private readonly requests = new Map<string, LockRequest>();
+  /** Claim keys by name, in order of arrival. Contains no empty lines. */
+  private readonly lines = new Map<string, Set<string>>();
+  private lastToken = 0;
 
   /** Notifies a waiter that one of its waiting requests got the lock. */
   @sub onGranted = event<(waiter: number) => LockGrant>();
 
   /** Registers the client's session as a waiter, until the session ends. @returns The waiter's ID. */
   @cmd register(): number {
-    return addWaiter(this.queues.waiters, this.context.session);
+    return addWaiter(this.waiters, this.context.session);
   }
 
   /**
-   * Requests a lock.
+   * Requests the locks of all `names` together.
    *
    * @param waiter ID from {@link register}.
    * @param requestId Unique among the requests of this waiter.
    * @param shouldWait Whether to wait if the lock is taken. {@link onGranted} notifies of the grant.
-   * @throws DecoraftError `Overloaded` if 10,000 requests wait already.
+   * @throws DecoraftError `Overloaded` if 10,000 requests wait already; `InvalidArgument` unless there are 1 to 100
+   *   names.
    */
-  @cmd acquire(name: string, waiter: number, requestId: number, shouldWait: boolean): LockResponse {
-    const { context, queues } = this;
-    const known = findWaiter(queues.waiters, waiter, context.session);
+  @cmd acquire(
+    names: readonly string[],
+    waiter: number,
+    requestId: number,
+    shouldWait: boolean,
+  ): LockResponse {
+    const [firstName] = names;
+    if (firstName === undefined || names.length > MAX_NAMES) {
+      throw new DecoraftError('InvalidArgument', `a lock needs 1 to ${MAX_NAMES} names, got ${names.length}`);
+    }
+    const known = findWaiter(this.waiters, waiter, this.context.session);
     if (!known) return { kind: 'unknown-waiter' };
-    const queue = getPermitQueue(queues, name, 1);
-    const claim = { waiter, requestId, permits: 1 };
-    if (!shouldWait && !isFree(queue, 1)) return { kind: 'busy' };
-    addClaim(queues, name, queue, known, claim);
-    grantPermits(queues, queue, context);
-    const holder = findHolder(queue, claim);
-    return holder ? { kind: 'granted', token: holder.token } : { kind: 'waiting' };
+    const isFree = names.every((name) => !this.lines.has(name));
+    if (!isFree && !shouldWait) return { kind: 'busy' };
+    for (const name of names) checkClaim(known, requestId, name, (this.lines.get(name)?.size ?? 1) - 1);
+
+    const key = getClaimKey(waiter, requestId);
+    const request: LockRequest = { waiter, requestId, session: known.session, names, holder: undefined };
+    known.requests.set(requestId, firstName);
+    this.requests.set(key, request);
+    for (const name of names) this.lines.set(name, (this.lines.get(name) ?? new Set<string>()).add(key));
+    return isFree ? { kind: 'granted', token: this.grant(request) } : { kind: 'waiting' };
   }
 
   /** Releases a lock, or withdraws a waiting request. @returns Whether the request was known. */
   @cmd release(waiter: number, requestId: number): boolean {
-    if (!findWaiter(this.queues.waiters, waiter, this.context.session)) return false;
-    const name = removeClaim(this.queues, waiter, requestId);
-    if (name === undefined) return false;
-    this.grantNext(name);
-    return true;
+    if (!findWaiter(this.waiters, waiter, this.context.session)) return false;
+    const names = this.removeRequest(waiter, requestId);
+    this.grantNext(names);
+    return names.length > 0;
   }
 
   /** Releases all locks of this waiter, withdraws its requests and removes it. */
   @cmd unregister(waiter: number): void {
-    if (findWaiter(this.queues.waiters, waiter, this.context.session)) this.releaseAll([waiter]);
+    if (findWaiter(this.waiters, waiter, this.context.session)) this.grantNext(this.removeWaiters([waiter]));
   }
 
-  /** Returns the holder of a lock; `undefined` if it is free. */
-  @qry({ consistency: 'linearizable' }) holderOf(name: string): LockHolder | undefined {
-    const holder = this.queues.byName.get(name)?.holders.values().next().value;
-    if (!holder) return undefined;
-    const { sinceMs, token, waiter } = holder;
-    return { token, sinceMs, session: this.queues.waiters.byId.get(waiter)?.session ?? 0 };
+  /** Returns the holder of the first of `names` that is held; `undefined` if none is. */
+  @qry({ consistency: 'linearizable' }) holderOf(names: readonly string[]): LockHolder | undefined {
+    return names.map((name) => this.findFirst(name)?.holder).find((holder) => holder !== undefined);
   }
 
-  /** Returns the number of requests that wait for a lock. */
-  @qry({ consistency: 'linearizable' }) waitingFor(name: string): number {
-    return this.queues.byName.get(name)?.waiting.size ?? 0;
+  /** Returns the number of requests that wait for any of `names`. */
+  @qry({ consistency: 'linearizable' }) waitingFor(names: readonly string[]): number {
+    const keys = new Set([...new Set(names)].flatMap((name) => Array.from(this.lines.get(name) ?? [])));
+    return [...keys].filter((key) => !this.requests.get(key)?.holder).length;
   }
 
   override sessionEnded(session: number, limit: number): 'more' | undefined {
-    const { waiters } = this.queues;
-    this.releaseAll(getWaitersOfSession(waiters, session), limit);
-    return getSessionEndedResult(waiters, session);
+    this.grantNext(this.removeWaiters(getWaitersOfSession(this.waiters, session), limit));
+    return getSessionEndedResult(this.waiters, session);
   }
 
-  private releaseAll(waiters: readonly number[], limit?: number): void {
-    for (const name of removeClaims(this.queues, waiters, limit)) this.grantNext(name);
+  private findFirst(name: string): LockRequest | undefined {
+    const [key] = this.lines.get(name) ?? [];
+    return key === undefined ? undefined : this.requests.get(key);
   }
 
-  private grantNext(name: string): void {
-    const queue = getPermitQueue(this.queues, name, 1);
-    for (const { requestId, token, waiter } of grantPermits(this.queues, queue, this.context)) {
-      this.onGranted(waiter).notify({ requestId, token });
+  /** Returns the fencing token. */
+  private grant(request: LockRequest): number {
+    // One log entry may grant several requests, so its index alone is not unique.
+    this.lastToken = Math.max(this.lastToken + 1, this.context.index);
+    request.holder = { token: this.lastToken, session: request.session, sinceMs: this.context.time };
+    return this.lastToken;
+  }
+
+  private grantNext(names: readonly string[]): void {
+    for (const name of names) {
+      const next = this.findFirst(name);
+      if (!next || next.holder || next.names.some((other) => this.findFirst(other) !== next)) continue;
+      this.onGranted(next.waiter).notify({ requestId: next.requestId, token: this.grant(next) });
     }
-    if (isUnusedQueue(queue)) this.queues.byName.delete(name);
+  }
+
+  /** Returns the names of the request; none if it is unknown. */
+  private removeRequest(waiter: number, requestId: number): readonly string[] {
+    const key = getClaimKey(waiter, requestId);
+    const names = this.requests.get(key)?.names ?? [];
+    this.requests.delete(key);
+    this.waiters.byId.get(waiter)?.requests.delete(requestId);
+    for (const name of names) {
+      const line = this.lines.get(name);
+      line?.delete(key);
+      if (line?.size === 0) this.lines.delete(name);
+    }
+    return names;
+  }
+
+  /** Returns the names of the removed requests. Stops at `limit` names; waiters with requests left stay registered. */
+  private removeWaiters(waiters: readonly number[], limit = Infinity): readonly string[] {
+    const names: string[] = [];
+    for (const waiter of waiters) {
+      for (const requestId of this.waiters.byId.get(waiter)?.requests.keys() ?? []) {
+        if (names.length >= limit) return names;
+        names.push(...this.removeRequest(waiter, requestId));
+      }
+      removeWaiter(this.waiters, waiter);
+    }
+    return names;
   }
 }

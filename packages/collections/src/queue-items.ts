@@ -10,6 +10,8 @@ import {
   type ItemOptions,
   type ItemStatus,
   peek,
+  type Pending,
+  type PendingState,
   push,
   type QueueCounts,
   type QueueItem,
@@ -137,6 +139,44 @@ export function getStatus(queues: QueuesByName, name: string, id: number): ItemS
   return dead?.failure && dead.from === name
     ? { id, state: 'failed', reason: dead.failure.reason }
     : undefined;
+}
+
+/** Finds the first 1,000 items with an ID above `after`, in order of their IDs. */
+export function findPending(queue: QueueState, after: number, only?: PendingState): readonly Pending[] {
+  const delivered = new Set(Array.from(queue.inFlight.values(), ({ item }) => item));
+  const getState = (id: number): PendingState => {
+    if (delivered.has(id)) return 'delivered';
+    return queue.delayed.has(id) ? 'delayed' : 'ready';
+  };
+  return [...queue.items.values()]
+    .filter(({ id }) => id > after && (only === undefined || getState(id) === only))
+    .toSorted((left, right) => left.id - right.id)
+    .slice(0, MAX_BATCH)
+    .map(({ attempts, body, enqueuedAtMs, id }) => ({
+      id,
+      body,
+      state: getState(id),
+      attempts,
+      enqueuedAtMs,
+    }));
+}
+
+/** Finds up to 1,000 waiting items, from the front of each list, where `removeReady` is fast. */
+export function findDrainable(
+  queue: QueueState,
+  includeDelayed: boolean,
+  throughId: number,
+): readonly number[] {
+  const lists = [queue.ready, ...queue.prioritized.values()].map(({ values }) => values.values());
+  if (includeDelayed) lists.push(queue.delayed.keys());
+  const ids: number[] = [];
+  for (const list of lists) {
+    for (const id of list) {
+      if (id <= throughId) ids.push(id);
+      if (ids.length === MAX_BATCH) return ids;
+    }
+  }
+  return ids;
 }
 
 /** Finds dead letters of a queue, except those that a receiver of the dead-letter queue is working on. */

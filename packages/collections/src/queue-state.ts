@@ -86,7 +86,7 @@ export interface ItemOptions {
 /** The state of an item. */
 export interface ItemStatus {
   readonly id: number;
-  readonly state: 'ready' | 'delayed' | 'delivered' | 'completed' | 'failed' | 'removed';
+  readonly state: PendingState | 'completed' | 'failed' | 'removed';
   /** The latest progress that a receiver has reported. */
   readonly progress?: Data | undefined;
   /** Only for completed items. */
@@ -322,4 +322,25 @@ export interface QueueCounts {
   readonly delivered: number;
   /** Receivers that wait for items. */
   readonly receivers: number;
+}
+
+/** The states of an item that has neither completed nor failed. */
+export type PendingState = 'ready' | 'delayed' | 'delivered';
+
+/** An item that has neither completed nor failed. */
+export interface Pending {
+  readonly id: number;
+  readonly body: Data;
+  readonly state: PendingState;
+  /** Number of deliveries so far. */
+  readonly attempts: number;
+  /** Log time in milliseconds since 1970. */
+  readonly enqueuedAtMs: number;
+}
+
+/** Result of one `drain` command. */
+export interface Drained {
+  readonly count: number;
+  /** Pass it to the next command; `undefined` if no item is left. */
+  readonly throughId: number | undefined;
 }

@@ -1,6 +1,6 @@
 import { DecoraftError, onAbort } from 'decoraft/client';
 import { describeError, hasCode, MAX_TIMER_MS, sleep } from './calls.js';
-import { type Data, StaleReceipt } from './data.js';
+import { type Data, StaleReceipt, UnrecoverableError } from './data.js';
 import type { ConsumeOptions, Delivery, HandledDelivery, ReceiveOptions } from './queue.js';
 import { isRetryableOrUnknown } from './waiting.js';
 
@@ -85,7 +85,7 @@ async function runWorker<Item>(
       for (const delivery of deliveries) await handle(delivery, handler, visibilityMs, options);
     } catch (thrown) {
       if (end.aborted) return;
-      const isEnded = thrown instanceof DecoraftError && thrown.code === 'SessionExpired';
+      const isEnded = hasCode(thrown, 'SessionExpired');
       // The next call opens a new session, or fails with the same error again.
       if (!isRetryableOrUnknown(thrown) && (!isEnded || isExpired)) throw thrown;
       isExpired = isEnded;
@@ -117,7 +117,11 @@ async function handle<Item>(
   } catch (error) {
     extender.end();
     onFailed?.(error, delivery);
-    const rejection = { delayMs: getRetryDelayMs(delivery, options), reason: describeError(error) };
+    const rejection = {
+      delayMs: getRetryDelayMs(delivery, options),
+      reason: describeError(error),
+      isFinal: error instanceof UnrecoverableError,
+    };
     await confirm(() => delivery.reject(rejection)).catch(() => undefined);
   }
 }

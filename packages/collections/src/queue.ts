@@ -1,5 +1,5 @@
 import { type CallOptions, type Cluster, DecoraftError, type Subscription } from 'decoraft/client';
-import { hasCode, rethrow, warn } from './calls.js';
+import { checkOptionNames, hasCode, rethrow, warn } from './calls.js';
 import { type Data, StaleReceipt } from './data.js';
 import { QueuesClient } from './generated/queues.client.js';
 import {
@@ -9,6 +9,8 @@ import {
   type Failure,
   type ItemOptions,
   type ItemStatus,
+  type Pending,
+  type PendingState,
   type QueueCounts,
   type QueueDeliveryNotice,
   type QueueSettings,
@@ -77,6 +79,13 @@ export interface RejectOptions {
   readonly delayMs?: number;
   /** Shown by `Queue.failed` if this was the last attempt. */
   readonly reason?: string;
+  /** Moves the item to `Queue.failed` at once, even if it has attempts left. */
+  readonly isFinal?: boolean;
+}
+
+/** An item that has neither completed nor failed. */
+export interface PendingItem<Item> extends Omit<Pending, 'body'> {
+  readonly item: Item;
 }
 
 /** An item that has used all its attempts. */
@@ -132,6 +141,8 @@ export interface EnqueueOptions extends ItemOptions {
   readonly deduplicationId?: string;
 }
 
+const ENQUEUE_OPTIONS = ['delayMs', 'deduplicationId', 'priority', 'maxAttempts', 'keepResult'];
+
 /**
  * A distributed queue with at-least-once delivery. Nodes need `machines: { queues: new Queues() }`.
  *
@@ -177,9 +188,13 @@ export class Queue<Item = Data> {
    *
    * @returns The item's ID, or that of the earlier item if this one is a duplicate.
    * @throws DecoraftError `Overloaded` if the queue is full; `Indeterminate` if the item may have been enqueued. A
-   *   `deduplicationId` makes it safe to retry.
+   *   `deduplicationId` makes it safe to retry. `InvalidArgument` for an unknown or invalid option.
    */
-  enqueue(item: Item, { delayMs = 0, deduplicationId, ...options }: EnqueueOptions = {}): Promise<Enqueued> {
+  async enqueue(
+    item: Item,
+    { delayMs = 0, deduplicationId, ...options }: EnqueueOptions = {},
+  ): Promise<Enqueued> {
+    checkOptionNames(`queue ${this.name}`, options, ENQUEUE_OPTIONS);
     const request = {
       ...(Object.keys(options).length > 0 && { options }),
       body: item as Data,
@@ -207,6 +222,43 @@ export class Queue<Item = Data> {
   /** Deletes an item that is ready or delayed. @returns Whether there was such an item. */
   remove(id: number): Promise<boolean> {
     return this.#queues.remove(this.name, id);
+  }
+
+  /**
+   * Deletes the ready items, and with `includeDelayed` the delayed ones. Delivered and failed items stay, and so do
+   * those enqueued after the drain has started. Not atomic: each command deletes up to 1,000 items.
+   *
+   * @returns The number of deleted items.
+   */
+  async drain({ includeDelayed = false }: { readonly includeDelayed?: boolean } = {}): Promise<number> {
+    let total = 0;
+    let throughId: number | undefined;
+    do {
+      const drained = await this.#queues.drain(this.name, includeDelayed, throughId);
+      total += drained.count;
+      throughId = drained.throughId;
+    } while (throughId !== undefined);
+    return total;
+  }
+
+  /** Ends the delay or backoff of an item now. @returns Whether the item was delayed. */
+  promote(id: number): Promise<boolean> {
+    return this.#queues.promote(this.name, id);
+  }
+
+  /**
+   * Yields the ready, delayed and delivered items, or those in one `state`, in order of their IDs. Each page of up to
+   * 1,000 items is a linearizable read that scans the whole queue.
+   */
+  async *items(state?: PendingState): AsyncIterable<PendingItem<Item>> {
+    for (let after = 0; ;) {
+      const page = await this.#queues.list(this.name, after, state);
+      if (page.length === 0) return;
+      for (const { body, ...pending } of page) {
+        after = pending.id;
+        yield { ...pending, item: body as Item };
+      }
+    }
   }
 
   /** Stops deliveries to all receivers until {@link resume}. Running handlers continue. */
@@ -297,16 +349,18 @@ export class Queue<Item = Data> {
   }
 
   /** Returns the item of this receipt to the queue, at once or after `delayMs`. @throws StaleReceipt */
-  reject(receipt: number, { delayMs = 0, reason }: RejectOptions = {}): Promise<void> {
-    return this.#queues
-      .reject(this.name, receipt, delayMs, reason && truncateReason(reason))
-      .catch(toStaleReceipt(receipt));
+  reject(receipt: number, { delayMs = 0, isFinal, reason = 'rejected' }: RejectOptions = {}): Promise<void> {
+    const rejected = isFinal
+      ? this.#queues.fail(this.name, receipt, truncateReason(reason))
+      : this.#queues.reject(this.name, receipt, delayMs, truncateReason(reason));
+    return rejected.catch(toStaleReceipt(receipt));
   }
 
   /**
    * Receives items and passes them to `handler` until the signal aborts. Acknowledges an item when the handler
    * returns, and rejects it when the handler throws. The visibility timeout is extended while the handler runs,
-   * however long it takes. After the queue's `maxAttempts`, 10 by default, an item moves to {@link failed}.
+   * however long it takes. After the queue's `maxAttempts`, 10 by default, or an `UnrecoverableError`, an item moves
+   * to {@link failed}.
    *
    * @returns After the signal aborted and all running handlers have finished.
    * @throws DecoraftError `SessionExpired` if the client's session ended and is not renewed automatically (see

@@ -9,7 +9,9 @@ import {
   checkSmall,
   countItems,
   describeFull,
+  findDrainable,
   findFailed,
+  findPending,
   getDelivery,
   getStatus,
   isDead,
@@ -23,12 +25,15 @@ import {
   type Completion,
   createQueueState,
   type Delivered,
+  type Drained,
   type Enqueued,
   type EnqueueRequest,
   type Failed,
   findDuplicate,
   type ItemStatus,
   isUnused,
+  type Pending,
+  type PendingState,
   type QueueCounts,
   type QueueDeliveryNotice,
   type QueueItem,
@@ -163,6 +168,35 @@ export class Queues extends StateMachine {
     return true;
   }
 
+  /** Deletes up to 1,000 waiting items. `throughId` spares later items, so that producers cannot prolong a drain. */
+  @cmd drain(name: string, includeDelayed: boolean, throughId?: number): Drained {
+    const lastId = throughId ?? this.lastItem;
+    const ids = findDrainable(this.findOrCreateQueue(name), includeDelayed, lastId);
+    let count = 0;
+    for (const id of ids) if (this.remove(name, id)) count += 1;
+    return { count, throughId: ids.length === MAX_BATCH ? lastId : undefined };
+  }
+
+  /** Ends the delay of an item now. @returns Whether the item was delayed. */
+  @cmd promote(name: string, id: number): boolean {
+    const queue = this.findOrCreateQueue(name);
+    const timer = queue.delayed.get(id);
+    if (timer === undefined) return false;
+    this.cancel(timer);
+    queue.delayed.delete(id);
+    this.makeReady(name, queue, id);
+    return true;
+  }
+
+  /** Returns a page of the items with an ID above `after`, in order of their IDs. */
+  @qry({ consistency: 'linearizable' }) list(
+    name: string,
+    after: number,
+    state?: PendingState,
+  ): readonly Pending[] {
+    return takePage(findPending(this.findOrCreateQueue(name), after, state), ({ body }) => body);
+  }
+
   /**
    * Receives items, or waits for them.
    *
@@ -206,7 +240,7 @@ export class Queues extends StateMachine {
     queue.receivers.delete(getClaimKey(waiter, requestId));
     for (const receipt of this.receipts.get(waiter)?.keys() ?? []) {
       if (queue.inFlight.get(receipt)?.requestId !== requestId) continue;
-      const { item } = this.endDelivery(queue, receipt);
+      const item = this.endDelivery(queue, receipt);
       item.attempts -= 1;
       this.makeReady(name, queue, item.id);
     }
@@ -225,7 +259,7 @@ export class Queues extends StateMachine {
     getDelivery(queue, receipt);
     checkSmall('result', result);
     for (const next of forward) if (next.queue !== name) checkRoom(this.queues, next.queue);
-    const { item } = this.endDelivery(queue, receipt);
+    const item = this.endDelivery(queue, receipt);
     if (item.options?.keepResult) keepResult(queue, item.id, result);
     this.endItem(name, queue, { id: item.id, state: 'completed', result });
     for (const { item: body, queue: to } of forward)
@@ -267,9 +301,15 @@ export class Queues extends StateMachine {
     const isDelayed = delayMs !== 0 && !isDead(name, queue, id);
     // Throws if the group has too many timers, so it must run before any change.
     if (isDelayed) queue.delayed.set(id, this.schedule(delayMs, 'endDelay', name, id));
-    const { item } = this.endDelivery(queue, receipt);
+    const item = this.endDelivery(queue, receipt);
     if (isDelayed) this.dispatch(name, queue);
     else this.redeliver(name, queue, item, reason ?? 'rejected');
+  }
+
+  /** Moves a delivered item to the dead-letter queue at once. @throws DecoraftError `NotFound` like `reject`. */
+  @cmd fail(name: string, receipt: number, reason: string): void {
+    const queue = this.findOrCreateQueue(name);
+    this.moveToDeadLetters(name, queue, this.endDelivery(queue, receipt), reason);
   }
 
   /**
@@ -339,7 +379,7 @@ export class Queues extends StateMachine {
     this.assertCalledByTimer();
     const queue = this.queues.get(name);
     if (!queue?.inFlight.has(receipt)) return;
-    this.redeliver(name, queue, this.endDelivery(queue, receipt).item, 'the visibility timeout ended');
+    this.redeliver(name, queue, this.endDelivery(queue, receipt), 'the visibility timeout ended');
   }
 
   /** Returns all items of this waiter, cancels its requests and removes it. */
@@ -429,7 +469,7 @@ export class Queues extends StateMachine {
       count += 1;
       const queue = this.queues.get(name);
       if (queue?.settings.onSessionEnd !== 'redeliver') receipts.delete(receipt);
-      else this.redeliver(name, queue, this.endDelivery(queue, receipt).item, "the receiver's session ended");
+      else this.redeliver(name, queue, this.endDelivery(queue, receipt), "the receiver's session ended");
     }
     this.receipts.delete(waiter);
     removeWaiter(this.waiters, waiter);
@@ -478,7 +518,7 @@ export class Queues extends StateMachine {
     return delivered;
   }
 
-  private endDelivery(queue: QueueState, receipt: number): { readonly item: QueueItem } {
+  private endDelivery(queue: QueueState, receipt: number): QueueItem {
     const { item: id, timer, waiter } = getDelivery(queue, receipt);
     const item = queue.items.get(id);
     if (!item) throw new DecoraftError('Internal', `the item of receipt ${receipt} is missing`);
@@ -487,13 +527,17 @@ export class Queues extends StateMachine {
     const receipts = this.receipts.get(waiter);
     receipts?.delete(receipt);
     if (receipts?.size === 0) this.receipts.delete(waiter);
-    return { item };
+    return item;
   }
 
   /** Makes an item available again after a failed delivery, or moves it to the dead-letter queue. */
   private redeliver(name: string, queue: QueueState, item: QueueItem, reason: string): void {
+    if (isDead(name, queue, item.id)) this.moveToDeadLetters(name, queue, item, reason);
+    else this.makeReady(name, queue, item.id);
+  }
+
+  private moveToDeadLetters(name: string, queue: QueueState, item: QueueItem, reason: string): void {
     const { deadLetters } = queue.settings;
-    if (!isDead(name, queue, item.id)) return this.makeReady(name, queue, item.id);
     this.endItem(name, queue, { id: item.id, state: 'failed', reason: truncateReason(reason) });
     const dead = this.findOrCreateQueue(deadLetters);
     const failure = {

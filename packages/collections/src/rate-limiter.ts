@@ -15,7 +15,7 @@ export interface RateLimiterOptions {
   readonly algorithm?: RatePolicy['algorithm'];
   /**
    * Maximum number of permits that this process takes in advance for a hot key; 0 by default. They save commits, and
-   * are lost unless they are used within a second and a tenth of the window.
+   * expire after a second or a tenth of the window, whichever is shorter.
    */
   readonly reserve?: number;
   /** Time limit of a call to the cluster, in milliseconds; 5,000 by default. */
@@ -108,7 +108,22 @@ export class RateLimiter {
     return taken;
   }
 
-  /** Returns all permits of a key. Other processes may refuse it for one more second. */
+  /** Returns the number of free permits without taking any. Reserved permits count as used. Costs a commit. */
+  remaining(key: string): Promise<number> {
+    return callInSession(this.#cluster, () => this.#limits.countFree(this.#prefix + key, this.#policy));
+  }
+
+  /**
+   * Refuses a key for `durationMs` milliseconds from now on. Other processes may use their reserve for one more second.
+   *
+   * @throws DecoraftError `InvalidArgument` unless `durationMs` is a positive integer; the errors of {@link consume}.
+   */
+  async block(key: string, durationMs: number): Promise<void> {
+    await callInSession(this.#cluster, () => this.#limits.block(this.#prefix + key, durationMs));
+    this.#keys.delete(key);
+  }
+
+  /** Frees all permits of a key, and ends its block. Other processes may refuse it for one more second. */
   async reset(key: string): Promise<void> {
     await callInSession(this.#cluster, () => this.#limits.reset(this.#prefix + key));
     this.#keys.delete(key);

@@ -6,7 +6,7 @@ import { getFirst } from './removal.js';
 
 /** A sliding window counts in this many slots, so that its memory does not depend on the limit. */
 const SLOTS = 32;
-const MAX_WINDOW_MS = 1e12;
+const MAX_PERIOD_MS = 1e12;
 
 export interface RatePolicy {
   readonly algorithm: 'sliding-window' | 'token-bucket';
@@ -29,6 +29,8 @@ interface Usage {
   /** Token bucket: missing tokens at `updatedAtMs`, multiplied by the window so that they are integers. */
   debt: number;
   updatedAtMs: number;
+  /** Log time until which all requests are refused. */
+  blockedUntilMs: number;
   /** Log time from which the key equals an unused one. */
   expiresAtMs: number;
 }
@@ -60,27 +62,40 @@ export class RateLimits extends StateMachine {
     checkInteger('cost', cost, 1);
     checkInteger('extra', extra);
     checkInteger('limit', limit, cost);
-    checkInteger('windowMs', windowMs, 1);
-    if (windowMs > MAX_WINDOW_MS) {
-      throw new DecoraftError(
-        'InvalidArgument',
-        `windowMs must be at most ${MAX_WINDOW_MS}, got ${windowMs}`,
-      );
-    }
+    checkPeriod('windowMs', windowMs);
     const { time } = this.context;
     const usage = this.usages.get(key) ?? this.add(key);
-    if (usage.expiresAtMs <= time + 2 * windowMs) {
-      // Keeps the key longer than necessary, so that the index changes only once per window.
-      this.expiries.delete(key, usage.expiresAtMs);
-      usage.expiresAtMs = Math.ceil(time) + 3 * windowMs;
-      this.expiries.add(key, usage.expiresAtMs);
-    }
+    if (usage.blockedUntilMs > time) return refuse(0, usage.blockedUntilMs - time);
+    // Keeps the key longer than necessary, so that the index changes only once per window.
+    if (usage.expiresAtMs <= time + 2 * windowMs) this.keep(key, usage, time + 3 * windowMs);
     return algorithm === 'token-bucket'
       ? takeFromBucket(usage, policy, time, cost, extra)
       : takeFromWindow(usage, policy, time, cost, extra);
   }
 
-  /** Returns all permits of a key. */
+  /** Returns the number of free permits. A command, because queries have no clock. */
+  @cmd countFree(key: string, policy: RatePolicy): number {
+    const { time } = this.context;
+    const usage = this.usages.get(key);
+    if (!usage) return policy.limit;
+    if (usage.blockedUntilMs > time) return 0;
+    const used =
+      policy.algorithm === 'token-bucket'
+        ? Math.ceil(getDebt(usage, policy, time) / policy.windowMs)
+        : usage.slots.reduce((sum, { count, freeAtMs }) => (freeAtMs > time ? sum + count : sum), 0);
+    return Math.max(0, policy.limit - used);
+  }
+
+  /** Refuses all requests for a key during `durationMs`. Throws like `take`. */
+  @cmd block(key: string, durationMs: number): void {
+    checkKey(key);
+    checkPeriod('durationMs', durationMs);
+    const usage = this.usages.get(key) ?? this.add(key);
+    usage.blockedUntilMs = this.context.time + durationMs;
+    if (usage.expiresAtMs < usage.blockedUntilMs) this.keep(key, usage, usage.blockedUntilMs);
+  }
+
+  /** Frees all permits of a key, and ends its block. */
   @cmd reset(key: string): void {
     this.expiries.delete(key, this.usages.get(key)?.expiresAtMs ?? 0);
     this.usages.delete(key);
@@ -91,15 +106,31 @@ export class RateLimits extends StateMachine {
     return this.usages.size;
   }
 
+  private keep(key: string, usage: Usage, untilMs: number): void {
+    this.expiries.delete(key, usage.expiresAtMs);
+    usage.expiresAtMs = Math.ceil(untilMs);
+    this.expiries.add(key, usage.expiresAtMs);
+  }
+
   private add(key: string): Usage {
     for (const expired of getFirst(this.expiries.through(this.context.time), 8)) this.reset(expired);
     if (this.usages.size >= MAX_ENTRIES) {
       throw new DecoraftError('Overloaded', `${MAX_ENTRIES} rate limit keys are active; use shorter windows`);
     }
-    const usage = { slots: [], debt: 0, updatedAtMs: 0, expiresAtMs: 0 };
+    const usage = { slots: [], debt: 0, updatedAtMs: 0, blockedUntilMs: 0, expiresAtMs: 0 };
     this.usages.set(key, usage);
     return usage;
   }
+}
+
+function checkPeriod(name: string, periodMs: number): void {
+  checkInteger(name, periodMs, 1);
+  if (periodMs <= MAX_PERIOD_MS) return;
+  throw new DecoraftError('InvalidArgument', `${name} must be at most ${MAX_PERIOD_MS}, got ${periodMs}`);
+}
+
+function getDebt({ debt, updatedAtMs }: Usage, { limit, windowMs }: RatePolicy, nowMs: number): number {
+  return Math.max(0, Math.min(debt, limit * windowMs) - (nowMs - updatedAtMs) * limit);
 }
 
 function grant(free: number, cost: number, extra: number): RateGrant {
@@ -119,7 +150,7 @@ function takeFromBucket(
   extra: number,
 ): RateGrant {
   const { limit, windowMs } = policy;
-  usage.debt = Math.max(0, Math.min(usage.debt, limit * windowMs) - (nowMs - usage.updatedAtMs) * limit);
+  usage.debt = getDebt(usage, policy, nowMs);
   usage.updatedAtMs = nowMs;
   const free = limit - Math.ceil(usage.debt / windowMs);
   if (free < cost) return refuse(free, (usage.debt - (limit - cost) * windowMs) / limit);

@@ -26,7 +26,7 @@ export type ClaimResponse =
 
 interface Entry {
   readonly fingerprint: string;
-  /** Token of the latest claim; 0 for a value from `set`. */
+  /** Token of the latest claim; 0 after `set` or `abandon`. */
   readonly token: number;
   /** Only while the value is being computed. */
   readonly lease?: { readonly untilMs: number; readonly attempt: number };
@@ -111,7 +111,11 @@ export class ResultStore extends StateMachine {
   /** Ends a claim without a value. */
   @cmd abandon(key: string, token: number): void {
     const entry = this.entries.get(key);
-    if (entry?.token === token && entry.lease) this.delete(key);
+    if (entry?.token !== token || !entry.lease) return;
+    // An interrupted attempt may have had effects, so the next one must not count as the first.
+    const { attempt } = entry.lease;
+    if (attempt === 1) this.delete(key);
+    else this.entries.set(key, { ...entry, token: 0, lease: { untilMs: 0, attempt } });
   }
 
   /** Deletes a value, or invalidates a claim. @returns Whether there was either. */

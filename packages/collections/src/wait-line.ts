@@ -96,7 +96,7 @@ export interface PermitQueue {
   readonly waiting: Map<string, PermitClaim>;
 }
 
-/** State shared by locks, semaphores and elections: a permit queue for each name. Plain data. */
+/** State shared by semaphores and elections: a permit queue for each name. Plain data. */
 export interface PermitQueues {
   /** The latest token; 0 before the first. */
   lastToken: number;
@@ -133,11 +133,21 @@ export function isFree(queue: PermitQueue, permits: number): boolean {
 }
 
 /**
- * Appends a request to the queue of `name`. A rejected request leaves the state unchanged.
- *
+ * @param waiting Number of requests that wait for `name`.
  * @throws DecoraftError `Overloaded` if 10,000 requests wait already; `InvalidArgument` if the request ID was used
  *   before.
  */
+export function checkClaim(waiter: Waiter, requestId: number, name: string, waiting: number): void {
+  if (waiter.requests.has(requestId)) {
+    const message = `requestId ${requestId} was used before; use a new one for each request`;
+    throw new DecoraftError('InvalidArgument', message);
+  }
+  if (waiting >= MAX_WAITING) {
+    throw new DecoraftError('Overloaded', `${MAX_WAITING} requests wait for ${name} already; retry later`);
+  }
+}
+
+/** Appends a request to the queue of `name`. Throws like {@link checkClaim}, and then leaves the state unchanged. */
 export function addClaim(
   { byName }: PermitQueues,
   name: string,
@@ -145,15 +155,7 @@ export function addClaim(
   waiter: Waiter,
   claim: PermitClaim,
 ): void {
-  if (waiter.requests.has(claim.requestId)) {
-    throw new DecoraftError(
-      'InvalidArgument',
-      `requestId ${claim.requestId} was used before; use a new one for each request`,
-    );
-  }
-  if (queue.waiting.size >= MAX_WAITING) {
-    throw new DecoraftError('Overloaded', `${MAX_WAITING} requests wait for ${name} already; retry later`);
-  }
+  checkClaim(waiter, claim.requestId, name, queue.waiting.size);
   byName.set(name, queue);
   queue.waiting.set(getClaimKey(claim.waiter, claim.requestId), claim);
   waiter.requests.set(claim.requestId, name);

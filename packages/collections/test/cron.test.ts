@@ -7,7 +7,7 @@ import { sleep } from '../src/calls.js';
 import { Cron, type CronOptions, type CronRecord, type CronRun } from '../src/client.js';
 import { getNextDueMs, planRun } from '../src/cron-times.js';
 import { CronJobs } from '../src/index.js';
-import { MORTAL, runScenario } from './support/scenario.js';
+import { MORTAL, runScenario, useProductionMode } from './support/scenario.js';
 
 interface Observed {
   readonly name: string;
@@ -20,6 +20,7 @@ interface Observed {
 it.each(seeds(1))(
   'no due run is lost, and only interrupted ones repeat, while processes die: seed %i',
   async (seed) => {
+    useProductionMode();
     const draw = seededRandom(seed);
     const jobs = Array.from({ length: 20 }, (_, at): Observed => {
       const seconds = Array.from({ length: 12 }, (_second, slot) => 5 * slot + Math.floor(draw() * 5));
@@ -169,12 +170,41 @@ it('mistakes are refused at once', () =>
     await schedule('@daily').stop();
   }));
 
-it('a restart or a new pattern keeps an overdue run, and a run fails after ten interruptions', () => {
+it('after downtime, a new pattern makes up for its own missed runs, and none of the old pattern', () =>
+  runScenario(async ({ client }) => {
+    const cron = new Cron(client, 'cron');
+    const runs: number[] = [];
+    const schedule = (pattern: string) =>
+      cron.schedule('job', pattern, { missed: 'all' }, ({ dueMs }) => runs.push(dueMs));
+    await schedule('0-59/2 * * * * *').stop();
+    const missedMs = (await cron.status('job'))?.nextDueMs ?? NaN;
+    await sleep(8_000);
+    schedule('1-59/2 * * * * *');
+    await sleep(1_000);
+    await cron.stop();
+    expect(runs.slice(0, 2)).toEqual([missedMs + 1_000, missedMs + 3_000]);
+    expect((await cron.status('job'))?.history[0]).toMatchObject({ dueMs: missedMs, outcome: 'skipped' });
+  }));
+
+it('a new pattern does not repeat a run that starts while the pattern is in flight', () => {
   const jobs = testMachine(new CronJobs());
   const dueMs = jobs.$time + 1_000;
-  jobs.define('job', { pattern: 'old', timeZone: 'UTC' }, dueMs);
+  const schedule = { pattern: 'old', timeZone: 'UTC' };
+  jobs.define('job', schedule, dueMs);
+  jobs.$advance(1_000);
+  expect(jobs.readScheduleStart('job')).toBe(dueMs - 1);
+  jobs.advance('job', { schedule, dueMs, runMs: dueMs, nextDueMs: dueMs + 9_000 });
+  expect(jobs.define('job', { ...schedule, pattern: 'new' }, dueMs)).toBe(false);
+  expect(jobs.getStatus('job')).toMatchObject({ pattern: 'old', nextDueMs: dueMs + 9_000 });
+  expect(jobs.readScheduleStart('job')).toBe(dueMs);
+});
+
+it('a restart keeps an overdue run, and a run fails after ten interruptions', () => {
+  const jobs = testMachine(new CronJobs());
+  const dueMs = jobs.$time + 1_000;
+  const schedule = { pattern: '@daily', timeZone: 'UTC' };
+  jobs.define('job', schedule, dueMs);
   jobs.$advance(2_000);
-  const schedule = { pattern: 'new', timeZone: 'UTC' };
   for (let attempt = 1; attempt <= 11; attempt++) {
     jobs.$session = jobs.$openSession();
     jobs.define('job', schedule, dueMs + 9_000);

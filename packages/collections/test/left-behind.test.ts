@@ -101,10 +101,10 @@ describe('an unused queue is deleted', () => {
 describe('a rejected request does not create its name', () => {
   it('for locks, if the requestId was used before', () => {
     const { log, run } = usedBy('locks');
-    run('acquire', 'used', 1, 7, true);
+    run('acquire', ['used'], 1, 7, true);
     const before = log.state;
-    expect(() => run('acquire', 'new', 1, 7, true)).toThrow('requestId 7 was used before');
-    expect(run('acquire', 'new', 2, 8, true)).toEqual({ kind: 'unknown-waiter' });
+    expect(() => run('acquire', ['new'], 1, 7, true)).toThrow('requestId 7 was used before');
+    expect(run('acquire', ['new'], 2, 8, true)).toEqual({ kind: 'unknown-waiter' });
     expect(log.state).toEqual(before);
   });
 
@@ -143,8 +143,8 @@ describe('a rejected request does not create its name', () => {
 it('600 locks of an ended session are released over two entries', () => {
   const { log, run, session } = usedBy('locks');
   const other = log.open();
-  for (let at = 0; at < 600; at++) run('acquire', `lock ${at}`, 1, at, true);
-  const isFree = (at: number): boolean => log.query('holderOf', `lock ${at}`) === undefined;
+  for (let at = 0; at < 600; at++) run('acquire', [`lock ${at}`], 1, at, true);
+  const isFree = (at: number): boolean => log.query('holderOf', [`lock ${at}`]) === undefined;
   log.end(session);
   expect([isFree(0), isFree(499), isFree(500)]).toEqual([true, true, false]);
   log.join();

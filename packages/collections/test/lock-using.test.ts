@@ -21,3 +21,22 @@ it('using() holds a lock beyond the session timeout, releases it after an error,
     expect(String(error)).toContain('lock a was lost');
     child.kill();
   }));
+
+it('a lock of several names is granted as a whole, in order of arrival, and without deadlock', () =>
+  runScenario(async ({ client }) => {
+    const lock = (...names: string[]) => new Lock(client, 'locks', names);
+    const held = await lock('b').acquire();
+    expect(await lock('a', 'b').tryAcquire()).toBeUndefined();
+    const impatient = lock('a', 'b').acquire({ waitMs: 500 }).catch(String);
+    await lock('a').using(async () => expect(await impatient).toContain('lock a, b: timed out'));
+
+    const order: string[] = [];
+    const locks = [lock('a', 'b'), lock('b', 'a', 'a'), lock('a')];
+    const used = Promise.all(locks.map((each) => each.using(() => order.push(each.name))));
+    await sleep(500);
+    expect([order, await lock('a').holder(), await lock('a', 'b').waiting()]).toEqual([[], undefined, 3]);
+    await held.release();
+    await used;
+    expect(order).toEqual(['a, b', 'b, a, a', 'a']);
+    await expect(lock().acquire()).rejects.toThrow('1 to 100 names, got 0');
+  }));

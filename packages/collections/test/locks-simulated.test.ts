@@ -12,7 +12,8 @@ const NAMES = ['a', 'b'] as const;
 /** Now and then works under a lock, sometimes with a short timeout; renews its session if it has expired. */
 async function useLocks({ client, name: by, random, record, sleep }: WorkloadContext): Promise<void> {
   const name = NAMES[Math.floor(random() * NAMES.length)] ?? 'a';
-  const lock = new Lock(client, 'locks', name);
+  const names = random() < 0.3 ? [...new Set([name, ...NAMES])] : [name];
+  const lock = new Lock(client, 'locks', names);
   const waitMs = random() < 0.2 ? 0 : Math.ceil(random() * 3_000);
   try {
     const held = await record({ kind: 'acquire', name }, async () => {
@@ -25,7 +26,7 @@ async function useLocks({ client, name: by, random, record, sleep }: WorkloadCon
       await sleep(random() * 50);
       await new VaultClient(client).work(name, token, `${by} ${token}`);
     } finally {
-      await record({ kind: 'release', name, token }, () => given.release());
+      await record({ kind: 'release', name, names, token }, () => given.release());
     }
   } catch (error) {
     if (!(error instanceof DecoraftError) || error.code !== 'SessionExpired') throw error;

@@ -28,7 +28,7 @@ const acquire = (
   name: string,
   requestId: number,
   shouldWait = true,
-): LockResponse => log.command(session, 'acquire', name, waiter, requestId, shouldWait) as LockResponse;
+): LockResponse => log.command(session, 'acquire', [name], waiter, requestId, shouldWait) as LockResponse;
 
 const release = ({ session, waiter }: Person, requestId: number): boolean =>
   log.command(session, 'release', waiter, requestId) as boolean;
@@ -44,18 +44,18 @@ describe('a lock', () => {
     expect(acquire(cyd, 'a', 1)).toEqual({ kind: 'waiting' });
     expect(release(ann, 1)).toBe(true);
     expect(log.takeNotifications()).toEqual([{ requestId: 1, token: log.index }]);
-    expect(log.query('holderOf', 'a')).toMatchObject({ session: bob.session, token: log.index });
+    expect(log.query('holderOf', ['a'])).toMatchObject({ session: bob.session, token: log.index });
     expect(release(bob, 1)).toBe(true);
-    expect(log.query('holderOf', 'a')).toMatchObject({ session: cyd.session });
+    expect(log.query('holderOf', ['a'])).toMatchObject({ session: cyd.session });
     expect(release(cyd, 1)).toBe(true);
-    expect(log.query('holderOf', 'a')).toBeUndefined();
+    expect(log.query('holderOf', ['a'])).toBeUndefined();
   });
 
   it('returns busy while it is held, without queueing requests that do not wait', () => {
     const [ann, bob] = [arrive(), arrive()];
     acquire(ann, 'a', 1);
     expect(acquire(bob, 'a', 1, false)).toEqual({ kind: 'busy' });
-    expect(log.query('waitingFor', 'a')).toBe(0);
+    expect(log.query('waitingFor', ['a'])).toBe(0);
     expect(acquire(bob, 'b', 2, false)).toMatchObject({ kind: 'granted' });
   });
 
@@ -76,7 +76,7 @@ describe('a lock', () => {
       { requestId: 7, token: expect.any(Number) as number },
       { requestId: 8, token: expect.any(Number) as number },
     ]);
-    const holder = log.query('holderOf', 'a') as { token: number; session: number };
+    const holder = log.query('holderOf', ['a']) as { token: number; session: number };
     expect(holder.session).toBe(cyd.session);
     expect(holder.token).toBeGreaterThan(first + 1);
   });
@@ -88,14 +88,14 @@ describe('a lock', () => {
     expect(acquire({ ...ann, session: bob.session }, 'a', 2)).toEqual({ kind: 'unknown-waiter' });
     log.end(ann.session);
     expect(acquire({ ...ann, session: bob.session }, 'a', 2)).toEqual({ kind: 'unknown-waiter' });
-    expect(log.query('holderOf', 'a')).toBeUndefined();
+    expect(log.query('holderOf', ['a'])).toBeUndefined();
   });
 
   it('accepts at most 10,000 waiting requests', () => {
     const ann = arrive();
     for (let requestId = 0; requestId <= 10_000; requestId++) acquire(ann, 'a', requestId);
     expect(() => acquire(ann, 'a', 10_001)).toThrow('10000 requests wait for a already');
-    expect(log.query('waitingFor', 'a')).toBe(10_000);
+    expect(log.query('waitingFor', ['a'])).toBe(10_000);
   });
 });
 
@@ -202,9 +202,9 @@ it('locks behave like plain lists of holders and waiters, and tokens only increa
         }
         const tokens: number[] = [];
         for (const [name, [head, ...waiting]] of model.lines) {
-          const holder = log.query('holderOf', name) as { token: number; session: number } | undefined;
+          const holder = log.query('holderOf', [name]) as { token: number; session: number } | undefined;
           expect(holder?.session).toBe(head && personAt(head.who).session);
-          expect(log.query('waitingFor', name)).toBe(waiting.length);
+          expect(log.query('waitingFor', [name])).toBe(waiting.length);
           const key = `${holder?.token}`;
           if (holder && heads.get(name) !== key) tokens.push(holder.token);
           heads.set(name, key);

@@ -1,10 +1,16 @@
 import { expect, it } from 'vitest';
 import { sleep } from '../src/calls.js';
-import { Queue } from '../src/client.js';
-import { runScenario } from './support/scenario.js';
+import { type PendingState, Queue, UnrecoverableError } from '../src/client.js';
+import { runScenario, useProductionMode } from './support/scenario.js';
 
 const receiveAll = async (queue: Queue, waitMs = 0) =>
   (await queue.receive({ max: 100, waitMs })).map(({ item }) => item);
+
+async function listItems(queue: Queue, state?: PendingState): Promise<unknown[]> {
+  const items = [];
+  for await (const { item } of queue.items(state)) items.push(item);
+  return items;
+}
 
 it('priorities order items, also after a delay, a failure and a removal', () =>
   runScenario(async ({ client }) => {
@@ -21,6 +27,7 @@ it('priorities order items, also after a delay, a failure and a removal', () =>
     await queue.enqueue('first');
     await queue.retryFailed([failed.id]);
     await expect(queue.enqueue('', { priority: 1_001 })).rejects.toThrow('at most 1000');
+    await expect(queue.enqueue('', { delay: 5 } as object)).rejects.toThrow('unknown option delay');
     await sleep(1_000);
     expect(await queue.count()).toMatchObject({ ready: 5, delayed: 0 });
     expect(await receiveAll(queue)).toEqual(['first', 'second', 'delayed', 'failed', 'last']);
@@ -107,4 +114,55 @@ it('progress and results reach the producer, and only a successful attempt forwa
     setTimeout(() => end.abort(new Error('enough')), 500);
     await expect(queue.result(id, { signal: end.signal })).rejects.toThrow('enough');
     await consuming;
+  }));
+
+it('waiting items are listed, promoted and drained, and delivered ones stay', () =>
+  runScenario(async ({ client }) => {
+    const queue = new Queue(client, 'queues', 'q');
+    const retried = await queue.enqueue('retried', { maxAttempts: 1 });
+    await queue.enqueue('held');
+    const [first, held] = await queue.receive({ max: 2 });
+    await first?.reject();
+    await queue.retryFailed([retried.id]);
+    const { id } = await queue.enqueue('promoted', { delayMs: 60_000, priority: 3 });
+    const late = await queue.enqueue('late', { delayMs: 60_000 });
+    const result = queue.result(late.id).catch(String);
+    expect([await queue.promote(id), await queue.promote(id)]).toEqual([true, false]);
+    expect(await listItems(queue)).toEqual(['retried', 'held', 'promoted', 'late']);
+    expect(await listItems(queue, 'ready')).toEqual(['retried', 'promoted']);
+    expect([await queue.drain(), await listItems(queue, 'delayed')]).toEqual([2, ['late']]);
+    expect([await queue.drain({ includeDelayed: true }), await listItems(queue)]).toEqual([1, ['held']]);
+    expect(await result).toContain('was removed');
+    await held?.acknowledge();
+  }));
+
+it('listing and draining continue beyond 1,000 items', () => {
+  useProductionMode();
+  return runScenario(async ({ client }) => {
+    const queue = new Queue(client, 'queues', 'q');
+    const items = Array.from({ length: 1_100 }, (_, at) => at);
+    await Promise.all(items.map((item) => queue.enqueue(item)));
+    expect(await listItems(queue)).toEqual(items);
+    const [count] = await Promise.all([queue.drain(), queue.enqueue('later')]);
+    expect([count, await listItems(queue)]).toEqual([1_100, ['later']]);
+  });
+});
+
+it('an UnrecoverableError fails an item at its first attempt', () =>
+  runScenario(async ({ client }) => {
+    const queue = new Queue(client, 'queues', 'q');
+    const end = new AbortController();
+    const consuming = queue.consume(
+      ({ attempts }) => Promise.reject(new UnrecoverableError(`${attempts} try`)),
+      {
+        signal: end.signal,
+        onFailed: () => undefined,
+        retryDelayMs: 0,
+      },
+    );
+    const { id } = await queue.enqueue('a');
+    await expect(queue.result(id)).rejects.toThrow('UnrecoverableError: 1 try');
+    end.abort();
+    await consuming;
+    expect(await queue.retryFailed([id])).toBe(1);
   }));

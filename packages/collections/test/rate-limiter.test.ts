@@ -57,6 +57,24 @@ it('a hot key costs few commits, and a cold key loses no permits to the reserve'
     expect(await limiter.consume('hot')).toMatchObject({ isAllowed: true });
   }));
 
+it.each(['sliding-window', 'token-bucket'] as const)(
+  '%s is read without consuming, and a block outlasts its window',
+  (algorithm) =>
+    runScenario(async ({ client }) => {
+      const limiter = new RateLimiter(client, 'limits', 'api', { algorithm, limit: 3, windowMs: 3_000 });
+      expect(await limiter.remaining('ada')).toBe(3);
+      await limiter.consume('ada');
+      expect([await limiter.remaining('ada'), await limiter.remaining('ada')]).toEqual([2, 2]);
+      await limiter.block('ada', 12_000);
+      await sleep(10_000);
+      // A new key deletes the expired ones.
+      await limiter.consume('bob');
+      expect([await limiter.remaining('ada'), (await limiter.consume('ada')).isAllowed]).toEqual([0, false]);
+      await sleep(2_500);
+      expect([await limiter.remaining('ada'), (await limiter.consume('ada')).isAllowed]).toEqual([3, true]);
+    }),
+);
+
 it.each(seeds(1))('all clients together stay within the limit while nodes fail: seed %i', async (seed) => {
   let allowed = 0;
   await simulate({

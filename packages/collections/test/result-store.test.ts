@@ -4,7 +4,7 @@ import { seeds } from '../../../test/support/seeds.js';
 import { sleep } from '../src/calls.js';
 import { Cache, IdempotencyKeys } from '../src/client.js';
 import { ResultStore } from '../src/index.js';
-import { MORTAL, runScenario } from './support/scenario.js';
+import { MORTAL, runScenario, useProductionMode } from './support/scenario.js';
 
 it('a cache keeps its limits of entries, bytes and time', () =>
   runScenario(async ({ client }) => {
@@ -75,7 +75,18 @@ it('only the latest claim stores a value', () => {
   expect([store.complete('a', second, 2, policy), store.get('a')]).toEqual([true, 2]);
 });
 
+it('an attempt that throws does not hide an earlier, interrupted one', () => {
+  const store = testMachine(new ResultStore());
+  const policy = { ttlMs: 9_000, maxEntries: 9, maxBytes: 999, mayEvict: false };
+  store.claim('a', '', 100, policy);
+  store.$advance(100);
+  const second = store.claim('a', '', 100, policy);
+  store.abandon('a', second.kind === 'claimed' ? second.token : 0);
+  expect(store.claim('a', '', 100, policy)).toMatchObject({ attempt: 3 });
+});
+
 it.each(seeds(1))('all callers of a key receive one result while nodes fail: seed %i', async (seed) => {
+  useProductionMode();
   const results = new Map<number, number>();
   await simulate({
     seed,

@@ -29,20 +29,22 @@ export class CronJobsClient extends MachineClient {
   }
 
   /**
-   * Returns the log time, in milliseconds since 1970.
-   * @see {@link CronJobs.readTime}
+   * Returns the log time after which a new schedule applies: now, or just before the first missed run.
+   * @see {@link CronJobs.readScheduleStart}
    */
-  readTime(): Promise<number> {
-    return this.command('readTime', []);
+  readScheduleStart(name: string): Promise<number> {
+    return this.command('readScheduleStart', [name]);
   }
 
   /**
-   * Creates a job or changes its schedule. An overdue run stays due.
+   * Creates a job or changes its schedule. Missed runs of the previous schedule are recorded as skipped.
    *
+   * @param nextDueMs The first due time after {@link readScheduleStart}.
+   * @returns `false`, without a change, if a run for that time or a later one has started meanwhile.
    * @throws DecoraftError `Overloaded` if there are 10,000 jobs; `InvalidArgument`
    * @see {@link CronJobs.define}
    */
-  define(name: string, schedule: CronSchedule, nextDueMs: number | undefined): Promise<void> {
+  define(name: string, schedule: CronSchedule, nextDueMs: number | undefined): Promise<boolean> {
     return this.command('define', [name, schedule, nextDueMs]);
   }
 

@@ -4,5 +4,7 @@ import { defineOperations } from 'decoraft';
 import { CronJobs as Source } from '../cron-jobs.machine.js';
 import { TABLE } from './cron-jobs.table.js';
 
-export const CronJobs: typeof Source = defineOperations(Source, TABLE, { atomic: ['readTime', 'remove'] });
+export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
+  atomic: ['readScheduleStart', 'remove'],
+});
 export type CronJobs = Source;

@@ -5,8 +5,8 @@
 export const TABLE = `
 machine CronJobs
 sub onChanged(): string
-cmd readTime(): number
-cmd define(name: string, schedule: CronSchedule, nextDueMs: number | undefined): void
+cmd readScheduleStart(name: string): number
+cmd define(name: string, schedule: CronSchedule, nextDueMs: number | undefined): boolean
 cmd advance(name: string, plan?: CronPlan): CronStep
 cmd finish(name: string, token: number, error?: string): void
 cmd setPaused(name: string, isPaused: boolean): void

@@ -9,6 +9,9 @@ import { TABLE } from './locks.table.js';
  * get it in order of arrival. A lock belongs to the client's session: it passes on when the client closes, or
  * sends no heartbeats for its `sessionTimeoutMs`.
  *
+ * A request for several names joins all their lines in one command, and is granted when it is first in each. All lines
+ * therefore agree on the order of any two requests, so waiting requests cannot deadlock or starve.
+ *
  * Every grant has a fencing token greater than all earlier ones. A paused or disconnected client may not know yet
  * that it lost a lock, so the protected resource must reject tokens smaller than the greatest it has seen.
  *
@@ -45,16 +48,22 @@ export class LocksClient extends MachineClient {
   }
 
   /**
-   * Requests a lock.
+   * Requests the locks of all `names` together.
    *
    * @param waiter ID from {@link register}.
    * @param requestId Unique among the requests of this waiter.
    * @param shouldWait Whether to wait if the lock is taken. {@link onGranted} notifies of the grant.
-   * @throws DecoraftError `Overloaded` if 10,000 requests wait already.
+   * @throws DecoraftError `Overloaded` if 10,000 requests wait already; `InvalidArgument` unless there are 1 to 100
+   *   names.
    * @see {@link Locks.acquire}
    */
-  acquire(name: string, waiter: number, requestId: number, shouldWait: boolean): Promise<LockResponse> {
-    return this.command('acquire', [name, waiter, requestId, shouldWait]);
+  acquire(
+    names: readonly string[],
+    waiter: number,
+    requestId: number,
+    shouldWait: boolean,
+  ): Promise<LockResponse> {
+    return this.command('acquire', [names, waiter, requestId, shouldWait]);
   }
 
   /**
@@ -74,19 +83,19 @@ export class LocksClient extends MachineClient {
   }
 
   /**
-   * Returns the holder of a lock; `undefined` if it is free.
+   * Returns the holder of the first of `names` that is held; `undefined` if none is.
    * @see {@link Locks.holderOf}
    */
-  holderOf(name: string): Promise<LockHolder | undefined> {
-    return this.query('holderOf', [name], 'linearizable');
+  holderOf(names: readonly string[]): Promise<LockHolder | undefined> {
+    return this.query('holderOf', [names], 'linearizable');
   }
 
   /**
-   * Returns the number of requests that wait for a lock.
+   * Returns the number of requests that wait for any of `names`.
    * @see {@link Locks.waitingFor}
    */
-  waitingFor(name: string): Promise<number> {
-    return this.query('waitingFor', [name], 'linearizable');
+  waitingFor(names: readonly string[]): Promise<number> {
+    return this.query('waitingFor', [names], 'linearizable');
   }
 
   /** The queries as live queries: the current value, then each change. */

@@ -6,11 +6,11 @@ export const TABLE = `
 machine Locks
 sub onGranted(waiter: number): LockGrant
 cmd register(): number
-cmd acquire(name: string, waiter: number, requestId: number, shouldWait: boolean): LockResponse
+cmd acquire(names: string[], waiter: number, requestId: number, shouldWait: boolean): LockResponse
 cmd release(waiter: number, requestId: number): boolean
 cmd unregister(waiter: number): void
-qry holderOf(name: string): LockHolder | undefined
-qry waitingFor(name: string): number
+qry holderOf(names: string[]): LockHolder | undefined
+qry waitingFor(names: string[]): number
 type LockGrant = { requestId: number; token: number }
 type LockHolder = { token: number; session: number; sinceMs: number }
 type LockResponse = { kind: "granted"; token: number } | { kind: "waiting" } | { kind: "busy" } |

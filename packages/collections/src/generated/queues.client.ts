@@ -4,10 +4,13 @@ import { type LiveQueries, MachineClient, type Subscription, type Unsubscribe } 
 import type { Data } from '../data.js';
 import type {
   Completion,
+  Drained,
   Enqueued,
   EnqueueRequest,
   Failed,
   ItemStatus,
+  Pending,
+  PendingState,
   QueueCounts,
   QueueDeliveryNotice,
   QueueSettings,
@@ -149,6 +152,30 @@ export class QueuesClient extends MachineClient {
   }
 
   /**
+   * Deletes up to 1,000 waiting items. `throughId` spares later items, so that producers cannot prolong a drain.
+   * @see {@link Queues.drain}
+   */
+  drain(name: string, includeDelayed: boolean, throughId?: number): Promise<Drained> {
+    return this.command('drain', [name, includeDelayed, throughId]);
+  }
+
+  /**
+   * Ends the delay of an item now. @returns Whether the item was delayed.
+   * @see {@link Queues.promote}
+   */
+  promote(name: string, id: number): Promise<boolean> {
+    return this.command('promote', [name, id]);
+  }
+
+  /**
+   * Returns a page of the items with an ID above `after`, in order of their IDs.
+   * @see {@link Queues.list}
+   */
+  list(name: string, after: number, state?: PendingState): Promise<readonly Pending[]> {
+    return this.query('list', [name, after, state], 'linearizable');
+  }
+
+  /**
    * Receives items, or waits for them.
    *
    * @throws DecoraftError `InvalidArgument` for an invalid number of items or visibility timeout; `Overloaded` if
@@ -205,6 +232,14 @@ export class QueuesClient extends MachineClient {
    */
   reject(name: string, receipt: number, delayMs: number, reason?: string): Promise<void> {
     return this.command('reject', [name, receipt, delayMs, reason]);
+  }
+
+  /**
+   * Moves a delivered item to the dead-letter queue at once. @throws DecoraftError `NotFound` like `reject`.
+   * @see {@link Queues.fail}
+   */
+  fail(name: string, receipt: number, reason: string): Promise<void> {
+    return this.command('fail', [name, receipt, reason]);
   }
 
   /**
@@ -302,8 +337,9 @@ export class QueuesClient extends MachineClient {
   }
 
   /** The queries as live queries: the current value, then each change. */
-  get live(): LiveQueries<QueuesClient, 'listFailed' | 'count' | 'getStatus' | 'getSettings'> {
+  get live(): LiveQueries<QueuesClient, 'list' | 'listFailed' | 'count' | 'getStatus' | 'getSettings'> {
     return this.liveQueries({
+      list: 'linearizable',
       listFailed: 'session',
       count: 'linearizable',
       getStatus: 'linearizable',

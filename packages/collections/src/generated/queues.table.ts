@@ -15,12 +15,16 @@ cmd enqueue(name: string, request: EnqueueRequest): Enqueued
 cmd repeat(name: string, key: string, body: Data, everyMs: number): void
 cmd stopRepeating(name: string, key: string): boolean
 cmd remove(name: string, id: number): boolean
+cmd drain(name: string, includeDelayed: boolean, throughId?: number): Drained
+cmd promote(name: string, id: number): boolean
+qry list(name: string, after: number, state?: PendingState): Pending[]
 cmd receive(name: string, request: ReceiveRequest): ReceiveResponse
 cmd withdraw(name: string, waiter: number, requestId: number): void
 cmd acknowledge(name: string, receipt: number, completion?: Completion): void
 cmd setProgress(name: string, receipt: number, progress: Data): void
 cmd extend(name: string, receipt: number, visibilityMs: number): void
 cmd reject(name: string, receipt: number, delayMs: number, reason?: string): void
+cmd fail(name: string, receipt: number, reason: string): void
 qry listFailed(name: string, after?: number, limit?: number): Failed[]
 cmd retryFailed(name: string, ids: number[]): number
 cmd removeFailed(name: string, ids: number[]): number
@@ -37,13 +41,16 @@ type Data = null | boolean | number | bigint | string | Date | Uint8Array | Data
   undefined> | Map<Data, Data> | Set<Data>
 type Delivered = { id: number; body: Data; receipt: number; keepResult?: boolean; attempts: number;
   enqueuedAtMs: number; from?: string }
+type Drained = { count: number; throughId: number | undefined }
 type EnqueueRequest = { body: Data; delayMs: number; deduplicationId?: string; options?: ItemOptions }
 type Enqueued = { id: number; isDuplicate: boolean }
 type Failed = { id: number; body: Data; position: number; reason: string; attempts: number;
   failedAtMs: number }
 type ItemOptions = { priority?: number; maxAttempts?: number; keepResult?: boolean }
-type ItemStatus = { id: number; state: "ready" | "delayed" | "delivered" | "completed" | "failed" | "removed";
-  progress?: Data | undefined; result?: Data | undefined; reason?: string }
+type ItemStatus = { id: number; state: PendingState | "completed" | "failed" | "removed"; progress?: Data |
+  undefined; result?: Data | undefined; reason?: string }
+type Pending = { id: number; body: Data; state: PendingState; attempts: number; enqueuedAtMs: number }
+type PendingState = "ready" | "delayed" | "delivered"
 type QueueCounts = { ready: number; delayed: number; delivered: number; receivers: number }
 type QueueDeliveryNotice = { requestId: number; kind: "delivered"; items: Delivered[] }
 type QueueSettings = { maxItems: number; maxAttempts: number; deadLetters: string; deduplicationMs: number;

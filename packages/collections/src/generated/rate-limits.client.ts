@@ -24,7 +24,23 @@ export class RateLimitsClient extends MachineClient {
   }
 
   /**
-   * Returns all permits of a key.
+   * Returns the number of free permits. A command, because queries have no clock.
+   * @see {@link RateLimits.countFree}
+   */
+  countFree(key: string, policy: RatePolicy): Promise<number> {
+    return this.command('countFree', [key, policy]);
+  }
+
+  /**
+   * Refuses all requests for a key during `durationMs`. Throws like `take`.
+   * @see {@link RateLimits.block}
+   */
+  block(key: string, durationMs: number): Promise<void> {
+    return this.command('block', [key, durationMs]);
+  }
+
+  /**
+   * Frees all permits of a key, and ends its block.
    * @see {@link RateLimits.reset}
    */
   reset(key: string): Promise<void> {

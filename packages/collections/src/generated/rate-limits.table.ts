@@ -5,6 +5,8 @@
 export const TABLE = `
 machine RateLimits
 cmd take(key: string, policy: RatePolicy, cost: number, extra: number): RateGrant
+cmd countFree(key: string, policy: RatePolicy): number
+cmd block(key: string, durationMs: number): void
 cmd reset(key: string): void
 qry size(): number
 type RateGrant = { granted: number; remaining: number; retryAfterMs: number }

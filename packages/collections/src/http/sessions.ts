@@ -1,5 +1,5 @@
 import type { Cluster } from 'decoraft/client';
-import { callInSession, checkPositive, warn } from '../calls.js';
+import { callInSession, checkPositive, describeFailedCall, warn } from '../calls.js';
 import { ReplicatedMapClient } from '../replicated-map.js';
 import { toHttpError } from './policies.js';
 
@@ -38,7 +38,8 @@ export function createSessionStore(
   const getTtlMs = ({ cookie: { expires } }: WebSession): number =>
     expires ? Math.max(1, new Date(expires).getTime() - Date.now()) : ttlMs;
   const logError: Callback = (error) => {
-    if (error) warn(cluster, `a web session in ${machine} was not updated`, error.cause ?? error);
+    if (!error) return;
+    warn(cluster, `a web session in ${machine} may be outdated: ${describeFailedCall(error.cause ?? error)}`);
   };
   const write = (command: () => Promise<unknown>, callback = logError): void =>
     settle(

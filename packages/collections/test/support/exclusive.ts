@@ -17,7 +17,12 @@ export function exclusive(history: readonly Operation[]): number {
   const began = new Map<string, number>();
   const holds: Hold[] = [];
   for (const { input, invoked, outcome } of history) {
-    const { kind, name, token } = input as { kind: string; name: string; token: number };
+    const {
+      kind,
+      name,
+      names = [name],
+      token,
+    } = input as { kind: string; name: string; names?: string[]; token: number };
     if (outcome.kind !== 'returned') continue;
     if (kind === 'acquire') {
       const key = `${name} ${(outcome.output as { token: number }).token}`;
@@ -26,7 +31,7 @@ export function exclusive(history: readonly Operation[]): number {
     } else if (outcome.output === true) {
       const from = began.get(`${name} ${token}`);
       if (from === undefined) throw new Error(`${name} ${token} was released but never acquired`);
-      holds.push({ name, token, from, to: invoked.sequence });
+      for (const each of names) holds.push({ name: each, token, from, to: invoked.sequence });
     }
   }
   for (const name of new Set(holds.map((hold) => hold.name))) {

@@ -1,8 +1,15 @@
 import { simulate, type WorkloadContext } from 'decoraft/testing';
-import { CronJobs, Locks, Queues, RateLimits, ResultStore } from '../../src/index.js';
+import { onTestFinished, vi } from 'vitest';
+import { CronJobs, Locks, Queues, RateLimits, ResultStore, Semaphores } from '../../src/index.js';
 
 /** Options of `spawn` for a process whose death is noticed soon, and whose warnings are expected. */
 export const MORTAL = { sessionTimeoutMs: 5_000, logger: { log: (): void => undefined } } as const;
+
+/** For a test with a large state: development mode copies the whole state for each command. */
+export function useProductionMode(): void {
+  vi.stubEnv('NODE_ENV', 'production');
+  onTestFinished(() => void vi.unstubAllEnvs());
+}
 
 /** Runs `steps` once, in virtual time, against one node without faults. */
 export async function runScenario(steps: (context: WorkloadContext) => Promise<void>): Promise<void> {
@@ -13,6 +20,7 @@ export async function runScenario(steps: (context: WorkloadContext) => Promise<v
       locks: () => new Locks(),
       queues: () => new Queues(),
       limits: () => new RateLimits(),
+      semaphores: () => new Semaphores(),
       store: () => new ResultStore(),
     },
     workload: (context) => (result ??= steps(context)).catch(() => undefined),
