@@ -1,5 +1,5 @@
 import { sleep, type VirtualClock } from '@decoraft/base';
-import { type Dialer, RpcError } from '@decoraft/rpc';
+import { type Connection, type Dialer, RpcError } from '@decoraft/rpc';
 import { memoryStorage, type Storage } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../examples/counter/src/generated/counter.client.js';
@@ -135,6 +135,24 @@ describe('connections between members', () => {
     await cluster.until('all members are connected again', allAreOpen);
     for (const id of ALL) await restart(id);
     await cluster.until('all members are connected after restarts', allAreOpen);
+  });
+
+  it('are replaced before the keep-alive ends them, if they are silent and there is no leader', async () => {
+    const connections: Connection[] = [];
+    const dialer = (_: string, network: Dialer): Dialer => ({
+      async dial(...args) {
+        const connection = await network.dial(...args);
+        connections.push(connection);
+        return connection;
+      },
+    });
+    cluster = await VirtualCluster.start({}, { dialer });
+    const { term } = cluster.node(await settle(ALL));
+    for (const connection of connections) connection.send = () => undefined;
+    const silencedMs = cluster.clock.now();
+    await cluster.until('there is an election', () => cluster.node('a').term > term);
+    await settle(ALL);
+    expect(cluster.clock.now() - silencedMs).toBeLessThan(10_000);
   });
 
   it('are closed when a member is removed', async () => {

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, getErrorMessage } from '@decoraft/base';
+import { ByteReader, ByteWriter, getErrorMessage, withTimeout } from '@decoraft/base';
 import { DecoraftError, GROUP_METHOD, type MemberAddress, readMany } from '@decoraft/protocol';
 import { methodId } from '@decoraft/rpc';
 import type { HostPorts } from './ports.js';
@@ -69,6 +69,11 @@ export interface Survey {
 
 const IDENTIFY = methodId(GROUP_METHOD.identify);
 const TIMEOUT_MS = 500;
+/**
+ * A connection without a response for this time is replaced. Its host may have lost power, and the name may lead to
+ * another one by now. The keep-alive detects that only after 15 s.
+ */
+const RECONNECT_MS = 3_000;
 
 /** Finds out which node runs at an address. No method rejects. */
 export class Discovery {
@@ -115,19 +120,21 @@ export class Discovery {
     const { channels, clock } = this.#ports;
     const { identity } = this;
     if (address === identity.address) return identity;
-    const timeout = new AbortController();
-    const { signal } = timeout;
-    const timer = clock.after(TIMEOUT_MS, () => timeout.abort());
+    const timedOut = (): Error =>
+      channels.lastError(address) ?? new Error(`no response within ${TIMEOUT_MS} ms`);
+    return decodeIdentity(await withTimeout(clock, TIMEOUT_MS, this.#send(address), timedOut));
+  }
+
+  /** Continues after the timeout of its caller, to find out whether the connection works. */
+  async #send(address: string): Promise<Uint8Array> {
+    const channel = await this.#ports.channels.channel(address);
     try {
-      const channel = await channels.channel(address, { signal });
-      return decodeIdentity(
-        await channel.call(this.#service, IDENTIFY, encodeIdentity(identity), { signal }),
-      );
+      return await channel.call(this.#service, IDENTIFY, encodeIdentity(this.identity), {
+        timeoutMs: RECONNECT_MS,
+      });
     } catch (thrown) {
-      if (!signal.aborted) throw thrown;
-      throw channels.lastError(address) ?? new Error(`no response within ${TIMEOUT_MS} ms`);
-    } finally {
-      timer.cancel();
+      if (DecoraftError.from(thrown).code === 'DeadlineExceeded') channel.closeWhenIdle();
+      throw thrown;
     }
   }
 }
