@@ -37,6 +37,10 @@ export function copyPages() {
         paths.add(target);
         return `[${label}](/${toPage(target)}${anchor})`;
       }
+      if (target.endsWith('.png')) {
+        write(`public/${target}`, readFileSync(join(ROOT, target)));
+        return `[${label}](/${target})`;
+      }
       write(`public/source/${target}.txt`, `\uFEFF${read(target)}`);
       return `[${label}](/source/${target}.txt)`;
     };

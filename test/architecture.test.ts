@@ -21,7 +21,8 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   service: ['base', 'protocol', 'rpc', 'state-machine', 'client'],
   membership: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'service'],
   sharding: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'service', 'membership'],
-  server: [...BELOW_HOST, 'host', 'service', 'membership', 'sharding'],
+  console: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service'],
+  server: [...BELOW_HOST, 'console', 'host', 'service', 'membership', 'sharding'],
   testing: [...BELOW_HOST, 'client', 'host', 'service', 'membership', 'sharding', 'server'],
   decoraft: [
     'base',

@@ -1,11 +1,24 @@
 import { noopLogger } from '@decoraft/base';
-import { connect, type Interceptor, type LiveQuery } from 'decoraft/client';
+import {
+  CONFIGURATION_NAME,
+  ConfigurationClient,
+  connect,
+  type Dialer,
+  type Interceptor,
+  type LiveQuery,
+  type LiveSnapshot,
+} from 'decoraft/client';
 import { createSecret, createToken, startNode } from 'decoraft/server';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Readable } from 'svelte/store';
 import { afterEach, expect, it } from 'vitest';
+import { effectScope, type Ref, ref } from 'vue';
 import { CounterClient } from '../examples/counter/src/generated/counter.client.js';
 import { KeyValueClient } from '../examples/key-value/src/generated/key-value.client.js';
 import { KeyValue } from '../examples/key-value/src/generated/operations.js';
 import { freePeers } from '../examples/key-value/src/node-process.js';
+import { PAGES } from './support/documentation.js';
 import { closeAll, later } from './support/later.js';
 import { VirtualCluster } from './support/virtual-cluster.js';
 
@@ -111,6 +124,24 @@ it('an optimistic update shows at once, never counts twice, and is corrected by 
   expect(values).toEqual([0, 1, 11, 2, 3, 2]);
 });
 
+it('live queries of the configuration follow members, sessions and limits', async () => {
+  const { world, cluster } = await start();
+  const { live } = new ConfigurationClient(cluster, CONFIGURATION_NAME);
+  const [members, sessions, limits] = [
+    collect(live.members()),
+    collect(live.sessions()),
+    collect(live.limits()),
+  ];
+  await world.until('the first values', () => members[0] && sessions[0] && limits[0]);
+  await world.during(new CounterClient(await world.connect(), 'counter').add(1));
+  await world.until('the new session', () => sessions.at(-1)?.count === sessions[0]!.count + 1);
+  await world.joinNode('d');
+  await world.until('the new member', () => members.at(-1)?.length === 4);
+  await world.during(world.node('a').configure({ timers: 7 }));
+  await world.until('the new limit', () => limits.at(-1)?.timers === 7);
+  expect(limits).toHaveLength(2);
+});
+
 const readA: Interceptor = (next) => (request) => next({ ...request, args: ['a'] });
 
 it('live queries pass interceptors, and a signal ends only its own loop', async () => {
@@ -163,4 +194,100 @@ it('a live query follows changes of its permission and of the token', async () =
   await expect.poll(getResult).toBe('secret');
   roles = [];
   await expect.poll(getResult).toBe('PermissionDenied');
+});
+
+it('a live query fails and drops its value when a token expires that cannot be renewed', async () => {
+  const secret = createSecret();
+  let isExpiring = false;
+  // Without a pin, the token reaches this function. It expires only after the first value has arrived.
+  const auth = () => ({ id: 'ada', roles: [], expiresAtMs: isExpiring ? 0 : Date.now() + 2_000 });
+  const options = { id: 'a', dataDir: ':memory:', peers: await freePeers(['a']), logger: noopLogger };
+  const { address } = later(
+    await startNode({ ...options, secret, auth, machines: { users: new KeyValue() } }),
+  );
+  await new KeyValueClient(later(await connect([address], { secret })), 'users').set('a', '1');
+  const query = new KeyValueClient(
+    later(await connect([`ws://${address}`], { token: 'fixed' })),
+    'users',
+  ).live.get('a');
+  collect(query);
+  await expect.poll(() => query.current).toBe('1');
+  isExpiring = true;
+  await expect.poll(() => query.getSnapshot().error?.code).toBe('Unauthenticated');
+  expect(query.current).toBeUndefined();
+});
+
+it('a lagging node sends no older value, and updates its live queries when it installs a snapshot', async () => {
+  let blocked = '';
+  const dialer = (_id: string, network: Dialer): Dialer => ({
+    dial: (address, ...rest) =>
+      address === blocked ? network.dial('absent:1', ...rest) : network.dial(address, ...rest),
+  });
+  const world = later(
+    await VirtualCluster.start({ snapshotTailEntries: 0, maxLeaderlessMs: 60_000 }, { dialer }),
+  );
+  const leader = await world.leader();
+  const lagging = leader === 'a' ? 'b' : 'a';
+  const writer = new CounterClient(await world.connect(), 'counter');
+  await world.during(writer.add(1));
+  await world.until('the follower has the value', () => world.machine(lagging).current() === 1);
+  world.network.sever((blocked = world.address(lagging)));
+  // Both clients connect through a load balancer.
+  const watch = async (getTarget: () => string) => {
+    const transport: Dialer = {
+      dial: (_address, ...rest) => world.network.dial(world.address(getTarget()), ...rest),
+    };
+    return new CounterClient(await world.connect({ transport }, ['balancer:1']), 'counter').live.current();
+  };
+  let target = leader;
+  const moving = await watch(() => target);
+  const [moved, stayed] = [collect(moving), collect(await watch(() => lagging))];
+  await world.during(writer.add(1));
+  await world.until('both values', () => moved.includes(2) && stayed.includes(1));
+  target = lagging;
+  world.network.sever(world.address(leader));
+  await world.during(writer.add(1));
+  await world.pass(3_000);
+  expect(moving.getSnapshot()).toEqual({ status: 'stale', value: 2 });
+  for (const id of ['a', 'b', 'c']) if (id !== lagging) await world.during(world.node(id).takeSnapshot());
+  blocked = '';
+  await world.until('the snapshot', () => moved.includes(3) && stayed.includes(3));
+  await world.during(writer.add(1));
+  await world.until('the next change', () => moved.includes(4) && stayed.includes(4));
+  expect([moved.slice(moved.indexOf(2)), stayed]).toEqual([
+    [2, 3, 4],
+    [1, 3, 4],
+  ]);
+});
+
+/** Loads the code block of the guide that exports a function. */
+async function loadSnippet<Snippet>(name: string): Promise<Snippet> {
+  const blocks = PAGES.get('docs/guide/web-apps.md')!.split(/```(?:ts)?/);
+  const folder = join(import.meta.dirname, '../.decoraft-test');
+  const path = join(folder, `${name}.ts`);
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(
+    path,
+    blocks.find((block) => block.includes(`export function ${name}<`))!,
+  );
+  const module = (await import(path).finally(() => rmSync(path))) as Record<string, Snippet>;
+  return module[name]!;
+}
+
+it('the examples for Vue and Svelte follow values and arguments, and unsubscribe', async () => {
+  const useLive = await loadSnippet<(get: () => LiveQuery<unknown>) => Ref<LiveSnapshot<unknown>>>('useLive');
+  const toStore =
+    await loadSnippet<(query: LiveQuery<unknown>) => Readable<LiveSnapshot<unknown>>>('toStore');
+  const { world, users } = await start();
+  const [key, scope] = [ref('a'), effectScope()];
+  const vue = scope.run(() => useLive(() => users.live.get(key.value)))!;
+  let svelte: unknown;
+  const unsubscribe = toStore(users.live.get('b')).subscribe(({ value }) => (svelte = value));
+  await world.until('the first value', () => vue.value.value === '1');
+  key.value = 'b';
+  await world.during(users.set('b', '2'));
+  await world.until('the change', () => vue.value.value === '2' && svelte === '2');
+  scope.stop();
+  unsubscribe();
+  expect(['a', 'b'].map((each) => users.live.get(each).getSnapshot().status)).toEqual(['stale', 'stale']);
 });

@@ -254,6 +254,11 @@ describe('a new project', () => {
     expect(again).toMatch(/^previous: hello at .+$/m);
     expect(again).toMatch(/^event: hello at .+$/m);
     expect(again).toMatch(/^current: hello at .+$/m);
+    const [, url = ''] = /^Console: (\S+)/m.exec(printed) ?? [];
+    expect(await (await fetch(url)).text()).toContain('<title>Decoraft console');
+    expect(await (await fetch(`${url}/token`, { headers: { 'decoraft-console': '1' } })).text()).toMatch(
+      /^ey/,
+    );
 
     const processes = [...printed.matchAll(/process (\d+)/g)].map(([, id]) => Number(id));
     expect(processes).toHaveLength(3);

@@ -19,13 +19,15 @@ const SNAPSHOT_RETRY_MS = 50;
 export class DevNodes {
   readonly #server: ModuleServer;
   readonly #entry: string;
+  readonly #print: (line: string) => void;
   #nodes: readonly DecoraftNode[] = [];
   /** Restarts run one after the other. Never rejects. */
   #queue: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
   /** @param entry Absolute path of the module that exports the options of the nodes. */
-  constructor(server: ModuleServer, entry: string) {
+  constructor(server: ModuleServer, entry: string, print: (line: string) => void) {
+    this.#print = print;
     this.#server = server;
     this.#entry = entry;
   }
@@ -50,13 +52,14 @@ export class DevNodes {
   }
 
   async #restart(): Promise<void> {
-    const { startNode } = await import('@decoraft/server');
+    const { CONSOLE_SERVICE, startNode } = await import('@decoraft/server');
     this.#server.environments.ssr.moduleGraph.invalidateAll();
     const { default: all } = await this.#server.ssrLoadModule(this.#entry);
     if (!Array.isArray(all))
       throw new Error(
         `the default export of ${this.#entry} must be an array with the startNode options of each node`,
       );
+    const wasRunning = this.#nodes.length > 0;
     await this.#stop();
     const origins = (this.#server.resolvedUrls?.local ?? []).map((url) => new URL(url).origin);
     const results = await Promise.allSettled(
@@ -65,6 +68,10 @@ export class DevNodes {
       ),
     );
     this.#nodes = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+    const shown = this.#nodes.find(({ server }) =>
+      server.services().some(({ name }) => name === CONSOLE_SERVICE),
+    );
+    if (shown && !wasRunning) this.#print(`  ➜  Console: http://${shown.address}/console`);
     const cause: unknown = results.find((result) => result.status === 'rejected')?.reason;
     if (cause === undefined) return;
     const remedy =

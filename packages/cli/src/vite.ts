@@ -25,6 +25,7 @@ export interface ViteConfig {
   readonly root: string;
   readonly command: 'build' | 'serve';
   readonly logger: {
+    info(message: string): void;
     warn(message: string, options?: { readonly timestamp?: boolean }): void;
     error(message: string, options?: { readonly timestamp?: boolean }): void;
   };
@@ -199,7 +200,8 @@ class Run {
     server.ws.on('connection', () => this.#showError(server));
     this.#generateFor(server);
     server.httpServer?.once('listening', () => {
-      if (this.#nodesPath) this.#nodes = new DevNodes(server, this.#nodesPath);
+      if (this.#nodesPath)
+        this.#nodes = new DevNodes(server, this.#nodesPath, (line) => this.#config.logger.info(line));
       this.#restartNodes(server);
     });
   }

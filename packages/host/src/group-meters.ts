@@ -6,7 +6,7 @@ const MAX_TIMED_PER_SECOND = 1_000;
 /** A prime, so that samples do not always hit the same position of a batch. */
 const SAMPLE_INTERVAL = 31;
 
-/** Counts and times the runs of one command method. */
+/** Counts and times the runs of one command or query method. */
 export class CommandMeter implements CommandObserver {
   readonly duration = new DurationHistogram();
   count = 0;
@@ -44,6 +44,7 @@ export class CommandMeter implements CommandObserver {
 export class GroupMeters {
   /** By machine and method. */
   readonly commands = new Map<string, Map<string, CommandMeter>>();
+  readonly queries = new Map<string, Map<string, CommandMeter>>();
   /** From proposing a batch on the leader to applying its first entry. */
   readonly commitDuration = new DurationHistogram();
   /** Lateness of the maintenance timer. */
@@ -63,8 +64,16 @@ export class GroupMeters {
   }
 
   getCommand(machine: string, method: string): CommandMeter {
-    let methods = this.commands.get(machine);
-    if (!methods) this.commands.set(machine, (methods = new Map()));
+    return this.#getMeter(this.commands, machine, method);
+  }
+
+  getQuery(machine: string, method: string): CommandMeter {
+    return this.#getMeter(this.queries, machine, method);
+  }
+
+  #getMeter(machines: GroupMeters['commands'], machine: string, method: string): CommandMeter {
+    let methods = machines.get(machine);
+    if (!methods) machines.set(machine, (methods = new Map()));
     let meter = methods.get(method);
     if (!meter) methods.set(method, (meter = new CommandMeter(this.#clock)));
     return meter;

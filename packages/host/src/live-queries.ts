@@ -41,7 +41,7 @@ interface LiveQuery {
   readonly id: number;
   readonly call: Call;
   readonly onChange: () => void;
-  /** `undefined` before the first run and while the call is refused. */
+  /** `undefined` before the first run, while the call is refused, and for a built-in machine. */
   result?: WatchedResult | undefined;
   /** The permission that the last run needed. */
   permission?: Parameters<CheckAccess>;
@@ -135,7 +135,7 @@ class LiveStream {
     this.#wake?.();
   }
 
-  /** Repeats refused calls, and finds calls that are no longer permitted: `authorize` may depend on anything. */
+  /** Repeats calls that are not watched, and finds calls that are no longer permitted: `authorize` may depend on anything. */
   check(): void {
     const checkAccess = createAccessCheck(this.context, this.#host.group);
     for (const { onChange, permission, result } of this.#queries.values()) {

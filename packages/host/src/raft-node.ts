@@ -393,12 +393,17 @@ export class RaftNode {
 
   /** See `MembershipChangerNode.queryAppliedIndex`. */
   async queryAppliedIndex(id: string): Promise<number> {
-    return (await queryMember(this, id, this.#options))?.appliedIndex ?? 0;
+    return (await this.probeMember(id)) ?? 0;
+  }
+
+  /** Returns the applied index of another member; `undefined` unless it {@link isReachable}. */
+  async probeMember(id: string): Promise<number | undefined> {
+    return (await queryMember(this, id, this.#options))?.appliedIndex;
   }
 
   /** Whether another member responds within two election timeouts. Never rejects. */
   async isReachable(id: string): Promise<boolean> {
-    return (await queryMember(this, id, this.#options)) !== undefined;
+    return (await this.probeMember(id)) !== undefined;
   }
 
   /** Number of commands and other entries that a restart would replay now. */

@@ -9,7 +9,7 @@
  * 3. `table-text.ts`: the tables in generated files. `schema-text.ts`, `compatibility.ts`, `contract.ts`: whether a client and a node of different versions fit.
  * 4. `log-entries.ts`, `members.ts`, `group-settings.ts`: the contents of the log.
  * 5. `group-api.ts`, `message-limits.ts`: requests, replies and events of a group, and their sizes.
- * 6. `canonical-encoding.ts`, `positional/`: encodings of values and arguments.
+ * 6. `canonical-encoding.ts`, `positional/`, `json-values.ts`: encodings of values and arguments.
  */
 export {
   DecoraftError,
@@ -124,3 +124,4 @@ export {
 } from './positional/arguments.js';
 export { formatTable, parseTable } from './table-text.js';
 export * from './live-queries.js';
+export { parseValue, toJson } from './json-values.js';

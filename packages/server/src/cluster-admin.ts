@@ -92,14 +92,18 @@ export class ClusterAdmin {
     return this.#change(GROUP_METHOD.promote, new ByteWriter().text(id).finish());
   }
 
-  /** See `RaftService.remove`. */
-  remove(id: string): Promise<void> {
-    return this.#change(GROUP_METHOD.remove, new ByteWriter().text(id).finish());
+  /** See `RaftService.remove`. Without `force`, throws `InvalidArgument` if no majority of the other voters works. */
+  remove(id: string, { force = false } = {}): Promise<void> {
+    return this.#change(GROUP_METHOD.remove, new ByteWriter().text(id).finish(), (survey) => {
+      if (!force) assertMajorityRemains(survey, id);
+    });
   }
 
   /** See `RaftService.transferLeadership`. */
   transferLeadership(to = ''): Promise<void> {
-    return this.#change(GROUP_METHOD.transfer, new ByteWriter().text(to).finish());
+    return this.#change(GROUP_METHOD.transfer, new ByteWriter().text(to).finish(), (survey) => {
+      if (to !== '') assertCanLead(survey, to);
+    });
   }
 
   /** See `RaftService.holdUpgrades` and `releaseUpgrades`. */
@@ -114,10 +118,11 @@ export class ClusterAdmin {
   }
 
   /** Surveys first: the given node may be the one that is removed, and a list of two clusters must change neither. */
-  async #change(method: string, payload: Uint8Array): Promise<void> {
+  async #change(method: string, payload: Uint8Array, check?: (survey: ClusterSurvey) => void): Promise<void> {
     const { timeoutMs = 30_000 } = this.#options;
-    const { nodes } = await this.survey();
-    const addresses = nodes.filter(({ info }) => info).map(({ address }) => address);
+    const survey = await this.survey();
+    check?.(survey);
+    const addresses = survey.nodes.filter(({ info }) => info).map(({ address }) => address);
     await this.#client.call(method, payload, { addresses, timeoutMs });
   }
 
@@ -148,4 +153,27 @@ function selectView(nodes: readonly NodeReport[]): GroupInfo {
   const cause = nodes.find(({ error }) => error?.code !== 'Unavailable')?.error;
   const reasons = nodes.map(({ address, error }) => `\n  ${address}: ${error?.message}`).join('');
   throw new DecoraftError(cause?.code ?? 'Unavailable', `no node reported its status${reasons}`, { cause });
+}
+
+/** Removing a healthy voter while another one is down can stop the group, which then cannot undo the change. */
+function assertMajorityRemains({ nodes, view }: ClusterSurvey, id: string): void {
+  const voters = view.members.filter(({ role }) => role !== 'learner').map((voter) => voter.id);
+  const remaining = voters.filter((voter) => voter !== id);
+  const down = remaining.filter((voter) => !nodes.some(({ info }) => info?.id === voter && info.leader));
+  if (remaining.length === voters.length || down.length === 0 || 2 * down.length < remaining.length) return;
+  throw new DecoraftError(
+    'InvalidArgument',
+    `without ${id}, no majority of the voters would work; first repair or remove ${down.join(', ')}, or pass --force to \`decoraft remove\``,
+  );
+}
+
+/** Commands pause during each attempt, so none is made for a node that is down. */
+function assertCanLead({ nodes, view }: ClusterSurvey, id: string): void {
+  const voters = view.members.filter(({ role }) => role === 'voter').map((voter) => voter.id);
+  const able = voters.filter((voter) => nodes.some(({ info }) => info?.id === voter));
+  if (able.includes(id)) return;
+  throw new DecoraftError(
+    'InvalidArgument',
+    `${id} is not a voter that responds; choose one of ${able.join(', ')}`,
+  );
 }

@@ -11,6 +11,7 @@ import {
   systemRandom,
   type Timer,
 } from '@decoraft/base';
+import { CommandHistory } from '@decoraft/console';
 import {
   BOOTSTRAP_TERM,
   type ConfiguredPeers,
@@ -90,10 +91,13 @@ export interface NodeLocation {
 export class GroupLifecycle implements GroupHost {
   readonly ports: HostPorts;
   readonly discovery: Discovery;
+  readonly history = new CommandHistory();
   readonly replica: Replica = new Replica(
     { encode: encodeValue, decode: decodeValue },
     {
       getExternalHashes: () => this.#group.getExternalHashes(),
+      onCommand: (call, position, outcome) =>
+        this.history.add(this.replica.machines.agreement.of(call.machine), call, position, outcome),
       ...(process.env['NODE_ENV'] !== 'production' && {
         freezeQueries: true,
         onCommandDiffered: (differed: NondeterministicCommand) => this.#reportNondeterminism(differed),
@@ -155,6 +159,7 @@ export class GroupLifecycle implements GroupHost {
     this.discovery = new Discovery(this.ports, this.service, () => this.#getIdentity());
     this.meters = new GroupMeters(clock);
     this.replica.machines.getObserver = (machine, method) => this.meters.getCommand(machine, method);
+    this.replica.machines.getQueryObserver = (machine, method) => this.meters.getQuery(machine, method);
     const isLeader = (): boolean => this.#node?.isLeader ?? false;
     this.observers = new LocalEventObservers({
       soon,

@@ -12,7 +12,7 @@
  *   cluster, and `join-cluster.ts` sends the requests.
  * - `server-links.ts` shares connections, ticks and heartbeats between the groups of a server.
  * - `cluster-admin.ts` inspects and changes a running group from outside.
- * - `monitoring/` serves probes and metrics: `monitor.ts`, `metrics.ts`, `prometheus.ts`.
+ * - `monitoring/` serves probes and metrics: `monitor.ts`, `metrics.ts`, `prometheus.ts`. `console.ts` serves the console.
  * - `backup.ts` takes, restores and inspects backups; `maintenance.ts` inspects data directories and survives the
  *   loss of a majority. `audit.ts` lists the calls of a principal.
  */
@@ -86,6 +86,7 @@ export {
   type NodeReport,
 } from './cluster-admin.js';
 export { addMonitor, type Monitor, type MonitorOptions } from './monitoring/monitor.js';
+export { CONSOLE_SERVICE } from '@decoraft/console';
 export { RaftService } from './raft-service.js';
 export type { ServiceRegistration } from './assemble-node.js';
 export { addHealth, addReflection, type StandardServicesOptions } from './assemble-node.js';

@@ -158,6 +158,10 @@ const RULES: { readonly [Option in keyof Required<NodeOptions>]: Rule } = {
   groups: { check: isRecordOf(isObject), description: 'an object of groups by name, each with its machines' },
   services: { check: isRecordOf(isObject), description: 'an object of services by name' },
   health: { check: (value) => typeof value === 'boolean', description: 'true or false' },
+  console: {
+    check: (value) => typeof value === 'boolean' || value === 'open',
+    description: "true, false or 'open'",
+  },
   reflection: { check: (value) => typeof value === 'boolean', description: 'true or false' },
   join: {
     check: (value) => isListOf(isText)(value) || isJoinOptions(value),

@@ -2,6 +2,7 @@ import { type Logger, systemClock, systemRandom } from '@decoraft/base';
 import { DEFAULT_GROUP } from '@decoraft/protocol';
 import { durableStorage, type DurableStorageOptions, memoryStorage, type Storage } from '@decoraft/storage';
 import { assembleNode, type DecoraftNode, type NodeDescription } from './assemble-node.js';
+import { addConsole, resolveConsoleMode } from './console.js';
 import { type Placement, readEnvironment, resolvePlacement } from './environment.js';
 import { checkNodeOptions, stderrLogger } from './options.js';
 import type { Peers } from './peers.js';
@@ -22,6 +23,12 @@ export interface NodeOptions extends Omit<NodeDescription, 'id' | 'peers' | 'onF
    * stores nothing on disk, for tests. Default: `DECORAFT_DATA`, or `./data/<id>`.
    */
   readonly dataDir?: string;
+  /**
+   * Whether to serve the page `/console`. With authentication, it needs a token with the role `admin`. `'open'` is for
+   * development: the node must listen on loopback, and issues that token to every user of this computer. Default:
+   * `DECORAFT_CONSOLE`, or true.
+   */
+  readonly console?: boolean | 'open';
   readonly logger?: Logger;
   /**
    * Called when the node has stopped because its disk failed. By default, the process exits with the error: without
@@ -70,7 +77,8 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
   const { dataDir, logger = stderrLogger(), onFatal = throwUncaught, ...description } = options;
   const { secret = options.tls?.ca === undefined ? process.env['DECORAFT_SECRET'] : undefined } = options;
   const { monitorToken = process.env['DECORAFT_MONITOR_TOKEN']?.trim() || undefined } = options;
-  return assembleNode(
+  const mode = resolveConsoleMode(options);
+  const node = await assembleNode(
     { ...description, monitorToken, onFatal, secret },
     {
       clock: systemClock,
@@ -80,6 +88,9 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
       soon: (callback) => void setImmediate(callback),
     },
   );
+  if (mode)
+    addConsole(node, { origins: options.origins ?? [], secret: mode === 'open' ? secret : undefined });
+  return node;
 }
 
 function storageAt(dataDir: string, options: DurableStorageOptions): Storage {

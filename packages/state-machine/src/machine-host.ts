@@ -7,6 +7,7 @@ import {
   type MachineId,
   type Proposal,
   type SessionId,
+  type Outcome,
 } from '@decoraft/protocol';
 import type { CommandExecution, NondeterministicCommand } from './determinism-check.js';
 import { detachError, toErrorOutcome } from './entry-result.js';
@@ -143,6 +144,7 @@ function encodeInitialState({ initial, name }: RunnableVersion): Uint8Array {
 export class MachineDispatcher {
   /** Returns the observer of a command method, for metrics. */
   getObserver: ((machine: string, method: string) => CommandObserver) | undefined;
+  getQueryObserver: MachineDispatcher['getObserver'];
   readonly #codec: ValueCodec;
   readonly #guard: QueryVerifier;
   readonly #commands: CommandRunner;
@@ -510,11 +512,23 @@ export class MachineDispatcher {
    */
   query(call: Call, checkAccess?: CheckAccess): Uint8Array {
     const { args, machine, operation } = this.#resolveQuery(call, checkAccess);
-    return this.#guard.run(machine, operation, () => this.#codec.encode(invoke(machine, operation, args)));
+    const observer = this.getQueryObserver?.(machine.name, operation.name);
+    let result: Uint8Array | undefined;
+    observer?.started();
+    try {
+      result = this.#guard.run(machine, operation, () =>
+        this.#codec.encode(invoke(machine, operation, args)),
+      );
+      return result;
+    } finally {
+      observer?.ended(!result);
+    }
   }
 
   /** See `Replica.watch`. Throws for an invalid or refused call. */
-  watch(call: Call, onChange: () => void, checkAccess?: CheckAccess): WatchedResult {
+  watch(call: Call, onChange: () => void, checkAccess?: CheckAccess): WatchedResult | { outcome: Outcome } {
+    if (this.#builtIn.has(call.machine))
+      return { outcome: { kind: 'value', value: this.query(call, checkAccess).slice() } };
     const { machine, operation } = this.#resolveQuery(call, checkAccess);
     const query = (self: RegisteredMachine): Uint8Array => {
       try {

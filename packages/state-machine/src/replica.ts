@@ -31,7 +31,7 @@ import type { WatchedResult } from './live-queries.js';
 import { MachineDispatcher } from './machine-host.js';
 import type { StateMachine, ValueCodec } from './machine.js';
 import { ReadOnlyQueryVerifier, trustQueries } from './read-only-check.js';
-import { EntryExecutor } from './run-command.js';
+import { type CommandListener, EntryExecutor } from './run-command.js';
 import { AgreedLimits, Sessions } from './sessions.js';
 import { concatBytes, SnapshotReader } from './snapshot/image-stream.js';
 import {
@@ -47,6 +47,7 @@ import { findEventMismatch } from './table-changes.js';
 import { Timers } from './timers.js';
 
 export interface ReplicaOptions {
+  readonly onCommand?: CommandListener;
   /**
    * Returns hashes of further replicated state that this replica does not hold, as of the entry being applied. They
    * are compared with those of other nodes. Must be synchronous and use IDs that no machine has.
@@ -124,6 +125,7 @@ export class Replica {
       subscriptions,
       timers,
       effects: this.#effects,
+      onCommand: options.onCommand,
     });
   }
 
@@ -362,7 +364,7 @@ export class Replica {
 
   /**
    * Like {@link query}, and calls `onChange` once, as soon as the result may have changed. An invalid or refused call is not
-   * watched.
+   * watched, nor is a query of a built-in machine, whose result almost every entry may change: the caller repeats those.
    *
    * @param onChange Called while an entry is applied: must not throw or use the replica.
    */

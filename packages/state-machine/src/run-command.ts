@@ -60,6 +60,9 @@ export interface CommandObserver {
   ended(hasFailed: boolean): void;
 }
 
+/** Receives each command of a client or timer after its run. Must not throw or touch the state. */
+export type CommandListener = (call: Call, position: CommandPosition, outcome: Outcome) => void;
+
 /** An event notified by a command. */
 export interface Notification {
   readonly key: string;
@@ -86,6 +89,7 @@ export interface EntryExecutorOptions {
   readonly subscriptions: Subscriptions;
   readonly timers: Timers;
   readonly effects: ApplyEffects;
+  readonly onCommand: CommandListener | undefined;
 }
 
 /**
@@ -113,7 +117,7 @@ export class EntryExecutor {
   run(call: Call, session: SessionId, principal: Principal | undefined): Outcome {
     const { index, term } = this.#position;
     const identity = { session, principal, seed: index * 31 + term + this.#count * SEED_STRIDE };
-    return this.#run(identity, (position) => this.#options.machines.command(call, position));
+    return this.#run(identity, (position) => this.#options.machines.command(call, position), call);
   }
 
   /**
@@ -155,7 +159,7 @@ export class EntryExecutor {
         principal: timer.principal,
         seed: createSeed(this.#position, `${timer.machine}/${timer.id}`),
       };
-      const outcome = this.#run(identity, (position) => machines.command(timer, position));
+      const outcome = this.#run(identity, (position) => machines.command(timer, position), timer);
       if (outcome.kind === 'value') continue;
       const { code, message } = outcome;
       const machine = machines.findName(timer.machine) ?? '';
@@ -166,28 +170,24 @@ export class EntryExecutor {
   #run(
     identity: Pick<CommandPosition, 'session' | 'principal' | 'seed'>,
     run: (position: CommandPosition) => CommandResult,
+    call?: Call,
   ): Outcome {
-    const { codec, effects, subscriptions } = this.#options;
+    const { codec, effects, onCommand, subscriptions } = this.#options;
+    const { index, ordinals, term, time } = this.#position;
+    const { principal, seed, session } = identity;
+    const position = { index, ordinal: this.#count++, ordinals, term, time, seed, session, principal };
+    let outcome: Outcome;
     try {
-      const { index, ordinals, term, time } = this.#position;
-      const { principal, seed, session } = identity;
-      const { result, notifications } = run({
-        index,
-        ordinal: this.#count++,
-        ordinals,
-        term,
-        time,
-        seed,
-        session,
-        principal,
-      });
+      const { result, notifications } = run(position);
       for (const { key, ordinal, value } of notifications) {
         effects.addNotices(subscriptions.publish(key, { index, ordinal }, value));
       }
-      return { kind: 'value', value: result };
+      outcome = { kind: 'value', value: result };
     } catch (thrown) {
-      return toErrorOutcome(codec, thrown);
+      outcome = toErrorOutcome(codec, thrown);
     }
+    if (call) onCommand?.(call, position, outcome);
+    return outcome;
   }
 }
 

@@ -222,6 +222,20 @@ export class Timers {
       .toSorted((left, right) => left.machine - right.machine);
   }
 
+  /** Returns the timers that fire next, in that order. Reads all timers, but sorts only few. */
+  listNext(limit: number): readonly Timer[] {
+    let next: Timer[] = [];
+    let last: Timer | undefined;
+    for (const { waiting } of this.#byMachine.values()) {
+      for (const timer of waiting.values()) {
+        if ((last && compareTurns(timer, last) > 0) || next.push(timer) < 2 * limit) continue;
+        next = next.toSorted(compareTurns).slice(0, limit);
+        last = next.at(-1);
+      }
+    }
+    return next.toSorted(compareTurns).slice(0, limit);
+  }
+
   /** Replaces all timers. */
   restore(all: readonly PendingMachineTimers[]): void {
     this.#byMachine.clear();

@@ -188,7 +188,7 @@ it('equal calls share a result, and an upgrade notifies those that still watch i
   const [kept, removed] = [vi.fn<() => void>(), vi.fn<() => void>()];
   const result = replica.machines.watch(call('ledger', 'sum'), kept);
   expect(replica.watch(call('ledger', 'sum'), removed)).toBe(result);
-  result.unwatch(removed);
+  if ('unwatch' in result) result.unwatch(removed);
   applyAll(replica, [agree(new SecondLedger())]);
   expect([kept.mock.calls.length, removed.mock.calls.length]).toEqual([1, 0]);
 });

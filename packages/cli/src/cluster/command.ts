@@ -1,10 +1,9 @@
 import { getErrorMessage } from '@decoraft/base';
-import { DecoraftError, type ErrorCode } from '@decoraft/protocol';
+import { DecoraftError, type ErrorCode, toJson } from '@decoraft/protocol';
 import { parseArgs } from 'node:util';
 import { CREDENTIALS_HELP } from '../credentials.js';
 import { alignPairs } from '../output.js';
 import { type CliCommand, EXIT, type ExitCode, type Terminal, UsageError } from '../run.js';
-import { toJson } from './values.js';
 
 /** The parsed command line of a command for a running cluster. */
 export interface Invocation {

@@ -8,13 +8,14 @@ import {
   isConsistency,
   type Operation,
   type OperationKind,
+  parseValue,
+  toJson,
 } from '@decoraft/protocol';
 import { type ReflectedMachine, REFLECTION_SERVICE, ReflectionClient } from '@decoraft/service/client';
 import { readCredentials } from '../credentials.js';
 import { createInterruptSignal, Interrupted } from '../output.js';
 import { UsageError } from '../run.js';
 import { defineClusterCommand, type Invocation } from './command.js';
-import { parseValue, toJson } from './values.js';
 
 const COMMAND_BY_KIND = { qry: 'get', cmd: 'call', sub: 'watch' } as const;
 const CONNECT_TIMEOUT_MS = 10_000;

@@ -57,8 +57,7 @@ export const removeCommand = defineClusterCommand({
   description: ['Removes a member from the group, whether it runs or not. A leader first hands over.'],
   options: [['--force', 'Remove it even if no majority of the remaining voters responds to this command.']],
   run: withAdmin(async (admin, { options, positionals: [id = ''], report }) => {
-    if (!options['force']) assertMajorityRemains(toStatus(await admin.survey()), id);
-    await admin.remove(id);
+    await admin.remove(id, { force: options['force'] === true });
     report({ removed: id }, [`${id} was removed. Stop it, unless it is a member of other groups.`]);
   }),
 });
@@ -68,8 +67,6 @@ export const transferCommand = defineClusterCommand({
   description: ['Makes a voter the leader: by default, the most up-to-date other one.'],
   run: withAdmin(async (admin, invocation) => {
     const [to] = invocation.positionals;
-    // Commands pause during each attempt, so none is made for a node that is down.
-    if (to !== undefined) assertCanLead(toStatus(await admin.survey()), to);
     await admin.transferLeadership(to);
     const { id } = await waitFor(
       admin,
@@ -182,25 +179,4 @@ function describeStatus({ healthy, leader, machines, members, upgradesHeld }: St
 
 function describeHold(isHeld: boolean): string {
   return isHeld ? 'Upgrades are held until `decoraft upgrades release`.' : 'Upgrades are released.';
-}
-
-/** Removing a healthy voter while another one is down can stop the group, which then cannot undo the change. */
-function assertMajorityRemains({ members }: Status, id: string): void {
-  const voters = members.filter(({ role }) => role !== 'learner');
-  const remaining = voters.filter((voter) => voter.id !== id);
-  const down = remaining.filter(({ leader }) => leader === null).map((voter) => voter.id);
-  if (remaining.length === voters.length || down.length === 0 || 2 * down.length < remaining.length) return;
-  throw new DecoraftError(
-    'InvalidArgument',
-    `without ${id}, no majority of the voters would work; first repair or remove ${down.join(', ')}, or pass --force`,
-  );
-}
-
-function assertCanLead({ members }: Status, id: string): void {
-  const able = members.filter(({ error, role }) => role === 'voter' && !error).map((voter) => voter.id);
-  if (able.includes(id)) return;
-  throw new DecoraftError(
-    'InvalidArgument',
-    `${id} is not a voter that responds; choose one of ${able.join(', ')}`,
-  );
 }

@@ -8,9 +8,11 @@ const list = Object.entries(peers).map(([id, address]) => `${id}=${address}`);
 const nodes = Object.keys(peers).map((id) =>
   spawn(process.execPath, ['--import', 'tsx', nodeFile], {
     stdio: 'inherit',
-    env: { ...process.env, DECORAFT_ID: id, DECORAFT_PEERS: list.join() },
+    // `open` lets the users of this computer into the console without a token.
+    env: { DECORAFT_CONSOLE: 'open', ...process.env, DECORAFT_ID: id, DECORAFT_PEERS: list.join() },
   }),
 );
+console.log(`Console: http://${peers.a}/console`);
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => {

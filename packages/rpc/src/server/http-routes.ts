@@ -1,4 +1,5 @@
 import { getErrorMessage, type Logger } from '@decoraft/base';
+import { isLoopback } from '../connection.js';
 import { RpcError } from '../errors.js';
 
 /** A plain HTTP request on the port of a server. Its body is ignored. */
@@ -16,7 +17,7 @@ export interface HttpRequest {
 
 export interface HttpResponse {
   readonly status: number;
-  readonly body: string;
+  readonly body: string | Uint8Array;
   /** Names are in lower case. The `content-type` is plain text by default. */
   readonly headers?: Readonly<Record<string, string>>;
 }
@@ -24,8 +25,21 @@ export interface HttpResponse {
 /** Responds to `GET` and `HEAD`. An error is logged, and the caller receives status 500. */
 export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>;
 
+/**
+ * Whether a request comes from this machine and names it. A foreign page can make its own host name resolve to loopback
+ * (DNS rebinding), but cannot change the `Host` header. Not an authentication: a local proxy may hide its clients.
+ */
+export function isLocalRequest({ headers, remoteAddress }: HttpRequest): boolean {
+  if (['forwarded', 'x-forwarded-for', 'x-real-ip'].some((name) => name in headers)) return false;
+  return [remoteAddress, String(headers['host'])].every((address) =>
+    isLoopback(address.replace(/:\d+$/, '').replace(/^\[(?:::ffff:)?(.*)\]$/, '$1')),
+  );
+}
+
 /** Handlers of plain HTTP requests by path. */
 export class HttpRoutes {
+  /** See `RpcServer.acceptOwnPages`. */
+  acceptsOwnPage: ((request: HttpRequest) => boolean) | undefined;
   readonly #handlers = new Map<string, HttpHandler>();
   readonly #logger: Logger;
 
@@ -39,6 +53,13 @@ export class HttpRoutes {
       throw new RpcError('InvalidArgument', `the path ${path} already has a handler; choose another path`);
     }
     this.#handlers.set(path, handler);
+  }
+
+  /** Whether a WebSocket comes from a page of this server that may connect. */
+  isFromOwnPage(request: HttpRequest): boolean {
+    const { host, origin } = request.headers;
+    const own = `${request.isEncrypted ? 'https' : 'http'}://${String(host)}`;
+    return origin === own && this.acceptsOwnPage?.(request) === true;
   }
 
   /** Never rejects. */

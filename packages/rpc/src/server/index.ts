@@ -30,3 +30,4 @@ export type { Authenticate, Credentials, SecurityOptions } from '../security/aut
 export { createSecret, getPin } from '../security/keys.js';
 export { createToken, type OpenIdOptions, type TokenOptions } from '../security/tokens.js';
 export { AuthenticatedCaller } from '../security/access.js';
+export { isLocalRequest } from './http-routes.js';

@@ -18,7 +18,7 @@ import type { Service } from '../service.js';
 import { webSocketDialer } from '../websocket-dialer.js';
 import { ServerConnection } from './connection.js';
 import type { ServerScope } from './dispatcher.js';
-import { type HttpHandler, HttpRoutes } from './http-routes.js';
+import { type HttpHandler, type HttpRequest, HttpRoutes } from './http-routes.js';
 import {
   checkInterceptors,
   type ServerInterceptor,
@@ -200,6 +200,21 @@ export class RpcServer {
    */
   route(path: string, handler: HttpHandler): void {
     this.#routes.add(path, handler);
+  }
+
+  /**
+   * Lets pages from this server's own origin connect, in addition to `origins`.
+   *
+   * @param accepts Receives the request for the WebSocket. Without TLS, it must check the `Host` header against DNS
+   *   rebinding. Must not throw.
+   */
+  acceptOwnPages(accepts: (request: HttpRequest) => boolean): void {
+    this.#routes.acceptsOwnPage = accepts;
+  }
+
+  /** Whether clients need a token or a certificate. */
+  get authenticates(): boolean {
+    return this.#scope.authenticator !== undefined;
   }
 
   /** Registered services in the order of registration, for reflection. */

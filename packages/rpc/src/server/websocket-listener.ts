@@ -25,7 +25,7 @@ import { MemoryEndpoint, registerLocalServer } from '../memory-transport.js';
 import type { RefusalLog } from '../security/access.js';
 import { getClientCertificate, type ServerTls } from '../security/server-tls.js';
 import { webSocketOptions } from '../websocket-dialer.js';
-import { HttpRoutes } from './http-routes.js';
+import { type HttpRequest, HttpRoutes } from './http-routes.js';
 
 /** Limits the log: each origin is logged once, and no more than this many origins. */
 const MAX_LOGGED_ORIGINS = 64;
@@ -111,7 +111,11 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
         socket.on('error', () => undefined);
         const { origin } = request.headers;
         // Browsers always send an Origin, other clients never do.
-        if (origin !== undefined && !options.origins.includes(origin)) {
+        if (
+          origin !== undefined &&
+          !options.origins.includes(origin) &&
+          !routes.isFromOwnPage(toHttpRequest(request))
+        ) {
           warnings.log(origin, getRemoteAddress(request));
           return rejectUpgrade(socket, 403, `Origin ${origin} is not in this server's \`origins\`.\n`);
         }
@@ -184,18 +188,22 @@ function createHttpServer(limits: RpcLimits): Server {
   return server;
 }
 
-async function respond(
-  routes: HttpRoutes,
-  request: IncomingMessage,
-  response: ServerResponse,
-): Promise<void> {
-  const { status, body, headers } = await routes.respond({
+function toHttpRequest(request: IncomingMessage): HttpRequest {
+  return {
     method: request.method ?? 'GET',
     path: request.url?.split('?', 1)[0] ?? '/',
     headers: request.headers,
     remoteAddress: getRemoteAddress(request),
     isEncrypted: 'encrypted' in request.socket,
-  });
+  };
+}
+
+async function respond(
+  routes: HttpRoutes,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  const { status, body, headers } = await routes.respond(toHttpRequest(request));
   response.writeHead(status, {
     'content-type': 'text/plain; charset=utf-8',
     'content-length': Buffer.byteLength(body),

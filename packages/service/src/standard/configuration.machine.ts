@@ -22,6 +22,7 @@ const PAGE_LIMIT = 1_000;
 
 interface KnownSession {
   readonly id: SessionId;
+  readonly principal?: { readonly id: string };
   readonly timeoutMs: number;
   readonly replies: { readonly size: number };
   readonly replyBytes: number;
@@ -114,10 +115,11 @@ export class Configuration extends StateMachine {
     return this.group.replica.limits.current;
   }
 
-  private toRecord({ id, replies, replyBytes, timeoutMs }: KnownSession): SessionRecord {
+  private toRecord({ id, principal, replies, replyBytes, timeoutMs }: KnownSession): SessionRecord {
     const subscriptions = [...this.group.replica.subscriptions.ofSession(id)];
     return {
       id,
+      ...(principal && { principal: principal.id }),
       timeoutMs,
       keptReplies: replies.size,
       keptReplyBytes: replyBytes,

@@ -38,6 +38,8 @@ export interface SessionsPage {
 export interface SessionRecord {
   /** Log index of the entry that opened it. */
   readonly id: number;
+  /** ID of the principal that opened it; absent without authentication. */
+  readonly principal?: string;
   /** The session expires after this time without a sign of life from its client. */
   readonly timeoutMs: number;
   /** Replies to commands that the client has not acknowledged yet. */

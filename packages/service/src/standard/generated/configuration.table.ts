@@ -13,8 +13,8 @@ type GroupLimits = { sessions: number; cachedReplies: number; cachedReplyBytes: 
   pendingEvents: number; pendingEventBytes: number; timers: number }
 type GroupMember = { id: string; address: string; role: MemberRole }
 type MemberRole = "voter" | "learner" | "joining" | "leaving"
-type SessionRecord = { id: number; timeoutMs: number; keptReplies: number; keptReplyBytes: number;
-  subscriptions: number; pendingEvents: number }
+type SessionRecord = { id: number; principal?: string; timeoutMs: number; keptReplies: number;
+  keptReplyBytes: number; subscriptions: number; pendingEvents: number }
 type SessionsPage = { count: number; sessions: SessionRecord[]; hasMore: boolean }
 type SessionsQuestion = { after?: number; limit?: number }
 type SubscriptionCounts = { count: number; events: EventSubscriptions[] }

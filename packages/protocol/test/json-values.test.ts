@@ -1,6 +1,6 @@
-import { matchesSchema, type Schema } from '@decoraft/protocol';
+import { matchesSchema, type Schema } from '../src/index.js';
 import { expect, it } from 'vitest';
-import { parseValue, toJson } from '../src/cluster/values.js';
+import { parseValue, toJson } from '../src/json-values.js';
 
 const either: Schema = { kind: 'union', options: [{ kind: 'string' }, { kind: 'number' }] };
 

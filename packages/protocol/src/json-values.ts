@@ -1,11 +1,12 @@
+/** Values as text that people read and type, on the command line and in the console. */
+import { matchesSchema } from './check-arguments.js';
 import {
   type ConcreteSchema,
   getUnionOptions,
   isPlainObject,
-  matchesSchema,
   type NamedTypes,
   type Schema,
-} from '@decoraft/protocol';
+} from './schema.js';
 
 /** Formats any value of a machine as JSON, in the form that {@link parseValue} reads. */
 export function toJson(value: unknown, indent?: number): string {
@@ -15,7 +16,8 @@ export function toJson(value: unknown, indent?: number): string {
 function replace(this: Record<string, unknown>, key: string, value: unknown): unknown {
   // `value` is already the result of a Buffer's own `toJSON`.
   const original = this[key];
-  if (original instanceof Uint8Array) return Buffer.from(original).toString('base64');
+  if (original instanceof Uint8Array)
+    return btoa(Array.from(original, (byte) => String.fromCharCode(byte)).join(''));
   if (value instanceof Map || value instanceof Set) return [...value];
   const isBeyondJson = typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value));
   return isBeyondJson ? String(value) : value;
@@ -100,6 +102,6 @@ function fromText(text: string, kind: string): unknown {
   if (kind === 'date' && /^\d{4}-\d\d-\d\d/.test(text) && !Number.isNaN(Date.parse(text)))
     return new Date(text);
   if (kind !== 'bytes') return text;
-  const bytes = Buffer.from(text, 'base64');
-  return bytes.toString('base64') === text ? new Uint8Array(bytes) : text;
+  const isBase64 = text.length % 4 === 0 && /^[a-z\d+/]*={0,2}$/i.test(text) && btoa(atob(text)) === text;
+  return isBase64 ? Uint8Array.from(atob(text), (character) => character.charCodeAt(0)) : text;
 }
