@@ -1,5 +1,5 @@
-/** The cost of TLS, with three node processes: `npx tsx bench/security.ts [commands] [renewals] [fail-over]`. */
-import { type Cluster, connect, type ConnectOptions } from 'decoraft/client';
+/** The cost of TLS, with three node processes: `npx tsx bench/security.ts [commands] [renewals] [fail-over | SCENARIO]`. */
+import { type Cluster, connect, type ConnectOptions, DecoraftError, type Dialer, webSocketDialer } from 'decoraft/client';
 import { createSecret, createToken } from 'decoraft/server';
 import { KeyValueClient } from '../examples/key-value/src/generated/key-value.client.js';
 import { until } from '../examples/key-value/src/node-process.js';
@@ -53,37 +53,75 @@ async function renewUnderLoad(addresses: readonly string[]) {
   return counts;
 }
 
-/** @param knows With `leader`, clients have no other connection, so all need handshakes after the crash. */
-async function failOver(addresses: readonly string[], tls: boolean, knows: 'all' | 'leader') {
-  await using admin = await open(addresses, tls ? { secret } : {});
-  const findLeader = () =>
-    until('a leader is known', async () => {
-      const { leader, members } = await admin.info();
-      return members.find(({ id }) => id === leader)?.address;
-    });
-  const known = knows === 'all' ? addresses : [await findLeader()];
+/**
+ * Clients of a fail-over. All are configured with the leader's address only.
+ *
+ * - `standby`: TLS, with the connections that a client opens by itself to the other members.
+ * - `cold`: TLS, but the other members are unreachable before the crash, so every client needs a new handshake.
+ * - `plain`: no TLS and no standby connections.
+ */
+const SCENARIOS = ['standby', 'cold', 'plain'] as const;
+
+async function failOver(addresses: readonly string[], scenario: (typeof SCENARIOS)[number]) {
+  const credentials = scenario === 'plain' ? {} : { secret };
+  await using admin = await open(addresses, credentials);
+  const leader = await until('a leader is known', async () => {
+    const info = await admin.info();
+    return info.members.find(({ id }) => id === info.leader)?.address;
+  });
+  const callNode = async (address: string, method: string): Promise<number> => {
+    await using node = await open([address], credentials);
+    return (await node.service('bench').call(method)) as number;
+  };
+  const readCpuMs = async () => {
+    const { system, user } = process.cpuUsage();
+    const survivors = addresses.filter((address) => address !== leader);
+    const nodes = await Promise.all(survivors.map((address) => callNode(address, 'cpuMicroseconds')));
+    return { clients: (system + user) / 1_000, nodes: nodes.reduce((sum, each) => sum + each) / 1_000 };
+  };
+
+  const sockets = webSocketDialer();
+  let hasCrashed = false;
+  let newConnections = 0;
+  const transport: Dialer = {
+    async dial(address, ...rest) {
+      if (address !== leader && hasCrashed) newConnections++;
+      if (address === leader || hasCrashed || scenario !== 'cold') return sockets.dial(address, ...rest);
+      throw new DecoraftError('Unavailable', 'no route');
+    },
+  };
   const clients: Cluster[] = [];
   while (clients.length < CLIENTS) {
-    const client = await open(
-      known,
-      tls ? { token: await createToken({ secret, id: `user-${clients.length}` }) } : {},
-    );
+    const token = credentials.secret && (await createToken({ secret, id: `user-${clients.length}` }));
+    const client = await open([leader], { token, transport });
     await Promise.all([client.info(), getUsers(client).set('before', VALUE)]);
     clients.push(client);
   }
-  await using leader = await open([await findLeader()], tls ? { secret } : {});
-  process.kill((await leader.service('bench').call('pid')) as number, 'SIGKILL');
+
+  const pid = await callNode(leader, 'pid');
+  const before = await readCpuMs();
+  process.kill(pid, 'SIGKILL');
+  hasCrashed = true;
   const killedMs = performance.now();
   const times: number[] = [];
-  await Promise.all(
-    clients.map((client) =>
-      getUsers(client)
-        .set('after', VALUE)
-        .then(() => times.push(performance.now() - killedMs)),
-    ),
+  await Promise.allSettled(
+    clients.map(async (client) => {
+      await getUsers(client).set('after', VALUE);
+      times.push(performance.now() - killedMs);
+    }),
   );
+  const counts = { failed: CLIENTS - times.length, newConnections };
+  const after = await readCpuMs();
   await Promise.all(clients.map((client) => client.close()));
-  return { tls, knows, firstMs: times[0], p50Ms: times[CLIENTS / 2], p99Ms: times[CLIENTS * 0.99] };
+  return {
+    scenario,
+    firstMs: times[0],
+    p50Ms: times[CLIENTS / 2],
+    p99Ms: times[CLIENTS * 0.99],
+    ...counts,
+    clientsCpuMs: after.clients - before.clients,
+    nodesCpuMs: after.nodes - before.nodes,
+  };
 }
 
 const isSelected = (name: string): boolean => process.argv.length === 2 || process.argv.includes(name);
@@ -94,15 +132,8 @@ if (isSelected('commands')) {
   await withNodes({}, (plain) => withNodes(secured, (tls) => compareCommands(plain, tls)));
 }
 if (isSelected('renewals')) console.table([await withNodes(secured, renewUnderLoad)]);
-if (isSelected('fail-over')) {
-  console.log(`Time from the leader's crash to the next reply, for ${CLIENTS} clients:`);
-  for (const [tls, knows] of [
-    [true, 'all'],
-    [true, 'leader'],
-    [false, 'leader'],
-  ] as const) {
-    console.table([
-      rounded(await withNodes(tls ? secured : {}, (addresses) => failOver(addresses, tls, knows))),
-    ]);
-  }
+for (const scenario of SCENARIOS.filter((name) => isSelected('fail-over') || isSelected(name))) {
+  console.log(`Time from the leader's crash to the next reply, for ${CLIENTS} clients in one process:`);
+  const row = await withNodes(scenario === 'plain' ? {} : secured, (nodes) => failOver(nodes, scenario));
+  console.table([rounded(row)]);
 }
