@@ -1,6 +1,14 @@
 /** The cost of TLS, with three node processes: `npx tsx bench/security.ts [commands] [renewals] [fail-over | SCENARIO]`. */
-import { type Cluster, connect, type ConnectOptions, DecoraftError, type Dialer, webSocketDialer } from 'decoraft/client';
+import {
+  type Cluster,
+  connect,
+  type ConnectOptions,
+  DecoraftError,
+  type Dialer,
+  webSocketDialer,
+} from 'decoraft/client';
 import { createSecret, createToken } from 'decoraft/server';
+import { randomUUID } from 'node:crypto';
 import { KeyValueClient } from '../examples/key-value/src/generated/key-value.client.js';
 import { until } from '../examples/key-value/src/node-process.js';
 import { measureLanes } from './lanes.js';
@@ -11,7 +19,7 @@ import { rounded } from './rounded.js';
 const VALUE = 'x'.repeat(256);
 const ROUNDS = 7;
 const RENEWALS = 1_000;
-const CLIENTS = 1_000;
+const CLIENTS = Number(process.env['CLIENTS'] ?? 1_000);
 const secret = createSecret();
 
 const open = (addresses: readonly string[], options: ConnectOptions) =>
@@ -65,10 +73,12 @@ const SCENARIOS = ['standby', 'cold', 'plain'] as const;
 async function failOver(addresses: readonly string[], scenario: (typeof SCENARIOS)[number]) {
   const credentials = scenario === 'plain' ? {} : { secret };
   await using admin = await open(addresses, credentials);
-  const leader = await until('a leader is known', async () => {
-    const info = await admin.info();
-    return info.members.find(({ id }) => id === info.leader)?.address;
-  });
+  const findLeader = () =>
+    until('a leader is known', async () => {
+      const info = await admin.info();
+      return info.members.find(({ id }) => id === info.leader)?.address;
+    });
+  const leader = await findLeader();
   const callNode = async (address: string, method: string): Promise<number> => {
     await using node = await open([address], credentials);
     return (await node.service('bench').call(method)) as number;
@@ -91,13 +101,15 @@ async function failOver(addresses: readonly string[], scenario: (typeof SCENARIO
     },
   };
   const clients: Cluster[] = [];
-  while (clients.length < CLIENTS) {
-    const token = credentials.secret && (await createToken({ secret, id: `user-${clients.length}` }));
+  const addClient = async (): Promise<void> => {
+    const token = credentials.secret && (await createToken({ secret, id: randomUUID() }));
     const client = await open([leader], { token, transport });
     await Promise.all([client.info(), getUsers(client).set('before', VALUE)]);
     clients.push(client);
-  }
+  };
+  while (clients.length < CLIENTS) await Promise.all(Array.from({ length: 10 }, addClient));
 
+  if ((await findLeader()) !== leader) console.log('The leader has changed meanwhile: a follower crashes.');
   const pid = await callNode(leader, 'pid');
   const before = await readCpuMs();
   process.kill(pid, 'SIGKILL');
@@ -117,7 +129,7 @@ async function failOver(addresses: readonly string[], scenario: (typeof SCENARIO
     scenario,
     firstMs: times[0],
     p50Ms: times[CLIENTS / 2],
-    p99Ms: times[CLIENTS * 0.99],
+    p99Ms: times[Math.floor(CLIENTS * 0.99)],
     ...counts,
     clientsCpuMs: after.clients - before.clients,
     nodesCpuMs: after.nodes - before.nodes,

@@ -128,6 +128,8 @@ export interface ClusterParts {
   readonly window: InFlightLimits;
   readonly token?: string | undefined;
   readonly interceptors: readonly Interceptor[];
+  /** Whether to stay connected to all members, so that a fail-over needs no TLS handshake and no authentication. */
+  readonly keepsStandbys: boolean;
   /** Replaces closing the pool: connections from {@link Cluster.group} share the pool of the first one. */
   readonly onClosed?: () => void;
 }
@@ -146,6 +148,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   readonly #closePool: () => void;
   readonly #groups: GroupConnections;
   readonly #nodes: NodeRouter;
+  readonly #keepsStandbys: boolean;
   readonly #lastSeen: LastSeenIndex;
   readonly #commands: CommandExecutor;
   readonly #queries: QueryExecutor;
@@ -183,6 +186,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     const service = serviceId(groupServiceName(group));
     const ports = { clock, random, closed: this.#closing.signal };
     this.groupName = group;
+    this.#keepsStandbys = parts.keepsStandbys;
     this.logger = logger === noopLogger ? undefined : logger;
     this.#interceptors = interceptors;
     this.#calls = new CallTracker(clock);
@@ -431,7 +435,9 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     const bytes = await this.#queries.callNode(address, INFO, 'info', options);
     const info = decodeValue(bytes) as GroupInfo;
     this.#lastSeen.note({ cluster: info.cluster, index: 0 });
-    this.#nodes.noteMembers(info.members.map((member) => member.address));
+    const members = info.members.map((member) => member.address);
+    this.#nodes.noteMembers(members);
+    if (this.#keepsStandbys) this.#nodes.connectStandbys(members);
     return toClusterInfo(info);
   }
 

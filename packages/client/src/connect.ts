@@ -150,6 +150,7 @@ export async function connect(addresses: readonly string[], options: ConnectOpti
       sessionTimeoutMs,
       window,
       interceptors,
+      keepsStandbys: (options.secret ?? options.token ?? options.tls) !== undefined,
     };
     return new Cluster({
       ...parts,

@@ -79,6 +79,12 @@ export class NodeRouter {
     );
   }
 
+  /** Opens the missing connections to members, unless none is connected: the client may only reach a proxy. */
+  connectStandbys(members: readonly string[]): void {
+    if (!members.some((address) => this.#getConnected(address))) return;
+    for (const address of members) this.#connectInBackground(address);
+  }
+
   #changeLeader(address: string): void {
     const previous = this.#lastLeader;
     this.#lastLeader = address;

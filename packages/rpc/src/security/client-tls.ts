@@ -1,6 +1,6 @@
-import { onAbort } from '@decoraft/base';
 import { X509Certificate } from 'node:crypto';
-import { isIP } from 'node:net';
+import { once } from 'node:events';
+import { connect as connectTcp, isIP } from 'node:net';
 import {
   checkServerIdentity,
   connect,
@@ -11,6 +11,7 @@ import {
 import { formatAddress, type HostAndPort } from '../connection.js';
 import type { DialCredentials, TlsFiles } from '../credentials.js';
 import { RpcError } from '../errors.js';
+import { ClientHandshakeQueue } from './handshake-queues.js';
 import {
   deriveKeys,
   explainCertificateError,
@@ -33,10 +34,7 @@ interface TlsProfile {
 
 const MAX_CACHED = 256;
 const profiles = new Map<string, Promise<TlsProfile>>();
-
-/** If many clients of one process shared the CPU equally, all their handshakes would time out together, forever. */
-const MAX_HANDSHAKES_PER_ADDRESS = 16;
-const queues = new Map<string, { running: number; readonly waiting: (() => void)[] }>();
+const handshakes = new ClientHandshakeQueue();
 
 interface Target extends HostAndPort {
   readonly signal: AbortSignal;
@@ -155,48 +153,33 @@ function remember<Value>(cache: Map<string, Value>, key: string, value: Value): 
 
 function resume(target: Target, { options, sessions }: TlsProfile): Promise<TLSSocket> {
   const address = formatAddress(target);
-  return runLimited(address, () => {
+  return handshakes.run(address, target.signal, () => {
     // Explicit, so that NODE_TLS_REJECT_UNAUTHORIZED cannot turn it off.
     const all = { ...options, rejectUnauthorized: true, session: sessions.get(address) };
     return handshake(target, all, (session) => remember(sessions, address, session));
   });
 }
 
-/** Runs attempts in order. A cancelled attempt fails at no cost. */
-async function runLimited(address: string, attempt: () => Promise<TLSSocket>): Promise<TLSSocket> {
-  const queue = queues.get(address) ?? { running: 0, waiting: [] };
-  queues.set(address, queue);
-  if (queue.running < MAX_HANDSHAKES_PER_ADDRESS) queue.running++;
-  else await new Promise<void>((resolve) => queue.waiting.push(resolve));
-  try {
-    return await attempt();
-  } finally {
-    const next = queue.waiting.shift();
-    if (next) next();
-    else if (--queue.running === 0) queues.delete(address);
-  }
-}
-
-function handshake(
+async function handshake(
   target: Target,
   options: ConnectionOptions,
   onSession?: (session: Buffer) => void,
 ): Promise<TLSSocket> {
   const { host, port, signal } = target;
-  return new Promise((resolve, reject) => {
-    signal.throwIfAborted();
-    const socket = connect({ ...options, host, port }).setNoDelay();
-    const release = onAbort(signal, () => socket.destroy(new Error('the attempt was cancelled')));
+  signal.throwIfAborted();
+  // TCP first: clients retry a node that is down, and preparing TLS would triple the cost of each attempt.
+  const tcp = connectTcp({ host, port, noDelay: true }).on('error', () => undefined);
+  let socket: TLSSocket | undefined;
+  try {
+    await once(tcp, 'connect', { signal });
+    socket = connect({ ...options, host, socket: tcp }).on('error', () => undefined);
     if (onSession) socket.on('session', onSession);
-    socket.on('error', (error: Error) => {
-      release();
-      reject(explain(error, formatAddress(target)));
-    });
-    socket.once('secureConnect', () => {
-      release();
-      resolve(socket);
-    });
-  });
+    await once(socket, 'secureConnect', { signal });
+    return socket;
+  } catch (thrown) {
+    (socket ?? tcp).destroy();
+    throw explain(thrown as Error, formatAddress(target));
+  }
 }
 
 function explain(cause: Error & { readonly code?: string }, address: string): Error {

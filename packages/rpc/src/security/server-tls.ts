@@ -8,6 +8,7 @@ import { RpcError } from '../errors.js';
 import type { RpcLimits } from '../limits.js';
 import type { RefusalLog } from './access.js';
 import type { Authority, IssuedCertificate } from './certificates.js';
+import { ServerHandshakeQueue } from './handshake-queues.js';
 import {
   type ClusterKeys,
   explainCertificateError,
@@ -20,8 +21,6 @@ import {
 const HANDSHAKE_RECORD = 0x16;
 const RECORD_HEADER_BYTES = 5;
 const MAX_HANDSHAKES = 4_096;
-/** A handshake takes milliseconds of CPU. Heartbeats of Raft must run in between, or the group loses its leader. */
-const HANDSHAKES_PER_TURN = 8;
 /** Stands for all server names outside the internal domain. */
 const PUBLIC = 'public';
 
@@ -57,11 +56,11 @@ export class ServerTls {
   #authorities: readonly Authority[] | undefined;
   #issued: IssuedCertificate | undefined;
   #loadedFiles = '';
-  /** Sockets whose ClientHello has arrived, in order. */
-  readonly #queue = new Map<Socket, Server | undefined>();
+  readonly #queue: ServerHandshakeQueue;
 
   constructor(options: ServerTlsOptions) {
     this.#options = options;
+    this.#queue = new ServerHandshakeQueue(options.clock);
   }
 
   /** The time at which the first certificate expires. */
@@ -145,6 +144,7 @@ export class ServerTls {
 
   /** Calls `serve` with the decrypted socket, or with the socket itself if its client does not use TLS. */
   accept(socket: Socket, serve: (socket: Socket) => void): void {
+    this.#queue.noteAccepted();
     const complete = this.#track(socket, serve);
     let header: Buffer | null = null;
     const read = (): void => {
@@ -162,19 +162,10 @@ export class ServerTls {
   }
 
   #enqueue(socket: Socket, server: Server | undefined): void {
-    if (this.#queue.size === 0) setImmediate(() => this.#startHandshakes());
-    this.#queue.set(socket, server);
-  }
-
-  #startHandshakes(): void {
-    let started = 0;
-    for (const [socket, server] of this.#queue) {
-      if (started === HANDSHAKES_PER_TURN) return void setImmediate(() => this.#startHandshakes());
-      this.#queue.delete(socket);
-      if (socket.destroyed) continue;
-      server?.emit('connection', socket);
-      started++;
-    }
+    const remove = this.#queue.add(() => {
+      if (!socket.destroyed) server?.emit('connection', socket);
+    });
+    socket.once('close', remove);
   }
 
   /** Limits handshakes in time and number. The oldest is closed, so that stalled ones cannot keep new clients out. */
