@@ -1,5 +1,7 @@
+import { CronJobs, Queues, RateLimits, ReplicatedMap, ResultStore } from '@decoraft/collections';
 import {
   CONFIGURATION_NAME,
+  createArgumentsEncoder,
   decodeResponse,
   encodeProposal,
   encodeSessionPositions,
@@ -38,6 +40,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { freePeers, until } from '../examples/key-value/src/node-process.js';
 import { Workspace } from '../packages/cli/test/command.js';
 import { encodeMessage } from '../packages/host/dist/raft-messages.js';
+import { SessionMonitor } from '../packages/host/dist/session-monitor.js';
 import { MemberRegistry } from '../packages/membership/dist/registry/generated/operations.js';
 import { Configuration, Master } from '@decoraft/service/standard';
 import { DeskClient } from './security/generated/desk.client.js';
@@ -135,6 +138,16 @@ describe('three nodes with a secret', () => {
     expect(await calls[0]).toBe('eve');
     expect(String(await vault.history())).not.toContain('stolen');
     await expect.poll(() => events, POLL).toEqual(['one', 'two']);
+  });
+
+  it('are all connected to a client that was given one address, before any fails', async () => {
+    const sockets = webSocketDialer({ shortcut: false });
+    const dial = vi.fn<Dialer['dial']>((...args) => sockets.dial(...args));
+    const { client } = await cluster.connect({ transport: { dial }, secret: cluster.secret }, [
+      cluster.peers['a']!,
+    ]);
+    const getDialled = () => client.info().then(() => new Set(dial.mock.calls.map(([address]) => address)));
+    await expect.poll(getDialled, POLL).toEqual(new Set(Object.values(cluster.peers)));
   });
 
   it('apply the roles of classes and services', async () => {
@@ -440,6 +453,57 @@ it('a refused first use of a machine upgrades nothing', async () => {
   expect(await readInfo()).not.toContain('added');
   expect(await added.write('key', 'text')).toBe('eve');
   expect(await readInfo()).toContain('added');
+});
+
+it('the session of a revoked principal ends long before the timeout that it chose', async () => {
+  const cluster = createCluster();
+  const revoked = new Set<string>();
+  const machine = new Vault();
+  await cluster.startAll({ isRevoked: ({ id }) => revoked.has(id), machines: { vault: machine } }, ['a']);
+  for (const id of ['ada', 'eve'])
+    await (
+      await cluster.connect({ token: await cluster.createToken(id, 'user') })
+    ).vault.write('key', 'text');
+  const expired = Reflect.get(SessionMonitor.prototype, 'expired');
+  // Skips 31 of the 600 seconds.
+  const spy = vi.spyOn(SessionMonitor.prototype, 'expired');
+  spy.mockImplementation(function (this: SessionMonitor, sessions, nowMs, isRevoked) {
+    return expired.call(this, sessions, nowMs + 31_000, isRevoked);
+  });
+  onTestFinished(() => spy.mockRestore());
+  revoked.add('eve');
+  await expect.poll(() => machine.history(), { timeout: 60_000 }).toContain('eve (user): left');
+  expect(machine.history()).not.toContain('ada (user): left');
+});
+
+it('authorize receives byte arguments as the command does, not as views of the request', () => {
+  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const map = new ReplicatedMap();
+  replica.register('map', map);
+  const { operations, types } = getOperations(map);
+  const encode = createArgumentsEncoder(
+    operations.find(({ name }) => name === 'set')!,
+    types,
+  )!;
+  const args = encode(['key', Uint8Array.of(1, 2), undefined])!;
+  let seen: unknown;
+  replica.machines.check(
+    'cmd',
+    { machine: machineId('map'), operation: operationId('set'), args },
+    (_, call) => {
+      seen = new Uint8Array((call.args[1] as Uint8Array).buffer);
+    },
+  );
+  expect(seen).toEqual(Uint8Array.of(1, 2));
+});
+
+it('ready-made machines for backends refuse the token of a user', () => {
+  const options = { principal: EVE };
+  expect(() => testMachine(new Queues(), options).onDelivered(1)).toThrow(DENIED);
+  expect(() => testMachine(new RateLimits(), options).reset('eve')).toThrow(DENIED);
+  expect(() => testMachine(new ResultStore(), options).get('payment')).toThrow(DENIED);
+  expect(() => testMachine(new CronJobs(), options).remove('billing')).toThrow(DENIED);
+  expect(testMachine(new RateLimits(), { principal: { id: 'api', roles: ['backend'] } }).size()).toBe(0);
 });
 
 describe('principals', () => {

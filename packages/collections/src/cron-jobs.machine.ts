@@ -87,6 +87,9 @@ interface Job {
  * On the nodes: `machines: { cron: new CronJobs() }`. In a client: `new Cron(cluster, 'cron')`.
  */
 export class CronJobs extends StateMachine {
+  /** Callers can redefine every job and take its runs, so the token of a user is not enough. */
+  static override readonly roles: readonly string[] = ['backend'];
+
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
 

@@ -68,6 +68,9 @@ const MAX_RECEIVERS = 10_000;
  * On the nodes: `machines: { queues: new Queues() }`. In a client: `new Queue<Task>(cluster, 'queues', 'mail')`.
  */
 export class Queues extends StateMachine {
+  /** A consumer can read the deliveries of all queues, so the token of a user is not enough. */
+  static override readonly roles: readonly string[] = ['backend'];
+
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
 

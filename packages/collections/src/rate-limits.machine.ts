@@ -41,6 +41,9 @@ interface Usage {
  * On the nodes: `machines: { limits: new RateLimits() }`. In a client: `new RateLimiter(cluster, 'limits', …)`.
  */
 export class RateLimits extends StateMachine {
+  /** Callers choose key and policy, so the token of a user is not enough. */
+  static override readonly roles: readonly string[] = ['backend'];
+
   /** Every command checks its conditions before its first visible change. */
   static override readonly transactional: boolean = false;
 

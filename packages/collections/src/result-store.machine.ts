@@ -44,6 +44,9 @@ interface StoredEntry extends Entry {
  * On the nodes: `machines: { pages: new ResultStore() }`. In a client: `new Cache(cluster, 'pages')`.
  */
 export class ResultStore extends StateMachine {
+  /** Callers can read and replace every result, so the token of a user is not enough. */
+  static override readonly roles: readonly string[] = ['backend'];
+
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
 

@@ -6,6 +6,7 @@ import {
   createDeferred,
   type Deferred,
   getErrorMessage,
+  type Principal,
   type Timer,
   type Wait,
 } from '@decoraft/base';
@@ -85,6 +86,8 @@ export interface GroupServiceOptions {
   readonly settings: HostSettings;
   /** This server's limit: see `RpcLimits`. */
   readonly maxMessageBytes: number;
+  /** Must not throw. */
+  readonly isRevoked: (principal: Principal) => boolean;
   /** Initial limits of a new group. */
   readonly limits?: Partial<GroupLimits> | undefined;
 }
@@ -287,7 +290,7 @@ export class GroupService implements Service {
     const nowMs = this.#clock.monotonicMs();
     if (!node?.isLeader || nowMs - this.#checkedMs < SESSION_CHECK_MS) return;
     this.#checkedMs = nowMs;
-    const sessions = this.#monitor.expired(node.replica.sessions.alive(), nowMs);
+    const sessions = this.#monitor.expired(node.replica.sessions.alive(), nowMs, this.#options.isRevoked);
     if (sessions.length > 0) this.#proposeInBackground(node, { kind: 'expire-sessions', sessions });
   }
 

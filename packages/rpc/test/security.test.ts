@@ -17,6 +17,7 @@ import {
   createFunctionService,
   encodeValue,
   openChannel,
+  RpcError,
   webSocketDialer,
   withContext,
 } from '@decoraft/rpc';
@@ -280,12 +281,21 @@ describe('tokens', () => {
 
   it('hides the token in errors of auth', async () => {
     const { log, pinned } = await serve({
-      auth: ({ token }) => Promise.reject(new Error(`no row for ${token}`)),
+      auth: ({ token }) => Promise.reject(new RpcError('Internal', `no row for ${token}`)),
     });
     await expect(open(pinned, { token: 'password' })).rejects.toThrow(
       "Unavailable: auth() failed; see the server's log",
     );
     expect(log()).toContain('no row for <token>');
+  });
+
+  it('refuses clients and survives if isRevoked is asynchronous', async () => {
+    const { address, log, server } = await serve({
+      isRevoked: () => Promise.reject(new Error('down')) as never,
+    });
+    await expect(open(address, { secret })).rejects.toThrow('isRevoked() failed');
+    expect(log()).toContain('must be synchronous');
+    expect(server.isRevoked({ id: 'ada', roles: [] })).toBe(false);
   });
 
   it.each(['expired', 'revoked'])(
@@ -417,6 +427,17 @@ describe('hostile clients', () => {
     socket.send(new Uint8Array(200_000), { fin: false });
     await expect.poll(() => socket.readyState, POLL).toBe(WebSocket.CLOSED);
     await who(open(address, { secret }), new Uint8Array(200_000));
+  });
+
+  it('cannot fill the log with invalid WebSocket frames', async () => {
+    const { address, log } = await serve();
+    for (let count = 0; count < 3; count++) {
+      const socket = new WebSocket(`ws://${address}`);
+      await once(socket, 'open');
+      socket.send('text', { mask: false });
+      await once(socket, 'close');
+    }
+    expect(log().match(/MASK must be set/g)).toHaveLength(1);
   });
 
   it('cannot block the listener with 1,000 half-open handshakes', async () => {

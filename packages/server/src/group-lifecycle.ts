@@ -173,6 +173,7 @@ export class GroupLifecycle implements GroupHost {
       service: this.service,
       settings: this.#settings,
       maxMessageBytes: server.limits.maxMessageBytes,
+      isRevoked: (principal) => server.isRevoked(principal),
       limits,
     });
     this.#group = new GroupState(new MemberDirectory(), this.replica);

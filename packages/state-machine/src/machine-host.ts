@@ -401,7 +401,8 @@ export class MachineDispatcher {
    */
   check(kind: 'cmd' | 'sub', call: Call, checkAccess?: CheckAccess): void {
     try {
-      const { args, operation, stage } = this.#resolve(kind, call, true);
+      // `authorize` must see the values that the command receives, and no views of the bytes that are logged.
+      const { args, operation, stage } = this.#resolve(kind, call, true, !checkAccess);
       if (checkAccess) this.#authorize(call, args, checkAccess);
       assertNotRetired(stage, operation);
       assertNotRetired(stage, stage.operations.get(operation.id) ?? operation);
@@ -567,10 +568,10 @@ export class MachineDispatcher {
    * code get the same result. If the group has not activated any, each replica uses the table of its code and skips
    * the contract check: the call was checked against the contract of its time, which is unknown now.
    */
-  #resolve(kind: 'cmd' | 'sub', call: Call, isCheckOnly = false) {
+  #resolve(kind: 'cmd' | 'sub', call: Call, isNew = false, isCheckOnly = false) {
     const stage = this.#getCallable(call.machine);
     const agreed = this.agreement.of(call.machine);
-    const byContract = isCheckOnly || agreed !== undefined;
+    const byContract = isNew || agreed !== undefined;
     const { args, operation } = decodeCall(kind, agreed ?? stage, call, this.#codec, byContract, isCheckOnly);
     return { stage, operation, args };
   }

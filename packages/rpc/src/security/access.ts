@@ -64,6 +64,13 @@ export interface Identity {
   readonly expiresAtMs: number;
 }
 
+/** Returns the result of a user's function. Throws for a promise, whose rejection must not end the process. */
+export function assertSynchronous(result: unknown): unknown {
+  if (!(result instanceof Promise)) return result;
+  result.catch(() => undefined);
+  throw new TypeError('it returned a promise, but must be synchronous');
+}
+
 /** Decides on every call. Returns the reason for a refusal, or `undefined` to allow the call. */
 function decide(
   rules: AccessRules,
@@ -77,11 +84,7 @@ function decide(
   if (roles && !roles.some((role) => principal.roles.includes(role))) {
     return `it needs the role ${roles.join(' or ') || 'admin'}; use a token with that role`;
   }
-  const verdict: unknown = rules.authorize ? rules.authorize(principal, call) : true;
-  if (verdict instanceof Promise) {
-    verdict.catch(() => undefined);
-    return 'authorize() returned a promise, but must be synchronous';
-  }
+  const verdict = rules.authorize ? assertSynchronous(rules.authorize(principal, call)) : true;
   return verdict === true ? undefined : "the server's authorize() refused it";
 }
 

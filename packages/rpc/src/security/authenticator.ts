@@ -9,7 +9,13 @@ import {
 import type { AcceptedConnection, VerifiedCertificate } from '../connection.js';
 import type { Secret, TlsFiles } from '../credentials.js';
 import { RpcError } from '../errors.js';
-import { type AccessRules, AuthenticatedCaller, type Identity, type RefusalLog } from './access.js';
+import {
+  type AccessRules,
+  assertSynchronous,
+  AuthenticatedCaller,
+  type Identity,
+  type RefusalLog,
+} from './access.js';
 import type { ClusterKeys } from './keys.js';
 import {
   type Claims,
@@ -49,7 +55,8 @@ export interface SecurityOptions extends AccessRules {
   readonly auth?: OpenIdOptions | Authenticate | undefined;
   /**
    * Called for each new connection of a client, and every second for each open one. Must be synchronous and fast. If
-   * it returns true or throws, the connection ends with its calls and event streams.
+   * it returns true or throws, the connection ends with its calls and event streams. The sessions of a revoked principal
+   * end within 30 s, whatever their timeout.
    */
   readonly isRevoked?: ((principal: Principal) => boolean) | undefined;
 }
@@ -105,13 +112,12 @@ export class Authenticator {
       if (reason !== undefined) throw new RpcError('Unauthenticated', reason);
       return identity;
     } catch (thrown) {
-      const isOwn = thrown instanceof RpcError;
-      const message = getErrorMessageWithoutCode(thrown);
-      const reason = isOwn
-        ? message
-        : `auth() failed: ${token ? message.replaceAll(token, '<token>') : message}`;
-      this.#refusals.log(`refused a connection: ${reason}`, connection.remoteAddress);
-      throw isOwn ? thrown : new RpcError('Unavailable', "auth() failed; see the server's log");
+      const error = RpcError.from(thrown);
+      this.#refusals.log(
+        `refused a connection: ${getErrorMessageWithoutCode(error)}`,
+        connection.remoteAddress,
+      );
+      throw error;
     }
   }
 
@@ -133,15 +139,22 @@ export class Authenticator {
     return reason;
   }
 
-  #findEnd({ expiresAtMs, node, principal }: Identity): string | undefined {
-    if (!(this.#clock.now() < expiresAtMs)) return EXPIRED_TOKEN;
+  /** Returns `undefined` if the user's function fails. Nodes cannot be revoked. */
+  isRevoked(principal: Principal): boolean | undefined {
+    if (principal.id.startsWith(`${RESERVED_PREFIX}node:`)) return false;
     try {
-      const isRevoked = node === undefined && this.#options.isRevoked?.(principal);
-      return isRevoked ? 'the principal is revoked; contact the operator of the cluster' : undefined;
+      return Boolean(assertSynchronous(this.#options.isRevoked?.(principal)));
     } catch (thrown) {
       this.#refusals.log(`isRevoked() failed: ${getErrorMessage(thrown)}`);
-      return "isRevoked() failed; see the server's log";
+      return undefined;
     }
+  }
+
+  #findEnd({ expiresAtMs, principal }: Identity): string | undefined {
+    if (!(this.#clock.now() < expiresAtMs)) return EXPIRED_TOKEN;
+    const isRevoked = this.isRevoked(principal);
+    if (isRevoked === undefined) return "isRevoked() failed; see the server's log";
+    return isRevoked ? 'the principal is revoked; contact the operator of the cluster' : undefined;
   }
 
   async #identify(
@@ -172,9 +185,24 @@ export class Authenticator {
       const keys = this.#keys.find((each) => each.pin === pin);
       return keys && verifyOwnToken(token, keys, this.#clock.now());
     }
-    if (typeof auth === 'function') return auth(credentials);
+    if (typeof auth === 'function') return this.#callAuth(auth, credentials);
     if (token !== undefined) return this.#openId?.verify(token, this.#clock.now());
     return certificate && { id: certificate.commonName, roles: [] };
+  }
+
+  /** Errors of the user's function may quote the token or internals, and the client is not authenticated yet. */
+  async #callAuth(auth: Authenticate, credentials: Credentials): Promise<Claims | undefined> {
+    const { remoteAddress, token } = credentials;
+    try {
+      return await auth(credentials);
+    } catch (thrown) {
+      const message = getErrorMessage(thrown);
+      this.#refusals.log(
+        `auth() failed: ${token ? message.replaceAll(token, '<token>') : message}`,
+        remoteAddress,
+      );
+      throw new RpcError('Unavailable', "auth() failed; see the server's log");
+    }
   }
 }
 

@@ -5,6 +5,7 @@ import {
   FairLimiter,
   type Logger,
   noopLogger,
+  type Principal,
   systemClock,
 } from '@decoraft/base';
 import type { AcceptedConnection, BoundListener, ConnectionEvents, Dialer, Listener } from '../connection.js';
@@ -118,7 +119,8 @@ export class RpcServer {
       logger,
       routes: this.#routes,
       tls,
-      requireTls: tls && !insecure ? refusals : undefined,
+      refusals,
+      requiresTls: tls !== undefined && !insecure,
       authenticates: authenticator !== undefined,
     });
     this.#listener = options.listener ?? (shortcut ? listenLocally(sockets) : sockets);
@@ -165,6 +167,11 @@ export class RpcServer {
    */
   async renewCertificates(): Promise<void> {
     await this.#security.tls?.refresh(true);
+  }
+
+  /** Returns the result of the option `isRevoked`; false if there is none, or if it throws. */
+  isRevoked(principal: Principal): boolean {
+    return this.#security.authenticator?.isRevoked(principal) === true;
   }
 
   /**

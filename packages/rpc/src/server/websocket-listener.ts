@@ -77,8 +77,10 @@ export interface WebSocketListenerOptions {
   /** Handlers of requests that are not WebSockets; none by default. */
   readonly routes?: HttpRoutes;
   readonly tls?: ServerTls | undefined;
-  /** If set, WebSockets from other machines need TLS, and refusals are logged here. */
-  readonly requireTls?: RefusalLog | undefined;
+  /** Whether WebSockets from other machines need TLS. */
+  readonly requiresTls?: boolean;
+  /** Logs the faults that any client can repeat. */
+  readonly refusals?: RefusalLog;
   /** Whether clients must authenticate before they may send large messages. */
   readonly authenticates?: boolean;
 }
@@ -119,8 +121,8 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
           warnings.log(origin, getRemoteAddress(request));
           return rejectUpgrade(socket, 403, `Origin ${origin} is not in this server's \`origins\`.\n`);
         }
-        if (options.requireTls && !isPrivate(request.socket)) {
-          options.requireTls.log(
+        if (options.requiresTls && !isPrivate(request.socket)) {
+          options.refusals?.log(
             'refused a connection without TLS: the client needs the secret or a token',
             getRemoteAddress(request),
           );
@@ -135,7 +137,7 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
             webSocket,
             getRemoteAddress(request),
             (connection) => accept(Object.assign(connection, security)),
-            options.logger,
+            options,
           );
         });
       });
@@ -253,14 +255,19 @@ function closeServer(server: Server, tls: ServerTls | undefined): Promise<void> 
 }
 
 /** Passes a WebSocket's events on. Errors close this connection and affect nothing else. */
-function adopt(webSocket: WebSocket, remoteAddress: string, accept: Accept, logger: Logger): void {
+function adopt(
+  webSocket: WebSocket,
+  remoteAddress: string,
+  accept: Accept,
+  { logger, refusals }: WebSocketListenerOptions,
+): void {
   const fail = (thrown: unknown) => {
     logger.log('error', `a connection failed: ${getErrorMessage(thrown)}`, { thrown, remoteAddress });
     webSocket.close(CloseCode.internalError, 'internal error');
   };
   let events: ConnectionEvents;
   // After an error, `ws` closes the connection itself with the appropriate code.
-  webSocket.on('error', (error) => logger.log('warn', error.message, { remoteAddress }));
+  webSocket.on('error', (error) => refusals?.log(error.message, remoteAddress));
   try {
     events = accept(new AcceptedWebSocket(webSocket, remoteAddress, () => events.drained()));
   } catch (thrown) {
