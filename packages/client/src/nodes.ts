@@ -48,6 +48,8 @@ export class NodeRouter {
   readonly #outOfServiceUntilMs = new Map<string, number>();
   /** Members learned from the cluster, used when no configured address responds. */
   #learned: ReadonlySet<string> = new Set();
+  /** Reconnected at each refresh of the members, so calls during a fail-over need not dial the failed one. */
+  #standbys: readonly string[] = [];
   #leader: string | undefined;
   /** The last known leader, even if it is in doubt now. */
   #lastLeader: string | undefined;
@@ -81,8 +83,8 @@ export class NodeRouter {
 
   /** Opens the missing connections to members, unless none is connected: the client may only reach a proxy. */
   connectStandbys(members: readonly string[]): void {
-    if (!members.some((address) => this.#getConnected(address))) return;
-    for (const address of members) this.#connectInBackground(address);
+    this.#standbys = members.some((address) => this.#getConnected(address)) ? members : [];
+    for (const address of this.#standbys) this.#connectInBackground(address);
   }
 
   #changeLeader(address: string): void {
@@ -184,7 +186,7 @@ export class NodeRouter {
     for (const address of configured) {
       const open = this.#getConnected(address);
       if (open) return open;
-      this.#connectInBackground(address);
+      if (!this.#standbys.includes(address)) this.#connectInBackground(address);
     }
     const others = this.#inService([...this.#learned]);
     for (const address of others) {

@@ -22,7 +22,7 @@ it('a server accepts connections first, but a flood of them cannot stop handshak
   for (let turn = 0; turn < 10; turn++) {
     expect(start).not.toHaveBeenCalled();
     queue.noteAccepted();
-    clock.advance(1);
+    clock.advance(10);
     await nextTurn();
   }
   expect(start).toHaveBeenCalledOnce();

@@ -6,7 +6,7 @@
 import { type Clock, onAbort } from '@decoraft/base';
 
 /** The longest time for which accepting connections delays handshakes. */
-const MAX_ACCEPTING_MS = 10;
+const MAX_ACCEPTING_MS = 100;
 
 /**
  * Starts one handshake per turn of the event loop. Turns must stay short: a connection needs about ten more until it is
