@@ -40,7 +40,11 @@ async function measure(queues: 'shared' | 'separate') {
   const startMs = Date.now();
   const connect = async (_: unknown, at: number): Promise<boolean> => {
     await sleep(at * ARRIVAL_INTERVAL_MS);
-    const pool = new ChannelPool({ secret, connectTimeoutMs: TIMEOUT_MS, backoff: { baseMs: 25, maxMs: 400 } });
+    const pool = new ChannelPool({
+      secret,
+      connectTimeoutMs: TIMEOUT_MS,
+      backoff: { baseMs: 25, maxMs: 400 },
+    });
     const address = `127.0.0.${queues === 'shared' ? 1 : at + 1}:${port}`;
     while (Date.now() - startMs < LIMIT_MS) if (await pool.channel(address).catch(() => false)) return true;
     return false;

@@ -497,6 +497,15 @@ it('authorize receives byte arguments as the command does, not as views of the r
   expect(seen).toEqual(Uint8Array.of(1, 2));
 });
 
+it('an open console issues no tokens in production, where a local proxy may hide its clients', async () => {
+  vi.stubEnv('NODE_ENV', 'production');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const cluster = createCluster();
+  await cluster.startAll({ console: 'open' }, ['a']);
+  const headers = { 'decoraft-console': '1' };
+  expect(await (await fetch(`http://${cluster.peers['a']}/console/token`, { headers })).text()).toBe('');
+});
+
 it('ready-made machines for backends refuse the token of a user', () => {
   const options = { principal: EVE };
   expect(() => testMachine(new Queues(), options).onDelivered(1)).toThrow(DENIED);

@@ -18,7 +18,10 @@ export interface TlsFiles {
 
 /** Proof of a client's identity. With any of these options, connections to `host:port` use TLS. */
 export interface ClientCredentials {
-  /** The secret of the cluster: grants the role `admin`, unless `token` is set. Not available in browsers. */
+  /**
+   * The secret of the cluster: grants the role `admin`, unless `token` is set. To act for a user, omit it:
+   * a token that is `undefined` would grant `admin`. Not available in browsers.
+   */
   readonly secret?: Secret | undefined;
   /**
    * An access token: from `decoraft token`, `createToken` or the provider in the server's `auth`. A function is

@@ -50,6 +50,8 @@ export function resolveConsoleMode(options: {
       'InvalidArgument',
       `DECORAFT_CONSOLE must be true, false or open, got '${variable}'`,
     );
+  // A proxy on the same computer, such as nginx with its defaults, would pass `admin` tokens to the internet.
+  if (mode === 'open' && process.env['NODE_ENV'] === 'production') return true;
   if (mode !== 'open' || isLoopback(splitAddress(options.listen, 'listen').host)) return mode;
   throw new DecoraftError(
     'InvalidArgument',

@@ -119,9 +119,8 @@ export class OpenIdVerifier {
         this.#keys = undefined;
         throw thrown;
       });
-      return await (
-        await this.#keys
-      )(header, token);
+      const getKey = await this.#keys;
+      return await getKey(header, token);
     } catch (cause) {
       if (/MATCHING_KEY|NOT_SUPPORTED/.test(String(Object(cause).code))) throw cause;
       throw new RpcError(
