@@ -3,7 +3,7 @@ import { exportJWK, generateKeyPair, type JWTPayload, SignJWT } from 'jose';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { type AddressInfo, connect, Socket } from 'node:net';
+import { type AddressInfo, connect, createServer as createTcpServer, Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls';
@@ -257,6 +257,23 @@ describe('certificates', () => {
       rejectUnauthorized: false,
     });
     await expect(once(outdated, 'secureConnect')).rejects.toBeInstanceOf(Error);
+  });
+
+  it('closes the socket of a cancelled handshake', async () => {
+    const silent = createTcpServer();
+    await once(silent.listen(0, '127.0.0.1'), 'listening');
+    onTestFinished(() => void silent.close());
+    const attempt = new AbortController();
+    const target = {
+      host: '127.0.0.1',
+      port: (silent.address() as AddressInfo).port,
+      signal: attempt.signal,
+    };
+    const connecting = connectVerified(target, { secret }, false);
+    const [socket] = (await once(silent, 'connection')) as [Socket];
+    await once(socket, 'data');
+    attempt.abort();
+    await Promise.all([expect(connecting).rejects.toThrow('cancelled'), once(socket, 'close')]);
   });
 
   it('resumes TLS sessions', async () => {

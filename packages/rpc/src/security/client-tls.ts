@@ -1,6 +1,6 @@
+import { onAbort } from '@decoraft/base';
 import { X509Certificate } from 'node:crypto';
-import { once } from 'node:events';
-import { connect as connectTcp, isIP } from 'node:net';
+import { connect as connectTcp, isIP, type Socket } from 'node:net';
 import {
   checkServerIdentity,
   connect,
@@ -168,18 +168,20 @@ async function handshake(
   const { host, port, signal } = target;
   signal.throwIfAborted();
   // TCP first: clients retry a node that is down, and preparing TLS would triple the cost of each attempt.
-  const tcp = connectTcp({ host, port, noDelay: true }).on('error', () => undefined);
-  let socket: TLSSocket | undefined;
-  try {
-    await once(tcp, 'connect', { signal });
-    socket = connect({ ...options, host, socket: tcp }).on('error', () => undefined);
-    if (onSession) socket.on('session', onSession);
-    await once(socket, 'secureConnect', { signal });
-    return socket;
-  } catch (thrown) {
-    (socket ?? tcp).destroy();
-    throw explain(thrown as Error, formatAddress(target));
-  }
+  const tcp = connectTcp({ host, port, noDelay: true });
+  await waitFor(tcp, 'connect', target);
+  const socket = connect({ ...options, host, socket: tcp });
+  if (onSession) socket.on('session', onSession);
+  await waitFor(socket, 'secureConnect', target);
+  return socket;
+}
+
+/** Keeps its error listener, so that a reset before the socket's next user cannot end the process. */
+function waitFor(socket: Socket, event: 'connect' | 'secureConnect', target: Target): Promise<void> {
+  const release = onAbort(target.signal, () => socket.destroy(new Error('the attempt was cancelled')));
+  return new Promise<void>((resolve, reject) => {
+    socket.once(event, resolve).on('error', (error) => reject(explain(error, formatAddress(target))));
+  }).finally(release);
 }
 
 function explain(cause: Error & { readonly code?: string }, address: string): Error {
