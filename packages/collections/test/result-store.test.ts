@@ -4,7 +4,7 @@ import { seeds } from '../../../test/support/seeds.js';
 import { sleep } from '../src/calls.js';
 import { Cache, IdempotencyKeys } from '../src/client.js';
 import { ResultStore } from '../src/index.js';
-import { MORTAL, runScenario, useProductionMode } from './support/scenario.js';
+import { MORTAL, runScenario } from './support/scenario.js';
 
 it('a cache keeps its limits of entries, bytes and time', () =>
   runScenario(async ({ client }) => {
@@ -86,7 +86,6 @@ it('an attempt that throws does not hide an earlier, interrupted one', () => {
 });
 
 it.each(seeds(1))('all callers of a key receive one result while nodes fail: seed %i', async (seed) => {
-  useProductionMode();
   const results = new Map<number, number>();
   await simulate({
     seed,
