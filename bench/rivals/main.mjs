@@ -177,8 +177,9 @@ async function startRedis(address, ...flags) {
   });
 }
 
+const printRow = (cells) => console.log(`| ${cells.join(' | ')} |`);
+
 async function printTable(sides) {
-  const printRow = (cells) => console.log(`| ${cells.join(' | ')} |`);
   printRow(['Measure', 'Rival', ...Object.keys(sides)]);
   printRow(['---', '---', ...Object.keys(sides).map(() => '--:')]);
   for (const [title, rival, run] of ROWS) {
