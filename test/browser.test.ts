@@ -71,6 +71,8 @@ describe('a page in Chromium', () => {
   it('writes, reads and receives every event once and in order while the leader is killed', async (context) => {
     const page = await openTestPage(context);
     const cluster = later(await ProcessCluster.start({ more: { origins: [server.origin] } }));
+    // Chromium delays further WebSockets after each one that fails, so the nodes must run first.
+    await cluster.leader();
     await page.evaluate(`page.connect(${JSON.stringify(cluster.addresses)})`);
     await page.evaluate('page.write(1, 50)');
     const writing = page.evaluate('page.write(51, 150)');

@@ -9,7 +9,7 @@ let users: KeyValueClient;
 
 const page = {
   async connect(addresses: readonly string[], token?: string): Promise<void> {
-    cluster = await connect(addresses, { token });
+    cluster = await connect(addresses, { token, connectTimeoutMs: 60_000 });
     users = new KeyValueClient(cluster, 'users').with({ timeoutMs: 30_000 });
     await users.onKeyInserted('news', (value) => pushed.push(value));
   },
