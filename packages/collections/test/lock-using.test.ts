@@ -30,10 +30,12 @@ it('a lock of several names is granted as a whole, in order of arrival, and with
     const impatient = lock('a', 'b').acquire({ waitMs: 500 }).catch(String);
     await lock('a').using(async () => expect(await impatient).toContain('lock a, b: timed out'));
 
+    const alsoHeld = await lock('a').acquire();
     const order: string[] = [];
     const locks = [lock('a', 'b'), lock('b', 'a', 'a'), lock('a')];
     const used = Promise.all(locks.map((each) => each.using(() => order.push(each.name))));
     await sleep(500);
+    await alsoHeld.release();
     expect([order, await lock('a').holder(), await lock('a', 'b').waiting()]).toEqual([[], undefined, 3]);
     await held.release();
     await used;
