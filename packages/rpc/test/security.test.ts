@@ -296,6 +296,11 @@ describe('tokens', () => {
     expect(auth).toHaveBeenCalledOnce();
   });
 
+  it('explains why a foreign or damaged token cannot verify the server', async () => {
+    const token = `Bearer ${await tokenFor('ada')}`;
+    await expect(open((await serve()).address, { token })).rejects.toThrow('the token is not from');
+  });
+
   it('hides the token in errors of auth', async () => {
     const { log, pinned } = await serve({
       auth: ({ token }) => Promise.reject(new RpcError('Internal', `no row for ${token}`)),

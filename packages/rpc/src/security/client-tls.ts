@@ -57,7 +57,14 @@ export async function connectTls(
   const pin =
     credentials.pin ?? (token === undefined || isUrl || tls ? undefined : await readTokenPin(token));
   if (pin !== undefined) return resume(target, await getPinnedProfile(target, pin));
-  return resume(target, await getFilesProfile(target, tls ?? {}));
+  if (tls || isUrl) return resume(target, await getFilesProfile(target, tls ?? {}));
+  return resume(target, await getFilesProfile(target, {})).catch((cause: unknown) => {
+    if (!(cause instanceof RpcError && cause.message.includes('is not trusted'))) throw cause;
+    const message =
+      `the token is not from \`npx decoraft token\`, and ${formatAddress(target)} has no public certificate; ` +
+      'check the token, or append # and the output of `npx decoraft secret --pin` to the address';
+    throw new RpcError('Unauthenticated', message, { cause });
+  });
 }
 
 /** Tries the secrets in order: during a rotation, some servers only have the old one. */
