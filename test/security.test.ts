@@ -465,14 +465,14 @@ it('the session of a revoked principal ends long before the timeout that it chos
       await cluster.connect({ token: await cluster.createToken(id, 'user') })
     ).vault.write('key', 'text');
   const expired = Reflect.get(SessionMonitor.prototype, 'expired');
-  // Skips 31 of the 600 seconds.
+  // Each check skips 31 s, up to half of the timeout: a new term would restart the count.
   const spy = vi.spyOn(SessionMonitor.prototype, 'expired');
   spy.mockImplementation(function (this: SessionMonitor, sessions, nowMs, isRevoked) {
-    return expired.call(this, sessions, nowMs + 31_000, isRevoked);
+    return expired.call(this, sessions, nowMs + 31_000 * Math.min(10, spy.mock.calls.length), isRevoked);
   });
   onTestFinished(() => spy.mockRestore());
   revoked.add('eve');
-  await expect.poll(() => machine.history(), { timeout: 60_000 }).toContain('eve (user): left');
+  await expect.poll(() => machine.history(), POLL).toContain('eve (user): left');
   expect(machine.history()).not.toContain('ada (user): left');
 });
 

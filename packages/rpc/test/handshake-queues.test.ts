@@ -9,7 +9,7 @@ it('a server starts one handshake per turn, the newest first, and none that was 
   const removers = [0, 1, 2, 3].map((id) => queue.add(() => started.push(id)));
   await nextTurn();
   expect(started).toEqual([3]);
-  for (const id of [1, 3]) removers[id]!();
+  for (const id of [1, 3]) removers[id]?.();
   for (let turn = 0; turn < 3; turn++) await nextTurn();
   expect(started).toEqual([3, 2, 0]);
 });
@@ -39,7 +39,7 @@ it('a client runs 16 handshakes per address, then the newest first, and none tha
       return response.promise;
     }),
   );
-  controllers[17]!.abort(new Error('timed out'));
+  controllers[17]?.abort(new Error('timed out'));
   await expect(attempts[17]).rejects.toThrow('timed out');
   await queue.run('other:1', new AbortController().signal, async () => undefined);
   expect(started).toHaveLength(16);
