@@ -106,8 +106,7 @@ export async function callGroup(
     if (isTransient(thrown) && !isOverloaded(thrown)) nodes.doubtLeader(route.address);
     if (DecoraftError.from(thrown).code === 'DeadlineExceeded') {
       nodes.noteSilent(route.address);
-      // The connection may be dead, which the keep-alive notices much later. The next call opens a new one.
-      if (options.timeoutMs >= ATTEMPT_TIMEOUT_MS) route.channel.closeWhenIdle();
+      if (options.timeoutMs >= ATTEMPT_TIMEOUT_MS) nodes.doubtConnection(route);
     }
     if (hasFlag(thrown, 'isCutOff')) nodes.noteSilent(route.address);
     nodes.noteLeader(getLeaderHint(thrown));

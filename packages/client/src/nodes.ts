@@ -98,6 +98,22 @@ export class NodeRouter {
     if (this.#leader === address) this.#leader = undefined;
   }
 
+  /**
+   * Closes a connection that may be dead, which the keep-alive notices much later. Keeps it if calls can use a standby
+   * meanwhile: the node may only be overloaded, and handshakes of all its clients would keep it so.
+   */
+  doubtConnection({ address, channel }: Route): void {
+    if (!this.#standbys.some((other) => other !== address && this.#getConnected(other)))
+      channel.closeWhenIdle();
+  }
+
+  /** Replaces the route to a silent node by a standby, if there is one. */
+  #avoidSilent(route: Route): Route {
+    if (!this.#isSilent(route.address)) return route;
+    const others = this.#inService(this.#standbys).filter((address) => !this.#isSilent(address));
+    return others.map((address) => this.#getConnected(address)).find(Boolean) ?? route;
+  }
+
   /** Avoids a node that did not respond in time for a while. */
   noteSilent(address: string): void {
     this.#silentSinceMs.set(address, this.#clock.monotonicMs());
@@ -185,13 +201,13 @@ export class NodeRouter {
     const configured = this.#rotateConfigured();
     for (const address of configured) {
       const open = this.#getConnected(address);
-      if (open) return open;
+      if (open) return this.#avoidSilent(open);
       if (!this.#standbys.includes(address)) this.#connectInBackground(address);
     }
     const others = this.#inService([...this.#learned]);
     for (const address of others) {
       const open = this.#getConnected(address);
-      if (open) return open;
+      if (open) return this.#avoidSilent(open);
     }
     try {
       return await this.#findAnyRoute(configured, others, signal);

@@ -42,7 +42,7 @@ export class LossyGroup {
   get nodes(): NodeRouter {
     const route: Route = {
       address: 'a:1',
-      channel: { call: this.#call, closeWhenIdle: () => undefined } as unknown as Channel,
+      channel: { call: this.#call } as unknown as Channel,
     };
     const find = async (): Promise<Route> => {
       await this.#after(this.#random() * 30);
@@ -53,6 +53,7 @@ export class LossyGroup {
       noteLeader: () => undefined,
       doubtLeader: () => undefined,
       noteSilent: () => undefined,
+      doubtConnection: () => undefined,
       noteError: () => undefined,
       toAny: find,
       toLeader: find,
