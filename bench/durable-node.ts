@@ -15,7 +15,7 @@ const node = await startNode({
   machines: { users: new KeyValue() },
   services: {
     bench: createFunctionService({
-      statistics: () => node.raft.log && getStatistics(node.raft.log),
+      statistics: () => ({ fdatasyncs: node.raft.log && getStatistics(node.raft.log)?.fdatasyncs }),
       cpuMicroseconds: () => process.cpuUsage().user + process.cpuUsage().system,
       renewCertificates: (): Promise<void> => node.server.renewCertificates(),
       pid: () => process.pid,

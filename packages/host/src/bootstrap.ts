@@ -60,6 +60,9 @@ import type { RaftNode } from './raft-node.js';
  * while a, which has all the data, is down. Once every node of the list has run, this requires the loss of a majority
  * of the disks. A list given as text avoids the risk: all its nodes must respond before a cluster is created. For DNS
  * names, see docs/operations/deploy.md.
+ *
+ * Rule 3 proves that no leader has been elected, but not that no candidate is still counting votes. With five or more
+ * initial members, a node that loses its disk and restarts within one candidacy of the first election can vote twice.
  */
 
 /** Query of a node with an empty disk to the other nodes of its list. */

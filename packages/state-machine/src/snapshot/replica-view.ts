@@ -45,11 +45,8 @@ export class ReplicaView {
   constructor({ comparedHead, externalHashes, head, index, parts }: ReplicaViewOptions) {
     this.index = index;
     this.#parts = parts;
-    this.#hashes = [
-      { machine: MASTER_MACHINE, hash: new Hasher128().update(comparedHead).digest() },
-      ...externalHashes,
-    ];
-    this.#steps = this.#read(head);
+    this.#hashes = [...externalHashes];
+    this.#steps = this.#read(head, comparedHead);
   }
 
   /**
@@ -126,7 +123,7 @@ export class ReplicaView {
     );
   }
 
-  *#read(head: Uint8Array): Generator<Step, void, Uint8Array | undefined> {
+  *#read(head: Uint8Array, comparedHead: Uint8Array): Generator<Step, void, Uint8Array | undefined> {
     const chunks = new FixedSizeChunker(CHUNK_BYTES);
     chunks.add(headBytes(head));
     for (const { close, machine, source } of this.#parts) {
@@ -144,6 +141,8 @@ export class ReplicaView {
       this.#hashes.push({ machine, hash: hasher.digest() });
       close();
     }
+    // Hashed last: with many sessions, encoding the head has filled the first turn.
+    this.#hashes.unshift({ machine: MASTER_MACHINE, hash: new Hasher128().update(comparedHead).digest() });
     chunks.add(imageEnd());
     this.#isComplete = true;
     for (let chunk = chunks.full() ?? chunks.rest(); chunk; chunk = chunks.full() ?? chunks.rest()) {
