@@ -1,3 +1,4 @@
+import { createDeferred } from '@decoraft/base';
 import type { Index } from '@decoraft/raft';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { hostname, tmpdir } from 'node:os';
@@ -8,6 +9,8 @@ import { batch, NODE_A } from './support/entries.js';
 import { CONFIGURATION } from './support/snapshots.js';
 
 const COMPACTED_ROUNDS = 60;
+/** Fills fewer segments than an inspection has attempts. A writer without a limit can outrun it on a busy computer. */
+const MAX_ENTRIES_PER_ROUND = 120;
 
 async function* chunk(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   yield bytes;
@@ -23,9 +26,10 @@ it('a directory that is written, compacted and recycled during inspection never 
   const directory = join(mkdtempSync(join(tmpdir(), 'decoraft-inspect-')), 'data');
   onTestFinished(() => rmSync(join(directory, '..'), { recursive: true, force: true }));
   const log = await durableStorage(directory, { segmentBytes: 4_096 }).open({ nodeId: NODE_A });
-  const progress = { isEnded: false, durable: 0 };
+  const progress = { isEnded: false, durable: 0, limit: 0, resumed: createDeferred<void>() };
   const write = async (): Promise<void> => {
     for (let index = 1; !progress.isEnded; index++) {
+      if (index > progress.limit) await (progress.resumed = createDeferred()).promise;
       await log.append(batch(index, index, 1, 300));
       progress.durable = index;
       if (index % 100 !== 0) continue;
@@ -35,14 +39,18 @@ it('a directory that is written, compacted and recycled during inspection never 
     }
   };
   const writing = write();
-  onTestFinished(async () => {
+  const stopWriting = (): Promise<void> => {
     progress.isEnded = true;
-    await writing;
-  });
+    progress.resumed.resolve();
+    return writing;
+  };
+  onTestFinished(stopWriting);
   let last = 0;
   let compacted = 0;
   for (let round = 0; compacted < COMPACTED_ROUNDS; round++) {
     const before = progress.durable;
+    progress.limit = before + MAX_ENTRIES_PER_ROUND;
+    progress.resumed.resolve();
     const { damages, lock, log: found } = await inspected(directory, round % 2 === 0);
     expect(damages).toEqual([]);
     expect(lock).toEqual({ kind: 'held', holder: `process ${process.pid} on ${hostname()}` });
@@ -51,8 +59,7 @@ it('a directory that is written, compacted and recycled during inspection never 
     last = found?.lastIndex ?? 0;
     if (found && found.compactedUpTo > 0) compacted++;
   }
-  progress.isEnded = true;
-  await writing;
+  await stopWriting();
   await log.close();
   expect((await inspected(directory, true)).lock.kind).toBe('free');
 });
