@@ -231,6 +231,8 @@ export const THEMES: Readonly<Record<Theme, ThemeOptions>> = {
     ...DEFAULTS,
     nodes: [3],
     stress: true,
+    // A snapshot would carry a follower past an entry that never reaches it.
+    snapshotEntries: [100_000],
     durationMs: 3_000,
     faults: only({ transfer: 2, kill: 1 }),
   },
