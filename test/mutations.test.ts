@@ -1,9 +1,11 @@
+import { simulate } from '@decoraft/testing';
 import { describe, expect, test } from 'vitest';
 import { hunt } from './mutations/hunt.js';
 import { countOccurrences, Mutant } from './mutations/mutant.js';
 import type { Mutation } from './mutations/mutation.js';
 import { MUTATIONS } from './mutations/mutations.js';
 import { readResults, type Result } from './mutations/results.js';
+import { createWorld } from './mutations/world/world.js';
 import { scaled } from './support/seeds.js';
 
 const MAX_SEEDS = 2_000;
@@ -50,6 +52,12 @@ describe('the fastest mutations of different themes', () => {
     const message = `to update its seed: npm run mutations -- --only '${name}'`;
     expect(await brokenAt(mutation, mutation, seed), message).toBe(caughtBy);
     expect(await brokenAt(undefined, mutation, seed)).toBeUndefined();
+  });
+});
+
+describe('seeds at which the unmodified code once failed', () => {
+  test('a client that cannot reach the leader moves its event stream away from a dead node', async () => {
+    await expect(simulate(createWorld('members', 512))).resolves.toMatchObject({ seed: 512 });
   });
 });
 

@@ -157,6 +157,8 @@ export interface SessionKeepAliveOptions extends GroupCallContext {
   readonly positions: (which: 'changed' | 'all') => readonly SubscriptionPosition[];
   /** The node at `address` responded as the leader. */
   readonly onLeader: (address: string) => void;
+  /** Called with a follower that has forwarded a heartbeat to the leader. */
+  readonly onRelayed: (address: string) => void;
   /** The node at `address` did not respond in time. */
   readonly onTimeout: (address: string) => void;
   /** The cluster has expired the session. */
@@ -236,6 +238,7 @@ export class SessionKeepAlive {
       await route.channel.call(service, method, request, { timeoutMs: HEARTBEAT_TIMEOUT_MS });
       this.#lastReceiver = route.address;
       if (route.insteadOf === undefined) onLeader(route.address);
+      else this.#options.onRelayed(route.address);
       return false;
     } catch (thrown) {
       const error = DecoraftError.from(thrown);
