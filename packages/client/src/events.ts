@@ -224,7 +224,7 @@ export class EventDispatcher implements SubscriptionFeed {
       positions: (which) => this.#getConsumedPositions(which),
       onLeader: (address) => this.#reader.follow(address),
       onRelayed: (address) => {
-        // Any follower may serve the stream. One that has not responded yet may be dead.
+        // Any follower may serve the stream, but a node that has not responded yet may be dead.
         if (!this.#reader.isLive) this.#reader.follow(address);
       },
       onTimeout: (address) => this.#reader.suspect(address),
