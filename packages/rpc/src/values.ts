@@ -25,6 +25,7 @@ export function encodeValue(value: unknown): Uint8Array {
  * Decodes the output of {@link encodeValue} from an untrusted source. The result contains no views of `bytes`.
  *
  * @throws RpcError `InvalidArgument` with the offset of the first byte that is malformed or above the limits.
+ *   In browsers, only the stack limits the depth, and only the size of `bytes` limits the items.
  */
 export function decodeValue(bytes: Uint8Array): unknown {
   try {

@@ -75,14 +75,14 @@ export function addConsole(
         transport: server.dialAsNode(raft.id),
       }),
   });
+  const isDirect = (request: HttpRequest): boolean =>
+    isLocalRequest(request) || (server.authenticates && request.isEncrypted);
   const isAllowed = (request: HttpRequest): boolean => {
     const isListed = origins.some((origin) => new URL(origin).host === request.headers['host']);
-    return isLocalRequest(request) || (server.authenticates && (request.isEncrypted || isListed));
+    return isDirect(request) || (server.authenticates && isListed);
   };
   server.register(CONSOLE_SERVICE, service);
-  server.acceptOwnPages(
-    (request) => isLocalRequest(request) || (server.authenticates && request.isEncrypted),
-  );
+  server.acceptOwnPages(isDirect);
   server.route('/console', (request) =>
     isAllowed(request)
       ? servePage(request)

@@ -68,7 +68,6 @@ export {
   type Subscriptions,
 } from './subscriptions.js';
 export type { PublishedEvent, Subscription, Topic } from './topic.js';
-export type { CommandObserver } from './run-command.js';
 export { areEqualOutcomes, type WatchedResult } from './live-queries.js';
 export type { CallTable } from './machine-versions.js';
-export { type CommandPosition, decodeCall } from './run-command.js';
+export { type CommandObserver, type CommandPosition, decodeCall } from './run-command.js';

@@ -228,7 +228,9 @@ export class Timers {
     let last: Timer | undefined;
     for (const { waiting } of this.#byMachine.values()) {
       for (const timer of waiting.values()) {
-        if ((last && compareTurns(timer, last) > 0) || next.push(timer) < 2 * limit) continue;
+        if (last && compareTurns(timer, last) > 0) continue;
+        next.push(timer);
+        if (next.length < 2 * limit) continue;
         next = next.toSorted(compareTurns).slice(0, limit);
         last = next.at(-1);
       }

@@ -104,7 +104,9 @@ describe('group commit', () => {
     const inMemory = await memoryStorage().open({ nodeId: NODE_A });
     expect(getStatistics(inMemory)).toBeUndefined();
     const durable = await openOn(new SimulatedDisk());
-    expect(getStatistics(durable)).toMatchObject({
+    expect(getStatistics(durable)).toEqual({
+      flushDuration: expect.objectContaining({ count: 0 }) as unknown,
+      flushingMs: 0,
       fdatasyncs: 0,
       appendedEntries: 0,
       appendedBytes: 0,
