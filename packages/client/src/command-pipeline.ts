@@ -227,7 +227,9 @@ export class CommandPipeline {
     { address }: Route,
   ): void {
     const { cluster, leaderAddress, replies } = response;
-    this.#options.nodes.noteLeader(leaderAddress ?? address);
+    const { nodes } = this.#options;
+    if (leaderAddress === undefined) nodes.confirmLeader(address);
+    else nodes.noteLeader(leaderAddress);
     let at = 0;
     for (const command of batch) {
       const reply = replies[at++];

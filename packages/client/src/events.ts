@@ -230,6 +230,8 @@ export class EventDispatcher implements SubscriptionFeed {
       onTimeout: (address) => this.#reader.suspect(address),
       onExpired,
     });
+    // Stream and heartbeat may both hang on a dead node.
+    options.nodes.onLeaderConfirmed = (address) => this.#reader.follow(address);
     commands.onExpired(({ error }) => this.#endAll(error));
   }
 

@@ -37,6 +37,7 @@ export interface Route {
  * one address, such as a load balancer: nodes forward requests to the leader.
  */
 export class NodeRouter {
+  onLeaderConfirmed: ((address: string) => void) | undefined;
   readonly #configured: readonly string[];
   readonly #pool: ChannelPool;
   readonly #clock: Clock;
@@ -72,6 +73,13 @@ export class NodeRouter {
     // Hot path: called for every response.
     if (this.#configured.includes(address) || this.#learned.has(address)) return;
     this.noteMembers([...this.#learned, address]);
+  }
+
+  /** Records that a node has itself answered a command as the leader. */
+  confirmLeader(address: string): void {
+    this.noteLeader(address);
+    this.#unreachableSinceMs.delete(address);
+    this.onLeaderConfirmed?.(address);
   }
 
   /** Records the current members, to be used when all configured addresses are gone. */

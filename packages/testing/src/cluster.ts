@@ -195,6 +195,11 @@ export class SimulatedCluster {
     return known.length === 1 && known[0] === node;
   }
 
+  /** Whether the operator has stopped this node, or is stopping it. */
+  isHeldDown(node: SimulatedNode): boolean {
+    return this.#heldDown.has(node.id);
+  }
+
   startAll(): void {
     this.#heldDown.clear();
     for (const node of this.nodes) node.start();

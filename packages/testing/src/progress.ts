@@ -95,11 +95,11 @@ export class Progress {
     await this.#within(world.nowMs, HAND_OVER, 'leader', () => cluster.leader !== undefined);
   }
 
-  /** Sends a new command through every client that can reach a node. */
+  /** Sends a new command through every client that was given the address of a running node. */
   #probe(): readonly ClientMonitor[] {
     const { clients, cluster } = this.#options;
-    const existing = new Set(cluster.addresses);
-    const reaching = clients.filter(({ addresses }) => addresses.some((address) => existing.has(address)));
+    const running = cluster.nodes.filter((node) => !cluster.isHeldDown(node));
+    const reaching = clients.filter(({ addresses }) => running.some(({ address }) => addresses.includes(address)));
     const monitors = reaching.map(({ monitor }) => monitor);
     for (const monitor of monitors) monitor.probe();
     return monitors;

@@ -49,6 +49,12 @@ export const MEMBERSHIP: readonly Mutation[] = [
     file: 'packages/raft/src/configuration.ts',
     find: '    becomeFollower(state, term, NO_NODE);\n',
     replace: '',
+    // Otherwise a leader removes itself only after a failed transfer, which is rare.
+    also: {
+      file: 'packages/host/src/raft-node.ts',
+      find: 'await this.#handOverBeforeRemoval();',
+      replace: 'void 0;',
+    },
   },
   {
     name: 'a snapshot has no configuration',
