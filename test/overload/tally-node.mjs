@@ -2,6 +2,7 @@
  * A node with a {@link Tally}: `node tally-node.mjs ID DATA_DIR PEERS_AS_JSON [{"settings":…,"limits":…,"flushMs":…,"lifeMs":…}]`.
  * `flushMs` delays every flush. The node exits after `lifeMs`, even if its parent has died.
  */
+import { readFileSync } from 'node:fs';
 import { systemClock, systemRandom } from '@decoraft/base';
 import { assembleNode, durableStorage, stderrLogger, createFunctionService } from 'decoraft/server';
 import { slowDisk } from './slow-disk.mjs';
@@ -23,8 +24,14 @@ const counting = (next) => async (request) => {
   }
 };
 
+/** On Linux, `maxRSS` starts at the size of the parent process, which depends on the tests that ran before. */
+function getPeakKibibytes() {
+  const status = process.platform === 'linux' ? readFileSync('/proc/self/status', 'utf8') : '';
+  return Number(/VmHWM:\s*(\d+)/.exec(status)?.[1] ?? process.resourceUsage().maxRSS);
+}
+
 const state = () => {
-  const peak = process.resourceUsage().maxRSS * 1_024;
+  const peak = getPeakKibibytes() * 1_024;
   return { rss: process.memoryUsage.rss(), peak, requested, refused };
 };
 
