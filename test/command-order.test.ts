@@ -77,6 +77,17 @@ describe('concurrent commands of one client are applied in the order in which th
   });
 });
 
+describe('a single command', () => {
+  it('takes one turn of the event loop for each of its four messages', async () => {
+    await cluster.during(counter.add(1));
+    for (let turns = 0; turns < 20; turns++) await turn();
+    let result: number | undefined;
+    void counter.add(1).then((value) => (result = value));
+    for (let turns = 0; turns < 4; turns++) await turn();
+    expect(result).toBe(2);
+  });
+});
+
 describe('a cancelled command', () => {
   it('leaves no gap: later commands are applied in order, and the cancelled one before them or never', async () => {
     await cluster.during(counter.add(1));
@@ -86,8 +97,8 @@ describe('a cancelled command', () => {
       const impatient = counter.with({ signal: controller.signal });
       const first = issue(3);
       const given = impatient.add(1).then(
-        () => 'answered',
-        () => 'given up',
+        () => (controller.signal.aborted ? 'answered after the abort' : 'answered'),
+        () => 'cancelled',
       );
       const last = issue(3);
       for (let turns = 0; turns < round % 5; turns++) await turn();
@@ -96,7 +107,7 @@ describe('a cancelled command', () => {
       const answers = await cluster.during(Promise.all([...first, ...last]));
       const happened = (answers[3] ?? 0) - (answers[2] ?? 0) - 1;
       expect([0, 1]).toContain(happened);
-      expect(await given).toBe(round % 3 === 0 || happened === 0 ? 'given up' : await given);
+      expect(happened === 0 ? ['cancelled'] : ['cancelled', 'answered']).toContain(await given);
       expect(answers).toEqual([...places(3, before + 1), ...places(3, before + 4 + happened)]);
       expect(await cluster.during(counter.with({ consistency: 'linearizable' }).current())).toBe(
         before + 6 + happened,

@@ -49,10 +49,39 @@ export function backoff(attempt: number, options: BackoffOptions, random: Random
   return random() * Math.min(options.maxMs, options.baseMs * 2 ** attempt);
 }
 
-/**
- * Calls `callback` at the end of this turn of the event loop, so that everything written during the turn is sent
- * together. Node has a phase for this. Browsers batch socket writes themselves, so the end of the current task's
- * microtasks is good enough there.
- */
-export const afterEventLoopTurn: (callback: () => void) => void =
-  typeof setImmediate === 'function' ? (callback) => void setImmediate(callback) : queueMicrotask;
+/** Absent in browsers, which batch socket writes themselves. Read once: fake timers must not hold back the writes. */
+const nextTick = typeof setImmediate === 'function' && globalThis.process?.nextTick?.bind(undefined);
+
+/** Counts the calls of {@link afterEventLoopTurn}. */
+let scheduledCount = 0;
+/** Set while the last callback of a turn and its promises run: no later callback can add to these writes. */
+let finalWrites: (() => void)[] | undefined;
+
+/** Calls `callback` after the input of this turn of the event loop. Called from such a callback, waits one more turn. */
+export function afterEventLoopTurn(callback: () => void): void {
+  if (!nextTick) return queueMicrotask(callback);
+  const number = ++scheduledCount;
+  finalWrites = undefined;
+  setImmediate(() => {
+    if (number === scheduledCount) collectFinalWrites(nextTick);
+    callback();
+  });
+}
+
+/** Like {@link afterEventLoopTurn}, but the output of the turn's last callback still leaves in that turn. */
+export function scheduleWrite(write: () => void): void {
+  if (finalWrites) finalWrites.push(write);
+  else if (nextTick) setImmediate(write);
+  else queueMicrotask(write);
+}
+
+function collectFinalWrites(onNextTick: (callback: () => void) => void): void {
+  const writes: (() => void)[] = (finalWrites = []);
+  // A tick that a microtask schedules runs after all microtasks, and replies pass through several promises.
+  void Promise.resolve().then(() =>
+    onNextTick(() => {
+      finalWrites = undefined;
+      for (const write of writes) write();
+    }),
+  );
+}

@@ -41,6 +41,7 @@ export {
   type BackoffOptions,
   createDeferred,
   type Deferred,
+  scheduleWrite,
   withTimeout,
 } from './async.js';
 export { emitSafely, EventEmitter, onAbort } from './events.js';

@@ -6,33 +6,20 @@ import type { CallRecord, CommandRecord } from './records.js';
 const MAX_COMMANDS = 500;
 /** Larger arguments and results are shown as their size. */
 const MAX_VALUE_BYTES = 2_048;
+const MAX_ATTACHED_BYTES = 4 << 20;
 const MAX_TEXT_LENGTH = 2_048;
 const NO_BYTES = new Uint8Array(0);
 const CODEC = { encode: encodeValue, decode: decodeValue };
 
-/** A reusable copy of a small value. The original would keep the whole message of its batch in memory. */
-class ValueCopy {
-  size = 0;
-  #buffer = NO_BYTES;
-
-  get bytes(): Uint8Array {
-    return this.#buffer.slice(0, this.size);
-  }
-
-  set(bytes: Uint8Array): void {
-    this.size = bytes.length;
-    if (this.size > MAX_VALUE_BYTES) return;
-    if (this.size > this.#buffer.length) this.#buffer = new Uint8Array(this.size);
-    this.#buffer.set(bytes);
-  }
-}
-
-interface StoredCommand extends Omit<Call, 'args'> {
+interface StoredCommand {
   readonly table: CallTable | undefined;
   readonly position: CommandPosition;
-  readonly args: ValueCopy;
-  readonly result: ValueCopy;
+  /** Sizes in bytes, because large values are dropped. */
+  readonly argsSize: number;
+  readonly resultSize: number;
   readonly error: string | undefined;
+  call: Call;
+  result: Uint8Array;
   record: CommandRecord | undefined;
 }
 
@@ -40,18 +27,41 @@ interface StoredCommand extends Omit<Call, 'args'> {
 export class CommandHistory {
   readonly #ring: StoredCommand[] = [];
   #next = 0;
+  /** Commands added since the last {@link detach}. */
+  #attached = 0;
+  #attachedBytes = 0;
 
   /** @param table The table at the time of the command. */
   add(table: CallTable | undefined, call: Call, position: CommandPosition, outcome: Outcome): void {
-    const oldest = this.#ring[this.#next];
-    const args = oldest?.args ?? new ValueCopy();
-    const result = oldest?.result ?? new ValueCopy();
-    args.set(call.args);
-    if (outcome.kind === 'value') result.set(outcome.value);
-    const error = outcome.kind === 'error' ? shorten(outcome.message) : undefined;
-    const { machine, operation } = call;
-    this.#ring[this.#next] = { table, machine, operation, position, args, result, error, record: undefined };
+    const result = outcome.kind === 'value' ? outcome.value : NO_BYTES;
+    this.#ring[this.#next] = {
+      table,
+      position,
+      argsSize: call.args.length,
+      resultSize: result.length,
+      error: outcome.kind === 'error' ? shorten(outcome.message) : undefined,
+      call,
+      result,
+      record: undefined,
+    };
     this.#next = (this.#next + 1) % MAX_COMMANDS;
+    this.#attached++;
+    this.#attachedBytes += call.args.length + result.length;
+    if (this.#attachedBytes > MAX_ATTACHED_BYTES) this.detach();
+  }
+
+  /**
+   * Copies the values of new commands, which keep whole messages in memory. Call it several times per second: under
+   * load, most commands are replaced before they need a copy.
+   */
+  detach(): void {
+    for (let age = Math.min(this.#attached, MAX_COMMANDS); age > 0; age--) {
+      const command = this.#ring.at(this.#next - age)!;
+      const { args, machine, operation } = command.call;
+      command.call = { machine, operation, args: copyIfSmall(args) };
+      command.result = copyIfSmall(command.result);
+    }
+    this.#attached = this.#attachedBytes = 0;
   }
 
   *newestFirst(): Iterable<CommandRecord> {
@@ -62,18 +72,22 @@ export class CommandHistory {
   }
 }
 
+function copyIfSmall(bytes: Uint8Array): Uint8Array {
+  return bytes.length > MAX_VALUE_BYTES ? NO_BYTES : new Uint8Array(bytes);
+}
+
 function toRecord({
-  args,
+  argsSize,
+  call,
   error,
-  machine,
-  operation,
   position,
   result,
+  resultSize,
   table,
 }: StoredCommand): CommandRecord {
   const { index, ordinal, principal, session, term, time } = position;
   return {
-    ...describeCall(table, { machine, operation, args: args.bytes }, args.size),
+    ...describeCall(table, call, argsSize),
     key: `${index}.${ordinal}`,
     index,
     term,
@@ -81,7 +95,7 @@ function toRecord({
     session,
     principal: principal?.id,
     hasFailed: error !== undefined,
-    result: error ?? describeValues(result.size, () => [decodeValue(result.bytes)]),
+    result: error ?? describeValues(resultSize, () => [decodeValue(result)]),
   };
 }
 

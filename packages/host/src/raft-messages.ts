@@ -237,8 +237,7 @@ export function decodeMessage(bytes: Uint8Array): AddressedMessage {
   const code = reader.u8();
   const kind = KIND_OF_CODE.get(code);
   if (!kind) throw createMalformedError(`unknown kind of Raft message: ${code}`);
-  const envelope = { from: reader.text() as NodeId, to: reader.text() as NodeId, term: reader.u53() as Term };
-  const message = Object.assign(envelope, readBody(kind, reader)) as Message;
+  const message = readBody(kind, reader) as unknown as Message;
   const clocks = reader.u8() === 1 ? readClocks(reader) : undefined;
   reader.end();
   return clocks
@@ -289,50 +288,75 @@ function writeBody(writer: ByteWriter, message: Message): void {
   }
 }
 
-/** The fields of a message after its envelope. */
+/** A message without branded types. */
 type Body = Readonly<Record<string, unknown>> & { readonly kind: Message['kind'] };
 
 function readBody(kind: Message['kind'], reader: ByteReader): Body {
+  const from = reader.text();
+  const to = reader.text();
+  const term = reader.u53();
   switch (kind) {
     case 'vote-request': {
       const last = { lastIndex: reader.u53(), lastTerm: reader.u53() };
-      return { kind, ...last, priority: reader.u8(), transfer: reader.u8() === 1 };
+      return { kind, from, to, term, ...last, priority: reader.u8(), transfer: reader.u8() === 1 };
     }
     case 'pre-vote-request':
-      return { kind, lastIndex: reader.u53(), lastTerm: reader.u53(), priority: reader.u8() };
+      return { kind, from, to, term, lastIndex: reader.u53(), lastTerm: reader.u53(), priority: reader.u8() };
     case 'vote-response': {
       const response = { granted: reader.u8() === 1, commit: reader.u53(), commitTerm: reader.u53() };
-      return { kind, ...response, priority: reader.u8() };
+      return { kind, from, to, term, ...response, priority: reader.u8() };
     }
     case 'pre-vote-response':
-      return { kind, granted: reader.u8() === 1, commit: reader.u53(), commitTerm: reader.u53() };
-    case 'append-request': {
-      const head = { previousIndex: reader.u53(), previousTerm: reader.u53(), commit: reader.u53() };
-      return { kind, ...head, entries: readEntries(reader, head.previousIndex) };
-    }
-    case 'append-response':
-      if (reader.u8() === 0) return { kind, rejected: false, matchIndex: reader.u53() };
       return {
         kind,
+        from,
+        to,
+        term,
+        granted: reader.u8() === 1,
+        commit: reader.u53(),
+        commitTerm: reader.u53(),
+      };
+    case 'append-request': {
+      const previousIndex = reader.u53();
+      const previousTerm = reader.u53();
+      const commit = reader.u53();
+      const entries = readEntries(reader, previousIndex);
+      return { kind, from, to, term, previousIndex, previousTerm, commit, entries };
+    }
+    case 'append-response':
+      if (reader.u8() === 0) return { kind, from, to, term, rejected: false, matchIndex: reader.u53() };
+      return {
+        kind,
+        from,
+        to,
+        term,
         rejected: true,
         rejectedIndex: reader.u53(),
         hintIndex: reader.u53(),
         hintTerm: reader.u53(),
       };
     case 'heartbeat':
-      return { kind, commit: reader.u53(), commitTerm: reader.u53(), readSequence: reader.u53() };
+      return {
+        kind,
+        from,
+        to,
+        term,
+        commit: reader.u53(),
+        commitTerm: reader.u53(),
+        readSequence: reader.u53(),
+      };
     case 'heartbeat-response':
-      return { kind, readSequence: reader.u53() };
+      return { kind, from, to, term, readSequence: reader.u53() };
     case 'read-index-request':
-      return { kind, context: reader.u53(), proof: reader.u8() === 1 ? 'lease' : 'round' };
+      return { kind, from, to, term, context: reader.u53(), proof: reader.u8() === 1 ? 'lease' : 'round' };
     case 'read-index-response':
-      return { kind, context: reader.u53(), index: reader.u53() };
+      return { kind, from, to, term, context: reader.u53(), index: reader.u53() };
     case 'install-snapshot-request':
-      return { kind, snapshot: readSnapshot(reader) };
+      return { kind, from, to, term, snapshot: readSnapshot(reader) };
     case 'timeout-now':
-      return { kind };
+      return { kind, from, to, term };
     case 'transfer-request':
-      return { kind, transferee: reader.text() };
+      return { kind, from, to, term, transferee: reader.text() };
     default:
       return unreachable(kind);
   }
@@ -404,9 +428,8 @@ export function finishWithChecksum(writer: ByteWriter): Uint8Array {
 
 /** Returns a view of the message without its checksum. @throws MalformedBytes if the checksum does not match. */
 export function verifyChecksum(bytes: Uint8Array): Uint8Array {
-  const end = Math.max(bytes.length - CHECKSUM_BYTES, 0);
-  const checked = bytes.subarray(0, end);
-  const checksum = new DataView(bytes.buffer, bytes.byteOffset + end);
-  if (bytes.length - end === CHECKSUM_BYTES && checksum.getUint32(0, true) === crc32(checked)) return checked;
+  const reader = new ByteReader(bytes);
+  const checked = reader.raw(Math.max(bytes.length - CHECKSUM_BYTES, 0));
+  if (reader.remaining === CHECKSUM_BYTES && reader.u32() === crc32(checked)) return checked;
   throw new MalformedBytes(`the checksum of a message of ${bytes.length} bytes does not match`);
 }

@@ -107,11 +107,11 @@ export class ReadyLoop {
     this.#stopped = true;
   }
 
-  /** Passes input to the Raft core and schedules a turn to process its output. */
+  /** Passes input to the Raft core and schedules a turn to process its output, if there is any. */
   input(act: () => void): void {
     if (this.#stopped) return;
     this.#guard(act);
-    this.turnSoon();
+    this.turnIfNeeded();
   }
 
   /** Schedules a turn, unless one is scheduled already. */
@@ -141,11 +141,11 @@ export class ReadyLoop {
     this.#node.updateState(ready);
     replicas.apply(ready.committedEntries);
     reads.confirm(ready.readStates);
-    this.#turnIfNeeded();
+    this.turnIfNeeded();
   }
 
-  /** A turn without work would cost another round of the event loop. */
-  #turnIfNeeded(): void {
+  /** Schedules a turn if there is work. A turn without work would cost another round of the event loop. */
+  turnIfNeeded(): void {
     const { quiescence, raft, reads } = this.#parts;
     if (quiescence || reads.hasQueued || raft.hasReady()) this.turnSoon();
   }
@@ -159,10 +159,8 @@ export class ReadyLoop {
   }
 
   #persist(ready: Ready): void {
-    const { entries, hardState } = ready;
     const snapshot = this.#parts.replicas.takeReceived(ready.snapshot);
-    const batch = { entries, ...(hardState && { hardState }), ...(snapshot && { snapshot }) };
-    this.#writes.add({ ready, batch });
+    this.#writes.add({ ready, batch: { entries: ready.entries, hardState: ready.hardState, snapshot } });
   }
 
   #durable({ batch, ready }: PendingWrite): void {
@@ -170,7 +168,7 @@ export class ReadyLoop {
     this.#parts.raft.advance(ready);
     if (batch.snapshot) this.#parts.replicas.restore(batch.snapshot);
     this.#send(ready.responses);
-    this.#turnIfNeeded();
+    this.turnIfNeeded();
   }
 
   #guard(run: () => void): void {

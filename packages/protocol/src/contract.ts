@@ -32,8 +32,8 @@ const cachedHashes = new WeakMap<object, number>();
 
 /** Returns the {@link contractHash} of an operation and caches it. */
 export function getContractHash(operation: Operation | ServiceMethod, types: NamedTypes): number {
-  const hash = cachedHashes.get(operation) ?? contractHash(operation, types);
-  cachedHashes.set(operation, hash);
+  let hash = cachedHashes.get(operation);
+  if (hash === undefined) cachedHashes.set(operation, (hash = contractHash(operation, types)));
   return hash;
 }
 

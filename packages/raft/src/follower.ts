@@ -1,6 +1,6 @@
 import { switchToConfiguration } from './configuration.js';
 import { assertLeaderHasCommitted } from './divergence.js';
-import { toIndex } from './entry.js';
+import { type Index, type NodeId, toIndex } from './entry.js';
 import type { SnapshotMetadata } from './log-store.js';
 import type { AppendRequest, InstallSnapshotRequest } from './message.js';
 import { createEnvelope, type RaftState } from './state.js';
@@ -10,7 +10,6 @@ import { getMembers } from './tracker.js';
 export function handleAppendRequest(state: RaftState, request: AppendRequest): void {
   const { log, responses } = state;
   const { entries, previousIndex, previousTerm } = request;
-  const envelope = createEnvelope(state, request.from);
   if (!isConsecutive(request)) {
     state.logger.log('error', 'ignored an append request with a gap between its entries', {
       from: request.from,
@@ -25,20 +24,24 @@ export function handleAppendRequest(state: RaftState, request: AppendRequest): v
     for (const entry of entries) {
       if (entry.index <= log.committed) assertLeaderHasCommitted(state, request, entry);
     }
-    responses.push({ kind: 'append-response', ...envelope, rejected: false, matchIndex: log.committed });
+    acknowledge(state, request.from, log.committed);
     return;
   }
   if (!log.matches(previous)) {
     const { index: hintIndex, term: hintTerm } = log.findConflictByTerm(previous);
     const rejection = { rejected: true, rejectedIndex: previousIndex, hintIndex, hintTerm } as const;
-    responses.push({ kind: 'append-response', ...envelope, ...rejection });
+    responses.push({ kind: 'append-response', ...createEnvelope(state, request.from), ...rejection });
     return;
   }
   log.merge(entries);
   // Entries after `matchIndex` may differ from the leader's, so its commit index does not apply to them.
   const matchIndex = toIndex(previousIndex + entries.length);
   log.commitTo(toIndex(Math.min(request.commit, matchIndex)));
-  responses.push({ kind: 'append-response', ...envelope, rejected: false, matchIndex });
+  acknowledge(state, request.from, matchIndex);
+}
+
+function acknowledge({ id: from, responses, term }: RaftState, to: NodeId, matchIndex: Index): void {
+  responses.push({ kind: 'append-response', from, to, term, rejected: false, matchIndex });
 }
 
 function isConsecutive({ entries, previousIndex }: AppendRequest): boolean {
@@ -50,9 +53,7 @@ export function handleInstallSnapshotRequest(state: RaftState, request: InstallS
   const { from, snapshot } = request;
   assertLeaderHasCommitted(state, request, snapshot);
   install(state, snapshot);
-  const { committed } = state.log;
-  const envelope = createEnvelope(state, from);
-  state.responses.push({ kind: 'append-response', ...envelope, rejected: false, matchIndex: committed });
+  acknowledge(state, from, state.log.committed);
 }
 
 function install(state: RaftState, snapshot: SnapshotMetadata): void {

@@ -6,7 +6,7 @@ import { startLeaseRound, tickVoteSuppression } from './lease.js';
 import type { Heartbeat, HeartbeatResponse } from './message.js';
 import { tickQuiescence } from './quiescence.js';
 import { becomeFollower } from './roles.js';
-import { createEnvelope, type RaftState } from './state.js';
+import type { RaftState } from './state.js';
 
 /** Handles one tick of a leader: checks the quorum, then schedules heartbeats. */
 export function tickHeartbeat(state: RaftState, at?: number): void {
@@ -54,7 +54,9 @@ export function sendHeartbeats(state: RaftState): void {
     const commitTerm = state.log.term(commit) ?? toTerm(0);
     state.messages.push({
       kind: 'heartbeat',
-      ...createEnvelope(state, to),
+      from: state.id,
+      to,
+      term: state.term,
       commit,
       commitTerm,
       readSequence,
@@ -66,7 +68,13 @@ export function handleHeartbeat(state: RaftState, heartbeat: Heartbeat): void {
   if (!hasAcknowledged(state, heartbeat)) return;
   const { commit, from, readSequence } = heartbeat;
   state.log.commitTo(commit);
-  state.messages.push({ kind: 'heartbeat-response', ...createEnvelope(state, from), readSequence });
+  state.messages.push({
+    kind: 'heartbeat-response',
+    from: state.id,
+    to: from,
+    term: state.term,
+    readSequence,
+  });
 }
 
 /** Resumes sending to a peer that responds but lacks entries: an earlier request may be lost (etcd #13951). */

@@ -75,11 +75,11 @@ export interface AppendBatch {
    * batch. Replaces the log up to its index, or the whole log if that lacks an entry with the snapshot's index and
    * term.
    */
-  readonly snapshot?: SnapshotMetadata;
+  readonly snapshot?: SnapshotMetadata | undefined;
   /** Consecutive entries. If the first is at or below `lastIndex`, it replaces the old entry and all after it. */
   readonly entries: readonly Entry[];
   /** The new hard state, if it changed. */
-  readonly hardState?: HardState;
+  readonly hardState?: HardState | undefined;
 }
 
 /**

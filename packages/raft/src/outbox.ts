@@ -43,9 +43,9 @@ export function takeReady(state: RaftState): Ready {
     responses,
     committedEntries,
     readStates,
-    ...(softState && { softState }),
-    ...(hardState && { hardState }),
-    ...(snapshot && { snapshot }),
+    softState,
+    hardState,
+    snapshot,
   };
   state.outstanding.push({ ready, ownVote: state.ownVote });
   if (softState) state.reportedSoftState = softState;

@@ -42,14 +42,14 @@ export interface ReadState {
  */
 export interface Ready {
   /** Present if it changed. */
-  readonly softState?: SoftState;
+  readonly softState?: SoftState | undefined;
   /**
    * Present if term or vote changed, or if the commit index changed and entries are written or a membership change
    * commits.
    */
-  readonly hardState?: HardState;
+  readonly hardState?: HardState | undefined;
   /** A snapshot from the leader, to install. */
-  readonly snapshot?: SnapshotMetadata;
+  readonly snapshot?: SnapshotMetadata | undefined;
   readonly entries: readonly Entry[];
   readonly messages: readonly Message[];
   /** Responses to vote and append requests, and the server's own vote requests. They depend on this write. */

@@ -5,7 +5,7 @@ import { countEntryBytes } from './log.js';
 import type { AppendResponse } from './message.js';
 import type { Progress } from './progress.js';
 import { sendSnapshot } from './snapshots.js';
-import { createEnvelope, type RaftState } from './state.js';
+import type { RaftState } from './state.js';
 
 /** Whether an AppendRequest can be sent to any peer now. */
 export function hasAppends(state: RaftState): boolean {
@@ -40,7 +40,7 @@ function needsAppend({ log }: RaftState, progress: Progress): boolean {
 }
 
 function sendAppend(state: RaftState, to: NodeId, progress: Progress, batches: Map<Index, Batch>): void {
-  const { log } = state;
+  const { id: from, log, term } = state;
   const previousIndex = toIndex(progress.next - 1);
   const previousTerm = log.term(previousIndex);
   if (previousTerm === undefined) {
@@ -49,8 +49,16 @@ function sendAppend(state: RaftState, to: NodeId, progress: Progress, batches: M
   }
   const { bytes, entries } = progress.canSendEntries ? getBatch(state, progress.next, batches) : NO_BATCH;
   const commit = log.committed;
-  const envelope = createEnvelope(state, to);
-  state.messages.push({ kind: 'append-request', ...envelope, previousIndex, previousTerm, entries, commit });
+  state.messages.push({
+    kind: 'append-request',
+    from,
+    to,
+    term,
+    previousIndex,
+    previousTerm,
+    entries,
+    commit,
+  });
   progress.recordSent(entries.length, bytes, commit);
 }
 

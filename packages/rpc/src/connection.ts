@@ -1,9 +1,9 @@
 import {
-  afterEventLoopTurn,
   ByteWriter,
   type Clock,
   createDeferred,
   type Deferred,
+  scheduleWrite,
   type Timer,
 } from '@decoraft/base';
 import type { DialCredentials } from './credentials.js';
@@ -180,7 +180,7 @@ export class FrameBatcher implements FrameSink {
     }
     if (!this.#isScheduled) {
       this.#isScheduled = true;
-      afterEventLoopTurn(this.#flush);
+      scheduleWrite(this.#flush);
     }
     return (this.#batch ??= new ByteWriter(Math.max(bytes, isFull ? this.#messageBytes : 0)));
   }

@@ -16,7 +16,7 @@ import { findLocalServer } from './memory-transport.js';
 
 /** The part of the WebSocket API used here. Browsers have it built in; on Node it comes from `ws`. */
 export interface WebSocketLike {
-  /** Always `arraybuffer`. */
+  /** `arraybuffer`, or the default of `ws`, `nodebuffer`, which saves a copy. */
   binaryType: string;
   readonly bufferedAmount: number;
   send(data: Uint8Array): void;
@@ -149,7 +149,7 @@ function open(
   events: ConnectionEvents,
   { limits, signal }: DialOptions,
 ): Promise<Connection> {
-  socket.binaryType = 'arraybuffer';
+  if (socket.binaryType !== 'nodebuffer') socket.binaryType = 'arraybuffer';
   return new Promise((resolve, reject) => {
     let message = describeRefusedConnection();
     let connection: WebSocketConnection | undefined;
@@ -181,6 +181,8 @@ function describeRefusedConnection(): string {
 
 function receive(socket: WebSocketLike, events: ConnectionEvents, { data }: WebSocketEventLike): void {
   if (data instanceof ArrayBuffer) events.message(new Uint8Array(data));
+  else if (ArrayBuffer.isView(data))
+    events.message(new Uint8Array(data.buffer, data.byteOffset, data.byteLength));
   else socket.close(CloseCode.unsupportedData + CLIENT_CODE_OFFSET, 'text messages are not supported');
 }
 

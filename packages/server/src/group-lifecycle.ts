@@ -1,4 +1,5 @@
 import {
+  afterEventLoopTurn,
   createChildLogger,
   createDeferred,
   emitSafely,
@@ -134,7 +135,7 @@ export class GroupLifecycle implements GroupHost {
       id,
       logger = stderrLogger(),
       random = systemRandom,
-      soon = (callback) => void setImmediate(callback),
+      soon = afterEventLoopTurn,
     } = options;
     this.#options = options;
     this.#settings = resolveSettings(options.settings);
@@ -433,6 +434,7 @@ export class GroupLifecycle implements GroupHost {
     this.#maintenance = clock.after(MAINTENANCE_MS, () => {
       this.meters.eventLoopDelay.record(Math.max(0, clock.monotonicMs() - dueMs));
       this.#service.maintain();
+      this.history.detach();
       this.ports.waits.report();
       const jump = this.#node?.logClock.maintain();
       if (jump) emitSafely(() => this.#options.events.emit('clockJumped', jump));

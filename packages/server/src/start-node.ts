@@ -1,4 +1,4 @@
-import { type Logger, systemClock, systemRandom } from '@decoraft/base';
+import { afterEventLoopTurn, type Logger, systemClock, systemRandom } from '@decoraft/base';
 import { DEFAULT_GROUP } from '@decoraft/protocol';
 import { durableStorage, type DurableStorageOptions, memoryStorage, type Storage } from '@decoraft/storage';
 import { assembleNode, type DecoraftNode, type NodeDescription } from './assemble-node.js';
@@ -85,7 +85,7 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
       random: systemRandom,
       logger,
       storage: (group, log) => storageAt(getDirectory(dataDir, group), { ...log, logger }),
-      soon: (callback) => void setImmediate(callback),
+      soon: afterEventLoopTurn,
     },
   );
   if (mode)

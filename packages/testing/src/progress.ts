@@ -99,7 +99,9 @@ export class Progress {
   #probe(): readonly ClientMonitor[] {
     const { clients, cluster } = this.#options;
     const running = cluster.nodes.filter((node) => !cluster.isHeldDown(node));
-    const reaching = clients.filter(({ addresses }) => running.some(({ address }) => addresses.includes(address)));
+    const reaching = clients.filter(({ addresses }) =>
+      running.some(({ address }) => addresses.includes(address)),
+    );
     const monitors = reaching.map(({ monitor }) => monitor);
     for (const monitor of monitors) monitor.probe();
     return monitors;

@@ -1,3 +1,4 @@
+import { afterEventLoopTurn } from '@decoraft/base';
 import type { Principal, Random } from '@decoraft/base';
 import type { HostSettings } from '@decoraft/host';
 import { defaultLimits, type RpcLimits } from '@decoraft/rpc';
@@ -236,7 +237,7 @@ export class SimulatedNode {
           random: this.#random,
           logger: world.logger(id),
           storage: () => storage,
-          soon: (callback) => world.scheduler.soon(callback),
+          soon: afterEventLoopTurn,
           dialer: world.network.dialer(id, process),
           listener: world.network.listener(process),
         },

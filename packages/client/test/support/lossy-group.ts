@@ -50,6 +50,7 @@ export class LossyGroup {
       return route;
     };
     const nodes: Partial<NodeRouter> = {
+      confirmLeader: () => undefined,
       noteLeader: () => undefined,
       doubtLeader: () => undefined,
       noteSilent: () => undefined,

@@ -17,7 +17,7 @@ export interface NewLogBase extends LogBase {
 export interface LogChange {
   readonly beginning?: NewLogBase;
   readonly entries: readonly Entry[];
-  readonly hardState?: HardState;
+  readonly hardState?: HardState | undefined;
 }
 
 /** The beginning of a log that was never compacted. */

@@ -1,0 +1,21 @@
+import { CommandHistory } from '@decoraft/console';
+import { machineId, operationId } from '@decoraft/protocol';
+import { encodeValue } from '@decoraft/rpc';
+import { expect, test } from 'vitest';
+
+const CALL = { machine: machineId('users'), operation: operationId('set'), args: encodeValue([]) };
+const POSITION = { ordinal: 0, term: 1, time: 0, seed: 0, session: undefined, principal: undefined };
+
+test('the latest 500 commands no longer refer to their messages after detach()', () => {
+  const history = new CommandHistory();
+  const values = [...Array.from({ length: 700 }, (_, at) => at), 'x'.repeat(3_000)].map(encodeValue);
+  for (const [index, value] of values.entries()) {
+    history.add(undefined, CALL, { ...POSITION, index, ordinals: { next: 0 } }, { kind: 'value', value });
+  }
+
+  history.detach();
+  for (const value of values) value.fill(0);
+
+  const results = Array.from(history.newestFirst(), ({ result }) => result);
+  expect(results).toEqual(['<3003 bytes>', ...Array.from({ length: 499 }, (_, age) => String(699 - age))]);
+});
