@@ -59,6 +59,7 @@ describe('seeds at which the unmodified code once failed', () => {
   test.each([
     ['a client that cannot reach the leader moves its event stream away from a dead node', 'members', 512],
     ['an event stream on a dead node moves to the leader that answers a command', 'replacements', 9],
+    ['an attempt to reach a dead host does not keep a client from a restarted node', 'replacements', 13],
     ['a client need not commit while the only node that it was given is stopped', 'tied', 6],
   ] as const)('%s', async (_title, theme, seed) => {
     await expect(simulate(createWorld(theme, seed))).resolves.toMatchObject({ seed });

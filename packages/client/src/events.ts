@@ -88,9 +88,9 @@ export class EventReader {
     this.#stream?.abort();
   }
 
-  /** Handles a possible change of leader: reopens the stream unless it already comes from `address`. */
+  /** Handles a possible change of leader: unless the stream comes from `address`, ends it or its connection attempt. */
   follow(address: string): void {
-    if (this.#requestedFrom !== undefined && this.#requestedFrom !== address) this.resume();
+    if (this.#session !== undefined && this.#requestedFrom !== address) this.resume();
   }
 
   /**

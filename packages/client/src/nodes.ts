@@ -11,8 +11,8 @@ const UNREACHABLE_CONFIGURED_MS = 2_000;
 /** How long a node that let a call time out is tried last. */
 const SILENT_MS = 5_000;
 
-/** How long only configured addresses are tried before learned ones are tried as well. */
-const CONFIGURED_FIRST_MS = 500;
+/** How long a connection attempt may take before other nodes are tried as well. The attempt continues. */
+const FALLBACK_MS = 500;
 
 /** How long a removed node is not called. Not forever: another node may reuse its address. */
 const REMOVED_MS = 30_000;
@@ -78,7 +78,6 @@ export class NodeRouter {
   /** Records that a node has itself answered a command as the leader. */
   confirmLeader(address: string): void {
     this.noteLeader(address);
-    this.#unreachableSinceMs.delete(address);
     this.onLeaderConfirmed?.(address);
   }
 
@@ -189,15 +188,26 @@ export class NodeRouter {
   async toLeader(signal?: AbortSignal): Promise<Route> {
     const leader = this.#leader;
     if (leader === undefined) return this.toAny(signal);
+    const connected = this.#getConnected(leader);
+    if (connected) return connected;
     if (this.#isUnreachable(leader)) return this.#findOtherRoute(leader, signal);
     try {
-      return this.#getConnected(leader) ?? (await this.to(leader, signal));
+      return await this.#limitAttempt(this.to(leader, signal));
     } catch {
       signal?.throwIfAborted();
       this.doubtLeader(leader);
       this.#unreachableSinceMs.set(leader, this.#clock.monotonicMs());
       return this.#findOtherRoute(leader, signal);
     }
+  }
+
+  #limitAttempt(attempt: Promise<Route>): Promise<Route> {
+    return withTimeLimit(
+      { clock: this.#clock },
+      { timeoutMs: FALLBACK_MS },
+      attempt,
+      () => new DecoraftError('Unavailable', 'still connecting'),
+    );
   }
 
   async #findOtherRoute(leader: string, signal: AbortSignal | undefined): Promise<Route> {
@@ -236,22 +246,24 @@ export class NodeRouter {
 
   /**
    * Returns the first node to which a connection succeeds. Tries `others` as well if the configured ones take long or
-   * fail.
+   * fail. While an attempt hangs on a dead host, repeats those that have failed: their nodes may have restarted.
    */
   async #findAnyRoute(
     configured: readonly string[],
     others: readonly string[],
     signal: AbortSignal | undefined,
   ): Promise<Route> {
-    const reached = Promise.any(configured.map((address) => this.to(address, signal)));
-    if (others.length === 0) return reached;
-    const timeout = createDeferred<void>();
-    const timer = this.#clock.after(CONFIGURED_FIRST_MS, timeout.resolve);
-    const early = await Promise.race([reached.catch(() => undefined), timeout.promise]);
-    timer.cancel();
-    if (early) return early;
-    signal?.throwIfAborted();
-    return Promise.any([reached, ...others.map((address) => this.to(address, signal))]);
+    const dial = (addresses: readonly string[]): Promise<Route> =>
+      Promise.any(addresses.map((address) => this.to(address, signal)));
+    const { promise, reject, resolve } = createDeferred<Route>();
+    const redial = (): void => {
+      timer = this.#clock.after(FALLBACK_MS, redial);
+      dial([...configured, ...others]).then(resolve, () => undefined);
+    };
+    let timer = this.#clock.after(FALLBACK_MS, redial);
+    const first = dial(configured);
+    first.catch(() => Promise.any([first, dial(signal?.aborted ? [] : others)])).then(resolve, reject);
+    return promise.finally(() => timer.cancel());
   }
 
   /**
@@ -272,12 +284,7 @@ export class NodeRouter {
       if (!isRefusal(thrown)) throw thrown;
       const others = (candidates ?? this.#known).filter((address) => address !== first.address);
       const reached = Promise.any(others.map((address) => this.to(address)));
-      const next = await withTimeLimit(
-        { clock: this.#clock },
-        { timeoutMs: CONFIGURED_FIRST_MS },
-        reached,
-        () => DecoraftError.from(thrown),
-      ).catch(() => undefined);
+      const next = await this.#limitAttempt(reached).catch(() => undefined);
       if (!next) throw thrown;
       return this.tryInTurn(next, call, isRefusal, others);
     }

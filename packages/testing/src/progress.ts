@@ -24,6 +24,14 @@ const LIMITS: Limits = {
 /** Limits after a leadership transfer, which takes a few round trips and no election timeout. */
 const HAND_OVER: Limits = { ...LIMITS, leader: 1 };
 
+/** Timeouts of clients do not shrink with the election timeout: each dead host that a client tries costs 3 s. */
+const MIN_LIMIT_MS: Partial<Limits> = {
+  command: 10_000,
+  event: 10_000,
+  subscription: 10_000,
+  'catch-up': 12_000,
+};
+
 const EXPECTED: Readonly<Record<ProgressStep, string>> = {
   leader: 'there is no leader',
   command: 'a new command of a client did not commit',
@@ -117,7 +125,10 @@ export class Progress {
 
   async #within(sinceMs: number, limits: Limits, step: ProgressStep, isDone: () => boolean): Promise<void> {
     const { clients, cluster, settings, until, world } = this.#options;
-    const limitMs = limits[step] * settings.electionTicks * settings.tickMs;
+    const limitMs = Math.max(
+      limits[step] * settings.electionTicks * settings.tickMs,
+      MIN_LIMIT_MS[step] ?? 0,
+    );
     const fromMs = (): number => Math.max(sinceMs, cluster.lastStartMs);
     await until(() => {
       if (isDone()) return true;
