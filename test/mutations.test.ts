@@ -57,12 +57,15 @@ describe('the fastest mutations of different themes', () => {
 
 describe('seeds at which the unmodified code once failed', () => {
   test.each([
-    ['a client that cannot reach the leader moves its event stream away from a dead node', 'members', 512],
-    ['an event stream on a dead node moves to the leader that answers a command', 'replacements', 9],
-    ['an attempt to reach a dead host does not keep a client from a restarted node', 'replacements', 13],
-    ['a client need not commit while the only node that it was given is stopped', 'tied', 6],
-  ] as const)('%s', async (_title, theme, seed) => {
-    await expect(simulate(createWorld(theme, seed))).resolves.toMatchObject({ seed });
+    ['a relayed event stream leaves a dead node', 'members', 512, 10_000],
+    ['an event stream moves to the leader that answers a command', 'replacements', 9, 4_000],
+    ['a dead host does not keep a client from a restarted node', 'replacements', 13, 4_000],
+    ['a dead leader does not keep a client from the followers', 'replacements', 68, 4_000],
+    ['a client may time out on two dead hosts in turn', 'replacements', 140, 10_000],
+    ['a client need not commit while its only node is stopped', 'tied', 6, 10_000],
+  ] as const)('%s', async (_title, theme, seed, limitMs) => {
+    const { clientRecoveryMs } = await simulate(createWorld(theme, seed));
+    expect(clientRecoveryMs).toBeLessThan(limitMs);
   });
 });
 

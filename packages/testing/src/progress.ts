@@ -8,7 +8,7 @@ import type { SimulatedClient } from './simulated-client.js';
 import type { SimulatedNode } from './simulated-node.js';
 
 /** Steps that must succeed without faults, each within its own limit. */
-export type ProgressStep = 'leader' | 'command' | 'event' | 'subscription' | 'membership' | 'catch-up';
+type ProgressStep = 'leader' | 'command' | 'event' | 'subscription' | 'membership' | 'catch-up';
 
 type Limits = Readonly<Record<ProgressStep, number>>;
 
@@ -56,8 +56,8 @@ export interface ProgressOptions {
  * receives its event, every subscription is served, every membership change completes, and every node catches up.
  */
 export class Progress {
-  /** The longest duration of each step. */
-  readonly longestMs = new Map<ProgressStep, number>();
+  /** See `SimulationReport.clientRecoveryMs`. */
+  clientRecoveryMs = 0;
   readonly #options: ProgressOptions;
 
   constructor(options: ProgressOptions) {
@@ -121,6 +121,9 @@ export class Progress {
     await this.#within(sinceMs, limits, 'subscription', () =>
       monitors.every(({ hasLiveSubscriptions }) => hasLiveSubscriptions),
     );
+    const { cluster, world } = this.#options;
+    const elapsedMs = world.nowMs - Math.max(sinceMs, cluster.lastStartMs);
+    this.clientRecoveryMs = Math.max(this.clientRecoveryMs, Math.round(elapsedMs));
   }
 
   async #within(sinceMs: number, limits: Limits, step: ProgressStep, isDone: () => boolean): Promise<void> {
@@ -135,7 +138,6 @@ export class Progress {
       if (world.nowMs < fromMs() + limitMs) return false;
       throw new NoProgress(`${EXPECTED[step]} within ${limitMs} ms`, cluster.nodes, clients);
     });
-    this.longestMs.set(step, Math.max(this.longestMs.get(step) ?? 0, world.nowMs - fromMs()));
   }
 }
 

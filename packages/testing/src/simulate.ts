@@ -11,6 +11,8 @@ export interface SimulationReport {
   readonly traceHash: string;
   /** Duration in virtual milliseconds, including the healing phase. */
   readonly simulatedMs: number;
+  /** The longest virtual time, after faults had ended, until every client could commit and receive events again. */
+  readonly clientRecoveryMs: number;
   readonly events: number;
   /** Number of recorded operations by outcome. */
   readonly operations: { readonly returned: number; readonly unknown: number; readonly failed: number };

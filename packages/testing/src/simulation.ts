@@ -166,6 +166,7 @@ export class Simulation {
       seed: this.#seed,
       traceHash: trace.hash,
       simulatedMs: Math.round(this.#world.nowMs),
+      clientRecoveryMs: this.#progress.clientRecoveryMs,
       events: trace.count,
       operations,
       faults: Object.fromEntries(this.#faultInjector.counts),
