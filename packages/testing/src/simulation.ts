@@ -189,9 +189,14 @@ export class Simulation {
     this.#world.network.onSent = (machine, bytes) => {
       const node = this.#cluster.node(machine);
       if (!node || node.isWiped) return;
-      readRaftMessages(bytes, (message) => {
-        for (const check of observers) check.sent?.(message);
-      });
+      try {
+        readRaftMessages(bytes, (message) => {
+          for (const check of observers) check.sent?.(message);
+        });
+      } catch (error) {
+        // `Connection.send` must not throw.
+        this.#world.fail(error);
+      }
     };
   }
 
