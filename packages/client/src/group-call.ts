@@ -72,7 +72,7 @@ export async function routeToLeader(
   signal?: AbortSignal,
 ): Promise<Route> {
   if (failures % 4 === 3) return nodes.toAny(signal);
-  return nodes.connectedLeader ?? nodes.toLeader(signal);
+  return nodes.toLeader(signal);
 }
 
 /** Waits for a route until the deadline of the call. The backoff and the timeout of a connection may be longer. */

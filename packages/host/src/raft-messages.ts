@@ -237,7 +237,7 @@ export function decodeMessage(bytes: Uint8Array): AddressedMessage {
   const code = reader.u8();
   const kind = KIND_OF_CODE.get(code);
   if (!kind) throw createMalformedError(`unknown kind of Raft message: ${code}`);
-  const message = readBody(kind, reader) as unknown as Message;
+  const message = readMessage(kind, reader) as unknown as Message;
   const clocks = reader.u8() === 1 ? readClocks(reader) : undefined;
   reader.end();
   return clocks
@@ -289,9 +289,10 @@ function writeBody(writer: ByteWriter, message: Message): void {
 }
 
 /** A message without branded types. */
-type Body = Readonly<Record<string, unknown>> & { readonly kind: Message['kind'] };
+type RawMessage = Readonly<Record<string, unknown>> & { readonly kind: Message['kind'] };
 
-function readBody(kind: Message['kind'], reader: ByteReader): Body {
+/** Repeats the envelope in each case: merging two objects for every message shows in profiles. */
+function readMessage(kind: Message['kind'], reader: ByteReader): RawMessage {
   const from = reader.text();
   const to = reader.text();
   const term = reader.u53();

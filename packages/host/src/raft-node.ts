@@ -292,11 +292,6 @@ export class RaftNode {
     this.#loop.turnSoon();
   }
 
-  /** See {@link ReadyLoop.turnIfNeeded}. */
-  turnIfNeeded(): void {
-    this.#loop.turnIfNeeded();
-  }
-
   /** See `SendingNode.addSender`. */
   addSender<Sent extends Message>(message: Sent): AddressedMessage & { readonly message: Sent } {
     const { address: senderAddress, cluster, disk } = this;

@@ -111,12 +111,12 @@ export class ReadyLoop {
   input(act: () => void): void {
     if (this.#stopped) return;
     this.#guard(act);
-    this.turnIfNeeded();
+    this.turnSoon();
   }
 
-  /** Schedules a turn, unless one is scheduled already. */
+  /** Schedules a turn if there is work, so call it after adding the work. An empty turn would cost a wake-up. */
   turnSoon(): void {
-    if (this.#isTurnScheduled || this.#stopped) return;
+    if (this.#isTurnScheduled || this.#stopped || !this.#hasWork) return;
     this.#isTurnScheduled = true;
     this.#options.ports.soon(() => {
       this.#isTurnScheduled = false;
@@ -141,13 +141,12 @@ export class ReadyLoop {
     this.#node.updateState(ready);
     replicas.apply(ready.committedEntries);
     reads.confirm(ready.readStates);
-    this.turnIfNeeded();
+    this.turnSoon();
   }
 
-  /** Schedules a turn if there is work. A turn without work would cost another round of the event loop. */
-  turnIfNeeded(): void {
-    const { quiescence, raft, reads } = this.#parts;
-    if (quiescence || reads.hasQueued || raft.hasReady()) this.turnSoon();
+  get #hasWork(): boolean {
+    const { proposals, quiescence, raft, reads } = this.#parts;
+    return quiescence !== undefined || proposals.hasQueued || reads.hasQueued || raft.hasReady();
   }
 
   #send(messages: readonly Message[]): void {
@@ -168,7 +167,7 @@ export class ReadyLoop {
     this.#parts.raft.advance(ready);
     if (batch.snapshot) this.#parts.replicas.restore(batch.snapshot);
     this.#send(ready.responses);
-    this.turnIfNeeded();
+    this.turnSoon();
   }
 
   #guard(run: () => void): void {

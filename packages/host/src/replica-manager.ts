@@ -30,8 +30,8 @@ import { SnapshotScheduler } from './snapshots.js';
 /** The node that owns the replica. */
 interface ReplicaManagerNode extends TransferringNode, ComparedNode {
   readonly id: NodeId;
-  /** See `ReadyLoop.turnIfNeeded`. */
-  turnIfNeeded(): void;
+  /** Schedules a turn of the ready loop. */
+  turnSoon(): void;
   /** See `RaftNode.maybeCampaign`. */
   maybeCampaign(): void;
   /** Stops the node after a fatal error. */
@@ -166,7 +166,7 @@ export class ReplicaManager implements ApplyListener {
     this.#snapshots.applied(bytes, batchedCommands);
     this.#checker.maybePropose();
     // The core may have more entries to apply.
-    this.#node.turnIfNeeded();
+    this.#node.turnSoon();
   }
 
   beforeRestore(): Promise<void> {

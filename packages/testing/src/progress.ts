@@ -121,21 +121,24 @@ export class Progress {
     await this.#within(sinceMs, limits, 'subscription', () =>
       monitors.every(({ hasLiveSubscriptions }) => hasLiveSubscriptions),
     );
+    this.clientRecoveryMs = Math.max(this.clientRecoveryMs, Math.round(this.#getElapsedMs(sinceMs)));
+  }
+
+  /** Counts from the latest start of a node, if that is later. */
+  #getElapsedMs(sinceMs: number): number {
     const { cluster, world } = this.#options;
-    const elapsedMs = world.nowMs - Math.max(sinceMs, cluster.lastStartMs);
-    this.clientRecoveryMs = Math.max(this.clientRecoveryMs, Math.round(elapsedMs));
+    return world.nowMs - Math.max(sinceMs, cluster.lastStartMs);
   }
 
   async #within(sinceMs: number, limits: Limits, step: ProgressStep, isDone: () => boolean): Promise<void> {
-    const { clients, cluster, settings, until, world } = this.#options;
+    const { clients, cluster, settings, until } = this.#options;
     const limitMs = Math.max(
       limits[step] * settings.electionTicks * settings.tickMs,
       MIN_LIMIT_MS[step] ?? 0,
     );
-    const fromMs = (): number => Math.max(sinceMs, cluster.lastStartMs);
     await until(() => {
       if (isDone()) return true;
-      if (world.nowMs < fromMs() + limitMs) return false;
+      if (this.#getElapsedMs(sinceMs) < limitMs) return false;
       throw new NoProgress(`${EXPECTED[step]} within ${limitMs} ms`, cluster.nodes, clients);
     });
   }

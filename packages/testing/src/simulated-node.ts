@@ -1,5 +1,4 @@
-import { afterEventLoopTurn } from '@decoraft/base';
-import type { Principal, Random } from '@decoraft/base';
+import { afterEventLoopTurn, type Principal, type Random } from '@decoraft/base';
 import type { HostSettings } from '@decoraft/host';
 import { defaultLimits, type RpcLimits } from '@decoraft/rpc';
 import { assembleNode, type DecoraftNode, type JoinOptions, type RaftService } from '@decoraft/server';
