@@ -29,8 +29,9 @@ server.register(
   'probe',
   createFunctionService({
     probe: () => ({
-      applied: raft.appliedIndex,
+      // First, because hashing completes a paused batch and so advances the index.
       hash: raft.stateHash,
+      applied: raft.appliedIndex,
       snapshot: raft.log?.snapshot()?.index ?? 0,
     }),
   }),

@@ -32,9 +32,10 @@ raft.register('users', users);
 const missing = (keys) => keys.filter((key) => users.get(key) !== key);
 
 const probe = () => ({
+  // First, because hashing completes a paused batch and so advances the index.
+  hash: raft.stateHash,
   applied: raft.appliedIndex,
   last: raft.lastIndex,
-  hash: raft.stateHash,
   size: users.size(),
   isLeader: raft.isLeader,
   snapshot: raft.log?.snapshot()?.index ?? 0,

@@ -44,8 +44,9 @@ raft.on('diverged', (found) => console.log(`DIVERGED ${JSON.stringify(found)}`))
 raft.register(JOURNAL, new Journal());
 
 const probe = (): NodeProbe => ({
-  applied: raft.appliedIndex,
+  // First, because hashing completes a paused batch and so advances the index.
   hash: raft.stateHash,
+  applied: raft.appliedIndex,
   term: raft.term,
   snapshot: raft.log?.snapshot()?.index ?? 0,
   residentBytes: process.memoryUsage.rss(),
