@@ -22,6 +22,8 @@ export interface Damage {
   readonly path: string;
   readonly byte: number;
   readonly bit: number;
+  /** The byte after the flip. */
+  readonly value: number;
 }
 
 /** The disk of one simulated machine. It survives process restarts, and can be slow, full or broken. */
@@ -32,7 +34,7 @@ export class NodeDisk {
   readonly #random: Random;
   #failsNextFlush = false;
   /** Flipped bits that no process has read yet. */
-  readonly #unnoticed: (Damage & { readonly value: number | undefined })[] = [];
+  readonly #unnoticed: Damage[] = [];
 
   constructor(random: Random) {
     this.#random = random;
@@ -90,41 +92,32 @@ export class NodeDisk {
     if (written.length === 0) return undefined;
     const file = written[integerBetween(random, 0, written.length)];
     if (!file) return undefined;
+    const { path } = file;
     const byte = integerBetween(random, 0, file.length);
-    const damage = { path: file.path, byte, bit: integerBetween(random, 0, 8) };
-    this.#flip(damage);
-    return damage;
+    const bit = integerBetween(random, 0, 8);
+    this.#disk.flipBit(path, byte, bit);
+    return { path, byte, bit, value: this.#disk.content(path)[byte]! };
   }
 
-  /** Restores the bit, like an operator with a backup. */
-  mend(damage: Damage): void {
-    this.#flip(damage);
+  /** Restores the bit, like an operator with a backup. Data that was overwritten or deleted is no longer damaged. */
+  mend({ bit, byte, path, value }: Damage): void {
+    const isDamaged = this.#disk.paths.includes(path) && this.#disk.content(path)[byte] === value;
+    if (isDamaged) this.#disk.flipBit(path, byte, bit);
   }
 
   /** Restores the bit once a node has read it. Nodes read most of the log only on demand. */
   mendWhenNoticed(damage: Damage): void {
-    this.#unnoticed.push({ ...damage, value: this.#byteAt(damage) });
+    this.#unnoticed.push(damage);
   }
 
   /** The node stopped because it read damaged data. */
   noticed(): void {
-    for (const damage of this.#unnoticed.splice(0)) {
-      // Data that was overwritten since then is no longer damaged.
-      if (damage.value !== undefined && this.#byteAt(damage) === damage.value) this.mend(damage);
-    }
-  }
-
-  #byteAt({ byte, path }: Damage): number | undefined {
-    return this.#disk.paths.includes(path) ? this.#disk.content(path)[byte] : undefined;
+    for (const damage of this.#unnoticed.splice(0)) this.mend(damage);
   }
 
   #lengthAtRest(path: string): number {
     const inUse = lengthInUse(this.#disk.content(path));
     return LOG_FILE.test(path) ? Math.min(inUse, this.#disk.latestWrite(path)) : inUse;
-  }
-
-  #flip({ bit, byte, path }: Damage): void {
-    this.#disk.flipBit(path, byte, bit);
   }
 
   #wait(process: SimulatedProcess, operation: DiskOperation): Promise<void> | undefined {
