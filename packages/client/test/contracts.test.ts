@@ -4,7 +4,7 @@ import {
   DecoraftError,
   type Operation,
   type Schema,
-  splitContractHash,
+  readContractHash,
 } from '@decoraft/protocol';
 import { decodeValue } from '@decoraft/rpc';
 import { describe, expect, it } from 'vitest';
@@ -29,9 +29,9 @@ const mismatchFor = (operation: Operation): DecoraftError =>
 
 describe('the contract of a call', () => {
   it("is the client's own at first, sent before the encoded arguments", () => {
-    const { args, hash } = splitContractHash(new ContractNegotiator().encode(call));
-    expect(hash).toBe(contract.hash);
-    expect(decodeValue(args)).toEqual([5]);
+    const bytes = new ContractNegotiator().encode(call);
+    expect(readContractHash(bytes)).toBe(contract.hash);
+    expect(decodeValue(bytes.subarray(5))).toEqual([5]);
     expect(decodeValue(new ContractNegotiator().encode({ ...call, contract: undefined }))).toEqual([5]);
   });
 
@@ -41,9 +41,9 @@ describe('the contract of a call', () => {
     const args = new CallArguments(contracts, call);
     expect(args.adapt(mismatchFor(other))).toBe(true);
     const hash = contractHash(other, {});
-    expect(splitContractHash(args.bytes).hash).toBe(hash);
-    expect(splitContractHash(contracts.encode(call)).hash).toBe(hash);
-    expect(splitContractHash(contracts.encode({ ...call, target: 'another' })).hash).toBe(contract.hash);
+    expect(readContractHash(args.bytes)).toBe(hash);
+    expect(readContractHash(contracts.encode(call))).toBe(hash);
+    expect(readContractHash(contracts.encode({ ...call, target: 'another' }))).toBe(contract.hash);
   });
 
   it('switches a limited number of times', () => {
@@ -65,7 +65,7 @@ describe('the contract of a call', () => {
   ])("stays the client's own for %s", (_, refusal) => {
     const args = new CallArguments(new ContractNegotiator(), call);
     expect(args.adapt(refusal)).toBe(false);
-    expect(splitContractHash(args.bytes).hash).toBe(contract.hash);
+    expect(readContractHash(args.bytes)).toBe(contract.hash);
   });
 
   it("appears in the error next to the node's; unreadable errors stay unchanged", () => {

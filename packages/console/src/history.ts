@@ -9,7 +9,7 @@ const MAX_VALUE_BYTES = 2_048;
 const MAX_ATTACHED_BYTES = 4 << 20;
 const MAX_TEXT_LENGTH = 2_048;
 const NO_BYTES = new Uint8Array(0);
-const CODEC = { encode: encodeValue, decode: decodeValue };
+const LOGGED_CALL = { codec: { encode: encodeValue, decode: decodeValue }, ignoresContract: true };
 
 interface StoredCommand {
   readonly table: CallTable | undefined;
@@ -108,7 +108,7 @@ export function describeCall(
   const method = table?.operations.get(call.operation)?.name ?? `#${call.operation}`;
   return {
     name: `${table?.name ?? `#${call.machine}`}.${method}`,
-    args: describeValues(size, () => table && decodeCall('cmd', table, call, CODEC, false).args),
+    args: describeValues(size, () => table && decodeCall('cmd', table, call, LOGGED_CALL)),
   };
 }
 

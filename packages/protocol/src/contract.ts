@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, stableHash } from '@decoraft/base';
+import { ByteWriter, stableHash } from '@decoraft/base';
 import { checkArguments } from './check-arguments.js';
 import {
   type CallSignature,
@@ -7,7 +7,7 @@ import {
   type TypedOperation,
 } from './compatibility.js';
 import { DecoraftError } from './errors.js';
-import { createArgumentsEncoder } from './positional/arguments.js';
+import { type CallTarget, createArgumentsEncoder, readArguments } from './positional/arguments.js';
 import { describeOperation, operationText, schemaText } from './schema-text.js';
 import { getNamedType, type NamedTypes, type Operation, type Schema, type ServiceMethod } from './schema.js';
 
@@ -101,30 +101,39 @@ export function prependContractHash(hash: number, args: Uint8Array): Uint8Array 
   return new ByteWriter(HEADER_BYTES + args.length).u8(CONTRACT_MARK).u32(hash).raw(args).finish();
 }
 
-/** Splits the output of {@link prependContractHash}. Calls made without a contract have no hash. */
-export function splitContractHash(bytes: Uint8Array): { readonly hash?: number; readonly args: Uint8Array } {
-  if (bytes[0] !== CONTRACT_MARK || bytes.length <= HEADER_BYTES) return { args: bytes };
-  const reader = new ByteReader(bytes);
-  reader.u8();
-  return { hash: reader.u32(), args: reader.rest() };
+/** Returns the hash that {@link prependContractHash} has added. Calls made without a contract have none. */
+export function readContractHash(bytes: Uint8Array): number | undefined {
+  if (bytes[0] !== CONTRACT_MARK || bytes.length <= HEADER_BYTES) return undefined;
+  return (bytes[1]! | (bytes[2]! << 8) | (bytes[3]! << 16) | (bytes[4]! << 24)) >>> 0;
+}
+
+export interface ReadOptions {
+  /** Decodes MessagePack. */
+  readonly decode: (bytes: Uint8Array) => unknown;
+  /** Whether the caller discards the arguments, so that byte arrays need no copy. */
+  readonly isCheckOnly?: boolean;
+  /** Whether to accept the hash of any contract. */
+  readonly ignoresContract?: boolean;
 }
 
 /**
- * Refuses a call whose contract differs from this node's.
+ * Checks the contract of a call, if it names one, and decodes and validates its arguments.
  *
- * @param hash Sent with the call. If `undefined`, only the arguments are checked later.
- * @param where Names the call in the message: `users.set`.
- * @throws DecoraftError `SchemaMismatch`. Its `data.contract` is this node's {@link Contract}, for the caller to compare.
+ * @throws DecoraftError Like {@link readArguments}; `SchemaMismatch` if the contract differs from this node's. Its
+ *   `data.contract` is this node's {@link Contract}, for the caller to compare.
  */
-export function checkContract(
-  hash: number | undefined,
-  operation: Operation | ServiceMethod,
-  types: NamedTypes,
-  where: string,
-): void {
-  if (hash === undefined || hash === getContractHash(operation, types)) return;
-  const message = `${where}: the client was generated from another version; this node has ${describeOperation(operation)}`;
-  throw new DecoraftError('SchemaMismatch', message, {
-    data: { contract: createContract(operation, types) },
-  });
+export function readCall(
+  target: CallTarget<Operation | ServiceMethod>,
+  bytes: Uint8Array,
+  { decode, ignoresContract, isCheckOnly }: ReadOptions,
+): readonly unknown[] {
+  const { operation, types, where } = target;
+  const hash = readContractHash(bytes);
+  if (hash !== undefined && !ignoresContract && hash !== getContractHash(operation, types)) {
+    const message = `${where}: the client was generated from another version; this node has ${describeOperation(operation)}`;
+    throw new DecoraftError('SchemaMismatch', message, {
+      data: { contract: createContract(operation, types) },
+    });
+  }
+  return readArguments(target, bytes, decode, hash === undefined ? 0 : HEADER_BYTES, isCheckOnly);
 }

@@ -48,7 +48,6 @@ export {
   type TypedSchema,
 } from './compatibility.js';
 export {
-  checkContract,
   type CallAdapter,
   createCallAdapter,
   type Contract,
@@ -56,7 +55,8 @@ export {
   createContract,
   getContractHash,
   prependContractHash,
-  splitContractHash,
+  readCall,
+  readContractHash,
 } from './contract.js';
 export {
   type AcknowledgedPosition,

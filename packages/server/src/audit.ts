@@ -7,8 +7,7 @@ import {
   getCalls,
   type MachineDefinition,
   type OperationTable,
-  readArguments,
-  splitContractHash,
+  readCall,
 } from '@decoraft/protocol';
 import type { Entry } from '@decoraft/raft';
 import { decodeValue } from '@decoraft/rpc';
@@ -112,7 +111,7 @@ function describeCall(call: Call, tables: Tables): Pick<AuditedCall, 'machine' |
     const called = table && operation && { operation, types: table.types, where: name };
     return {
       ...names,
-      args: called && readArguments(called, splitContractHash(call.args).args, decodeValue),
+      args: called && readCall(called, call.args, { decode: decodeValue, ignoresContract: true }),
     };
   } catch {
     return { ...names, args: undefined };

@@ -1,13 +1,11 @@
 import { contextVariable, getErrorMessage, unreachable } from '@decoraft/base';
 import {
-  checkContract,
   checkValue,
   DecoraftError,
-  readArguments,
+  readCall,
   type ServiceMethod,
   type ServiceTable,
   type SourceSchema,
-  splitContractHash,
 } from '@decoraft/protocol';
 import { type CallContext, decodeValue, encodeValue, type Method } from '@decoraft/rpc';
 import { getRoles } from '@decoraft/state-machine';
@@ -25,10 +23,7 @@ function decodeArguments(
   payloads?: AsyncIterable<Uint8Array>,
 ): readonly unknown[] {
   const { method, table, where } = procedure;
-  const { args: encoded, hash } = splitContractHash(payload);
-  checkContract(hash, method, table.types, where);
-  const called = { operation: method, types: table.types, where };
-  const args = readArguments(called, encoded, decodeValue);
+  const args = readCall({ operation: method, types: table.types, where }, payload, { decode: decodeValue });
   const { source } = method;
   if (!source) return args;
   // Pads omitted optional arguments before the stream.

@@ -323,8 +323,8 @@ function hasNoParameters(text: string): boolean {
 }
 
 /** The result of a command, with the events that it notified and that have subscribers. */
-export interface CommandExecution<Result> {
-  readonly result: Result;
+export interface CommandExecution {
+  readonly result: Uint8Array;
   readonly notifications: readonly Notification[];
 }
 
@@ -340,15 +340,7 @@ export interface CommandRun {
 }
 
 /** Runs a command; may be called repeatedly. Throws what the command throws. */
-export type ExecuteCommand<Result> = (run: CommandRun) => CommandExecution<Result>;
-
-/** Runs commands and may verify what they do. Returns or throws what `perform` does. */
-export interface CommandVerifier {
-  run<Result>(command: string, run: CommandRun, perform: ExecuteCommand<Result>): CommandExecution<Result>;
-}
-
-/** Runs commands without verifying them. */
-export const trustCommands: CommandVerifier = { run: (_command, run, perform) => perform(run) };
+type ExecuteCommand = (run: CommandRun) => CommandExecution;
 
 /**
  * A nondeterministic command: it behaved differently when it ran a second time from an equal state, with the same
@@ -385,7 +377,7 @@ const CLOCK_OFFSET_MS = 3_600_000;
  * megabyte, if they stream it, or if they cannot be copied, see {@link ShadowMachine}. Side effects outside of the
  * machine happen twice. In the second run, `Date.now()` is an hour ahead; `new Date()` is not.
  */
-export class DoubleExecutionVerifier implements CommandVerifier {
+export class DoubleExecutionVerifier {
   readonly #codec: ValueCodec;
   readonly #onDiffered: (differed: NondeterministicCommand) => void;
   readonly #bind: (machine: RegisteredMachine) => void;
@@ -405,7 +397,8 @@ export class DoubleExecutionVerifier implements CommandVerifier {
     this.#bind = bind;
   }
 
-  run<Result>(command: string, run: CommandRun, perform: ExecuteCommand<Result>): CommandExecution<Result> {
+  /** Returns or throws what `perform` does. */
+  run(command: string, run: CommandRun, perform: ExecuteCommand): CommandExecution {
     const { machine, position } = run;
     const before = this.#states.maybeEncode(machine);
     if (!before) return perform(run);
@@ -445,7 +438,7 @@ export class DoubleExecutionVerifier implements CommandVerifier {
     return first.outcome();
   }
 
-  #observe<Result>(run: CommandRun, perform: ExecuteCommand<Result>) {
+  #observe(run: CommandRun, perform: ExecuteCommand) {
     const notified: unknown[] = [];
     let hasThrown = true;
     const outcome = memoizeOutcome(() => {
@@ -465,10 +458,9 @@ export class DoubleExecutionVerifier implements CommandVerifier {
   }
 
   /** Returns the result or error as the caller would receive it. */
-  #getReply(outcome: () => CommandExecution<unknown>): unknown {
+  #getReply(outcome: () => CommandExecution): unknown {
     try {
-      const { result } = outcome();
-      return result instanceof Uint8Array ? this.#codec.decode(result) : result;
+      return this.#codec.decode(outcome().result);
     } catch (thrown) {
       const error = DecoraftError.from(thrown);
       return {

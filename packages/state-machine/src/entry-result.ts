@@ -142,12 +142,12 @@ export class ApplyEffects {
   }
 }
 
-const NO_BYTES = new Uint8Array(0);
+export const NO_BYTES = new Uint8Array(0);
 /** The outcome of an entry without a result. */
 export const EMPTY_OUTCOME: Outcome = { kind: 'value', value: NO_BYTES };
 
 /** Converts an error to an outcome; the same on every replica. */
-export function toErrorOutcome(codec: ValueCodec, thrown: unknown): Outcome {
+export function toErrorOutcome(codec: ValueCodec, thrown: unknown): Outcome & { readonly kind: 'error' } {
   const error = DecoraftError.from(thrown);
   const data = encodeData(codec, error.data);
   return { kind: 'error', code: error.code, message: getErrorMessageWithoutCode(error), data };

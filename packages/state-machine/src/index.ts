@@ -6,8 +6,8 @@
  *
  * - `machine.ts`, `decorators.ts`, `event.ts`: the public API.
  * - `registration.ts`, `private-fields.ts`: validate machines when a node starts.
- * - `replica.ts`: applies entries. Uses `run-command.ts`, `entry-result.ts`, `sessions.ts`, `subscriptions.ts`,
- *   `topic.ts`, `timers.ts` and `machine-host.ts`; `machine-versions.ts` upgrades machines.
+ * - `replica.ts`: applies entries. Uses `run-command.ts`, `operation.ts`, `entry-result.ts`, `sessions.ts`,
+ *   `subscriptions.ts`, `topic.ts`, `timers.ts` and `machine-host.ts`; `machine-versions.ts` upgrades machines.
  * - `transaction.ts`, `undo-log.ts`, `object-graph.ts`: roll back a command that throws.
  * - `live-queries.ts`: finds the live queries that a command may have changed.
  * - `snapshot/`: encodes and restores all of it. Start with `replica-view.ts` and `machine-state.ts`.
@@ -70,4 +70,5 @@ export {
 export type { PublishedEvent, Subscription, Topic } from './topic.js';
 export { areEqualOutcomes, type WatchedResult } from './live-queries.js';
 export type { CallTable } from './machine-versions.js';
-export { type CommandObserver, type CommandPosition, decodeCall } from './run-command.js';
+export { type CommandObserver, decodeCall } from './operation.js';
+export type { CommandPosition } from './run-command.js';

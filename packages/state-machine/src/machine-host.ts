@@ -1,4 +1,4 @@
-import { assertInvariant, type CheckAccess } from '@decoraft/base';
+import type { CheckAccess } from '@decoraft/base';
 import {
   type Call,
   DecoraftError,
@@ -6,12 +6,11 @@ import {
   type MachineDefinition,
   type MachineId,
   type Proposal,
-  type SessionId,
+  type OperationKind,
   type Outcome,
 } from '@decoraft/protocol';
-import type { CommandExecution, NondeterministicCommand } from './determinism-check.js';
 import { detachError, toErrorOutcome } from './entry-result.js';
-import { LiveResults, type WatchedResult, type WriteSet } from './live-queries.js';
+import { LiveResults, type WatchedResult } from './live-queries.js';
 import {
   type AgreedOperations,
   AgreedVersions,
@@ -26,18 +25,9 @@ import {
   VersionUpgrade,
 } from './machine-versions.js';
 import type { StateMachine, ValueCodec } from './machine.js';
+import { BoundOperation, type CommandObserver, decodeCall, getOperation } from './operation.js';
 import type { QueryVerifier } from './read-only-check.js';
 import { assertNotRetired, type RegisteredMachine, validateBuiltInMachine } from './registration.js';
-import {
-  type CommandName,
-  type CommandObserver,
-  type CommandPosition,
-  CommandRunner,
-  decodeCall,
-  invoke,
-  invokeHook,
-  type Notification,
-} from './run-command.js';
 import type { ReplicaSnapshot } from './snapshot/image.js';
 import {
   assertNotPromise,
@@ -53,7 +43,7 @@ import {
   runToCompletion,
 } from './snapshot/machine-state.js';
 import { MachineViews, type PartView } from './snapshot/replica-view.js';
-import { parseSubscriptionKey, type Subscriptions } from './subscriptions.js';
+import { parseSubscriptionKey } from './subscriptions.js';
 import { addNextContract, canWaitForUse, findFirstUse } from './table-changes.js';
 import { MachineTimerScheduler, type Timers } from './timers.js';
 
@@ -140,14 +130,23 @@ function encodeInitialState({ initial, name }: RunnableVersion): Uint8Array {
   throw new DecoraftError('Unimplemented', message);
 }
 
-/** Hosts the machines of a group, validates calls and dispatches them. */
+export interface MachineDispatcherOptions {
+  readonly codec: ValueCodec;
+  /** The timers that commands schedule and cancel. */
+  readonly timers: Timers;
+  readonly guard: QueryVerifier;
+  /** Connects the events of a machine, see `CommandRunner.bindEvents`. */
+  readonly bindEvents: (machine: RegisteredMachine) => void;
+}
+
+/** Hosts the machines of a group, finds the operations of calls, validates them and runs queries. */
 export class MachineDispatcher {
   /** Returns the observer of a command method, for metrics. */
   getObserver: ((machine: string, method: string) => CommandObserver) | undefined;
   getQueryObserver: MachineDispatcher['getObserver'];
   readonly #codec: ValueCodec;
   readonly #guard: QueryVerifier;
-  readonly #commands: CommandRunner;
+  readonly #bindEvents: MachineDispatcherOptions['bindEvents'];
   readonly #timers: Timers;
   readonly #machines = new Map<MachineId, VersionedMachine>();
   readonly agreement = new AgreedVersions();
@@ -155,32 +154,20 @@ export class MachineDispatcher {
   /** Built-in machines, which have no state and only handle queries. */
   readonly #builtIn = new Map<MachineId, RunnableVersion>();
   /** Machines with a `sessionEnded()` method, by ID: the order must be the same on every replica. */
-  #sessionListeners: readonly MachineId[] = [];
+  #sessionListeners: readonly RunnableVersion[] = [];
+  /** The operations that were called since the machines last changed, by machine and operation. */
+  readonly #bound = new Map<MachineId, Map<number, BoundOperation>>();
+  /** Most calls of a batch have the same operation. */
+  #lastBound: BoundOperation | undefined;
   /** States from a restored snapshot whose machines are not registered. Kept for them and for the next snapshot. */
   #unclaimed: ReadonlyMap<MachineId, Uint8Array> = new Map();
   readonly #views = new MachineViews();
   readonly #live = new LiveResults();
 
-  /**
-   * @param subscriptions Only read: events without subscribers are not even encoded.
-   * @param timers The timers that commands schedule and cancel.
-   * @param onCommandDiffered If given, runs commands twice where possible and reports those that differ.
-   */
-  constructor(
-    codec: ValueCodec,
-    subscriptions: Subscriptions,
-    timers: Timers,
-    guard: QueryVerifier,
-    onCommandDiffered?: (differed: NondeterministicCommand) => void,
-  ) {
+  constructor({ bindEvents, codec, guard, timers }: MachineDispatcherOptions) {
     this.#codec = codec;
     this.#guard = guard;
-    this.#commands = new CommandRunner({
-      codec,
-      subscriptions,
-      agreement: this.agreement,
-      onDiffered: onCommandDiffered,
-    });
+    this.#bindEvents = bindEvents;
     this.#timers = timers;
     this.#versions = new VersionUpgrade({
       agreement: this.agreement,
@@ -224,7 +211,7 @@ export class MachineDispatcher {
       );
     }
     this.#machines.set(machine.id, machine);
-    this.#updateSessionListeners();
+    this.#machinesChanged();
     this.#timers.hosted(machine.id);
     if (!part) return;
     this.#unclaimed = new Map([...this.#unclaimed].filter(([id]) => id !== machine.id));
@@ -239,20 +226,22 @@ export class MachineDispatcher {
   registerBuiltIn(name: string, instance: StateMachine): void {
     const machine = validateBuiltInMachine(name, instance);
     this.#builtIn.set(machine.id, this.#toRunnable({ ...machine, oldest: 1 }));
+    this.#machinesChanged();
   }
 
   #toRunnable(stage: MachineVersion): RunnableVersion {
-    this.#commands.bindEvents(stage);
+    this.#bindEvents(stage);
     const agreed = (): CallTable | undefined => this.agreement.of(stage.id);
     return { ...stage, timers: new MachineTimerScheduler(stage, this.#timers, this.#codec, agreed) };
   }
 
-  /** Updates {@link sessionListeners}. Machines that the group has not activated are never called. */
-  #updateSessionListeners(): void {
-    const sessionListeners = [...this.#getActive()].filter(
-      ({ active }) => active.instance.sessionEnded !== undefined,
-    );
-    this.#sessionListeners = sessionListeners.map(({ id }) => id).toSorted((left, right) => left - right);
+  /** Must be called when a machine, its version or its table has changed. */
+  #machinesChanged(): void {
+    this.#bound.clear();
+    this.#lastBound = undefined;
+    this.#sessionListeners = Array.from(this.#getActive(), ({ active }) => active)
+      .filter(({ instance }) => instance.sessionEnded !== undefined)
+      .toSorted((left, right) => left.id - right.id);
   }
 
   /** Machines that may be called and have state: once the group has activated any machine, only activated ones. */
@@ -319,7 +308,7 @@ export class MachineDispatcher {
     }
     this.#unclaimed = waiting;
     this.agreement.restore(tables);
-    this.#updateSessionListeners();
+    this.#machinesChanged();
   }
 
   /** Like {@link install}, but supports asynchronous `restore()` methods, which run one after the other. */
@@ -362,7 +351,7 @@ export class MachineDispatcher {
     const name = own && findFirstUse(this.agreement.of(call.machine), own, call, this.#codec);
     if (own && name !== undefined && checkAccess) {
       const { kind } = own.operations.get(call.operation)!;
-      this.#authorize(call, decodeCall(kind, own, call, this.#codec, true).args, checkAccess);
+      this.#authorize(call, decodeCall(kind, own, call, { codec: this.#codec }), checkAccess);
     }
     return name;
   }
@@ -385,7 +374,7 @@ export class MachineDispatcher {
   agree(...entry: Parameters<VersionUpgrade['agree']>): ReturnType<VersionUpgrade['agree']> {
     this.#live.invalidateAll();
     const effects = this.#versions.agree(...entry);
-    this.#updateSessionListeners();
+    this.#machinesChanged();
     return effects;
   }
 
@@ -401,11 +390,9 @@ export class MachineDispatcher {
    */
   check(kind: 'cmd' | 'sub', call: Call, checkAccess?: CheckAccess): void {
     try {
+      const bound = this.resolve(kind, call);
       // `authorize` must see the values that the command receives, and no views of the bytes that are logged.
-      const { args, operation, stage } = this.#resolve(kind, call, true, !checkAccess);
-      if (checkAccess) this.#authorize(call, args, checkAccess);
-      assertNotRetired(stage, operation);
-      assertNotRetired(stage, stage.operations.get(operation.id) ?? operation);
+      this.#admit(bound, call, bound.readNew(call.args, !checkAccess), checkAccess);
     } catch (thrown) {
       throw addNextContract(thrown, this.#machines.get(call.machine)?.newest, call);
     }
@@ -432,78 +419,15 @@ export class MachineDispatcher {
     checkAccess(own.roles.get(id), { kind: operation.kind, target: own.name, method: operation.name, args });
   }
 
-  /**
-   * Decodes and validates the arguments of a call.
-   *
-   * @throws DecoraftError See {@link check}.
-   */
-  arguments(kind: 'cmd' | 'sub', call: Call): readonly unknown[] {
-    return this.#resolve(kind, call).args;
-  }
-
-  /**
-   * Runs a command.
-   *
-   * @throws DecoraftError For an invalid call, or `CommandRejected` if the command throws.
-   */
-  command(
-    call: Call,
-    position: CommandPosition,
-  ): { result: Uint8Array; notifications: readonly Notification[] } {
-    const { args, operation, stage } = this.#resolve('cmd', call);
-    let runs = 0;
-    return this.#run(stage, operation, position, (self) => {
-      // A command may keep its arguments, so a second run needs its own copy.
-      const own = runs++ === 0 ? args : this.arguments('cmd', call);
-      return this.#codec.encode(invoke(self, operation, own));
-    });
-  }
-
   /** The machines whose `sessionEnded()` must be called, in this order. */
-  get sessionListeners(): readonly MachineId[] {
+  get sessionListeners(): readonly RunnableVersion[] {
     return this.#sessionListeners;
   }
 
-  /**
-   * Calls `sessionEnded()` of one machine. The result is `'more'` if the machine holds more items for the session.
-   *
-   * @throws DecoraftError `CommandRejected` if it throws.
-   */
-  sessionEnded(
-    id: MachineId,
-    session: SessionId,
-    limit: number,
-    position: CommandPosition,
-  ): CommandExecution<unknown> {
-    const machine = this.#machines.get(id)?.active;
-    assertInvariant(machine !== undefined, `machine ${id} has sessionEnded() but is not registered`);
-    const run = (self: RegisteredMachine): unknown =>
-      invokeHook(self, 'sessionEnded', [session, limit]) === 'more' ? 'more' : undefined;
-    return this.#run(machine, { name: 'sessionEnded' }, position, run);
-  }
-
-  #run<Result>(
-    machine: RunnableVersion,
-    command: CommandName,
-    position: CommandPosition,
-    run: (self: RegisteredMachine) => Result,
-    writes?: WriteSet,
-  ): CommandExecution<Result> {
-    const watched = !writes && this.#live.find(machine.id);
-    if (watched)
-      return watched.runCommand(machine.instance, (own) => this.#run(machine, command, position, run, own));
-    this.#views.settle(machine.id);
-    machine.pending.reset(machine.instance);
-    const observer = this.getObserver?.(machine.name, command.name);
-    observer?.started();
-    try {
-      const execution = this.#commands.run(machine, command, position, run, writes);
-      observer?.ended(false);
-      return execution;
-    } catch (thrown) {
-      observer?.ended(true);
-      throw thrown;
-    }
+  /** Must be called before a command runs. Returns the results of the machine's live queries, if it has any. */
+  prepareChange({ id }: RunnableVersion): ReturnType<LiveResults['find']> {
+    this.#views.settle(id);
+    return this.#live.find(id);
   }
 
   /**
@@ -512,14 +436,14 @@ export class MachineDispatcher {
    * @throws DecoraftError For an invalid call, or `CommandRejected` if the query throws.
    */
   query(call: Call, checkAccess?: CheckAccess): Uint8Array {
-    const { args, machine, operation } = this.#resolveQuery(call, checkAccess);
-    const observer = this.getQueryObserver?.(machine.name, operation.name);
+    const bound = this.resolve('qry', call);
+    const args = bound.readNew(call.args);
+    this.#admit(bound, call, args, checkAccess);
+    const { machine, observer, operation } = bound;
     let result: Uint8Array | undefined;
     observer?.started();
     try {
-      result = this.#guard.run(machine, operation, () =>
-        this.#codec.encode(invoke(machine, operation, args)),
-      );
+      result = this.#guard.run(machine, operation, () => bound.call(machine, args));
       return result;
     } finally {
       observer?.ended(!result);
@@ -530,11 +454,12 @@ export class MachineDispatcher {
   watch(call: Call, onChange: () => void, checkAccess?: CheckAccess): WatchedResult | { outcome: Outcome } {
     if (this.#builtIn.has(call.machine))
       return { outcome: { kind: 'value', value: this.query(call, checkAccess).slice() } };
-    const { machine, operation } = this.#resolveQuery(call, checkAccess);
+    const bound = this.resolve('qry', call);
+    this.#admit(bound, call, bound.readNew(call.args), checkAccess);
+    const { machine, operation } = bound;
     const query = (self: RegisteredMachine): Uint8Array => {
       try {
-        // A query may change its arguments, so each run needs its own copy.
-        return this.#codec.encode(invoke(self, operation, this.#resolveQuery(call).args));
+        return bound.run(self, call.args);
       } catch (thrown) {
         // The data of the error counts as read.
         throw detachError(this.#codec, thrown);
@@ -553,27 +478,40 @@ export class MachineDispatcher {
     });
   }
 
-  #resolveQuery(call: Call, checkAccess?: CheckAccess) {
-    // A new machine has its initial state until its first command makes the group agree on it.
-    const isNew = !this.agreement.isEmpty && !this.agreement.of(call.machine);
-    const machine = (isNew && this.#machines.get(call.machine)?.newest) || this.#getCallable(call.machine);
-    const { args, operation } = decodeCall('qry', machine, call, this.#codec, true);
+  /** Refuses a new call that is not allowed, or whose operation is retired. */
+  #admit(bound: BoundOperation, call: Call, args: readonly unknown[], checkAccess?: CheckAccess): void {
     if (checkAccess) this.#authorize(call, args, checkAccess);
-    assertNotRetired(machine, operation);
-    return { machine, operation, args };
+    assertNotRetired(bound.machine, bound.operation);
+    assertNotRetired(bound.machine, bound.own);
   }
 
   /**
-   * Decodes a call. Logged calls are decoded with the table that the group has activated, so replicas with different
-   * code get the same result. If the group has not activated any, each replica uses the table of its code and skips
-   * the contract check: the call was checked against the contract of its time, which is unknown now.
+   * Finds the operation of a call.
+   *
+   * @throws DecoraftError `NotFound` or `Unimplemented`
    */
-  #resolve(kind: 'cmd' | 'sub', call: Call, isNew = false, isCheckOnly = false) {
-    const stage = this.#getCallable(call.machine);
-    const agreed = this.agreement.of(call.machine);
-    const byContract = isNew || agreed !== undefined;
-    const { args, operation } = decodeCall(kind, agreed ?? stage, call, this.#codec, byContract, isCheckOnly);
-    return { stage, operation, args };
+  resolve(kind: OperationKind, call: Call): BoundOperation {
+    let bound = this.#lastBound;
+    if (bound?.operation.id !== call.operation || bound.machine.id !== call.machine)
+      bound = this.#bound.get(call.machine)?.get(call.operation);
+    return (this.#lastBound = bound?.operation.kind === kind ? bound : this.#bind(kind, call));
+  }
+
+  /** Logged calls use the table that the group has activated, so replicas with different code get the same result. */
+  #bind(kind: OperationKind, call: Call): BoundOperation {
+    const isQuery = kind === 'qry';
+    const table = this.agreement.of(call.machine);
+    // A new machine has its initial state until its first command makes the group agree on it.
+    const isNew = isQuery && !table && !this.agreement.isEmpty;
+    const machine = (isNew && this.#machines.get(call.machine)?.newest) || this.#getCallable(call.machine);
+    const agreed = isQuery ? undefined : table;
+    const operation = getOperation(kind, agreed ?? machine, call);
+    const getObserver = { cmd: this.getObserver, qry: this.getQueryObserver, sub: undefined }[kind];
+    const observer = getObserver?.(machine.name, operation.name);
+    const bound = new BoundOperation({ machine, agreed, operation, codec: this.#codec, observer });
+    const operations = this.#bound.get(machine.id) ?? new Map<number, BoundOperation>();
+    this.#bound.set(machine.id, operations.set(operation.id, bound));
+    return bound;
   }
 
   #getCallable(id: MachineId): RunnableVersion {

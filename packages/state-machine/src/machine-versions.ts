@@ -428,7 +428,10 @@ export class VersionUpgrade {
    */
   assertAcceptable(proposal: Proposal, isFresh: boolean): void {
     const { agreement, machines } = this.#options;
+    let checked: MachineId | undefined;
     for (const call of getCalls(proposal)) {
+      if (call.machine === checked) continue;
+      checked = call.machine;
       const machine = machines.get(call.machine);
       const table = agreement.of(call.machine);
       if (table && !machine) selectRunnableVersion(undefined, table);

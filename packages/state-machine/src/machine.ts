@@ -69,13 +69,16 @@ export interface TimerScheduler {
 }
 
 /** Available while a command runs. */
-interface Running {
+export interface Running {
   readonly context: CommandContext;
   readonly timers: TimerScheduler;
 }
 
-/** Assigned in the static block of the class, because only the class can access its private field. */
-let setRunning: (machine: StateMachine, running: Running | undefined) => void;
+/**
+ * Makes the context and timers of a command available to its machine, or removes them. Assigned in the static block of
+ * the class, because only the class can access its private field.
+ */
+export let setRunning: (machine: StateMachine, running: Running | undefined) => void;
 
 /**
  * Base class of replicated state machines. The fields are the state; `@cmd` methods change it, `@qry` methods read
@@ -326,19 +329,6 @@ export abstract class StateMachine {
   #getRunning(member: string): Running {
     if (this.#running) return this.#running;
     throw new DecoraftError('InvalidArgument', `this.${member} is only available while a command runs`);
-  }
-}
-
-export function runWithCommandContext<Result>(
-  machine: StateMachine,
-  running: Running,
-  run: () => Result,
-): Result {
-  setRunning(machine, running);
-  try {
-    return run();
-  } finally {
-    setRunning(machine, undefined);
   }
 }
 

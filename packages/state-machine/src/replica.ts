@@ -31,7 +31,8 @@ import type { WatchedResult } from './live-queries.js';
 import { MachineDispatcher } from './machine-host.js';
 import type { StateMachine, ValueCodec } from './machine.js';
 import { ReadOnlyQueryVerifier, trustQueries } from './read-only-check.js';
-import { type CommandListener, EntryExecutor } from './run-command.js';
+import type { RegisteredMachine } from './registration.js';
+import { type CommandListener, CommandRunner } from './run-command.js';
 import { AgreedLimits, Sessions } from './sessions.js';
 import { concatBytes, SnapshotReader } from './snapshot/image-stream.js';
 import {
@@ -106,7 +107,7 @@ export class Replica {
   /** The principal of the entry being applied. */
   #principal: Principal | undefined;
   readonly #effects = new ApplyEffects();
-  readonly #commands: EntryExecutor;
+  readonly #commands: CommandRunner;
   readonly #getExternalHashes: () => readonly MachineHash[];
   readonly #checks = new DivergenceDetector();
   readonly #checkView = new DivergenceCheckView();
@@ -117,15 +118,16 @@ export class Replica {
     this.#getExternalHashes = getExternalHashes;
     const { subscriptions, timers } = this;
     const guard = freezeQueries ? new ReadOnlyQueryVerifier() : trustQueries;
-    this.machines = new MachineDispatcher(codec, subscriptions, timers, guard, onCommandDiffered);
-
-    this.#commands = new EntryExecutor({
+    const bindEvents = (machine: RegisteredMachine): void => this.#commands.bindEvents(machine);
+    this.machines = new MachineDispatcher({ codec, timers, guard, bindEvents });
+    this.#commands = new CommandRunner({
       codec,
       machines: this.machines,
       subscriptions,
       timers,
       effects: this.#effects,
       onCommand: options.onCommand,
+      onDiffered: onCommandDiffered,
     });
   }
 
@@ -529,7 +531,7 @@ export class Replica {
 
   #subscribe(proposal: SubscribeProposal, id: SubscriptionId): Outcome {
     try {
-      const parameters = this.machines.arguments('sub', proposal);
+      const parameters = this.machines.resolve('sub', proposal).read(proposal.args);
       const key = subscriptionKey(proposal.machine, proposal.operation, parameters);
       this.subscriptions.add(id, proposal.origin.session, key);
       return EMPTY_OUTCOME;

@@ -16,7 +16,7 @@ import {
 import type { AgreedOperations, CallTable } from './machine-versions.js';
 import type { ValueCodec } from './machine.js';
 import type { RegisteredMachine } from './registration.js';
-import { decodeCall } from './run-command.js';
+import { decodeCall } from './operation.js';
 
 /**
  * Whether the agreement on a class can wait for a call that needs it. A new field cannot: any command may write to it,
@@ -46,7 +46,7 @@ export function findFirstUse(
   const before = agreed?.operations.get(call.operation);
   if (!agreed || !before || before.retired) return name;
   try {
-    const { args } = decodeCall(operation.kind, own, call, codec, true);
+    const args = decodeCall(operation.kind, own, call, { codec });
     const adapt = createCallAdapter(
       { operation, types: own.types },
       { operation: before, types: agreed.types },

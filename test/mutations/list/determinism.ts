@@ -15,8 +15,8 @@ export const DETERMINISM: readonly Mutation[] = [
     point: 'C48',
     theme: 'everything',
     file: 'packages/state-machine/src/run-command.ts',
-    find: '    const context = { index, ordinal, term, time, version, session,',
-    replace: '    const context = { index, ordinal, term, time: time && Date.now(), version, session,',
+    find: '    return { index, ordinal, term, time, version, session,',
+    replace: '    return { index, ordinal, term, time: time && Date.now(), version, session,',
   },
   {
     name: 'an entry is applied twice after a restart',

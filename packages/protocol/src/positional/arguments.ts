@@ -136,34 +136,38 @@ function isTyped(schema: Schema, types: NamedTypes, seen: Set<string>): boolean 
 }
 
 /** An operation of a machine or a method of a service, on the node that is called. */
-export interface CallTarget {
-  readonly operation: Parameters & { readonly name: string };
+export interface CallTarget<Called = Parameters & { readonly name: string }> {
+  readonly operation: Called;
   readonly types: NamedTypes;
   /** For errors: `users.set`. */
   readonly where: string;
-  /** Whether the caller discards the arguments, so that byte arrays need no copy. */
-  readonly isCheckOnly?: boolean;
 }
 
 /**
  * Decodes and validates the arguments of a call, encoded by position or as MessagePack.
  *
  * @param decode Decodes MessagePack.
+ * @param start The offset of the arguments in `bytes`.
+ * @param isCheckOnly Whether the caller discards the arguments, so that byte arrays need no copy.
  * @throws DecoraftError `InvalidArgument` that names the argument or the offset; `SchemaMismatch` if the caller encoded
  *   arguments of other types. Errors of `decode` are passed on.
  */
 export function readArguments(
-  { operation, types, where, isCheckOnly = false }: CallTarget,
+  { operation, types, where }: CallTarget,
   bytes: Uint8Array,
   decode: (bytes: Uint8Array) => unknown,
+  start = 0,
+  isCheckOnly = false,
 ): readonly unknown[] {
-  if (bytes[0] !== POSITIONAL_MARK || bytes.length < HEADER_BYTES) {
-    const args = decode(bytes);
+  if (bytes[start] !== POSITIONAL_MARK || bytes.length < start + HEADER_BYTES) {
+    const args = decode(bytes.subarray(start));
     checkArguments(operation, types, args, where);
     return args;
   }
   // Reading the four bytes through a DataView would take as long as decoding short arguments.
-  const hash = ((bytes[1]! << 24) | (bytes[2]! << 16) | (bytes[3]! << 8) | bytes[4]!) >>> 0;
+  const hash =
+    ((bytes[start + 1]! << 24) | (bytes[start + 2]! << 16) | (bytes[start + 3]! << 8) | bytes[start + 4]!) >>>
+    0;
   const shape = getPositionalShape(operation, types);
   if (shape?.hash !== hash) {
     throw new DecoraftError(
@@ -171,9 +175,7 @@ export function readArguments(
       `${where}: the caller encoded arguments of other types; regenerate its client`,
     );
   }
-  const from = new PositionalReader(bytes, HEADER_BYTES, where);
-  from.isCheckOnly = isCheckOnly;
-  return shape.decode(from);
+  return shape.decode(new PositionalReader(bytes, start, where, isCheckOnly));
 }
 
 interface PositionalShape {

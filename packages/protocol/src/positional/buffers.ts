@@ -30,15 +30,21 @@ export class PositionalReader {
   readonly #where: string;
   /** The offset of the next byte. */
   at: number;
-  /** See `CallTarget.isCheckOnly`. */
-  isCheckOnly = false;
+  /** Whether the caller discards the values, so that byte arrays need no copy. */
+  readonly isCheckOnly: boolean;
+  readonly #start: number;
   #items = 1;
   #depth = 1;
 
-  /** @param where The call, for errors: `users.set`. */
-  constructor(bytes: Uint8Array, start: number, where: string) {
+  /**
+   * @param start The offset of the header in `bytes`.
+   * @param where The call, for errors: `users.set`.
+   */
+  constructor(bytes: Uint8Array, start: number, where: string, isCheckOnly: boolean) {
     this.bytes = bytes;
-    this.at = start;
+    this.at = start + HEADER_BYTES;
+    this.isCheckOnly = isCheckOnly;
+    this.#start = start;
     this.#where = where;
   }
 
@@ -124,7 +130,10 @@ export class PositionalReader {
   }
 
   throwMalformed(what: string, at = this.at): never {
-    throw new DecoraftError('InvalidArgument', `${this.#where}: encoded arguments, byte ${at}: ${what}`);
+    throw new DecoraftError(
+      'InvalidArgument',
+      `${this.#where}: encoded arguments, byte ${at - this.#start}: ${what}`,
+    );
   }
 }
 

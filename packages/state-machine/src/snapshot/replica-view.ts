@@ -161,39 +161,39 @@ function createAsyncError(): DecoraftError {
  * from before.
  */
 export class MachineViews {
-  readonly #views = new Map<MachineId, Set<PartView>>();
+  /** Almost always empty. */
+  readonly #views = new Set<PartView>();
 
   /** @throws DecoraftError See {@link openMachineState}. */
   open(machine: RegisteredMachine): PartView {
     const source = openMachineState(machine);
-    const views = this.#views.get(machine.id) ?? new Set();
     const view: PartView = {
       machine: machine.id,
       source,
       close: () => {
         source.close();
-        views.delete(view);
+        this.#views.delete(view);
       },
     };
-    this.#views.set(machine.id, views.add(view));
+    this.#views.add(view);
     return view;
   }
 
   /** Encodes the unread rest of a machine's views. Call it before the machine changes. */
   settle(machine: MachineId): void {
-    const views = this.#views.get(machine);
-    if (!views || views.size === 0) return;
-    for (const { source } of views) source.settle();
-    views.clear();
+    if (this.#views.size === 0) return;
+    for (const view of this.#views) {
+      if (view.machine !== machine) continue;
+      view.source.settle();
+      this.#views.delete(view);
+    }
   }
 
   /** Encodes the next piece of an unread view. Returns true if nothing is left. */
   settleSome(): boolean {
-    for (const views of this.#views.values()) {
-      for (const view of views) {
-        if (!view.source.settleSome()) return false;
-        views.delete(view);
-      }
+    for (const view of this.#views) {
+      if (!view.source.settleSome()) return false;
+      this.#views.delete(view);
     }
     return true;
   }
