@@ -106,9 +106,15 @@ export class ByteWriter {
     return this.bytes(encoder.encode(value));
   }
 
+  /** Starts over in the same memory, which overwrites the result of {@link finish}. */
+  reset(): this {
+    this.#end = this.#start;
+    return this;
+  }
+
   /** Returns the written bytes as a view. Do not write afterwards. */
   finish(): Uint8Array {
-    return new Uint8Array(this.#slab.buffer, this.#start, this.length);
+    return new Uint8Array(this.#slab.buffer, this.#start, this.#end - this.#start);
   }
 
   /** Returns false, and writes nothing, if the text is not ASCII. */
@@ -173,12 +179,12 @@ export class ByteReader {
   }
 
   u8(): number {
-    return this.#byte(this.#take(1));
+    return this.#bytes[this.#take(1)]!;
   }
 
   u16(): number {
     const at = this.#take(2);
-    return this.#byte(at) | (this.#byte(at + 1) << 8);
+    return this.#bytes[at]! | (this.#bytes[at + 1]! << 8);
   }
 
   u32(): number {
@@ -235,7 +241,7 @@ export class ByteReader {
   #tryAscii(start: number, end: number): string | undefined {
     let text = '';
     for (let at = start; at < end; at++) {
-      const code = this.#byte(at);
+      const code = this.#bytes[at]!;
       if (code > MAX_ASCII) return undefined;
       text += String.fromCharCode(code);
     }
@@ -244,20 +250,16 @@ export class ByteReader {
 
   /** Decoded by hand: most readers read a few fields, and creating a `DataView` would cost more. */
   #u32At(at: number): number {
-    const high = (this.#byte(at + 2) << 16) | (this.#byte(at + 3) << 24);
-    return (this.#byte(at) | (this.#byte(at + 1) << 8) | high) >>> 0;
-  }
-
-  #byte(at: number): number {
-    return this.#bytes[at] ?? 0;
+    const bytes = this.#bytes;
+    return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
   }
 
   #take(count: number): number {
     const at = this.#at;
-    if (count > this.remaining) {
+    if (count > this.#bytes.length - at) {
       throw new MalformedBytes(`${count} bytes declared at byte ${at}, ${this.remaining} left`);
     }
-    this.#at += count;
+    this.#at = at + count;
     return at;
   }
 }

@@ -30,6 +30,8 @@ export class CommandHistory {
   /** Commands added since the last {@link detach}. */
   #attached = 0;
   #attachedBytes = 0;
+  /** The value of `#attached` at the last {@link maintain}. */
+  #attachedBefore = 0;
 
   /** @param table The table at the time of the command. */
   add(table: CallTable | undefined, call: Call, position: CommandPosition, outcome: Outcome): void {
@@ -50,10 +52,13 @@ export class CommandHistory {
     if (this.#attachedBytes > MAX_ATTACHED_BYTES) this.detach();
   }
 
-  /**
-   * Copies the values of new commands, which keep whole messages in memory. Call it several times per second: under
-   * load, most commands are replaced before they need a copy.
-   */
+  /** Call it several times per second. Under load, commands are replaced before they need a copy. */
+  maintain(): void {
+    if (this.#attached - this.#attachedBefore < MAX_COMMANDS) this.detach();
+    this.#attachedBefore = this.#attached;
+  }
+
+  /** Copies the values of new commands, which keep whole messages in memory. */
   detach(): void {
     for (let age = Math.min(this.#attached, MAX_COMMANDS); age > 0; age--) {
       const command = this.#ring.at(this.#next - age)!;
@@ -61,7 +66,7 @@ export class CommandHistory {
       command.call = { machine, operation, args: copyIfSmall(args) };
       command.result = copyIfSmall(command.result);
     }
-    this.#attached = this.#attachedBytes = 0;
+    this.#attached = this.#attachedBytes = this.#attachedBefore = 0;
   }
 
   *newestFirst(): Iterable<CommandRecord> {

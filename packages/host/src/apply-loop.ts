@@ -1,6 +1,6 @@
 import { type Clock, createDeferred, type Deferred, unreachable } from '@decoraft/base';
 import type { MachineDefinition } from '@decoraft/protocol';
-import type { Configuration, Entry, LogStore, Raft, SnapshotMetadata } from '@decoraft/raft';
+import type { Configuration, Entry, Index, LogStore, Raft, SnapshotMetadata } from '@decoraft/raft';
 import type { DeliveryNotice, Effect } from '@decoraft/state-machine';
 import type { EventDelivery } from './event-delivery.js';
 import type { PendingProposals } from './execute-command.js';
@@ -27,7 +27,7 @@ export interface ApplyListener {
 
 export interface ApplyLoopOptions {
   readonly clock: Pick<Clock, 'monotonicMs'>;
-  readonly raft: Pick<Raft, 'applied'>;
+  readonly raft: Pick<Raft, 'applied' | 'replicatedIndex'>;
   readonly log: LogStore;
   readonly group: GroupState;
   readonly proposals: Pick<PendingProposals, 'coveredBySnapshot' | 'settle'>;
@@ -146,11 +146,12 @@ export class ApplyLoop {
 
   /** Applies entries until the turn ends, but at least one command, and puts the others back at the front of the queue. */
   #apply(entries: readonly Entry[]): void {
-    const { events, group, listener, proposals, raft, reads } = this.#options;
+    const { events, group, listener, log, proposals, raft, reads } = this.#options;
     const news: DeliveryNotice[] = [];
     let count = 0;
     let bytes = 0;
     let batchedCommands = 0;
+    let hasConfiguration = false;
     for (const entry of entries) {
       if (this.#isStopped) return;
       const wasPaused = this.#isPaused;
@@ -160,6 +161,7 @@ export class ApplyLoop {
       // A snapshot that is due can start between two slow batches. Within one, it would have to finish the batch at once.
       if (wasPaused) this.#turnEndsMs = -Infinity;
       batchedCommands += (applied.replies?.length ?? 1) - 1;
+      hasConfiguration ||= entry.kind === 'configuration';
       count += 1;
       bytes += entry.data.length;
       proposals.settle(entry.index, entry.term, applied);
@@ -174,7 +176,7 @@ export class ApplyLoop {
     if (!last) return;
     // Makes applied configuration entries take effect in the core.
     raft.applied(last.index);
-    const hasConfiguration = entries.slice(0, count).some(({ kind }) => kind === 'configuration');
+    log.release?.(Math.min(last.index, raft.replicatedIndex) as Index);
     if (hasConfiguration) listener.configurationApplied(group.configuration);
     reads.advance(last.index);
     if (news.length > 0) events.announce(news);

@@ -1,4 +1,4 @@
-import type { Clock, Logger, Timer } from '@decoraft/base';
+import { ByteWriter, type Clock, type Logger, type Timer } from '@decoraft/base';
 import { GROUP_METHOD } from '@decoraft/protocol';
 import type { Message, NodeId } from '@decoraft/raft';
 import { methodId } from '@decoraft/rpc';
@@ -22,6 +22,12 @@ const SENT_RELIABLY: ReadonlySet<Message['kind']> = new Set([
   'timeout-now',
   'transfer-request',
 ]);
+
+/**
+ * Reused for all AppendRequests: the channel copies them at once, and short-lived buffers of their size cause major
+ * garbage collections. Grows to at most twice the size that `large-appends.ts` lets through.
+ */
+const appendWriter = new ByteWriter();
 
 /** The node that sends the messages. */
 export interface SendingNode {
@@ -169,7 +175,8 @@ export class PeerMessenger {
     const to = this.#isClosed ? undefined : node.members.findAddress(message.to);
     if (to === undefined) return;
     const { kind } = message;
-    const payload = encodeMessage(node.addSender(message));
+    const isAppend = kind === 'append-request';
+    const payload = encodeMessage(node.addSender(message), isAppend ? appendWriter.reset() : undefined);
     if (SENT_RELIABLY.has(kind)) {
       connections.sendReliably(to, { service, payload, kind, maxAgeMs: electionTimeoutMs });
     } else if (kind === 'heartbeat' || kind === 'heartbeat-response') {

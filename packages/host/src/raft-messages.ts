@@ -202,19 +202,12 @@ export interface AddressedMessage {
   readonly message: Message;
 }
 
-export function encodeMessage({
-  clocks,
-  cluster,
-  disk,
-  message,
-  senderAddress,
-}: AddressedMessage): Uint8Array {
-  const size = message.kind === 'append-request' ? entriesSize(message.entries) : 0;
-  const writer = new ByteWriter(160 + size)
-    .u8(RAFT_MESSAGE_VERSION)
-    .u32(cluster)
-    .u32(disk)
-    .text(senderAddress);
+/** @param writer Must be empty. */
+export function encodeMessage(
+  { clocks, cluster, disk, message, senderAddress }: AddressedMessage,
+  writer = new ByteWriter(160 + (message.kind === 'append-request' ? entriesSize(message.entries) : 0)),
+): Uint8Array {
+  writer.u8(RAFT_MESSAGE_VERSION).u32(cluster).u32(disk).text(senderAddress);
   writer.u8(KIND[message.kind]).text(message.from).text(message.to).u53(message.term);
   writeBody(writer, message);
   writer.u8(Number(clocks !== undefined));

@@ -40,7 +40,8 @@ export class WriteQueue {
       if (this.#writing[0] === write) this.#advance(write);
       return;
     }
-    this.#log.append(write.batch).then(
+    // The disk works while this turn applies entries.
+    this.#log.append(write.batch, true).then(
       () => this.#advance(write),
       (error: unknown) => this.#failed(error),
     );

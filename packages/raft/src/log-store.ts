@@ -96,7 +96,10 @@ export interface AppendBatch {
 export interface LogStore extends LogReader {
   /** The hard state as of the last `append` call; all zero for a new log. */
   hardState(): HardState;
-  append(batch: AppendBatch): Promise<void>;
+  /** @param isLastOfTurn Lets the write start at once. Otherwise it waits for further batches of the same turn. */
+  append(batch: AppendBatch, isLastOfTurn?: boolean): Promise<void>;
+  /** A hint that the entries up to `through` will hardly be read again, so that they need not stay in memory. */
+  release?(through: Index): void;
   /**
    * Saves a snapshot of the state that this node has applied. Resolves when it is durable. Does not change the log, and
    * removes all but the newest few snapshots. Holds one chunk in memory at a time. Reads no chunks if the store already

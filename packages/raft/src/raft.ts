@@ -245,6 +245,14 @@ export class Raft {
     advanceApplied(this.#state, index);
   }
 
+  /** The index up to which no other server needs entries from this one: on a leader, the shortest log of a member. */
+  get replicatedIndex(): Index {
+    const { log, tracker } = this.#state;
+    let index = log.lastIndex;
+    for (const { match } of tracker.progress.values()) if (match < index) index = match;
+    return index;
+  }
+
   status(): RaftStatus {
     return getStatus(this.#state);
   }

@@ -10,7 +10,7 @@ import type { PrepareTls, WebSocketConstructor, WebSocketOptions } from './webso
  */
 class UnmaskedWebSocket extends WebSocket {
   constructor(url: string, protocols: string[], options: WebSocketOptions) {
-    super(url, protocols, { ...options, generateMask: (mask) => void mask.fill(0) });
+    super(url, protocols, { ...options, generateMask: (mask) => void mask.writeInt32LE(0) });
   }
 }
 

@@ -434,7 +434,7 @@ export class GroupLifecycle implements GroupHost {
     this.#maintenance = clock.after(MAINTENANCE_MS, () => {
       this.meters.eventLoopDelay.record(Math.max(0, clock.monotonicMs() - dueMs));
       this.#service.maintain();
-      this.history.detach();
+      this.history.maintain();
       this.ports.waits.report();
       const jump = this.#node?.logClock.maintain();
       if (jump) emitSafely(() => this.#options.events.emit('clockJumped', jump));

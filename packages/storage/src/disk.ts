@@ -71,28 +71,32 @@ const ZEROS = new Uint8Array(1 << 20);
 
 /** Writes all of `bytes`, in several calls if the system accepts fewer at a time. */
 export function writeAll(file: DiskFile, bytes: Uint8Array, position: number): Promise<void> {
-  return writeInChunks(bytes, (rest, written) => file.write(rest, position + written));
+  return writeInChunks(file, 'write', bytes, position);
 }
 
 /**
  * As {@link writeAll}, but the bytes are durable when it resolves. Uses a single call for write and flush if available.
  */
-export async function writeAllDurably(file: DiskFile, bytes: Uint8Array, position: number): Promise<void> {
-  const writeDurably = file.writeDurably?.bind(file);
-  if (writeDurably) {
-    return writeInChunks(bytes, (rest, written) => writeDurably(rest, position + written));
-  }
+export function writeAllDurably(file: DiskFile, bytes: Uint8Array, position: number): Promise<void> {
+  return file.writeDurably
+    ? writeInChunks(file, 'writeDurably', bytes, position)
+    : writeAndFlush(file, bytes, position);
+}
+
+async function writeAndFlush(file: DiskFile, bytes: Uint8Array, position: number): Promise<void> {
   await writeAll(file, bytes, position);
   await file.fdatasync();
 }
 
 async function writeInChunks(
+  file: DiskFile,
+  method: 'write' | 'writeDurably',
   bytes: Uint8Array,
-  write: (rest: Uint8Array, written: number) => Promise<number>,
+  position: number,
 ): Promise<void> {
   let written = 0;
   while (written < bytes.length) {
-    const count = await write(written === 0 ? bytes : bytes.subarray(written), written);
+    const count = await file[method]!(written === 0 ? bytes : bytes.subarray(written), position + written);
     if (count <= 0)
       throw new Error(`the disk accepted none of the remaining ${bytes.length - written} bytes`);
     written += count;

@@ -73,7 +73,9 @@ async function fsyncDirectory(path: string): Promise<void> {
 class NodeFile implements DiskFile {
   readonly #descriptor: number;
   /** The same file opened with `O_DSYNC`, on first use. */
-  #flushing: Promise<number | undefined> | undefined;
+  #opening: Promise<number | undefined> | undefined;
+  /** The result of `#opening`, so that later writes start without waiting for a promise. */
+  #flushing: number | undefined;
 
   constructor(descriptor: number) {
     this.#descriptor = descriptor;
@@ -97,10 +99,15 @@ class NodeFile implements DiskFile {
     return writeTo(this.#descriptor, bytes, position);
   }
 
-  async writeDurably(bytes: Uint8Array, position: number): Promise<number> {
-    this.#flushing ??= openFlushing(this.#descriptor);
-    const flushing = await this.#flushing;
-    if (flushing !== undefined) return writeTo(flushing, bytes, position);
+  writeDurably(bytes: Uint8Array, position: number): Promise<number> {
+    return this.#flushing === undefined
+      ? this.#openAndWrite(bytes, position)
+      : writeTo(this.#flushing, bytes, position);
+  }
+
+  async #openAndWrite(bytes: Uint8Array, position: number): Promise<number> {
+    this.#flushing = await (this.#opening ??= openFlushing(this.#descriptor));
+    if (this.#flushing !== undefined) return writeTo(this.#flushing, bytes, position);
     const count = await this.write(bytes, position);
     await this.fdatasync();
     return count;
@@ -113,7 +120,7 @@ class NodeFile implements DiskFile {
   }
 
   async close(): Promise<void> {
-    const flushing = await this.#flushing;
+    const flushing = await this.#opening;
     if (flushing !== undefined) await closeDescriptor(flushing);
     await closeDescriptor(this.#descriptor);
   }

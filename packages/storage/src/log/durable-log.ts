@@ -182,7 +182,9 @@ class CommitQueue {
 
   /** The lowest index of all pending entries; infinite if there are none. */
   get lowestIndex(): number {
-    return Math.min(...this.#all().map(({ lowestIndex }) => lowestIndex));
+    let lowest = this.#flushing?.lowestIndex ?? Infinity;
+    for (const { lowestIndex } of this.#waiting) lowest = Math.min(lowest, lowestIndex);
+    return lowest;
   }
 
   /** Resolves when all pending changes are durable; `undefined` if there are none. */
@@ -257,6 +259,11 @@ export interface DurableLogParts {
   readonly cacheBytes: number;
 }
 
+/**
+ * Memory for released entries. Little enough that they die in the young generation: a full cache of old buffers caused
+ * a major garbage collection every 20,000 commands.
+ */
+const RELEASED_CACHE_BYTES = 256 << 10;
 const MAX_BATCH_BYTES = 1 << 30;
 const TOO_LARGE = `the batch exceeds the limit of ${MAX_BATCH_BYTES} bytes; split it`;
 
@@ -364,7 +371,7 @@ export class DurableLog implements LogStoreWithStatistics {
     return startedMs === undefined || this.#failure ? 0 : this.#parts.clock.monotonicMs() - startedMs;
   }
 
-  append(batch: AppendBatch): Promise<void> {
+  append(batch: AppendBatch, isLastOfTurn = false): Promise<void> {
     const { view } = this.#parts;
     const change = toLogChange(batch, view);
     const bytes = encodedChangeBytes(change);
@@ -377,7 +384,11 @@ export class DurableLog implements LogStoreWithStatistics {
     if (rejection) return Promise.reject(rejection);
     view.apply(change);
     if (batch.snapshot) view.showSnapshot(batch.snapshot);
-    return this.#enqueue(change, bytes, batch.snapshot);
+    return this.#enqueue(change, bytes, batch.snapshot, isLastOfTurn);
+  }
+
+  release(through: Index): void {
+    this.#evict(RELEASED_CACHE_BYTES, through);
   }
 
   async saveSnapshot(metadata: SnapshotMetadata, chunks: AsyncIterable<Uint8Array>): Promise<void> {
@@ -437,9 +448,9 @@ export class DurableLog implements LogStoreWithStatistics {
     return problem === undefined ? undefined : new StorageError('InvalidArgument', problem);
   }
 
-  #enqueue(change: LogChange, bytes: number, snapshot?: SnapshotMetadata): Promise<void> {
+  #enqueue(change: LogChange, bytes: number, snapshot?: SnapshotMetadata, startsNow = false): Promise<void> {
     const durable = this.#queue.add(change, bytes, snapshot);
-    this.#flushing ??= this.#flush();
+    this.#flushing ??= this.#flush(startsNow);
     return durable;
   }
 
@@ -468,11 +479,16 @@ export class DurableLog implements LogStoreWithStatistics {
     }
   }
 
-  async #flush(): Promise<void> {
+  async #flush(startsNow: boolean): Promise<void> {
     // Wait for the end of this turn, so that all its appends share one flush.
-    await Promise.resolve();
+    if (!startsNow) await Promise.resolve();
     try {
-      for (let batch = this.#queue.begin(); batch; batch = this.#queue.begin()) await this.#flushBatch(batch);
+      for (let batch = this.#queue.begin(); batch; batch = this.#queue.begin()) {
+        await this.#writeBatch(batch);
+        this.#queue.finish();
+        // This only removes old files, so no caller needs to wait for it.
+        if (batch.snapshot) void this.#parts.snapshots.activate(batch.snapshot);
+      }
       this.#evict();
     } catch (error) {
       this.#fail(error);
@@ -481,25 +497,16 @@ export class DurableLog implements LogStoreWithStatistics {
     }
   }
 
-  async #flushBatch(batch: CommitBatch): Promise<void> {
-    if (batch.bytes > 0) await this.#writeBatch(batch);
-    this.#queue.finish();
-    // This only removes old files, so no caller needs to wait for it.
-    if (batch.snapshot) void this.#parts.snapshots.activate(batch.snapshot);
-  }
-
-  /**
-   * Evicts cached entries above the memory limit that can be read back: they are durable and no pending change replaces
-   * them.
-   */
-  #evict(): void {
-    const { cacheBytes, view } = this.#parts;
-    if (view.cachedBytes <= cacheBytes) return;
-    view.evict(cacheBytes, Math.min(view.lastIndex(), this.#queue.lowestIndex - 1));
+  /** Evicts cached entries above `maxBytes` that can be read back: they are durable and no pending change replaces them. */
+  #evict(maxBytes = this.#parts.cacheBytes, through = Infinity): void {
+    const { view } = this.#parts;
+    if (view.cachedBytes <= maxBytes) return;
+    view.evict(maxBytes, Math.min(through, view.lastIndex(), this.#queue.lowestIndex - 1));
   }
 
   /** Writes a batch as one record, or as several if the current segment has no space for all of it. */
   async #writeBatch(batch: CommitBatch): Promise<void> {
+    if (batch.bytes === 0) return;
     const { segments } = this.#parts;
     const opening = this.#opening();
     const openingBytes = encodedChangeBytes(opening);
