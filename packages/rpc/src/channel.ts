@@ -98,7 +98,7 @@ export interface Channel {
     options?: CallOptions,
   ): AsyncIterable<Uint8Array>;
   /**
-   * Calls a one-way method: delivered at most once, without a reply.
+   * Calls a one-way method: delivered at most once, without a reply. Copies the payload before it returns.
    *
    * @returns False if the message was dropped: the channel is closed, has too many unsent bytes, or the message is too
    *   large.

@@ -18,8 +18,12 @@ import type { RpcLimits } from './limits.js';
 export interface Connection {
   /** Bytes passed to {@link send} that have not been sent yet. */
   readonly bufferedBytes: number;
-  /** Takes ownership of the message: do not modify it afterwards. Never throws. Ignored after a close. */
-  send(message: Uint8Array): void;
+  /**
+   * Takes ownership of the message: do not modify it afterwards. Never throws. Ignored after a close.
+   *
+   * @param onWritten Called at most once, after the transport has copied the message. Returns the ownership.
+   */
+  send(message: Uint8Array, onWritten?: () => void): void;
   /**
    * Closes the connection after everything sent before. Repeated calls are ignored. `closed` follows within the close
    * timeout of the limits.
@@ -135,6 +139,21 @@ const FIRST_MESSAGE_BYTES = 2_048;
 const MAX_BATCHED_MESSAGE_BYTES = 8_192;
 
 /**
+ * Buffers of large messages that were sent, for all connections of the process. A new buffer for each batch of commands
+ * would cause major garbage collections.
+ */
+const spareWriters: ByteWriter[] = [];
+const MAX_SPARE_WRITERS = 8;
+const MAX_SPARE_BYTES = 262_144;
+
+const isWorthReusing = (bytes: number): boolean =>
+  bytes >= MAX_BATCHED_MESSAGE_BYTES && bytes <= MAX_SPARE_BYTES;
+
+function keepSpare(writer: ByteWriter): void {
+  if (spareWriters.length < MAX_SPARE_WRITERS) spareWriters.push(writer);
+}
+
+/**
  * Gathers the frames of one turn of the event loop into one message, hence one socket write. Measured: four times the
  * calls per second of one write per frame.
  */
@@ -182,7 +201,15 @@ export class FrameBatcher implements FrameSink {
       this.#isScheduled = true;
       scheduleWrite(this.#flush);
     }
-    return (this.#batch ??= new ByteWriter(Math.max(bytes, isFull ? this.#messageBytes : 0)));
+    return (this.#batch ??=
+      this.#findSpare(bytes) ?? new ByteWriter(Math.max(bytes, isFull ? this.#messageBytes : 0)));
+  }
+
+  /** A spare may be much larger than the frame, so a connection that is behind gets none. */
+  #findSpare(bytes: number): ByteWriter | undefined {
+    return isWorthReusing(bytes) && this.#connection.bufferedBytes === 0
+      ? spareWriters.pop()?.reset()
+      : undefined;
   }
 
   /** Sends the current batch without waiting for the end of the turn. */
@@ -197,7 +224,7 @@ export class FrameBatcher implements FrameSink {
     if (!batch || this.#isClosed) return;
     this.#batch = undefined;
     this.#flushCount += 1;
-    this.#connection.send(batch.finish());
+    this.#connection.send(batch.finish(), isWorthReusing(batch.length) ? () => keepSpare(batch) : undefined);
     this.#onFlushed();
   }
 

@@ -19,7 +19,8 @@ export interface WebSocketLike {
   /** `arraybuffer`, or the default of `ws`, `nodebuffer`, which saves a copy. */
   binaryType: string;
   readonly bufferedAmount: number;
-  send(data: Uint8Array): void;
+  /** Only `ws` calls `onWritten`. */
+  send(data: Uint8Array, onWritten?: () => void): void;
   close(code?: number, reason?: string): void;
   addEventListener(
     type: 'open' | 'message' | 'error' | 'close',
@@ -203,8 +204,8 @@ class WebSocketConnection implements Connection {
     return this.#socket.bufferedAmount;
   }
 
-  send(message: Uint8Array): void {
-    this.#socket.send(message);
+  send(message: Uint8Array, onWritten?: () => void): void {
+    this.#socket.send(message, onWritten);
     this.#poll();
   }
 

@@ -288,20 +288,23 @@ function adopt(
 class AcceptedWebSocket implements AcceptedConnection {
   readonly remoteAddress: string;
   readonly #webSocket: WebSocket;
-  readonly #onWritten: () => void;
+  readonly #onDrained: () => void;
 
-  constructor(webSocket: WebSocket, remoteAddress: string, onWritten: () => void) {
+  constructor(webSocket: WebSocket, remoteAddress: string, onDrained: () => void) {
     this.#webSocket = webSocket;
     this.remoteAddress = remoteAddress;
-    this.#onWritten = onWritten;
+    this.#onDrained = onDrained;
   }
 
   get bufferedBytes(): number {
     return this.#webSocket.bufferedAmount;
   }
 
-  send(message: Uint8Array): void {
-    this.#webSocket.send(message, this.#onWritten);
+  send(message: Uint8Array, onWritten?: () => void): void {
+    this.#webSocket.send(message, () => {
+      onWritten?.();
+      this.#onDrained();
+    });
   }
 
   close(code: number, reason: string): void {
