@@ -194,6 +194,8 @@ export class ByteReader {
   u53(): number {
     const at = this.#take(8);
     const high = this.#u32At(at + 4);
+    // Arithmetic with 2^32 would box small integers, and make every field that receives one a floating-point field.
+    if (high === 0) return this.#u32At(at);
     if (high > 0x1f_ffff) throw new MalformedBytes(`integer at byte ${at} is beyond 2^53`);
     return high * TWO_TO_32 + this.#u32At(at);
   }

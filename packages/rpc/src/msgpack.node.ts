@@ -1,9 +1,11 @@
 /** MessagePack in Node.js, where speed matters more than size. See `msgpack.ts`. */
+import { ByteWriter } from '@decoraft/base';
 import { addExtension, Packr, REUSE_BUFFER_MODE, Unpackr } from 'msgpackr';
 import { fromTaggedValue, TAGGED_VALUE_EXTENSION, TaggedValue } from './msgpack-extensions.js';
 import { validateEncodedValue } from './msgpack-validation.js';
 
 export function pack(prepared: unknown): Uint8Array {
+  if (prepared instanceof Uint8Array && prepared.length <= 0xffff) return packBytes(prepared);
   // In this mode, msgpackr returns its own buffer with the range of the result, and never writes to that range again.
   const { buffer, byteOffset, start, end }: Packed = Object(packr.pack(prepared, REUSE_BUFFER_MODE));
   return new Uint8Array(buffer, byteOffset + start, end - start);
@@ -14,6 +16,20 @@ export function unpack(bytes: Uint8Array): unknown {
   if (bytes.length > scratch.length) return unpackr.unpack(toView(bytes));
   scratch.set(bytes);
   return unpackr.unpack(scratch, bytes.length);
+}
+
+const [BIN_8, BIN_16] = [0xc4, 0xc5];
+
+/** The same bytes as from msgpackr, which tries five other classes first: that was a tenth of a query's time. */
+function packBytes(bytes: Uint8Array): Uint8Array {
+  const { length } = bytes;
+  const writer = new ByteWriter(3 + length);
+  if (length > 0xff) writer.u8(BIN_16).u8(length >> 8);
+  else writer.u8(BIN_8);
+  return writer
+    .u8(length & 0xff)
+    .raw(bytes)
+    .finish();
 }
 
 const options = {
