@@ -1,27 +1,44 @@
-/** Server process of `rpc.ts`: the same method on the RPC layer and on the raw baseline. */
+/**
+ * Server processes of `rpc.ts`, all with the same method. `rpc-server node` is a node with a decorated service. Without an
+ * argument, serves a plain function on the RPC layer, and the raw baseline.
+ */
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { createFunctionService } from '@decoraft/rpc';
 import { RpcServer } from '@decoraft/rpc/server';
+import { startNode } from 'decoraft/server';
 import { WebSocketServer } from 'ws';
+import { Entries } from './generated/entries.operations.js';
 import { serveRaw } from './rpc-raw.js';
 
-const entries = new Map<string, string>();
-const handlers = {
-  set(key: string, value: string): string | undefined {
-    const previous = entries.get(key);
-    entries.set(key, value);
-    return previous;
-  },
-};
+const entries = new Entries();
 
-const server = new RpcServer({ address: '127.0.0.1:0' });
-server.register('entries', createFunctionService(handlers));
-await server.listen();
-
-const raw = new WebSocketServer({ host: '127.0.0.1', port: 0, perMessageDeflate: false });
-serveRaw(raw, handlers);
-await new Promise((resolve) => raw.once('listening', resolve));
-const bound = raw.address();
-if (typeof bound !== 'object' || !bound) throw new Error('the raw server has no address');
-
-process.send?.({ rpc: server.address, raw: `ws://127.0.0.1:${bound.port}` });
+process.send?.(await (process.argv[2] === 'node' ? serveNode() : serveFunctions()));
 process.on('disconnect', () => process.exit());
+
+async function serveNode(): Promise<{ readonly node: string }> {
+  const dataDir = mkdtempSync(join(tmpdir(), 'decoraft-bench-'));
+  process.on('exit', () => rmSync(dataDir, { recursive: true, force: true }));
+  const node = await startNode({
+    id: 'a',
+    listen: '127.0.0.1:0',
+    dataDir,
+    machines: {},
+    services: { entries },
+  });
+  return { node: node.address };
+}
+
+async function serveFunctions(): Promise<{ readonly rpc: string; readonly raw: string }> {
+  const handlers = { set: (key: string, value: string) => entries.set(key, value) };
+  const server = new RpcServer({ address: '127.0.0.1:0' });
+  server.register('entries', createFunctionService(handlers));
+  await server.listen();
+  const raw = new WebSocketServer({ host: '127.0.0.1', port: 0, perMessageDeflate: false });
+  serveRaw(raw, handlers);
+  await once(raw, 'listening');
+  return { rpc: server.address, raw: `ws://127.0.0.1:${(raw.address() as AddressInfo).port}` };
+}

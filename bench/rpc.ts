@@ -1,6 +1,6 @@
 /**
- * Measures unary calls per second through the RPC layer, compared with a raw client and server with the same
- * batching. Client and server are separate processes. Short rounds alternate between the two; results are medians.
+ * Measures unary calls per second through the RPC layer and through a generated client, compared with a raw client and
+ * server with the same batching. Client and server are separate processes. Short rounds alternate; results are medians.
  *
  * npx tsx bench/rpc.ts
  */
@@ -8,7 +8,10 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { callFunction, openChannel } from '@decoraft/rpc';
+import { connect } from 'decoraft/client';
+import { EntriesClient } from './generated/entries.client.js';
 import { median, quantile } from './quantiles.js';
+import { rounded } from './rounded.js';
 import { RawClient } from './rpc-raw.js';
 
 export interface RpcBenchRow {
@@ -18,6 +21,8 @@ export interface RpcBenchRow {
   readonly rpcPerSecond: number;
   /** RPC relative to raw in the same round; the median of all rounds. */
   readonly ratio: number;
+  /** The same for a generated client, which also checks types and contracts, and follows nodes. */
+  readonly generatedRatio: number;
   /** Milliseconds from call to reply through the RPC layer. */
   readonly p50: number;
   readonly p99: number;
@@ -30,55 +35,64 @@ export interface RpcBenchOptions {
 }
 
 type Call = (key: string, value: string) => Promise<unknown>;
+type Calls = Readonly<Record<'raw' | 'rpc' | 'generated', Call>>;
 
 const VALUE = 'v'.repeat(64);
 const KEYS = Array.from({ length: 1_000 }, (_, index) => `key-${index}`);
 
 export async function benchRpc(options: RpcBenchOptions = {}): Promise<readonly RpcBenchRow[]> {
-  const { inFlight = [64, 512], rounds = 9, roundMs = 500 } = options;
-  const server = fork(fileURLToPath(new URL('rpc-server.ts', import.meta.url)), {
-    execArgv: ['--import', 'tsx'],
-  });
-  const [addresses] = await once(server, 'message');
+  const { inFlight = [64, 512], rounds = 15, roundMs = 300 } = options;
+  const servers = [[], ['node']].map((args) =>
+    fork(fileURLToPath(new URL('rpc-server.ts', import.meta.url)), args, { execArgv: ['--import', 'tsx'] }),
+  );
+  const addresses = Object.assign(
+    {},
+    ...(await Promise.all(servers.map(async (server) => (await once(server, 'message'))[0]))),
+  );
   const channel = await openChannel(addresses.rpc);
   const client = await RawClient.connect(addresses.raw);
-  const throughRpc: Call = (key, value) =>
-    callFunction(channel, 'entries', 'set', [key, value], { timeoutMs: 10_000 });
-  const throughRaw: Call = (key, value) => client.call('set', [key, value]);
+  await using cluster = await connect([addresses.node]);
+  const entries = new EntriesClient(cluster, 'entries');
+  const calls: Calls = {
+    raw: (key, value) => client.call('set', [key, value]),
+    rpc: (key, value) => callFunction(channel, 'entries', 'set', [key, value], { timeoutMs: 10_000 }),
+    generated: (key, value) => entries.set(key, value),
+  };
   try {
     const rows: RpcBenchRow[] = [];
-    for (const count of inFlight) rows.push(await compare(throughRaw, throughRpc, count, rounds, roundMs));
+    for (const count of inFlight) rows.push(await compare(calls, count, rounds, roundMs));
     return rows;
   } finally {
     channel.close();
     client.close();
-    server.disconnect();
+    for (const server of servers) server.disconnect();
   }
 }
 
 async function compare(
-  raw: Call,
-  rpc: Call,
+  { generated, raw, rpc }: Calls,
   inFlight: number,
   rounds: number,
   roundMs: number,
 ): Promise<RpcBenchRow> {
-  await measure(raw, inFlight, roundMs, []);
-  await measure(rpc, inFlight, roundMs, []);
-  const pairs: { readonly raw: number; readonly rpc: number }[] = [];
-  const latenciesMs: number[] = [];
+  for (const call of [raw, rpc, generated]) await measure(call, inFlight, roundMs, []);
+  const rates: Record<keyof Calls, number>[] = [];
+  const rpcLatenciesMs: number[][] = [];
   for (let round = 0; round < rounds; round++) {
-    pairs.push({
+    rpcLatenciesMs.push([]);
+    rates.push({
       raw: await measure(raw, inFlight, roundMs, []),
-      rpc: await measure(rpc, inFlight, roundMs, latenciesMs),
+      rpc: await measure(rpc, inFlight, roundMs, rpcLatenciesMs[round]!),
+      generated: await measure(generated, inFlight, roundMs, []),
     });
   }
-  latenciesMs.sort((left, right) => left - right);
+  const latenciesMs = rpcLatenciesMs.flat().toSorted((left, right) => left - right);
   return {
     inFlight,
-    rawPerSecond: median(pairs.map((pair) => pair.raw)),
-    rpcPerSecond: median(pairs.map((pair) => pair.rpc)),
-    ratio: median(pairs.map((pair) => pair.rpc / pair.raw)),
+    rawPerSecond: median(rates.map((rate) => rate.raw)),
+    rpcPerSecond: median(rates.map((rate) => rate.rpc)),
+    ratio: median(rates.map((rate) => rate.rpc / rate.raw)),
+    generatedRatio: median(rates.map((rate) => rate.generated / rate.raw)),
     p50: quantile(latenciesMs, 0.5),
     p99: quantile(latenciesMs, 0.99),
   };
@@ -106,4 +120,4 @@ async function measure(
   return (count * 1_000) / (performance.now() - startMs);
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) console.table(await benchRpc());
+if (process.argv[1] === fileURLToPath(import.meta.url)) console.table((await benchRpc()).map(rounded));

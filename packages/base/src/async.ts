@@ -1,4 +1,11 @@
+import { onAbort } from './events.js';
 import type { Clock, Random } from './ports.js';
+
+/** Receives the outcome of a call. Saves a promise where calls are frequent. */
+export interface Resolvers<Result = unknown> {
+  resolve(result: Result): void;
+  reject(reason: unknown): void;
+}
 
 /** A promise exposed with its `resolve` and `reject` functions (Node 20 has no `Promise.withResolvers`). */
 export interface Deferred<Value> {
@@ -28,6 +35,18 @@ export async function withTimeout<Result>(
   return new Promise<Result>((resolve, reject) => {
     const timer = clock.after(timeoutMs, () => reject(createError()));
     work.then(resolve, reject).finally(() => timer.cancel());
+  });
+}
+
+/** Settles as `work` does, or rejects with `createError()` as soon as the signal aborts. */
+export function rejectOnAbort<Result>(
+  work: Promise<Result>,
+  signal: AbortSignal,
+  createError = (): unknown => signal.reason,
+): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    const release = onAbort(signal, () => reject(createError()));
+    work.then(resolve, reject).finally(release);
   });
 }
 

@@ -41,6 +41,8 @@ export {
   type BackoffOptions,
   createDeferred,
   type Deferred,
+  rejectOnAbort,
+  type Resolvers,
   scheduleWrite,
   withTimeout,
 } from './async.js';

@@ -9,6 +9,7 @@ import {
   type Random,
   type Timer,
   type Wait,
+  type Resolvers,
 } from '@decoraft/base';
 import {
   checkGroupName,
@@ -27,7 +28,6 @@ import {
   type ConnectionStatus,
   ConnectionStatusTracker,
   Reconnector,
-  type Resolvers,
   settleWith,
   type StatusChange,
 } from './connection-status.js';
@@ -199,8 +199,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       nodes: this.#nodes,
       clock,
       contracts,
-      run: (request, work) =>
-        this.#run(request, (changed, resolvers) => settleWith(resolvers, work(changed))),
+      run: (request, start) => this.#run(request, start),
       closed: this.#closing.signal,
     });
     this.#lastSeen = new LastSeenIndex(service, token);

@@ -1,4 +1,11 @@
-import { type Clock, createDeferred, onAbort, WaitQueue, type WaitQueueEntry } from '@decoraft/base';
+import {
+  type Clock,
+  createDeferred,
+  onAbort,
+  WaitQueue,
+  type WaitQueueEntry,
+  type Resolvers,
+} from '@decoraft/base';
 import { DecoraftError } from '@decoraft/protocol';
 import type { ChannelPool } from '@decoraft/rpc';
 import type { NodeRouter } from './nodes.js';
@@ -141,12 +148,6 @@ export class Reconnector {
     while (!closed.aborted && !nodes.isConnected) await nodes.toAny(closed).catch(() => undefined);
     this.#isReconnecting = false;
   }
-}
-
-/** Receives the result of a call. Passing it down costs less than returning a promise from every layer. */
-export interface Resolvers<Result = unknown> {
-  resolve(result: Result): void;
-  reject(reason: unknown): void;
 }
 
 /** A call of the user, with the only promise that it needs. */

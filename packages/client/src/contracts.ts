@@ -98,12 +98,10 @@ export class ContractNegotiator {
     const { hash, operation, types } = contract;
     const adapted = other?.hash === hash ? undefined : other?.adapt(args);
     // Positions may have another meaning in the node's contract.
-    const positional = adapted ? undefined : encode?.(args);
-    if (!positional) checkArguments(operation, types, args, `${target}.${operation.name}`);
-    return prependContractHash(
-      other && adapted ? other.hash : hash,
-      positional ?? encodeValue(adapted ?? args),
-    );
+    const positional = adapted ? undefined : encode?.(args, (bytes) => prependContractHash(hash, bytes));
+    if (positional) return positional;
+    checkArguments(operation, types, args, `${target}.${operation.name}`);
+    return prependContractHash(other && adapted ? other.hash : hash, encodeValue(adapted ?? args));
   }
 
   /**

@@ -4,6 +4,7 @@ import {
   onAbort,
   WaitQueue,
   type WaitQueueEntry,
+  type Resolvers,
 } from '@decoraft/base';
 import {
   DecoraftError,
@@ -17,7 +18,6 @@ import {
 } from '@decoraft/protocol';
 import { methodId } from '@decoraft/rpc';
 import { CommandPipeline } from './command-pipeline.js';
-import type { Resolvers } from './connection-status.js';
 import type { CallArguments } from './contracts.js';
 import {
   addOperationNames,

@@ -1,4 +1,4 @@
-import { afterEventLoopTurn, getErrorMessageWithoutCode } from '@decoraft/base';
+import { afterEventLoopTurn, getErrorMessageWithoutCode, type Resolvers } from '@decoraft/base';
 import {
   type BatchResponse,
   CONSISTENCIES,
@@ -11,7 +11,6 @@ import {
   type Reply,
 } from '@decoraft/protocol';
 import { methodId } from '@decoraft/rpc';
-import type { Resolvers } from './connection-status.js';
 import type { CallArguments } from './contracts.js';
 import {
   addOperationNames,
@@ -158,11 +157,11 @@ export class QueryExecutor {
       needsLeader ? nodes.toLeader(attempt.signal) : nodes.toAny(attempt.signal);
     const connected = needsLeader ? nodes.connectedLeader : nodes.findConnected();
     const first = connected ?? (await awaitRoute(this.#caller, attempt, connect()));
+    const queryNode = (route: Route): Promise<void> =>
+      this.#queryNode(batch, (queries) => send(route, queries));
     try {
-      await nodes.tryInTurn(
-        first,
-        (route) => this.#queryNode(batch, (queries) => send(route, queries)),
-        needsOtherBuild,
+      await queryNode(first).catch((thrown: unknown) =>
+        nodes.tryOthers(first, thrown, queryNode, needsOtherBuild),
       );
     } catch (thrown) {
       if (isOverloaded(thrown))
@@ -188,8 +187,8 @@ export class QueryExecutor {
       const { cluster, leaderAddress, replies } = await send(batch.queries.slice(0, batch.maxCalls));
       seen.note({ cluster, index: replies[0]!.index });
       nodes.noteLeader(leaderAddress);
-      const unsettled = batch.queries.filter((query, at) => !settle(query, replies[at]));
-      batch.queries = unsettled.toSorted((left, right) => Number(!!left.refusal) - Number(!!right.refusal));
+      batch.queries = batch.queries.filter((query, at) => !settle(query, replies[at]));
+      batch.queries.sort((left, right) => Number(!!left.refusal) - Number(!!right.refusal));
     }
   }
 }

@@ -1,4 +1,4 @@
-import { getErrorMessage, getErrorMessageWithoutCode } from '@decoraft/base';
+import { getErrorMessage, getErrorMessageWithoutCode, type Resolvers } from '@decoraft/base';
 import {
   type ArgumentsEncoder,
   type BatchResponse,
@@ -15,7 +15,6 @@ import {
   type Reply,
 } from '@decoraft/protocol';
 import { decodeValue } from '@decoraft/rpc';
-import type { Resolvers } from './connection-status.js';
 import { CallArguments, type ContractNegotiator, explainContractMismatch } from './contracts.js';
 import type { NodeRouter, Route } from './nodes.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';

@@ -267,27 +267,25 @@ export class NodeRouter {
   }
 
   /**
-   * Makes a call on one node after the other, while they refuse it: during a rolling update, only some can serve it.
+   * Repeats a failed call on one node after the other, while they refuse it: during a rolling update, only some can
+   * serve it.
    *
    * @param isRefusal Whether the call had no effect, and another node may accept it.
    * @throws The error of the last node that was reached.
    */
-  async tryInTurn<Result>(
-    first: Route,
+  async tryOthers<Result>(
+    failed: Route,
+    thrown: unknown,
     call: (route: Route) => Promise<Result>,
     isRefusal: (thrown: unknown) => boolean,
-    candidates?: readonly string[],
+    candidates: readonly string[] = this.#known,
   ): Promise<Result> {
-    try {
-      return await call(first);
-    } catch (thrown) {
-      if (!isRefusal(thrown)) throw thrown;
-      const others = (candidates ?? this.#known).filter((address) => address !== first.address);
-      const reached = Promise.any(others.map((address) => this.to(address)));
-      const next = await this.#limitAttempt(reached).catch(() => undefined);
-      if (!next) throw thrown;
-      return this.tryInTurn(next, call, isRefusal, others);
-    }
+    if (!isRefusal(thrown)) throw thrown;
+    const others = candidates.filter((address) => address !== failed.address);
+    const reached = Promise.any(others.map((address) => this.to(address)));
+    const next = await this.#limitAttempt(reached).catch(() => undefined);
+    if (!next) throw thrown;
+    return call(next).catch((again: unknown) => this.tryOthers(next, again, call, isRefusal, others));
   }
 
   async to(address: string, signal?: AbortSignal): Promise<Route> {

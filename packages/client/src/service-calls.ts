@@ -1,6 +1,7 @@
-import { type Clock, CodedError, getErrorMessageWithoutCode, onAbort } from '@decoraft/base';
+import { type Clock, CodedError, getErrorMessageWithoutCode, onAbort, type Resolvers } from '@decoraft/base';
 import { type ArgumentsEncoder, type Contract, DecoraftError, isErrorCode } from '@decoraft/protocol';
 import { RpcError, decodeValue, encodeValue, methodId, serviceId } from '@decoraft/rpc';
+import { settleWith } from './connection-status.js';
 import {
   CallArguments,
   type ContractNegotiator,
@@ -9,7 +10,7 @@ import {
   getClientOperation,
 } from './contracts.js';
 import { describeTimeLimit } from './group-call.js';
-import type { ClientHandler, ClientRequest } from './interceptors.js';
+import type { ClientRequest } from './interceptors.js';
 import type { NodeRouter, Route } from './nodes.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
 import { withTimeLimit } from './retry.js';
@@ -217,12 +218,18 @@ export interface ServiceCallsOptions {
   readonly clock: Clock;
   readonly contracts: ContractNegotiator;
   /** Runs a user's call through all interceptors. */
-  readonly run: (request: ClientRequest, work: ClientHandler) => Promise<unknown>;
+  readonly run: (
+    request: ClientRequest,
+    start: (request: ClientRequest, resolvers: Resolvers) => void,
+  ) => Promise<unknown>;
   /** Aborted when the connection is closed. */
   readonly closed: AbortSignal;
   /** The node to call; by default any connected one. */
   readonly address?: string;
 }
+
+/** Makes one attempt of a call. */
+type Send = (route: Route, resolvers: Resolvers<Uint8Array>) => void;
 
 export class ServiceCalls implements ServiceCaller {
   readonly #options: ServiceCallsOptions;
@@ -237,17 +244,19 @@ export class ServiceCalls implements ServiceCaller {
   }
 
   call(call: ServiceCall, options: CallOptions = {}): Promise<unknown> {
-    return this.#options.run(createRequest('service', call, options), (request) => this.#call(call, request));
+    return this.#options.run(createRequest('service', call, options), (request, resolvers) =>
+      this.#call(call, request, resolvers),
+    );
   }
 
   stream(call: ServiceCall, options: CallOptions = {}): AsyncIterable<unknown> {
     const begin = (ended: AbortSignal): Promise<unknown> =>
-      this.#options.run(createRequest('stream', call, options), (request) => {
+      this.#options.run(createRequest('stream', call, options), (request, resolvers) => {
         const { signal: requestSignal } = request.options;
         // An interceptor may have set another signal.
         const combinedSignal =
           requestSignal && requestSignal !== options.signal ? AbortSignal.any([ended, requestSignal]) : ended;
-        return this.#stream(call, request, combinedSignal);
+        settleWith(resolvers, this.#stream(call, request, combinedSignal));
       });
     const { closed } = this.#options;
     return {
@@ -255,34 +264,68 @@ export class ServiceCalls implements ServiceCaller {
     };
   }
 
-  async #call(call: ServiceCall, request: ClientRequest): Promise<unknown> {
+  /** A call that succeeds at once needs no promise besides the user's. */
+  #call(call: ServiceCall, request: ClientRequest, resolvers: Resolvers): void {
     const { address, nodes } = this.#options;
     const { metadata, signal, timeoutMs } = request.options;
     const source = createSource(call, request);
     // Sending a stream may take any length of time.
     const getLeftMs = this.#startCountdown(timeoutMs ?? (source ? undefined : DEFAULT_TIMEOUT_MS));
+    const fail = (thrown: unknown): void => {
+      if (signal?.aborted) resolvers.reject(signal.reason);
+      else resolvers.reject(source ? source.toCallerError(thrown) : toServiceError(thrown, call));
+    };
+    const deliver = (reply: Uint8Array): void => {
+      try {
+        resolvers.resolve(decodeValue(reply));
+      } catch (thrown) {
+        fail(thrown);
+      }
+    };
     try {
       const args = this.#encode(call, request);
-      const route = nodes.findConnected(address) ?? (await this.#connect(call, request.options));
       const { method, service } = getServiceIds(call);
-      const attempt = (to: Route): Promise<unknown> => {
+      const send: Send = ({ channel }, to) => {
         const options = { timeoutMs: getLeftMs(), signal, metadata };
-        const reply = source
-          ? to.channel.clientStream(service, method, args.bytes, source.payloads, options)
-          : to.channel.call(service, method, args.bytes, options);
-        return reply.then(decodeValue, (thrown: unknown) => {
-          // A call with a rejected contract had no effect. A stream cannot be sent again: only later calls adapt.
-          if (args.adapt(DecoraftError.from(thrown)) && !source) return attempt(to);
-          throw thrown;
-        });
+        channel.start(service, method, args.bytes, options, to, source?.payloads);
       };
-      return await (source || address !== undefined
-        ? attempt(route)
-        : nodes.tryInTurn(route, attempt, isRefusal));
+      const start = (route: Route): void =>
+        send(route, {
+          resolve: deliver,
+          reject: (thrown) =>
+            void this.#recover(route, thrown, args, source ? undefined : send).then(deliver, fail),
+        });
+      const route = nodes.findConnected(address);
+      if (route) start(route);
+      else this.#connect(call, request.options).then(start).catch(fail);
     } catch (thrown) {
-      signal?.throwIfAborted();
-      throw source ? source.toCallerError(thrown) : toServiceError(thrown, call);
+      fail(thrown);
     }
+  }
+
+  /**
+   * Repeats a call that had no effect: with the contract of the node that rejected it, or on other nodes.
+   *
+   * @param send Absent if the caller sends a stream, which cannot be sent again: only later calls adapt.
+   */
+  async #recover(
+    failed: Route,
+    error: unknown,
+    args: CallArguments,
+    send: Send | undefined,
+  ): Promise<Uint8Array> {
+    const { address, nodes } = this.#options;
+    const adapt = async (route: Route, thrown: unknown): Promise<Uint8Array> => {
+      if (args.adapt(DecoraftError.from(thrown)) && send) return attempt(route);
+      throw thrown;
+    };
+    const attempt = (route: Route): Promise<Uint8Array> =>
+      new Promise<Uint8Array>((resolve, reject) => send!(route, { resolve, reject })).catch(
+        (thrown: unknown) => adapt(route, thrown),
+      );
+    const adapted = adapt(failed, error);
+    if (!send || address !== undefined) return adapted;
+    return adapted.catch((thrown: unknown) => nodes.tryOthers(failed, thrown, attempt, isRefusal));
   }
 
   /** @param signal Ends the stream: aborted by the user's signal or when the connection is closed. */

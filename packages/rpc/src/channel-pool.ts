@@ -2,7 +2,7 @@ import {
   backoff,
   type BackoffOptions,
   type Clock,
-  onAbort,
+  rejectOnAbort,
   type Random,
   sleep,
   systemClock,
@@ -69,7 +69,8 @@ export class ChannelPool {
     if (this.#closing.signal.aborted) throw new RpcError('Unavailable', 'the pool is closed');
     const entry = this.#getEntry(address);
     entry.attempt ??= this.#attempt(address, entry);
-    return options.signal ? rejectOnAbort(entry.attempt, options.signal) : entry.attempt;
+    const { signal } = options;
+    return signal ? rejectOnAbort(entry.attempt, signal, () => createCancelledError(signal)) : entry.attempt;
   }
 
   /** Returns the open channel, if any. Never connects. */
@@ -166,11 +167,4 @@ export class ChannelPool {
     const delayMs = instantMs - this.#clock.monotonicMs();
     if (delayMs > 0) await sleep(this.#clock, delayMs, this.#closing.signal);
   }
-}
-
-function rejectOnAbort<Value>(promise: Promise<Value>, signal: AbortSignal): Promise<Value> {
-  return new Promise((resolve, reject) => {
-    const release = onAbort(signal, () => reject(createCancelledError(signal)));
-    promise.then(resolve, reject).finally(release);
-  });
 }

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, type Clock } from '@decoraft/base';
+import { ByteReader, ByteWriter, type Clock, type Resolvers } from '@decoraft/base';
 import type { Dialer } from './connection.js';
 import type { ClientCredentials } from './credentials.js';
 import type { RpcError } from './errors.js';
@@ -60,6 +60,19 @@ export interface Channel {
    *   `InvalidArgument` (payload or metadata too large).
    */
   call(service: number, method: number, payload: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
+  /**
+   * Like {@link call}, or like {@link clientStream} if `payloads` is given, without a promise.
+   *
+   * @param resolvers Called once, before this method returns if the call is refused at once. Must not throw.
+   */
+  start(
+    service: number,
+    method: number,
+    payload: Uint8Array,
+    options: CallOptions,
+    resolvers: Resolvers<Uint8Array>,
+    payloads?: AsyncIterable<Uint8Array>,
+  ): void;
   /**
    * Calls a stream method once per loop over the result, when the loop starts. Leaving the loop cancels the call. Fails
    * as {@link call} does, after all items received before.

@@ -5,6 +5,7 @@ import {
   DeadlineTimer,
   getErrorMessageWithoutCode,
   MalformedBytes,
+  type Resolvers,
   type Timer,
 } from '@decoraft/base';
 import {
@@ -205,12 +206,23 @@ export class ClientChannel implements Channel, ChannelLoad {
   }
 
   call(service: number, method: number, payload: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
-    return new Promise((resolve, reject) => {
-      const request = this.#createRequest('call', service, method, payload, options);
-      const refusal = this.#findRefusal(request, options);
-      if (refusal) reject(refusal);
-      else this.#start(request, options, new UnaryRequest(this.#deadline(request), resolve, reject));
-    });
+    return new Promise((resolve, reject) =>
+      this.start(service, method, payload, options, { resolve, reject }),
+    );
+  }
+
+  start(
+    service: number,
+    method: number,
+    payload: Uint8Array,
+    options: CallOptions,
+    resolvers: Resolvers<Uint8Array>,
+    payloads?: AsyncIterable<Uint8Array>,
+  ): void {
+    const request = this.#createRequest(payloads ? 'gather' : 'call', service, method, payload, options);
+    const refusal = this.#findRefusal(request, options);
+    if (refusal) resolvers.reject(refusal);
+    else this.#send(request, options, new UnaryRequest(this.#deadline(request), resolvers), payloads);
   }
 
   stream(
@@ -232,13 +244,9 @@ export class ClientChannel implements Channel, ChannelLoad {
     payloads: AsyncIterable<Uint8Array>,
     options: CallOptions = {},
   ): Promise<Uint8Array> {
-    return new Promise((resolve, reject) => {
-      const request = this.#createRequest('gather', service, method, payload, options);
-      const refusal = this.#findRefusal(request, options);
-      if (refusal) reject(refusal);
-      else
-        this.#start(request, options, new UnaryRequest(this.#deadline(request), resolve, reject), payloads);
-    });
+    return new Promise((resolve, reject) =>
+      this.start(service, method, payload, options, { resolve, reject }, payloads),
+    );
   }
 
   bidirectionalStream(
@@ -353,12 +361,12 @@ export class ClientChannel implements Channel, ChannelLoad {
     if (refusal) {
       stream.fail(refusal);
     } else {
-      this.#start(request, options, stream, payloads);
+      this.#send(request, options, stream, payloads);
     }
     return stream.receiver;
   }
 
-  #start(
+  #send(
     request: RequestFrame,
     { signal }: CallOptions,
     pending: PendingRequest,

@@ -3,6 +3,7 @@ import {
   getErrorMessage,
   getErrorMessageWithoutCode,
   onAbort,
+  type Resolvers,
   SequenceMap,
 } from '@decoraft/base';
 import { RpcError } from './errors.js';
@@ -169,21 +170,15 @@ export class StreamRequest extends PendingRequest {
 
 /** A request that expects a single reply. */
 export class UnaryRequest extends PendingRequest {
-  readonly #resolve: (payload: Uint8Array) => void;
-  readonly #reject: (error: CodedError) => void;
+  readonly #resolvers: Resolvers<Uint8Array>;
 
-  constructor(
-    deadlineMs: number,
-    resolve: (payload: Uint8Array) => void,
-    reject: (error: CodedError) => void,
-  ) {
+  constructor(deadlineMs: number, resolvers: Resolvers<Uint8Array>) {
     super(deadlineMs);
-    this.#resolve = resolve;
-    this.#reject = reject;
+    this.#resolvers = resolvers;
   }
 
   reply(payload: Uint8Array): boolean {
-    this.#resolve(payload);
+    this.#resolvers.resolve(payload);
     return true;
   }
 
@@ -196,7 +191,7 @@ export class UnaryRequest extends PendingRequest {
   }
 
   fail(error: CodedError): void {
-    this.#reject(error);
+    this.#resolvers.reject(error);
   }
 }
 

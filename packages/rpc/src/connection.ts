@@ -135,8 +135,8 @@ export function isLoopback(host: string): boolean {
  * Sends part of a batch before the turn ends, so that the other side can start working: this many bytes at first, then
  * twice as many each time. Measured with 512 calls in flight: 1.7 times the calls per second of one message per turn.
  */
-const FIRST_MESSAGE_BYTES = 2_048;
-const MAX_BATCHED_MESSAGE_BYTES = 8_192;
+const FIRST_MESSAGE_BYTES = 3_072;
+const MAX_BATCHED_MESSAGE_BYTES = 24_576;
 
 /**
  * Buffers of large messages that were sent, for all connections of the process. A new buffer for each batch of commands
@@ -144,10 +144,10 @@ const MAX_BATCHED_MESSAGE_BYTES = 8_192;
  */
 const spareWriters: ByteWriter[] = [];
 const MAX_SPARE_WRITERS = 8;
+const MIN_SPARE_BYTES = 8_192;
 const MAX_SPARE_BYTES = 262_144;
 
-const isWorthReusing = (bytes: number): boolean =>
-  bytes >= MAX_BATCHED_MESSAGE_BYTES && bytes <= MAX_SPARE_BYTES;
+const isWorthReusing = (bytes: number): boolean => bytes >= MIN_SPARE_BYTES && bytes <= MAX_SPARE_BYTES;
 
 function keepSpare(writer: ByteWriter): void {
   if (spareWriters.length < MAX_SPARE_WRITERS) spareWriters.push(writer);
@@ -201,8 +201,9 @@ export class FrameBatcher implements FrameSink {
       this.#isScheduled = true;
       scheduleWrite(this.#flush);
     }
-    return (this.#batch ??=
-      this.#findSpare(bytes) ?? new ByteWriter(Math.max(bytes, isFull ? this.#messageBytes : 0)));
+    // A turn with many frames will probably fill the next message too.
+    const expected = Math.max(bytes, isFull ? this.#messageBytes : 0);
+    return (this.#batch ??= this.#findSpare(expected) ?? new ByteWriter(expected));
   }
 
   /** A spare may be much larger than the frame, so a connection that is behind gets none. */

@@ -7,8 +7,9 @@ import { validateEncodedValue } from './msgpack-validation.js';
 export function pack(prepared: unknown): Uint8Array {
   if (prepared instanceof Uint8Array && prepared.length <= 0xffff) return packBytes(prepared);
   // In this mode, msgpackr returns its own buffer with the range of the result, and never writes to that range again.
-  const { buffer, byteOffset, start, end }: Packed = Object(packr.pack(prepared, REUSE_BUFFER_MODE));
-  return new Uint8Array(buffer, byteOffset + start, end - start);
+  const packed = packr.pack(prepared, REUSE_BUFFER_MODE) as Uint8Array as Packed;
+  if (target?.packed !== packed) target = { packed, buffer: packed.buffer, offset: packed.byteOffset };
+  return new Uint8Array(target.buffer, target.offset + packed.start, packed.end - packed.start);
 }
 
 export function unpack(bytes: Uint8Array): unknown {
@@ -49,6 +50,11 @@ const options = {
 
 /** Result of `pack` in {@link REUSE_BUFFER_MODE}: the whole buffer and the range of the encoded value. */
 type Packed = Uint8Array & { readonly start: number; readonly end: number };
+
+/** msgpackr's current buffer. Reading `buffer` of an array takes longer than encoding a number. */
+let target:
+  | { readonly packed: Packed; readonly buffer: ArrayBufferLike; readonly offset: number }
+  | undefined;
 
 const packr = new Packr({ ...options });
 const unpackr = new Unpackr({ ...options });

@@ -204,13 +204,19 @@ export function callFunction(
   service: string,
   method: string,
   args: readonly unknown[],
-  options?: CallOptions,
+  options: CallOptions = {},
 ): Promise<unknown> {
-  let payload: Uint8Array;
-  try {
-    payload = encodeValue(args);
-  } catch (cause) {
-    return Promise.reject(RpcError.from(cause));
-  }
-  return channel.call(serviceId(service), methodId(method), payload, options).then(decodeValue);
+  return new Promise((resolve, reject) => {
+    const decode = (reply: Uint8Array): void => {
+      try {
+        resolve(decodeValue(reply));
+      } catch (thrown) {
+        reject(thrown);
+      }
+    };
+    channel.start(serviceId(service), methodId(method), encodeValue(args), options, {
+      resolve: decode,
+      reject,
+    });
+  });
 }

@@ -1,4 +1,4 @@
-import { type Clock, createDeferred, type Logger, onAbort, type Random } from '@decoraft/base';
+import { type Clock, createDeferred, type Logger, type Random } from '@decoraft/base';
 import type { HostSettings } from '@decoraft/host';
 import { DecoraftError, type GroupLimits, groupServiceName } from '@decoraft/protocol';
 import type { Dialer, Listener, RpcLimits, Service } from '@decoraft/rpc';
@@ -26,7 +26,7 @@ import { findListedAddress, parsePeers, type Peers, type ResolveHost } from './p
 import type { RaftService } from './raft-service.js';
 
 /** A service with its own ID, limits or interceptors. */
-export interface ServiceRegistration extends ServiceOptions {
+export interface ServiceRegistration extends Omit<ServiceOptions, 'ready'> {
   readonly service: Service;
 }
 
@@ -41,33 +41,10 @@ function registerServices(
   services: Readonly<Record<string, Service | ServiceRegistration>>,
   started: Promise<void>,
 ): void {
-  const waitForStart = delayUntil(started);
   for (const [name, registration] of Object.entries(services)) {
     const { service, ...options } = isRegistration(registration) ? registration : { service: registration };
-    const { interceptors = [] } = options as ServiceOptions;
-    // Leave anything but an array for `register` to reject.
-    const all = Array.isArray(interceptors) ? [waitForStart, ...interceptors] : interceptors;
-    server.register(name, service, { ...options, interceptors: all });
+    server.register(name, service, { ...options, ready: started });
   }
-}
-
-function delayUntil(started: Promise<void>): ServerInterceptor {
-  let hasStarted = false;
-  started.then(
-    () => (hasStarted = true),
-    () => undefined,
-  );
-  return (next) => async (request) => {
-    if (!hasStarted) await unlessAborted(started, request.context.signal);
-    return next(request);
-  };
-}
-
-function unlessAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const release = onAbort(signal, () => reject(signal.reason));
-    work.then(resolve, reject).finally(release);
-  });
 }
 
 /** A service may also have a field named `service`, but only a service has `methods`. */

@@ -27,7 +27,6 @@
  * `compose.ts` builds an encoder or decoder from the types in a generated table when an operation is first called, without
  * `eval`; `write.ts` and `read.ts` are the parts. Tests compare them with `test/support/reference-codec.ts`.
  */
-import { ByteWriter } from '@decoraft/base';
 import { checkArguments } from '../check-arguments.js';
 import { DecoraftError } from '../errors.js';
 import { argumentsHash } from '../schema-text.js';
@@ -39,8 +38,15 @@ import { count, writeOptional, writeRest, writers } from './write.js';
 
 type Parameters = Pick<Operation, 'parameters' | 'rest'>;
 
-/** Encodes the arguments of one operation; returns `undefined` if they do not fit its parameters. */
-export type ArgumentsEncoder = (args: readonly unknown[]) => Uint8Array | undefined;
+/**
+ * Encodes the arguments of one operation; returns `undefined` if they do not fit its parameters.
+ *
+ * @param copy Creates the result from the encoder's own buffer, for example with a prefix.
+ */
+export type ArgumentsEncoder = (
+  args: readonly unknown[],
+  copy?: (bytes: Uint8Array) => Uint8Array,
+) => Uint8Array | undefined;
 
 /** Decodes what the encoder of the same operation wrote. */
 type ArgumentsDecoder = (from: PositionalReader) => readonly unknown[];
@@ -68,14 +74,12 @@ export function createArgumentsEncoder(
     for (let at = 0; at < writes.length; at++) if (!writes[at]!(to, args[at])) return false;
     return !writeOther || writeRest(to, args.slice(writes.length), writeOther);
   };
-  return (args) => {
+  return (args, copy = (bytes) => bytes.slice()) => {
     if (rest ? args.length < writes.length : args.length !== writes.length) return undefined;
     const to = idleWriter ?? new PositionalWriter();
     idleWriter = undefined;
     to.begin(hash);
-    const encoded = write(to, args)
-      ? new ByteWriter(to.at).raw(to.bytes.subarray(0, to.at)).finish()
-      : undefined;
+    const encoded = write(to, args) ? copy(to.bytes.subarray(0, to.at)) : undefined;
     if (to.bytes.length <= MAX_KEPT_BYTES) idleWriter = to;
     return encoded;
   };

@@ -283,8 +283,9 @@ export class Dispatcher {
     const method = this.#selectMethod(registered);
     if (method.kind !== 'unary') throw createWrongKindError('unary', method.kind, fullName);
     checkBelowLimit('calls', this.#calls.size, this.#callCount, this.#scope.limits.maxInFlightCalls);
-    const call = this.#createContext(frame, registered);
-    const release = this.#acquire(registered, payload.length);
+    const nowMs = this.#scope.clock.monotonicMs();
+    const call = this.#createContext(frame, registered, nowMs);
+    const release = this.#acquire(registered, payload.length, nowMs);
     let result: Uint8Array | Promise<Uint8Array>;
     try {
       result = this.#callHandler(registered, call, () => method.handle(payload, call));
@@ -318,12 +319,13 @@ export class Dispatcher {
     }
     const { callerWindowBytes, maxStreams } = this.#scope.limits;
     checkBelowLimit('streams', this.#streams.size, this.#streamCount, maxStreams);
-    const call = this.#createContext(frame, registered);
+    const nowMs = this.#scope.clock.monotonicMs();
+    const call = this.#createContext(frame, registered, nowMs);
     const acceptsItems = method.kind !== 'stream';
     const bytes = frame.payload.length + (acceptsItems ? callerWindowBytes : 0);
     // Clients must finish their items even after the response, so those streams still count.
     if (acceptsItems) checkBelowLimit('streams of items', 0, this.#requestStreams.size, maxStreams);
-    const release = this.#acquire(registered, bytes);
+    const release = this.#acquire(registered, bytes, nowMs);
     const items = acceptsItems
       ? this.#requestStreams.open(requestId, callerWindowBytes, registered.serviceLimiter)
       : undefined;
@@ -386,9 +388,9 @@ export class Dispatcher {
   }
 
   /** Reserves room on the server and in the service. Returns a function that releases it. Throws if there is none. */
-  #acquire({ duration, serviceLimiter }: RegisteredMethod, bytes: number): () => void {
+  #acquire({ duration, serviceLimiter }: RegisteredMethod, bytes: number, startedMs: number): () => void {
     const { clock } = this.#scope;
-    const startedMs = serviceLimiter?.acquire() ?? clock.monotonicMs();
+    serviceLimiter?.acquire();
     try {
       this.#limiter.acquire(bytes);
     } catch (refusal) {
@@ -405,6 +407,7 @@ export class Dispatcher {
   #createContext(
     { requestId, metadata, payload, remainingMs }: RequestFrame,
     registered: RegisteredMethod,
+    nowMs?: number,
   ): IncomingCall {
     if (this.#calls.has(requestId) || this.#streams.has(requestId) || this.#requestStreams.has(requestId)) {
       throw new MalformedBytes(`request ID ${requestId} is already in use`);
@@ -418,7 +421,7 @@ export class Dispatcher {
     const tooLarge = registered.serviceLimiter?.checkPayload(payload.length);
     if (tooLarge) throw tooLarge;
     const { clock } = this.#scope;
-    const deadlineMs = remainingMs === undefined ? Infinity : clock.monotonicMs() + remainingMs;
+    const deadlineMs = remainingMs === undefined ? Infinity : (nowMs ?? clock.monotonicMs()) + remainingMs;
     const decoded = metadata ? decodeMetadata(metadata) : NO_METADATA;
     const call = new IncomingCall(this.#connection, decoded, deadlineMs, clock);
     call.caller = this.#caller?.resolve(decoded);

@@ -1,4 +1,11 @@
-import { type Access, type Clock, DurationHistogram, toRoles, unreachable } from '@decoraft/base';
+import {
+  type Access,
+  type Clock,
+  DurationHistogram,
+  rejectOnAbort,
+  toRoles,
+  unreachable,
+} from '@decoraft/base';
 import { RpcError } from '../errors.js';
 import { type CallContext, type Method, methodId, type Service, serviceId } from '../service.js';
 
@@ -145,6 +152,14 @@ function createWrongKindError({ method, service }: ServerRequest, response: Serv
   return new TypeError(`an interceptor returned a ${response.kind} response for ${service}.${method}`);
 }
 
+/** Delays calls until `ready` resolves, but not beyond their deadline. */
+function delayUntil(ready: Promise<void>): ServerInterceptor {
+  return (next) => async (request) => {
+    await rejectOnAbort(ready, request.context.signal);
+    return next(request);
+  };
+}
+
 /** Throws `InvalidArgument` unless it is an array of functions. */
 export function checkInterceptors(interceptors: unknown, owner = ''): void {
   if (Array.isArray(interceptors) && interceptors.every((each) => typeof each === 'function')) return;
@@ -191,17 +206,15 @@ export class ServiceLimiter {
   /**
    * Counts a new request.
    *
-   * @returns Its start time, to be passed to {@link release}.
    * @throws RpcError `Overloaded` with `retryAfterMs` if too many requests are running.
    */
-  acquire(): number {
+  acquire(): void {
     if (this.#runningCount >= this.#maxConcurrentCalls) {
       const message = `${this.#runningCount} calls of service '${this.#name}' are running, which is its limit; retry later`;
       const retryAfterMs = Math.round(Math.min(Math.max(this.#meanMs, MIN_RETRY_MS), MAX_RETRY_MS));
       throw new RpcError('Overloaded', message, { retryAfterMs });
     }
     this.#runningCount += 1;
-    return this.#clock.monotonicMs();
   }
 
   /** Call when the handler of a request has settled. */
@@ -250,6 +263,8 @@ export interface ServiceOptions {
   readonly limits?: ServiceLimits | undefined;
   /** Wrap the handlers of this service, inside those of the server. The first one is the outermost. */
   readonly interceptors?: readonly ServerInterceptor[] | undefined;
+  /** Calls wait within their deadlines until this resolves, and fail with its error if it rejects. */
+  readonly ready?: Promise<void> | undefined;
 }
 
 /** A registered service, for reflection. */
@@ -295,6 +310,8 @@ export class ServiceRegistry {
   readonly #services = new Map<number, RegisteredService>();
   /** Names of unregistered services by their former ID. */
   readonly #unregistered = new Map<number, string>();
+  /** Most requests have the same method as the one before. Half of all IDs are too large for a fast lookup. */
+  #last: { readonly service: number; readonly method: number; readonly found: RegisteredMethod } | undefined;
 
   /** @param interceptors Wrap the handlers of all services. */
   constructor(interceptors: readonly ServerInterceptor[], clock: Clock) {
@@ -310,7 +327,7 @@ export class ServiceRegistry {
         `the name of a service must be a non-empty string, got ${JSON.stringify(name)}`,
       );
     }
-    const { id = serviceId(name), interceptors = [], limits } = options;
+    const { id = serviceId(name), interceptors = [], limits, ready } = options;
     checkId(id, `service '${name}'`);
     if (id < RESERVED_IDS) {
       throw new RpcError('InvalidArgument', `ID ${id} of service '${name}' is reserved; use 2 or higher`);
@@ -324,8 +341,18 @@ export class ServiceRegistry {
       }
     }
     const serviceLimiter = limits && new ServiceLimiter(name, limits, this.#clock);
-    const all = [...this.#interceptors, ...interceptors];
-    this.#services.set(id, { name, id, methods: indexMethods(name, service, all, serviceLimiter) });
+    const index = (delay: readonly ServerInterceptor[]): RegisteredService['methods'] =>
+      indexMethods(name, service, [...this.#interceptors, ...delay, ...interceptors], serviceLimiter);
+    const registered = { name, id, methods: index(ready ? [delayUntil(ready)] : []) };
+    this.#services.set(id, registered);
+    // Remove the delay: with any interceptor, a call costs twice as much.
+    ready?.then(
+      () => {
+        registered.methods = index([]);
+        this.#last = undefined;
+      },
+      () => undefined,
+    );
     this.#unregistered.delete(id);
   }
 
@@ -360,6 +387,7 @@ export class ServiceRegistry {
     for (const { id, name: other } of this.#services.values()) {
       if (other !== name) continue;
       this.#services.delete(id);
+      this.#last = undefined;
       this.#unregistered.set(id, name);
       return id;
     }
@@ -371,11 +399,14 @@ export class ServiceRegistry {
    *   the service has been unregistered, because another server may still have it.
    */
   resolve(service: number, method: number): RegisteredMethod {
+    if (this.#last?.method === method && this.#last.service === service) return this.#last.found;
     const registered = this.#services.get(service);
     if (!registered) throw this.#createAbsentError(service);
     const found = registered.methods.get(method);
-    if (found) return found;
-    throw new RpcError('Unimplemented', `service '${registered.name}' has no method with the ID ${method}`);
+    if (!found)
+      throw new RpcError('Unimplemented', `service '${registered.name}' has no method with the ID ${method}`);
+    this.#last = { service, method, found };
+    return found;
   }
 
   #createAbsentError(service: number): RpcError {
