@@ -82,7 +82,7 @@ async function compare(
     rpcLatenciesMs.push([]);
     rates.push({
       raw: await measure(raw, inFlight, roundMs, []),
-      rpc: await measure(rpc, inFlight, roundMs, rpcLatenciesMs[round]!),
+      rpc: await measure(rpc, inFlight, roundMs, rpcLatenciesMs[round]),
       generated: await measure(generated, inFlight, roundMs, []),
     });
   }

@@ -20,6 +20,7 @@ import type { NodeRouter, Route } from './nodes.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
 import {
   ATTEMPT_TIMEOUT_MS,
+  getDetail,
   getLeaderHint,
   getRequestOptions,
   isOverloaded,
@@ -107,7 +108,7 @@ export async function callGroup(
       nodes.noteSilent(route.address);
       if (options.timeoutMs >= ATTEMPT_TIMEOUT_MS) nodes.doubtConnection(route);
     }
-    if (hasFlag(thrown, 'isCutOff')) nodes.noteSilent(route.address);
+    if (getDetail(thrown, 'isCutOff') === true) nodes.noteSilent(route.address);
     nodes.noteLeader(getLeaderHint(thrown));
     throw thrown;
   }
@@ -115,12 +116,7 @@ export async function callGroup(
 
 /** Whether the node does not host the group: not every node hosts every group. */
 export function isServiceMissing(thrown: unknown): boolean {
-  return DecoraftError.from(thrown).code === 'Unimplemented' && hasFlag(thrown, 'isAbsent');
-}
-
-function hasFlag(thrown: unknown, flag: string): boolean {
-  const { data } = DecoraftError.from(thrown);
-  return typeof data === 'object' && data !== null && flag in data;
+  return DecoraftError.from(thrown).code === 'Unimplemented' && getDetail(thrown, 'isAbsent') === true;
 }
 
 /**

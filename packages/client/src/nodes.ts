@@ -283,9 +283,9 @@ export class NodeRouter {
     if (!isRefusal(thrown)) throw thrown;
     const others = candidates.filter((address) => address !== failed.address);
     const reached = Promise.any(others.map((address) => this.to(address)));
-    const next = await this.#limitAttempt(reached).catch(() => undefined);
-    if (!next) throw thrown;
-    return call(next).catch((again: unknown) => this.tryOthers(next, again, call, isRefusal, others));
+    const route = await this.#limitAttempt(reached).catch(() => undefined);
+    if (!route) throw thrown;
+    return call(route).catch((again: unknown) => this.tryOthers(route, again, call, isRefusal, others));
   }
 
   async to(address: string, signal?: AbortSignal): Promise<Route> {

@@ -1,3 +1,4 @@
+import { isWellFormed } from '@decoraft/base';
 import { type Consistency, DecoraftError } from '@decoraft/protocol';
 
 /**
@@ -27,17 +28,13 @@ export function checkMetadata(metadata: unknown): asserts metadata is Metadata {
       throw invalid(`key ${quoted} ${message}`);
     }
     if (typeof value !== 'string') throw invalid(`value of ${quoted} must be a string, got ${typeof value}`);
-    if (hasLoneSurrogate(value)) throw invalid(`value of ${quoted} contains an unpaired surrogate`);
+    if (!isWellFormed(value)) throw invalid(`value of ${quoted} contains an unpaired surrogate`);
   }
 }
 
 /** Whether two calls can share a request, which has one set of metadata. */
 export function isSameMetadata(one: Metadata | undefined, other: Metadata | undefined): boolean {
   return one === other || JSON.stringify(one) === JSON.stringify(other);
-}
-
-function hasLoneSurrogate(text: string): boolean {
-  return /\p{Surrogate}/u.test(text);
 }
 
 function invalid(message: string): DecoraftError {

@@ -6,12 +6,11 @@ import { type CallOptions, DEFAULT_TIMEOUT_MS, type Metadata } from './options.j
 /** Returns the delay requested by an overloaded server in milliseconds, if any. */
 export function getRetryAfterMs(thrown: unknown): number | undefined {
   if (!(thrown instanceof CodedError)) return undefined;
-  const { cause, data } = thrown;
-  const hint: unknown =
-    typeof data === 'object' && data !== null && 'retryAfterMs' in data ? data.retryAfterMs : undefined;
+  const hint = getDetail(thrown, 'retryAfterMs');
   // The RPC layer puts the hint on the error itself instead of into `data`; that error may also be the cause of this
   // one.
-  const retryAfterMs = hint ?? [thrown, cause].find((error) => error instanceof RpcError)?.retryAfterMs;
+  const retryAfterMs =
+    hint ?? [thrown, thrown.cause].find((error) => error instanceof RpcError)?.retryAfterMs;
   return typeof retryAfterMs === 'number' && retryAfterMs >= 0 && Number.isFinite(retryAfterMs)
     ? retryAfterMs
     : undefined;
@@ -77,8 +76,12 @@ export function isOverloaded(thrown: unknown): boolean {
 
 /** Whether the leader rejected a command because it has not received the previous one. */
 export function isOutOfOrder(thrown: unknown): boolean {
-  const { data } = DecoraftError.from(thrown);
-  return typeof data === 'object' && data !== null && 'outOfOrder' in data && data.outOfOrder === true;
+  return getDetail(thrown, 'outOfOrder') === true;
+}
+
+/** Returns a property of an error's `data`, if there is any. */
+export function getDetail(thrown: unknown, name: string): unknown {
+  return thrown instanceof CodedError ? Object(thrown.data)[name] : undefined;
 }
 
 /** Limit of one attempt, so that a node that hangs does not use up the whole call. */
@@ -188,8 +191,7 @@ export async function withTimeLimit<Result>(
 export function mayHaveReachedLog(thrown: unknown): boolean {
   if (!(thrown instanceof CodedError)) return true;
   if ('sent' in thrown && thrown.sent === false) return false;
-  const { data } = thrown;
-  return !(typeof data === 'object' && data !== null && 'appended' in data && data.appended === false);
+  return getDetail(thrown, 'appended') !== false;
 }
 
 /**
@@ -215,7 +217,6 @@ function isNodeOutOfService({ cause }: DecoraftError): boolean {
 
 /** The leader's address, if the error contains it. */
 export function getLeaderHint(error: unknown): string | undefined {
-  const data: unknown = error instanceof CodedError ? error.data : undefined;
-  if (typeof data !== 'object' || data === null || !('leaderAddress' in data)) return undefined;
-  return typeof data.leaderAddress === 'string' ? data.leaderAddress : undefined;
+  const address = getDetail(error, 'leaderAddress');
+  return typeof address === 'string' ? address : undefined;
 }

@@ -45,7 +45,7 @@ beforeEach(() => {
   const ignore = (): void => undefined;
   const options: ApplyLoopOptions = {
     clock: { monotonicMs: () => nowMs },
-    raft: { applied: (at: number) => void reported.push(at) },
+    raft: { replicatedIndex: toIndex(0), applied: (at: number) => void reported.push(at) },
     log: new EmptyLog(),
     group: new SlowGroup(new MemberDirectory(), new Replica({ encode: encodeValue, decode: decodeValue })),
     proposals: { settle: ignore, coveredBySnapshot: ignore },

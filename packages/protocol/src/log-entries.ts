@@ -183,13 +183,17 @@ export function compareEventPositions(left: EventPosition, right: EventPosition)
  * One byte on the wire and on disk. Never renumber, and do not reuse 1 or 7. A node stops at an entry that it cannot decode, so
  * a release that adds a kind or a field must not log it before all members run that release.
  */
-const KIND = {
+const CLIENT_KIND = {
   command: 15,
   'open-session': 2,
   'close-session': 3,
-  'expire-sessions': 4,
   subscribe: 5,
   unsubscribe: 6,
+} as const satisfies Record<ClientProposal['kind'], number>;
+
+/** Continues {@link CLIENT_KIND} with the kinds that only nodes need. */
+const KIND = /* @__PURE__ */ Object.assign({}, CLIENT_KIND, {
+  'expire-sessions': 4,
   'state-check': 8,
   'state-hashes': 9,
   'events-seen': 12,
@@ -197,7 +201,7 @@ const KIND = {
   'advance-time': 11,
   'agree-machines': 13,
   'hold-upgrades': 14,
-} as const satisfies Record<Proposal['kind'], number>;
+}) satisfies Record<Proposal['kind'], number>;
 
 /** Follows the timeout of a new session: its requests are applied in the order of their sequence numbers. */
 const ORDERED = 1;
@@ -208,7 +212,7 @@ const KIND_BY_CODE: ReadonlyMap<number, Proposal['kind']> = /* @__PURE__ */ new 
 
 /** Separate from {@link encodeProposal}, so that bundles of clients do not include the encoders of all other proposals. */
 export function encodeClientProposal(proposal: ClientProposal): Uint8Array {
-  const writer = new ByteWriter(32 + countCallBytes(getCalls(proposal))).u8(KIND[proposal.kind]);
+  const writer = new ByteWriter(32 + countCallBytes(getCalls(proposal))).u8(CLIENT_KIND[proposal.kind]);
   switch (proposal.kind) {
     case 'command':
       writeCalls(writer, proposal.calls);

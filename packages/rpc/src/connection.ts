@@ -6,6 +6,7 @@ import {
   scheduleWrite,
   type Timer,
 } from '@decoraft/base';
+import type { BufferPool } from './buffer-pool.js';
 import type { DialCredentials } from './credentials.js';
 import { RpcError } from './errors.js';
 import type { FrameCounter, FrameSink } from './frames.js';
@@ -18,10 +19,12 @@ import type { RpcLimits } from './limits.js';
 export interface Connection {
   /** Bytes passed to {@link send} that have not been sent yet. */
   readonly bufferedBytes: number;
+  /** Set if {@link send} reports when it has written a message, so that its buffer can be reused. */
+  readonly buffers?: BufferPool | undefined;
   /**
    * Takes ownership of the message: do not modify it afterwards. Never throws. Ignored after a close.
    *
-   * @param onWritten Called at most once, after the transport has copied the message. Returns the ownership.
+   * @param onWritten Called at most once, when the transport no longer refers to the message.
    */
   send(message: Uint8Array, onWritten?: () => void): void;
   /**
@@ -136,22 +139,7 @@ export function isLoopback(host: string): boolean {
  * twice as many each time. Measured with 512 calls in flight: 1.7 times the calls per second of one message per turn.
  */
 const FIRST_MESSAGE_BYTES = 3_072;
-const MAX_BATCHED_MESSAGE_BYTES = 24_576;
-
-/**
- * Buffers of large messages that were sent, for all connections of the process. A new buffer for each batch of commands
- * would cause major garbage collections.
- */
-const spareWriters: ByteWriter[] = [];
-const MAX_SPARE_WRITERS = 8;
-const MIN_SPARE_BYTES = 8_192;
-const MAX_SPARE_BYTES = 262_144;
-
-const isWorthReusing = (bytes: number): boolean => bytes >= MIN_SPARE_BYTES && bytes <= MAX_SPARE_BYTES;
-
-function keepSpare(writer: ByteWriter): void {
-  if (spareWriters.length < MAX_SPARE_WRITERS) spareWriters.push(writer);
-}
+const MAX_BATCHED_MESSAGE_BYTES = 8_192;
 
 /**
  * Gathers the frames of one turn of the event loop into one message, hence one socket write. Measured: four times the
@@ -203,14 +191,12 @@ export class FrameBatcher implements FrameSink {
     }
     // A turn with many frames will probably fill the next message too.
     const expected = Math.max(bytes, isFull ? this.#messageBytes : 0);
-    return (this.#batch ??= this.#findSpare(expected) ?? new ByteWriter(expected));
+    return (this.#batch ??= this.#takePooled(expected) ?? new ByteWriter(expected));
   }
 
-  /** A spare may be much larger than the frame, so a connection that is behind gets none. */
-  #findSpare(bytes: number): ByteWriter | undefined {
-    return isWorthReusing(bytes) && this.#connection.bufferedBytes === 0
-      ? spareWriters.pop()?.reset()
-      : undefined;
+  /** A pooled buffer may be much larger than its message, so a connection that is behind gets none. */
+  #takePooled(bytes: number): ByteWriter | undefined {
+    return this.#connection.bufferedBytes === 0 ? this.#connection.buffers?.take(bytes) : undefined;
   }
 
   /** Sends the current batch without waiting for the end of the turn. */
@@ -225,7 +211,7 @@ export class FrameBatcher implements FrameSink {
     if (!batch || this.#isClosed) return;
     this.#batch = undefined;
     this.#flushCount += 1;
-    this.#connection.send(batch.finish(), isWorthReusing(batch.length) ? () => keepSpare(batch) : undefined);
+    this.#connection.send(batch.finish(), this.#connection.buffers?.prepareReturn(batch));
     this.#onFlushed();
   }
 

@@ -1,4 +1,4 @@
-import { PlatformWebSocket, prepareTls } from '#websocket';
+import { buffers, PlatformWebSocket, prepareTls } from '#websocket';
 import { getErrorMessage } from '@decoraft/base';
 import {
   type Connection,
@@ -188,6 +188,7 @@ function receive(socket: WebSocketLike, events: ConnectionEvents, { data }: WebS
 }
 
 class WebSocketConnection implements Connection {
+  readonly buffers = buffers;
   readonly #socket: WebSocketLike;
   readonly #highWaterBytes: number;
   readonly #onDrained: () => void;

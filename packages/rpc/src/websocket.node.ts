@@ -1,4 +1,5 @@
 import { WebSocket } from 'ws';
+import { BufferPool } from './buffer-pool.js';
 import type * as ClientTls from './security/client-tls.js';
 import type { PrepareTls, WebSocketConstructor, WebSocketOptions } from './websocket-dialer.js';
 
@@ -15,6 +16,9 @@ class UnmaskedWebSocket extends WebSocket {
 }
 
 export const PlatformWebSocket: WebSocketConstructor | undefined = UnmaskedWebSocket;
+
+/** Shared by all WebSockets of the process, dialled or accepted. */
+export const buffers: BufferPool | undefined = new BufferPool();
 
 let clientTls: Promise<typeof ClientTls> | undefined;
 

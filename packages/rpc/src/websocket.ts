@@ -1,3 +1,4 @@
+import type { BufferPool } from './buffer-pool.js';
 import { RpcError } from './errors.js';
 import type { PrepareTls, WebSocketConstructor } from './websocket-dialer.js';
 
@@ -11,3 +12,6 @@ export const prepareTls: PrepareTls = async (_url, { pin, secret, tls }) => {
   if ((secret ?? tls ?? pin) === undefined) return {};
   throw new RpcError('InvalidArgument', 'secret, tls and pins need Node.js; give a browser a token');
 };
+
+/** Browsers do not report when they have written a message. */
+export const buffers: BufferPool | undefined = undefined;

@@ -1,5 +1,6 @@
 /** Encoders of values. They return `false` if a value does not fit its type; the caller must then discard the bytes written. */
 import { isWellFormed } from '@decoraft/base';
+import { isPlainObject } from '../schema.js';
 import {
   FORM,
   lengthOfNumber,
@@ -271,10 +272,7 @@ export function count(to: PositionalWriter, items: number): boolean {
 
 /** Whether a value is a plain object without symbols as keys. */
 function isData(value: unknown): value is Readonly<Record<string, unknown>> {
-  if (typeof value !== 'object' || value === null) return false;
-  const prototype: unknown = Object.getPrototypeOf(value);
-  const isPlain = prototype === Object.prototype || prototype === null;
-  return isPlain && Object.getOwnPropertySymbols(value).length === 0;
+  return isPlainObject(value) && Object.getOwnPropertySymbols(value).length === 0;
 }
 
 export const writers: CodecFactory<Write> = {

@@ -345,14 +345,12 @@ export class ServiceRegistry {
       indexMethods(name, service, [...this.#interceptors, ...delay, ...interceptors], serviceLimiter);
     const registered = { name, id, methods: index(ready ? [delayUntil(ready)] : []) };
     this.#services.set(id, registered);
-    // Remove the delay: with any interceptor, a call costs twice as much.
-    ready?.then(
-      () => {
-        registered.methods = index([]);
-        this.#last = undefined;
-      },
-      () => undefined,
-    );
+    const removeDelay = (): void => {
+      registered.methods = index([]);
+      this.#last = undefined;
+    };
+    // With any interceptor, a call costs twice as much.
+    ready?.then(removeDelay, () => undefined);
     this.#unregistered.delete(id);
   }
 

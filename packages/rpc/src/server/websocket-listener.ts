@@ -25,6 +25,7 @@ import { MemoryEndpoint, registerLocalServer } from '../memory-transport.js';
 import type { RefusalLog } from '../security/access.js';
 import { getClientCertificate, type ServerTls } from '../security/server-tls.js';
 import { webSocketOptions } from '../websocket-dialer.js';
+import { buffers } from '../websocket.node.js';
 import { type HttpRequest, HttpRoutes } from './http-routes.js';
 
 /** Limits the log: each origin is logged once, and no more than this many origins. */
@@ -286,6 +287,7 @@ function adopt(
 }
 
 class AcceptedWebSocket implements AcceptedConnection {
+  readonly buffers = buffers;
   readonly remoteAddress: string;
   readonly #webSocket: WebSocket;
   readonly #onDrained: () => void;
