@@ -11,7 +11,8 @@ import { createFunctionService } from '@decoraft/rpc';
 import { RpcServer } from '@decoraft/rpc/server';
 import { startNode } from 'decoraft/server';
 import { WebSocketServer } from 'ws';
-import { Entries } from './generated/entries.operations.js';
+import { Entries } from './entries.service.js';
+import './generated/operations.js';
 import { serveRaw } from './rpc-raw.js';
 
 const entries = new Entries();

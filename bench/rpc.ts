@@ -79,10 +79,11 @@ async function compare(
   const rates: Record<keyof Calls, number>[] = [];
   const rpcLatenciesMs: number[][] = [];
   for (let round = 0; round < rounds; round++) {
-    rpcLatenciesMs.push([]);
+    const ofRound: number[] = [];
+    rpcLatenciesMs.push(ofRound);
     rates.push({
       raw: await measure(raw, inFlight, roundMs, []),
-      rpc: await measure(rpc, inFlight, roundMs, rpcLatenciesMs[round]),
+      rpc: await measure(rpc, inFlight, roundMs, ofRound),
       generated: await measure(generated, inFlight, roundMs, []),
     });
   }

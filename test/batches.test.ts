@@ -53,6 +53,13 @@ describe('commands of one turn', () => {
     expect(cluster.node(leader).lastIndex - before).toBe(3);
   });
 
+  it('share log entries of at most 128 KiB of arguments', async () => {
+    await start();
+    const before = cluster.node(leader).lastIndex;
+    await settle(upTo(26).map(() => board.put('x'.repeat(10_000))));
+    expect(cluster.node(leader).lastIndex - before).toBe(2);
+  });
+
   it('fail one by one, and the others run in order', async () => {
     await start();
     const results = await settle([

@@ -19,3 +19,19 @@ test('the latest 500 commands no longer refer to their messages after detach()',
   const results = Array.from(history.newestFirst(), ({ result }) => result);
   expect(results).toEqual(['<3003 bytes>', ...Array.from({ length: 499 }, (_, age) => String(699 - age))]);
 });
+
+test('maintenance copies commands only after the load has ended', () => {
+  const history = new CommandHistory();
+  const value = encodeValue(1);
+  const readNewest = (): unknown => [...history.newestFirst()][0]?.result;
+  const add = (): void =>
+    history.add(undefined, CALL, { ...POSITION, index: 1, ordinals: { next: 0 } }, { kind: 'value', value });
+  for (let count = 0; count < 600; count++) add();
+
+  history.maintain();
+  value[0] = 2;
+  history.maintain();
+  value[0] = 3;
+
+  expect(readNewest()).toBe('2');
+});

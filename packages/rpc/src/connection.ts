@@ -20,7 +20,7 @@ export interface Connection {
   /** Bytes passed to {@link send} that have not been sent yet. */
   readonly bufferedBytes: number;
   /** Set if {@link send} reports when it has written a message, so that its buffer can be reused. */
-  readonly buffers?: BufferPool | undefined;
+  readonly buffers?: Pick<BufferPool, 'take' | 'prepareReturn'> | undefined;
   /**
    * Takes ownership of the message: do not modify it afterwards. Never throws. Ignored after a close.
    *

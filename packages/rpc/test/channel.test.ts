@@ -31,6 +31,18 @@ describe.each(transports)('a channel $name', ({ create }) => {
     expect(replies.map((reply) => [...reply])).toEqual(payloads.map((payload) => [...payload]));
   });
 
+  test('keeps large messages intact that wait for one socket while another is written', async () => {
+    const start = (): Promise<Rig> => Rig.start([echo], { transport: create() });
+    const [flooded, other] = [await start(), await start()];
+    const isEchoed = async (rig: Rig, value: number): Promise<boolean> => {
+      const payload = Buffer.alloc(100_000, value);
+      return payload.equals(await rig.call('echo', payload));
+    };
+    // 20 MB in one turn: more than the kernel accepts.
+    const calls = Array.from({ length: 200 }, (_, at) => [isEchoed(flooded, at), isEchoed(other, 255 - at)]);
+    expect(new Set(await Promise.all(calls.flat()))).toEqual(new Set([true]));
+  });
+
   test('does not let slow handlers delay fast ones, and accepts replies in any order', async () => {
     const { method, calls } = held('slow');
     const rig = await Rig.start([method, echo], { transport: create() });

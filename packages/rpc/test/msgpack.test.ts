@@ -29,6 +29,14 @@ it('browsers and nodes read the random values that the other has encoded', () =>
   );
 });
 
+it.each([0, 1, 255, 256, 65_535, 65_536])(
+  '%i bytes alone are encoded as msgpackr does in an array',
+  (length) => {
+    const bytes = Uint8Array.from({ length }, (_, at) => at);
+    expect(`91${toHex(bytes)}`).toBe(toHex([bytes]));
+  },
+);
+
 it('browsers and nodes agree at the limits of every form', () => {
   for (let bits = 0n; bits < 70n; bits++) {
     for (const value of [2n ** bits - 1n, 2n ** bits, -(2n ** bits), -(2n ** bits) - 1n])

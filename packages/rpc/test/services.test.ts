@@ -1,4 +1,4 @@
-import { createDeferred, VirtualClock } from '@decoraft/base';
+import { CodedError, createDeferred, VirtualClock } from '@decoraft/base';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { type Channel, methodId, openChannel, type Service, serviceId } from '../src/index.js';
 import { RpcServer, type ServerInterceptor, type ServiceOptions } from '../src/server/index.js';
@@ -352,4 +352,35 @@ test('a handler that takes five seconds delays nothing, and its late reply is ig
   answer.resolve(bytes(99));
   await hundred();
   expect(channel.isOpen).toBe(true);
+});
+
+describe('a service that is not ready', () => {
+  test('delays its calls, and afterwards replies without a promise', async () => {
+    const ready = createDeferred<void>();
+    const order: string[] = [];
+    const record = unary('record', (payload) => (order.push('delayed'), payload));
+    const { connect } = await listening({
+      late: [{ methods: [record, echo] }, { ready: ready.promise }],
+      early: [echoService, {}],
+    });
+    const channel = await connect();
+    const delayed = call(channel, 'late', 'record');
+    await call(channel, 'early', 'echo');
+    expect(order).toEqual([]);
+
+    ready.resolve();
+    await delayed;
+    // A reply that passes an interceptor would leave after the second one.
+    await Promise.all(
+      ['late', 'early'].map((name) => call(channel, name, 'echo').then(() => order.push(name))),
+    );
+
+    expect(order).toEqual(['delayed', 'late', 'early']);
+  });
+
+  test('fails its calls with the reason why it never will be', async () => {
+    const ready = Promise.reject(new CodedError('Unavailable', 'did not start'));
+    const { connect } = await listening({ late: [echoService, { ready }] });
+    expect(await rejection(call(await connect(), 'late', 'echo'))).toMatchObject({ code: 'Unavailable' });
+  });
 });

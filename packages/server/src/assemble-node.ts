@@ -250,6 +250,8 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   const raft = groups.addMain();
   const { clock } = ports;
   const started = createDeferred<void>();
+  // The caller receives the reason of a failed start, and no service may be waiting.
+  started.promise.catch(() => undefined);
   registerServices(server, node.services ?? {}, started.promise);
   const standard = { server, groups: () => groups.all.values(), clock };
   const health = node.health === false ? undefined : addHealth(standard);

@@ -16,6 +16,19 @@ describe('group commit', () => {
     });
   });
 
+  it('the last append of a turn reaches the disk before it returns', async () => {
+    const disk = new SimulatedDisk();
+    await withLog(disk, async (log) => {
+      await log.append(batch(1, 1, 1));
+      await new Promise(setImmediate);
+      const operations: string[] = [];
+      disk.beforeOperation = (operation) => void operations.push(operation);
+      const appended = log.append(batch(2, 2, 1), true);
+      expect(operations).toEqual(['write']);
+      await appended;
+    });
+  });
+
   it('appends during a flush share the next one', async () => {
     const disk = new SimulatedDisk();
     await withLog(disk, async (log) => {

@@ -23,6 +23,21 @@ describe('reading entries back from disk', () => {
     await log.close();
   });
 
+  it('drops released entries from memory once they are durable, and still returns them', async () => {
+    const log = await openOn(new SimulatedDisk(), undefined, { segmentBytes: 4 << 20 });
+    const countCached = (): number => Math.floor(log.statistics().cachedBytes / 100_000);
+    const appended = log.append(batch(1, 20, 1, 100_000));
+    log.release?.(at(20));
+    expect(countCached()).toBe(20);
+    await appended;
+    log.release?.(at(10));
+    expect(countCached()).toBe(10);
+    log.release?.(at(20));
+    expect(countCached()).toBe(2);
+    expect(summarize(log.entries(at(1), at(21), Infinity))).toBe(summarize(entries(1, 20, 1, 100_000)));
+    await log.close();
+  });
+
   it('keeps entries in memory until they are durable, whatever the limit', async () => {
     const disk = new SimulatedDisk();
     const log = await openOn(disk, undefined, { cacheBytes: 0 });
