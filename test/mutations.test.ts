@@ -63,7 +63,7 @@ describe('seeds at which the unmodified code once failed', () => {
     ['a dead leader does not keep a client from the followers', 'replacements', 68, 4_000],
     ['a client may time out on two dead hosts in turn', 'replacements', 140, 10_000],
     ['a client need not commit while its only node is stopped', 'tied', 6, 10_000],
-    ['the simulator does not mend a bit of a file that the node has deleted', 'everything', 342, 10_000],
+    ['the simulator does not restore a bit of a file that the node has deleted', 'everything', 342, 10_000],
   ] as const)('%s', async (_title, theme, seed, limitMs) => {
     const { clientRecoveryMs } = await simulate(createWorld(theme, seed));
     expect(clientRecoveryMs).toBeLessThan(limitMs);

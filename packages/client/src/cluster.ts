@@ -7,9 +7,9 @@ import {
   type PendingWait,
   PendingWaits,
   type Random,
+  type Resolvers,
   type Timer,
   type Wait,
-  type Resolvers,
 } from '@decoraft/base';
 import {
   checkGroupName,

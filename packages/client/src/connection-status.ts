@@ -2,9 +2,9 @@ import {
   type Clock,
   createDeferred,
   onAbort,
+  type Resolvers,
   WaitQueue,
   type WaitQueueEntry,
-  type Resolvers,
 } from '@decoraft/base';
 import { DecoraftError } from '@decoraft/protocol';
 import type { ChannelPool } from '@decoraft/rpc';

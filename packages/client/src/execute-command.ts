@@ -2,9 +2,9 @@ import {
   DeadlineTimer,
   getErrorMessageWithoutCode,
   onAbort,
+  type Resolvers,
   WaitQueue,
   type WaitQueueEntry,
-  type Resolvers,
 } from '@decoraft/base';
 import {
   DecoraftError,

@@ -156,17 +156,18 @@ export class QueryExecutor {
     const connect = (): Promise<Route> =>
       needsLeader ? nodes.toLeader(attempt.signal) : nodes.toAny(attempt.signal);
     const connected = needsLeader ? nodes.connectedLeader : nodes.findConnected();
-    const first = connected ?? (await awaitRoute(this.#caller, attempt, connect()));
-    const queryNode = (route: Route): Promise<void> =>
-      this.#queryNode(batch, (queries) => send(route, queries));
-    try {
-      await queryNode(first).catch((thrown: unknown) =>
-        nodes.tryOthers(first, thrown, queryNode, needsOtherBuild),
-      );
-    } catch (thrown) {
-      if (isOverloaded(thrown))
-        batch.maxCalls = Math.ceil(Math.min(batch.maxCalls, batch.queries.length) / 4);
-      throw thrown;
+    let route = connected ?? (await awaitRoute(this.#caller, attempt, connect()));
+    for (const refused: string[] = []; ;) {
+      try {
+        return await this.#queryNode(batch, route, send);
+      } catch (thrown) {
+        if (isOverloaded(thrown))
+          batch.maxCalls = Math.ceil(Math.min(batch.maxCalls, batch.queries.length) / 4);
+        refused.push(route.address);
+        const other = needsOtherBuild(thrown) && (await nodes.toOther(refused));
+        if (!other) throw thrown;
+        route = other;
+      }
     }
   }
 
@@ -177,14 +178,15 @@ export class QueryExecutor {
    */
   async #queryNode(
     batch: QueryBatch,
-    send: (queries: readonly PendingQuery[]) => Promise<BatchResponse>,
+    route: Route,
+    send: (route: Route, queries: readonly PendingQuery[]) => Promise<BatchResponse>,
   ): Promise<void> {
     const { nodes, seen } = this.#caller;
     for (const query of batch.queries) query.refusal = undefined;
     while (batch.queries.length > 0) {
       const { refusal } = batch.queries[0]!;
       if (refusal) throw refusal;
-      const { cluster, leaderAddress, replies } = await send(batch.queries.slice(0, batch.maxCalls));
+      const { cluster, leaderAddress, replies } = await send(route, batch.queries.slice(0, batch.maxCalls));
       seen.note({ cluster, index: replies[0]!.index });
       nodes.noteLeader(leaderAddress);
       batch.queries = batch.queries.filter((query, at) => !settle(query, replies[at]));

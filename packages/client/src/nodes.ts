@@ -267,25 +267,12 @@ export class NodeRouter {
   }
 
   /**
-   * Repeats a failed call on one node after the other, while they refuse it: during a rolling update, only some can
-   * serve it.
-   *
-   * @param isRefusal Whether the call had no effect, and another node may accept it.
-   * @throws The error of the last node that was reached.
+   * Returns a route to any node that has not refused a call yet, if one is reachable: during a rolling update, only some
+   * can serve the call. Never rejects.
    */
-  async tryOthers<Result>(
-    failed: Route,
-    thrown: unknown,
-    call: (route: Route) => Promise<Result>,
-    isRefusal: (thrown: unknown) => boolean,
-    candidates: readonly string[] = this.#known,
-  ): Promise<Result> {
-    if (!isRefusal(thrown)) throw thrown;
-    const others = candidates.filter((address) => address !== failed.address);
-    const reached = Promise.any(others.map((address) => this.to(address)));
-    const route = await this.#limitAttempt(reached).catch(() => undefined);
-    if (!route) throw thrown;
-    return call(route).catch((again: unknown) => this.tryOthers(route, again, call, isRefusal, others));
+  toOther(refused: readonly string[]): Promise<Route | undefined> {
+    const others = this.#known.filter((address) => !refused.includes(address));
+    return this.#limitAttempt(Promise.any(others.map((address) => this.to(address)))).catch(() => undefined);
   }
 
   async to(address: string, signal?: AbortSignal): Promise<Route> {

@@ -228,8 +228,93 @@ export interface ServiceCallsOptions {
   readonly address?: string;
 }
 
-/** Makes one attempt of a call. */
-type Send = (route: Route, resolvers: Resolvers<Uint8Array>) => void;
+/**
+ * A call with a single result, from its first attempt until it settles. Receives the response from the channel, so it
+ * needs no promise besides the user's.
+ */
+class UnaryCall implements Resolvers<Uint8Array> {
+  readonly #options: ServiceCallsOptions;
+  readonly #call: ServiceCall;
+  readonly #request: ClientRequest;
+  readonly #resolvers: Resolvers;
+  readonly #source: ArgumentStream | undefined;
+  readonly #args: CallArguments;
+  readonly #ids: ReturnType<typeof getServiceIds>;
+  readonly #deadlineMs: number;
+  /** The routes of all attempts. */
+  readonly #routes: Route[] = [];
+
+  /** @throws DecoraftError `InvalidArgument` */
+  constructor(options: ServiceCallsOptions, call: ServiceCall, request: ClientRequest, resolvers: Resolvers) {
+    this.#options = options;
+    this.#call = call;
+    this.#request = request;
+    this.#resolvers = resolvers;
+    this.#source = createSource(call, request);
+    this.#args = encodeArguments(options, call, request);
+    this.#ids = getServiceIds(call);
+    // Sending a stream may take any length of time.
+    const { timeoutMs = this.#source ? Infinity : DEFAULT_TIMEOUT_MS } = request.options;
+    this.#deadlineMs = options.clock.monotonicMs() + timeoutMs;
+  }
+
+  /** Makes an attempt. Never throws. */
+  send(route: Route): void {
+    const { metadata, signal } = this.#request.options;
+    const options = { timeoutMs: this.#deadlineMs - this.#options.clock.monotonicMs(), signal, metadata };
+    const { method, service } = this.#ids;
+    this.#routes.push(route);
+    try {
+      route.channel.start(service, method, this.#args.bytes, options, this, this.#source?.payloads);
+    } catch (thrown) {
+      this.fail(thrown);
+    }
+  }
+
+  resolve(reply: Uint8Array): void {
+    try {
+      this.#resolvers.resolve(decodeValue(reply));
+    } catch (thrown) {
+      this.fail(thrown);
+    }
+  }
+
+  reject(reason: unknown): void {
+    this.#repeat(reason).catch((thrown: unknown) => this.fail(thrown));
+  }
+
+  /** Ends the call with an error. */
+  fail(thrown: unknown): void {
+    const { signal } = this.#request.options;
+    if (signal?.aborted) this.#resolvers.reject(signal.reason);
+    else
+      this.#resolvers.reject(
+        this.#source ? this.#source.toCallerError(thrown) : toServiceError(thrown, this.#call),
+      );
+  }
+
+  /** Repeats a call that had no effect, with the node's contract or on another node. Otherwise rejects with `reason`. */
+  async #repeat(reason: unknown): Promise<void> {
+    const { address, nodes } = this.#options;
+    const isAdapted = this.#args.adapt(DecoraftError.from(reason));
+    // A stream cannot be sent again: only later calls adapt.
+    if (this.#source) throw reason;
+    if (isAdapted) return this.send(this.#routes.at(-1)!);
+    const mayMove = address === undefined && isRefusal(reason);
+    const other = mayMove && (await nodes.toOther(this.#routes.map((route) => route.address)));
+    if (!other) throw reason;
+    this.send(other);
+  }
+}
+
+function encodeArguments(
+  { contracts }: ServiceCallsOptions,
+  call: ServiceCall,
+  { args }: ClientRequest,
+): CallArguments {
+  const { contract, encode } = call;
+  return new CallArguments(contracts, { target: getServiceName(call), contract, encode, args });
+}
 
 export class ServiceCalls implements ServiceCaller {
   readonly #options: ServiceCallsOptions;
@@ -264,68 +349,19 @@ export class ServiceCalls implements ServiceCaller {
     };
   }
 
-  /** A call that succeeds at once needs no promise besides the user's. */
   #call(call: ServiceCall, request: ClientRequest, resolvers: Resolvers): void {
     const { address, nodes } = this.#options;
-    const { metadata, signal, timeoutMs } = request.options;
-    const source = createSource(call, request);
-    // Sending a stream may take any length of time.
-    const getLeftMs = this.#startCountdown(timeoutMs ?? (source ? undefined : DEFAULT_TIMEOUT_MS));
-    const fail = (thrown: unknown): void => {
-      if (signal?.aborted) resolvers.reject(signal.reason);
-      else resolvers.reject(source ? source.toCallerError(thrown) : toServiceError(thrown, call));
-    };
-    const deliver = (reply: Uint8Array): void => {
-      try {
-        resolvers.resolve(decodeValue(reply));
-      } catch (thrown) {
-        fail(thrown);
-      }
-    };
     try {
-      const args = this.#encode(call, request);
-      const { method, service } = getServiceIds(call);
-      const send: Send = ({ channel }, to) => {
-        const options = { timeoutMs: getLeftMs(), signal, metadata };
-        channel.start(service, method, args.bytes, options, to, source?.payloads);
-      };
-      const start = (route: Route): void =>
-        send(route, {
-          resolve: deliver,
-          reject: (thrown) =>
-            void this.#recover(route, thrown, args, source ? undefined : send).then(deliver, fail),
-        });
-      const route = nodes.findConnected(address);
-      if (route) start(route);
-      else this.#connect(call, request.options).then(start).catch(fail);
-    } catch (thrown) {
-      fail(thrown);
-    }
-  }
-
-  /**
-   * Repeats a call that had no effect: with the contract of the node that rejected it, or on other nodes.
-   *
-   * @param send Absent if the caller sends a stream, which cannot be sent again: only later calls adapt.
-   */
-  async #recover(
-    failed: Route,
-    error: unknown,
-    args: CallArguments,
-    send: Send | undefined,
-  ): Promise<Uint8Array> {
-    const { address, nodes } = this.#options;
-    const adapt = async (route: Route, thrown: unknown): Promise<Uint8Array> => {
-      if (args.adapt(DecoraftError.from(thrown)) && send) return attempt(route);
-      throw thrown;
-    };
-    const attempt = (route: Route): Promise<Uint8Array> =>
-      new Promise<Uint8Array>((resolve, reject) => send!(route, { resolve, reject })).catch(
-        (thrown: unknown) => adapt(route, thrown),
+      const unary = new UnaryCall(this.#options, call, request, resolvers);
+      const connected = nodes.findConnected(address);
+      if (connected) return unary.send(connected);
+      this.#connect(call, request.options).then(
+        (route) => unary.send(route),
+        (thrown: unknown) => unary.fail(thrown),
       );
-    const adapted = adapt(failed, error);
-    if (!send || address !== undefined) return adapted;
-    return adapted.catch((thrown: unknown) => nodes.tryOthers(failed, thrown, attempt, isRefusal));
+    } catch (thrown) {
+      resolvers.reject(toServiceError(thrown, call));
+    }
   }
 
   /** @param signal Ends the stream: aborted by the user's signal or when the connection is closed. */
@@ -334,14 +370,15 @@ export class ServiceCalls implements ServiceCaller {
     request: ClientRequest,
     signal: AbortSignal,
   ): Promise<AsyncIterable<unknown>> {
-    const { metadata, timeoutMs } = request.options;
+    const { clock } = this.#options;
+    const { metadata, timeoutMs = Infinity } = request.options;
     const source = createSource(call, request);
     try {
-      const getLeftMs = this.#startCountdown(timeoutMs);
-      const args = this.#encode(call, request);
+      const deadlineMs = clock.monotonicMs() + timeoutMs;
+      const args = encodeArguments(this.#options, call, request);
       const { channel } = await this.#connect(call, request.options);
       const { method, service } = getServiceIds(call);
-      const options = { timeoutMs: getLeftMs(), signal, metadata };
+      const options = { timeoutMs: deadlineMs - clock.monotonicMs(), signal, metadata };
       const open = (): AsyncIterable<Uint8Array> =>
         source
           ? channel.bidirectionalStream(service, method, args.bytes, source.payloads, options)
@@ -353,23 +390,6 @@ export class ServiceCalls implements ServiceCaller {
       request.options.signal?.throwIfAborted();
       throw toServiceError(thrown, call);
     }
-  }
-
-  #encode(call: ServiceCall, { args }: ClientRequest): CallArguments {
-    const { contract, encode } = call;
-    return new CallArguments(this.#options.contracts, {
-      target: getServiceName(call),
-      contract,
-      encode,
-      args,
-    });
-  }
-
-  /** The result returns the remaining milliseconds. */
-  #startCountdown(limitMs = Infinity): () => number {
-    const { clock } = this.#options;
-    const startMs = clock.monotonicMs();
-    return () => limitMs - (clock.monotonicMs() - startMs);
   }
 
   #connect(call: ServiceCall, options: CallOptions): Promise<Route> {

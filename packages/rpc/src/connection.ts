@@ -194,7 +194,7 @@ export class FrameBatcher implements FrameSink {
     return (this.#batch ??= this.#takePooled(expected) ?? new ByteWriter(expected));
   }
 
-  /** A pooled buffer may be much larger than its message, so a connection that is behind gets none. */
+  /** A pooled buffer may be much larger than its message, so a connection with unsent bytes gets none. */
   #takePooled(bytes: number): ByteWriter | undefined {
     return this.#connection.bufferedBytes === 0 ? this.#connection.buffers?.take(bytes) : undefined;
   }
