@@ -1,11 +1,10 @@
 /** MessagePack in Node.js, where speed matters more than size. See `msgpack.ts`. */
-import { ByteWriter } from '@decoraft/base';
 import { addExtension, Packr, REUSE_BUFFER_MODE, Unpackr } from 'msgpackr';
 import { fromTaggedValue, TAGGED_VALUE_EXTENSION, TaggedValue } from './msgpack-extensions.js';
 import { validateEncodedValue } from './msgpack-validation.js';
 
 export function pack(prepared: unknown): Uint8Array {
-  if (prepared instanceof Uint8Array && prepared.length <= 0xffff) return packBytes(prepared);
+  if (prepared instanceof Uint8Array && prepared.length <= MAX_OWN_BYTES) return packBytes(prepared);
   // In this mode, msgpackr returns its own buffer with the range of the result, and never writes to that range again.
   const packed = packr.pack(prepared, REUSE_BUFFER_MODE) as Uint8Array as Packed;
   if (target?.packed !== packed) target = { packed, buffer: packed.buffer, offset: packed.byteOffset };
@@ -20,17 +19,22 @@ export function unpack(bytes: Uint8Array): unknown {
 }
 
 const [BIN_8, BIN_16] = [0xc4, 0xc5];
+const MAX_OWN_BYTES = 2_048;
+/** Cached replies keep their slab in memory, so it is as small as msgpackr's and holds nothing else. */
+const SLAB_BYTES = 8_192;
+let slab = new Uint8Array(SLAB_BYTES);
+let slabUsed = 0;
 
 /** The same bytes as from msgpackr, which tries five other classes first: that was a tenth of a query's time. */
 function packBytes(bytes: Uint8Array): Uint8Array {
   const { length } = bytes;
-  const writer = new ByteWriter(3 + length);
-  if (length > 0xff) writer.u8(BIN_16).u8(length >> 8);
-  else writer.u8(BIN_8);
-  return writer
-    .u8(length & 0xff)
-    .raw(bytes)
-    .finish();
+  if (slabUsed + 3 + length > SLAB_BYTES) [slab, slabUsed] = [new Uint8Array(SLAB_BYTES), 0];
+  const start = slabUsed;
+  slab[slabUsed++] = length > 0xff ? BIN_16 : BIN_8;
+  if (length > 0xff) slab[slabUsed++] = length >> 8;
+  slab[slabUsed++] = length & 0xff;
+  slab.set(bytes, slabUsed);
+  return slab.subarray(start, (slabUsed += length));
 }
 
 const options = {

@@ -29,13 +29,20 @@ it('browsers and nodes read the random values that the other has encoded', () =>
   );
 });
 
-it.each([0, 1, 255, 256, 65_535, 65_536])(
+it.each([0, 1, 255, 256, 2_048, 2_049])(
   '%i bytes alone are encoded as msgpackr does in an array',
   (length) => {
     const bytes = Uint8Array.from({ length }, (_, at) => at);
     expect(`91${toHex(bytes)}`).toBe(toHex([bytes]));
   },
 );
+
+it('encoded bytes stay intact while more are encoded, and each refers to little memory', () => {
+  const values = Array.from({ length: 200 }, (_, at) => new Uint8Array(at * 10).fill(at));
+  const encoded = values.map(encodeValue);
+  expect(encoded.map(decodeValue)).toEqual(values);
+  expect(Math.max(...encoded.map(({ buffer }) => buffer.byteLength))).toBe(8_192);
+});
 
 it('browsers and nodes agree at the limits of every form', () => {
   for (let bits = 0n; bits < 70n; bits++) {

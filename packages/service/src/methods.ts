@@ -98,6 +98,8 @@ function encodeStreamItems(
     [Symbol.asyncIterator]: () => {
       const { service } = procedure;
       const opened = Promise.resolve(items).then((iterable) => getIterator(procedure, iterable));
+      // The first `next` reports a failure, but it may wait long for credit or a writable socket.
+      opened.catch(() => undefined);
       return {
         async next() {
           let result: IteratorResult<unknown>;

@@ -1,5 +1,6 @@
 import { stableHash } from '@decoraft/base';
 import type { ServiceMethodKind } from '@decoraft/protocol';
+import { type CallContext, encodeValue } from '@decoraft/rpc';
 import { cmd, derived, qry } from '@decoraft/state-machine';
 import { describe, expect, it } from 'vitest';
 import { defineService, rpc, RpcService } from '../src/index.js';
@@ -37,6 +38,21 @@ describe('a service', () => {
       { id: stableHash('wait'), kind: 'unary', name: 'wait' },
       { id: stableHash('stream'), kind: 'stream', name: 'stream' },
     ]);
+  });
+
+  it('whose stream fails to open leaves no unhandled rejection while the first item is not requested', async () => {
+    class Feed extends RpcService {
+      @rpc async watch(): Promise<AsyncIterable<void>> {
+        throw new Error('no such topic');
+      }
+    }
+    define(Feed, { watch: 'stream' });
+    const [method] = new Feed().methods;
+    if (method?.kind !== 'stream') throw new Error('watch is not a stream');
+    const items = method.handle(encodeValue([]), {} as CallContext)[Symbol.asyncIterator]();
+    // Node reports unhandled rejections before the next turn, and they fail the test run.
+    await new Promise(setImmediate);
+    await expect(items.next()).rejects.toThrow('no such topic');
   });
 
   it('whose subclass overrides one method and adds another is valid', () => {

@@ -38,6 +38,17 @@ describe('reading entries back from disk', () => {
     await log.close();
   });
 
+  it('keeps released entries in memory if their write has failed', async () => {
+    const disk = new SimulatedDisk();
+    const log = await openOn(disk, undefined, { segmentBytes: 4 << 20 });
+    await log.append(batch(1, 8, 1, 100_000));
+    disk.fault = (operation) => (operation === 'write' ? systemError('EIO') : undefined);
+    await expect(log.append(batch(1, 8, 2, 100_000))).rejects.toMatchObject({ code: 'DiskFailed' });
+    log.release?.(at(8));
+    expect(summarize(log.entries(at(1), at(9), Infinity))).toBe(summarize(entries(1, 8, 2, 100_000)));
+    await log.close();
+  });
+
   it('keeps entries in memory until they are durable, whatever the limit', async () => {
     const disk = new SimulatedDisk();
     const log = await openOn(disk, undefined, { cacheBytes: 0 });

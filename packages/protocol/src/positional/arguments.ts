@@ -41,7 +41,7 @@ type Parameters = Pick<Operation, 'parameters' | 'rest'>;
 /**
  * Encodes the arguments of one operation; returns `undefined` if they do not fit its parameters.
  *
- * @param copy Creates the result from the encoder's own buffer, for example with a prefix.
+ * @param copy Creates the result from the encoder's own buffer. A wrapper must pass it on: it adds the contract hash.
  */
 export type ArgumentsEncoder = (
   args: readonly unknown[],

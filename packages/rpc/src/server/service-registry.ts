@@ -152,12 +152,21 @@ function createWrongKindError({ method, service }: ServerRequest, response: Serv
   return new TypeError(`an interceptor returned a ${response.kind} response for ${service}.${method}`);
 }
 
-/** Delays calls until `ready` resolves, but not beyond their deadline. */
-function delayUntil(ready: Promise<void>): ServerInterceptor {
-  return (next) => async (request) => {
+/** Returns methods whose calls wait until `ready` resolves, but not beyond their deadline. */
+function delayMethods(
+  methods: RegisteredService['methods'],
+  ready: Promise<void>,
+): RegisteredService['methods'] {
+  const delay: ServerInterceptor = (next) => async (request) => {
     await rejectOnAbort(ready, request.context.signal);
     return next(request);
   };
+  return new Map(
+    [...methods].map(([id, own]) => [
+      id,
+      { ...own, method: applyInterceptors(own.method, own.service, [delay]) },
+    ]),
+  );
 }
 
 /** Throws `InvalidArgument` unless it is an array of functions. */
@@ -341,12 +350,11 @@ export class ServiceRegistry {
       }
     }
     const serviceLimiter = limits && new ServiceLimiter(name, limits, this.#clock);
-    const index = (delay: readonly ServerInterceptor[]): RegisteredService['methods'] =>
-      indexMethods(name, service, [...this.#interceptors, ...delay, ...interceptors], serviceLimiter);
-    const registered = { name, id, methods: index(ready ? [delayUntil(ready)] : []) };
+    const methods = indexMethods(name, service, [...this.#interceptors, ...interceptors], serviceLimiter);
+    const registered = { name, id, methods: ready ? delayMethods(methods, ready) : methods };
     this.#services.set(id, registered);
     const removeDelay = (): void => {
-      registered.methods = index([]);
+      registered.methods = methods;
       this.#last = undefined;
     };
     // With any interceptor, a call costs twice as much.

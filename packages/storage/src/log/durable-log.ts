@@ -500,7 +500,8 @@ export class DurableLog implements LogStoreWithStatistics {
   /** Evicts cached entries above `maxBytes` that can be read back: they are durable and no pending change replaces them. */
   #evict(maxBytes = this.#parts.cacheBytes, through = Infinity): void {
     const { view } = this.#parts;
-    if (view.cachedBytes <= maxBytes) return;
+    // After a failure, the queue no longer shows which entries are not on the disk.
+    if (view.cachedBytes <= maxBytes || this.#failure) return;
     view.evict(maxBytes, Math.min(through, view.lastIndex(), this.#queue.lowestIndex - 1));
   }
 
