@@ -38,7 +38,7 @@ export const CLIENTS: readonly Mutation[] = [
   {
     name: 'a command with a lost reply is reported as not executed',
     point: 'C39',
-    theme: 'everything',
+    theme: 'hasty',
     file: 'packages/client/src/command-pipeline.ts',
     find: '    command.mayHaveHappened ||= isTransient(error) && mayHaveReachedLog(thrown);\n',
     replace: '    command.mayHaveHappened ||= isTransient(error) && mayHaveReachedLog(thrown) && false;\n',
