@@ -390,6 +390,15 @@ describe('the context of a call', () => {
       'InvalidArgument: Greeter.context is only available during a call',
     );
   });
+
+  it('is missing in a service with ignoresContext, and the error names that property', async () => {
+    const service = Object.defineProperty(new Greeter(), 'ignoresContext', { value: true });
+    const greeter = new GreeterClient(await open([await serve({ greeter: service })]), 'greeter');
+    expect(await greeter.greet('Ada')).toBe('hello Ada');
+    expect(await catchMessage(greeter.whoAsks())).toContain(
+      'Greeter.context is not available because ignoresContext is true; remove that override',
+    );
+  });
 });
 
 describe('a client interceptor', () => {

@@ -73,14 +73,14 @@ function runInCall<Result>(service: RpcService, context: CallContext, work: () =
   return CURRENT_CALL.run({ service, context }, work);
 }
 
-/** @throws DecoraftError `InvalidArgument` outside a call of this service. */
-export function getCurrentCall(service: object): CallContext {
+/** @throws DecoraftError `InvalidArgument` outside a call of this service, and if it ignores its context. */
+export function getCurrentCall(service: RpcService): CallContext {
   const current = CURRENT_CALL.get();
   if (current?.service === service) return current.context;
-  throw new DecoraftError(
-    'InvalidArgument',
-    `${service.constructor.name}.context is only available during a call`,
-  );
+  const problem = service.ignoresContext
+    ? 'is not available because ignoresContext is true; remove that override'
+    : 'is only available during a call';
+  throw new DecoraftError('InvalidArgument', `${service.constructor.name}.context ${problem}`);
 }
 
 /**
