@@ -176,15 +176,23 @@ async function importModule(path: string, absolute: string, cwd: string): Promis
     const defaultExport = module['default'];
     return module['machines'] === undefined && isRecord(defaultExport) ? defaultExport : module;
   } catch (error) {
-    const code = isRecord(error) ? error['code'] : undefined;
-    const needsTsx = TYPESCRIPT_ERRORS.has(code) || (error instanceof SyntaxError && isTypeScript(path));
-    if (!needsTsx) throw new Error(`cannot load ${path}: ${getErrorMessage(error)}`, { cause: error });
+    if (!needsTsx(path, error))
+      throw new Error(`cannot load ${path}: ${getErrorMessage(error)}`, { cause: error });
     throw new UsageError(
       `Node ${process.version} cannot load ${path} or one of its imports: TypeScript with decorators requires tsx. ` +
         `Run \`npm install --save-dev tsx\`, then: ${formatTsxCommand(cwd)} simulate ${path}`,
       { cause: error },
     );
   }
+}
+
+function needsTsx(path: string, error: unknown): boolean {
+  if (error instanceof SyntaxError && isTypeScript(path)) return true;
+  if (!isRecord(error)) return false;
+  const { code, url } = error;
+  if (code !== 'ERR_MODULE_NOT_FOUND' || typeof url !== 'string') return TYPESCRIPT_ERRORS.has(code);
+  // Since 22.18, Node strips types itself, but does not find `a.ts` for an import of `a.js`.
+  return existsSync(new URL(url.replace(/js$/, 'ts')));
 }
 
 function validateModule(path: string, exported: Record<string, unknown>): SimulationOptions {
