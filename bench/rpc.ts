@@ -77,6 +77,7 @@ async function compare(
 ): Promise<RpcBenchRow> {
   for (const call of [raw, rpc, generated]) await measure(call, inFlight, roundMs, []);
   const rates: Record<keyof Calls, number>[] = [];
+  // A new array for each round, so that recording latencies costs all three the same.
   const rpcLatenciesMs: number[][] = [];
   for (let round = 0; round < rounds; round++) {
     const ofRound: number[] = [];

@@ -286,11 +286,9 @@ class UnaryCall implements Resolvers<Uint8Array> {
   /** Ends the call with an error. */
   fail(thrown: unknown): void {
     const { signal } = this.#request.options;
-    if (signal?.aborted) this.#resolvers.reject(signal.reason);
-    else
-      this.#resolvers.reject(
-        this.#source ? this.#source.toCallerError(thrown) : toServiceError(thrown, this.#call),
-      );
+    if (signal?.aborted) return this.#resolvers.reject(signal.reason);
+    const error = this.#source ? this.#source.toCallerError(thrown) : toServiceError(thrown, this.#call);
+    this.#resolvers.reject(error);
   }
 
   /** Repeats a call that had no effect, with the node's contract or on another node. Otherwise rejects with `reason`. */
