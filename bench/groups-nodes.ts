@@ -30,6 +30,7 @@ export interface GroupsRow {
 }
 
 process.env['NODE_ENV'] ??= 'production';
+process.env['DECORAFT_INSECURE'] ??= 'true';
 const [count = '1', quiescent = ''] = process.argv.slice(2);
 const settings = { quiesceIdleGroups: quiescent === 'quiescent' };
 const MEASURED_MS = 10_000;

@@ -20,6 +20,7 @@ import { TYPESCRIPT_FLAGS } from './processes.js';
 const BATCH = 1_000;
 
 process.env['NODE_ENV'] ??= 'production';
+process.env['DECORAFT_INSECURE'] ??= 'true';
 const [first = '100000', dataDir, peersJson] = process.argv.slice(2);
 if (dataDir !== undefined && peersJson !== undefined) await serve(first, dataDir, peersJson);
 else await measure(Number(first));

@@ -8,6 +8,7 @@ import '../test/services/generated/operations.js';
 import { Greeter } from '../test/services/greeter.service.js';
 
 process.env['NODE_ENV'] ??= 'production';
+process.env['DECORAFT_INSECURE'] ??= 'true';
 const [id = '', dataDir = '', peers = ''] = process.argv.slice(2);
 
 await startNode({

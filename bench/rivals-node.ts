@@ -3,6 +3,7 @@ import { CronJobs, Locks, Queues, RateLimits, ResultStore } from '@decoraft/coll
 import { startNode } from 'decoraft/server';
 
 process.env['NODE_ENV'] ??= 'production';
+process.env['DECORAFT_INSECURE'] ??= 'true';
 const [id = '', dataDir = '', peers = ''] = process.argv.slice(2);
 
 await startNode({

@@ -125,5 +125,6 @@ async function measure(): Promise<void> {
 }
 
 process.env['NODE_ENV'] ??= 'production';
+process.env['DECORAFT_INSECURE'] ??= 'true';
 const [nodeDirectory, nodeAddress] = process.argv.slice(2);
 await (nodeDirectory && nodeAddress ? serve(nodeDirectory, nodeAddress) : measure());

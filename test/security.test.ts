@@ -266,7 +266,7 @@ async function* noItems(): AsyncGenerator<Uint8Array> {}
 
 it('every built-in method has the documented permissions for every role', async () => {
   const cluster = createCluster();
-  await cluster.startAll({ membership: true, services: {} }, ['a']);
+  await cluster.startAll({ membership: true, services: {}, quotas: { logLines: Infinity } }, ['a']);
   const { address, server } = await cluster.findLeader();
   const callers = await Promise.all(
     [
@@ -490,8 +490,8 @@ it('authorize receives byte arguments as the command does, not as views of the r
   replica.machines.check(
     'cmd',
     { machine: machineId('map'), operation: operationId('set'), args },
-    (_, call) => {
-      seen = new Uint8Array((call.args[1] as Uint8Array).buffer);
+    (_access, _call, readArguments) => {
+      seen = new Uint8Array((readArguments()[1] as Uint8Array).buffer);
     },
   );
   expect(seen).toEqual(Uint8Array.of(1, 2));

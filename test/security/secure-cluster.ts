@@ -22,6 +22,7 @@ export class SecureCluster {
   async startAll(options: Partial<NodeOptions> = {}, ids = ['a', 'b', 'c']): Promise<void> {
     this.peers = await freePeers(ids);
     await Promise.all(ids.map((id) => this.start(id, options)));
+    await until('all nodes vote', () => [...this.nodes.values()].every(({ raft }) => raft.isServing));
     await this.findLeader();
   }
 

@@ -27,11 +27,21 @@ export class ProcessCluster {
     this.nodes = Object.keys(peers).map((id) => new NodeProcess(id, join(directory, id), peers, options));
   }
 
-  /** @param options Program of the nodes. Default: that of the example. */
+  /**
+   * Resolves when all three nodes vote, so that any one may fail.
+   *
+   * @param options Program of the nodes. Default: that of the example.
+   */
   static async start(options: NodeProcessOptions = {}): Promise<ProcessCluster> {
     const directory = await mkdtemp(join(tmpdir(), 'decoraft-system-'));
     const cluster = new ProcessCluster(directory, await freePeers(), options);
     cluster.startAll();
+    try {
+      await Promise.all(cluster.nodes.map((node) => node.whenReady()));
+    } catch (error) {
+      await cluster.close();
+      throw error;
+    }
     return cluster;
   }
 

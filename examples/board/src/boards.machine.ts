@@ -12,6 +12,9 @@ export interface Visitor {
 
 /** Boards with cards, and their current visitors. */
 export class Boards extends StateMachine {
+  /** With authentication, every user may call it. */
+  static override readonly roles = ['*'];
+
   private readonly cards = new Map<string, readonly Card[]>();
   private readonly visitors = new Map<string, Map<SessionId, Visitor>>();
 

@@ -18,6 +18,9 @@ const MAX_MESSAGES = 10_000;
 
 /** Chat rooms with their messages and the people who are present. */
 export class ChatRoom extends StateMachine {
+  /** With authentication, every user may call it. */
+  static override readonly roles = ['*'];
+
   private readonly messages = new Map<string, Message[]>();
   /** Names in each room by client session. People leave when their session ends. */
   private readonly people = new Map<string, Map<SessionId, string>>();

@@ -1,6 +1,9 @@
 import { cmd, event, qry, StateMachine, sub } from 'decoraft';
 
 export class Counter extends StateMachine {
+  /** With authentication, a caller needs the secret or a token with this role. */
+  static override readonly roles = ['backend'];
+
   private value = 0;
 
   /** Notifies of the new value when the counter changes. */

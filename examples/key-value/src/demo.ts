@@ -25,6 +25,7 @@ const nodes = Object.keys(peers).map((id) => new NodeProcess(id, join(directory,
 
 try {
   for (const node of nodes) node.start();
+  await Promise.all(nodes.map((node) => node.whenReady()));
   await using cluster = await connect(Object.values(peers), options);
   await runDemo(cluster);
 } catch (error) {

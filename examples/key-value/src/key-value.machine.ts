@@ -2,6 +2,9 @@ import { cmd, event, qry, StateMachine, sub } from 'decoraft';
 
 /** A replicated map from strings to strings. */
 export class KeyValue extends StateMachine {
+  /** With authentication, a caller needs the secret or a token with this role. */
+  static override readonly roles = ['backend'];
+
   private entries = new Map<string, string>();
 
   /** Notifies of every `set`. */

@@ -55,6 +55,16 @@ export class NodeProcess {
     this.#process = child;
   }
 
+  /** Waits until the node votes and has caught up. Before that, the others may be a cluster that survives no failure. */
+  async whenReady(): Promise<void> {
+    await until(`${this.id} is ready`, async () => {
+      if (!this.isRunning) throw new Error(`${this.id} has exited:\n${this.#output}`);
+      const response = await fetch(`http://${this.address}/readyz`).catch(() => undefined);
+      await response?.body?.cancel();
+      return response?.ok;
+    });
+  }
+
   /** Sends a signal, SIGKILL by default, and waits until the process has exited and its output is complete. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     const child = this.#process;

@@ -11,6 +11,9 @@ export interface Result {
  * Results of the workers. Rejects the result of a paused worker whose task was delivered to another one meanwhile.
  */
 export class Results extends StateMachine {
+  /** With authentication, a caller needs the secret or a token with this role. */
+  static override readonly roles = ['backend'];
+
   /** The latest receipt of each started task. */
   private readonly begun = new Map<number, number>();
   private readonly done = new Map<number, Result>();

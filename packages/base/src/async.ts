@@ -104,3 +104,10 @@ function collectFinalWrites(onNextTick: (callback: () => void) => void): void {
     }),
   );
 }
+
+/** Returns the result of a user's function. Throws for a promise, whose rejection must not end the process. */
+export function assertSynchronous(result: unknown): unknown {
+  if (!(result instanceof Promise)) return result;
+  result.catch(() => undefined);
+  throw new TypeError('it returned a promise, but must be synchronous');
+}

@@ -36,7 +36,7 @@ function findSlab(capacity: number): Slab {
 }
 
 /**
- * Writes little-endian fields into one growing buffer. `u53` writes integers up to 2^53 in 8 bytes, so that indexes,
+ * Writes little-endian fields into one growing buffer. `u53` writes integers below 2^53 in 8 bytes, so that indexes,
  * terms and sequence numbers can be ordinary numbers.
  */
 export class ByteWriter {
@@ -75,7 +75,10 @@ export class ByteWriter {
     return this;
   }
 
+  /** @throws MalformedBytes For a value that {@link ByteReader.u53} would reject. */
   u53(value: number): this {
+    if (!(value >= 0 && value <= Number.MAX_SAFE_INTEGER))
+      throw new MalformedBytes(`cannot write ${value}: integers must be from 0 to 2^53 - 1`);
     const at = this.#reserve(8);
     this.#slab.view.setUint32(at, value >>> 0, true);
     this.#slab.view.setUint32(at + 4, Math.floor(value / TWO_TO_32), true);

@@ -9,8 +9,8 @@ export interface FairLimiterLimits {
   readonly maxClientBytes: number;
 }
 
-/** Identifies a client, usually by the number of its connection. */
-export type LimiterClientId = number;
+/** Identifies a client by the ID of its principal, or by the number of its connection. */
+export type LimiterClientId = string | number;
 
 export interface TryAcquireOptions {
   /** Size of a batch, which counts as that many requests and is accepted whole or not at all; 1 by default. */

@@ -32,11 +32,13 @@ export {
   sleep,
   systemClock,
   systemRandom,
+  ThrottledLogger,
   type Timer,
   VirtualClock,
 } from './ports.js';
 export {
   afterEventLoopTurn,
+  assertSynchronous,
   backoff,
   type BackoffOptions,
   createDeferred,
@@ -62,13 +64,20 @@ export {
   NO_METADATA,
   runWithoutContext,
 } from './context.js';
-export { FairLimiter, type FairLimiterLimits, type LimiterClientId } from './fair-limiter.js';
+export {
+  FairLimiter,
+  type FairLimiterLimits,
+  type LimiterClientId,
+  type TryAcquireOptions,
+} from './fair-limiter.js';
 export { describeWait, type PendingWait, PendingWaits, type Wait, type WaitSource } from './pending-waits.js';
 export { type ClockRelation, type EncodedClock, type VectorClock, vectorClock } from './vector-clock.js';
 export {
   type Access,
   ANONYMOUS,
+  type CallName,
   type CheckAccess,
+  EVERY_USER,
   type Principal,
   type RequestedCall,
   toPrincipal,

@@ -109,6 +109,11 @@ export class WaitQueue<Item> {
     return entry;
   }
 
+  /** Removes the first item, if there is one. */
+  shift(): void {
+    if (this.#first) this.remove(this.#first);
+  }
+
   /** Removes an entry. Repeated calls have no effect. */
   remove(entry: WaitQueueEntry<Item>): void {
     if (!entry.isQueued) return;

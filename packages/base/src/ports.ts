@@ -120,6 +120,43 @@ export function createChildLogger(logger: Logger, fields: Readonly<Record<string
   return { log: (level, message, more) => logger.log(level, message, { ...fields, ...more }) };
 }
 
+/** The period for which a {@link ThrottledLogger} counts lines. */
+const LOG_PERIOD_MS = 10_000;
+
+/** Drops the lines above a limit, for faults that clients can repeat. The last line of a period says so. */
+export class ThrottledLogger implements Logger {
+  /** Per {@link LOG_PERIOD_MS}. */
+  maxLines: number;
+  readonly #logger: Logger;
+  readonly #clock: Clock;
+  #sinceMs = -Infinity;
+  #lines = 0;
+
+  constructor(logger: Logger, clock: Clock, maxLines = 100) {
+    this.maxLines = maxLines;
+    this.#logger = logger;
+    this.#clock = clock;
+  }
+
+  /** Whether no line counts towards the limit. */
+  get isIdle(): boolean {
+    return this.#clock.monotonicMs() - this.#sinceMs >= LOG_PERIOD_MS;
+  }
+
+  /** Whether the next line would be dropped. */
+  get isFull(): boolean {
+    return this.#lines >= this.maxLines && !this.isIdle;
+  }
+
+  log(level: LogLevel, message: string, fields?: Readonly<Record<string, unknown>>): void {
+    if (this.isIdle) [this.#sinceMs, this.#lines] = [this.#clock.monotonicMs(), 0];
+    if (++this.#lines < this.maxLines) return this.#logger.log(level, message, fields);
+    if (this.#lines > this.maxLines) return;
+    const throttled = `similar lines are dropped for up to ${LOG_PERIOD_MS / 1_000} s`;
+    this.#logger.log(level, message, { ...fields, throttled });
+  }
+}
+
 /** JavaScript timers with a longer delay fire at once. */
 const MAX_DELAY_MS = 0x7fff_ffff;
 

@@ -44,14 +44,21 @@ export function toRoles(roles: unknown, what: string): readonly string[] {
   throw new CodedError('InvalidArgument', `${what} must be a list of names, such as ['editor']`);
 }
 
-/** A call that needs permission. */
-export interface RequestedCall {
+/** The role that every authenticated principal has. */
+export const EVERY_USER = '*';
+
+/** The operation or method that a call names. */
+export interface CallName {
   readonly kind: 'cmd' | 'qry' | 'sub' | 'rpc';
   /** The Raft group of a machine. */
   readonly group?: string;
   /** The registered name of the machine or service. */
   readonly target: string;
   readonly method: string;
+}
+
+/** A call that needs permission. */
+export interface RequestedCall extends CallName {
   /** Decoded arguments; do not change them. A stream is `undefined`, and a method on raw bytes has its payload. */
   readonly args: readonly unknown[];
 }
@@ -60,11 +67,15 @@ export interface RequestedCall {
  * The callers that a method accepts.
  *
  * - A list: principals with one of these roles, if `authorize` agrees, and those with the role `admin`.
- * - `undefined`: the same with the server's `defaultRoles`; without those, no role is needed.
- * - `authenticated`: every principal, regardless of `defaultRoles` and `authorize`.
+ * - `undefined`: the same with the server's `roles` or `defaultRoles`; without those, only `admin`.
+ * - `authenticated`: every principal, regardless of the server's rules.
  * - `node`: only connections with the certificate of a node.
  */
 export type Access = readonly string[] | 'authenticated' | 'node' | undefined;
 
-/** Throws `PermissionDenied` unless the current caller may make the call. */
-export type CheckAccess = (access: Access, call: RequestedCall) => void;
+/**
+ * Throws `PermissionDenied` unless the current caller may make the call.
+ *
+ * @param readArguments Called only after the roles have matched, and only for `authorize`. Its errors are passed on.
+ */
+export type CheckAccess = (access: Access, call: CallName, readArguments: () => readonly unknown[]) => void;

@@ -123,6 +123,13 @@ const COMMANDS: ReadonlyMap<string, CommandEntry> = new Map([
     },
   ],
   [
+    'sessions',
+    {
+      summary: 'List the sessions of each principal, or end those of one.',
+      load: async () => (await import('./cluster/sessions.js')).sessionsCommand,
+    },
+  ],
+  [
     'add',
     {
       summary: 'Make a new node or a learner a voter.',

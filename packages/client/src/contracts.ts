@@ -100,8 +100,8 @@ export class ContractNegotiator {
     // Positions may have another meaning in the node's contract.
     const positional = adapted ? undefined : encode?.(args, (bytes) => prependContractHash(hash, bytes));
     if (positional) return positional;
-    checkArguments(operation, types, args, `${target}.${operation.name}`);
-    return prependContractHash(other && adapted ? other.hash : hash, encodeValue(adapted ?? args));
+    const declared = adapted ?? checkArguments(operation, types, args, `${target}.${operation.name}`);
+    return prependContractHash(other && adapted ? other.hash : hash, encodeValue(declared));
   }
 
   /**

@@ -32,7 +32,7 @@ import {
   routeToLeader,
 } from './group-call.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
-import { retry, type RetryAttempt, type RetryOutcome } from './retry.js';
+import { isAboveQuota, retry, type RetryAttempt, type RetryOutcome } from './retry.js';
 import { type OnSessionExpired, type Session, type SessionExpired, SessionManager } from './session.js';
 
 export interface PendingCommandOptions {
@@ -485,5 +485,5 @@ function createTooManyError(what: string, count: number): DecoraftError {
 
 /** Whether opening a session failed only temporarily: the cluster timed out or was overloaded. */
 function isTemporaryFailure({ cause }: DecoraftError): boolean {
-  return cause instanceof DecoraftError && TEMPORARY.has(cause.code);
+  return cause instanceof DecoraftError && TEMPORARY.has(cause.code) && !isAboveQuota(cause);
 }

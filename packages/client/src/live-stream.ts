@@ -241,10 +241,11 @@ export class LiveStream {
         added,
         query,
       });
-      await channel.call(service, methodId(GROUP_METHOD.watch), request, {
+      const refused = await channel.call(service, methodId(GROUP_METHOD.watch), request, {
         signal,
         timeoutMs: ATTEMPT_TIMEOUT_MS,
       });
+      if (refused.length > 0) for (const update of decodeLiveUpdates(refused)) this.#receive(update);
     }
   }
 

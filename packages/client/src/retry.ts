@@ -66,7 +66,13 @@ const TRANSIENT: ReadonlySet<ErrorCode> = new Set([
 ]);
 /** Whether a retry, possibly on another node, may succeed. */
 export function isTransient(thrown: unknown): boolean {
-  return TRANSIENT.has(DecoraftError.from(thrown).code);
+  return TRANSIENT.has(DecoraftError.from(thrown).code) && !isAboveQuota(thrown);
+}
+
+/** Whether the user holds too many sessions or subscriptions. Only the user can change that, so a retry is pointless. */
+export function isAboveQuota(thrown: unknown): boolean {
+  const quota = getDetail(thrown, 'quota');
+  return quota === 'sessions' || quota === 'subscriptions';
 }
 
 /** Whether the node was overloaded or received a command out of order. Neither casts doubt on who leads. */

@@ -40,6 +40,7 @@ export interface GroupAdmin {
   remove(id: string): Promise<void>;
   transferLeadership(to: string): Promise<void>;
   setUpgradesHeld(isHeld: boolean): Promise<void>;
+  endSessions(principal: string): Promise<number>;
   close(): void;
 }
 
@@ -162,7 +163,12 @@ export class ConsoleService extends RpcService {
     return this.#change(group, (admin) => admin.setUpgradesHeld(isHeld));
   }
 
-  async #change(group: string, change: (admin: GroupAdmin) => Promise<void>): Promise<void> {
+  /** Ends all sessions of a principal, with their subscriptions and locks. */
+  @rpc endSessions(group: string, principal: string): Promise<void> {
+    return this.#change(group, (admin) => admin.endSessions(principal));
+  }
+
+  async #change(group: string, change: (admin: GroupAdmin) => Promise<unknown>): Promise<void> {
     const admin = this.#options.createAdmin(this.#getGroup(group));
     await change(admin).finally(() => admin.close());
   }

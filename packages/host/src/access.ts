@@ -25,6 +25,7 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   remove: ADMIN,
   transfer: ADMIN,
   configure: ADMIN,
+  endSessions: ADMIN,
   step: 'node',
   identify: 'node',
   stepInParts: 'node',
@@ -50,9 +51,14 @@ export function addAccess(method: Method): Method {
 export function createAccessCheck({ caller }: CallContext, group: string): CheckAccess | undefined {
   return (
     caller &&
-    ((access, { args, kind, method, target }) =>
-      caller.checkAccess(access, { kind, group, target, method, args }))
+    ((access, { kind, method, target }, readArguments) =>
+      caller.checkAccess(access, { kind, group, target, method }, readArguments))
   );
+}
+
+/** Runs synchronous work, and counts its duration towards the quota of the caller, if it has one. */
+export function measure<Result>({ caller }: CallContext, work: () => Result): Result {
+  return caller?.account ? caller.account.measure(work) : work();
 }
 
 /** Protects the cached replies, events and locks of a session from other principals. Throws `PermissionDenied`. */

@@ -7,7 +7,7 @@ import {
   type WaitQueueEntry,
 } from '@decoraft/base';
 import { DecoraftError } from '@decoraft/protocol';
-import type { CallContext } from '@decoraft/rpc';
+import { type CallContext, withoutReserve } from '@decoraft/rpc';
 import type { HostSettings } from './ports.js';
 
 /** Length of a measuring period. Throughput is measured over the current and the previous one. */
@@ -106,8 +106,8 @@ interface AdmissionRequest {
   readonly payload: Uint8Array;
   /** Number of commands or queries in the request; 1 by default. */
   readonly count?: number;
-  /** Identifies the client by its connection. */
-  readonly call: Pick<CallContext, 'connection'>;
+  /** Identifies the client: a user by its account, any other by its connection. */
+  readonly call: Pick<CallContext, 'connection'> & Partial<Pick<CallContext, 'caller'>>;
   /** Whether another server forwards the request of one of its clients. */
   readonly isForwarded?: boolean;
 }
@@ -127,6 +127,7 @@ interface AdmittedRequest {
 class AdmissionController {
   readonly #name: string;
   readonly #clock: Clock;
+  readonly #limits: FairLimiterLimits;
   readonly #limiter: FairLimiter;
   readonly #throughput = new ThroughputEstimator();
   readonly #pending = new WaitQueue<AdmittedRequest>();
@@ -134,6 +135,7 @@ class AdmissionController {
   constructor({ clock, limits, name }: AdmissionControllerOptions) {
     this.#name = name;
     this.#clock = clock;
+    this.#limits = limits;
     this.#limiter = new FairLimiter(limits);
   }
 
@@ -143,12 +145,12 @@ class AdmissionController {
    * @throws DecoraftError `Overloaded`, synchronously, with `data.appended` false and `data.retryAfterMs`.
    */
   run(request: AdmissionRequest, work: () => Result): Result {
-    const { id } = request.call.connection;
+    const client = request.call.caller?.account?.id ?? request.call.connection.id;
     const { length: bytes } = request.payload;
     const { count = 1 } = request;
     const nowMs = this.#clock.monotonicMs();
-    this.#admit(request, nowMs);
-    const admitted = this.#pending.add({ client: id, count, bytes, sinceMs: nowMs });
+    this.#admit(client, request, nowMs);
+    const admitted = this.#pending.add({ client, count, bytes, sinceMs: nowMs });
     try {
       const result = work();
       // Keep only the size of the payload, not the payload itself.
@@ -186,11 +188,25 @@ class AdmissionController {
     this.#limiter.release(admitted.item.client, admitted.item.bytes, admitted.item.count);
   }
 
-  #admit({ call, count = 1, isForwarded = false, payload }: AdmissionRequest, nowMs: number): void {
+  #admit(
+    client: LimiterClientId,
+    { call, count = 1, isForwarded = false, payload }: AdmissionRequest,
+    nowMs: number,
+  ): void {
     if (this.#limiter.count === 0) this.#throughput.begin(nowMs);
-    const options = { count, isMany: isForwarded, atMost: this.#getCurrentLimit(nowMs) };
-    if (!this.#limiter.tryAcquire(call.connection.id, payload.length, options))
-      throw this.#createOverloadedError(nowMs);
+    const current = this.#getCurrentLimit(nowMs);
+    const options = call.caller?.account
+      ? { count, atMost: this.#getLimitOfUsers(current) }
+      : { count, isMany: isForwarded, atMost: current };
+    if (!this.#limiter.tryAcquire(client, payload.length, options)) throw this.#createOverloadedError(nowMs);
+  }
+
+  #getLimitOfUsers(current: QueueLoad | undefined): QueueLoad {
+    const { maxBytes, maxCount } = this.#limits;
+    return {
+      count: withoutReserve(Math.min(maxCount, current?.count ?? Infinity)),
+      bytes: withoutReserve(Math.min(maxBytes, current?.bytes ?? Infinity)),
+    };
   }
 
   /** The load admitted while requests are queueing; `undefined` while they are not. */

@@ -1,7 +1,7 @@
 import { type Clock, createDeferred, type Deferred, unreachable } from '@decoraft/base';
 import type { MachineDefinition } from '@decoraft/protocol';
 import type { Configuration, Entry, Index, LogStore, Raft, SnapshotMetadata } from '@decoraft/raft';
-import type { DeliveryNotice, Effect } from '@decoraft/state-machine';
+import type { Applied, DeliveryNotice, Effect } from '@decoraft/state-machine';
 import type { EventDelivery } from './event-delivery.js';
 import type { PendingProposals } from './execute-command.js';
 import type { LinearizableReads } from './execute-query.js';
@@ -30,7 +30,7 @@ export interface ApplyLoopOptions {
   readonly raft: Pick<Raft, 'applied' | 'replicatedIndex'>;
   readonly log: LogStore;
   readonly group: GroupState;
-  readonly proposals: Pick<PendingProposals, 'coveredBySnapshot' | 'settle'>;
+  readonly proposals: Pick<PendingProposals, 'coveredBySnapshot' | 'getAccount' | 'settle'>;
   readonly reads: Pick<LinearizableReads, 'advance'>;
   readonly events: Pick<EventDelivery, 'announce'>;
   readonly listener: ApplyListener;
@@ -155,7 +155,9 @@ export class ApplyLoop {
     for (const entry of entries) {
       if (this.#isStopped) return;
       const wasPaused = this.#isPaused;
-      const applied = group.apply(entry, this.#hasTurnEnded);
+      const apply = (): Applied | undefined => group.apply(entry, this.#hasTurnEnded);
+      const account = proposals.getAccount(entry.index);
+      const applied = account ? account.measure(apply) : apply();
       this.#isPaused = !applied;
       if (!applied) break;
       // A snapshot that is due can start between two slow batches. Within one, it would have to finish the batch at once.

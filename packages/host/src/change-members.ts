@@ -440,7 +440,7 @@ export class PeerService {
   }
 }
 
-function decodeText(payload: Uint8Array): string {
+export function decodeText(payload: Uint8Array): string {
   const reader = new ByteReader(payload);
   const text = reader.text();
   reader.end();

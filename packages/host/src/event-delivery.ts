@@ -20,6 +20,7 @@ import {
   type SubscriptionId,
   type SubscriptionPosition,
 } from '@decoraft/protocol';
+import type { Account } from '@decoraft/rpc';
 import type { DeliveryNotice, Replica, Subscription, Subscriptions } from '@decoraft/state-machine';
 import { createRefusal } from './execute-command.js';
 
@@ -95,6 +96,13 @@ interface Delivery {
 
 type Item = IteratorResult<Uint8Array, undefined>;
 
+/** The authenticated reader of a stream. */
+interface Subscriber {
+  /** Throws unless it may receive the events of a key. */
+  readonly authorize: (key: string) => void;
+  readonly account: Account | undefined;
+}
+
 /**
  * Streams the events of one session to its client. Stores only positions in the replica's events, so a slow
  * subscriber costs the leader no further memory. Creates each item on demand, when the client has granted credit for
@@ -104,7 +112,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   readonly session: SessionId;
   readonly #subscriptions: Subscriptions;
   readonly #onReturn: (stream: SessionEventStream) => void;
-  readonly #authorize: ((key: string) => void) | undefined;
+  readonly #subscriber: Subscriber | undefined;
   readonly #refused = new WeakSet<Subscription>();
   readonly #deliveries = new Map<SubscriptionId, Delivery>();
   /** Deliveries with events to send, served in rotation. */
@@ -115,17 +123,14 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   #reader: Deferred<Item> | undefined;
   #end: { readonly error: DecoraftError | undefined } | undefined;
 
-  /**
-   * @param onReturn Called when the client ends the stream.
-   * @param authorize Throws unless the reader of this stream may receive the events of a key.
-   */
+  /** @param onReturn Called when the client ends the stream. */
   constructor(
     { positions, session }: SessionPositions,
     subscriptions: Subscriptions,
     onReturn: (stream: SessionEventStream) => void,
-    authorize?: (key: string) => void,
+    subscriber?: Subscriber,
   ) {
-    this.#authorize = authorize;
+    this.#subscriber = subscriber;
     this.session = session;
     this.#subscriptions = subscriptions;
     this.#onReturn = onReturn;
@@ -159,12 +164,17 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   /** Tells the client that a subscription has ended. */
   notifyEnded(id: SubscriptionId, reason = this.#subscriptions.ended(id)?.error): void {
     this.#deliveries.delete(id);
-    const error = reason ?? new DecoraftError('NotFound', `subscription ${id} does not exist`);
+    if (this.#end) return;
+    // A user that reads its stream cannot have more.
+    if (this.#endedRecords.length > 2 * (this.#subscriber?.account?.quotas.subscriptions ?? Infinity))
+      return this.close(
+        createRefusal('Overloaded', 'too many ended subscriptions are unread; open a new stream'),
+      );
     this.#endedRecords.push({
       kind: 'ended',
       subscription: id,
-      code: error.code,
-      message: getErrorMessageWithoutCode(error),
+      code: reason?.code ?? 'NotFound',
+      message: reason ? getErrorMessageWithoutCode(reason) : `subscription ${id} does not exist`,
     });
   }
 
@@ -203,17 +213,23 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
     return !this.#hasStarted || this.#endedRecords.length > 0 || this.#ready.length > 0;
   }
 
-  /** Returns `undefined` without permission: token and rules may have changed since the subscription began. */
-  #add(subscription: Subscription): Delivery | undefined {
-    const { id, key, seen } = subscription;
-    if (this.#refused.has(subscription)) return undefined;
+  /** Ends a subscription without permission: token and rules may have changed since it began. */
+  #checkAccess(subscription: Subscription): boolean {
+    if (!this.#subscriber) return true;
+    if (this.#refused.has(subscription)) return false;
     try {
-      this.#authorize?.(key);
+      this.#subscriber.authorize(subscription.key);
+      return true;
     } catch (thrown) {
       this.#refused.add(subscription);
-      this.notifyEnded(id, DecoraftError.from(thrown));
-      return undefined;
+      this.notifyEnded(subscription.id, DecoraftError.from(thrown));
+      return false;
     }
+  }
+
+  #add(subscription: Subscription): Delivery | undefined {
+    if (!this.#checkAccess(subscription)) return undefined;
+    const { id, seen } = subscription;
     const delivery: Delivery = { subscription, sent: seen, sentBytes: 0, consumed: seen, isReady: false };
     this.#deliveries.set(id, delivery);
     return delivery;
@@ -227,10 +243,10 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
 
   #item(): Uint8Array {
     this.#hasStarted = true;
-    const ended = this.#endedRecords;
-    if (ended.length > 0) this.#endedRecords = [];
-    const events = this.#takeRecords();
-    return encodeEventRecords(ended.length > 0 ? [...ended, ...events] : events);
+    const account = this.#subscriber?.account;
+    const events = account ? account.measure(() => this.#takeRecords()) : this.#takeRecords();
+    if (this.#endedRecords.length === 0) return encodeEventRecords(events);
+    return encodeEventRecords([...this.#endedRecords.splice(-RECORDS_PER_ITEM), ...events]);
   }
 
   /** Takes the next events of all ready deliveries in rotation, and sorts them by their position in the log. */
@@ -243,6 +259,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
       if (taken.length >= RECORDS_PER_ITEM || bytes >= BYTES_PER_ITEM) break;
       served += 1;
       if (this.#deliveries.get(delivery.subscription.id) !== delivery) continue;
+      if (!this.#checkAccess(delivery.subscription)) continue;
       while (taken.length < RECORDS_PER_ITEM && bytes < BYTES_PER_ITEM && canSendMore(delivery)) {
         const next = takeNext(delivery);
         if (!next) continue;
@@ -356,15 +373,18 @@ export class EventDelivery {
    *
    * @throws DecoraftError `NotLeader`; while it is read, `NotLeader` or `SessionExpired`
    */
-  open(request: SessionPositions, checkAccess?: CheckAccess): SessionEventStream {
+  open(request: SessionPositions, checkAccess?: CheckAccess, account?: Account): SessionEventStream {
     if (!this.#leading) throw createNotLeadingError();
-    const authorize =
-      checkAccess && ((key: string) => this.#replica.machines.checkSubscription(key, checkAccess));
+    const { machines } = this.#replica;
+    const subscriber = checkAccess && {
+      authorize: (key: string) => machines.checkSubscription(key, checkAccess),
+      account,
+    };
     const stream = new SessionEventStream(
       request,
       this.#replica.subscriptions,
       (left) => this.#forget(left),
-      authorize,
+      subscriber,
     );
     this.#streams.get(request.session)?.close();
     this.#streams.set(request.session, stream);

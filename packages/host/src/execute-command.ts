@@ -16,7 +16,7 @@ import {
   type SessionId,
 } from '@decoraft/protocol';
 import type { ConfigurationChangeRefusal, Raft } from '@decoraft/raft';
-import { type CallContext, type Channel, encodeValue, methodId, RpcError } from '@decoraft/rpc';
+import { type Account, type CallContext, type Channel, encodeValue, methodId, RpcError } from '@decoraft/rpc';
 import type { Applied } from '@decoraft/state-machine';
 import type { BootstrappingNode } from './bootstrap.js';
 import type { Discovery } from './discovery.js';
@@ -100,6 +100,7 @@ interface PendingProposal {
   readonly term: number;
   readonly bytes: number;
   readonly deferred: Deferred<Applied>;
+  readonly account?: Account | undefined;
 }
 
 /**
@@ -112,6 +113,7 @@ const MAX_OWN_BYTES = 8 * 1024 * 1024;
 interface QueuedProposal {
   readonly data: Uint8Array;
   readonly deferred: Deferred<Applied>;
+  readonly account: Account | undefined;
 }
 
 /**
@@ -139,7 +141,7 @@ export class PendingProposals {
    * Queues a proposal. Rejects with `NotLeader` or `Overloaded`; `data.appended` says whether the entry may be in a
    * log.
    */
-  add(data: Uint8Array): Promise<Applied> {
+  add(data: Uint8Array, account?: Account): Promise<Applied> {
     const count = this.#queue.length + this.#pending.size;
     if (count > 0 && (count >= this.#maxCount || this.#bytes + data.length > this.#maxBytes)) {
       const message = `${count} proposals of ${this.#bytes} bytes are pending on this node; retry later`;
@@ -147,7 +149,7 @@ export class PendingProposals {
     }
     this.#bytes += data.length;
     const deferred = createDeferred<Applied>();
-    this.#queue.push({ data, deferred });
+    this.#queue.push({ data, deferred, account });
     return deferred.promise;
   }
 
@@ -164,9 +166,19 @@ export class PendingProposals {
       }
       return;
     }
-    for (const [offset, { data, deferred }] of queue.entries()) {
-      this.#pending.set(result.firstIndex + offset, { term: result.term, bytes: data.length, deferred });
+    for (const [offset, { account, data, deferred }] of queue.entries()) {
+      this.#pending.set(result.firstIndex + offset, {
+        term: result.term,
+        bytes: data.length,
+        deferred,
+        account,
+      });
     }
+  }
+
+  /** Returns the account of the user that has proposed the entry at `index` on this node, if any. */
+  getAccount(index: number): Account | undefined {
+    return this.#pending.get(index)?.account;
   }
 
   /** Resolves when an entry that the core has already appended is applied. */

@@ -11,7 +11,7 @@ import {
 } from '@decoraft/protocol';
 import type { Raft, ReadProof, ReadState } from '@decoraft/raft';
 import type { CallContext } from '@decoraft/rpc';
-import { createAccessCheck } from './access.js';
+import { createAccessCheck, measure } from './access.js';
 import { createRefusal, getStartedNode, type GroupHost } from './execute-command.js';
 import type { HostSettings } from './ports.js';
 import type { RaftNode } from './raft-node.js';
@@ -56,12 +56,15 @@ export class QueryService {
     call: CallContext,
   ): Promise<Uint8Array> {
     await fresh;
-    await node.whenRestored();
+    // All queries that have waited for one confirmation continue in this turn.
+    const whenReady = () => node.whenRestored() ?? call.caller?.account?.whenReady();
+    do await whenReady();
+    while (call.isAwaited && whenReady());
     getStartedNode(this.#host);
     // The query may have been pending for long. Skip it if the caller has gone.
     if (!call.isAwaited)
       throw new DecoraftError('Cancelled', 'the caller cancelled the query or disconnected');
-    return this.#answer(node, request, call);
+    return measure(call, () => this.#answer(node, request, call));
   }
 
   #answer(node: RaftNode, request: QueryRequest, call: CallContext): Uint8Array {
@@ -73,8 +76,8 @@ export class QueryService {
       const outcome = replica.query(query, checkAccess);
       replies.push({ index: replica.visibleIndex, term: state.term, outcome });
       bytes += countOutcomeBytes(outcome);
-      // A small request must not fill the memory with results. The client repeats the other queries.
-      if (bytes >= MAX_PART_BYTES) break;
+      // A small request must not fill the memory with results, or take the event loop. The client repeats the rest.
+      if (bytes >= MAX_PART_BYTES || call.caller?.account?.getDelayMs()) break;
     }
     this.#counts[request.consistency] += replies.length;
     return encodeResponse({ cluster, leaderAddress, replies }, 'query', call.connection.maxResultBytes);

@@ -1,52 +1,24 @@
-import { assertOwnSession, createAccessCheck } from './access.js';
-import { PeerWarnings } from './peers.js';
+import { ByteWriter, type Clock, getErrorMessage, type Principal, type Wait } from '@decoraft/base';
 import {
-  type CheckAccess,
-  type Clock,
-  createDeferred,
-  type Deferred,
-  getErrorMessage,
-  type Principal,
-  type Timer,
-  type Wait,
-} from '@decoraft/base';
-import {
-  type Call,
-  checkRequestBytes,
   countCommands,
   countQueries,
-  decodeProposal,
-  decodeResponse,
   decodeSessionPositions,
   DecoraftError,
-  encodeProposal,
-  encodeResponse,
-  getCalls,
   getNodeName,
-  getSession,
   GROUP_METHOD,
   type GroupInfo,
   type GroupLimits,
   type Proposal,
-  type Reply,
   type SessionId,
   type SessionPositions,
 } from '@decoraft/protocol';
-import { type CallContext, type ConnectionInfo, encodeValue, type Method, type Service } from '@decoraft/rpc';
-import type { Applied } from '@decoraft/state-machine';
+import { type Account, type CallContext, encodeValue, type Method, type Service } from '@decoraft/rpc';
+import { assertOwnSession, createAccessCheck, measure } from './access.js';
 import { type AdmissionControllers, createAdmissionControllers } from './admission-controller.js';
-import { PeerService } from './change-members.js';
+import { decodeText, PeerService } from './change-members.js';
+import { CommandService } from './command-service.js';
 import { LazyAsyncIterator } from './event-delivery.js';
-import {
-  createNotLeaderError,
-  createRefusal,
-  getStartedNode,
-  LeaderForwarder,
-  type GroupHost,
-  refuseCalls,
-  type Rejections,
-  SessionSequencer,
-} from './execute-command.js';
+import { createNotLeaderError, getStartedNode, LeaderForwarder, type GroupHost } from './execute-command.js';
 import { QueryService, type ReadCounts } from './execute-query.js';
 import { groupWaits } from './group-waits.js';
 import { PartsReceiver } from './large-appends.js';
@@ -58,27 +30,17 @@ import {
   type PendingUpgrade,
 } from './machine-versions.js';
 import { listMembers } from './members.js';
+import { PeerWarnings } from './peers.js';
 import type { HostSettings } from './ports.js';
 import { type AddressedMessage, decodeMessage } from './raft-messages.js';
 import type { RaftNode } from './raft-node.js';
 import { answerMemberStatus, isNotified, RemovalCheck } from './removal.js';
 import { SessionMonitor } from './session-monitor.js';
+import { SessionQuotas } from './session-quotas.js';
 
 const EMPTY = new Uint8Array(0);
 /** How often the leader checks for expired sessions. */
 const SESSION_CHECK_MS = 1_000;
-
-/** Proposals that only the leader itself may make. */
-const LEADER_ONLY: ReadonlySet<Proposal['kind']> = new Set([
-  'expire-sessions',
-  'events-seen',
-  'state-check',
-  'state-hashes',
-  'configure',
-  'advance-time',
-  'agree-machines',
-  'hold-upgrades',
-]);
 
 export interface GroupServiceOptions {
   readonly host: GroupHost;
@@ -88,6 +50,8 @@ export interface GroupServiceOptions {
   readonly maxMessageBytes: number;
   /** Must not throw. */
   readonly isRevoked: (principal: Principal) => boolean;
+  /** Returns `undefined` for a principal without quotas. Must not throw. */
+  readonly getAccount: (principal: Principal) => Account | undefined;
   /** Initial limits of a new group. */
   readonly limits?: Partial<GroupLimits> | undefined;
 }
@@ -101,7 +65,8 @@ export class GroupService implements Service {
   readonly #options: GroupServiceOptions;
   readonly #host: GroupHost;
   readonly #monitor = new SessionMonitor();
-  readonly #sequencer = new SessionSequencer();
+  readonly #quotas: SessionQuotas;
+  readonly #commands: CommandService;
   readonly #parts = new PartsReceiver();
   readonly #peerWarnings: PeerWarnings;
   readonly #initialLimits: InitialLimitsProposer;
@@ -113,8 +78,6 @@ export class GroupService implements Service {
   readonly #live: LiveQueryService;
   #checkedMs = 0;
   #isDiskFull = false;
-  /** Set while commands wait for a new leader. */
-  #awaitedElection: { readonly ended: Deferred<void>; readonly timer: Timer } | undefined;
 
   constructor(options: GroupServiceOptions) {
     this.#options = options;
@@ -122,6 +85,15 @@ export class GroupService implements Service {
     this.#forwarder = new LeaderForwarder(options.service, options.host.ports.channels);
     this.#initialLimits = new InitialLimitsProposer(options.limits);
     this.#upgrades = new MachineUpgradeCoordinator({ ...options, ports: options.host.ports });
+    this.#quotas = new SessionQuotas(options.getAccount);
+    this.#commands = new CommandService({
+      ...options,
+      forwarder: this.#forwarder,
+      upgrades: this.#upgrades,
+      quotas: this.#quotas,
+      isDiskFull: () => this.#isDiskFull,
+      touch: (session) => this.#monitor.touch(session, this.#clock.monotonicMs()),
+    });
     this.#queries = new QueryService(options.host, options.settings);
     this.#peerWarnings = new PeerWarnings(options.host.ports.clock, options.host.ports.logger);
     this.#removal = new RemovalCheck(options.host, options.service);
@@ -140,14 +112,16 @@ export class GroupService implements Service {
         kind: 'unary',
         name: GROUP_METHOD.propose,
         handle: (payload, call) =>
-          proposals.run({ call, payload, count: countCommands(payload) }, () => this.#propose(payload, call)),
+          proposals.run({ call, payload, count: countCommands(payload) }, () =>
+            this.#commands.propose(payload, call),
+          ),
       },
       {
         kind: 'unary',
         name: GROUP_METHOD.forward,
         handle: (payload, call) =>
           proposals.run({ call, payload, count: countCommands(payload), isForwarded: true }, () =>
-            this.#proposeHere(getStartedNode(this.#host), payload, call),
+            this.#commands.proposeHere(payload, call),
           ),
       },
       {
@@ -192,6 +166,7 @@ export class GroupService implements Service {
           if (node && isNotified(node, payload)) this.#removal.handleNotification(node);
         },
       },
+      { kind: 'unary', name: GROUP_METHOD.endSessions, handle: (payload) => this.#endSessions(payload) },
       { kind: 'unary', name: GROUP_METHOD.info, handle: () => encodeValue(this.#info()) },
       ...this.#live.methods,
       ...new PeerService(options.host).methods,
@@ -214,7 +189,7 @@ export class GroupService implements Service {
   /** Must be called after this node has gained or lost leadership. */
   leadershipChanged(): void {
     this.#monitor.forgetAll();
-    this.#sequencer.forgetAll();
+    this.#commands.leadershipChanged();
     const node = this.#host.servingNode;
     if (node?.isLeader) this.#upgrades.becameLeader(node);
     if (node) this.#removal.membersChanged(node);
@@ -233,9 +208,7 @@ export class GroupService implements Service {
    * leader.
    */
   endElection(): void {
-    this.#awaitedElection?.timer.cancel();
-    this.#awaitedElection?.ended.resolve();
-    this.#awaitedElection = undefined;
+    this.#commands.endElection();
   }
 
   /** Must be called after a change of members. */
@@ -290,8 +263,21 @@ export class GroupService implements Service {
     const nowMs = this.#clock.monotonicMs();
     if (!node?.isLeader || nowMs - this.#checkedMs < SESSION_CHECK_MS) return;
     this.#checkedMs = nowMs;
-    const sessions = this.#monitor.expired(node.replica.sessions.alive(), nowMs, this.#options.isRevoked);
+    const sessions = [
+      ...this.#monitor.expired(node.replica.sessions.alive(), nowMs, this.#options.isRevoked),
+      ...this.#quotas.findExcess(node.replica, nowMs),
+    ];
     if (sessions.length > 0) this.#proposeInBackground(node, { kind: 'expire-sessions', sessions });
+  }
+
+  async #endSessions(payload: Uint8Array): Promise<Uint8Array> {
+    const node = getStartedNode(this.#host);
+    if (!node.isLeader) throw createNotLeaderError(node);
+    const principal = decodeText(payload);
+    await node.linearize();
+    const sessions = node.replica.sessions.ofPrincipal(principal).map(({ id }) => id);
+    if (sessions.length > 0) await node.proposeOwn({ kind: 'expire-sessions', sessions });
+    return new ByteWriter(4).u32(sessions.length).finish();
   }
 
   get #clock(): Clock {
@@ -363,119 +349,6 @@ export class GroupService implements Service {
     return addressed;
   }
 
-  #propose(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
-    const node = getStartedNode(this.#host);
-    return node.isLeader ? this.#proposeHere(node, payload, call) : this.#forward(node, payload, call);
-  }
-
-  /**
-   * Resolves when there is a new leader, or after two election timeouts. Clients need not poll during an election.
-   */
-  #nextLeader(): Promise<void> {
-    const { electionTicks, tickMs } = this.#options.settings;
-    this.#awaitedElection ??= {
-      ended: createDeferred(),
-      timer: this.#clock.after(2 * electionTicks * tickMs, () => this.endElection()),
-    };
-    return this.#awaitedElection.ended.promise;
-  }
-
-  async #forward(node: RaftNode, payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
-    if (!this.#forwarder.isConnected(node)) {
-      await this.#nextLeader();
-      // Throws if this node has stopped in the meantime.
-      getStartedNode(this.#host);
-    }
-    if (node.isLeader) return this.#proposeHere(node, payload, call);
-    const { leaderAddress } = node;
-    const { cluster, replies } = decodeResponse(
-      await this.#forwarder.call(node, GROUP_METHOD.forward, payload, call),
-    );
-    return encodeResponse({ cluster, leaderAddress, replies }, 'command', call.connection.maxResultBytes);
-  }
-
-  /** Validates the proposal synchronously. Does not retain the payload while a valid proposal is pending. */
-  #proposeHere(node: RaftNode, payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
-    if (!node.isLeader) throw createNotLeaderError(node);
-    if (this.#isDiskFull)
-      throw createRefusal(
-        'Unavailable',
-        'the disk of the leader is full and no other node has taken over yet; retry later',
-      );
-    checkRequestBytes(payload.length, this.#options.maxMessageBytes);
-    const proposal = decodeProposal(payload);
-    if (LEADER_ONLY.has(proposal.kind)) {
-      throw new DecoraftError('PermissionDenied', `only the leader may propose ${proposal.kind}`);
-    }
-    assertOwnSession(node.replica, getSession(proposal), call);
-    const rejections = this.#check(node, proposal, createAccessCheck(call, this.#host.group));
-    if (rejections) return this.#proposeValidPart(node, proposal, rejections, call);
-    return respond(node, call.connection, this.#append(node, proposal, call, payload));
-  }
-
-  /** Validates and authorises every call of a proposal. Returns `undefined` if all are valid. */
-  #check(
-    { replica }: RaftNode,
-    proposal: Proposal,
-    checkAccess: CheckAccess | undefined,
-  ): Rejections | undefined {
-    let rejections: Map<Call, unknown> | undefined;
-    for (const call of getCalls(proposal)) {
-      try {
-        replica.machines.check(proposal.kind === 'command' ? 'cmd' : 'sub', call, checkAccess);
-      } catch (thrown) {
-        (rejections ??= new Map()).set(call, thrown);
-      }
-    }
-    return rejections;
-  }
-
-  /** Upgrades machines for calls that need a newer build. Then appends the calls before the first invalid one. */
-  async #proposeValidPart(
-    node: RaftNode,
-    proposal: Proposal,
-    firstRejections: Rejections,
-    context: CallContext,
-  ): Promise<Uint8Array> {
-    const { connection } = context;
-    const checkAccess = createAccessCheck(context, this.#host.group);
-    const failures = new Map<Call, unknown>();
-    await Promise.all(
-      [...firstRejections].map(([call, rejection]) =>
-        this.#upgrades
-          .upgradeFor(node, call, rejection, checkAccess)
-          .catch((thrown: unknown) => failures.set(call, thrown)),
-      ),
-    );
-    if (!node.isLeader) throw createNotLeaderError(node);
-    const rejections = new Map([...(this.#check(node, proposal, checkAccess) ?? []), ...failures]);
-    if (rejections.size === 0) return respond(node, connection, this.#append(node, proposal, context));
-    const calls = getCalls(proposal);
-    if (proposal.kind !== 'command' || calls.length === 1) throw [...rejections.values()][0];
-    const valid = calls.slice(
-      0,
-      calls.findIndex((call) => rejections.has(call)),
-    );
-    const applying =
-      valid.length > 0 ? this.#append(node, { ...proposal, calls: valid }, context) : undefined;
-    return respond(node, connection, applying, refuseCalls(calls.slice(valid.length), rejections));
-  }
-
-  #append(
-    node: RaftNode,
-    proposal: Proposal,
-    { caller }: CallContext,
-    payload = encodeProposal(proposal),
-  ): Promise<Applied> {
-    const append = (): Promise<Applied> => node.proposeStamped(payload, caller?.principal);
-    if (!('origin' in proposal)) return append();
-    const { origin } = proposal;
-    this.#monitor.touch(origin.session, this.#clock.monotonicMs());
-    const lastApplied = node.replica.sessions.get(origin.session)?.lastApplied;
-    if (lastApplied === undefined) return append();
-    return this.#sequencer.take(origin, lastApplied, append, countCommands(payload));
-  }
-
   /** Proposes without waiting for the result. Periodic maintenance repeats a failed proposal. */
   #proposeInBackground(node: RaftNode, proposal: Proposal): void {
     node.proposeOwn(proposal).catch((thrown: unknown) => {
@@ -492,7 +365,7 @@ export class GroupService implements Service {
     const { session, positions } = decodeSessionPositions(payload);
     await this.#checkSession(node, session, call);
     this.#monitor.touch(session, this.#clock.monotonicMs());
-    if (node.events.acknowledge(session, positions)) this.#proposeAcknowledged(node);
+    if (measure(call, () => node.events.acknowledge(session, positions))) this.#proposeAcknowledged(node);
     return EMPTY;
   }
 
@@ -515,7 +388,8 @@ export class GroupService implements Service {
       await this.#checkSession(node, request.session, call);
       // A new leader must apply its predecessors' entries before it can rule out that a subscription exists.
       if (!hasSubscriptions(node, request)) await node.linearize('round', call);
-      return node.events.open(request, createAccessCheck(call, this.#host.group));
+      const checkAccess = createAccessCheck(call, this.#host.group);
+      return measure(call, () => node.events.open(request, checkAccess, call.caller?.account));
     });
   }
 
@@ -563,18 +437,6 @@ export class GroupService implements Service {
       waiting: this.#host.ports.waits.list(),
     };
   }
-}
-
-/** Encodes the replies to the calls that were logged, followed by `refusals` of the others. */
-async function respond(
-  { cluster }: RaftNode,
-  { maxResultBytes }: ConnectionInfo,
-  applying: Promise<Applied> | undefined,
-  refusals: readonly Reply[] = [],
-): Promise<Uint8Array> {
-  const applied = await applying;
-  const replies = applied ? (applied.replies ?? [applied]).concat(refusals) : refusals;
-  return encodeResponse({ cluster, leaderAddress: undefined, replies }, 'command', maxResultBytes);
 }
 
 function hasSubscriptions({ replica }: RaftNode, { positions }: SessionPositions): boolean {

@@ -20,7 +20,7 @@ import {
   toTerm,
   type Term,
 } from '@decoraft/raft';
-import type { Applied, Replica, ReplicaView } from '@decoraft/state-machine';
+import { type Applied, type Replica, type ReplicaView, verifySnapshot } from '@decoraft/state-machine';
 import type { MemberDirectory } from './members.js';
 
 const SNAPSHOT_FORMAT = 1;
@@ -126,13 +126,22 @@ export class GroupStateView {
   }
 
   /**
-   * The data of a snapshot. Can be read once; stopping early closes the view.
+   * The data of a snapshot. Can be read once; stopping early closes the view. Ends only if the data is readable.
    *
-   * @throws DecoraftError Like `ReplicaView.chunks`; `InvalidArgument` if the view is closed before its end.
+   * @throws DecoraftError Like `ReplicaView.chunks` and `verifySnapshot`; `InvalidArgument` if the view is closed before its end.
    */
   async *chunks(yieldToEventLoop: YieldToEventLoop): AsyncGenerator<Uint8Array> {
     try {
       yield encodeNodeSnapshotHeader(this.#members);
+      yield* verifySnapshot(this.#readReplica(yieldToEventLoop), yieldToEventLoop);
+    } finally {
+      this.close();
+    }
+  }
+
+  /** Closes the view at its end, so that commands do not wait for the verification. */
+  async *#readReplica(yieldToEventLoop: YieldToEventLoop): AsyncGenerator<Uint8Array> {
+    try {
       for await (const chunk of this.#replica.chunks()) {
         yield chunk;
         await yieldToEventLoop();

@@ -6,8 +6,8 @@
  *
  * - `ready-loop.ts` is the main loop: input → step → ready → { persist ∥ send } → advance → apply → reply.
  * - `raft-node.ts` is one Raft server of one group; `ports.ts` has its settings and its view of the outside world.
- * - `group-service.ts` is a group's RPC service: `admission-controller.ts`, `execute-command.ts`, `execute-query.ts`,
- *   `event-delivery.ts`.
+ * - `group-service.ts` is a group's RPC service: `admission-controller.ts`, `command-service.ts`, `session-quotas.ts`,
+ *   `execute-command.ts`, `execute-query.ts`, `event-delivery.ts`.
  * - `replica-manager.ts` runs `apply-loop.ts`, `snapshots.ts`, `snapshot-transfer.ts` and `divergence.ts` on
  *   `group-state.ts`.
  * - `peers.ts` sends messages: `peer-connections.ts`, `raft-messages.ts`, `large-appends.ts`; `quiescence.ts`

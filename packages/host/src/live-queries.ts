@@ -5,6 +5,7 @@
 import { ByteReader, ByteWriter, type CheckAccess, onAbort, type Timer } from '@decoraft/base';
 import {
   type Call,
+  countOutcomeBytes,
   decodeQuery,
   decodeWatchRequest,
   DecoraftError,
@@ -13,21 +14,24 @@ import {
   GROUP_METHOD,
   type LiveUpdate,
   MAX_LIVE_ARGUMENT_BYTES,
+  NOT_LOGGED,
   type Outcome,
   type WatchRequest,
 } from '@decoraft/protocol';
-import type { CallContext, Method } from '@decoraft/rpc';
-import { areEqualOutcomes, type WatchedResult } from '@decoraft/state-machine';
-import { createAccessCheck } from './access.js';
+import { type Account, type CallContext, decodeValue, encodeValue, type Method } from '@decoraft/rpc';
+import { areEqualOutcomes, toErrorOutcome, type WatchedResult } from '@decoraft/state-machine';
+import { createAccessCheck, measure } from './access.js';
 import type { AdmissionControllers } from './admission-controller.js';
 import { createRefusal, getStartedNode, type GroupHost } from './execute-command.js';
 import type { QueryService } from './execute-query.js';
 import type { HostPorts } from './ports.js';
 import type { RaftNode } from './raft-node.js';
+import { getWeight } from './session-quotas.js';
 
 /** The most live queries of one group on one node. Large arguments count as several queries. */
 const MAX_LIVE_QUERIES = 100_000;
-const ARGUMENT_BYTES_PER_QUERY = 256;
+/** The memory of one entry in the index of reads. */
+const READ_BYTES = 256;
 /** How often permissions and the node's contact with a leader are checked. */
 const CHECK_MS = 1_000;
 /** After this time or size, live queries let other work run. */
@@ -36,6 +40,7 @@ const ITEM_BYTES = 32_768;
 /** Upper bound of the bytes that an item adds to one response. */
 const UPDATE_HEAD_BYTES = 16;
 const EMPTY = new Uint8Array(0);
+const CODEC = { encode: encodeValue, decode: decodeValue };
 
 interface LiveQuery {
   readonly id: number;
@@ -46,10 +51,8 @@ interface LiveQuery {
   /** The permission that the last run needed. */
   permission?: Parameters<CheckAccess>;
   sent?: Outcome;
-}
-
-function getWeight({ args }: Call): number {
-  return 1 + Math.floor(args.length / ARGUMENT_BYTES_PER_QUERY);
+  /** The memory of the last result, as counted for the user. */
+  keptBytes: number;
 }
 
 /** The memory and time that all streams share. Thousands of clients must not delay heartbeats and commands. */
@@ -93,6 +96,7 @@ class LiveStream {
   readonly context: CallContext;
   readonly #host: GroupHost;
   readonly #budget: Budget;
+  readonly #account: Account | undefined;
   readonly #queries = new Map<number, LiveQuery>();
   /** The longest outdated query first. */
   readonly #outdated = new Set<LiveQuery>();
@@ -103,21 +107,36 @@ class LiveStream {
     this.#host = host;
     this.context = context;
     this.#budget = budget;
+    this.#account = context.caller?.account;
   }
 
-  add(id: number, call: Call): void {
+  /** Returns the error for a query above the user's quota. Throws if the stream has ended. */
+  add(id: number, call: Call): Outcome | undefined {
     if (this.#error) throw this.#error;
     this.remove(id);
+    const weight = getWeight(call.args.length);
+    try {
+      const shared = { limit: MAX_LIVE_QUERIES, used: this.#budget.weight };
+      this.#account?.acquire('liveQueries', weight, { shared });
+    } catch (thrown) {
+      return toErrorOutcome(CODEC, thrown);
+    }
     const onChange = (): void => {
       this.#outdated.add(query);
       this.#wake?.();
       this.#wake = undefined;
     };
     // A copy, because the arguments are a view of the whole request.
-    const query: LiveQuery = { id, call: { ...call, args: new Uint8Array(call.args) }, onChange };
+    const query: LiveQuery = {
+      id,
+      call: { ...call, args: new Uint8Array(call.args) },
+      onChange,
+      keptBytes: 0,
+    };
     this.#queries.set(id, query);
-    this.#budget.weight += getWeight(call);
+    this.#budget.weight += weight;
     onChange();
+    return undefined;
   }
 
   remove(id: number): void {
@@ -126,7 +145,10 @@ class LiveStream {
     query.result?.unwatch(query.onChange);
     this.#queries.delete(id);
     this.#outdated.delete(query);
-    this.#budget.weight -= getWeight(query.call);
+    const weight = getWeight(query.call.args.length);
+    this.#budget.weight -= weight;
+    this.#account?.release('liveQueries', weight);
+    this.#account?.release('keptBytes', query.keptBytes);
   }
 
   end(error: DecoraftError): void {
@@ -156,7 +178,8 @@ class LiveStream {
       const updates = await this.#budget.run<readonly LiveUpdate[] | void>((untilMs) => {
         if (this.#error) throw this.#error;
         const node = getStartedNode(this.#host);
-        return node.whenRestored() ?? this.#runOutdated(node, untilMs);
+        const ready = node.whenRestored() ?? this.#account?.whenReady();
+        return ready ?? measure(this.context, () => this.#runOutdated(node, untilMs));
       });
       if (updates?.length) return encodeLiveUpdates(updates);
     }
@@ -193,7 +216,23 @@ class LiveStream {
     );
     if (query.result !== watched) query.result?.unwatch(query.onChange);
     query.result = 'unwatch' in watched ? watched : undefined;
-    return watched.outcome;
+    return this.#account ? this.#keep(query, watched.outcome, this.#account) : watched.outcome;
+  }
+
+  /** Counts the memory of a result. Above the quota, returns an error instead, and {@link check} repeats the query. */
+  #keep(query: LiveQuery, outcome: Outcome, account: Account): Outcome {
+    const bytes = countOutcomeBytes(outcome) + (query.result?.readCount ?? 0) * READ_BYTES;
+    account.release('keptBytes', query.keptBytes);
+    query.keptBytes = 0;
+    try {
+      account.acquire('keptBytes', bytes);
+      query.keptBytes = bytes;
+      return outcome;
+    } catch (thrown) {
+      query.result?.unwatch(query.onChange);
+      query.result = undefined;
+      return toErrorOutcome(CODEC, thrown);
+    }
   }
 }
 
@@ -262,13 +301,20 @@ export class LiveQueryService {
     const { calls } = request;
     if (calls.length !== added.length || calls.some(({ args }) => args.length > 2 * MAX_LIVE_ARGUMENT_BYTES))
       throw new DecoraftError('InvalidArgument', 'a live query has no ID, or its arguments are too large');
-    await this.#queries.waitUntilFresh(getStartedNode(this.#host), request, call);
-    if (calls.reduce((sum, each) => sum + getWeight(each), this.#budget.weight) > MAX_LIVE_QUERIES) {
+    const node = getStartedNode(this.#host);
+    await this.#queries.waitUntilFresh(node, request, call);
+    const weight = calls.reduce((sum, { args }) => sum + getWeight(args.length), this.#budget.weight);
+    if (weight > MAX_LIVE_QUERIES) {
       const message = `this node has reached its limit of ${MAX_LIVE_QUERIES} live queries; stop some, or add nodes`;
       throw createRefusal('Overloaded', message);
     }
-    for (const [at, each] of calls.entries()) stream.add(added[at]!, each);
-    return EMPTY;
+    const refused = measure(call, () =>
+      calls.flatMap((each, at) => {
+        const outcome = stream.add(added[at]!, each);
+        return outcome ? [toRefusal(node, added[at]!, outcome)] : [];
+      }),
+    );
+    return refused.length > 0 ? encodeLiveUpdates(refused) : EMPTY;
   }
 
   #scheduleCheck(): void {
@@ -279,10 +325,15 @@ export class LiveQueryService {
       } catch (thrown) {
         return this.endAll(DecoraftError.from(thrown));
       }
-      for (const stream of this.#streams.values()) stream.check();
+      for (const stream of this.#streams.values()) measure(stream.context, () => stream.check());
       this.#scheduleCheck();
     });
   }
+}
+
+function toRefusal({ cluster }: RaftNode, id: number, outcome: Outcome): LiveUpdate {
+  const replies = [{ index: NOT_LOGGED, term: 0, outcome }];
+  return { id, response: encodeResponse({ cluster, leaderAddress: undefined, replies }, 'query', Infinity) };
 }
 
 function createEndedError(): DecoraftError {

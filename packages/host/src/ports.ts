@@ -43,7 +43,7 @@ export interface HostSettings {
   readonly heartbeatTicks: number;
   /**
    * Maximum number of proposals pending on this node, including those it forwards to the leader. Above it, calls fail
-   * with `Overloaded`. One client (a connection) may hold at most as many as are still free, so a greedy client
+   * with `Overloaded`. One client (a user, or else a connection) may hold at most as many as are still free, so a greedy client
    * cannot lock out the others.
    */
   readonly maxPendingProposals: number;

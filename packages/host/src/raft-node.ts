@@ -1,4 +1,4 @@
-import { type Clock, createDeferred, type Deferred, getErrorMessage, type Principal } from '@decoraft/base';
+import { type Clock, createDeferred, type Deferred, getErrorMessage, ThrottledLogger } from '@decoraft/base';
 import {
   DecoraftError,
   encodeProposal,
@@ -18,6 +18,7 @@ import {
   type Ready,
   type SingleChange,
 } from '@decoraft/raft';
+import type { Account, Caller } from '@decoraft/rpc';
 import type { Applied, Replica } from '@decoraft/state-machine';
 import { encodeChangeContext, MembershipChanger } from './change-members.js';
 import { EventDelivery } from './event-delivery.js';
@@ -146,7 +147,11 @@ export class RaftNode {
     this.#group = group;
     this.#leaderLostMs = ports.clock.monotonicMs();
     this.#state = { role: 'follower', leader: NO_NODE, term: log.hardState().term };
-    this.events = new EventDelivery(group.replica, ports.soon, ports.logger);
+    this.events = new EventDelivery(
+      group.replica,
+      ports.soon,
+      new ThrottledLogger(ports.logger, ports.clock),
+    );
     this.membership = new MembershipChanger(this, settings, ports.logger);
     const { channels, clock, logger } = ports;
     const { connections, quiet: coordinator } = options.shared;
@@ -302,19 +307,24 @@ export class RaftNode {
    * Appends an entry on the leader; resolves when it has been applied on this node.
    *
    * Rejects with `NotLeader`, `Overloaded` or `Unavailable`; `data.appended` says whether the entry may be in a log.
+   *
+   * @param account Pays for the time that applying the entry takes.
    */
-  propose(data: Uint8Array): Promise<Applied> {
+  propose(data: Uint8Array, account?: Account): Promise<Applied> {
     if (this.#stopped) return Promise.reject(createClosedError());
     const startsBatch = !this.#proposals.hasQueued;
-    const applied = this.#proposals.add(data);
+    const applied = this.#proposals.add(data, account);
     this.#options.meters.proposed(applied, startsBatch);
     this.turnSoon();
     return applied;
   }
 
   /** {@link propose} with the current time of {@link LogClock}. */
-  proposeStamped(proposal: Uint8Array, principal?: Principal): Promise<Applied> {
-    return this.propose(encodeTimestampedProposal(this.logClock.now(), proposal, principal));
+  proposeStamped(proposal: Uint8Array, caller?: Caller): Promise<Applied> {
+    return this.propose(
+      encodeTimestampedProposal(this.logClock.now(), proposal, caller?.principal),
+      caller?.account,
+    );
   }
 
   /** {@link proposeStamped} for a proposal made by the leader itself. */

@@ -1,4 +1,4 @@
-import { getErrorMessage } from '@decoraft/base';
+import { getErrorMessage, type Logger, ThrottledLogger } from '@decoraft/base';
 import { DecoraftError } from '@decoraft/protocol';
 import type {
   Configuration,
@@ -58,6 +58,8 @@ export class ReplicaManager implements ApplyListener {
   readonly #snapshots: SnapshotScheduler;
   readonly #transfers: SnapshotTransfers;
   readonly #checker: DivergenceChecker;
+  /** For the failures of timers, which clients can cause. */
+  readonly #failureLogger: Logger;
 
   constructor(node: ReplicaManagerNode, options: RaftNodeOptions, parts: ReplicaManagerParts) {
     const { group, log, ports, service, settings } = options;
@@ -65,6 +67,7 @@ export class ReplicaManager implements ApplyListener {
     this.#node = node;
     this.#options = options;
     this.#peers = parts.peers;
+    this.#failureLogger = new ThrottledLogger(ports.logger, ports.clock);
     this.#checker = new DivergenceChecker({ node, service, group, settings, ports, yieldToEventLoop });
     this.#transfers = new SnapshotTransfers({
       node,
@@ -197,7 +200,7 @@ export class ReplicaManager implements ApplyListener {
     const what =
       of.kind === 'timer-failed' ? "a timer's command failed" : 'a machine failed as a session ended';
     const which = of.kind === 'timer-failed' ? { timer: of.timer } : { session: of.session };
-    this.#options.ports.logger.log('warn', `${what}: ${code}: ${message}`, { machine, ...which, index });
+    this.#failureLogger.log('warn', `${what}: ${code}: ${message}`, { machine, ...which, index });
   }
 
   /** Called on every server, because each has either switched or not. */

@@ -1,100 +1,18 @@
-import { unreachable } from '@decoraft/base';
+/** Checks arguments against their declared types, and explains where they differ. `match-schema.ts` compares. */
 import { DecoraftError } from './errors.js';
+import { type Mismatch, SchemaMatcher } from './match-schema.js';
 import { describeExpectedType, describeSchema } from './schema-text.js';
-import {
-  getNamedType,
-  isPlainObject,
-  type NamedTypes,
-  type Operation,
-  type ParameterSchema,
-  type PropertySchema,
-  type Schema,
-  type TupleElement,
-} from './schema.js';
+import { isPlainObject, type NamedTypes, type Operation, type Schema } from './schema.js';
 
-type UnionSchema = Schema & { readonly kind: 'union' };
 type ObjectSchema = Schema & { readonly kind: 'object' };
-
-/** The option of a union that the author of a mismatching value most likely meant. */
-type IntendedOption =
-  | { readonly kind: 'option'; readonly option: Schema }
-  /** The property that distinguishes the options has an unexpected value. */
-  | { readonly kind: 'tag'; readonly name: string; readonly tag: unknown; readonly expected: Schema };
-
-/**
- * Finds the option to compare a mismatching value with: the one whose literal properties it has (`kind: 'circle'`), or the
- * only object type. Returns `undefined` if the choice is ambiguous.
- */
-function findIntendedOption(
-  union: UnionSchema,
-  types: NamedTypes,
-  value: unknown,
-): IntendedOption | undefined {
-  if (!isPlainObject(value)) return undefined;
-  const options = getOptions(union, types);
-  if (options.some(({ kind }) => kind === 'record')) return undefined;
-  const objects = options.filter((option) => option.kind === 'object');
-  const [option, ...others] = objects.filter((each) =>
-    getTags(each).every(({ name, value: tag }) => getOwnValue(value, name) === tag),
-  );
-  if (option && others.length === 0) return { kind: 'option', option };
-  return option ? undefined : findWrongTag(objects, value);
-}
-
-function findWrongTag(
-  objects: readonly ObjectSchema[],
-  value: Readonly<Record<string, unknown>>,
-): IntendedOption | undefined {
-  const [first, ...others] = objects.map(getTags);
-  const common = first?.find(({ name }) => others.every((tags) => tags.some((tag) => tag.name === name)));
-  if (!common) return undefined;
-  const { name } = common;
-  const tags = objects.flatMap(getTags).filter((tag) => tag.name === name);
-  const literals = [...new Set(tags.map((tag) => tag.value))];
-  const expected: Schema = {
-    kind: 'union',
-    options: literals.map((each) => ({ kind: 'literal', value: each })),
-  };
-  return { kind: 'tag', name, tag: getOwnValue(value, name), expected };
-}
-
-function getTags({ properties }: ObjectSchema) {
-  return properties.flatMap(({ name, optional, schema }) =>
-    schema.kind === 'literal' && !optional ? [{ name, value: schema.value }] : [],
-  );
-}
-
-function getOwnValue(value: Readonly<Record<string, unknown>>, name: string): unknown {
-  return Object.hasOwn(value, name) ? value[name] : undefined;
-}
-
-/** Expands nested unions. A type that only refers to itself has no options. */
-function getOptions(
-  schema: Schema,
-  types: NamedTypes,
-  seen: ReadonlySet<string> = new Set(),
-): readonly Schema[] {
-  if (schema.kind === 'union') return schema.options.flatMap((option) => getOptions(option, types, seen));
-  if (schema.kind !== 'reference') return [schema];
-  if (seen.has(schema.name)) return [];
-  return getOptions(getNamedType(types, schema.name), types, new Set([...seen, schema.name]));
-}
-
-/** The path at which a value does not match its schema, and the expected type. */
-interface TypeMismatch {
-  readonly path: string;
-  readonly expected: string;
-  readonly actual: unknown;
-  /** Set if the value matches no option of a union. */
-  readonly union?: Schema & { readonly kind: 'union' };
-}
 
 /**
  * Checks positional arguments against an operation's parameters. As in TypeScript's structural types, additional properties
- * are accepted. `NaN` and invalid Dates are rejected, because they are almost always the result of a mistake; `Infinity` and
- * `-Infinity` are accepted, because callers use them for "no limit".
+ * are accepted, but they are not part of the result. `NaN` and invalid Dates are rejected, because they are almost always
+ * the result of a mistake; `Infinity` and `-Infinity` are accepted, because callers use them for "no limit".
  *
  * @param where Names the call in the message: `users.set`.
+ * @returns `args` itself, or a copy without the undeclared properties at any depth.
  * @throws DecoraftError `InvalidArgument` with the argument, the path in it, and the expected type.
  */
 export function checkArguments(
@@ -102,7 +20,7 @@ export function checkArguments(
   types: NamedTypes,
   args: unknown,
   where: string,
-): asserts args is readonly unknown[] {
+): readonly unknown[] {
   if (!Array.isArray(args)) {
     throw new DecoraftError(
       'InvalidArgument',
@@ -116,203 +34,117 @@ export function checkArguments(
       `${where} takes ${parameters.length} argument(s), got ${args.length}`,
     );
   }
+  const matcher = new SchemaMatcher(types);
+  let declared: unknown[] | undefined;
   for (let position = 0; position < Math.max(parameters.length, args.length); position++) {
-    const parameter = parameters[position] ?? rest;
-    if (parameter) checkArgument(parameter, types, args[position], `${where}: argument ${position + 1}`);
+    const { name, optional, schema } = parameters[position] ?? rest!;
+    const value: unknown = args[position];
+    const match = value === undefined && optional ? 0 : matcher.match(schema, value);
+    if (typeof match !== 'number')
+      throw createMismatchError(`${where}: argument ${position + 1}`, match, name);
+    if (match > 0) (declared ??= [...args])[position] = matcher.dropUndeclared(schema, value);
   }
-}
-
-function checkArgument(parameter: ParameterSchema, types: NamedTypes, value: unknown, where: string): void {
-  if (value === undefined && parameter.optional) return;
-  const mismatch = explainMismatch(parameter.schema, types, value);
-  if (!mismatch) return;
-  throw new DecoraftError(
-    'InvalidArgument',
-    `${where} (${parameter.name}${mismatch.path}) must be ${mismatch.expected}, got ${describeValue(mismatch.actual)}`,
-  );
+  return declared ?? args;
 }
 
 /**
- * Checks one value.
+ * Checks one value, like {@link checkArguments}.
  *
  * @param where Names the value in the message: `greeter.sum: item 3 of values`.
+ * @returns `value` itself, or a copy without the undeclared properties.
  * @throws DecoraftError `InvalidArgument` with the path in the value and the expected type.
  */
-export function checkValue(schema: Schema, types: NamedTypes, value: unknown, where: string): void {
-  const mismatch = explainMismatch(schema, types, value);
-  if (!mismatch) return;
-  throw new DecoraftError(
-    'InvalidArgument',
-    `${where}${mismatch.path === '' ? '' : ` (${mismatch.path})`} must be ${mismatch.expected}, got ${describeValue(mismatch.actual)}`,
-  );
+export function checkValue(schema: Schema, types: NamedTypes, value: unknown, where: string): unknown {
+  const matcher = new SchemaMatcher(types);
+  const match = matcher.match(schema, value);
+  if (typeof match !== 'number') throw createMismatchError(where, match);
+  return match > 0 ? matcher.dropUndeclared(schema, value) : value;
 }
 
-/** Whether `value` matches `schema`. */
+/** Whether `value` matches `schema`. Undeclared properties are ignored. */
 export function matchesSchema(schema: Schema, types: NamedTypes, value: unknown): boolean {
-  return findMismatch(schema, types, value) === undefined;
+  return typeof new SchemaMatcher(types).match(schema, value) === 'number';
+}
+
+/** Follows a mismatch to the part at fault. In a union, follows the option that the caller most likely meant. */
+function createMismatchError(where: string, outermost: Mismatch, name = ''): DecoraftError {
+  let path = name;
+  let mismatch = outermost;
+  for (let next: Mismatch | undefined = outermost; next; next = next.part?.mismatch ?? findIntended(next)) {
+    mismatch = next;
+    if (next.part) path += describeStep(next.schema, next.part.step);
+  }
+  const place = path === '' ? where : `${where} (${path})`;
+  const message = `${place} must be ${describeExpected(mismatch)}, got ${describeValue(mismatch.value)}`;
+  return new DecoraftError('InvalidArgument', message);
 }
 
 /**
- * Like {@link findMismatch}, but also explains why a value does not match the most likely option of a union. This checks the
- * value again for every union on the path, so it is only used for messages.
+ * Finds the option of a union that has the value's literal properties (`kind: 'circle'`), or the only object type. If
+ * there is none, blames the property that distinguishes the options. Returns `undefined` if the choice is ambiguous.
  */
-function explainMismatch(schema: Schema, types: NamedTypes, value: unknown): TypeMismatch | undefined {
-  let mismatch = findMismatch(schema, types, value);
-  while (mismatch?.union) {
-    const { path, actual, union } = mismatch;
-    const intended = findIntendedOption(union, types, actual);
-    if (!intended) return mismatch;
-    if (intended.kind === 'tag') {
-      const { name, tag, expected } = intended;
-      return { path: `${path}.${name}`, expected: describeExpectedType(expected), actual: tag };
-    }
-    mismatch = findMismatch(intended.option, types, actual, path);
-  }
-  return mismatch;
+function findIntended({ options = [], value }: Mismatch): Mismatch | undefined {
+  const objects = options.flatMap(({ schema }) => (schema.kind === 'object' ? [schema] : []));
+  if (!isPlainObject(value) || objects.length < options.length) return undefined;
+  const [intended, ...others] = objects.filter((each) =>
+    getTags(each).every(({ name, value: tag }) => getOwnValue(value, name) === tag),
+  );
+  if (!intended) return findWrongTag(objects, value);
+  return others.length === 0 ? options[objects.indexOf(intended)] : undefined;
 }
 
-function findMismatch(
-  schema: Schema,
-  types: NamedTypes,
-  value: unknown,
-  path = '',
-): TypeMismatch | undefined {
-  const mismatch = (expected: string): TypeMismatch => ({ path, expected, actual: value });
-  switch (schema.kind) {
-    case 'unknown':
-      return undefined;
-    case 'void':
-      return value === undefined ? undefined : mismatch('undefined');
-    case 'null':
-      return value === null ? undefined : mismatch('null');
-    case 'number':
-      return typeof value === 'number' && !Number.isNaN(value) ? undefined : mismatch('a number');
-    case 'boolean':
-    case 'bigint':
-    case 'string':
-      return typeof value === schema.kind ? undefined : mismatch(`a ${schema.kind}`);
-    case 'date':
-      return value instanceof Date && !isInvalidDate(value) ? undefined : mismatch('a Date');
-    case 'bytes':
-      return value instanceof Uint8Array ? undefined : mismatch('a Uint8Array');
-    case 'literal':
-      return value === schema.value ? undefined : mismatch(describeExpectedType(schema));
-    case 'array':
-      return Array.isArray(value)
-        ? findFirstMismatch(value, (element, at) =>
-            findMismatch(schema.element, types, element, `${path}[${at}]`),
-          )
-        : mismatch('an array');
-    case 'tuple':
-      return Array.isArray(value) ? findTupleMismatch(schema, types, value, path) : mismatch('an array');
-    case 'record':
-      return isPlainObject(value)
-        ? findFirstMismatch(Object.entries(value), ([key, element]) =>
-            findMismatch(schema.value, types, element, `${path}[${JSON.stringify(key)}]`),
-          )
-        : mismatch('an object');
-    case 'object':
-      return isPlainObject(value)
-        ? findFirstMismatch(schema.properties, (property) =>
-            findPropertyMismatch(property, types, value, path),
-          )
-        : mismatch('an object');
-    case 'map':
-      return value instanceof Map
-        ? findFirstMismatch([...(value as Map<unknown, unknown>)], ([key, element], at) =>
-            findPairMismatch(schema, types, { key, element }, `${path}[entry ${at}]`),
-          )
-        : mismatch('a Map');
-    case 'set':
-      return value instanceof Set
-        ? findFirstMismatch([...(value as Set<unknown>)], (element, at) =>
-            findMismatch(schema.element, types, element, `${path}[element ${at}]`),
-          )
-        : mismatch('a Set');
-    case 'union':
-      return schema.options.some((option) => matchesSchema(option, types, value))
-        ? undefined
-        : { ...mismatch(describeExpectedOptions(schema, value)), union: schema };
-    case 'reference':
-      return findMismatch(getNamedType(types, schema.name), types, value, path);
-    default:
-      return unreachable(schema);
-  }
-}
-
-/** Longer descriptions are not readable at a glance. */
-const MAX_DESCRIPTION_LENGTH = 160;
-
-/** Describes the expected options of a union. Lists the properties of object types if the result is short. */
-function describeExpectedOptions(schema: Schema, value: unknown): string {
-  const message = describeExpectedType(schema);
-  if (!isPlainObject(value) || !message.includes('an object')) return message;
-  const shapes = describeSchema(schema);
-  return shapes.length > MAX_DESCRIPTION_LENGTH ? message : shapes;
-}
-
-function findFirstMismatch<Item>(
-  items: readonly Item[],
-  find: (item: Item, at: number) => TypeMismatch | undefined,
-): TypeMismatch | undefined {
-  for (const [at, item] of items.entries()) {
-    const mismatch = find(item, at);
-    if (mismatch) return mismatch;
-  }
-  return undefined;
-}
-
-function findPropertyMismatch(
-  property: PropertySchema,
-  types: NamedTypes,
+function findWrongTag(
+  objects: readonly ObjectSchema[],
   value: Readonly<Record<string, unknown>>,
-  path: string,
-): TypeMismatch | undefined {
-  // Own properties only: an inherited `constructor` is not an argument.
-  const element = Object.hasOwn(value, property.name) ? value[property.name] : undefined;
-  if (element === undefined && property.optional) return undefined;
-  return findMismatch(property.schema, types, element, `${path}.${property.name}`);
+): Mismatch | undefined {
+  const [first, ...others] = objects.map(getTags);
+  const common = first?.find(({ name }) => others.every((tags) => tags.some((tag) => tag.name === name)));
+  if (!common) return undefined;
+  const { name } = common;
+  const tags = objects.flatMap(getTags).filter((tag) => tag.name === name);
+  const literals = [...new Set(tags.map((tag) => tag.value))];
+  const expected: Schema = {
+    kind: 'union',
+    options: literals.map((each) => ({ kind: 'literal', value: each })),
+  };
+  const mismatch = { schema: expected, value: getOwnValue(value, name) };
+  return { schema: objects[0]!, value, part: { step: name, mismatch } };
 }
 
-function findPairMismatch(
-  schema: Schema & { readonly kind: 'map' },
-  types: NamedTypes,
-  pair: { readonly key: unknown; readonly element: unknown },
-  path: string,
-): TypeMismatch | undefined {
-  return (
-    findMismatch(schema.key, types, pair.key, `${path}.key`) ??
-    findMismatch(schema.value, types, pair.element, `${path}.value`)
+function getTags({ properties }: ObjectSchema) {
+  return properties.flatMap(({ name, optional, schema }) =>
+    schema.kind === 'literal' && !optional ? [{ name, value: schema.value }] : [],
   );
 }
 
-function findTupleMismatch(
-  schema: Schema & { readonly kind: 'tuple' },
-  types: NamedTypes,
-  value: readonly unknown[],
-  path: string,
-): TypeMismatch | undefined {
-  const { elements, rest } = schema;
-  if (value.length > elements.length && !rest) {
-    return { path, expected: `a tuple of at most ${elements.length}`, actual: value };
-  }
-  const positions = Array.from({ length: Math.max(elements.length, value.length) }, (_, at) => at);
-  return findFirstMismatch(positions, (at) => {
-    const element: TupleElement | undefined = elements[at] ?? (rest && { schema: rest, optional: false });
-    if (!element || (value[at] === undefined && element.optional)) return undefined;
-    return findMismatch(element.schema, types, value[at], `${path}[${at}]`);
-  });
+function getOwnValue(value: Readonly<Record<string, unknown>>, name: string): unknown {
+  return Object.hasOwn(value, name) ? value[name] : undefined;
 }
 
-function isInvalidDate(value: Date): boolean {
-  return Number.isNaN(value.getTime());
+/** Longer descriptions and keys are not readable at a glance. */
+const MAX_DESCRIPTION_LENGTH = 160;
+
+function describeStep({ kind }: Schema, step: string | number): string {
+  if (typeof step === 'string')
+    return kind === 'object' ? `.${step}` : `[${JSON.stringify(step.slice(0, MAX_DESCRIPTION_LENGTH))}]`;
+  if (kind === 'map') return `[entry ${step >> 1}].${step % 2 === 0 ? 'key' : 'value'}`;
+  return kind === 'set' ? `[element ${step}]` : `[${step}]`;
+}
+
+/** For a union, lists the properties of object types if the result is short. */
+function describeExpected({ schema, value }: Mismatch): string {
+  if (schema.kind === 'tuple' && Array.isArray(value)) return `a tuple of at most ${schema.elements.length}`;
+  const message = describeExpectedType(schema);
+  if (schema.kind !== 'union' || !isPlainObject(value) || !message.includes('an object')) return message;
+  const shapes = describeSchema(schema);
+  return shapes.length > MAX_DESCRIPTION_LENGTH ? message : shapes;
 }
 
 /** Describes a value in a message: its type, never its content. */
 function describeValue(value: unknown): string {
   if (value === null) return 'null';
   if (Number.isNaN(value)) return 'NaN';
-  if (value instanceof Date && isInvalidDate(value)) return 'an invalid Date';
+  if (value instanceof Date && Number.isNaN(value.getTime())) return 'an invalid Date';
   if (Array.isArray(value)) return `an array of ${value.length}`;
   if (typeof value === 'object') return isPlainObject(value) ? 'an object' : withArticle(getClassName(value));
   return value === undefined ? 'nothing' : `a ${typeof value}`;

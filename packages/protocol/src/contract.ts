@@ -7,7 +7,7 @@ import {
   type TypedOperation,
 } from './compatibility.js';
 import { DecoraftError } from './errors.js';
-import { type CallTarget, createArgumentsEncoder, readArguments } from './positional/arguments.js';
+import { type CallTarget, readArguments, type ReadArgumentsOptions } from './positional/arguments.js';
 import { describeOperation, operationText, schemaText } from './schema-text.js';
 import { getNamedType, type NamedTypes, type Operation, type Schema, type ServiceMethod } from './schema.js';
 
@@ -76,19 +76,18 @@ export function createCallAdapter(caller: TypedOperation, node: TypedOperation):
   const { kind, parameters } = operation;
   if (findCallDifferences(caller, node).length > findArgumentDifferences(caller, node).length)
     return () => undefined;
-  // A newer replica would read a new optional property that an older one ignores. Encoders reject such properties.
-  const mayBeNewer = kind === 'cmd' && findArgumentDifferences(node, caller).length === 0;
-  const encodeOwn = mayBeNewer ? createArgumentsEncoder(caller.operation, caller.types) : undefined;
-  const encode = createArgumentsEncoder(operation, types);
+  // The node would drop a new optional property. Only readers can do without it.
+  const needsAllProperties =
+    (kind === 'cmd' || kind === 'sub') && findArgumentDifferences(node, caller).length === 0;
   return (given) => {
-    const args = [...given];
-    while (args.length > parameters.length && args.at(-1) === undefined && !operation.rest) args.pop();
     try {
-      checkArguments(operation, types, args, '');
+      const args = [...checkArguments(caller.operation, caller.types, given, '')];
+      while (args.length > parameters.length && args.at(-1) === undefined && !operation.rest) args.pop();
+      const declared = checkArguments(operation, types, args, '');
+      return needsAllProperties && declared !== args ? undefined : declared;
     } catch {
       return undefined;
     }
-    return encode && !encode(args) && encodeOwn?.(given) ? undefined : args;
   };
 }
 
@@ -107,11 +106,7 @@ export function readContractHash(bytes: Uint8Array): number | undefined {
   return (bytes[1]! | (bytes[2]! << 8) | (bytes[3]! << 16) | (bytes[4]! << 24)) >>> 0;
 }
 
-export interface ReadOptions {
-  /** Decodes MessagePack. */
-  readonly decode: (bytes: Uint8Array) => unknown;
-  /** Whether the caller discards the arguments, so that byte arrays need no copy. */
-  readonly isCheckOnly?: boolean;
+export interface ReadOptions extends ReadArgumentsOptions {
   /** Whether to accept the hash of any contract. */
   readonly ignoresContract?: boolean;
 }
@@ -125,15 +120,15 @@ export interface ReadOptions {
 export function readCall(
   target: CallTarget<Operation | ServiceMethod>,
   bytes: Uint8Array,
-  { decode, ignoresContract, isCheckOnly }: ReadOptions,
+  options: ReadOptions,
 ): readonly unknown[] {
   const { operation, types, where } = target;
   const hash = readContractHash(bytes);
-  if (hash !== undefined && !ignoresContract && hash !== getContractHash(operation, types)) {
+  if (hash !== undefined && !options.ignoresContract && hash !== getContractHash(operation, types)) {
     const message = `${where}: the client was generated from another version; this node has ${describeOperation(operation)}`;
     throw new DecoraftError('SchemaMismatch', message, {
       data: { contract: createContract(operation, types) },
     });
   }
-  return readArguments(target, bytes, decode, hash === undefined ? 0 : HEADER_BYTES, isCheckOnly);
+  return readArguments(target, bytes, options, hash === undefined ? 0 : HEADER_BYTES);
 }

@@ -75,7 +75,7 @@ export const GROUP_METHOD = {
   query: 'query',
   /** Server stream, from any node: the results of live queries. See `live-queries.ts`. */
   live: 'live',
-  /** Unary: adds and removes the queries of a {@link live} stream on the same connection. */
+  /** Unary: changes the queries of a {@link live} stream on the same connection. Returns the errors of refused ones. */
   watch: 'watch',
   /** Unary, to the leader: keeps a session alive, and acknowledges events up to these positions. */
   keepAlive: 'keep-alive',
@@ -97,6 +97,8 @@ export const GROUP_METHOD = {
   transfer: 'transfer',
   /** Unary, to the leader: changes settings of the group, as a `configure` or `hold-upgrades` proposal. */
   configure: 'configure',
+  /** Unary, to the leader: ends all sessions of the principal with this ID. Returns their number in four bytes. */
+  endSessions: 'end-sessions',
   /** Unary, to the leader: the machines that a joining server must be able to run, as an `agree-machines` proposal. */
   joinCheck: 'join-check',
   /** Unary, between servers: exchanges the identities of both, also while they start. */

@@ -66,6 +66,7 @@ export {
   type ClientProposal,
   type CommandProposal,
   compareEventPositions,
+  countCallBytes,
   countCommands,
   decodeProposal,
   decodeTimestampedProposal,
@@ -111,6 +112,7 @@ export {
   MAX_BATCH_ARGUMENT_BYTES,
   MAX_BATCH_CALLS,
   MAX_PART_BYTES,
+  MAX_SUBSCRIPTION_ARGUMENT_BYTES,
   MIN_MESSAGE_BYTES,
   REQUEST_HEADROOM_BYTES,
 } from './message-limits.js';

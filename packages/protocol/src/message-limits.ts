@@ -10,6 +10,8 @@ import { DecoraftError } from './errors.js';
  * | --------------------------------------- | --------------------------- | -------------------------------------------- |
  * | metadata of a call                      | `maxMetadataBytes`, 8 KiB   | `InvalidArgument`, not sent                  |
  * | request: command, query or subscription | M of the node − 64 KiB      | `InvalidArgument`, not logged                |
+ * | request of a user                       | `quotas.messageBytes`       | `InvalidArgument`, not sent                  |
+ * | parameters of a subscription            | 16 KiB                      | `InvalidArgument`, not logged                |
  * | batch of commands or queries            | 256 calls and 128 KiB       | the rest goes into the next request          |
  * | log entry                               | a request and 4 KiB         | cannot exist                                 |
  * | result, whole reply                     | M of the client             | `ResultTooLarge`; a command stays applied    |
@@ -31,6 +33,9 @@ export const MAX_BATCH_CALLS = 256;
 
 /** Clients add no call to a request if its arguments would then exceed this size. A larger call travels alone. */
 export const MAX_BATCH_ARGUMENT_BYTES = 131_072;
+
+/** The largest encoded parameters of a subscription. Every replica keeps them in memory. */
+export const MAX_SUBSCRIPTION_ARGUMENT_BYTES = 16_384;
 
 /** The largest part of a log entry or of an event in one message. Heartbeats wait for no more than one part. */
 export const MAX_PART_BYTES = 262_144;

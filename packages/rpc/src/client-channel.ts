@@ -121,9 +121,10 @@ function createTooLargeError(
   limit: keyof RpcLimits,
   maxBytes: number,
 ): RpcError {
+  const quota = limit === 'maxMessageBytes' ? " and, for a user's token, quotas.messageBytes" : '';
   return new RpcError(
     'InvalidArgument',
-    `the ${what} of ${bytes} bytes exceeds the limit of ${maxBytes} bytes; send less, or raise limits.${limit}`,
+    `the ${what} of ${bytes} bytes exceeds the limit of ${maxBytes} bytes; send less, or raise limits.${limit}${quota}`,
   );
 }
 

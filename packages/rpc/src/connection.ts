@@ -52,8 +52,13 @@ export interface AcceptedConnection extends Connection {
   readonly remoteAddress: string;
   /** Set if the client has presented a certificate. */
   readonly certificate?: ClientCertificate | undefined;
-  /** Called when the client is authenticated. Until then, a transport may limit the bytes that it reads. */
-  readonly authenticated?: (() => void) | undefined;
+  /**
+   * Called when the client is authenticated. Until then, a transport may limit the bytes that it reads, and close the
+   * connection in favour of a new one.
+   *
+   * @param maxMessageBytes Replaces that limit: the transport need not buffer larger messages.
+   */
+  readonly authenticated?: ((maxMessageBytes: number) => void) | undefined;
   /** Stops `message` events until {@link resume}, except for messages already read. */
   pause(): void;
   resume(): void;

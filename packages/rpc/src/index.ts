@@ -53,3 +53,4 @@ export type {
   WebSocketLike,
   WebSocketOptions,
 } from './websocket-dialer.js';
+export { type Account, withoutReserve } from './security/quotas.js';

@@ -1,6 +1,7 @@
-import { type Access, type Principal, type RequestedCall, stableHash } from '@decoraft/base';
+import { type CheckAccess, type Access, type Principal, stableHash } from '@decoraft/base';
 import type { CallOptions, Channel, Metadata } from './channel.js';
 import { RpcError } from './errors.js';
+import type { Account } from './security/quotas.js';
 import { decodeValue, encodeValue } from './values.js';
 
 /** Context of a call, besides its payload. */
@@ -27,7 +28,9 @@ export interface CallContext {
 export interface Caller {
   /** For a call that a node forwards: the principal of the original caller. */
   readonly principal: Principal;
-  checkAccess(access: Access, call: RequestedCall): void;
+  /** Counts the usage of the principal; `undefined` if it has no quotas. */
+  readonly account: Account | undefined;
+  checkAccess(...permission: Parameters<CheckAccess>): void;
   /** Checks that the certificate of the connection names this node. */
   assertIsNode(id: string): void;
   /** @param action Completes the message "… may not". */

@@ -136,14 +136,18 @@ export interface NodeDescription extends SecurityOptions {
   readonly reflection?: boolean;
   /**
    * Restricts `/metrics` and the reasons of failed probes to requests with `Authorization: Bearer <monitorToken>`. Any
-   * random text other than the secret. `startNode` defaults to `DECORAFT_MONITOR_TOKEN`; without one, they are public.
+   * random text other than the secret. `startNode` defaults to `DECORAFT_MONITOR_TOKEN`; without one, they are public,
+   * unless the `Host` of a plain HTTP request is a public name other than a member's.
    */
   readonly monitorToken?: string | undefined;
   /** Address to listen on, if it differs from the node's address in `peers`. */
   readonly listen?: string;
   /** Address at which other nodes and clients reach this node; by default, from `peers`. May change between restarts. */
   readonly advertise?: string;
-  /** Accepts unencrypted connections from other machines. With a `secret`, clients still need a token. */
+  /**
+   * Accepts unencrypted connections from other machines. With a `secret`, clients still need a token.
+   * Without one, also lets the node start in production. `startNode` defaults to `DECORAFT_INSECURE`.
+   */
   readonly insecure?: boolean;
   /**
    * Origins of web pages that may connect, such as `https://app.example.com`; none by default. See
@@ -291,8 +295,8 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
 function createServer(node: NodeDescription, { clock, listener, logger }: NodePorts): RpcServer {
   const { id, insecure, interceptors, limits, listen, origins, peers } = node;
   const address = listen ?? getAddress(peers, id);
-  const { auth, authorize, defaultRoles, isRevoked, secret, tls } = node;
-  const security = { auth, authorize, defaultRoles, isRevoked, secret, tls };
+  const { auth, authorize, defaultRoles, isRevoked, quotas, roles, secret, tls } = node;
+  const security = { auth, authorize, defaultRoles, isRevoked, quotas, roles, secret, tls };
   try {
     return new RpcServer({
       ...security,

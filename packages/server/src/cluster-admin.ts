@@ -1,4 +1,4 @@
-import { ByteWriter, noopLogger, PendingWaits, systemClock, systemRandom } from '@decoraft/base';
+import { ByteReader, ByteWriter, noopLogger, PendingWaits, systemClock, systemRandom } from '@decoraft/base';
 import {
   DecoraftError,
   DEFAULT_GROUP,
@@ -111,19 +111,38 @@ export class ClusterAdmin {
     return this.#change(GROUP_METHOD.configure, encodeProposal({ kind: 'hold-upgrades', isHeld }));
   }
 
+  /**
+   * Ends all sessions of a principal, with their subscriptions and locks. The principal can open new ones, unless
+   * `isRevoked` refuses it.
+   *
+   * @returns The number of sessions.
+   */
+  async endSessions(principal: string): Promise<number> {
+    const payload = new ByteWriter().text(principal).finish();
+    return new ByteReader(await this.#callLeader(GROUP_METHOD.endSessions, payload)).u32();
+  }
+
   /** Cancels pending requests and closes the connections. */
   close(): void {
     this.#client.close();
     this.#channels.close();
   }
 
-  /** Surveys first: the given node may be the one that is removed, and a list of two clusters must change neither. */
   async #change(method: string, payload: Uint8Array, check?: (survey: ClusterSurvey) => void): Promise<void> {
+    await this.#callLeader(method, payload, check);
+  }
+
+  /** Surveys first: the given node may be the one that is removed, and a list of two clusters must change neither. */
+  async #callLeader(
+    method: string,
+    payload: Uint8Array,
+    check?: (survey: ClusterSurvey) => void,
+  ): Promise<Uint8Array> {
     const { timeoutMs = 30_000 } = this.#options;
     const survey = await this.survey();
     check?.(survey);
     const addresses = survey.nodes.filter(({ info }) => info).map(({ address }) => address);
-    await this.#client.call(method, payload, { addresses, timeoutMs });
+    return this.#client.call(method, payload, { addresses, timeoutMs });
   }
 
   async #query(address: string, cluster?: number): Promise<NodeReport> {

@@ -31,6 +31,8 @@ export interface ClusterBootstrapOptions {
 const FIRST_RETRY_MS = 100;
 const MAX_RETRY_MS = 500;
 const FAST_ROUNDS = 100;
+/** While an initial member is not admitted to its running cluster, that cluster tolerates one failure less. */
+const FOUNDER_RETRY_MS = 20;
 const JOIN_TIMEOUT_MS = 3_000;
 
 /**
@@ -111,8 +113,10 @@ export class ClusterBootstrap implements BootstrappingNode {
   }
 
   async #keepTrying(isCancelled: () => boolean): Promise<StartupContext | undefined> {
-    for (let round = 0; ; round++) {
-      await sleep(this.#options.ports.clock, round < FAST_ROUNDS ? FIRST_RETRY_MS : MAX_RETRY_MS);
+    for (let round = 0, urgentRounds = 0; ; round++) {
+      const isAwaited = this.#seenCluster !== undefined && this.cluster !== 0 && urgentRounds++ < FAST_ROUNDS;
+      const usualMs = round < FAST_ROUNDS ? FIRST_RETRY_MS : MAX_RETRY_MS;
+      await sleep(this.#options.ports.clock, isAwaited ? FOUNDER_RETRY_MS : usualMs);
       if (isCancelled()) return undefined;
       const context = await this.tryOnce();
       if (context) return context;

@@ -175,6 +175,7 @@ export class GroupLifecycle implements GroupHost {
       settings: this.#settings,
       maxMessageBytes: server.limits.maxMessageBytes,
       isRevoked: (principal) => server.isRevoked(principal),
+      getAccount: (principal) => server.getAccount(principal),
       limits,
     });
     this.#group = new GroupState(new MemberDirectory(), this.replica);

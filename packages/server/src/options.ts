@@ -183,6 +183,8 @@ const RULES: { readonly [Option in keyof Required<NodeOptions>]: Rule } = {
   },
   authorize: { check: isFunction, description: 'a function' },
   defaultRoles: { check: isListOf(isText), description: 'a list of roles' },
+  roles: { check: isRecordOf(isListOf(isText)), description: 'an object with a list of roles for each name' },
+  quotas: { check: (value) => isObject(value) || isFunction(value), description: 'an object or a function' },
   isRevoked: { check: isFunction, description: 'a function' },
   origins: { check: Array.isArray, description: 'a list of origins' },
   interceptors: { check: isListOf(isFunction), description: 'a list of functions' },

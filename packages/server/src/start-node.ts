@@ -1,5 +1,6 @@
 import { afterEventLoopTurn, type Logger, systemClock, systemRandom } from '@decoraft/base';
-import { DEFAULT_GROUP } from '@decoraft/protocol';
+import { DecoraftError, DEFAULT_GROUP } from '@decoraft/protocol';
+import { hasAuthentication } from '@decoraft/rpc/server';
 import { durableStorage, type DurableStorageOptions, memoryStorage, type Storage } from '@decoraft/storage';
 import { assembleNode, type DecoraftNode, type NodeDescription } from './assemble-node.js';
 import { addConsole, resolveConsoleMode } from './console.js';
@@ -44,7 +45,8 @@ const IN_MEMORY = ':memory:';
 /**
  * Starts a node in this process, with the system clock, files and WebSockets. {@link assembleNode} accepts other
  * ones. Omitted options come from `DECORAFT_ID`, `DECORAFT_PEERS`, `DECORAFT_DATA`, `DECORAFT_LISTEN`,
- * `DECORAFT_ADVERTISE` and `DECORAFT_SECRET`.
+ * `DECORAFT_ADVERTISE`, `DECORAFT_SECRET` and `DECORAFT_INSECURE`. With `NODE_ENV=production`, the node needs
+ * authentication or `insecure: true`.
  *
  * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`, `Unavailable` if the port is in use.
  */
@@ -77,9 +79,17 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
   const { dataDir, logger = stderrLogger(), onFatal = throwUncaught, ...description } = options;
   const { secret = options.tls?.ca === undefined ? process.env['DECORAFT_SECRET'] : undefined } = options;
   const { monitorToken = process.env['DECORAFT_MONITOR_TOKEN']?.trim() || undefined } = options;
+  const { insecure = process.env['DECORAFT_INSECURE']?.trim() === 'true' } = options;
+  if (process.env['NODE_ENV'] === 'production' && !insecure && !hasAuthentication({ ...options, secret })) {
+    throw new DecoraftError(
+      'InvalidArgument',
+      'NODE_ENV is production, but the node has no secret, so every program and proxy on this host could read and ' +
+        'change all data; set DECORAFT_SECRET to the output of `npx decoraft secret`, or set `insecure: true`',
+    );
+  }
   const mode = resolveConsoleMode(options);
   const node = await assembleNode(
-    { ...description, monitorToken, onFatal, secret },
+    { ...description, insecure, monitorToken, onFatal, secret },
     {
       clock: systemClock,
       random: systemRandom,

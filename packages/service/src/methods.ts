@@ -40,9 +40,7 @@ async function* readItems(
   let count = 0;
   for await (const payload of payloads) {
     count += 1;
-    const value = decodeValue(payload);
-    checkValue(item, table.types, value, `${where}: item ${count} of ${name}`);
-    yield value;
+    yield checkValue(item, table.types, decodeValue(payload), `${where}: item ${count} of ${name}`);
   }
 }
 

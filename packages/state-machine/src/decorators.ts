@@ -4,8 +4,9 @@ import type { Consistency, OperationKind } from '@decoraft/protocol';
 
 export interface RoleOptions {
   /**
-   * The caller needs one of these roles, or `admin`; otherwise the call fails with `PermissionDenied`. Defaults to the
-   * roles of the overridden member, then the static `roles` of the class, then the node's `defaultRoles`. Timers and
+   * The caller needs one of these roles, or `admin`; otherwise the call fails with `PermissionDenied`. `['*']` allows
+   * every authenticated user. Defaults to the roles of the overridden member, then the static `roles` of the class,
+   * then the node's `roles` and `defaultRoles`. Without any, only `admin` may call it. Timers and
    * calls within the class are not checked, and a node without authentication checks nothing.
    */
   readonly roles?: readonly string[];
@@ -77,8 +78,8 @@ export interface FieldTag {
  * A method that changes the machine's state. It runs once on every replica, in log order, and must be synchronous and
  * deterministic: time, randomness and identity come from `this.context`.
  *
- * Its return value is the caller's result. If it throws, the caller receives a `CommandRejected` error; the state
- * changes made before stay, and its events are dropped. This is the same on every replica.
+ * Its return value is the caller's result. If it throws, the caller receives a `CommandRejected` error, and
+ * fields, events and timers are as before the call. This is the same on every replica.
  */
 export const cmd = memberDecorator<MethodTag, CommandOptions>('cmd');
 

@@ -72,3 +72,6 @@ export { areEqualOutcomes, type WatchedResult } from './live-queries.js';
 export type { CallTable } from './machine-versions.js';
 export { type CommandObserver, decodeCall } from './operation.js';
 export type { CommandPosition } from './run-command.js';
+export { verifySnapshot } from './snapshot/replica-view.js';
+export { countReplyBytes, type Session } from './sessions.js';
+export { toErrorOutcome } from './entry-result.js';

@@ -20,6 +20,8 @@ const WHOLE_MACHINE = {};
 /** The result of a query, until a command may have changed it. Shared by equal calls. */
 export interface WatchedResult {
   readonly outcome: Outcome;
+  /** The number of objects and keys that the query has read. Each stays in an index. */
+  readonly readCount: number;
   /** Removes a listener that has not been called yet. */
   unwatch(onChange: () => void): void;
 }
@@ -153,7 +155,9 @@ class MachineResults {
     const unwatch = (onChange: () => void): void => {
       if (listeners.delete(onChange) && listeners.size === 0) this.#invalidate(entry);
     };
-    const entry: Entry = { id, outcome, reads, listeners, unwatch };
+    let readCount = 0;
+    for (const keys of reads.values()) readCount += keys.size;
+    const entry: Entry = { id, outcome, readCount, reads, listeners, unwatch };
     this.entries.set(id, entry);
     for (const [target, keys] of reads) {
       let byKey = this.#readers.get(target);

@@ -43,7 +43,7 @@ import {
   runToCompletion,
 } from './snapshot/machine-state.js';
 import { MachineViews, type PartView } from './snapshot/replica-view.js';
-import { parseSubscriptionKey } from './subscriptions.js';
+import { checkSubscriptionBytes, parseEventParameters, parseEventPrefix } from './subscriptions.js';
 import { addNextContract, canWaitForUse, findFirstUse } from './table-changes.js';
 import { MachineTimerScheduler, type Timers } from './timers.js';
 
@@ -348,12 +348,11 @@ export class MachineDispatcher {
    */
   findFirstUse(call: Call, checkAccess?: CheckAccess): string | undefined {
     const own = this.#machines.get(call.machine)?.newest;
-    const name = own && findFirstUse(this.agreement.of(call.machine), own, call, this.#codec);
-    if (own && name !== undefined && checkAccess) {
-      const { kind } = own.operations.get(call.operation)!;
-      this.#authorize(call, decodeCall(kind, own, call, { codec: this.#codec }), checkAccess);
-    }
-    return name;
+    const operation = own?.operations.get(call.operation);
+    if (!own || !operation) return undefined;
+    const readArguments = () => decodeCall(operation.kind, own, call, { codec: this.#codec });
+    if (checkAccess) this.#authorize(call, checkAccess, readArguments);
+    return findFirstUse(this.agreement.of(call.machine), own, call, this.#codec);
   }
 
   /** @throws DecoraftError `SchemaMismatch` if this build cannot run the machine. */
@@ -384,15 +383,23 @@ export class MachineDispatcher {
   }
 
   /**
-   * Validates a new call before it is logged.
+   * Authorises and validates a new call before it is logged.
    *
+   * @returns The call to log: `call` itself, unless its arguments have undeclared properties.
    * @throws DecoraftError `NotFound`, `Unimplemented`, `SchemaMismatch` or `InvalidArgument`; errors of `checkAccess`.
    */
-  check(kind: 'cmd' | 'sub', call: Call, checkAccess?: CheckAccess): void {
+  check<Checked extends Call>(kind: 'cmd' | 'sub', call: Checked, checkAccess?: CheckAccess): Checked {
     try {
-      const bound = this.resolve(kind, call);
-      // `authorize` must see the values that the command receives, and no views of the bytes that are logged.
-      this.#admit(bound, call, bound.readNew(call.args, !checkAccess), checkAccess);
+      const bound = this.#admit(kind, call, checkAccess);
+      if (kind === 'sub') checkSubscriptionBytes(bound.where, call.args.length);
+      const args = bound.check(call.args);
+      if (args === call.args) return call;
+      // A property that this build declares must not be dropped because the group has not used it yet.
+      if (this.findFirstUse(call) === undefined) return { ...call, args };
+      throw new DecoraftError(
+        'SchemaMismatch',
+        `${bound.where}: the call needs the new build of the machine`,
+      );
     } catch (thrown) {
       throw addNextContract(thrown, this.#machines.get(call.machine)?.newest, call);
     }
@@ -400,15 +407,14 @@ export class MachineDispatcher {
 
   /** Authorises an existing subscription again. Throws like `checkAccess`. */
   checkSubscription(key: string, checkAccess: CheckAccess): void {
-    const { parameters, ...event } = parseSubscriptionKey(key);
-    this.#authorize(event, parameters, checkAccess);
+    this.#authorize(parseEventPrefix(key), checkAccess, () => parseEventParameters(key));
   }
 
   /** Uses the newest class that has the operation, so that new roles apply before the group has upgraded. */
   #authorize(
     { machine, operation: id }: Omit<Call, 'args'>,
-    args: readonly unknown[],
     checkAccess: CheckAccess,
+    readArguments: () => readonly unknown[],
   ): void {
     const own =
       this.#builtIn.get(machine) ??
@@ -416,7 +422,8 @@ export class MachineDispatcher {
     const operation = own?.operations.get(id);
     if (!own || !operation)
       throw new DecoraftError('Unimplemented', `machine ${machine} has no operation with id ${id}`);
-    checkAccess(own.roles.get(id), { kind: operation.kind, target: own.name, method: operation.name, args });
+    const name = { kind: operation.kind, target: own.name, method: operation.name };
+    checkAccess(own.roles.get(id), name, readArguments);
   }
 
   /** The machines whose `sessionEnded()` must be called, in this order. */
@@ -436,9 +443,8 @@ export class MachineDispatcher {
    * @throws DecoraftError For an invalid call, or `CommandRejected` if the query throws.
    */
   query(call: Call, checkAccess?: CheckAccess): Uint8Array {
-    const bound = this.resolve('qry', call);
+    const bound = this.#admit('qry', call, checkAccess);
     const args = bound.readNew(call.args);
-    this.#admit(bound, call, args, checkAccess);
     const { machine, observer, operation } = bound;
     let result: Uint8Array | undefined;
     observer?.started();
@@ -454,8 +460,8 @@ export class MachineDispatcher {
   watch(call: Call, onChange: () => void, checkAccess?: CheckAccess): WatchedResult | { outcome: Outcome } {
     if (this.#builtIn.has(call.machine))
       return { outcome: { kind: 'value', value: this.query(call, checkAccess).slice() } };
-    const bound = this.resolve('qry', call);
-    this.#admit(bound, call, bound.readNew(call.args), checkAccess);
+    const bound = this.#admit('qry', call, checkAccess);
+    bound.check(call.args);
     const { machine, operation } = bound;
     const query = (self: RegisteredMachine): Uint8Array => {
       try {
@@ -478,11 +484,13 @@ export class MachineDispatcher {
     });
   }
 
-  /** Refuses a new call that is not allowed, or whose operation is retired. */
-  #admit(bound: BoundOperation, call: Call, args: readonly unknown[], checkAccess?: CheckAccess): void {
-    if (checkAccess) this.#authorize(call, args, checkAccess);
+  /** Finds the operation of a new call. Refuses it, before its arguments are read, if it is not allowed or retired. */
+  #admit(kind: OperationKind, call: Call, checkAccess: CheckAccess | undefined): BoundOperation {
+    const bound = this.resolve(kind, call);
+    if (checkAccess) this.#authorize(call, checkAccess, () => bound.readNew(call.args));
     assertNotRetired(bound.machine, bound.operation);
     assertNotRetired(bound.machine, bound.own);
+    return bound;
   }
 
   /**

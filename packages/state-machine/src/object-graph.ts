@@ -21,6 +21,13 @@ export function getKind(value: object): Kind {
   return isOrdinaryClass(prototype) ? 'instance' : 'opaque';
 }
 
+/** Whether the prototype of an object is data, as after `object['__proto__'] = data`, and not that of a class. */
+export function hasDataPrototype(value: object): boolean {
+  const prototype = Reflect.getPrototypeOf(value);
+  if (prototype === null || Object.hasOwn(prototype, Symbol.toStringTag)) return false;
+  return typeof Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value !== 'function';
+}
+
 export function insert(collection: Collection, key: unknown, value: unknown): void {
   if (collection instanceof Map) collection.set(key, value);
   else collection.add(key);
@@ -110,18 +117,23 @@ export class Checkpoint {
   readonly hasOpaqueObjects: boolean = false;
   readonly #machine: object;
   readonly #copies = new Map<object, ShallowCopy>();
+  readonly #prototypes = new Map<object, object | null>();
   readonly #contents: (() => void)[] = [];
 
   constructor(machine: object) {
     this.#machine = machine;
     const objects = new Set([machine]);
     for (const object of objects) {
-      const kind = object === machine ? 'instance' : getKind(object);
+      const prototype = Reflect.getPrototypeOf(object);
+      const inheritsData = hasDataPrototype(object);
+      if (inheritsData) objects.add(prototype!);
+      const kind = object === machine || inheritsData ? 'instance' : getKind(object);
       if (kind === 'opaque') this.hasOpaqueObjects ||= !isEvent(object);
       else if (kind === 'date' || kind === 'binary') this.#contents.push(saveContent(object));
       else {
         const copy = new ShallowCopy(object);
         this.#copies.set(object, copy);
+        this.#prototypes.set(object, prototype);
         for (const value of copy.getValues()) if (isObject(value)) objects.add(value);
       }
     }
@@ -133,6 +145,8 @@ export class Checkpoint {
     for (const object of this.#copies.keys())
       if (object !== this.#machine && isLocked(object)) replacements.set(object, createEmpty(object));
     const convert = (value: unknown): unknown => replacements.get(value) ?? value;
+    for (const [object, prototype] of this.#prototypes)
+      Reflect.setPrototypeOf(convert(object) as object, convert(prototype) as object | null);
     for (const [object, copy] of this.#copies) copy.writeTo(convert(object) as object, convert);
     for (const restore of this.#contents) restore();
   }

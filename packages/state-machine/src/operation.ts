@@ -5,7 +5,9 @@ import {
   DecoraftError,
   type Operation,
   type OperationKind,
+  prependContractHash,
   readCall,
+  readContractHash,
 } from '@decoraft/protocol';
 import type { AgreedOperations, CallTable, RunnableVersion } from './machine-versions.js';
 import type { ValueCodec } from './machine.js';
@@ -57,8 +59,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
   readonly observer: CommandObserver | undefined;
   /** The same operation in the class of this build, which may have renamed or retired it. */
   readonly own: Operation;
-  /** A logged call was checked against the contract of its time, which is only known if the group has agreed on it. */
-  readonly #ignoresContract: boolean;
+  readonly #readOptions: Parameters<typeof readCall>[2];
   readonly #codec: ValueCodec;
 
   constructor({ agreed, codec, machine, observer, operation }: BoundOperationOptions) {
@@ -70,24 +71,40 @@ export class BoundOperation implements CommandMethod, CallTarget {
     this.isAtomic = machine.atomicCommands.has(operation.id);
     this.observer = observer;
     this.own = machine.operations.get(operation.id) ?? operation;
-    this.#ignoresContract = !agreed && operation.kind !== 'qry';
+    const isLogged = operation.kind !== 'qry';
+    // A logged call was checked against the contract of its time, which is only known if the group has agreed on it.
+    this.#readOptions = {
+      decode: this.#decode,
+      keepsUndeclared: isLogged,
+      ignoresContract: isLogged && !agreed,
+    };
     this.#codec = codec;
   }
 
   /**
-   * Decodes and validates the arguments of a call that has just arrived.
+   * Decodes and validates the arguments of a call that has just arrived, and drops their undeclared properties.
    *
-   * @param isCheckOnly See `ReadOptions.isCheckOnly`.
    * @throws DecoraftError `SchemaMismatch` or `InvalidArgument`
    */
-  readNew(args: Uint8Array, isCheckOnly = false): readonly unknown[] {
-    return readCall(this, args, { decode: this.#decode, isCheckOnly, ignoresContract: false });
+  readNew(args: Uint8Array): readonly unknown[] {
+    return readCall(this, args, { decode: this.#decode });
+  }
+
+  /** Like {@link readNew}, but returns the bytes to log: `args` itself, unless it has undeclared properties. */
+  check(args: Uint8Array): Uint8Array {
+    // Only MessagePack can hold undeclared properties.
+    let decoded: unknown;
+    const decode = (bytes: Uint8Array): unknown => (decoded = this.#codec.decode(bytes));
+    const declared = readCall(this, args, { decode, isCheckOnly: true });
+    if (decoded === undefined || decoded === declared) return args;
+    const hash = readContractHash(args);
+    const encoded = this.#codec.encode(declared);
+    return hash === undefined ? encoded : prependContractHash(hash, encoded);
   }
 
   /** Like {@link readNew}, for a call that was accepted earlier. */
   read(args: Uint8Array): readonly unknown[] {
-    const ignoresContract = this.#ignoresContract;
-    return readCall(this, args, { decode: this.#decode, isCheckOnly: false, ignoresContract });
+    return readCall(this, args, this.#readOptions);
   }
 
   /** A method may keep or change its arguments, so each run decodes its own. */

@@ -11,7 +11,6 @@ import {
   type CommandProposal,
   decodeTimestampedProposal,
   DecoraftError,
-  getCalls,
   getSession,
   type MachineHash,
   type OperationId,
@@ -33,7 +32,7 @@ import type { StateMachine, ValueCodec } from './machine.js';
 import { ReadOnlyQueryVerifier, trustQueries } from './read-only-check.js';
 import type { RegisteredMachine } from './registration.js';
 import { type CommandListener, CommandRunner } from './run-command.js';
-import { AgreedLimits, Sessions } from './sessions.js';
+import { AgreedLimits, checkSequence, Sessions } from './sessions.js';
 import { concatBytes, SnapshotReader } from './snapshot/image-stream.js';
 import {
   encodeHead,
@@ -383,13 +382,31 @@ export class Replica {
   }
 
   /**
-   * Validates a proposal before it is logged.
+   * Authorises and validates the calls of a proposal before it is logged.
    *
-   * @throws DecoraftError `NotFound`, `Unimplemented` or `InvalidArgument`
+   * @param onRejected Receives the error of each invalid call. By default, the first one is thrown.
+   * @returns The proposal to log: `proposal` itself, unless arguments have undeclared properties.
+   * @throws DecoraftError Like `MachineDispatcher.check`.
    */
-  check(proposal: Proposal, checkAccess?: CheckAccess): void {
-    for (const call of getCalls(proposal))
-      this.machines.check(proposal.kind === 'command' ? 'cmd' : 'sub', call, checkAccess);
+  check(
+    proposal: Proposal,
+    checkAccess?: CheckAccess,
+    onRejected?: (call: Call, thrown: unknown) => void,
+  ): Proposal {
+    const check = <Checked extends Call>(kind: 'cmd' | 'sub', call: Checked): Checked => {
+      try {
+        return this.machines.check(kind, call, checkAccess);
+      } catch (thrown) {
+        if (!onRejected) throw thrown;
+        onRejected(call, thrown);
+        return call;
+      }
+    };
+    if (proposal.kind === 'subscribe') return check('sub', proposal);
+    if (proposal.kind !== 'command') return proposal;
+    checkSequence(proposal.origin.sequence + (proposal.calls.length - 1));
+    const calls = proposal.calls.map((call) => check('cmd', call));
+    return calls.every((call, at) => call === proposal.calls[at]) ? proposal : { ...proposal, calls };
   }
 
   #assertNext(index: number): void {

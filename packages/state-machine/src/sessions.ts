@@ -70,6 +70,8 @@ export interface Session {
 export class Sessions {
   readonly #limits: AgreedLimits;
   readonly #sessions = new Map<SessionId, Session>();
+  /** The sessions that have not ended, by the ID of their principal. */
+  readonly #byPrincipal = new Map<string, Set<Session>>();
   /** Ended sessions that still hold subscriptions or items in machines. */
   #ended = createIdHeap();
 
@@ -96,7 +98,36 @@ export class Sessions {
       ...(principal && { principal }),
     };
     this.#sessions.set(id, session);
+    this.#addToPrincipal(session);
     return session;
+  }
+
+  /** The number of sessions that count towards the group's limit. */
+  get size(): number {
+    return this.#sessions.size;
+  }
+
+  /** The sessions of a principal that have not ended, by ID. */
+  ofPrincipal(id: string): readonly Session[] {
+    return [...(this.#byPrincipal.get(id) ?? [])];
+  }
+
+  /** The IDs of the principals that have sessions. */
+  principals(): Iterable<string> {
+    return this.#byPrincipal.keys();
+  }
+
+  #addToPrincipal(session: Session): void {
+    if (!session.principal) return;
+    const { id } = session.principal;
+    this.#byPrincipal.set(id, (this.#byPrincipal.get(id) ?? new Set<Session>()).add(session));
+  }
+
+  #removeFromPrincipal(session: Session): void {
+    if (!session.principal) return;
+    const { id } = session.principal;
+    const own = this.#byPrincipal.get(id);
+    if (own?.delete(session) && own.size === 0) this.#byPrincipal.delete(id);
   }
 
   get(id: SessionId): Session | undefined {
@@ -124,6 +155,8 @@ export class Sessions {
   restore(sessions: readonly Session[]): void {
     this.#sessions.clear();
     for (const session of sessions) this.#sessions.set(session.id, session);
+    this.#byPrincipal.clear();
+    for (const session of this.alive()) this.#addToPrincipal(session);
     this.#ended = createIdHeap();
     for (const session of sessions) if (hasEnded(session)) this.#ended.push(session.id);
   }
@@ -132,6 +165,7 @@ export class Sessions {
   end(id: SessionId): void {
     const session = this.get(id);
     if (!session) return;
+    this.#removeFromPrincipal(session);
     this.#sessions.set(id, toEnded(session));
     this.#ended.push(id);
   }
@@ -184,6 +218,7 @@ export class Sessions {
   }
 
   #assertAcceptable(session: Session, { sequence }: RequestId): void {
+    checkSequence(sequence);
     const { acknowledged, lastApplied, replies, replyBytes: bytes } = session;
     if (sequence - 1 > Math.max(lastApplied, acknowledged)) {
       const message = `request ${sequence} arrived before request ${Math.max(lastApplied, acknowledged) + 1}`;
@@ -194,6 +229,12 @@ export class Sessions {
     const message = `the session has ${replies.size} unacknowledged replies (${bytes} bytes); retry after receiving some of them`;
     throw new DecoraftError('Overloaded', message, { data: { appended: false } });
   }
+}
+
+/** @throws DecoraftError `InvalidArgument` for a sequence number that a snapshot cannot store. */
+export function checkSequence(sequence: number): void {
+  if (Number.isSafeInteger(sequence)) return;
+  throw new DecoraftError('InvalidArgument', 'sequence numbers end at 2^53 - 1; open a new session');
 }
 
 const createIdHeap = (): Heap<SessionId> => new Heap((left, right) => left < right);

@@ -4,6 +4,7 @@ import {
   DecoraftError,
   type EventPosition,
   type MachineId,
+  MAX_SUBSCRIPTION_ARGUMENT_BYTES,
   type OperationId,
   parseCanonicalKey,
   type SessionId,
@@ -148,6 +149,11 @@ export class Subscriptions {
     for (const { id, session } of all) this.#own(session, id);
     for (const one of subscriptions.toSorted((left, right) => left.id - right.id)) this.#insert(one);
     for (const one of ended) this.#noteEnded(one);
+  }
+
+  /** The number of active subscriptions. */
+  get size(): number {
+    return this.#byId.size;
   }
 
   get(id: SubscriptionId): Subscription | undefined {
@@ -328,8 +334,7 @@ export class Subscriptions {
 }
 
 function toEventCount([prefix, count]: readonly [string, number]): EventCount {
-  const [machine, operation] = prefix.split('/').map(Number);
-  return { machine: machine as MachineId, operation: operation as OperationId, count };
+  return { ...parseEventPrefix(prefix), count };
 }
 
 function toImage(topic: Topic): TopicImage {
@@ -356,12 +361,22 @@ export function subscriptionKey(
   return `${eventPrefix(machine, operation)}${canonicalKey(parameters)}`;
 }
 
-/** Reverses {@link subscriptionKey}. */
-export function parseSubscriptionKey(key: string) {
-  const prefix = getEventPrefix(key);
-  const [machine, operation] = prefix.split('/').map(Number);
-  const parameters = parseCanonicalKey(key.slice(prefix.length)) as readonly unknown[];
-  return { machine: machine as MachineId, operation: operation as OperationId, parameters };
+/** Returns the machine and the event of a {@link subscriptionKey}, or of its prefix. */
+export function parseEventPrefix(key: string): Omit<EventCount, 'count'> {
+  const [machine, operation] = key.split('/', 2).map(Number);
+  return { machine: machine as MachineId, operation: operation as OperationId };
+}
+
+/** Returns the parameters of a {@link subscriptionKey}. */
+export function parseEventParameters(key: string): readonly unknown[] {
+  return parseCanonicalKey(key.slice(getEventPrefix(key).length)) as readonly unknown[];
+}
+
+/** @throws DecoraftError `InvalidArgument` if the encoded parameters of a new subscription are too large. */
+export function checkSubscriptionBytes(where: string, bytes: number): void {
+  if (bytes <= MAX_SUBSCRIPTION_ARGUMENT_BYTES) return;
+  const message = `the parameters have ${bytes} bytes, but a subscription allows ${MAX_SUBSCRIPTION_ARGUMENT_BYTES}`;
+  throw new DecoraftError('InvalidArgument', `${where}: ${message}; select by a shorter key`);
 }
 
 /** The prefix that the keys of one event share. */
@@ -405,6 +420,6 @@ export function selectEvent(
   const { id, name, operations, types } = found;
   const operation = [...operations.values()].find((one) => one.kind === 'sub' && one.name === event);
   if (!operation) throw new DecoraftError('Unimplemented', `machine ${name} has no @sub ${event}`);
-  checkArguments(operation, types, parameters, `${name}.${event}`);
-  return subscriptionKey(id, operation.id as OperationId, parameters);
+  const declared = checkArguments(operation, types, parameters, `${name}.${event}`);
+  return subscriptionKey(id, operation.id as OperationId, declared);
 }

@@ -11,6 +11,7 @@ import {
   describeDifference,
   findArgumentDifferences,
   findResultDifferences,
+  getContractHash,
   type Operation,
 } from '@decoraft/protocol';
 import type { AgreedOperations, CallTable } from './machine-versions.js';
@@ -45,6 +46,7 @@ export function findFirstUse(
   const name = `${own.name}.${operation.name}`;
   const before = agreed?.operations.get(call.operation);
   if (!agreed || !before || before.retired) return name;
+  if (getContractHash(before, agreed.types) === getContractHash(operation, own.types)) return undefined;
   try {
     const args = decodeCall(operation.kind, own, call, { codec });
     const adapt = createCallAdapter(

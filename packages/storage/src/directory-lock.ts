@@ -1,5 +1,5 @@
-import { getErrorMessage, sleep, systemClock } from '@decoraft/base';
-import { spawnSync } from 'node:child_process';
+import { sleep, systemClock } from '@decoraft/base';
+import { spawn } from 'node:child_process';
 import { access, constants, type FileHandle, open } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
@@ -63,25 +63,37 @@ async function readHolder(file: FileHandle): Promise<string> {
   return text.trim() || 'another process';
 }
 
+/**
+ * Takes the lock of the library and, on Linux, also that of the program `flock`. These do not exclude each other, and
+ * another process may have only one of them: the library does not load in a bundle or on Alpine.
+ */
 async function tryLock({ fd }: FileHandle, mode: LockMode): Promise<boolean> {
   // The version is pinned: loading 1.6.0 crashes Node.js 20.
   const library = await import('fs-native-extensions').catch(() => undefined);
-  return library ? library.tryLock(fd, { shared: mode === 'shared' }) : tryLockWithProgram(fd, mode);
+  if (library && !library.tryLock(fd, { shared: mode === 'shared' })) return false;
+  if (library && process.platform !== 'linux') return true;
+  try {
+    return await tryLockWithProgram(fd, mode);
+  } catch (error) {
+    // Without the program, a process of this system that has no library cannot start either.
+    if (library) return true;
+    throw error;
+  }
 }
 
-/**
- * For systems on which the library has no build, such as Alpine. The lock belongs to the open file, and so outlasts
- * the program.
- */
-export function tryLockWithProgram(fd: number, mode: LockMode): boolean {
-  const { error, status, stderr } = spawnSync('flock', ['-n', mode === 'shared' ? '-s' : '-x', '3'], {
+/** The lock belongs to the open file, and so outlasts the program. Rejects with `Unimplemented` if the program fails. */
+export async function tryLockWithProgram(fd: number, mode: LockMode): Promise<boolean> {
+  const program = spawn('flock', ['-n', mode === 'shared' ? '-s' : '-x', '3'], {
     stdio: ['ignore', 'ignore', 'pipe', fd],
-    encoding: 'utf8',
   });
-  if (status === 0 || (status === 1 && stderr === '')) return status === 0;
+  let problem = '';
+  program.stderr?.on('data', (text: Buffer) => (problem += text.toString()));
+  program.on('error', (error) => (problem += error.message));
+  const status = await new Promise((resolve) => program.once('close', resolve));
+  if (status === 0 || (status === 1 && problem === '')) return status === 0;
   throw new StorageError(
     'Unimplemented',
     `cannot lock the data directory: the package fs-native-extensions does not load, and flock failed with ` +
-      `${getErrorMessage(error ?? stderr)}; install one of them`,
+      `${problem}; install one of them`,
   );
 }

@@ -18,6 +18,8 @@ export const PROBE = 'simulation-probe';
  * can do.
  */
 export class ProgressProbe extends StateMachine {
+  static override readonly roles = ['*'];
+
   @sub onSent = event<(client: string) => number>();
 
   /** Returns the index of its entry. */

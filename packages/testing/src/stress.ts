@@ -16,6 +16,8 @@ const POLL_MS = 100;
 
 /** Produces large entries, large events and timers that are due together. */
 class Stress extends StateMachine {
+  static override readonly roles = ['*'];
+
   private pendingTimers = 0;
 
   @sub onPublished = event<(client: string) => Uint8Array>();

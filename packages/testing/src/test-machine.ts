@@ -160,11 +160,11 @@ class MachineDriver implements TestMachineControls {
     this.$session = this.#sessions.get(principal?.id) ?? this.$openSession();
   }
 
-  readonly #checkAccess: CheckAccess = (access, call) => {
+  readonly #checkAccess: CheckAccess = (...permission) => {
     if (!this.#principal) return;
     const identity = { principal: this.#principal, node: undefined, expiresAtMs: Infinity };
     try {
-      new AuthenticatedCaller(identity, {}, () => undefined).checkAccess(access, call);
+      new AuthenticatedCaller(identity, { rules: {}, log: () => undefined }).checkAccess(...permission);
     } catch (thrown) {
       throw DecoraftError.from(thrown);
     }
@@ -224,8 +224,8 @@ class MachineDriver implements TestMachineControls {
       replica.machines.checkSubscription(key, this.#checkAccess);
       return (this.#events.get(key) ?? []).map((value) => decodeValue(value));
     }
-    checkArguments(operation, types, args, `${machine}.${operation.name}`);
-    const call = { machine: this.#id, operation: operation.id as OperationId, args: encodeValue(args) };
+    const declared = checkArguments(operation, types, args, `${machine}.${operation.name}`);
+    const call = { machine: this.#id, operation: operation.id as OperationId, args: encodeValue(declared) };
     if (operation.kind === 'qry') return unwrap(replica.query(call, this.#checkAccess));
     const acknowledged = replica.sessions.get(this.$session)?.lastApplied ?? 0;
     const origin = { session: this.$session, sequence: acknowledged + 1, acknowledged };

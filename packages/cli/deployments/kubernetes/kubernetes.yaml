@@ -1,9 +1,9 @@
 # Build and push the image, set `image` below, and run:
 #
-#   kubectl create secret generic {{service}} --from-literal=DECORAFT_SECRET="$(npx decoraft secret)"
+#   npx decoraft secret | tr -d '\n' | kubectl create secret generic {{service}} --from-file=DECORAFT_SECRET=/dev/stdin
 #   kubectl apply -f kubernetes.yaml
 #
-# Clients connect to {{service}}:2100.
+# Clients connect to {{service}}:2100. Their pods need the label `{{service}}-client: 'true'`: see the NetworkPolicy.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -29,6 +29,7 @@ spec:
         runAsNonRoot: true
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -74,10 +75,13 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
           resources:
-            requests: { cpu: 500m, memory: 512Mi }
+            requests: { cpu: 500m, memory: 1Gi }
+            # The state lives in memory. Node.js sizes its heap from this limit, so raise it as the state grows.
+            limits: { memory: 2Gi }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
           volumeMounts:
             - name: data
               mountPath: /data
@@ -123,3 +127,25 @@ spec:
   selector:
     matchLabels:
       app: '{{service}}'
+---
+# Admits the other nodes, and labelled pods of all namespaces: your backends, an ingress controller, Prometheus.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: '{{service}}'
+spec:
+  podSelector:
+    matchLabels:
+      app: '{{service}}'
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app: '{{service}}'
+        - namespaceSelector: {}
+          podSelector:
+            matchLabels:
+              '{{service}}-client': 'true'
+      ports:
+        - port: decoraft

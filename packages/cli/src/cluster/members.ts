@@ -15,6 +15,7 @@ export const statusCommand = defineClusterCommand({
   usage: 'status',
   description: [
     'Shows the role and progress of every member, and what it waits for. Also works without a leader.',
+    'Says how many further failures the group survives.',
     'Exits with 1 unless every member responds and follows the same leader.',
   ],
   run: withAdmin(async (admin, { report }) => {
@@ -94,7 +95,7 @@ export const upgradesCommand = defineClusterCommand({
   }),
 });
 
-function withAdmin<Result>(work: (admin: ClusterAdmin, invocation: Invocation) => Promise<Result>) {
+export function withAdmin<Result>(work: (admin: ClusterAdmin, invocation: Invocation) => Promise<Result>) {
   return async (invocation: Invocation): Promise<Result> => {
     const { addresses, group, terminal, timeoutMs } = invocation;
     const admin = new ClusterAdmin({ ...readCredentials(terminal), addresses, group, timeoutMs });
@@ -142,9 +143,13 @@ function toStatus({ nodes, view }: ClusterSurvey) {
       error: info ? null : (error?.message ?? 'it was not found at its address'),
     };
   });
+  const voters = members.filter(({ role }) => role !== 'learner');
+  const working = voters.filter(({ leader }) => view.role === 'leader' && leader === view.id);
   return {
     healthy: view.role === 'leader' && members.every(({ leader }) => leader === view.id),
     leader: view.leader ?? null,
+    /** The number of further voters that may fail. */
+    failureTolerance: Math.max(0, working.length - (Math.floor(voters.length / 2) + 1)),
     commitIndex: view.commitIndex,
     members,
     machines: view.machines,
@@ -152,7 +157,8 @@ function toStatus({ nodes, view }: ClusterSurvey) {
   };
 }
 
-function describeStatus({ healthy, leader, machines, members, upgradesHeld }: Status): readonly string[] {
+function describeStatus(status: Status): readonly string[] {
+  const { failureTolerance, healthy, leader, machines, members, upgradesHeld } = status;
   const columns = [
     ...['ID', 'ADDRESS', 'STATE'].map((title) => ({ title })),
     ...['TERM', 'APPLIED', 'BEHIND'].map((title) => ({ title, align: 'right' as const })),
@@ -171,6 +177,9 @@ function describeStatus({ healthy, leader, machines, members, upgradesHeld }: St
   }
   lines.push(`Machines: ${machines.map(({ name, version }) => `${name} v${version}`).join(', ') || 'none'}`);
   if (upgradesHeld) lines.push(describeHold(true));
+  if (leader && failureTolerance === 0)
+    lines.push('The group cannot survive a failure: commands stop if one more voter fails.');
+  else if (leader) lines.push(`The group survives the failure of ${failureTolerance} more voter(s).`);
   if (healthy) lines.push(`Healthy: all members follow ${leader}.`);
   else if (leader) lines.push(`Degraded: not all members follow ${leader}. Start them, or read their logs.`);
   else lines.push('No leader: commands fail. Start or reconnect a majority of the voters.');

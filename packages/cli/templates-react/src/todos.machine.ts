@@ -8,6 +8,9 @@ export interface Todo {
 
 /** A shared list. Every node holds an identical copy of its fields. */
 export class Todos extends StateMachine {
+  /** Every user with a token may read and change the list. Name roles here to allow fewer. */
+  static override readonly roles = ['*'];
+
   private readonly items = new Map<number, Todo>();
   private lastId = 0;
 

@@ -2,6 +2,9 @@ import { cmd, event, qry, StateMachine, sub } from 'decoraft';
 
 /** A replicated key-value store. Every node holds an identical copy of its fields. */
 export class KeyValue extends StateMachine {
+  /** The roles of the tokens that may call it. `['*']` allows every user. Holders of the secret need no role. */
+  static override readonly roles = ['backend'];
+
   private readonly items = new Map<string, string>();
 
   /** Publishes every new value of a key. */

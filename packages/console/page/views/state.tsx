@@ -17,11 +17,18 @@ function formatDuration(durationMs: number): string {
   return `${formatNumber(Math.round(durationMs / unitMs))} ${unit}`;
 }
 
-export function Sessions({ cluster, group }: ViewProps) {
+export function Sessions({ cluster, group, service }: ViewProps) {
   const { live } = new ConfigurationClient(cluster, CONFIGURATION_NAME);
   /** The last session of each previous page. */
   const [ends, setEnds] = useState<readonly number[]>([]);
-  const page = useLive(live.sessions({ after: ends.at(-1) ?? 0, limit: MAX_ROWS }));
+  const [selected, setSelected] = useState('');
+  const [isEnding, setIsEnding] = useState(false);
+  const select = (principal: string): void => {
+    setSelected(principal);
+    setEnds([]);
+  };
+  const question = { after: ends.at(-1) ?? 0, limit: MAX_ROWS, ...(selected && { principal: selected }) };
+  const page = useLive(live.sessions(question));
   const subscriptions = useLive(live.subscriptions());
   if (!page.value || !subscriptions.value) {
     return (
@@ -43,6 +50,46 @@ export function Sessions({ cluster, group }: ViewProps) {
           [isPaged ? 'Backlog of this page' : 'Backlog']: backlog,
         }}
       />
+      <form
+        class="toolbar"
+        onSubmit={(event) => {
+          event.preventDefault();
+          select(event.currentTarget.querySelector('input')!.value.trim());
+        }}
+      >
+        <input
+          aria-label="Principal"
+          placeholder="ID of a principal"
+          key={selected}
+          defaultValue={selected}
+        />
+        <button>Show its sessions</button>
+        {selected && (
+          <>
+            <button type="button" onClick={() => select('')}>
+              Show all
+            </button>
+            <button type="button" class="bad" disabled={count === 0} onClick={() => setIsEnding(true)}>
+              End its sessions…
+            </button>
+          </>
+        )}
+      </form>
+      {isEnding && (
+        <Dialog
+          title={`End the sessions of ${selected}?`}
+          isFinal
+          onClose={() => setIsEnding(false)}
+          action={[
+            'End',
+            () => service.with({ timeoutMs: CHANGE_TIMEOUT_MS }).endSessions(group.name, selected),
+          ]}
+        >
+          <p>
+            Its subscriptions end and its locks are released. It can open new sessions until you revoke it.
+          </p>
+        </Dialog>
+      )}
       <div class="split uneven">
         <Table
           rows={sessions}

@@ -83,4 +83,12 @@ export class ConsoleServiceClient extends ServiceClient {
   holdUpgrades(group: string, isHeld: boolean): Promise<void> {
     return this.unary('holdUpgrades', [group, isHeld]);
   }
+
+  /**
+   * Ends all sessions of a principal, with their subscriptions and locks.
+   * @see {@link ConsoleService.endSessions}
+   */
+  endSessions(group: string, principal: string): Promise<void> {
+    return this.unary('endSessions', [group, principal]);
+  }
 }

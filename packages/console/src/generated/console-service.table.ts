@@ -13,6 +13,7 @@ rpc promote(group: string, id: string): void
 rpc remove(group: string, id: string): void
 rpc transfer(group: string, id: string): void
 rpc holdUpgrades(group: string, isHeld: boolean): void
+rpc endSessions(group: string, principal: string): void
 type CallRecord = { key: string; name: string; args: string; principal: string | undefined; timeMs: number }
 type CommandRecord = { index: number; term: number; session: number | undefined; hasFailed: boolean;
   result: string; key: string; name: string; args: string; principal: string | undefined; timeMs: number }

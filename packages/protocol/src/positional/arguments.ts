@@ -3,8 +3,8 @@
  *
  * Caller and node both know the types of an operation's arguments, so the bytes need not repeat them: 0xC1 (no MessagePack
  * value starts with it), the hash of the arguments' types (`argumentsHash`), and the values one after the other. Reading
- * also validates: whatever can be read has the declared type. Arguments that do not fit their types, or have undeclared
- * properties, are sent as MessagePack instead. Methods receive the same values either way, except that the properties of
+ * also validates: whatever can be read has the declared type. Arguments that do not fit the encoder are
+ * sent as MessagePack instead. Methods receive the same values either way, except that the properties of
  * decoded objects are sorted by name, required ones first.
  *
  * | Value | Bytes |
@@ -147,26 +147,32 @@ export interface CallTarget<Called = Parameters & { readonly name: string }> {
   readonly where: string;
 }
 
+export interface ReadArgumentsOptions {
+  /** Decodes MessagePack. */
+  readonly decode: (bytes: Uint8Array) => unknown;
+  /** Whether the caller discards the arguments, so that byte arrays need no copy. */
+  readonly isCheckOnly?: boolean;
+  /** For logged calls, which must run alike on all builds. The leader has dropped undeclared properties before. */
+  readonly keepsUndeclared?: boolean;
+}
+
 /**
  * Decodes and validates the arguments of a call, encoded by position or as MessagePack.
  *
- * @param decode Decodes MessagePack.
  * @param start The offset of the arguments in `bytes`.
- * @param isCheckOnly Whether the caller discards the arguments, so that byte arrays need no copy.
  * @throws DecoraftError `InvalidArgument` that names the argument or the offset; `SchemaMismatch` if the caller encoded
  *   arguments of other types. Errors of `decode` are passed on.
  */
 export function readArguments(
   { operation, types, where }: CallTarget,
   bytes: Uint8Array,
-  decode: (bytes: Uint8Array) => unknown,
+  { decode, isCheckOnly = false, keepsUndeclared }: ReadArgumentsOptions,
   start = 0,
-  isCheckOnly = false,
 ): readonly unknown[] {
   if (bytes[start] !== POSITIONAL_MARK || bytes.length < start + HEADER_BYTES) {
     const args = decode(bytes.subarray(start));
-    checkArguments(operation, types, args, where);
-    return args;
+    const declared = checkArguments(operation, types, args, where);
+    return keepsUndeclared ? (args as readonly unknown[]) : declared;
   }
   // Reading the four bytes through a DataView would take as long as decoding short arguments.
   const hash =

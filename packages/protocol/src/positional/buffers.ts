@@ -149,6 +149,8 @@ export class PositionalWriter {
   items = 1;
   /** Open containers, including the list of arguments. */
   depth = 1;
+  /** Bytes of options that did not fit. */
+  discardedBytes = 0;
 
   /** Starts over with the header of arguments. @param hash See `argumentsHash`. */
   begin(hash: number): void {
@@ -157,6 +159,7 @@ export class PositionalWriter {
     this.at = HEADER_BYTES;
     this.items = 1;
     this.depth = 1;
+    this.discardedBytes = 0;
   }
 
   /** Call before writing `bytes` more. */

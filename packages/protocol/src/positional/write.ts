@@ -17,6 +17,9 @@ export type Write = (to: PositionalWriter, value: unknown) => boolean;
 
 /** From this length on, the built-in `TextEncoder` is faster. */
 const SHORT_TEXT = 48;
+/** Limit the bytes that are written for options of unions which then do not fit. */
+const MAX_DISCARDED_PER_BYTE = 32;
+const MAX_DISCARDED_BYTES = 65_536;
 const BIGINT_END = 1n << BigInt(MAX_POSITIONAL_BIGINT_BYTES * 8 - 1);
 const encoder = new TextEncoder();
 
@@ -186,6 +189,9 @@ function union(options: readonly Write[]): Write {
     for (const [option, write] of options.entries()) {
       to.number(option);
       if (write(to, value)) return true;
+      // Each level of a recursive union may double the time. MessagePack has no options to try.
+      if ((to.discardedBytes += to.at - at) > MAX_DISCARDED_PER_BYTE * to.at + MAX_DISCARDED_BYTES)
+        return false;
       to.at = at;
       to.depth = depth;
       to.items = items;

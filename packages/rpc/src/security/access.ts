@@ -1,6 +1,9 @@
 import {
   type Access,
+  assertSynchronous,
+  type CallName,
   type Clock,
+  EVERY_USER,
   getErrorMessage,
   type Logger,
   type Principal,
@@ -10,6 +13,7 @@ import {
 import type { Metadata } from '../channel.js';
 import { RpcError } from '../errors.js';
 import type { Caller } from '../service.js';
+import type { Account, Accounts } from './quotas.js';
 
 /** The metadata in which a node names the principal whose call it forwards. */
 const FORWARDED_FOR = 'decoraft-principal';
@@ -29,7 +33,8 @@ export class RefusalLog {
     this.#logger = logger;
   }
 
-  log(message: string, remoteAddress?: string): void {
+  /** @param account The user that has caused the line, which counts towards its quota first. */
+  log(message: string, remoteAddress?: string, account?: Account): void {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#sinceMs >= REPEAT_INTERVAL_MS) {
       this.#logged.clear();
@@ -38,14 +43,25 @@ export class RefusalLog {
     // Ports and times differ between repetitions.
     const key = `${message} ${remoteAddress}`.replaceAll(/:\d+$|T[\d:.]+Z/g, '');
     if (this.#logged.has(key) || this.#logged.size >= MAX_LINES_PER_INTERVAL) return;
+    if (account?.logger.isFull) return;
     this.#logged.add(key);
-    this.#logger.log('warn', message, remoteAddress === undefined ? {} : { remoteAddress });
+    (account?.logger ?? this.#logger).log(
+      'warn',
+      message,
+      remoteAddress === undefined ? {} : { remoteAddress },
+    );
   }
 }
 
 /** Rules for authenticated callers. Use the same ones on all nodes. */
 export interface AccessRules {
-  /** The roles of methods that declare none. By default, every authenticated principal may call those. */
+  /**
+   * Roles by name, for classes that you do not own. The key `machine.method` replaces the roles that the method
+   * declares; the key `machine` applies to methods that declare none. The same holds for services. The role `*` means
+   * every user.
+   */
+  readonly roles?: Readonly<Record<string, readonly string[]>> | undefined;
+  /** The roles of all remaining methods. By default, only the role `admin` may call those. */
   readonly defaultRoles?: readonly string[] | undefined;
   /**
    * Decides on calls of machines and services after their roles have matched, for rules that depend on arguments. Must
@@ -55,6 +71,14 @@ export interface AccessRules {
   readonly authorize?: ((principal: Principal, call: RequestedCall) => boolean) | undefined;
 }
 
+/** Identifies one token of a principal (RFC 7519, §4.1.6 and §4.1.7). Fields that the token lacks are `undefined`. */
+export interface TokenInfo {
+  /** The claim `jti`. */
+  readonly id: string | undefined;
+  /** The claim `iat`, in milliseconds since 1970: a whole second, rounded down. */
+  readonly issuedAtMs: number | undefined;
+}
+
 /** The result of an authentication. */
 export interface Identity {
   readonly principal: Principal;
@@ -62,57 +86,76 @@ export interface Identity {
   readonly node: string | undefined;
   /** In milliseconds since 1970; may be Infinity. */
   readonly expiresAtMs: number;
+  readonly token?: TokenInfo | undefined;
 }
 
-/** Returns the result of a user's function. Throws for a promise, whose rejection must not end the process. */
-export function assertSynchronous(result: unknown): unknown {
-  if (!(result instanceof Promise)) return result;
-  result.catch(() => undefined);
-  throw new TypeError('it returned a promise, but must be synchronous');
-}
-
-/** Decides on every call. Returns the reason for a refusal, or `undefined` to allow the call. */
-function decide(
-  rules: AccessRules,
-  { node, principal }: Identity,
-  access: Access,
-  call: RequestedCall,
+/** Returns the reason why the roles of a principal do not allow a call, if they do not. */
+function findMissingRole(
+  { defaultRoles, roles: byName }: AccessRules,
+  principal: Principal,
+  declared: readonly string[] | undefined,
+  { kind, method, target }: CallName,
 ): string | undefined {
-  if (access === 'node') return node === undefined ? 'it needs the certificate of a node' : undefined;
-  if (access === 'authenticated' || principal.roles.includes('admin')) return undefined;
-  const roles = access ?? rules.defaultRoles;
-  if (roles && !roles.some((role) => principal.roles.includes(role))) {
-    return `it needs the role ${roles.join(' or ') || 'admin'}; use a token with that role`;
+  const find = (name: string) => (byName && Object.hasOwn(byName, name) ? byName[name] : undefined);
+  const roles = (byName && find(`${target}.${method}`)) ?? declared ?? find(target) ?? defaultRoles;
+  if (!roles) {
+    return (
+      `it declares no roles. To allow every user, write @${kind}({ roles: ['*'] }), or pass ` +
+      `roles: { '${target}.${method}': ['*'] } to startNode; a role in place of * allows fewer`
+    );
   }
-  const verdict = rules.authorize ? assertSynchronous(rules.authorize(principal, call)) : true;
-  return verdict === true ? undefined : "the server's authorize() refused it";
+  if (roles.some((role) => role === EVERY_USER || principal.roles.includes(role))) return undefined;
+  return `it needs the role ${roles.join(' or ') || 'admin'}; use a token with that role`;
 }
 
-/** The caller on an authenticated connection. */
+/** The surroundings of a caller. */
+export interface CallerScope {
+  readonly rules: AccessRules;
+  /** Without it, no principal has quotas. */
+  readonly accounts?: Accounts;
+  readonly log: (message: string, account: Account | undefined) => void;
+}
+
+/** The caller on an authenticated connection. Decides on every call. */
 export class AuthenticatedCaller implements Caller {
   readonly principal: Principal;
   readonly node: string | undefined;
+  readonly account: Account | undefined;
   readonly #identity: Identity;
-  readonly #rules: AccessRules;
-  readonly #log: (message: string) => void;
+  readonly #scope: CallerScope;
 
-  constructor(identity: Identity, rules: AccessRules, log: (message: string) => void) {
+  constructor(identity: Identity, scope: CallerScope) {
     this.principal = identity.principal;
     this.node = identity.node;
+    this.account = scope.accounts?.get(identity.principal);
     this.#identity = identity;
-    this.#rules = rules;
-    this.#log = log;
+    this.#scope = scope;
   }
 
-  checkAccess(access: Access, call: RequestedCall): void {
-    let reason: string | undefined;
+  checkAccess(access: Access, call: CallName, readArguments: () => readonly unknown[]): void {
+    const reason = this.#findRefusal(access, call, readArguments);
+    if (reason !== undefined) this.refuse(`call ${call.target}.${call.method}: ${reason}`);
+  }
+
+  #findRefusal(access: Access, call: CallName, readArguments: () => readonly unknown[]): string | undefined {
+    const { principal } = this;
+    const { rules } = this.#scope;
+    if (access === 'node') return this.node === undefined ? 'it needs the certificate of a node' : undefined;
+    if (access === 'authenticated' || principal.roles.includes('admin')) return undefined;
+    const missingRole = findMissingRole(rules, principal, access, call);
+    if (missingRole !== undefined || !rules.authorize) return missingRole;
+    const args = readArguments();
     try {
-      reason = decide(this.#rules, this.#identity, access, call);
+      const verdict = assertSynchronous(rules.authorize(principal, { ...call, args }));
+      return verdict === true ? undefined : "the server's authorize() refused it";
     } catch (thrown) {
       this.#log(`authorize() failed: ${JSON.stringify(getErrorMessage(thrown).slice(0, 200))}`);
-      reason = "authorize() failed; see the server's log";
+      return "authorize() failed; see the server's log";
     }
-    if (reason !== undefined) this.refuse(`call ${call.target}.${call.method}: ${reason}`);
+  }
+
+  #log(message: string): void {
+    this.#scope.log(message, this.account);
   }
 
   assertIsNode(id: string): void {
@@ -135,6 +178,6 @@ export class AuthenticatedCaller implements Caller {
     if (forwarded === undefined) return this;
     if (this.node === undefined) this.refuse(`send the metadata ${FORWARDED_FOR}: only nodes forward calls`);
     const principal = toPrincipal(JSON.parse(forwarded) as object);
-    return new AuthenticatedCaller({ ...this.#identity, principal }, this.#rules, this.#log);
+    return new AuthenticatedCaller({ ...this.#identity, principal }, this.#scope);
   }
 }

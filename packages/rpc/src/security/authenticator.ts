@@ -1,4 +1,5 @@
 import {
+  assertSynchronous,
   type Clock,
   getErrorMessage,
   getErrorMessageWithoutCode,
@@ -11,12 +12,13 @@ import type { Secret, TlsFiles } from '../credentials.js';
 import { RpcError } from '../errors.js';
 import {
   type AccessRules,
-  assertSynchronous,
   AuthenticatedCaller,
   type Identity,
   type RefusalLog,
+  type TokenInfo,
 } from './access.js';
 import type { ClusterKeys } from './keys.js';
+import type { Accounts, QuotasOption } from './quotas.js';
 import {
   type Claims,
   EXPIRED_TOKEN,
@@ -57,8 +59,13 @@ export interface SecurityOptions extends AccessRules {
    * Called for each new connection of a client, and every second for each open one. Must be synchronous and fast. If
    * it returns true or throws, the connection ends with its calls and event streams. The sessions of a revoked principal
    * end within 30 s, whatever their timeout.
+   *
+   * @param token Lets you revoke one token, or all that were issued before a time. `undefined` for a client without a
+   *   signed token, and for sessions, which outlive tokens.
    */
-  readonly isRevoked?: ((principal: Principal) => boolean) | undefined;
+  readonly isRevoked?: ((principal: Principal, token: TokenInfo | undefined) => boolean) | undefined;
+  /** The limits of each principal without the role `admin`: see `Quotas`. Use the same ones on all nodes. */
+  readonly quotas?: QuotasOption | undefined;
 }
 
 export function hasAuthentication({ auth, secret, tls }: SecurityOptions): boolean {
@@ -67,7 +74,8 @@ export function hasAuthentication({ auth, secret, tls }: SecurityOptions): boole
 
 /** Rejects options that would protect less than they appear to. @throws CodedError `InvalidArgument` */
 export function checkSecurityOptions(options: SecurityOptions): void {
-  const { defaultRoles, secret, tls } = options;
+  const { defaultRoles, roles = {}, secret, tls } = options;
+  for (const [name, list] of Object.entries(roles)) toRoles(list, `roles['${name}']`);
   if (defaultRoles !== undefined) toRoles(defaultRoles, 'defaultRoles');
   if (tls && !(tls.cert && tls.key))
     throw new RpcError('InvalidArgument', 'tls needs the paths cert and key');
@@ -77,7 +85,9 @@ export function checkSecurityOptions(options: SecurityOptions): void {
       'tls.ca replaces the secret; remove one of them, and put intermediate certificates into tls.cert',
     );
   }
-  const rule = (['authorize', 'defaultRoles', 'isRevoked'] as const).find((name) => options[name]);
+  const rule = (['authorize', 'defaultRoles', 'isRevoked', 'quotas', 'roles'] as const).find(
+    (name) => options[name],
+  );
   if (rule && !hasAuthentication(options)) {
     throw new RpcError(
       'InvalidArgument',
@@ -121,10 +131,12 @@ export class Authenticator {
     }
   }
 
-  createCaller(identity: Identity, remoteAddress: string): AuthenticatedCaller {
-    return new AuthenticatedCaller(identity, this.#options, (message) =>
-      this.#refusals.log(message, remoteAddress),
-    );
+  createCaller(identity: Identity, remoteAddress: string, accounts: Accounts): AuthenticatedCaller {
+    return new AuthenticatedCaller(identity, {
+      rules: this.#options,
+      accounts,
+      log: (message, account) => this.#refusals.log(message, remoteAddress, account),
+    });
   }
 
   /** Returns and logs the reason why an open connection must end, if there is one. */
@@ -140,19 +152,19 @@ export class Authenticator {
   }
 
   /** Returns `undefined` if the user's function fails. Nodes cannot be revoked. */
-  isRevoked(principal: Principal): boolean | undefined {
+  isRevoked(principal: Principal, token?: TokenInfo): boolean | undefined {
     if (principal.id.startsWith(`${RESERVED_PREFIX}node:`)) return false;
     try {
-      return Boolean(assertSynchronous(this.#options.isRevoked?.(principal)));
+      return Boolean(assertSynchronous(this.#options.isRevoked?.(principal, token)));
     } catch (thrown) {
       this.#refusals.log(`isRevoked() failed: ${getErrorMessage(thrown)}`);
       return undefined;
     }
   }
 
-  #findEnd({ expiresAtMs, principal }: Identity): string | undefined {
+  #findEnd({ expiresAtMs, principal, token }: Identity): string | undefined {
     if (!(this.#clock.now() < expiresAtMs)) return EXPIRED_TOKEN;
-    const isRevoked = this.isRevoked(principal);
+    const isRevoked = this.isRevoked(principal, token);
     if (isRevoked === undefined) return "isRevoked() failed; see the server's log";
     return isRevoked ? 'the principal is revoked; contact the operator of the cluster' : undefined;
   }
@@ -224,7 +236,7 @@ function toIdentity(claims: Claims): Identity {
     const principal = toPrincipal(claims);
     if (principal.id.startsWith(RESERVED_PREFIX))
       throw new Error(`IDs that start with ${RESERVED_PREFIX} are reserved; choose another one`);
-    return { principal, node: undefined, expiresAtMs: claims.expiresAtMs ?? Infinity };
+    return { principal, node: undefined, expiresAtMs: claims.expiresAtMs ?? Infinity, token: claims.token };
   } catch (cause) {
     throw new RpcError('Unauthenticated', getErrorMessageWithoutCode(cause), { cause });
   }

@@ -4,6 +4,7 @@ import type { JWTPayload, JWTVerifyGetKey, JWTVerifyOptions } from 'jose';
 import { isLoopback } from '../connection.js';
 import type { Secret } from '../credentials.js';
 import { RpcError } from '../errors.js';
+import type { TokenInfo } from './access.js';
 import { type ClusterKeys, deriveKeys, parseSecrets, PIN_PATTERN } from './keys.js';
 
 /** Distinguishes the tokens of a secret from those of other issuers. */
@@ -50,6 +51,8 @@ export async function createToken({
   const { SignJWT } = await loadJose();
   return new SignJWT({ sub: principal.id, roles: principal.roles })
     .setProtectedHeader({ alg: 'HS256', typ: TOKEN_TYPE, kid: pin })
+    .setJti(crypto.randomUUID())
+    .setIssuedAt()
     .setExpirationTime(Math.ceil((Date.now() + ttlMs) / 1_000))
     .sign(tokenKey);
 }
@@ -70,6 +73,7 @@ export interface Claims {
   readonly id: unknown;
   readonly roles: unknown;
   readonly expiresAtMs?: number | undefined;
+  readonly token?: TokenInfo;
 }
 
 /** @throws RpcError `Unauthenticated` */
@@ -183,5 +187,7 @@ function toClaims(payload: JWTPayload, rolesClaim: string): Claims {
   const roles =
     payload[rolesClaim] ??
     rolesClaim.split('.').reduce<unknown>((value, name) => Object(value)[name], payload);
-  return { id: payload.sub, roles: roles ?? [], expiresAtMs: (payload.exp ?? 0) * 1_000 };
+  const { exp = 0, iat, jti, sub } = payload;
+  const token = { id: jti, issuedAtMs: iat === undefined ? undefined : iat * 1_000 };
+  return { id: sub, roles: roles ?? [], expiresAtMs: exp * 1_000, token };
 }

@@ -7,6 +7,7 @@ import {
   type Logger,
   MalformedBytes,
   type Timer,
+  WaitQueue,
 } from '@decoraft/base';
 import { type AcceptedConnection, type ConnectionEvents, FrameBatcher, KeepAlive } from '../connection.js';
 import { RpcError } from '../errors.js';
@@ -28,8 +29,14 @@ import {
 } from '../frames.js';
 import type { AuthenticatedCaller, Identity } from '../security/access.js';
 import type { Authenticator } from '../security/authenticator.js';
+import type { Account } from '../security/quotas.js';
 import type { ConnectionInfo } from '../service.js';
 import { Dispatcher, type ServerScope, SHUTTING_DOWN } from './dispatcher.js';
+
+/** Estimates of work that no handler measures: sockets, TLS, and the verification of a token. */
+const MESSAGE_WORK_MS = 0.05;
+const BYTE_WORK_MS = 10 / (1 << 20);
+const HELLO_WORK_MS = 2;
 
 /**
  * Returns the error to send to the caller. Coded errors are meant for callers. Others may contain paths, queries or
@@ -43,12 +50,17 @@ function toPublicError(thrown: unknown, fullName: string, logger: Logger): Coded
 
 /** Writes the responses of one connection. */
 export class ResponseWriter {
+  /** For failures of handlers, which a caller can repeat. */
+  readonly logger: Logger;
   readonly #sink: FrameSink;
   readonly #maxPayloadBytes: number;
+  readonly #account: Account | undefined;
   readonly #scope: ServerScope;
 
   /** @param maxMessageBytes Largest message that the client accepts. */
-  constructor(sink: FrameSink, maxMessageBytes: number, scope: ServerScope) {
+  constructor(sink: FrameSink, maxMessageBytes: number, scope: ServerScope, account: Account | undefined) {
+    this.logger = account?.logger ?? scope.failureLogger;
+    this.#account = account;
     this.#sink = sink;
     this.#maxPayloadBytes = maxMessageBytes - FRAME_OVERHEAD_BYTES;
     this.#scope = scope;
@@ -64,6 +76,7 @@ export class ResponseWriter {
           'limits.maxMessageBytes',
       );
     }
+    this.#account?.spend(payload.length * BYTE_WORK_MS);
     writePayload(this.#sink, kind, requestId, payload);
   }
 
@@ -87,7 +100,7 @@ export class ResponseWriter {
 
   /** Sends an error thrown by a handler. */
   fail(requestId: number, thrown: unknown, fullName: string): void {
-    const failure = toPublicError(thrown, fullName, this.#scope.logger);
+    const failure = toPublicError(thrown, fullName, this.logger);
     this.#scope.countError(failure.code);
     writePayload(this.#sink, 'fail', requestId, encodeError(failure, this.#maxPayloadBytes));
   }
@@ -116,6 +129,11 @@ export class ServerConnection implements ConnectionEvents {
   #hasEnded = false;
   #identity: Identity | undefined;
   #isAuthenticating = false;
+  /** Set after the hello of a user. */
+  #account: Account | undefined;
+  /** Frames of a user that wait for its quota of work. The connection is paused while there are any. */
+  readonly #inbox = new WaitQueue<Frame>();
+  #isWaiting = false;
   /** Unsent bytes as last reported to the server. */
   #bufferedBytes = 0;
 
@@ -136,6 +154,11 @@ export class ServerConnection implements ConnectionEvents {
     return this.#dispatcher?.isIdle ?? true;
   }
 
+  /** Whether its principal has quotas. */
+  get isOfUser(): boolean {
+    return this.#account !== undefined;
+  }
+
   /** Unsent bytes when data was last written or sent. */
   get bufferedBytes(): number {
     return this.#bufferedBytes;
@@ -145,7 +168,8 @@ export class ServerConnection implements ConnectionEvents {
     if (this.#hasEnded) return;
     this.#keepAlive?.recordActivity();
     try {
-      if (this.#dispatcher)
+      if (this.#account) this.#enqueue(message, this.#account);
+      else if (this.#dispatcher)
         readFrames(message, (frame) => this.#handle(frame, this.#dispatcher), this.#received);
       else this.#handleHello(readHello(message));
     } catch (thrown) {
@@ -159,7 +183,7 @@ export class ServerConnection implements ConnectionEvents {
     if (!this.#congestion) return;
     this.#keepAlive?.recordActivity();
     if (this.#batcher.bufferedBytes * 2 > this.#scope.limits.highWaterBytes) return;
-    this.#connection.resume();
+    if (!this.#isWaiting) this.#connection.resume();
     this.#congestion.resolve();
     this.#congestion = undefined;
   }
@@ -167,6 +191,8 @@ export class ServerConnection implements ConnectionEvents {
   closed(code: number): void {
     if (!this.#hasEnded) this.#finish(`the connection closed with ${code}`);
     this.#countBuffered(0);
+    this.#account?.release('connections');
+    if (this.#dispatcher) this.#scope.openConnections -= 1;
     this.#onClosed();
   }
 
@@ -205,6 +231,43 @@ export class ServerConnection implements ConnectionEvents {
     if (reason !== undefined) this.end(CloseCode.policyViolation, reason);
   }
 
+  #enqueue(message: Uint8Array, account: Account): void {
+    const { messageBytes } = account.quotas;
+    if (message.length > messageBytes)
+      throw new MalformedBytes(`a message of ${message.length} bytes exceeds the quota of ${messageBytes}`);
+    account.measure(() => readFrames(message, (frame) => Boolean(this.#inbox.add(frame)), this.#received));
+    if (!this.#isWaiting) this.#handleInbox(account);
+    account.spend(MESSAGE_WORK_MS + message.length * BYTE_WORK_MS);
+  }
+
+  /** Handles frames as fast as the user's quota allows and its client reads the responses. */
+  #handleInbox(account: Account): void {
+    try {
+      for (let frame = this.#inbox.first; frame && !this.#hasEnded; frame = this.#inbox.first) {
+        const ready = this.#whenWritable();
+        if (ready) return void this.#resumeAfter(ready, account);
+        this.#inbox.shift();
+        this.#keepAlive?.recordActivity();
+        account.measure(this.#handle.bind(this, frame, this.#dispatcher));
+      }
+    } catch (thrown) {
+      this.#reject(thrown);
+    }
+  }
+
+  async #resumeAfter(ready: Promise<void>, account: Account): Promise<void> {
+    this.#isWaiting = true;
+    this.#connection.pause();
+    await ready;
+    this.#isWaiting = false;
+    this.#handleInbox(account);
+    if (!this.#isWaiting && !this.#congestion) this.#connection.resume();
+  }
+
+  #whenWritable(): Promise<void> | undefined {
+    return this.#congestion?.promise ?? this.#account?.whenReady();
+  }
+
   #handleHello(hello: Hello): void {
     const { authenticator } = this.#scope;
     if (!authenticator) return this.#open(hello, undefined);
@@ -219,14 +282,21 @@ export class ServerConnection implements ConnectionEvents {
   /** Handles the first hello, and those that renew the token. */
   async #authenticate(authenticator: Authenticator, hello: Hello): Promise<void> {
     this.#isAuthenticating = true;
+    this.#account?.spend(HELLO_WORK_MS);
     const identity = await authenticator.authenticate(this.#connection, hello.token);
     this.#isAuthenticating = false;
     if (this.#hasEnded) return;
     const previous = this.#identity;
     this.#identity = identity;
     if (!previous) {
-      this.#connection.authenticated?.();
-      this.#open(hello, authenticator.createCaller(identity, this.#info.remoteAddress));
+      const { accounts, limits, openConnections } = this.#scope;
+      const caller = authenticator.createCaller(identity, this.#info.remoteAddress, accounts);
+      const { account } = caller;
+      account?.acquire('connections', 1, { shared: { limit: limits.maxConnections, used: openConnections } });
+      account?.spend(HELLO_WORK_MS);
+      this.#account = account;
+      this.#connection.authenticated?.(account?.quotas.messageBytes ?? Infinity);
+      this.#open(hello, caller);
     } else if (JSON.stringify(previous.principal) === JSON.stringify(identity.principal)) {
       this.#sendHello();
     } else {
@@ -239,20 +309,22 @@ export class ServerConnection implements ConnectionEvents {
     const { clock, limits } = this.#scope;
     const expiresAtMs = this.#identity?.expiresAtMs ?? Infinity;
     const expiresInMs = expiresAtMs === Infinity ? undefined : Math.max(1, expiresAtMs - clock.now());
-    writeHello(this.#batcher, limits, { expiresInMs });
+    const maxMessageBytes = Math.min(limits.maxMessageBytes, this.#account?.quotas.messageBytes ?? Infinity);
+    writeHello(this.#batcher, { ...limits, maxMessageBytes }, { expiresInMs });
     this.#batcher.flush();
   }
 
   #open({ maxMessageBytes }: Hello, caller: AuthenticatedCaller | undefined): void {
     const { clock, limits } = this.#scope;
     this.#helloTimer.cancel();
+    this.#scope.openConnections += 1;
     this.#batcher.limitTo(maxMessageBytes);
     this.#dispatcher = new Dispatcher({
       scope: this.#scope,
       caller,
-      responses: new ResponseWriter(this.#batcher, maxMessageBytes, this.#scope),
+      responses: new ResponseWriter(this.#batcher, maxMessageBytes, this.#scope, caller?.account),
       connection: { ...this.#info, maxResultBytes: maxMessageBytes - FRAME_OVERHEAD_BYTES },
-      whenWritable: () => this.#congestion?.promise,
+      whenWritable: () => this.#whenWritable(),
     });
     this.#keepAlive = new KeepAlive({
       clock,
@@ -308,7 +380,9 @@ export class ServerConnection implements ConnectionEvents {
   #reject(thrown: unknown): void {
     if (thrown instanceof MalformedBytes)
       return this.end(CloseCode.protocolError, getErrorMessageWithoutCode(thrown));
-    this.#scope.logger.log('error', `a connection failed: ${getErrorMessage(thrown)}`, { err: thrown });
+    this.#scope.failureLogger.log('error', `a connection failed: ${getErrorMessage(thrown)}`, {
+      err: thrown,
+    });
     this.end(CloseCode.internalError, 'internal error');
   }
 

@@ -9,8 +9,8 @@ import {
   type Logger,
   MalformedBytes,
   type Principal,
-  type RequestedCall,
   runWithoutContext,
+  type TryAcquireOptions,
 } from '@decoraft/base';
 import { decodeMetadata, type Metadata, NO_METADATA } from '../channel.js';
 import { RpcError } from '../errors.js';
@@ -18,6 +18,7 @@ import type { RequestFrame } from '../frames.js';
 import type { RpcLimits } from '../limits.js';
 import type { AuthenticatedCaller } from '../security/access.js';
 import type { Authenticator } from '../security/authenticator.js';
+import { type Account, type Accounts, withoutReserve } from '../security/quotas.js';
 import type { CallContext, Caller, ConnectionInfo, Method } from '../service.js';
 import type { ResponseWriter } from './connection.js';
 import type { HandlerWrapper } from './rpc-server.js';
@@ -72,34 +73,6 @@ export class IncomingCall implements CallContext {
 /** Carries the error of invalid arguments past `authorize`: after a `SchemaMismatch`, clients try another contract. */
 class InvalidCall extends Error {}
 
-/** Decodes the arguments only if `authorize` reads them. */
-class ServiceCall implements RequestedCall {
-  readonly kind = 'rpc';
-  readonly target: string;
-  readonly method: string;
-  readonly #readArguments: Method['readArguments'];
-  readonly #payload: Uint8Array;
-  #args: readonly unknown[] | undefined;
-  /** Set if the arguments are invalid. */
-  error: unknown;
-
-  constructor({ method, service }: RegisteredMethod, payload: Uint8Array) {
-    this.target = service;
-    this.method = method.name;
-    this.#readArguments = method.readArguments;
-    this.#payload = payload;
-  }
-
-  get args(): readonly unknown[] {
-    try {
-      return (this.#args ??= this.#readArguments?.(this.#payload) ?? [this.#payload]);
-    } catch (thrown) {
-      this.error = thrown;
-      throw thrown;
-    }
-  }
-}
-
 /**
  * A handler keeps running after its caller has cancelled, until it settles. The total number of running handlers may be
  * this many times the limit for pending requests.
@@ -108,14 +81,19 @@ const RUNNING_PER_PENDING = 2;
 
 export const SHUTTING_DOWN = 'the server is shutting down; retry on another one';
 
-/** Limits the running requests of one connection to its share of the server. */
+/** Limits the running requests of one connection, or of all connections of a user, to a share of the server. */
 export class ConnectionLimiter {
   readonly #limiter: FairLimiter;
   readonly #client: LimiterClientId;
+  readonly #options: TryAcquireOptions;
 
-  constructor(limiter: FairLimiter, client: LimiterClientId) {
+  constructor({ limiter, limits }: ServerScope, connection: number, account: Account | undefined) {
+    const { maxServerCallBytes, maxServerCalls } = limits;
     this.#limiter = limiter;
-    this.#client = client;
+    this.#client = account?.id ?? connection;
+    this.#options = {
+      atMost: account && { count: withoutReserve(maxServerCalls), bytes: withoutReserve(maxServerCallBytes) },
+    };
   }
 
   /** Reserves room for a request. Throws `Overloaded` if there is none. */
@@ -129,7 +107,7 @@ export class ConnectionLimiter {
   }
 
   tryAcquire(bytes: number): boolean {
-    return this.#limiter.tryAcquire(this.#client, bytes);
+    return this.#limiter.tryAcquire(this.#client, bytes, this.#options);
   }
 
   release(bytes: number): void {
@@ -151,9 +129,14 @@ export interface ServerScope {
   readonly registry: ServiceRegistry;
   /** `undefined` if the server accepts every client. */
   readonly authenticator: Authenticator | undefined;
+  readonly accounts: Accounts;
   readonly limits: RpcLimits;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Has a rate limit. For failures of callers without an account. */
+  readonly failureLogger: Logger;
+  /** Connections whose hello was accepted, until they have closed. */
+  openConnections: number;
   /** Limits the running requests of all connections. */
   readonly limiter: FairLimiter;
   /** Whether new requests are refused because the server is closing. */
@@ -209,7 +192,7 @@ export class Dispatcher {
     this.#responses = responses;
     this.#connection = connection;
     this.#whenWritable = whenWritable;
-    this.#limiter = new ConnectionLimiter(scope.limiter, connection.id);
+    this.#limiter = new ConnectionLimiter(scope, connection.id, caller?.account);
     this.#requestStreams = new IncomingRequestStreams(this.#limiter, responses);
     this.#deadlines = new DeadlineTimer(scope.clock, (nowMs) => this.#expire(nowMs));
   }
@@ -234,10 +217,10 @@ export class Dispatcher {
           return this.#send(frame);
       }
     } catch (thrown) {
-      if (thrown instanceof InvalidCall)
-        return this.#responses.fail(frame.requestId, thrown.cause, thrown.message);
-      if (!(thrown instanceof RpcError)) throw thrown;
-      if (frame.kind !== 'send') this.#responses.refuse(frame.requestId, thrown);
+      if (!(thrown instanceof RpcError || thrown instanceof InvalidCall)) throw thrown;
+      if (frame.kind === 'send') return;
+      if (thrown instanceof RpcError) this.#responses.refuse(frame.requestId, thrown);
+      else this.#responses.fail(frame.requestId, thrown.cause, thrown.message);
     }
   }
 
@@ -285,7 +268,7 @@ export class Dispatcher {
     checkBelowLimit('calls', this.#calls.size, this.#callCount, this.#scope.limits.maxInFlightCalls);
     const nowMs = this.#scope.clock.monotonicMs();
     const call = this.#createContext(frame, registered, nowMs);
-    const release = this.#acquire(registered, payload.length, nowMs);
+    const release = this.#acquire(registered, call, payload.length, nowMs);
     let result: Uint8Array | Promise<Uint8Array>;
     try {
       result = this.#callHandler(registered, call, () => method.handle(payload, call));
@@ -325,7 +308,7 @@ export class Dispatcher {
     const bytes = frame.payload.length + (acceptsItems ? callerWindowBytes : 0);
     // Clients must finish their items even after the response, so those streams still count.
     if (acceptsItems) checkBelowLimit('streams of items', 0, this.#requestStreams.size, maxStreams);
-    const release = this.#acquire(registered, bytes, nowMs);
+    const release = this.#acquire(registered, call, bytes, nowMs);
     const items = acceptsItems
       ? this.#requestStreams.open(requestId, callerWindowBytes, registered.serviceLimiter)
       : undefined;
@@ -362,14 +345,14 @@ export class Dispatcher {
     const registered = this.#scope.registry.resolve(frame.service, frame.method);
     const { method, fullName } = registered;
     if (method.kind !== 'one-way') throw createWrongKindError('one-way', method.kind, fullName);
+    const call = this.#createContext(frame, registered);
     try {
-      const call = this.#createContext(frame, registered);
       this.#callHandler(registered, call, () => method.handle(frame.payload, call));
     } catch (thrown) {
       // Refusals have their own log, with a rate limit.
       if (thrown instanceof RpcError && thrown.code === 'PermissionDenied') return;
       const message = `the handler of ${fullName} failed: ${getErrorMessage(thrown)}`;
-      this.#scope.logger.log('error', message, { err: thrown });
+      this.#responses.logger.log('error', message, { err: thrown });
     }
   }
 
@@ -388,18 +371,30 @@ export class Dispatcher {
   }
 
   /** Reserves room on the server and in the service. Returns a function that releases it. Throws if there is none. */
-  #acquire({ duration, serviceLimiter }: RegisteredMethod, bytes: number, startedMs: number): () => void {
+  #acquire(
+    { duration, serviceLimiter }: RegisteredMethod,
+    { caller }: IncomingCall,
+    bytes: number,
+    startedMs: number,
+  ): () => void {
     const { clock } = this.#scope;
-    serviceLimiter?.acquire();
+    const account = caller?.account;
+    if (account && caller !== this.#caller) assertReady(account);
+    serviceLimiter?.acquire(account);
+    let isCounted = false;
     try {
+      account?.acquire('calls');
+      isCounted = true;
       this.#limiter.acquire(bytes);
     } catch (refusal) {
-      serviceLimiter?.release(startedMs);
+      if (isCounted) account?.release('calls');
+      serviceLimiter?.release(startedMs, account);
       throw refusal;
     }
     return () => {
       duration?.record(clock.monotonicMs() - startedMs);
-      serviceLimiter?.release(startedMs);
+      serviceLimiter?.release(startedMs, account);
+      account?.release('calls');
       this.#limiter.release(bytes);
     };
   }
@@ -480,15 +475,28 @@ export class Dispatcher {
   }
 }
 
+/** Refuses a forwarded request of a user who must wait: the connection of a node cannot pause for one user. */
+function assertReady(account: Account): void {
+  const retryAfterMs = account.getDelayMs();
+  if (retryAfterMs === 0) return;
+  const message = `${JSON.stringify(account.id)} has used its quota of work; retry in ${retryAfterMs} ms`;
+  throw new RpcError('Overloaded', message, { retryAfterMs });
+}
+
 function createWrongKindError(kind: string, actual: string, fullName: string): RpcError {
   return new RpcError('Unimplemented', `${fullName} is a ${actual} method, but was called as ${kind}`);
 }
 
-function checkMethodAccess(caller: Caller, registered: RegisteredMethod, payload: Uint8Array): void {
-  const call = new ServiceCall(registered, payload);
-  try {
-    caller.checkAccess(registered.method.access, call);
-  } catch (refusal) {
-    throw call.error ? new InvalidCall(registered.fullName, { cause: call.error }) : refusal;
-  }
+function checkMethodAccess(
+  caller: Caller,
+  { fullName, method, service }: RegisteredMethod,
+  payload: Uint8Array,
+): void {
+  caller.checkAccess(method.access, { kind: 'rpc', target: service, method: method.name }, () => {
+    try {
+      return method.readArguments?.(payload) ?? [payload];
+    } catch (cause) {
+      throw new InvalidCall(fullName, { cause });
+    }
+  });
 }

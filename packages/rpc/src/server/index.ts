@@ -10,7 +10,8 @@
  * 5. `websocket-listener.ts`: the only user of Node's HTTP server and `ws`.
  * 6. `http-routes.ts`: plain HTTP on the same port.
  * 7. `../security/`: `server-security.ts` combines TLS (`keys.ts`, `certificates.ts`, `server-tls.ts`, `client-tls.ts`)
- *    and authentication (`authenticator.ts`, `tokens.ts`). `access.ts` decides on every call.
+ *    and authentication (`authenticator.ts`, `tokens.ts`). `access.ts` decides on every call, and `quotas.ts` counts what
+ *    each user costs.
  *
  * Input is never trusted: every length, count and kind is checked before use. Handlers' exceptions end at the dispatcher.
  */
@@ -26,8 +27,14 @@ export type {
   ServiceLimits,
   ServiceOptions,
 } from './service-registry.js';
-export type { Authenticate, Credentials, SecurityOptions } from '../security/authenticator.js';
+export {
+  type Authenticate,
+  type Credentials,
+  hasAuthentication,
+  type SecurityOptions,
+} from '../security/authenticator.js';
 export { createSecret, getPin } from '../security/keys.js';
 export { createToken, type OpenIdOptions, type TokenOptions } from '../security/tokens.js';
-export { AuthenticatedCaller } from '../security/access.js';
+export { type AccessRules, AuthenticatedCaller, type TokenInfo } from '../security/access.js';
+export { DEFAULT_QUOTAS, type Quotas, type QuotasOption } from '../security/quotas.js';
 export { isLocalRequest } from './http-routes.js';

@@ -7,12 +7,14 @@ import {
   noopLogger,
   type Principal,
   systemClock,
+  ThrottledLogger,
 } from '@decoraft/base';
 import type { AcceptedConnection, BoundListener, ConnectionEvents, Dialer, Listener } from '../connection.js';
 import { RpcError } from '../errors.js';
 import { CloseCode } from '../frames.js';
 import { resolveLimits, type RpcLimits } from '../limits.js';
 import type { SecurityOptions } from '../security/authenticator.js';
+import { type Account, Accounts } from '../security/quotas.js';
 import { ServerSecurity } from '../security/server-security.js';
 import type { CertificateLifetime } from '../security/server-tls.js';
 import type { Service } from '../service.js';
@@ -129,6 +131,9 @@ export class RpcServer {
     this.#scope = {
       registry: this.#registry,
       authenticator,
+      accounts: new Accounts(options.quotas, clock, new ThrottledLogger(logger, clock)),
+      failureLogger: new ThrottledLogger(logger, clock),
+      openConnections: 0,
       limits,
       limiter: new FairLimiter({
         maxCount: limits.maxServerCalls,
@@ -172,6 +177,11 @@ export class RpcServer {
   /** Returns the result of the option `isRevoked`; false if there is none, or if it throws. */
   isRevoked(principal: Principal): boolean {
     return this.#security.authenticator?.isRevoked(principal) === true;
+  }
+
+  /** Returns the usage of a principal on this server; `undefined` if it has no quotas. Do not keep it. */
+  getAccount(principal: Principal): Account | undefined {
+    return this.#scope.accounts.get(principal);
   }
 
   /**
@@ -273,6 +283,7 @@ export class RpcServer {
     );
     this.#security.start(() => {
       for (const connection of this.#connections) connection.review();
+      this.#scope.accounts.removeIdle();
     });
     return bound;
   }
@@ -318,12 +329,13 @@ export class RpcServer {
     return accepted;
   }
 
-  /** Above the server-wide limit, closes the connection with the most unsent bytes. */
+  /** Above the server-wide limit, closes the connection with the most unsent bytes: that of a user, if any has some. */
   #countBuffered(bytes: number): void {
     this.#bufferedBytes += bytes;
     if (bytes < 0 || this.#bufferedBytes <= this.#scope.limits.maxServerBufferedBytes) return;
+    const ofUsers = [...this.#connections].filter((each) => each.isOfUser && each.bufferedBytes > 0);
     let slowest: ServerConnection | undefined;
-    for (const connection of this.#connections) {
+    for (const connection of ofUsers.length > 0 ? ofUsers : this.#connections) {
       if (!slowest || connection.bufferedBytes > slowest.bufferedBytes) slowest = connection;
     }
     slowest?.abort('the server has too many unsent bytes, and this connection has the most');

@@ -7,6 +7,7 @@ import {
   unreachable,
 } from '@decoraft/base';
 import { RpcError } from '../errors.js';
+import { type Account, withoutReserve } from '../security/quotas.js';
 import { type CallContext, type Method, methodId, type Service, serviceId } from '../service.js';
 
 /** A request as interceptors see it. */
@@ -200,6 +201,7 @@ export class ServiceLimiter {
   readonly #maxConcurrentCalls: number;
   readonly #clock: Clock;
   #runningCount = 0;
+  readonly #runningByUser = new Map<Account, number>();
   /** Moving average of the handlers' durations: the expected time until a running one finishes. */
   #meanMs = 0;
 
@@ -215,19 +217,29 @@ export class ServiceLimiter {
   /**
    * Counts a new request.
    *
-   * @throws RpcError `Overloaded` with `retryAfterMs` if too many requests are running.
+   * @throws RpcError `Overloaded` with `retryAfterMs` if too many requests are running. A user may not run more than
+   *   are free.
    */
-  acquire(): void {
-    if (this.#runningCount >= this.#maxConcurrentCalls) {
+  acquire(account?: Account): void {
+    const own = account && (this.#runningByUser.get(account) ?? 0);
+    const limit =
+      own === undefined ? this.#maxConcurrentCalls : withoutReserve(this.#maxConcurrentCalls) - own;
+    if (this.#runningCount >= limit) {
       const message = `${this.#runningCount} calls of service '${this.#name}' are running, which is its limit; retry later`;
       const retryAfterMs = Math.round(Math.min(Math.max(this.#meanMs, MIN_RETRY_MS), MAX_RETRY_MS));
       throw new RpcError('Overloaded', message, { retryAfterMs });
     }
     this.#runningCount += 1;
+    if (account) this.#runningByUser.set(account, (own ?? 0) + 1);
   }
 
   /** Call when the handler of a request has settled. */
-  release(startedMs: number): void {
+  release(startedMs: number, account?: Account): void {
+    if (account) {
+      const own = this.#runningByUser.get(account) ?? 0;
+      if (own > 1) this.#runningByUser.set(account, own - 1);
+      else this.#runningByUser.delete(account);
+    }
     this.#runningCount -= 1;
     const tookMs = this.#clock.monotonicMs() - startedMs;
     this.#meanMs += (tookMs - this.#meanMs) * WEIGHT;

@@ -88,6 +88,9 @@ export interface WebSocketListenerOptions {
 
 /** Enough for a hello with a large token. */
 const MAX_UNAUTHENTICATED_BYTES = 65_536;
+/** A chunk may also contain the end of the previous message. */
+const SLACK_BYTES = 262_144;
+const MAX_CONTROL_FRAMES_PER_SECOND = 20;
 /** With Node's default of 511, clients that reconnect together lose packets and wait for a second. */
 const BACKLOG = 4_096;
 
@@ -100,6 +103,9 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
       const { host, port } = parseAddress(address);
       const server = createHttpServer(limits);
       if (options.tls) addTls(server, options.tls);
+      const sockets = new SocketLimit(limits.maxConnections);
+      if (options.authenticates) server.on('connection', (socket: Socket) => sockets.add(socket));
+      else server.maxConnections = limits.maxConnections;
       const warnings = new OriginWarnings(options.logger);
       const webSockets = new WebSocketServer({
         noServer: true,
@@ -130,13 +136,18 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
           return rejectUpgrade(socket, 426, 'This server requires TLS; connect with wss://.\n');
         }
         webSockets.handleUpgrade(request, socket, head, (webSocket) => {
-          const security = options.authenticates && {
+          const remoteAddress = getRemoteAddress(request);
+          const input = options.authenticates && new InputLimit(socket, webSocket);
+          const security = input && {
             certificate: getClientCertificate(request.socket),
-            authenticated: limitBytes(socket),
+            authenticated(maxMessageBytes: number): void {
+              sockets.noteAuthenticated(remoteAddress);
+              input.setMaxMessageBytes(maxMessageBytes);
+            },
           };
           adopt(
             webSocket,
-            getRemoteAddress(request),
+            remoteAddress,
             (connection) => accept(Object.assign(connection, security)),
             options,
           );
@@ -168,15 +179,73 @@ function isPrivate(socket: Socket): boolean {
   return 'encrypted' in socket || isLoopback(socket.remoteAddress?.replace(/^::ffff:/, '') ?? '');
 }
 
-/** Keeps unknown clients from filling the memory with incomplete messages. Returns a function that lifts the limit. */
-function limitBytes(socket: Duplex): () => void {
-  let bytes = 0;
-  const count = (chunk: Buffer): void => {
-    bytes += chunk.length;
-    if (bytes > MAX_UNAUTHENTICATED_BYTES) socket.destroy();
+/** Keeps a client from filling the memory with an incomplete message, and the event loop with control frames. */
+class InputLimit {
+  /** Until the client is authenticated. */
+  #maxBytes = MAX_UNAUTHENTICATED_BYTES;
+  /** Since the last complete message. */
+  #bytes = 0;
+  readonly #socket: Duplex;
+
+  constructor(socket: Duplex, webSocket: WebSocket) {
+    this.#socket = socket;
+    socket.on('data', this.#countChunk);
+    webSocket.on('message', () => (this.#bytes = 0));
+    // Proxies send a few to keep a connection open, and Decoraft's own pings are messages.
+    let controlFrames = 0;
+    let sinceMs = -Infinity;
+    const countControlFrame = (): void => {
+      const nowMs = performance.now();
+      if (nowMs - sinceMs > 1_000) [sinceMs, controlFrames] = [nowMs, 0];
+      if (++controlFrames === MAX_CONTROL_FRAMES_PER_SECOND) webSocket.terminate();
+    };
+    webSocket.on('ping', countControlFrame).on('pong', countControlFrame);
+  }
+
+  setMaxMessageBytes(bytes: number): void {
+    this.#maxBytes = bytes + SLACK_BYTES;
+    if (bytes === Infinity) this.#socket.off('data', this.#countChunk);
+  }
+
+  readonly #countChunk = (chunk: Buffer): void => {
+    this.#bytes += chunk.length;
+    if (this.#bytes > this.#maxBytes) this.#socket.destroy();
   };
-  socket.on('data', count);
-  return () => void socket.off('data', count);
+}
+
+/**
+ * Limits the sockets of a server with authentication. At the limit, the oldest socket that is not authenticated makes
+ * room, so that idle sockets cannot keep nodes and probes out.
+ */
+class SocketLimit {
+  /** By remote address, which is the same for a TLS socket and the socket below it. The oldest first. */
+  readonly #unauthenticated = new Map<string, Socket>();
+  readonly #open = new Set<Socket>();
+  readonly #maxSockets: number;
+
+  constructor(maxSockets: number) {
+    this.#maxSockets = maxSockets;
+  }
+
+  add(socket: Socket): void {
+    const address = getRemoteAddress({ socket });
+    this.#open.add(socket);
+    this.#unauthenticated.set(address, socket);
+    socket.once('close', () => this.#remove(address, socket));
+    if (this.#open.size <= this.#maxSockets) return;
+    const [oldestAddress, oldest] = this.#unauthenticated.entries().next().value!;
+    this.#remove(oldestAddress, oldest);
+    oldest.destroy();
+  }
+
+  noteAuthenticated(address: string): void {
+    this.#unauthenticated.delete(address);
+  }
+
+  #remove(address: string, socket: Socket): void {
+    this.#open.delete(socket);
+    if (this.#unauthenticated.get(address) === socket) this.#unauthenticated.delete(address);
+  }
 }
 
 function createHttpServer(limits: RpcLimits): Server {
@@ -185,7 +254,6 @@ function createHttpServer(limits: RpcLimits): Server {
     requestTimeout: limits.helloTimeoutMs,
     connectionsCheckingInterval: 1_000,
   });
-  server.maxConnections = limits.maxConnections;
   // Pipelined requests would run their handlers although the connection closes after the first response.
   server.maxRequestsPerSocket = 1;
   return server;
@@ -229,7 +297,7 @@ function rejectUpgrade(socket: Duplex, status: number, message: string): void {
   socket.end(lines.join('\r\n'), () => socket.destroy());
 }
 
-function getRemoteAddress({ socket }: IncomingMessage): string {
+function getRemoteAddress({ socket }: Pick<IncomingMessage, 'socket'>): string {
   return formatAddress({ host: socket.remoteAddress ?? 'unknown', port: socket.remotePort ?? 0 });
 }
 

@@ -13,7 +13,10 @@ import { MetricsWriter, PROMETHEUS_CONTENT_TYPE } from './prometheus.js';
 const READY_TIMEOUT_MS = 750;
 /** A write that takes this long hangs. A restart does not help a disk that is only slow. */
 const MAX_FLUSH_MS = 60_000;
-const NEEDS_TOKEN = 'for details, send the header Authorization: Bearer <DECORAFT_MONITOR_TOKEN>\n';
+const NEEDS_TOKEN =
+  'for details, set DECORAFT_MONITOR_TOKEN and send the header Authorization: Bearer <DECORAFT_MONITOR_TOKEN>\n';
+/** IP addresses, and names outside the public DNS. */
+const PRIVATE_HOST = /^(?:[\d.]+|\[.*\]|[^.]*)$|\.(?:internal|local|localhost|svc)$/;
 
 const hash = (text: string): Buffer => createHash('sha256').update(text).digest();
 
@@ -41,7 +44,7 @@ export interface Monitor {
 
 /** Serves `/livez`, `/readyz` and `/metrics` on the port of a server. `startNode` does this by itself. */
 export function addMonitor(options: MonitorOptions): Monitor {
-  const { server, token } = options;
+  const { server } = options;
   const monitor: Monitor = {
     checkLiveness: () => checkLiveness(options),
     checkReadiness: shareWhilePending(() => checkReadiness(options)),
@@ -49,12 +52,12 @@ export function addMonitor(options: MonitorOptions): Monitor {
   };
   const respond = (request: HttpRequest, problems: readonly string[]): HttpResponse => {
     if (problems.length === 0) return { status: 200, body: 'ok\n' };
-    return { status: 503, body: mayRead(request, token) ? `${problems.join('\n')}\n` : NEEDS_TOKEN };
+    return { status: 503, body: mayRead(request, options) ? `${problems.join('\n')}\n` : NEEDS_TOKEN };
   };
   server.route('/livez', (request) => respond(request, monitor.checkLiveness()));
   server.route('/readyz', async (request) => respond(request, await monitor.checkReadiness()));
   server.route('/metrics', async (request): Promise<HttpResponse> => {
-    if (!mayRead(request, token))
+    if (!mayRead(request, options))
       return { status: 401, body: NEEDS_TOKEN, headers: { 'www-authenticate': 'Bearer' } };
     return {
       status: 200,
@@ -65,10 +68,18 @@ export function addMonitor(options: MonitorOptions): Monitor {
   return monitor;
 }
 
-function mayRead({ headers }: HttpRequest, token: string | undefined): boolean {
-  return (
-    token === undefined || timingSafeEqual(hash(String(headers['authorization'])), hash(`Bearer ${token}`))
-  );
+function mayRead(request: HttpRequest, { groups, token }: MonitorOptions): boolean {
+  const { headers, isEncrypted } = request;
+  if (token !== undefined)
+    return timingSafeEqual(hash(String(headers['authorization'])), hash(`Bearer ${token}`));
+  // A web page can make its own public name resolve to this node (DNS rebinding), but cannot change the header.
+  const host = removePort(String(headers['host'] ?? ''));
+  if (isEncrypted || PRIVATE_HOST.test(host)) return true;
+  return [...groups()].some(({ members }) => members.some(({ address }) => removePort(address) === host));
+}
+
+function removePort(address: string): string {
+  return address.replace(/\.?(?::\d+)?$/, '').toLowerCase();
 }
 
 /** Omits the message, which may contain parts of the state. */

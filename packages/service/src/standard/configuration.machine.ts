@@ -37,7 +37,7 @@ interface CountedEvent {
 /** The part of a group's replica that this machine reads. Implemented by `Replica`. */
 export interface KnownReplica {
   readonly machines: { registered(): Iterable<KnownMachine> };
-  readonly sessions: { alive(): Iterable<KnownSession> };
+  readonly sessions: { alive(): Iterable<KnownSession>; ofPrincipal(id: string): readonly KnownSession[] };
   readonly subscriptions: {
     ofSession(session: SessionId): Iterable<{ readonly pendingCount: number }>;
     counts(session?: SessionId): readonly CountedEvent[];
@@ -79,14 +79,15 @@ export class Configuration extends StateMachine {
    * @throws DecoraftError `CommandRejected` with `data.code` `InvalidArgument` for an invalid limit.
    */
   @qry sessions(question: SessionsQuestion = {}): SessionsPage {
-    const { after = 0, limit = PAGE_LIMIT } = question;
+    const { after = 0, limit = PAGE_LIMIT, principal } = question;
     if (!Number.isInteger(limit) || limit < 1 || limit > PAGE_LIMIT) {
       throw new DecoraftError(
         'InvalidArgument',
         `limit must be an integer from 1 to ${PAGE_LIMIT}, got ${limit}`,
       );
     }
-    const alive = [...this.group.replica.sessions.alive()];
+    const { sessions } = this.group.replica;
+    const alive = principal === undefined ? [...sessions.alive()] : sessions.ofPrincipal(principal);
     const following = alive.filter(({ id }) => id > after).toSorted((left, right) => left.id - right.id);
     return {
       count: alive.length,

@@ -14,6 +14,8 @@ export interface HealthOptions {
 
 /** Reports whether the services of a server can be called, for load balancers and startup scripts. */
 export class Health extends RpcService {
+  static override readonly roles = ['*'];
+
   readonly #getStatus: HealthOptions['statusOf'];
   readonly #clock: Clock;
   readonly #overrides = new Map<string, HealthStatus>();

@@ -21,12 +21,14 @@ export interface OperationRecord {
 export interface SessionsQuestion {
   /** Only returns sessions with a higher ID: pass the last ID of the previous page. By default starts with the first. */
   readonly after?: number;
+  /** Only returns the sessions of the principal with this ID. */
+  readonly principal?: string;
   /** Maximum number of sessions, from 1 to 1,000. Default: 1,000. */
   readonly limit?: number;
 }
 
 export interface SessionsPage {
-  /** Number of all sessions of the group. */
+  /** Number of all sessions of the group, or of the selected principal. */
   readonly count: number;
   /** Sorted by ID, which is also the order of their age. */
   readonly sessions: readonly SessionRecord[];

@@ -1,8 +1,10 @@
 import { ByteReader, unreachable } from '@decoraft/base';
 import { DecoraftError } from '@decoraft/protocol';
-import { INTEGRITY, MEMORY_CLASSES, NO_PROTOTYPE, readText, TAG } from './format.js';
+import { INTEGRITY, IS_ARRAY, MEMORY_CLASSES, NO_PROTOTYPE, readText, TAG } from './format.js';
 
 const HEXADECIMAL = /^-?[0-9a-f]+$/;
+/** Stands for every object that is only checked. */
+const DISCARDED = {};
 
 /**
  * Decodes a state written by `encodeState`, into its own memory. Memory use is bounded by a constant multiple of the
@@ -18,7 +20,11 @@ export function decodeState(bytes: Uint8Array): unknown {
 
 /** A container and the number of items left to read; `undefined` before the count is read. */
 type Fill = (
-  | { readonly kind: 'object'; readonly object: Record<string, unknown>; readonly integrity: number }
+  | {
+      readonly kind: 'object' | 'irregular';
+      readonly object: Record<string, unknown>;
+      readonly integrity: number;
+    }
   | { readonly kind: 'array'; readonly array: unknown[]; readonly integrity: number }
   | { readonly kind: 'map'; readonly map: Map<unknown, unknown>; count: number }
   | { readonly kind: 'set'; readonly set: Set<unknown>; count: number }
@@ -38,7 +44,11 @@ export class StateDecoder {
   /** The number of complete containers. */
   #filled = 0;
 
-  constructor(bytes: Uint8Array) {
+  readonly #isCheckOnly: boolean;
+
+  /** @param isCheckOnly Reads everything but leaves the containers empty, which needs far less memory. */
+  constructor(bytes: Uint8Array, isCheckOnly = false) {
+    this.#isCheckOnly = isCheckOnly;
     this.#reader = new ByteReader(bytes);
   }
 
@@ -111,6 +121,13 @@ export class StateDecoder {
         this.#fills.push({ kind: 'object', object, integrity, left: undefined });
         return this.#register(object);
       }
+      case TAG.irregular: {
+        const flags = this.#reader.u8();
+        const object = (flags >= IS_ARRAY ? [] : {}) as Record<string, unknown>;
+        const integrity = flags >= IS_ARRAY ? flags - IS_ARRAY : flags;
+        this.#fills.push({ kind: 'irregular', object, integrity, left: undefined });
+        return this.#register(object);
+      }
       case TAG.array: {
         const array: unknown[] = [];
         this.#fills.push({ kind: 'array', array, integrity: this.#reader.u8(), left: undefined });
@@ -132,7 +149,7 @@ export class StateDecoder {
   }
 
   #register<Value extends object>(value: Value): Value {
-    this.#objects.push(value);
+    this.#objects.push(this.#isCheckOnly ? DISCARDED : value);
     return value;
   }
 
@@ -143,15 +160,23 @@ export class StateDecoder {
         fill.left = left;
         return false;
       }
-      this.#item(fill);
+      if (this.#isCheckOnly) this.#skipItem(fill);
+      else this.#item(fill);
     }
-    finish(fill);
+    if (!this.#isCheckOnly) finish(fill);
     return true;
+  }
+
+  #skipItem({ kind }: Fill): void {
+    if (kind === 'object' || kind === 'irregular') this.#key();
+    if (kind === 'map') this.#value();
+    this.#value();
   }
 
   #item(fill: Fill): void {
     switch (fill.kind) {
       case 'object':
+      case 'irregular':
         return this.#property(fill.object);
       case 'array':
         return void fill.array.push(this.#value());
@@ -212,8 +237,18 @@ export class StateDecoder {
     return item;
   }
 
+  /** Reads what precedes the properties of an irregular object. */
+  #beginIrregular(object: object): void {
+    const prototype = this.#value();
+    if (Array.isArray(object)) object.length = this.#reader.u32();
+    if (prototype === undefined) return void Object.setPrototypeOf(object, Array.prototype);
+    if (typeof prototype !== 'object' || !Reflect.setPrototypeOf(object, prototype))
+      throw corrupted('an object has an invalid prototype');
+  }
+
   /** Reads the number of items, which cannot exceed the number of remaining bytes. */
   #count(fill: Fill): number {
+    if (fill.kind === 'irregular') this.#beginIrregular(fill.object);
     const count = this.#reader.u32();
     if (count > this.#reader.remaining) {
       throw corrupted(`${count} items do not fit into the remaining ${this.#reader.remaining} bytes`);
@@ -227,6 +262,7 @@ export class StateDecoder {
 function finish(fill: Fill): void {
   switch (fill.kind) {
     case 'object':
+    case 'irregular':
       return restrict(fill.object, fill.integrity);
     case 'array':
       return restrict(fill.array, fill.integrity);

@@ -1,8 +1,10 @@
 import { ByteWriter, unreachable } from '@decoraft/base';
 import { DecoraftError } from '@decoraft/protocol';
+import { hasDataPrototype } from '../object-graph.js';
 import {
   type Container,
   INTEGRITY,
+  IS_ARRAY,
   MEMORY_CLASSES,
   NO_PROTOTYPE,
   pathTo,
@@ -63,7 +65,7 @@ const MAX_BYTES = 0xffff_ffff;
 
 /**
  * Encodes a machine's state. Supports primitives (including -0 and NaN), plain objects with or without a prototype,
- * frozen or not, arrays without holes, Map, Set, Date, ArrayBuffer and typed arrays, with shared references and
+ * frozen or not, arrays, Map, Set, Date, ArrayBuffer and typed arrays, with shared references and
  * cycles. The order of keys, entries and elements is part of the state; non-enumerable properties are not.
  *
  * Equal states give equal bytes, whatever their history: objects are numbered in traversal order, and only the
@@ -71,7 +73,7 @@ const MAX_BYTES = 0xffff_ffff;
  *
  * @param where The name of the state in error messages.
  * @throws DecoraftError `InvalidArgument` with the path to a value that is not data: functions, symbols, class
- *   instances, accessors, arrays with holes, two views of the same memory.
+ *   instances, accessors, two views of the same memory.
  */
 export function encodeState(state: unknown, where: string): Uint8Array {
   return new StateEncoder(state, where).next(Infinity) ?? NO_BYTES;
@@ -121,6 +123,8 @@ export class StateEncoder {
   readonly #keys = new Map<string, number>();
   /** Containers whose contents must be written, in order of their numbers. */
   readonly #containers: Container[] = [];
+  /** Containers with the tag `irregular`. */
+  readonly #irregular = new Set<Container>();
   readonly #memories = new SharedBufferViews();
 
   constructor(root: unknown, where: string) {
@@ -193,8 +197,10 @@ export class StateEncoder {
       case Object.prototype:
         return this.#container(TAG.object, value, getIntegrityLevel(value));
       case null:
+        if (Array.isArray(value)) return this.#irregularContainer(value);
         return this.#container(TAG.object, value, getIntegrityLevel(value) + NO_PROTOTYPE);
       case Array.prototype:
+        if (!isDense(value)) return this.#irregularContainer(value);
         return this.#container(TAG.array, value, getIntegrityLevel(value));
       case Map.prototype:
         return this.#container(TAG.map, value);
@@ -204,7 +210,7 @@ export class StateEncoder {
         this.#rejectProperties(value, owner, step);
         return void this.#writer.u8(TAG.date).f64((value as Date).getTime());
       default:
-        return this.#memory(value, owner, step);
+        return hasDataPrototype(value) ? this.#irregularContainer(value) : this.#memory(value, owner, step);
     }
   }
 
@@ -214,7 +220,20 @@ export class StateEncoder {
     this.#containers.push(value);
   }
 
+  #irregularContainer(value: Container): void {
+    this.#irregular.add(value);
+    this.#container(TAG.irregular, value, getIntegrityLevel(value) + (Array.isArray(value) ? IS_ARRAY : 0));
+  }
+
+  #beginIrregular(object: Container): OpenContainer {
+    const prototype: unknown = Object.getPrototypeOf(object);
+    this.#value(prototype === Array.prototype ? undefined : prototype, object, '__proto__');
+    if (Array.isArray(object)) this.#writer.u32(object.length);
+    return this.#beginObject(object);
+  }
+
   #begin(container: Container): OpenContainer {
+    if (this.#irregular.has(container)) return this.#beginIrregular(container);
     if (Array.isArray(container)) return this.#beginArray(container);
     if (container instanceof Map) return this.#beginMap(container as Map<unknown, unknown>);
     if (container instanceof Set) return this.#beginSet(container as Set<unknown>);
@@ -238,14 +257,6 @@ export class StateEncoder {
   }
 
   #beginArray(array: readonly unknown[]): OpenContainer {
-    // Holes and extra properties would be lost. `Object.keys` lists the positions first.
-    const keys = Object.keys(array);
-    if (keys.length !== array.length || (keys.length > 0 && keys.at(-1) !== String(array.length - 1))) {
-      for (let at = 0; at < array.length; at++) {
-        if (!Object.hasOwn(array, at)) this.#reject(array, at, 'is a hole: fill it, or use a Map');
-      }
-      this.#reject(array, 'length', 'belongs to an array with extra properties, which cannot be stored');
-    }
     this.#writer.u32(array.length);
     return { kind: 'array', array, at: 0 };
   }
@@ -376,6 +387,13 @@ export class StateEncoder {
     const path = pathTo(this.#root, owner, step);
     throw new DecoraftError('InvalidArgument', `${this.#where}${path} ${what}`);
   }
+}
+
+/** Whether a value is an array without holes and extra properties. `Object.keys` lists the positions first. */
+function isDense(value: object): boolean {
+  if (!Array.isArray(value)) return false;
+  const keys = Object.keys(value);
+  return keys.length === value.length && (keys.length === 0 || keys.at(-1) === String(value.length - 1));
 }
 
 function getIntegrityLevel(value: object): number {

@@ -31,6 +31,12 @@ export const TAG = {
   knownKey: 15,
   /** Replaces a state by the chunks of a machine that streams, each with its length. */
   stream: 16,
+  /**
+   * An object or array that an assignment with a key from a client has made irregular: `users['__proto__'] = {…}` sets a
+   * prototype, `list[100] = …` leaves holes, and `list[-1] = …` adds a property. Its contents are its prototype
+   * (`undefined` for that of arrays), the length of an array, and its properties.
+   */
+  irregular: 17,
 } as const;
 
 /**
@@ -41,6 +47,9 @@ export const INTEGRITY = { extensible: 0, closed: 1, sealed: 2, frozen: 3 } as c
 
 /** Added to the integrity of a plain object without a prototype. */
 export const NO_PROTOTYPE = 4;
+
+/** Added to the integrity of an irregular array. */
+export const IS_ARRAY = 4;
 
 export type MemoryClass =
   | ArrayBufferConstructor

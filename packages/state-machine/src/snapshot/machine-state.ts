@@ -368,12 +368,13 @@ export function* decodeMachineState(
  * Decodes a state.
  *
  * @param owner The owner of the state, for the error message.
+ * @param isCheckOnly See `StateDecoder`.
  * @throws DecoraftError `Corrupted`
  */
-export function* decodePart(part: Uint8Array, owner: string): Incremental<DecodedPart> {
+export function* decodePart(part: Uint8Array, owner: string, isCheckOnly = false): Incremental<DecodedPart> {
   try {
-    if (part[0] === TAG.stream) return { kind: 'stream', chunks: yield* decodeChunks(part) };
-    return { kind: 'state', state: yield* decodeInPieces(part) };
+    if (part[0] === TAG.stream) return { kind: 'stream', chunks: yield* decodeChunks(part, isCheckOnly) };
+    return { kind: 'state', state: yield* decodeInPieces(part, isCheckOnly) };
   } catch (cause) {
     throw new DecoraftError('Corrupted', `the state of ${owner}: ${getErrorMessageWithoutCode(cause)}`, {
       cause,
@@ -381,18 +382,18 @@ export function* decodePart(part: Uint8Array, owner: string): Incremental<Decode
   }
 }
 
-function* decodeInPieces(bytes: Uint8Array): Incremental<unknown> {
-  const decoder = new StateDecoder(bytes);
+function* decodeInPieces(bytes: Uint8Array, isCheckOnly: boolean): Incremental<unknown> {
+  const decoder = new StateDecoder(bytes, isCheckOnly);
   while (!decoder.read(PIECE_BYTES)) yield;
   return decoder.state;
 }
 
-function* decodeChunks(part: Uint8Array): Incremental<readonly unknown[]> {
+function* decodeChunks(part: Uint8Array, isCheckOnly: boolean): Incremental<readonly unknown[]> {
   const reader = new ByteReader(part);
   reader.u8();
   const chunks: unknown[] = [];
   while (reader.remaining > 0) {
-    chunks.push(yield* decodeInPieces(reader.bytes()));
+    chunks.push(yield* decodeInPieces(reader.bytes(), isCheckOnly));
     yield;
   }
   return chunks;

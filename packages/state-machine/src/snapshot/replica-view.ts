@@ -1,8 +1,22 @@
-import { Hasher128 } from '@decoraft/base';
+import { getErrorMessageWithoutCode, Hasher128 } from '@decoraft/base';
 import { DecoraftError, type MachineHash, type MachineId, MASTER_MACHINE } from '@decoraft/protocol';
 import type { RegisteredMachine } from '../registration.js';
-import { BlockWriter, CHUNK_BYTES, FixedSizeChunker, headBytes, imageEnd, partHead } from './image-stream.js';
-import { type MachineStateSource, openMachineState, type YieldToEventLoop } from './machine-state.js';
+import {
+  BlockWriter,
+  CHUNK_BYTES,
+  FixedSizeChunker,
+  headBytes,
+  imageEnd,
+  partHead,
+  SnapshotReader,
+} from './image-stream.js';
+import {
+  decodePart,
+  type MachineStateSource,
+  openMachineState,
+  runIncrementally,
+  type YieldToEventLoop,
+} from './machine-state.js';
 
 /** The state of one machine in a view. */
 export interface PartView {
@@ -148,6 +162,31 @@ export class ReplicaView {
     for (let chunk = chunks.full() ?? chunks.rest(); chunk; chunk = chunks.full() ?? chunks.rest()) {
       yield { kind: 'chunk', chunk };
     }
+  }
+}
+
+/**
+ * Passes the chunks of a view on, and ends only after it has read them as a restore would. The machines' own `restore()`
+ * methods do not run. Keeps the bytes in memory until then, but no second copy of the state.
+ *
+ * @throws DecoraftError `Internal` if the snapshot could not be restored.
+ */
+export async function* verifySnapshot(
+  chunks: AsyncIterable<Uint8Array>,
+  yieldToEventLoop: YieldToEventLoop,
+): AsyncGenerator<Uint8Array> {
+  try {
+    const reader = new SnapshotReader();
+    for await (const chunk of chunks) {
+      reader.push(chunk);
+      yield chunk;
+    }
+    for (const { machine, state } of reader.end().parts)
+      await runIncrementally(decodePart(state, `the machine with ID ${machine}`, true), yieldToEventLoop);
+  } catch (cause) {
+    if (DecoraftError.from(cause).code !== 'Corrupted') throw cause;
+    const message = `discarded a snapshot that would not restore: ${getErrorMessageWithoutCode(cause)}; report this bug`;
+    throw new DecoraftError('Internal', message, { cause });
   }
 }
 

@@ -16,7 +16,7 @@ type MemberRole = "voter" | "learner" | "joining" | "leaving"
 type SessionRecord = { id: number; principal?: string; timeoutMs: number; keptReplies: number;
   keptReplyBytes: number; subscriptions: number; pendingEvents: number }
 type SessionsPage = { count: number; sessions: SessionRecord[]; hasMore: boolean }
-type SessionsQuestion = { after?: number; limit?: number }
+type SessionsQuestion = { after?: number; principal?: string; limit?: number }
 type SubscriptionCounts = { count: number; events: EventSubscriptions[] }
 type SubscriptionsQuestion = { session?: number }
 `;

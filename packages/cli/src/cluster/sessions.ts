@@ -1,0 +1,114 @@
+import { compareText } from '@decoraft/base';
+import { connect } from '@decoraft/client';
+import { CONFIGURATION_NAME, ConfigurationClient, type SessionRecord } from '@decoraft/service/client';
+import { readCredentials } from '../credentials.js';
+import { formatNumber, formatTable } from '../output.js';
+import { UsageError } from '../run.js';
+import { defineClusterCommand, type Invocation } from './command.js';
+import { withAdmin } from './members.js';
+
+const CONNECT_TIMEOUT_MS = 10_000;
+
+export const sessionsCommand = defineClusterCommand({
+  usage: 'sessions [PRINCIPAL]',
+  description: [
+    'Lists the principals that have sessions, those with the most first. With the ID of one, lists its sessions.',
+  ],
+  options: [['--end', 'End the sessions of the principal, with their subscriptions and locks.']],
+  async run(invocation) {
+    const { options, positionals, report } = invocation;
+    const [principal] = positionals;
+    if (options['end']) return endSessions(invocation);
+    const sessions = await readSessions(invocation, principal);
+    if (principal === undefined) {
+      const totals = sumByPrincipal(sessions);
+      const rows = totals.map((total) => [
+        escape(total.principal),
+        formatNumber(total.sessions),
+        ...formatUsage(total),
+      ]);
+      return report(totals, format(['PRINCIPAL', 'SESSIONS'], rows));
+    }
+    const rows = sessions.map((each) => [
+      String(each.id),
+      formatNumber(each.timeoutMs),
+      ...formatUsage(each),
+    ]);
+    return report(sessions, format(['SESSION', 'TIMEOUT MS'], rows));
+  },
+});
+
+const endSessions = withAdmin(async (admin, { positionals: [principal], report }) => {
+  if (principal === undefined) throw new UsageError('--end needs the ID of a principal');
+  const ended = await admin.endSessions(principal);
+  const next = ended > 0 ? ' It can open new ones until `isRevoked` refuses it.' : '';
+  report({ principal, ended }, [`Ended ${ended} session(s) of ${principal}.${next}`]);
+});
+
+async function readSessions(
+  { addresses, group, terminal, timeoutMs }: Invocation,
+  principal: string | undefined,
+): Promise<readonly SessionRecord[]> {
+  const connectTimeoutMs = Math.min(timeoutMs, CONNECT_TIMEOUT_MS);
+  const cluster = await connect(addresses, {
+    ...readCredentials(terminal),
+    connectTimeoutMs,
+    ...(group && { group }),
+  });
+  try {
+    const options = { consistency: 'linearizable', timeoutMs } as const;
+    const configuration = new ConfigurationClient(cluster, CONFIGURATION_NAME, options);
+    const sessions: SessionRecord[] = [];
+    for (;;) {
+      const after = sessions.at(-1)?.id ?? 0;
+      const page = await configuration.sessions({ after, ...(principal !== undefined && { principal }) });
+      sessions.push(...page.sessions);
+      if (!page.hasMore) return sessions;
+    }
+  } finally {
+    await cluster.close();
+  }
+}
+
+type Usage = Pick<SessionRecord, 'subscriptions' | 'pendingEvents' | 'keptReplyBytes'>;
+
+function sumByPrincipal(sessions: readonly SessionRecord[]) {
+  const totals = new Map<string, Usage & { readonly principal: string; readonly sessions: number }>();
+  for (const { keptReplyBytes, pendingEvents, principal = 'decoraft:anonymous', subscriptions } of sessions) {
+    const total = totals.get(principal);
+    totals.set(principal, {
+      principal,
+      sessions: 1 + (total?.sessions ?? 0),
+      subscriptions: subscriptions + (total?.subscriptions ?? 0),
+      pendingEvents: pendingEvents + (total?.pendingEvents ?? 0),
+      keptReplyBytes: keptReplyBytes + (total?.keptReplyBytes ?? 0),
+    });
+  }
+  return [...totals.values()].toSorted(
+    (left, right) => right.sessions - left.sessions || compareText(left.principal, right.principal),
+  );
+}
+
+/** Users may choose their IDs, and control characters would reach the terminal. */
+function escape(id: string): string {
+  return id.replaceAll(
+    /\p{Control}/gu,
+    (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`,
+  );
+}
+
+function formatUsage({ keptReplyBytes, pendingEvents, subscriptions }: Usage): readonly string[] {
+  return [subscriptions, pendingEvents, keptReplyBytes].map((value) => formatNumber(value));
+}
+
+function format(
+  [first, second]: readonly [string, string],
+  rows: readonly (readonly string[])[],
+): readonly string[] {
+  if (rows.length === 0) return ['No sessions.'];
+  const numbers = [second, 'SUBSCRIPTIONS', 'UNREAD EVENTS', 'REPLY BYTES'];
+  return formatTable(
+    [{ title: first }, ...numbers.map((title) => ({ title, align: 'right' as const }))],
+    rows,
+  );
+}
