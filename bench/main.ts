@@ -36,6 +36,7 @@ code generator. Writes JSON to bench/results/.
   --help  Show this help.
 
 npx tsx bench/security.ts measures the cost of TLS.
+npx tsx bench/hostile.ts measures what honest clients lose while one token attacks.
 npx tsx bench/transactions.ts measures the cost of rolling back commands.
 node --expose-gc --import tsx bench/sessions.ts measures memory and stalls with 10,000 sessions.`;
 

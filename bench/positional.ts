@@ -134,7 +134,7 @@ function createReader(table: OperationTable, name: string) {
   const operation = table.operations.find((each) => each.name === name);
   if (!operation) throw new Error(`no operation ${name}`);
   const called = { operation, types: table.types, where: `bench.${name}` };
-  return (bytes: Uint8Array): readonly unknown[] => readArguments(called, bytes, decodeValue);
+  return (bytes: Uint8Array): readonly unknown[] => readArguments(called, bytes, { decode: decodeValue });
 }
 
 /** Average duration of `run`, repeated for `roundMs`. */

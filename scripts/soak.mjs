@@ -1,5 +1,5 @@
 /**
- * `npm run soak -- --minutes 30 [--seed N] [--nodes 3,5] [--workers 1]`: runs Decoraft's self-test in the simulator,
+ * `npm run soak -- --minutes 30 [--seed N] [--nodes 3,5] [--workers 1] [--hostile]`: runs Decoraft's self-test in the simulator,
  * seed after seed, and prints the totals every minute. Each worker is a separate process; a worker that crashes or
  * hangs counts as a violation.
  */
@@ -15,6 +15,7 @@ const MINUTE_MS = 60_000;
 const RUN_TIMEOUT_MS = 5 * MINUTE_MS;
 /** Runs with the option `stress` take longer. */
 const STRESS_EVERY = 5;
+const HOSTILE_EVERY = 7;
 const MAX_RANDOM_SEED = 2 ** 40;
 
 if (process.env['DECORAFT_SOAK_WORKER']) startWorker();
@@ -37,12 +38,13 @@ async function runSeed(options) {
   }
 }
 
-async function soak({ minutes, nodes, seed, workers }) {
+async function soak({ hostile, minutes, nodes, seed, workers }) {
   const totals = new SimulationTotals();
   const startedMs = performance.now();
   const endMs = startedMs + minutes * MINUTE_MS;
   const state = {
     totals,
+    hostile,
     nodes,
     nextSeed: seed,
     endMs,
@@ -99,11 +101,12 @@ async function runSeeds(state) {
       const seed = state.nextSeed++;
       const nodes = state.nodes[seed % state.nodes.length];
       const stress = seed % STRESS_EVERY === 0;
-      const { message, report } = await runInWorker(child, { seed, nodes, stress });
+      const hostile = state.hostile || seed % HOSTILE_EVERY === 0;
+      const { message, report } = await runInWorker(child, { seed, nodes, stress, hostile });
       state.totals.add(report, message !== undefined);
       if (message === undefined) continue;
       console.log(
-        `VIOLATION, seed ${seed}, ${nodes} nodes${stress ? ', --stress' : ''}, trace hash ${report.traceHash}`,
+        `VIOLATION, seed ${seed}, ${nodes} nodes${stress ? ', --stress' : ''}${hostile ? ', --hostile' : ''}, trace hash ${report.traceHash}`,
       );
       console.log(message);
     }
@@ -145,8 +148,9 @@ function parseOrExit() {
 }
 
 function parse() {
-  const { minutes, nodes, seed, workers } = parseArgs({
+  const { hostile, minutes, nodes, seed, workers } = parseArgs({
     options: {
+      hostile: { type: 'boolean', default: false },
       minutes: { type: 'string', default: '30' },
       seed: { type: 'string', default: String(randomInt(MAX_RANDOM_SEED)) },
       nodes: { type: 'string', default: '3,5' },
@@ -154,6 +158,7 @@ function parse() {
     },
   }).values;
   return {
+    hostile,
     minutes: parseNumber('--minutes', minutes, 0.01, 100_000),
     seed: parseInteger('--seed', seed, 0, Number.MAX_SAFE_INTEGER),
     nodes: nodes.split(',').map((count) => parseInteger('--nodes', count, 1, 9)),

@@ -16,7 +16,7 @@ import { closeAll, later } from './support/later.js';
  * nodes of other versions, argument validation, events in chunks, and the list of pending waits. Raise the limit
  * only for a good reason.
  */
-const GZIP_BUDGET_BYTES = 45_000;
+const GZIP_BUDGET_BYTES = 50_000;
 /** Addresses in the README. The test replaces them by free ports. */
 const README_NODES = /127\.0\.0\.1:210(\d)/g;
 const silent = { log: () => undefined };
@@ -105,7 +105,9 @@ describe('a page in Chromium', () => {
     const { address } = later(
       await startNode({ ...options, machines: { users: new KeyValue() }, origins: [server.origin] }),
     );
-    await page.evaluate(`page.connect(['${address}'], '${await createToken({ secret, id: 'ada' })}')`);
+    await page.evaluate(
+      `page.connect(['${address}'], '${await createToken({ secret, id: 'ada', roles: ['backend'] })}')`,
+    );
     await page.evaluate('page.write(1, 2)');
     expect(await page.evaluate('page.read()')).toBe('2');
     await page.evaluate('page.close()');

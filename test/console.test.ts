@@ -54,11 +54,11 @@ const getStatus = async (url: string, headers?: Record<string, string>) =>
   (await request(url, headers)).resume().statusCode;
 
 describe('access to the console', () => {
-  it('serves one page of at most 60 kB with a strict policy', async () => {
+  it('serves one page of at most 70 kB with a strict policy', async () => {
     const response = await fetch(`http://${(await start()).address}/console`);
     const bytes = Number(response.headers.get('content-length'));
     console.log(`the console: ${(await response.text()).length} characters, ${bytes} bytes compressed`);
-    expect(bytes).toBeLessThanOrEqual(60_000);
+    expect(bytes).toBeLessThanOrEqual(70_000);
     const policy = response.headers.get('content-security-policy');
     expect(policy).toMatch(/^default-src 'none'.*connect-src 'self';.*frame-ancestors 'none'/);
     expect(policy).not.toMatch(/unsafe-|\*|https?:/);
@@ -195,7 +195,8 @@ describe('the console in Chromium', () => {
     }`),
     ).toBeLessThan(0.01);
 
-    const cluster = later(await connect([a.address], { token: await createToken({ secret, id: 'ada' }) }));
+    const token = await createToken({ secret, id: 'ada', roles: ['backend'] });
+    const cluster = later(await connect([a.address], { token }));
     const users = new KeyValueClient(cluster, 'users', PATIENT);
     const leases = new LeasesClient(cluster, 'leases', PATIENT);
     await users.set('name', '<img src=x>');
@@ -234,6 +235,13 @@ describe('the console in Chromium', () => {
     await see(/ada 30 s 0 0.*console.*No subscriptions/);
     await leases.onExpired('printer', () => undefined);
     await see(/ada 30 s 1 0.*leases.onExpired 1/);
+    await fill('[aria-label=Principal]', 'ada');
+    await press('Enter');
+    await see('End its sessions');
+    await click('.toolbar .bad');
+    await click('dialog .primary');
+    await see('No subscriptions');
+    await press('Escape');
     await press('6');
     await see(/in 10 h .* ada leases.expire\("printer"\)/);
     await press('7');

@@ -168,7 +168,7 @@ it('a live query follows changes of its permission and of the token', async () =
       secret,
       logger: noopLogger,
       machines: { users: new KeyValue() },
-      defaultRoles: ['reader'],
+      roles: { 'users.get': ['reader'] },
       authorize: () => isAllowed,
     }),
   );
@@ -200,7 +200,7 @@ it('a live query fails and drops its value when a token expires that cannot be r
   const secret = createSecret();
   let isExpiring = false;
   // Without a pin, the token reaches this function. It expires only after the first value has arrived.
-  const auth = () => ({ id: 'ada', roles: [], expiresAtMs: isExpiring ? 0 : Date.now() + 2_000 });
+  const auth = () => ({ id: 'ada', roles: ['backend'], expiresAtMs: isExpiring ? 0 : Date.now() + 2_000 });
   const options = { id: 'a', dataDir: ':memory:', peers: await freePeers(['a']), logger: noopLogger };
   const { address } = later(
     await startNode({ ...options, secret, auth, machines: { users: new KeyValue() } }),

@@ -61,7 +61,7 @@ export class LiveCluster {
       nodes: 3,
       machines: { visits: () => new Counter() },
       membership: false,
-      authenticates: false,
+      access: undefined,
       settings: {},
       limits: {},
     });

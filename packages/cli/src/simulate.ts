@@ -61,6 +61,7 @@ export function parseArguments(args: readonly string[]): SimulateArguments {
     faults: values.faults === undefined ? undefined : parseFaults(values.faults),
     withoutFaults,
     stress: values.stress,
+    hostile: values.hostile,
   };
   return {
     module,
@@ -89,6 +90,7 @@ function parseOptions(args: readonly string[]) {
         faults: { type: 'string' },
         'without-faults': { type: 'string' },
         stress: { type: 'boolean' },
+        hostile: { type: 'boolean' },
         'no-shrink': { type: 'boolean', default: false },
         trace: { type: 'boolean', default: false },
       },
@@ -228,6 +230,9 @@ function validateModule(path: string, exported: Record<string, unknown>): Simula
     'settings',
     'limits',
     'stress',
+    'hostile',
+    'principals',
+    'access',
     ...NUMERIC_OPTIONS,
   ];
   return Object.fromEntries(
@@ -266,6 +271,7 @@ export function formatReproduceCommand(
     ...(faults === undefined ? [] : [`--faults ${faults}`]),
     ...(options.withoutFaults?.length ? [`--without-faults ${options.withoutFaults.join(',')}`] : []),
     ...(options.stress ? ['--stress'] : []),
+    ...(options.hostile ? ['--hostile'] : []),
     '--no-shrink',
   ].join(' ');
 }
@@ -353,6 +359,7 @@ export const simulateCommand = {
     '  --without-faults N,…   Skip faults by their position in the schedule of one seed.',
     '  --no-shrink            Report a failure as found, without searching for a shorter run.',
     '  --stress               Add commands and events at the size limits, and many timers that are due together.',
+    '  --hostile              Add a client with a valid token that sends extreme numbers, sizes and orders.',
     '  --trace                Print every event.',
     '',
     'Stops at the first failure. Ctrl+C stops it and prints the totals.',

@@ -48,7 +48,7 @@ beforeEach(() => {
     raft: { replicatedIndex: toIndex(0), applied: (at: number) => void reported.push(at) },
     log: new EmptyLog(),
     group: new SlowGroup(new MemberDirectory(), new Replica({ encode: encodeValue, decode: decodeValue })),
-    proposals: { settle: ignore, coveredBySnapshot: ignore },
+    proposals: { settle: ignore, coveredBySnapshot: ignore, getAccount: () => undefined },
     reads: { advance: ignore },
     events: { announce: ignore },
     yieldToEventLoop: () => new Promise((resolve) => turns.push(resolve)),

@@ -129,7 +129,7 @@ describe('forged bytes are rejected with their offset, as by the reference', () 
     const one = takes(schema);
     const bytes = getArguments(one, sent);
     const runs = [
-      () => readArguments({ ...one, where: 'users.run' }, bytes, decodeValue),
+      () => readArguments({ ...one, where: 'users.run' }, bytes, { decode: decodeValue }),
       () => decodePositional(one.operation, types, bytes, 'users.run'),
     ];
     for (const run of runs) {
@@ -145,7 +145,7 @@ describe('forged bytes are rejected with their offset, as by the reference', () 
     const rest = { name: 'others', schema: number, optional: false };
     const one: RandomOperation = { operation: { name: 'run', parameters: [], rest }, types };
     const bytes = getArguments(one, 'f91dcd650000');
-    expect(() => readArguments({ ...one, where: 'users.run' }, bytes, decodeValue)).toThrow(
+    expect(() => readArguments({ ...one, where: 'users.run' }, bytes, { decode: decodeValue })).toThrow(
       '500000000 items declared, 1 bytes left',
     );
   });
@@ -158,19 +158,21 @@ describe('a call with another signature is rejected', () => {
 
   test('with an unknown hash', () => {
     const bytes = encodePositional(one.operation, types, [5])!;
-    expect(readArguments(called, bytes, decodeValue)).toEqual([5]);
+    expect(readArguments(called, bytes, { decode: decodeValue })).toEqual([5]);
     bytes.set([(bytes.at(4) ?? 0) ^ 1], 4);
-    expect(getErrorCode(() => readArguments(called, bytes, decodeValue))).toBe('SchemaMismatch');
+    expect(getErrorCode(() => readArguments(called, bytes, { decode: decodeValue }))).toBe('SchemaMismatch');
   });
 
   test('with positional arguments for an operation without positional encoding', () => {
     const untyped = { ...called, operation: takes({ kind: 'unknown' }).operation };
     const bytes = encodePositional(one.operation, types, [5])!;
-    expect(getErrorCode(() => readArguments(untyped, bytes, decodeValue))).toBe('SchemaMismatch');
-    expect(readArguments(untyped, encodeValue([5]), decodeValue)).toEqual([5]);
+    expect(getErrorCode(() => readArguments(untyped, bytes, { decode: decodeValue }))).toBe('SchemaMismatch');
+    expect(readArguments(untyped, encodeValue([5]), { decode: decodeValue })).toEqual([5]);
   });
 
   test('with a marker but no hash', () => {
-    expect(() => readArguments(called, parseBytes('c10000'), decodeValue)).toThrow('unknown type 0xc1');
+    expect(() => readArguments(called, parseBytes('c10000'), { decode: decodeValue })).toThrow(
+      'unknown type 0xc1',
+    );
   });
 });

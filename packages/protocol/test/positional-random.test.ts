@@ -33,7 +33,7 @@ function expectAlike(random: Random, one: RandomOperation, rounds: number): numb
   const decodeBoth = (bytes: Uint8Array): unknown => {
     const reference = getOutcome(() => decodePositional(operation, types, bytes, 'a.run'));
     expectSame(
-      getOutcome(() => readArguments({ ...one, where: 'a.run' }, bytes, decodeValue)),
+      getOutcome(() => readArguments({ ...one, where: 'a.run' }, bytes, { decode: decodeValue })),
       reference,
     );
     return reference;

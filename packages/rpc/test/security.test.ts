@@ -39,6 +39,7 @@ async function serve(options: Partial<RpcServerOptions> = {}, offsetMs = 0) {
   const server = new RpcServer({
     address: '127.0.0.1:0',
     secret,
+    defaultRoles: ['*'],
     clock,
     logger,
     limits: { ...limits, helloTimeoutMs: 60_000 },
@@ -154,7 +155,7 @@ describe('a secret', () => {
   });
 
   it('never falls back to plain text or to the rights of the secret', async () => {
-    const { address } = await serve({ secret: undefined });
+    const { address } = await serve({ secret: undefined, defaultRoles: undefined });
     await expect(open(address, { secret })).rejects.toThrow('does not use TLS');
     await expect(open(`ws://${address}`, { secret })).rejects.toThrow('not encrypted');
     await expect(open((await serve()).address, { secret, token: () => '' })).rejects.toThrow('non-empty');

@@ -25,7 +25,7 @@ function createGroup(sessions: number, lostId = 0): KnownGroup {
     members: () => MEMBERS,
     replica: {
       machines: { registered: () => [known] },
-      sessions: { alive: () => all.filter(({ timeoutMs }) => timeoutMs > 0) },
+      sessions: { alive: () => all.filter(({ timeoutMs }) => timeoutMs > 0), ofPrincipal: () => [] },
       limits: { current: DEFAULT_GROUP_LIMITS },
       subscriptions: {
         ofSession: (session) => (session === 10 ? [{ pendingCount: 2 }, { pendingCount: 3 }] : []),

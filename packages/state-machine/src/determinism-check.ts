@@ -215,6 +215,8 @@ function compareAt(
   if (Object.getPrototypeOf(first) !== Object.getPrototypeOf(second)) return differ();
   if (known.get(first) === second) return undefined;
   known.set(first, second);
+  // Listing the parts of a megabyte would take seconds.
+  if (first instanceof Uint8Array && areEqualBytes(first, second as Uint8Array)) return undefined;
   // Two invalid dates are equal: both have the time NaN.
   if (first instanceof Date)
     return Object.is(first.getTime(), (second as Date).getTime()) ? undefined : differ();
@@ -233,7 +235,8 @@ function getParts(value: object): readonly (readonly [Step, unknown])[] {
   if (value instanceof Map) return [...(value as Map<unknown, unknown>)].flat().map((part, at) => [at, part]);
   if (value instanceof Set) return [...(value as Set<unknown>)].map((part, at) => [at, part]);
   if (value instanceof ArrayBuffer) return getParts(new Uint8Array(value));
-  if (Array.isArray(value)) return value.map((part: unknown, at) => [at, part]);
+  // Skips holes.
+  if (Array.isArray(value)) return value.flatMap((part: unknown, at) => [[at, part] as const]);
   return Object.entries(value);
 }
 

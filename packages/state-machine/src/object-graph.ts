@@ -125,7 +125,7 @@ export class Checkpoint {
     const objects = new Set([machine]);
     for (const object of objects) {
       const prototype = Reflect.getPrototypeOf(object);
-      const inheritsData = hasDataPrototype(object);
+      const inheritsData = object !== machine && hasDataPrototype(object);
       if (inheritsData) objects.add(prototype!);
       const kind = object === machine || inheritsData ? 'instance' : getKind(object);
       if (kind === 'opaque') this.hasOpaqueObjects ||= !isEvent(object);

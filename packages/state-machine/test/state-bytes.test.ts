@@ -65,6 +65,19 @@ describe('a state can be decoded from its bytes', () => {
     expect(state.data.buffer.byteLength).toBe(3);
   });
 
+  // An index or a key from a client is enough to make these: `list[at] = value`, `object[key] = value`.
+  it.each<[string, object]>([
+    ['a hole', Object.assign([], { 0: 'a', 2: 'c' })],
+    ['the largest index', Object.assign([], { [2 ** 32 - 2]: 'last' })],
+    ['a negative and a fractional index', Object.assign(['a'], { '-1': 'b', 0.5: 'c' })],
+    ['a hole hidden by a property', Object.assign([], { 1: 'b', x: 1 })],
+    ['data as a prototype', Object.assign({}, JSON.parse('{"__proto__": {"polluted": true}, "own": 1}'))],
+  ])('with %s', (_, state) => {
+    const restored = copy(state);
+    expect(Object.getOwnPropertyDescriptors(restored)).toEqual(Object.getOwnPropertyDescriptors(state));
+    expect(Object.getPrototypeOf(restored)).toEqual(Object.getPrototypeOf(state));
+  });
+
   it('with __proto__ as an ordinary key', () => {
     const state = copy(JSON.parse('{"__proto__": {"polluted": true}}') as Record<string, unknown>);
     expect(Object.keys(state)).toEqual(['__proto__']);
@@ -147,8 +160,6 @@ class Point {
 
 describe('a value that is not data is rejected with its path', () => {
   const shared = new Uint8Array(8);
-  const holed = [1];
-  holed[2] = 3;
   const cyclic: Record<string, unknown> = {};
   cyclic['self'] = { up: cyclic, bad: () => 1 };
   it.each<[string, unknown, string]>([
@@ -176,13 +187,6 @@ describe('a value that is not data is rejected with its path', () => {
     ['an error', { last: new Error('x') }, 'things.last holds an instance of Error'],
     ['a Buffer', { data: Buffer.from('x') }, 'things.data holds an instance of Buffer'],
     ['a subclass of Map', new (class Index extends Map {})(), 'things holds an instance of Index'],
-    ['a hole', { list: holed }, 'things.list[1] is a hole'],
-    [
-      'a hole hidden by a property',
-      { list: Object.assign(holed.slice(), { x: 1 }) },
-      'things.list[1] is a hole',
-    ],
-    ['an array with properties', { found: /b/.exec('abc') }, 'things.found.length belongs to an array with'],
     [
       'a map with properties',
       { map: Object.assign(new Map(), { x: 1 }) },

@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process';
 import { mkdtemp, open, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -61,12 +60,15 @@ describe('the lock', () => {
     await locks[0]?.value.release();
   });
 
-  it('works through the program flock, or says that it is missing', async () => {
-    const [one, other] = [await open(join(directory, 'lock'), 'w'), await open(join(directory, 'lock'), 'w')];
-    const lockBoth = () => [one, other].map(({ fd }) => tryLockWithProgram(fd, 'exclusive'));
-    if (spawnSync('flock').error) expect(lockBoth).toThrow('install one of them');
-    else expect(lockBoth()).toEqual([true, false]);
-    await Promise.all([one.close(), other.close()]);
+  // A bundle has only the program, and an installed package also has the library.
+  it.runIf(process.platform === 'linux')('excludes a process that has only the program flock', async () => {
+    const bundled = await open(join(directory, 'lock'), 'w');
+    const lock = await lockDirectory(directory);
+    expect(await tryLockWithProgram(bundled.fd, 'exclusive')).toBe(false);
+    await lock.release();
+    expect(await tryLockWithProgram(bundled.fd, 'exclusive')).toBe(true);
+    await expect(lockDirectory(directory)).rejects.toMatchObject({ code: 'Unavailable' });
+    await bundled.close();
   });
 });
 

@@ -3,7 +3,7 @@ import type { HostSettings } from '@decoraft/host';
 import type { RpcLimits } from '@decoraft/rpc';
 import type { JoinOptions } from '@decoraft/server';
 import { SimulatedNetwork } from './network.js';
-import type { Machines, NodeProbe } from './options.js';
+import type { AccessOptions, Machines, NodeProbe } from './options.js';
 import {
   type EventOwner,
   type MachineClock,
@@ -103,8 +103,8 @@ export interface ClusterOptions {
   readonly randomness: Randomness;
   readonly machines: Machines;
   readonly membership: boolean;
-  /** Whether clients need a token: their principal as JSON. */
-  readonly authenticates: boolean;
+  /** If set, clients need a token: their principal as JSON. */
+  readonly access: AccessOptions | undefined;
   readonly settings: Partial<HostSettings>;
   readonly limits: Partial<RpcLimits>;
   readonly nodes: number;

@@ -4,6 +4,7 @@ import { DEFAULT_SETTINGS, type HostSettings } from '@decoraft/host';
 import { DecoraftError } from '@decoraft/protocol';
 import type { Message } from '@decoraft/raft';
 import { decodeValue, encodeValue, type RpcLimits } from '@decoraft/rpc';
+import type { SecurityOptions } from '@decoraft/rpc/server';
 import type { RaftService } from '@decoraft/server';
 import { Replica, type StateMachine } from '@decoraft/state-machine';
 import type { Operation } from './checkers/history.js';
@@ -89,6 +90,8 @@ export interface WorkloadContext {
 /** One round of work of one client. Called repeatedly, by several clients at once. */
 export type Workload = (context: WorkloadContext) => Promise<void>;
 
+export type AccessOptions = Pick<SecurityOptions, 'authorize' | 'defaultRoles' | 'quotas' | 'roles'>;
+
 export interface SimulationOptions {
   readonly machines: Machines;
   readonly workload: Workload;
@@ -110,6 +113,14 @@ export interface SimulationOptions {
    * TLS is not simulated. By default, all clients are anonymous and may call everything.
    */
   readonly principals?: readonly Principal[];
+  /** The rules of the nodes for these principals, as in `startNode`. */
+  readonly access?: AccessOptions;
+  /**
+   * Adds a client with a valid token that sends extreme numbers, sizes and orders to all nodes. It calls a machine of
+   * its own, not yours. The other clients must still make progress, and every snapshot and backup must restore to the
+   * same state. Without `principals`, they have the role `admin`. False by default.
+   */
+  readonly hostile?: boolean;
   /**
    * Number of clients that reach only one node, as behind a load balancer. That node must serve them even as a
    * follower. The first client is tied to the first node, the second to the second, and so on. 0 by default.
@@ -173,6 +184,7 @@ export function checkOptions(options: SimulationOptions): void {
   const {
     checks,
     faults,
+    hostile,
     lastRound,
     limits,
     machines,
@@ -202,7 +214,7 @@ export function checkOptions(options: SimulationOptions): void {
     'a function',
     lastRound,
   );
-  for (const [name, value] of Object.entries({ membership, stress }))
+  for (const [name, value] of Object.entries({ hostile, membership, stress }))
     assertOption(value === undefined || typeof value === 'boolean', name, 'true or false', value);
   assertOption(checks === undefined || areFunctions(checks), 'checks', 'an array of functions', checks);
   assertOption(onEvent === undefined || typeof onEvent === 'function', 'onEvent', 'a function', onEvent);
@@ -215,6 +227,9 @@ export function checkOptions(options: SimulationOptions): void {
   );
   checkSettings(settings);
   checkPrincipals(options.principals);
+  const { access, principals = [] } = options;
+  const isApplicable = isRecord(access) && (principals.length > 0 || hostile === true);
+  assertOption(access === undefined || isApplicable, 'access', 'an object, and needs principals', access);
   assertOption(limits === undefined || isRecord(limits), 'limits', 'an object', limits);
   const areFaultIds =
     withoutFaults === undefined || (Array.isArray(withoutFaults) && withoutFaults.every(isFaultId));

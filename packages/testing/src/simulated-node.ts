@@ -8,7 +8,7 @@ import { commandDiffered } from './built-in-checks.js';
 import { PROBE, ProgressProbe } from './client-monitor.js';
 import type { World } from './cluster.js';
 import { NodeDisk } from './node-disk.js';
-import type { Machines } from './options.js';
+import type { AccessOptions, Machines } from './options.js';
 import { integerBetween, MachineClock, type Randomness } from './scheduler.js';
 import type { SimulatedProcess } from './simulated-process.js';
 
@@ -31,8 +31,8 @@ export interface NodeOptions {
   readonly join?: JoinOptions & { readonly seeds: readonly string[] };
   readonly machines: Machines;
   readonly membership: boolean;
-  /** Whether clients need a token: their principal as JSON. */
-  readonly authenticates: boolean;
+  /** If set, clients need a token: their principal as JSON. */
+  readonly access: AccessOptions | undefined;
   readonly settings: Partial<HostSettings>;
   readonly limits: Partial<RpcLimits>;
   readonly randomness: Randomness;
@@ -202,7 +202,7 @@ export class SimulatedNode {
   }
 
   async #run(life: Life): Promise<void> {
-    const { address, id, join, membership, peers, settings, world } = this.#options;
+    const { access, address, id, join, membership, peers, settings, world } = this.#options;
     const { machines, process } = life;
     const ended = (error: unknown): void => {
       if (this.#life !== life) return;
@@ -228,7 +228,7 @@ export class SimulatedNode {
           limits: this.#limits,
           listen: address,
           onFatal: ended,
-          ...(this.#options.authenticates && { auth: ({ token = '' }) => JSON.parse(token) as Principal }),
+          ...(access && { ...access, auth: ({ token = '' }) => JSON.parse(token) as Principal }),
           ...(join && { join }),
         },
         {

@@ -1,10 +1,12 @@
 import { CodedError, type Random } from '@decoraft/base';
 import { DEFAULT_SETTINGS, type HostSettings } from '@decoraft/host';
 import { createEqualStateCheck, createRaftCheck, readRaftMessages } from './built-in-checks.js';
+import { StateHashes } from './checkers/client-guarantees.js';
 import { HistoryRecorder } from './checkers/history.js';
 import { createProbe, SimulatedCluster, World } from './cluster.js';
 import type { FaultKind } from './faults/fault.js';
 import { drawSchedule, drawWeights, FaultInjector, type PlannedFault } from './faults/schedule.js';
+import { addHostile, createHostileCheck, HostileClient } from './hostile/index.js';
 import { Maintenance } from './maintenance.js';
 import { Operator } from './operator.js';
 import type { Check, NodeProbe, SimulationOptions } from './options.js';
@@ -49,6 +51,7 @@ export class Simulation {
   readonly #cluster: SimulatedCluster;
   readonly #operator: Operator;
   readonly #clients: readonly SimulatedClient[];
+  readonly #hostile: HostileClient | undefined;
   readonly #faultInjector: FaultInjector;
   readonly #history: HistoryRecorder;
   readonly #checks: readonly Check[];
@@ -58,7 +61,8 @@ export class Simulation {
   #stateHash: string | undefined;
 
   constructor(given: SimulationOptions) {
-    const options = given.stress ? addStress(given) : given;
+    const stressed = given.stress ? addStress(given) : given;
+    const options = given.hostile ? addHostile(stressed) : stressed;
     const { checks = [], clients = DEFAULT_CLIENTS, nodes = DEFAULT_NODES, seed = 1 } = options;
     const { lastRound, thinkMs = DEFAULT_THINK_MS, tiedClients = 0, workload } = options;
     this.#options = options;
@@ -74,7 +78,7 @@ export class Simulation {
       world,
       randomness,
       machines,
-      authenticates: principals.length > 0,
+      access: principals.length > 0 ? (options.access ?? {}) : undefined,
       membership,
       settings,
       limits,
@@ -116,7 +120,14 @@ export class Simulation {
       settings: { ...DEFAULT_SETTINGS, ...settings },
       until: (isDone) => this.#until(isDone),
     });
-    this.#checks = [createEqualStateCheck(options), createRaftCheck(), ...checks.map((create) => create())];
+    const hashes = new StateHashes();
+    this.#hostile = options.hostile ? new HostileClient(world, this.#cluster, randomness) : undefined;
+    this.#checks = [
+      createEqualStateCheck(options, hashes),
+      createRaftCheck(),
+      ...(options.hostile ? [createHostileCheck(world, this.#cluster, hashes)] : []),
+      ...checks.map((create) => create()),
+    ];
     this.#observeMessages();
     const weights = drawWeights(randomness.fork('swarm'), options.faults);
     this.#faults = this.#drawFaults(randomness, weights);
@@ -147,6 +158,7 @@ export class Simulation {
     try {
       this.#cluster.startAll();
       for (const client of this.#clients) client.start();
+      this.#hostile?.start();
       await this.#runPeriods();
       for (const deployment of this.#options.deployments ?? []) await this.#maintenance.deploy(deployment);
       await this.#recover();
@@ -244,6 +256,7 @@ export class Simulation {
     const { healingMs = DEFAULT_HEALING_MS } = this.#options;
     const limitMs = this.#world.nowMs + healingMs;
     for (const client of this.#clients) client.stop();
+    this.#hostile?.stop();
     await this.#waitFor(limitMs, 'every client has stopped', () =>
       this.#clients.every((client) => client.isStopped),
     );

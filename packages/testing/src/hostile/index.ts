@@ -1,0 +1,35 @@
+/**
+ * # The hostile client
+ *
+ * The option `hostile` adds a user that holds a valid token and follows no rules, while the honest clients must make
+ * progress. `messages.ts` draws its messages, `client.ts` sends them, `target.ts` is the machine that it may call, and
+ * `check.ts` says what it must not achieve.
+ *
+ * Not simulated: the time that requests take, and TLS. `bench/hostile.ts` attacks real processes.
+ */
+import type { Machines, SimulationOptions } from '../options.js';
+import { HOSTILE, HOSTILE_QUOTAS } from './client.js';
+import { TARGET, Target } from './target.js';
+
+export { createHostileCheck } from './check.js';
+export { HostileClient } from './client.js';
+
+/** Adds authentication, the target machine and the quotas of the hostile client to the user's options. */
+export function addHostile(options: SimulationOptions): SimulationOptions {
+  const { access = {}, deployments = [], principals = [] } = options;
+  const { quotas } = access;
+  const addTarget = (machines: Machines): Machines => ({ ...machines, [TARGET]: () => new Target() });
+  return {
+    ...options,
+    machines: addTarget(options.machines),
+    deployments: deployments.map((each) => ({ ...each, machines: addTarget(each.machines) })),
+    principals: principals.length > 0 ? principals : [{ id: 'backend', roles: ['admin'] }],
+    access: {
+      ...access,
+      quotas: (principal) => {
+        if (principal.id === HOSTILE.id) return HOSTILE_QUOTAS;
+        return typeof quotas === 'function' ? quotas(principal) : quotas;
+      },
+    },
+  };
+}
