@@ -75,8 +75,9 @@ it('changes the leader and the members of a secured cluster through one address'
   await eventually('upgrades release --json').toBe('0: {"upgradesHeld":false}');
   await expect.poll(() => a?.raft.areUpgradesHeld, PATIENT).toBe(false);
 
+  await eventually('status').toContain('survives the failure of 1 more voter');
   await c?.close();
-  await eventually('status').toMatch(/^1: .*\nc .*unreachable.*Degraded/s);
+  await eventually('status').toMatch(/^1: .*\nc .*unreachable.*cannot survive a failure.*Degraded/s);
   await eventually('transfer c').toMatch(/^1: .*choose one of a, b/);
   await eventually('remove b').toMatch(/^1: .*first repair or remove c, or pass --force/);
   await eventually('remove x').toMatch(/^1: .*NotFound.*decoraft status/s);

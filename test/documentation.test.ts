@@ -1,6 +1,7 @@
 import { DEFAULT_SETTINGS } from '@decoraft/host';
 import { DEFAULT_GROUP_LIMITS } from '@decoraft/protocol';
 import { defaultLimits } from '@decoraft/rpc';
+import { DEFAULT_QUOTAS } from '@decoraft/rpc/server';
 import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
@@ -44,14 +45,15 @@ describe('the documentation', () => {
     );
   });
 
-  it('lists every setting and limit with its default', () => {
-    const page = PAGES.get('docs/reference/options.md') ?? '';
-    const wrong = Object.entries({ ...DEFAULT_SETTINGS, ...DEFAULT_GROUP_LIMITS, ...defaultLimits }).filter(
-      ([name, value]) => {
-        const row = new RegExp(`^\\| \`${name}\`[^|]*\\|([^|]*)\\|`, 'm').exec(page)?.[1] ?? '';
-        return toValue(row) !== value;
-      },
-    );
+  it.each([
+    ['docs/reference/options.md', { ...DEFAULT_SETTINGS, ...DEFAULT_GROUP_LIMITS, ...defaultLimits }],
+    ['docs/concepts/quotas.md', DEFAULT_QUOTAS],
+  ])('lists every setting and limit with its default: %s', (path, defaults) => {
+    const page = PAGES.get(path) ?? '';
+    const wrong = Object.entries(defaults).filter(([name, value]) => {
+      const row = new RegExp(`^\\| \`${name}\`[^|]*\\|([^|]*)\\|`, 'm').exec(page)?.[1] ?? '';
+      return toValue(row) !== value;
+    });
     expect(wrong).toEqual([]);
   });
 });

@@ -99,6 +99,12 @@ describe('whatever a user sends, the state can be stored', () => {
     expect(await profiles.show('name')).toBe('"m"');
   });
 
+  it('rolls such a prototype back if the command throws', async () => {
+    const { profiles } = await (await start()).signIn('mallory');
+    await expect(profiles.update('__proto__', { name: 'nobody' })).rejects.toThrow('reserved');
+    expect(await profiles.show('name')).toBe('null');
+  });
+
   it('keeps the log and fails the backup if a snapshot would not restore', async () => {
     const { address, cluster, raft, signIn } = await start({ settings: { snapshotTailEntries: 0 } });
     await (await signIn('ada')).profiles.update('ada', { name: 'Ada' });
@@ -228,6 +234,20 @@ describe('one user cannot take', () => {
     expect(await run('mallory', '--end')).toContain('Ended 5 session(s) of mallory');
     expect(await listSessions('ada')).toHaveLength(1);
     expect(await profiles.take(1)).toHaveLength(1);
+  });
+
+  it('more sessions through followers than through the leader', async () => {
+    const cluster = new SecureCluster();
+    onTestFinished(() => cluster.close());
+    await cluster.startAll({ machines: createMachines(), quotas: { sessions: 2 } });
+    const token = await cluster.createToken('mallory');
+    const follower = [...cluster.nodes.values()].find(({ raft }) => !raft.isLeader)!;
+    const channel = await openChannel(follower.address, { token, connectTimeoutMs: 60_000 });
+    onTestFinished(() => channel.close());
+    // The first requests may find no connection to the leader.
+    await expect
+      .poll(() => new RawUser(channel).openSession().catch(String), POLL)
+      .toMatch('"mallory" would exceed its quota of 2 sessions');
   });
 
   it('the reserve of the backend, even with many tokens', async () => {

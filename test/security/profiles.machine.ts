@@ -20,6 +20,7 @@ export class Profiles extends StateMachine {
 
   @cmd update(user: string, patch: Patch): void {
     this.byUser[user] = Object.assign({ credits: 0 }, patch);
+    if (patch.name === 'nobody') throw new Error('this name is reserved');
   }
 
   @cmd post(topic: string, bytes: number): void {

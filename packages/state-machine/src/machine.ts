@@ -85,7 +85,7 @@ export let setRunning: (machine: StateMachine, running: Running | undefined) => 
  * it, and `@sub` fields are events.
  *
  * Snapshots contain all own enumerable fields except events and `@derived` fields. They can hold any data:
- * primitives, plain objects, arrays without holes, Map, Set, Date, bigint, ArrayBuffer and typed arrays, including
+ * primitives, plain objects, arrays, Map, Set, Date, bigint, ArrayBuffer and typed arrays, including
  * shared references and cycles. Other values (functions, class instances, promises) are rejected by the generator and
  * again at registration. So are fields whose names start with `#`, which snapshots cannot read: use `private`
  * instead, or write your own {@link snapshot}.
