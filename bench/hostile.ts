@@ -56,7 +56,7 @@ try {
   console.table([before, ...attack, after].map(rounded));
   console.log('rounds of each attack:', await attacking);
   for (const name of ['backendPerSecond', 'userPerSecond'] as const) {
-    const share = (attack[0]![name] + attack[1]![name]) / (before[name] + after[name]);
+    const share = (attack[0][name] + attack[1][name]) / (before[name] + after[name]);
     console.log(`${name} during the attack: ${share.toFixed(2)} of that before and after`);
   }
   console.log(`log lines of all nodes: ${cluster.output.split('\n').length}`);

@@ -177,8 +177,8 @@ describe('three nodes with a secret', () => {
     const events = vault.onWritten('any');
     await events.ready;
     revoked.add('mallory');
-    await expect(readFirst(events)).rejects.toThrow('Unauthenticated: the principal is revoked');
-    await expect(vault.write('a', 'b')).rejects.toThrow('the principal is revoked');
+    await expect(readFirst(events)).rejects.toThrow(/Unauthenticated: .* is revoked/);
+    await expect(vault.write('a', 'b')).rejects.toThrow('is revoked');
   });
 
   it('refuse the session of another principal', async () => {

@@ -9,11 +9,12 @@ import {
   type SessionId,
   type SubscriptionId,
 } from '@decoraft/protocol';
-import { openChannel, webSocketDialer } from '@decoraft/rpc';
+import { callFunction, encodeValue, methodId, openChannel, serviceId, webSocketDialer } from '@decoraft/rpc';
+import { HEALTH_SERVICE } from '@decoraft/service/standard';
 import { Replica } from '@decoraft/state-machine';
 import { DecoraftError, type Principal } from 'decoraft';
 import { CONFIGURATION_NAME, ConfigurationClient } from 'decoraft/client';
-import { type NodeOptions, restoreBackup, takeBackup, type TokenInfo } from 'decoraft/server';
+import { createToken, type NodeOptions, restoreBackup, takeBackup, type TokenInfo } from 'decoraft/server';
 import { once } from 'node:events';
 import { get } from 'node:http';
 import { connect as connectSocket } from 'node:net';
@@ -128,8 +129,8 @@ describe('a user may call', () => {
     const { client: backend } = await cluster.connect({ secret: cluster.secret });
     await new ReplicatedMapClient(backend, 'map', PATIENT).set('sid', 'ada');
     const map = new ReplicatedMapClient((await signIn('mallory')).client, 'map', PATIENT);
-    await expect(map.set('sid', 'mallory')).rejects.toThrow("write @cmd({ roles: ['*'] })");
-    await expect(map.get('sid')).rejects.toThrow("pass roles: { 'map.get': ['*'] } to startNode");
+    await expect(map.set('sid', 'mallory')).rejects.toThrow("write @cmd({ roles: ['ROLE'] })");
+    await expect(map.get('sid')).rejects.toThrow("pass roles: { 'map.get': ['ROLE'] } to startNode");
   });
 
   it('what the option roles allows: a method before its declaration, a machine after it', async () => {
@@ -143,6 +144,17 @@ describe('a user may call', () => {
     await expect(editor.profiles.take(1)).rejects.toThrow('it needs the role admin');
     await expect(editor.profiles.report({ op: 'is', value: '' })).rejects.toThrow('the role analyst');
     expect(await guest.profiles.show('nobody')).toBe('null');
+  });
+
+  it('nothing through a key of roles that has no effect, and the node warns of it', async () => {
+    const { cluster } = await start({
+      roles: { map: [], 'map.get': [], 'map.gett': [], mapp: [], profiles: [] },
+    });
+    expect(cluster.log.match(/^roles.* has no effect: \w+ \w+/gm)).toEqual([
+      "roles['map.gett'] has no effect: use one",
+      "roles['mapp'] has no effect: this node",
+      "roles['profiles'] has no effect: all its",
+    ]);
   });
 
   it('no event after authorize() has changed its mind', async () => {
@@ -186,6 +198,32 @@ describe('the work of a request', () => {
     expect(outcome).toMatchObject({ message: expect.stringMatching(/items\[0\]\.op\) must be/) });
   });
 
+  it('ends early for numbers that collide as the keys of a Set, in machines and services', async () => {
+    const { dial } = await start();
+    const colliding = new Set(Array.from({ length: 1_100 }, (_, at) => BigInt(at) << 64n));
+    const [user, admin] = [await dial(), await dial('root', 'admin')];
+    const call = toCall('profiles', 'take', colliding);
+    const propose = async (caller: RawUser) =>
+      caller.propose({ kind: 'command', origin: firstOf(await caller.openSession()), calls: [call] });
+    const message = 'may have 1000 numbers as keys';
+    await expect(propose(user)).rejects.toThrow(message);
+    await expect(propose(admin)).rejects.not.toThrow(message);
+    expect((await user.query(toCall('profiles', 'show', colliding))).outcome).toMatchObject({
+      message: expect.stringContaining(message),
+    });
+    await expect(callFunction(user.channel, HEALTH_SERVICE, 'check', [colliding])).rejects.toThrow(message);
+  });
+
+  it('ends with its connection, even for a watch of a status that never changes', async () => {
+    const { dial } = await start({ quotas: { calls: 1 } });
+    const [first, second] = [await dial(), await dial()];
+    const statuses = first.channel.stream(serviceId(HEALTH_SERVICE), methodId('watch'), encodeValue([]));
+    await statuses[Symbol.asyncIterator]().next();
+    await expect(second.openSession()).rejects.toThrow('quota of 1 calls');
+    first.channel.close();
+    await expect.poll(() => second.openSession(), POLL).toBeGreaterThan(0);
+  });
+
   it('ends early for a stream of 50,000 unknown subscriptions', async () => {
     const user = await (await start()).dial();
     const position = { index: 0, ordinal: 0 };
@@ -220,7 +258,10 @@ describe('one user cannot take', () => {
     await Promise.allSettled(Array.from({ length: 200 }, () => user.openSession()));
     expect((await listSessions()).map(({ timeoutMs }) => timeoutMs)).toEqual(Array(5).fill(600_000));
     const { profiles } = await signIn('mallory');
-    await expect(profiles.take(1)).rejects.toThrow('"mallory" would exceed its quota of 5 sessions');
+    await expect(profiles.take(1)).rejects.toMatchObject({
+      message: expect.stringContaining('"mallory" would exceed its quota of 5 sessions'),
+      data: { quota: 'sessions' },
+    });
     await (await signIn('ada')).profiles.take(1);
 
     stubEnv('DECORAFT_SECRET', cluster.secret);
@@ -248,6 +289,29 @@ describe('one user cannot take', () => {
     await expect
       .poll(() => new RawUser(channel).openSession().catch(String), POLL)
       .toMatch('"mallory" would exceed its quota of 2 sessions');
+  });
+
+  it('the connection between a follower and the leader', async () => {
+    const cluster = new SecureCluster();
+    onTestFinished(() => cluster.close());
+    await cluster.startAll({ machines: createMachines(), limits: { maxInFlightBytes: 50_000 } });
+    const { address } = [...cluster.nodes.values()].find(({ raft }) => !raft.isLeader)!;
+    const dial = async (id: string) => {
+      const token = await cluster.createToken(id);
+      const channel = await openChannel(address, { token, connectTimeoutMs: 60_000 });
+      onTestFinished(() => channel.close());
+      return new RawUser(channel);
+    };
+    const [mallory, ada] = [await dial('mallory'), await dial('ada')];
+    const position = { subscription: 1 as SubscriptionId, position: { index: 0, ordinal: 0 } };
+    const positions = Array.from({ length: 3_000 }, () => position);
+    const openLargeStream = async () =>
+      mallory.open(
+        GROUP_METHOD.relayEvents,
+        encodeSessionPositions({ session: await mallory.openSession(), positions }),
+      );
+    await expect.poll(openLargeStream, POLL).toBeDefined();
+    await expect.poll(() => ada.openSession(), POLL).toBeGreaterThan(0);
   });
 
   it('the reserve of the backend, even with many tokens', async () => {
@@ -380,17 +444,19 @@ it('quotas can differ by principal, and invalid ones are refused at the start', 
   await Promise.all([dial('api', 'backend'), dial('api', 'backend'), dial('ada')]);
   await expect(dial('ada')).rejects.toThrow('quota of 1 connections');
   await expect(start({ quotas: { session: 1 } as never })).rejects.toThrow('unknown quota session; use');
+  await expect(start({ quotas: { messageBytes: 10_000 } })).rejects.toThrow('at least 262144');
   await expect(start({ quotas: { sessions: 0 } })).rejects.toThrow('quotas.sessions must be an integer');
 });
 
 it('one token of a principal can be revoked', async () => {
   const seen: (TokenInfo | undefined)[] = [];
-  const { dial } = await start({
-    isRevoked: (_, token) => seen.push(token) > 0 && token?.id === seen[0]?.id,
+  const { cluster, dial } = await start({
+    isRevoked: (_, token) => seen.push(token) > 0 && token?.id === 'lost',
   });
-  await expect(dial()).rejects.toThrow('revoked');
+  const token = await createToken({ secret: cluster.secret, id: 'mallory', tokenId: 'lost' });
+  await expect(cluster.connect({ token })).rejects.toThrow('"mallory" or its token is revoked');
   await dial();
-  expect(seen[0]).toEqual({ id: expect.any(String), issuedAtMs: expect.closeTo(Date.now(), -6) });
+  expect(seen.at(-1)).toEqual({ id: expect.any(String), issuedAtMs: expect.closeTo(Date.now(), -6) });
 });
 
 it('a node in production needs a secret or insecure: true', async () => {

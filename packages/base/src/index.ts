@@ -9,6 +9,7 @@
  * - `bytes.ts`, `hash.ts`, `ordering.ts`: binary encoding, stable hashes, heap, queue and text order.
  * - `context.ts`: values that follow the flow of control, such as the metadata of the current call.
  * - `fair-limiter.ts`: shares limited memory among clients. `pending-waits.ts`: lists and logs long waits.
+ * - `numeric-keys.ts`: limits the hash collisions that a caller can cause.
  * - `principal.ts`: the identity of a caller, and the access that a method requires.
  * - `vector-clock.ts`: tells which of two histories came first. `histogram.ts`: counts durations for metrics.
  */
@@ -83,3 +84,4 @@ export {
   toPrincipal,
   toRoles,
 } from './principal.js';
+export { countKey, limitNumericKeys } from './numeric-keys.js';

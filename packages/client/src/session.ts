@@ -367,11 +367,11 @@ export class SessionManager {
     const { propose, timeoutMs } = this.#options;
     const proposal = encodeClientProposal({ kind: 'open-session', timeoutMs });
     const reply = await propose(proposal).catch((cause: unknown) => {
-      const { code } = DecoraftError.from(cause);
+      const { code, data: details } = DecoraftError.from(cause);
       if (code === 'ClusterMismatch') throw cause;
       // Whether or not the session was opened, the command that needs it was not sent.
       const isTransientFailure = code === 'Indeterminate' || code === 'Cancelled' || isTransient(cause);
-      const data = { appended: false };
+      const data = { ...(details as object | undefined), appended: false };
       if (isTransientFailure && code !== 'Overloaded') {
         throw new DecoraftError('Unavailable', 'could not open a session', { cause, data });
       }

@@ -1,5 +1,5 @@
-import type { Access, CheckAccess } from '@decoraft/base';
-import { GROUP_METHOD, type SessionId } from '@decoraft/protocol';
+import { type Access, type CheckAccess, limitNumericKeys } from '@decoraft/base';
+import { DecoraftError, GROUP_METHOD, type SessionId } from '@decoraft/protocol';
 import type { CallContext, Method } from '@decoraft/rpc';
 import type { Replica } from '@decoraft/state-machine';
 
@@ -54,6 +54,27 @@ export function createAccessCheck({ caller }: CallContext, group: string): Check
     ((access, { kind, method, target }, readArguments) =>
       caller.checkAccess(access, { kind, group, target, method }, readArguments))
   );
+}
+
+/** Like {@link createAccessCheck}, and also refuses the arguments of a user that could take seconds to decode. */
+export function createNewCallCheck(context: CallContext, group: string): CheckAccess | undefined {
+  const checkAccess = createAccessCheck(context, group);
+  if (!checkAccess || !context.caller?.account) return checkAccess;
+  return (access, name, readArguments) => {
+    let args: readonly unknown[] | undefined;
+    const readOnce = () => (args ??= limitNumericKeys(readArguments));
+    checkAccess(access, name, readOnce);
+    readOnce();
+  };
+}
+
+/** Like {@link measure}, for work after an `await`: many requests of a user may continue in one turn. */
+export async function measureWhenReady<Result>(context: CallContext, work: () => Result): Promise<Result> {
+  const whenReady = () => context.caller?.account?.whenReady();
+  while (context.isAwaited && whenReady()) await whenReady();
+  if (!context.isAwaited)
+    throw new DecoraftError('Cancelled', 'the caller cancelled the call or disconnected');
+  return measure(context, work);
 }
 
 /** Runs synchronous work, and counts its duration towards the quota of the caller, if it has one. */

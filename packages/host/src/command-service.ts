@@ -11,13 +11,14 @@ import {
   getCalls,
   getSession,
   GROUP_METHOD,
+  MAX_BATCH_ARGUMENT_BYTES,
   type Proposal,
   type Reply,
   type SessionId,
 } from '@decoraft/protocol';
 import type { CallContext, ConnectionInfo } from '@decoraft/rpc';
 import type { Applied } from '@decoraft/state-machine';
-import { assertOwnSession, createAccessCheck, measure } from './access.js';
+import { assertOwnSession, createNewCallCheck, measure } from './access.js';
 import {
   createNotLeaderError,
   createRefusal,
@@ -107,6 +108,7 @@ export class CommandService {
       throw new DecoraftError('PermissionDenied', `only the leader may propose ${proposal.kind}`);
     }
     assertOwnSession(node.replica, getSession(proposal), call);
+    if (call.caller?.account) checkBatchBytes(getCalls(proposal));
     const { checked, rejections } = this.#check(node, proposal, call);
     if (rejections) return this.#proposeValidPart(node, proposal, rejections, call);
     const applying = this.#append(node, checked, call, checked === proposal ? payload : undefined);
@@ -141,7 +143,7 @@ export class CommandService {
   /** Authorises and validates every call. `rejections` is `undefined` if all are valid. */
   #check({ replica }: RaftNode, proposal: Proposal, context: CallContext) {
     let rejections: Map<Call, unknown> | undefined;
-    const checkAccess = createAccessCheck(context, this.#host.group);
+    const checkAccess = createNewCallCheck(context, this.#host.group);
     const checked = measure(context, () =>
       replica.check(proposal, checkAccess, (call, thrown) => (rejections ??= new Map()).set(call, thrown)),
     );
@@ -156,15 +158,13 @@ export class CommandService {
     context: CallContext,
   ): Promise<Uint8Array> {
     const { connection } = context;
-    const checkAccess = createAccessCheck(context, this.#host.group);
+    const checkAccess = createNewCallCheck(context, this.#host.group);
     const failures = new Map<Call, unknown>();
-    await Promise.all(
-      [...firstRejections].map(([call, rejection]) =>
-        this.#options.upgrades
-          .upgradeFor(node, call, rejection, checkAccess)
-          .catch((thrown: unknown) => failures.set(call, thrown)),
-      ),
-    );
+    const upgrade = ([call, rejection]: readonly [Call, unknown]): Promise<unknown> =>
+      this.#options.upgrades
+        .upgradeFor(node, call, rejection, checkAccess)
+        .catch((thrown: unknown) => failures.set(call, thrown));
+    await Promise.all(measure(context, () => [...firstRejections].map(upgrade)));
     if (!node.isLeader) throw createNotLeaderError(node);
     const { checked, rejections: remaining = [] } = this.#check(node, proposal, context);
     const rejections = new Map([...remaining, ...failures]);
@@ -201,6 +201,14 @@ export class CommandService {
     if (lastApplied === undefined) return append();
     return this.#sequencer.take(origin, lastApplied, append, countCommands(payload));
   }
+}
+
+/** Bounds the work of one request: the limits of a call would otherwise multiply. */
+function checkBatchBytes(calls: readonly Call[]): void {
+  const bytes = calls.reduce((sum, { args }) => sum + args.length, 0);
+  if (calls.length <= 1 || bytes <= MAX_BATCH_ARGUMENT_BYTES) return;
+  const message = `a batch has ${bytes} bytes of arguments, but ${MAX_BATCH_ARGUMENT_BYTES} are allowed; split it`;
+  throw new DecoraftError('InvalidArgument', message);
 }
 
 /** Encodes the replies to the calls that were logged, followed by `refusals` of the others. */

@@ -11,7 +11,7 @@ import {
 } from '@decoraft/protocol';
 import type { Raft, ReadProof, ReadState } from '@decoraft/raft';
 import type { CallContext } from '@decoraft/rpc';
-import { createAccessCheck, measure } from './access.js';
+import { createNewCallCheck, measure } from './access.js';
 import { createRefusal, getStartedNode, type GroupHost } from './execute-command.js';
 import type { HostSettings } from './ports.js';
 import type { RaftNode } from './raft-node.js';
@@ -68,7 +68,7 @@ export class QueryService {
   }
 
   #answer(node: RaftNode, request: QueryRequest, call: CallContext): Uint8Array {
-    const checkAccess = createAccessCheck(call, this.#host.group);
+    const checkAccess = createNewCallCheck(call, this.#host.group);
     const { cluster, leaderAddress, replica, state } = node;
     const replies: Reply[] = [];
     let bytes = 0;

@@ -13,7 +13,7 @@ import {
   type SessionPositions,
 } from '@decoraft/protocol';
 import { type Account, type CallContext, encodeValue, type Method, type Service } from '@decoraft/rpc';
-import { assertOwnSession, createAccessCheck, measure } from './access.js';
+import { assertOwnSession, createAccessCheck, measureWhenReady } from './access.js';
 import { type AdmissionControllers, createAdmissionControllers } from './admission-controller.js';
 import { decodeText, PeerService } from './change-members.js';
 import { CommandService } from './command-service.js';
@@ -365,7 +365,8 @@ export class GroupService implements Service {
     const { session, positions } = decodeSessionPositions(payload);
     await this.#checkSession(node, session, call);
     this.#monitor.touch(session, this.#clock.monotonicMs());
-    if (measure(call, () => node.events.acknowledge(session, positions))) this.#proposeAcknowledged(node);
+    if (await measureWhenReady(call, () => node.events.acknowledge(session, positions)))
+      this.#proposeAcknowledged(node);
     return EMPTY;
   }
 
@@ -389,7 +390,7 @@ export class GroupService implements Service {
       // A new leader must apply its predecessors' entries before it can rule out that a subscription exists.
       if (!hasSubscriptions(node, request)) await node.linearize('round', call);
       const checkAccess = createAccessCheck(call, this.#host.group);
-      return measure(call, () => node.events.open(request, checkAccess, call.caller?.account));
+      return measureWhenReady(call, () => node.events.open(request, checkAccess, call.caller?.account));
     });
   }
 

@@ -12,6 +12,7 @@ import {
   encodeLiveUpdates,
   encodeResponse,
   GROUP_METHOD,
+  getWeight,
   type LiveUpdate,
   MAX_LIVE_ARGUMENT_BYTES,
   NOT_LOGGED,
@@ -20,13 +21,12 @@ import {
 } from '@decoraft/protocol';
 import { type Account, type CallContext, decodeValue, encodeValue, type Method } from '@decoraft/rpc';
 import { areEqualOutcomes, toErrorOutcome, type WatchedResult } from '@decoraft/state-machine';
-import { createAccessCheck, measure } from './access.js';
+import { createAccessCheck, createNewCallCheck, measure, measureWhenReady } from './access.js';
 import type { AdmissionControllers } from './admission-controller.js';
 import { createRefusal, getStartedNode, type GroupHost } from './execute-command.js';
 import type { QueryService } from './execute-query.js';
 import type { HostPorts } from './ports.js';
 import type { RaftNode } from './raft-node.js';
-import { getWeight } from './session-quotas.js';
 
 /** The most live queries of one group on one node. Large arguments count as several queries. */
 const MAX_LIVE_QUERIES = 100_000;
@@ -208,7 +208,10 @@ class LiveStream {
   }
 
   #run({ replica }: RaftNode, query: LiveQuery): Outcome {
-    const checkAccess = createAccessCheck(this.context, this.#host.group);
+    const checkAccess = (query.result ? createAccessCheck : createNewCallCheck)(
+      this.context,
+      this.#host.group,
+    );
     const watched = replica.watch(
       query.call,
       query.onChange,
@@ -308,13 +311,13 @@ export class LiveQueryService {
       const message = `this node has reached its limit of ${MAX_LIVE_QUERIES} live queries; stop some, or add nodes`;
       throw createRefusal('Overloaded', message);
     }
-    const refused = measure(call, () =>
-      calls.flatMap((each, at) => {
-        const outcome = stream.add(added[at]!, each);
-        return outcome ? [toRefusal(node, added[at]!, outcome)] : [];
-      }),
-    );
-    return refused.length > 0 ? encodeLiveUpdates(refused) : EMPTY;
+    return measureWhenReady(call, () => {
+      for (const [at, each] of calls.entries()) {
+        const refusal = stream.add(added[at]!, each);
+        if (refusal) return encodeRefusals(node, added.slice(at), refusal);
+      }
+      return EMPTY;
+    });
   }
 
   #scheduleCheck(): void {
@@ -331,9 +334,10 @@ export class LiveQueryService {
   }
 }
 
-function toRefusal({ cluster }: RaftNode, id: number, outcome: Outcome): LiveUpdate {
+function encodeRefusals({ cluster }: RaftNode, ids: readonly number[], outcome: Outcome): Uint8Array {
   const replies = [{ index: NOT_LOGGED, term: 0, outcome }];
-  return { id, response: encodeResponse({ cluster, leaderAddress: undefined, replies }, 'query', Infinity) };
+  const response = encodeResponse({ cluster, leaderAddress: undefined, replies }, 'query', Infinity);
+  return encodeLiveUpdates(ids.map((id) => ({ id, response })));
 }
 
 function createEndedError(): DecoraftError {

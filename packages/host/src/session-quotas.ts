@@ -9,6 +9,7 @@ import {
   countCallBytes,
   getCalls,
   getSession,
+  getWeight,
   NOT_LOGGED,
   type Outcome,
   type Proposal,
@@ -16,13 +17,7 @@ import {
   type SessionId,
 } from '@decoraft/protocol';
 import type { Account, CallContext } from '@decoraft/rpc';
-import {
-  type Applied,
-  countReplyBytes,
-  type Replica,
-  type Session,
-  type Subscription,
-} from '@decoraft/state-machine';
+import { type Applied, countReplyBytes, type Replica, type Session } from '@decoraft/state-machine';
 import { assertOwnSession } from './access.js';
 import type { RaftNode } from './raft-node.js';
 
@@ -38,11 +33,6 @@ const ITEM_BYTES = 256;
 const CHECK_MS = 5_000;
 const NO_BYTES = new Uint8Array(0);
 
-/** Returns as how many subscriptions or live queries one counts whose arguments have this size. */
-export function getWeight(bytes: number): number {
-  return 1 + Math.floor(bytes / 256);
-}
-
 export interface UserProposal {
   /** The leader. */
   readonly node: RaftNode;
@@ -57,6 +47,8 @@ export class SessionQuotas {
   readonly #getAccount: (principal: Principal) => Account | undefined;
   /** Appended for all users, and not applied yet. */
   readonly #pending = { sessions: 0, subscriptions: 0 };
+  /** The part of all published events that was not kept for a user at the last visit. */
+  readonly #notKeptBytes = new WeakMap<Account, number>();
   /** The users that were above `keptBytes` at the last check. */
   #aboveQuota: ReadonlySet<string> = new Set();
   #checkedMs = 0;
@@ -66,7 +58,7 @@ export class SessionQuotas {
   }
 
   /**
-   * Appends a proposal if it is within the user's quotas. One that would have no effect gets its reply without an entry.
+   * Appends a proposal if it is within the user's quotas. A proposal without effect gets a reply, but no entry.
    *
    * @param append Receives the proposal, or a copy with a shorter timeout. Called synchronously, in the order of the
    *   requests, unless the proposal names a session or subscription that this node has not applied.
@@ -111,12 +103,28 @@ export class SessionQuotas {
     // A retry only fetches replies that are already kept.
     if (origin.sequence + count - 1 <= replica.sessions.get(origin.session)!.lastApplied)
       return append(proposal);
-    account.check('keptBytes', countKeptBytes(replica, own, origin));
+    this.#checkKeptBytes(request, own, origin);
     if (proposal.kind === 'command') return append(proposal);
     let held = 0;
-    for (const { key } of listSubscriptions(replica, own)) held += getWeight(key.length);
+    for (const { id } of own) held += replica.subscriptions.getWeight(id);
     const amount = getWeight(proposal.args.length);
     return this.#hold(request, 'subscriptions', { amount, held }, () => append(proposal));
+  }
+
+  /** Visits the user's subscriptions only if all events since the last visit could take it above the quota. */
+  #checkKeptBytes(
+    { account, node: { replica } }: UserProposal,
+    own: readonly Session[],
+    origin: RequestId,
+  ): void {
+    const { count, bytes } = replica.subscriptions.published;
+    const publishedBytes = bytes + count * ITEM_BYTES;
+    const replyBytes = countKeptReplyBytes(own, origin);
+    const mostBytes = replyBytes + publishedBytes - (this.#notKeptBytes.get(account) ?? -Infinity);
+    if (mostBytes <= account.quotas.keptBytes) return;
+    const eventBytes = countKeptEventBytes(replica, own);
+    this.#notKeptBytes.set(account, publishedBytes - eventBytes);
+    account.check('keptBytes', replyBytes + eventBytes);
   }
 
   /** Counts a new session or subscription until the replica does. */
@@ -170,19 +178,12 @@ function findNoEffect({ sessions, subscriptions }: Replica, proposal: Proposal):
   return known?.session === session ? undefined : { kind: 'value', value: NO_BYTES };
 }
 
-function* listSubscriptions(
-  { subscriptions }: Replica,
-  sessions: readonly Session[],
-): Iterable<Subscription> {
-  for (const { id } of sessions) yield* subscriptions.ofSession(id);
+function countKeptBytes(replica: Replica, sessions: readonly Session[]): number {
+  return countKeptReplyBytes(sessions) + countKeptEventBytes(replica, sessions);
 }
 
-/**
- * Returns the memory of the unacknowledged replies and events of sessions. The events of a topic count once.
- *
- * @param origin A request whose acknowledgement is not applied yet.
- */
-function countKeptBytes(replica: Replica, sessions: readonly Session[], origin?: RequestId): number {
+/** @param origin A request whose acknowledgement is not applied yet. */
+function countKeptReplyBytes(sessions: readonly Session[], origin?: RequestId): number {
   let bytes = 0;
   for (const { id, replies, replyBytes } of sessions) {
     bytes += replyBytes + replies.size * ITEM_BYTES;
@@ -192,13 +193,19 @@ function countKeptBytes(replica: Replica, sessions: readonly Session[], origin?:
       bytes -= countReplyBytes(reply) + ITEM_BYTES;
     }
   }
-  const byTopic = new Map<string, number>();
-  for (const { key, pendingBytes, pendingCount } of listSubscriptions(replica, sessions)) {
-    if (pendingCount > 0)
-      byTopic.set(key, Math.max(byTopic.get(key) ?? 0, pendingBytes + pendingCount * ITEM_BYTES));
-  }
-  for (const topicBytes of byTopic.values()) bytes += topicBytes;
   return bytes;
+}
+
+/** Counts the events of a topic once. */
+function countKeptEventBytes({ subscriptions }: Replica, sessions: readonly Session[]): number {
+  const byTopic = new Map<string, number>();
+  for (const { id } of sessions) {
+    for (const { key, pendingBytes, pendingCount } of subscriptions.ofSession(id)) {
+      if (pendingCount > 0)
+        byTopic.set(key, Math.max(byTopic.get(key) ?? 0, pendingBytes + pendingCount * ITEM_BYTES));
+    }
+  }
+  return [...byTopic.values()].reduce((sum, bytes) => sum + bytes, 0);
 }
 
 /** Returns the largest sessions, without which the user is within its quota. */

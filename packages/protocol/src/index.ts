@@ -109,6 +109,7 @@ export * from './group-api.js';
 export {
   checkMaxMessageBytes,
   checkRequestBytes,
+  getWeight,
   MAX_BATCH_ARGUMENT_BYTES,
   MAX_BATCH_CALLS,
   MAX_PART_BYTES,

@@ -69,3 +69,8 @@ export function checkRequestBytes(bytes: number, maxMessageBytes: number): void 
     { data: { appended: false, bytes, maxBytes } },
   );
 }
+
+/** Returns as how many subscriptions or live queries one counts whose arguments have this size. */
+export function getWeight(bytes: number): number {
+  return 1 + Math.floor(bytes / 256);
+}

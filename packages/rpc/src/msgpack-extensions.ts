@@ -1,3 +1,5 @@
+import { countKey } from '@decoraft/base';
+
 /** Extension types of msgpackr. */
 export const UNDEFINED_EXTENSION = 0x00;
 export const BIGINT_EXTENSION = 0x42;
@@ -31,10 +33,16 @@ export const TAGGED_VALUE_EXTENSION = 0x44;
 /** Decodes the items of a tagged value. */
 export function fromTaggedValue(items: readonly unknown[]): unknown {
   switch (items[0]) {
-    case VALUE_TAGS.map:
-      return new Map(pairs(items));
-    case VALUE_TAGS.set:
-      return new Set(items.slice(1));
+    case VALUE_TAGS.map: {
+      const map = new Map<unknown, unknown>();
+      for (const [key, item] of pairs(items)) map.set(countKey(map, key), item);
+      return map;
+    }
+    case VALUE_TAGS.set: {
+      const set = new Set<unknown>();
+      for (const item of items.slice(1)) set.add(countKey(set, item));
+      return set;
+    }
     case VALUE_TAGS.object:
       // fromEntries defines properties instead of assigning them, so `__proto__` becomes an ordinary key.
       return Object.fromEntries(pairs(items).map(([key, item]) => [String(key), item]));

@@ -1,4 +1,4 @@
-import { getErrorMessage, isWellFormed } from '@decoraft/base';
+import { getErrorMessage, getErrorMessageWithoutCode, isWellFormed } from '@decoraft/base';
 import { pack, unpack } from '#msgpack';
 import { RpcError } from './errors.js';
 import { MAX_BIGINT_BYTES, MAX_VALUE_DEPTH, MAX_VALUE_ITEMS } from './limits.js';
@@ -32,7 +32,7 @@ export function decodeValue(bytes: Uint8Array): unknown {
     return unpack(bytes);
   } catch (cause) {
     if (cause instanceof RpcError) throw cause;
-    throw new RpcError('InvalidArgument', `encoded value: ${getErrorMessage(cause)}`, { cause });
+    throw new RpcError('InvalidArgument', `encoded value: ${getErrorMessageWithoutCode(cause)}`, { cause });
   }
 }
 

@@ -59,7 +59,10 @@ async function serve(options: Partial<RpcServerOptions>, maxConcurrentCalls?: nu
   });
   const served: string[] = [];
   const service = createFunctionService({
-    work: (name: string, durationMs: number) => void (served.push(name), clock.advance(durationMs)),
+    work: (name: string, durationMs: number) => {
+      served.push(name);
+      clock.advance(durationMs);
+    },
     hang: () => new Promise(() => undefined),
   });
   server.register('desk', service, { limits: { maxConcurrentCalls } });

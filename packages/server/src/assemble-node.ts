@@ -18,6 +18,7 @@ import {
 } from '@decoraft/service/standard';
 import type { StateMachine } from '@decoraft/state-machine';
 import type { DurableStorageOptions, Storage } from '@decoraft/storage';
+import { checkRoles } from './check-roles.js';
 import type { JoinOptions, JoinTarget } from './join-cluster.js';
 import { addMonitor, type Monitor } from './monitoring/monitor.js';
 import { NodeGroups } from './node-groups.js';
@@ -274,6 +275,8 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
     await close();
     throw DecoraftError.from(thrown);
   }
+  for (const warning of checkRoles(Object.keys(node.roles ?? {}), server, groups.all.values()))
+    ports.logger.log('warn', warning);
   // Release waiting calls after the caller has received the node.
   ports.soon(started.resolve);
   return {

@@ -1,11 +1,10 @@
-import { contextVariable, getErrorMessage, unreachable } from '@decoraft/base';
+import { contextVariable, getErrorMessage, limitNumericKeys, unreachable } from '@decoraft/base';
 import {
   checkValue,
   DecoraftError,
   readCall,
   type ServiceMethod,
   type ServiceTable,
-  type SourceSchema,
 } from '@decoraft/protocol';
 import { type CallContext, decodeValue, encodeValue, type Method } from '@decoraft/rpc';
 import { getRoles } from '@decoraft/state-machine';
@@ -20,7 +19,7 @@ import type { RpcService } from './rpc-service.js';
 function decodeArguments(
   procedure: Procedure,
   payload: Uint8Array,
-  payloads?: AsyncIterable<Uint8Array>,
+  items?: AsyncIterable<unknown>,
 ): readonly unknown[] {
   const { method, table, where } = procedure;
   const args = readCall({ operation: method, types: table.types, where }, payload, { decode: decodeValue });
@@ -28,20 +27,26 @@ function decodeArguments(
   if (!source) return args;
   // Pads omitted optional arguments before the stream.
   const before = Array.from({ length: source.at }, (_, at) => args[at]);
-  return [...before, payloads && readItems(procedure, source, payloads), ...args.slice(source.at)];
+  return [...before, items, ...args.slice(source.at)];
 }
 
 /** Decodes and checks the items of the caller's stream. Throws `InvalidArgument` into the handler's loop if one is invalid. */
 async function* readItems(
-  { table, where }: Procedure,
-  { item, name }: SourceSchema,
+  { method, table, where }: Procedure,
   payloads: AsyncIterable<Uint8Array>,
+  call: CallContext,
 ): AsyncGenerator<unknown, void> {
+  const { item, name } = method.source!;
   let count = 0;
   for await (const payload of payloads) {
     count += 1;
-    yield checkValue(item, table.types, decodeValue(payload), `${where}: item ${count} of ${name}`);
+    const place = `${where}: item ${count} of ${name}`;
+    yield withinQuotas(call, () => checkValue(item, table.types, decodeValue(payload), place));
   }
+}
+
+function withinQuotas<Result>({ caller }: CallContext, decode: () => Result): Result {
+  return caller?.account ? caller.account.measure(() => limitNumericKeys(decode)) : decode();
 }
 
 /** @throws DecoraftError `Internal` if the result cannot be encoded: this is a bug of the service, not of the caller. */
@@ -186,24 +191,26 @@ function createMethod(procedure: Procedure): Method {
     access: getRoles(procedure.service, name),
     readArguments: (payload: Uint8Array) => decodeArguments(procedure, payload),
   };
-  const read = (payload: Uint8Array, payloads?: AsyncIterable<Uint8Array>): readonly unknown[] =>
-    decodeArguments(procedure, payload, payloads);
+  const read = (call: CallContext, payload: Uint8Array, payloads?: AsyncIterable<Uint8Array>) =>
+    withinQuotas(call, () =>
+      decodeArguments(procedure, payload, payloads && readItems(procedure, payloads, call)),
+    );
   switch (kind) {
     case 'unary':
-      return { ...common, kind, handle: (payload, call) => toReply(procedure, read(payload), call) };
+      return { ...common, kind, handle: (payload, call) => toReply(procedure, read(call, payload), call) };
     case 'stream':
-      return { ...common, kind, handle: (payload, call) => toStream(procedure, read(payload), call) };
+      return { ...common, kind, handle: (payload, call) => toStream(procedure, read(call, payload), call) };
     case 'client-stream':
       return {
         ...common,
         kind,
-        handle: (payload, payloads, call) => toReply(procedure, read(payload, payloads), call),
+        handle: (payload, payloads, call) => toReply(procedure, read(call, payload, payloads), call),
       };
     case 'bidirectional-stream':
       return {
         ...common,
         kind,
-        handle: (payload, payloads, call) => toStream(procedure, read(payload, payloads), call),
+        handle: (payload, payloads, call) => toStream(procedure, read(call, payload, payloads), call),
       };
     default:
       return unreachable(kind);

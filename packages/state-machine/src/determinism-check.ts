@@ -235,8 +235,8 @@ function getParts(value: object): readonly (readonly [Step, unknown])[] {
   if (value instanceof Map) return [...(value as Map<unknown, unknown>)].flat().map((part, at) => [at, part]);
   if (value instanceof Set) return [...(value as Set<unknown>)].map((part, at) => [at, part]);
   if (value instanceof ArrayBuffer) return getParts(new Uint8Array(value));
-  // Skips holes.
-  if (Array.isArray(value)) return value.flatMap((part: unknown, at) => [[at, part] as const]);
+  if (Array.isArray(value))
+    return Object.entries(value).map(([key, part]) => [/^\d+$/.test(key) ? Number(key) : key, part]);
   return Object.entries(value);
 }
 

@@ -3,6 +3,7 @@ import {
   checkArguments,
   DecoraftError,
   type EventPosition,
+  getWeight,
   type MachineId,
   MAX_SUBSCRIPTION_ARGUMENT_BYTES,
   type OperationId,
@@ -84,12 +85,16 @@ const NO_NOTICES: readonly DeliveryNotice[] = [];
  * it, so any replica can deliver events once it leads.
  */
 export class Subscriptions {
+  /** All events that this process has added to topics. Only grows, and is not part of the state. */
+  readonly published = { count: 0, bytes: 0 };
   readonly #limits: AgreedLimits;
   readonly #byId = new Map<SubscriptionId, Subscription>();
   readonly #topics = new Map<string, Topic>();
   /** The number of subscriptions to an event, across all parameters. */
   readonly #countByEvent = new Map<string, number>();
   readonly #bySession = new Map<SessionId, Set<SubscriptionId>>();
+  /** The weight that large parameters add to a session. */
+  readonly #extraWeights = new Map<SessionId, number>();
   readonly #ended = new Map<SubscriptionId, EndedSubscription>();
   #localListener: LocalEventListener | undefined;
 
@@ -141,7 +146,14 @@ export class Subscriptions {
 
   /** Replaces all subscriptions. */
   restore({ ended, topics }: SubscriptionsImage): void {
-    for (const map of [this.#byId, this.#topics, this.#countByEvent, this.#bySession, this.#ended])
+    for (const map of [
+      this.#byId,
+      this.#topics,
+      this.#countByEvent,
+      this.#bySession,
+      this.#extraWeights,
+      this.#ended,
+    ])
       map.clear();
     const subscriptions = topics.flatMap((image) => [...this.#restoreTopic(image)]);
     // By ID, including ended ones: `removeSession` removes them in this order, in parts.
@@ -175,6 +187,11 @@ export class Subscriptions {
       const subscription = this.#byId.get(id);
       if (subscription) yield subscription;
     }
+  }
+
+  /** Returns as how many subscriptions those of a session count, including ended ones that are kept. */
+  getWeight(session: SessionId): number {
+    return (this.#bySession.get(session)?.size ?? 0) + (this.#extraWeights.get(session) ?? 0);
   }
 
   /** The number of active subscriptions by event, optionally of one session only. In no particular order. */
@@ -245,6 +262,8 @@ export class Subscriptions {
     const topic = this.#topics.get(key);
     if (!topic) return NO_NOTICES;
     topic.publish(position, value);
+    this.published.count += 1;
+    this.published.bytes += value.length;
     const notice: DeliveryNotice = { kind: 'events', key };
     const { pendingEventBytes, pendingEvents } = this.#limits.current;
     if (topic.count <= pendingEvents && topic.bytes <= pendingEventBytes) return [notice];
@@ -281,9 +300,9 @@ export class Subscriptions {
   }
 
   #insert(subscription: Subscription): void {
-    const { id, key, session } = subscription;
+    const { id, session } = subscription;
     this.#byId.set(id, subscription);
-    this.#count(key, 1);
+    this.#count(subscription, 1);
     this.#own(session, id);
   }
 
@@ -293,11 +312,9 @@ export class Subscriptions {
     else this.#bySession.set(session, new Set([id]));
   }
 
-  #count(key: string, change: 1 | -1): void {
-    const event = getEventPrefix(key);
-    const count = (this.#countByEvent.get(event) ?? 0) + change;
-    if (count > 0) this.#countByEvent.set(event, count);
-    else this.#countByEvent.delete(event);
+  #count({ key, session }: Subscription, change: 1 | -1): void {
+    addTo(this.#countByEvent, getEventPrefix(key), change);
+    addTo(this.#extraWeights, session, change * (getWeight(key.length) - 1));
   }
 
   /** Removes an active subscription. The caller must update its session. */
@@ -306,7 +323,7 @@ export class Subscriptions {
     if (!subscription) return undefined;
     const { topic } = subscription;
     this.#byId.delete(id);
-    this.#count(topic.key, -1);
+    this.#count(subscription, -1);
     topic.unsubscribe(subscription);
     if (topic.subscriptions.size === 0) this.#topics.delete(topic.key);
     return subscription;
@@ -331,6 +348,12 @@ export class Subscriptions {
     this.#ended.set(subscription.id, subscription);
     this.#own(subscription.session, subscription.id);
   }
+}
+
+function addTo<Key>(counts: Map<Key, number>, key: Key, change: number): void {
+  const count = (counts.get(key) ?? 0) + change;
+  if (count > 0) counts.set(key, count);
+  else counts.delete(key);
 }
 
 function toEventCount([prefix, count]: readonly [string, number]): EventCount {

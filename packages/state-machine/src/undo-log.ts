@@ -183,7 +183,8 @@ export class UndoLog {
     )
       this.abort();
     if (kind === 'plain' || kind === 'instance') {
-      for (const key of Array.isArray(created) ? created.keys() : Object.keys(created)) {
+      // Also for arrays: after `list[at] = …`, one element can have a length of billions.
+      for (const key of Object.keys(created)) {
         const value = (created as Properties)[key];
         this.#replace(created, key, value, this.store(value));
       }

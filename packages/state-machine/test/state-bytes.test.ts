@@ -71,6 +71,7 @@ describe('a state can be decoded from its bytes', () => {
     ['the largest index', Object.assign([], { [2 ** 32 - 2]: 'last' })],
     ['a negative and a fractional index', Object.assign(['a'], { '-1': 'b', 0.5: 'c' })],
     ['a hole hidden by a property', Object.assign([], { 1: 'b', x: 1 })],
+    ['bytes as a prototype', Object.setPrototypeOf({ 7: 'seven' }, new Uint8Array(3))],
     ['data as a prototype', Object.assign({}, JSON.parse('{"__proto__": {"polluted": true}, "own": 1}'))],
   ])('with %s', (_, state) => {
     const restored = copy(state);

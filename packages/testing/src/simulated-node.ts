@@ -1,6 +1,7 @@
 import { afterEventLoopTurn, type Principal, type Random } from '@decoraft/base';
 import type { HostSettings } from '@decoraft/host';
 import { defaultLimits, type RpcLimits } from '@decoraft/rpc';
+import type { SecurityOptions } from '@decoraft/rpc/server';
 import { assembleNode, type DecoraftNode, type JoinOptions, type RaftService } from '@decoraft/server';
 import type { StateMachine } from '@decoraft/state-machine';
 import { durableStorage } from '@decoraft/storage';
@@ -228,7 +229,7 @@ export class SimulatedNode {
           limits: this.#limits,
           listen: address,
           onFatal: ended,
-          ...(access && { ...access, auth: ({ token = '' }) => JSON.parse(token) as Principal }),
+          ...(access && toSecurityOptions(access)),
           ...(join && { join }),
         },
         {
@@ -248,4 +249,14 @@ export class SimulatedNode {
       ended(error);
     }
   }
+}
+
+/** Reads tokens as JSON, and keeps the user's `authorize` away from the machines of the simulator. */
+function toSecurityOptions({ authorize, ...access }: AccessOptions): SecurityOptions {
+  return {
+    ...access,
+    auth: ({ token = '' }) => JSON.parse(token) as Principal,
+    authorize:
+      authorize && ((principal, call) => call.target.startsWith('simulation-') || authorize(principal, call)),
+  };
 }

@@ -1,6 +1,13 @@
 import { seededRandom } from '@decoraft/base';
 import { MachineClient } from '@decoraft/client';
-import { encodeProposal, encodeTimestampedProposal, type Proposal } from '@decoraft/protocol';
+import {
+  encodeProposal,
+  encodeTimestampedProposal,
+  machineId,
+  operationId,
+  type Proposal,
+  type SessionId,
+} from '@decoraft/protocol';
 import { decodeValue, encodeValue } from '@decoraft/rpc';
 import { Replica } from '@decoraft/state-machine';
 import fc from 'fast-check';
@@ -18,7 +25,7 @@ class TargetClient extends MachineClient {
 }
 
 it.each(seeds(3))(
-  'honest users make progress beside a hostile one, and all snapshots restore: seed %i',
+  'honest users make progress despite a hostile one, and all snapshots restore: seed %i',
   async (seed) => {
     const { operations } = await simulate({
       seed,
@@ -28,10 +35,11 @@ it.each(seeds(3))(
         { id: 'ada', roles: [] },
         { id: 'backend', roles: ['admin'] },
       ],
+      access: { authorize: (_, { target }) => target === 'other' },
       durationMs: 6_000,
       thinkMs: 100,
       workload: async ({ client, name, record }) => {
-        await record(name, () => new TargetClient(client, TARGET).publish('a'));
+        await record(name, () => new TargetClient(client, 'other').publish('a'));
       },
     });
     expect(operations.returned).toBeGreaterThan(0);
@@ -43,6 +51,28 @@ function createReplica(): Replica {
   replica.register(TARGET, new Target());
   return replica;
 }
+
+// Found by the property test: the commit visited every index of the new array.
+it('a command that writes the largest index of a new array ends', () => {
+  const replica = createReplica();
+  const propose = (proposal: Proposal) => {
+    const index = replica.appliedIndex + 1;
+    return replica.apply({
+      index,
+      term: 1,
+      data: encodeTimestampedProposal(index, encodeProposal(proposal), HOSTILE),
+    });
+  };
+  const session = propose({ kind: 'open-session', timeoutMs: 5_000 }).index as SessionId;
+  const args = encodeValue(['a', 2 ** 32 - 2, null, false]).slice();
+  const calls = Array.from({ length: 10 }, () => ({
+    machine: machineId(TARGET),
+    operation: operationId('put'),
+    args,
+  }));
+  const { replies } = propose({ kind: 'command', origin: { session, sequence: 1, acknowledged: 0 }, calls });
+  expect(replies?.map(({ outcome }) => outcome.kind)).toEqual(Array(10).fill('value'));
+});
 
 const anyInteger = fc.oneof(fc.nat(12), fc.maxSafeNat());
 

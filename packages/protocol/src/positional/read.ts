@@ -1,4 +1,5 @@
 /** Decoders of values. They return values of the declared type, or throw `InvalidArgument` with the offset. */
+import { countKey } from '@decoraft/base';
 import {
   FORM,
   MAX_DATE_MS,
@@ -132,7 +133,7 @@ function set(element: Read): Read {
     const length = from.elements();
     from.count(length);
     const values = new Set<unknown>();
-    for (let at = 0; at < length; at++) values.add(readElement(from, element));
+    for (let at = 0; at < length; at++) values.add(countKey(values, readElement(from, element)));
     if (values.size < length) from.throwMalformed('a set with an element twice');
     from.leave();
     return values;
@@ -148,7 +149,7 @@ function map(readKey: Read, readItem: Read): Read {
     const values = new Map<unknown, unknown>();
     for (let at = 0; at < length; at++) {
       const start = from.at;
-      const key = readKey(from);
+      const key = countKey(values, readKey(from));
       values.set(key, readItem(from));
       if (from.at === start) from.oneOf(1, 'filler');
     }

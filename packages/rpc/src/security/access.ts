@@ -100,8 +100,9 @@ function findMissingRole(
   const roles = (byName && find(`${target}.${method}`)) ?? declared ?? find(target) ?? defaultRoles;
   if (!roles) {
     return (
-      `it declares no roles. To allow every user, write @${kind}({ roles: ['*'] }), or pass ` +
-      `roles: { '${target}.${method}': ['*'] } to startNode; a role in place of * allows fewer`
+      `it declares no roles, so it is for the secret and the role admin. If users should call it, write ` +
+      `@${kind}({ roles: ['ROLE'] }), or pass roles: { '${target}.${method}': ['ROLE'] } to startNode; ` +
+      `the role '*' means every user`
     );
   }
   if (roles.some((role) => role === EVERY_USER || principal.roles.includes(role))) return undefined;

@@ -166,7 +166,8 @@ export class Authenticator {
     if (!(this.#clock.now() < expiresAtMs)) return EXPIRED_TOKEN;
     const isRevoked = this.isRevoked(principal, token);
     if (isRevoked === undefined) return "isRevoked() failed; see the server's log";
-    return isRevoked ? 'the principal is revoked; contact the operator of the cluster' : undefined;
+    if (!isRevoked) return undefined;
+    return `${JSON.stringify(principal.id.slice(0, 40))} or its token is revoked; sign in again, or contact the operator`;
   }
 
   async #identify(

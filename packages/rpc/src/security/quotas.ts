@@ -26,7 +26,7 @@ import { RpcError } from '../errors.js';
 export interface Quotas {
   /** Open connections. */
   readonly connections: number;
-  /** The size of one request; at most `limits.maxMessageBytes`. */
+  /** The size of one request: at least 256 KiB, and at most `limits.maxMessageBytes`. */
   readonly messageBytes: number;
   /** Running requests and streams. */
   readonly calls: number;
@@ -70,6 +70,9 @@ export const DEFAULT_QUOTAS: Quotas = {
   logLines: 10,
 };
 
+/** Clients fill a batch of valid calls up to half of this. */
+const MIN_MESSAGE_BYTES = 256 << 10;
+
 /** The quotas of things that a user acquires and releases. */
 export type Resource = Exclude<keyof Quotas, 'messageBytes' | 'sessionTimeoutMs' | 'workMs' | 'logLines'>;
 
@@ -99,7 +102,9 @@ const BURST_MS = 5_000;
 /** Even then, it gets half of the event loop, in slices of half this time. Far below an election timeout. */
 const SLICE_MS = 20;
 /** Longer work counts as this long: the process may have been suspended, and the user's connections must survive. */
-const MAX_WORK_MS = 500;
+const MAX_WORK_MS = 1_500;
+/** A delay of this length is logged. */
+const NOTICEABLE_DELAY_MS = 1_000;
 
 /** The usage of one user. */
 export class Account {
@@ -199,6 +204,8 @@ export class Account {
   whenReady(): Promise<void> | undefined {
     const delayMs = this.getDelayMs();
     if (delayMs === 0) return undefined;
+    if (delayMs >= NOTICEABLE_DELAY_MS && !this.#waiting)
+      this.logger.log('warn', `a user waits ${delayMs} ms for its quota of ${this.#quotas.workMs} workMs`);
     // Short, so that no timer outlasts a closed server for long.
     return (this.#waiting ??= sleep(this.#clock, Math.min(delayMs, 100)).then(
       () => (this.#waiting = undefined),
@@ -276,8 +283,9 @@ function resolveQuotas(given: unknown = {}): Quotas {
       const names = Object.keys(DEFAULT_QUOTAS).join(', ');
       throw new RpcError('InvalidArgument', `unknown quota ${name}; use ${names}`);
     }
-    if (value !== Infinity && !(Number.isSafeInteger(value) && value >= 1)) {
-      const message = `quotas.${name} must be an integer of at least 1, or Infinity, got ${String(value)}`;
+    const least = name === 'messageBytes' ? MIN_MESSAGE_BYTES : 1;
+    if (value !== Infinity && !(Number.isSafeInteger(value) && value >= least)) {
+      const message = `quotas.${name} must be an integer of at least ${least}, or Infinity, got ${String(value)}`;
       throw new RpcError('InvalidArgument', message);
     }
   }

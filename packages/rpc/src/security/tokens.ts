@@ -30,6 +30,8 @@ export interface TokenOptions {
   readonly roles?: readonly string[];
   /** The life of the token in milliseconds, rounded up to a second; one hour by default. */
   readonly ttlMs?: number;
+  /** The claim `jti`, by which `isRevoked` can refuse this token alone; random by default. */
+  readonly tokenId?: string;
 }
 
 /**
@@ -42,6 +44,7 @@ export async function createToken({
   id,
   roles = [],
   secret,
+  tokenId = crypto.randomUUID(),
   ttlMs = DEFAULT_TTL_MS,
 }: TokenOptions): Promise<string> {
   const principal = toPrincipal({ id, roles });
@@ -51,7 +54,7 @@ export async function createToken({
   const { SignJWT } = await loadJose();
   return new SignJWT({ sub: principal.id, roles: principal.roles })
     .setProtectedHeader({ alg: 'HS256', typ: TOKEN_TYPE, kid: pin })
-    .setJti(crypto.randomUUID())
+    .setJti(tokenId)
     .setIssuedAt()
     .setExpirationTime(Math.ceil((Date.now() + ttlMs) / 1_000))
     .sign(tokenKey);

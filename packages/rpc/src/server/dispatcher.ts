@@ -6,6 +6,7 @@ import {
   type FairLimiter,
   getErrorMessage,
   type LimiterClientId,
+  limitNumericKeys,
   type Logger,
   MalformedBytes,
   type Principal,
@@ -133,7 +134,7 @@ export interface ServerScope {
   readonly limits: RpcLimits;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Has a rate limit. For failures of callers without an account. */
+  /** Rate-limited, for failures of callers without an account. */
   readonly failureLogger: Logger;
   /** Connections whose hello was accepted, until they have closed. */
   openConnections: number;
@@ -379,13 +380,18 @@ export class Dispatcher {
   ): () => void {
     const { clock } = this.#scope;
     const account = caller?.account;
-    if (account && caller !== this.#caller) assertReady(account);
+    const isForwarded = account && caller !== this.#caller;
+    if (isForwarded) assertReady(account);
+    // A forwarded request uses the share of its user, not that of the node's connection.
+    const limiter = isForwarded
+      ? new ConnectionLimiter(this.#scope, this.#connection.id, account)
+      : this.#limiter;
     serviceLimiter?.acquire(account);
     let isCounted = false;
     try {
       account?.acquire('calls');
       isCounted = true;
-      this.#limiter.acquire(bytes);
+      limiter.acquire(bytes);
     } catch (refusal) {
       if (isCounted) account?.release('calls');
       serviceLimiter?.release(startedMs, account);
@@ -395,7 +401,7 @@ export class Dispatcher {
       duration?.record(clock.monotonicMs() - startedMs);
       serviceLimiter?.release(startedMs, account);
       account?.release('calls');
-      this.#limiter.release(bytes);
+      limiter.release(bytes);
     };
   }
 
@@ -494,7 +500,8 @@ function checkMethodAccess(
 ): void {
   caller.checkAccess(method.access, { kind: 'rpc', target: service, method: method.name }, () => {
     try {
-      return method.readArguments?.(payload) ?? [payload];
+      const read = () => method.readArguments?.(payload) ?? [payload];
+      return caller.account ? limitNumericKeys(read) : read();
     } catch (cause) {
       throw new InvalidCall(fullName, { cause });
     }

@@ -1,4 +1,4 @@
-import { type Clock, createDeferred, sleep, systemClock } from '@decoraft/base';
+import { type Clock, createDeferred, type Deferred, systemClock, type Timer } from '@decoraft/base';
 import { DecoraftError } from '@decoraft/protocol';
 import { rpc, RpcService } from '@decoraft/service';
 import type { HealthStatus } from './records.js';
@@ -20,8 +20,8 @@ export class Health extends RpcService {
   readonly #clock: Clock;
   readonly #overrides = new Map<string, HealthStatus>();
   #isDraining = false;
-  /** Resolved and replaced whenever a status is set. */
-  #changed = createDeferred<void>();
+  /** Shared by all watches. */
+  #waiting: { readonly due: Deferred<void>; readonly timer: Timer } | undefined;
 
   constructor({ clock = systemClock, statusOf }: HealthOptions) {
     super();
@@ -45,14 +45,25 @@ export class Health extends RpcService {
   }
 
   /** Yields the current status of a service and then every change, within 100 ms. Ends when the server closes. */
-  @rpc async *watch(service = ''): AsyncGenerator<HealthStatus> {
+  @rpc watch(service = ''): AsyncIterable<HealthStatus> {
     let last: HealthStatus | undefined;
-    for (;;) {
-      const status = this.check(service);
-      if (status !== last) yield status;
-      last = status;
-      await Promise.race([sleep(this.#clock, POLL_INTERVAL_MS), this.#changed.promise]);
-    }
+    let hasEnded = false;
+    // Not a generator: its `return()` would wait for the next change, long after the caller has gone.
+    const iterator: AsyncIterator<HealthStatus> = {
+      next: async () => {
+        for (;;) {
+          if (hasEnded) return { done: true, value: undefined };
+          const status = this.check(service);
+          if (status !== last) return { done: false, value: (last = status) };
+          await this.#nextCheck();
+        }
+      },
+      return: async () => {
+        hasEnded = true;
+        return { done: true, value: undefined };
+      },
+    };
+    return { [Symbol.asyncIterator]: () => iterator };
   }
 
   /**
@@ -80,8 +91,17 @@ export class Health extends RpcService {
     this.#notify();
   }
 
+  #nextCheck(): Promise<void> {
+    this.#waiting ??= {
+      due: createDeferred(),
+      timer: this.#clock.after(POLL_INTERVAL_MS, () => this.#notify()),
+    };
+    return this.#waiting.due.promise;
+  }
+
   #notify(): void {
-    this.#changed.resolve();
-    this.#changed = createDeferred<void>();
+    this.#waiting?.timer.cancel();
+    this.#waiting?.due.resolve();
+    this.#waiting = undefined;
   }
 }

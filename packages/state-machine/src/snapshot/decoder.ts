@@ -177,7 +177,7 @@ export class StateDecoder {
     switch (fill.kind) {
       case 'object':
       case 'irregular':
-        return this.#property(fill.object);
+        return this.#property(fill.object, fill.kind === 'object');
       case 'array':
         return void fill.array.push(this.#value());
       case 'map':
@@ -189,15 +189,15 @@ export class StateDecoder {
     }
   }
 
-  #property(object: Record<string, unknown>): void {
+  #property(object: Record<string, unknown>, isPlain: boolean): void {
     const key = this.#key();
     const value = this.#value();
-    if (!(key in object)) {
+    if (isPlain && !(key in object)) {
       object[key] = value;
       return;
     }
     if (Object.hasOwn(object, key)) throw corrupted('an object has a duplicate key');
-    // Assigning would use inherited setters: `__proto__` must be a key like any other.
+    // An assignment would ask the prototype, which has a setter for `__proto__`, or is a typed array that drops numbers.
     Object.defineProperty(object, key, { value, writable: true, enumerable: true, configurable: true });
   }
 

@@ -69,11 +69,14 @@ export class HostileClient {
       this.#channels = this.#channels.filter(({ isOpen }) => isOpen);
       if (this.#channels.length >= MAX_CHANNELS || random() < 0.02) this.#channels.shift()?.close();
       if (this.#channels.length === 0 || random() < 0.1) this.#expectRefusal(this.#connect());
-      const channel = this.#channels.length > 0 && choose(random, this.#channels);
-      for (let left = choose(random, [1, 1, 2, 10]); channel && left > 0; left--)
-        this.#expectRefusal(this.#attack(channel));
+      if (this.#channels.length > 0) this.#sendBurst(choose(random, this.#channels));
       await sleep(this.#process.clock, millisecondsBetween(random, 0, MAX_PAUSE_MS));
     }
+  }
+
+  #sendBurst(channel: Channel): void {
+    for (let left = choose(this.#random, [1, 1, 2, 10]); left > 0; left--)
+      this.#expectRefusal(this.#attack(channel));
   }
 
   /** A node may refuse anything, but `Internal` means that it has met something unforeseen. */

@@ -18,7 +18,6 @@ export { HostileClient } from './client.js';
 export function addHostile(options: SimulationOptions): SimulationOptions {
   const { access = {}, deployments = [], principals = [] } = options;
   const { quotas } = access;
-  const addTarget = (machines: Machines): Machines => ({ ...machines, [TARGET]: () => new Target() });
   return {
     ...options,
     machines: addTarget(options.machines),
@@ -32,4 +31,8 @@ export function addHostile(options: SimulationOptions): SimulationOptions {
       },
     },
   };
+}
+
+function addTarget(machines: Machines): Machines {
+  return { ...machines, [TARGET]: () => new Target() };
 }
