@@ -4,6 +4,7 @@
  * tests kill and restart it hundreds of times. Prints a line with `FAILED` or `DIVERGED` if the node fails or
  * diverges.
  */
+import { addMonitor } from '@decoraft/server';
 import { getStatistics } from '@decoraft/storage';
 import { durableStorage, RaftService, RpcServer, stderrLogger, createFunctionService } from 'decoraft/server';
 import { KeyValue } from '../../examples/key-value/dist/key-value.machine.js';
@@ -46,6 +47,7 @@ const probe = () => ({
 const applied = () => raft.appliedIndex;
 
 server.register('probe', createFunctionService({ applied, missing, probe }));
+addMonitor({ server, groups: () => [raft] });
 try {
   await server.listen();
   await raft.bootstrap(peers);
