@@ -38,6 +38,11 @@ const wideFilter = toCall('profiles', 'search', {
   op: 'or',
   items: Array.from({ length: 50_000 }, () => ({ op: 'is', value: '' })),
 });
+const collidingKeys = toCall(
+  'profiles',
+  'search',
+  new Set(Array.from({ length: 10_000 }, (_, at) => BigInt(at) << 64n)),
+);
 const take = toCall('profiles', 'take', 100_000);
 const position = { index: 0, ordinal: 0 };
 const positions = Array.from({ length: 50_000 }, (_, at) => ({
@@ -67,6 +72,7 @@ const ATTACKS: Record<string, (round: Round) => Promise<unknown>> = {
     user.propose({ kind: 'command', origin: at(session, 1), calls: [refusedSet, refusedSet] }),
   'recursive unions': ({ user }) =>
     Promise.all([user.query(toCall('profiles', 'search', createDeepFilter())), user.query(wideFilter)]),
+  'colliding keys': ({ user }) => user.query(collidingKeys),
   'unknown subscriptions': ({ session, user }) =>
     user.open(GROUP_METHOD.relayEvents, encodeSessionPositions({ session, positions })),
   subscriptions: ({ round, session, user }) =>
@@ -116,13 +122,18 @@ const loops = await Promise.all(
   addresses.flatMap((address) =>
     Object.entries(ATTACKS).map(async ([name, attack]) => {
       const user = await dial(address);
-      return { name, attack, address, user, session: await user.openSession() };
+      return { name, attack, address, user, session: await openSession(user) };
     }),
   ),
 );
 for (const loop of loops) void repeat(loop);
 await pause(Number(seconds) * 1_000);
 process.stdout.write(JSON.stringify(rounds), () => process.exit());
+
+/** Retries while the leader refuses forwarded requests above `workMs`. */
+function openSession(user: RawUser): Promise<SessionId> {
+  return user.openSession().catch(() => pause(PAUSE_MS).then(() => openSession(user)));
+}
 
 async function repeat({ attack, name, ...target }: (typeof loops)[number]): Promise<never> {
   for (let round = 0; ; round++) {
