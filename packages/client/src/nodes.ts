@@ -112,6 +112,8 @@ export class NodeRouter {
   doubtConnection({ address, channel }: Route): void {
     if (!this.#standbys.some((other) => other !== address && this.#getConnected(other)))
       channel.closeWhenIdle();
+    // The remaining standbys may be dead too, while the lost ones have restarted.
+    for (const other of this.#standbys) if (other !== address) this.#connectInBackground(other);
   }
 
   /** Replaces the route to a silent node by a standby, if there is one. */

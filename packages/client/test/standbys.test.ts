@@ -26,6 +26,13 @@ it('a timeout moves calls to a standby and causes no handshake', async () => {
   expect(await nodes.toAny()).toMatchObject({ address: 'b:1' });
 });
 
+it('a timeout dials the standbys that are not connected', async () => {
+  const { dial, nodes } = createRouter('a:1');
+  dial.mockClear();
+  nodes.doubtConnection(await nodes.toAny());
+  expect(dial.mock.calls).toEqual([['b:1', {}]]);
+});
+
 it('a timeout closes the only connection', async () => {
   const { nodes, open } = createRouter('a:1');
   nodes.doubtConnection(await nodes.toAny());

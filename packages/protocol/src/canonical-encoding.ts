@@ -46,7 +46,11 @@ export function canonicalEncode(value: unknown): Uint8Array {
  * @throws DecoraftError As {@link canonicalEncode}.
  */
 export function canonicalKey(value: unknown): string {
-  const bytes = canonicalEncode(value);
+  return bytesToKey(canonicalEncode(value));
+}
+
+/** Returns a text with one character per byte. */
+export function bytesToKey(bytes: Uint8Array): string {
   const chunks: string[] = [];
   for (let at = 0; at < bytes.length; at += CHUNK_BYTES) {
     chunks.push(String.fromCharCode(...bytes.subarray(at, at + CHUNK_BYTES)));
@@ -54,9 +58,16 @@ export function canonicalKey(value: unknown): string {
   return chunks.join('');
 }
 
+/** Reverses {@link bytesToKey}. A loop: `Uint8Array.from` is far slower. */
+export function keyToBytes(key: string): Uint8Array {
+  const bytes = new Uint8Array(key.length);
+  for (let at = 0; at < key.length; at++) bytes[at] = key.charCodeAt(at);
+  return bytes;
+}
+
 /** Returns a value with this {@link canonicalKey}. Only for trusted keys. */
 export function parseCanonicalKey(key: string): unknown {
-  return read(new ByteReader(Uint8Array.from(key, (character) => character.charCodeAt(0))));
+  return read(new ByteReader(keyToBytes(key)));
 }
 
 function read(reader: ByteReader): unknown {

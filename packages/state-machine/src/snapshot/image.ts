@@ -8,11 +8,13 @@ import {
 } from '@decoraft/base';
 import {
   compareEventPositions,
+  bytesToKey,
   DecoraftError,
   type ErrorCode,
   type EventPosition,
   type GroupLimits,
   isErrorCode,
+  keyToBytes,
   type MachineDefinition,
   type MachineId,
   type OperationId,
@@ -168,8 +170,7 @@ function readSubscriptions(reader: ByteReader, before: SubscriptionReadContext):
 }
 
 function writeTopic(writer: ByteWriter, { events, key, subscriptions }: TopicImage): void {
-  // Keys contain one byte per character.
-  writer.bytes(Uint8Array.from({ length: key.length }, (_, at) => key.charCodeAt(at)));
+  writer.bytes(keyToBytes(key));
   writeList(writer, events, (to, { position, value }) =>
     to.u53(position.index).u32(position.ordinal).bytes(value),
   );
@@ -199,7 +200,7 @@ function readTopic(reader: ByteReader, before: SubscriptionReadContext): TopicIm
 }
 
 function readKey(reader: ByteReader): string {
-  const key = Array.from(reader.bytes(), (byte) => String.fromCharCode(byte)).join('');
+  const key = bytesToKey(reader.bytes());
   assertUncorrupted(/^\d+\/\d+\//.test(key), 'the key of a subscription is invalid');
   return key;
 }
