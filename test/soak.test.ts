@@ -1,3 +1,5 @@
+import { SELF_TEST } from '@decoraft/cli';
+import { simulate } from '@decoraft/testing';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -52,4 +54,10 @@ describe('npm run soak', () => {
     expect(await code).toBe(2);
     expect(output()).toContain(message);
   });
+});
+
+// Clients with credentials stayed on the dead connection to a node without power, and did not dial the restarted ones.
+it('seed 469315616577: clients find a restarted majority', async () => {
+  const report = await simulate({ ...SELF_TEST, seed: 469_315_616_577, nodes: 5, hostile: true });
+  expect(report.clientRecoveryMs).toBeLessThan(10_000);
 });

@@ -197,7 +197,7 @@ export class StateDecoder {
       return;
     }
     if (Object.hasOwn(object, key)) throw corrupted('an object has a duplicate key');
-    // An assignment would ask the prototype, which has a setter for `__proto__`, or is a typed array that drops numbers.
+    // An assignment would reach the prototype, which has a setter for `__proto__`, or is a typed array that drops numbers.
     Object.defineProperty(object, key, { value, writable: true, enumerable: true, configurable: true });
   }
 
