@@ -77,7 +77,11 @@ const ATTACKS: Record<string, (round: Round) => Promise<unknown>> = {
     user.open(GROUP_METHOD.relayEvents, encodeSessionPositions({ session, positions })),
   subscriptions: ({ round, session, user }) =>
     times(20, (each) => {
-      const call = toCall('profiles', 'onPosted', `${round}/${each}`.padEnd([9, 16_000, 500_000][each % 3]));
+      const call = toCall(
+        'profiles',
+        'onPosted',
+        `${round}/${each}`.padEnd([9, 16_000, 500_000][each % 3] ?? 0),
+      );
       return user.propose({ kind: 'subscribe', origin: at(session, round * 20 + each + 1), ...call });
     }),
   'unacknowledged replies': ({ round, session, user }) =>
@@ -139,7 +143,7 @@ async function repeat({ attack, name, ...target }: (typeof loops)[number]): Prom
   for (let round = 0; ; round++) {
     if (!target.user.channel.isOpen) target.user = await dial(target.address).catch(() => target.user);
     await attack({ ...target, round }).catch(() => undefined);
-    rounds[name] += 1;
+    rounds[name] = (rounds[name] ?? 0) + 1;
     await pause(PAUSE_MS);
   }
 }

@@ -47,16 +47,14 @@ try {
   const before = await during('before', pause(10_000));
   const token = await createToken({ secret, id: 'mallory' });
   const attacking = runClient('hostile-attacker', [token, String(seconds), ...addresses]);
-  const attack = [
-    await during('attack, first half', pause(seconds * 500)),
-    await during('attack, second half', attacking),
-  ];
+  const firstHalf = await during('attack, first half', pause(seconds * 500));
+  const secondHalf = await during('attack, second half', attacking);
   await during('recovery', pause(5_000));
   const after = await during('after', pause(10_000));
-  console.table([before, ...attack, after].map(rounded));
+  console.table([before, firstHalf, secondHalf, after].map(rounded));
   console.log('rounds of each attack:', await attacking);
   for (const name of ['backendPerSecond', 'userPerSecond'] as const) {
-    const share = (attack[0][name] + attack[1][name]) / (before[name] + after[name]);
+    const share = (firstHalf[name] + secondHalf[name]) / (before[name] + after[name]);
     console.log(`${name} during the attack: ${share.toFixed(2)} of that before and after`);
   }
   console.log(`log lines of all nodes: ${cluster.output.split('\n').length}`);
