@@ -76,6 +76,7 @@ export type Access = readonly string[] | 'authenticated' | 'node' | undefined;
 /**
  * Throws `PermissionDenied` unless the current caller may make the call.
  *
- * @param readArguments Called only after the roles have matched, and only for `authorize`. Its errors are passed on.
+ * @param readArguments Called only after the roles have matched: for `authorize`, and to limit the numeric keys of a
+ *   user. Its errors are passed on.
  */
 export type CheckAccess = (access: Access, call: CallName, readArguments: () => readonly unknown[]) => void;

@@ -5,7 +5,8 @@
  * connections. The account counts three things:
  *
  * - Resources that the user holds. Above its quota, a request is refused with `Overloaded`.
- * - Time that the server spends on the user. Above its quota, the user waits; nothing fails.
+ * - Time that the server spends on the user. Above its quota, the user's requests wait. Only those that another node
+ *   forwards are refused, with a time to retry.
  * - Lines in the server's log. Above its quota, they are dropped.
  *
  * Nodes and administrators have no account, and users leave them a tenth of every shared limit.
@@ -22,7 +23,7 @@ import {
 } from '@decoraft/base';
 import { RpcError } from '../errors.js';
 
-/** The limits of one user on one node. Each is an integer of at least 1, or Infinity. */
+/** The limits of one user on one node. Each is a positive integer, or Infinity. */
 export interface Quotas {
   /** Open connections. */
   readonly connections: number;
