@@ -42,7 +42,7 @@ const SERVICE_MEMBERS: ReadonlySet<string> = new Set(['methods', 'context', 'ign
 const SNAPSHOT_HOOKS: ReadonlySet<string> = new Set(['snapshot', 'restore', 'restored']);
 
 /** Protected members of `StateMachine`: subclasses cannot redefine them. */
-const MACHINE_MEMBERS: ReadonlySet<string> = new Set(['context', 'schedule', 'cancel']);
+const MACHINE_MEMBERS: ReadonlySet<string> = new Set(['context', 'schedule', 'scheduleReserved', 'cancel']);
 
 const OBJECT_MEMBERS: ReadonlySet<string> = new Set([
   'hasOwnProperty',

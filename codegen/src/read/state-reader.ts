@@ -446,7 +446,7 @@ function readMember(member: ClassMemberTypes, locate: Locate): readonly Schedule
   if (!member.getText().includes('schedule')) return [];
   const schedules: ScheduleModel[] = [];
   forEachWithSameThis(member, (node) => {
-    if (Node.isCallExpression(node) && isOwnCall(node, 'schedule')) {
+    if (Node.isCallExpression(node) && (isOwnCall(node, 'schedule') || isOwnCall(node, 'scheduleReserved'))) {
       schedules.push(readCall(node, getMemberName(member), locate));
     }
   });

@@ -38,17 +38,18 @@ export interface PageOptions {
 const DEFAULT_LIMIT = 100;
 const MAX_PAGE_LIMIT = 1_000;
 
-/** Takes as many elements from the front as fit in one reply, but at least one. */
+/** Takes as many elements from the front as fit in one reply: at least one, and at most `limit`. */
 export function takePage<Element>(
   elements: Iterable<Element>,
   getData: (element: Element) => Data,
+  limit = Infinity,
 ): readonly Element[] {
   const page: Element[] = [];
   let bytes = 0;
   for (const element of elements) {
     bytes += countBytes(getData(element));
     if (page.length > 0 && bytes > MAX_PAGE_BYTES) break;
-    page.push(element);
+    if (page.push(element) === limit) break;
   }
   return page;
 }

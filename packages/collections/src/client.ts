@@ -12,6 +12,7 @@ export { type HeldLock, Lock } from './lock.js';
 export type { LockHolder } from './locks.machine.js';
 export type { KeyPage, RemovalReason, SetOptions } from './map-index.js';
 export type { PageOptions } from './checks.js';
+export type { JobOptions } from './worker.js';
 export type { WaitOptions } from './waiting.js';
 export type { Completion, Enqueued, ItemStatus, QueueCounts } from './queue-state.js';
 export type { PendingState, QueueSettings } from './queue-state.js';

@@ -1,10 +1,12 @@
 import { cmd, DecoraftError, event, qry, StateMachine, sub } from 'decoraft';
-import { checkInteger } from './checks.js';
+import { checkInteger, getPageKeys, getPageLimit, type PageOptions, takePage } from './checks.js';
 import { checkKey } from './map-index.js';
 import { truncateReason } from './queue-state.js';
+import { SortedKeys } from './sorted-keys.js';
 
 const MAX_JOBS = 10_000;
 const MAX_HISTORY = 50;
+const RECENT_RECORDS = 10;
 /** A job that crashes its process must not crash all processes forever. */
 const MAX_ATTEMPTS = 10;
 
@@ -35,14 +37,35 @@ export interface CronRecord {
   readonly error?: string;
 }
 
-/** The state of a job in the cluster. */
-export interface CronStatus extends CronSchedule {
+interface CronState extends CronSchedule {
   /** `undefined` if the pattern has no further time. In the past while a run is overdue. */
   readonly nextDueMs: number | undefined;
   readonly isPaused: boolean;
   readonly running: CronAttempt | undefined;
+}
+
+/** The state of a job in the cluster. */
+export interface CronStatus extends CronState {
   /** The latest 50 records, the oldest first. */
   readonly history: readonly CronRecord[];
+}
+
+/** A job without its history. */
+export interface CronSummary extends CronState {
+  readonly name: string;
+  /** The latest record of an attempt; `undefined` if the history has none. */
+  readonly last: CronRecord | undefined;
+  /** The numbers of failed attempts and of skipped series among the latest 10 records. */
+  readonly recent: { readonly records: number; readonly failed: number; readonly skipped: number };
+  /** The number of records so far, by outcome. A series of skipped runs counts once. */
+  readonly totals: CronTotals;
+}
+
+interface CronTotals {
+  succeeded: number;
+  failed: number;
+  interrupted: number;
+  skipped: number;
 }
 
 /** The next step of a process that runs a job. */
@@ -95,6 +118,8 @@ export class CronJobs extends StateMachine {
 
   private readonly jobs = new Map<string, Job>();
   private lastToken = 0;
+  /** By job name. Not part of {@link Job}, which older builds must be able to reproduce. */
+  private readonly totals = new Map<string, CronTotals>();
 
   /** Notifies of the name of a job whose next step may have changed. */
   @sub onChanged = event<() => string>();
@@ -127,7 +152,8 @@ export class CronJobs extends StateMachine {
     } else {
       if ((nextDueMs ?? Infinity) <= job.lastDueMs) return false;
       const previousMs = job.nextDueMs ?? Infinity;
-      if (previousMs <= this.context.time && previousMs !== nextDueMs) this.recordSkipped(job, previousMs);
+      if (previousMs <= this.context.time && previousMs !== nextDueMs)
+        this.recordSkipped(name, job, previousMs);
       job.schedule = schedule;
       job.nextDueMs = nextDueMs;
     }
@@ -143,12 +169,12 @@ export class CronJobs extends StateMachine {
     const job = this.jobs.get(name);
     if (!job) return { kind: 'unknown', nowMs };
     if (plan?.nextDueMs !== undefined) checkInteger('nextDueMs', plan.nextDueMs, plan.dueMs + 1);
-    if (job.running && job.owner === undefined && !job.isPaused) this.takeOver(job, job.running);
+    if (job.running && job.owner === undefined && !job.isPaused) this.takeOver(name, job, job.running);
     if (!job.running && job.triggeredAtMs !== undefined) {
       this.start(job, job.triggeredAtMs, 1);
       job.triggeredAtMs = undefined;
     }
-    if (!job.running && !job.isPaused && plan) this.applyPlan(job, plan);
+    if (!job.running && !job.isPaused && plan) this.applyPlan(name, job, plan);
 
     const { isPaused, nextDueMs, owner, running, schedule } = job;
     if (running && owner === session) return { kind: 'run', nowMs, attempt: running, nextDueMs };
@@ -161,8 +187,16 @@ export class CronJobs extends StateMachine {
   @cmd finish(name: string, token: number, error?: string): void {
     const job = this.jobs.get(name);
     if (job?.running?.token !== token) return;
-    this.record(job, job.running, error === undefined ? 'succeeded' : 'failed', error);
+    this.record(name, job, job.running, error === undefined ? 'succeeded' : 'failed', error);
     job.running = undefined;
+    job.owner = undefined;
+    this.onChanged().notify(name);
+  }
+
+  /** Returns a run that the caller has not started, so that another process gets it. Idempotent. */
+  @cmd release(name: string, token: number): void {
+    const job = this.jobs.get(name);
+    if (job?.running?.token !== token) return;
     job.owner = undefined;
     this.onChanged().notify(name);
   }
@@ -182,6 +216,7 @@ export class CronJobs extends StateMachine {
   /** Deletes a job and its history. @returns Whether it existed. */
   @cmd remove(name: string): boolean {
     this.onChanged().notify(name);
+    this.totals.delete(name);
     return this.jobs.delete(name);
   }
 
@@ -196,6 +231,14 @@ export class CronJobs extends StateMachine {
   /** Returns the names of all jobs. */
   @qry({ consistency: 'linearizable' }) listNames(): readonly string[] {
     return [...this.jobs.keys()];
+  }
+
+  /** Returns a page of the jobs, sorted by name. @throws DecoraftError `InvalidArgument` for an invalid limit. */
+  @qry listJobs(options: PageOptions = {}): readonly CronSummary[] {
+    const names = new SortedKeys();
+    names.reset(this.jobs.keys());
+    const summaries = getPageKeys(names, options).map((name) => this.summarize(name));
+    return takePage(summaries, ({ last, name }) => [name, last?.error ?? ''], getPageLimit(options));
   }
 
   override sessionEnded(session: number, limit: number): 'more' | undefined {
@@ -215,20 +258,43 @@ export class CronJobs extends StateMachine {
     throw new DecoraftError('NotFound', `cron job ${name} does not exist; schedule it and await its ready`);
   }
 
-  private takeOver(job: Job, lost: CronAttempt): void {
+  private summarize(name: string): CronSummary {
+    const { history, isPaused, nextDueMs, running, schedule } = this.getJob(name);
+    const outcomes = history.slice(-RECENT_RECORDS).map(({ outcome }) => outcome);
+    const count = (wanted: CronRecord['outcome']): number =>
+      outcomes.filter((outcome) => outcome === wanted).length;
+    return {
+      ...schedule,
+      name,
+      nextDueMs,
+      isPaused,
+      running,
+      last: history.findLast(({ outcome }) => outcome !== 'skipped'),
+      recent: { records: outcomes.length, failed: count('failed'), skipped: count('skipped') },
+      totals: this.totals.get(name) ?? createTotals(),
+    };
+  }
+
+  private takeOver(name: string, job: Job, lost: CronAttempt): void {
     if (lost.attempt < MAX_ATTEMPTS) {
-      this.record(job, lost, 'interrupted');
+      this.record(name, job, lost, 'interrupted');
       this.start(job, lost.dueMs, lost.attempt + 1);
     } else {
-      this.record(job, lost, 'failed', `interrupted ${MAX_ATTEMPTS} times; the job may crash its process`);
+      this.record(
+        name,
+        job,
+        lost,
+        'failed',
+        `interrupted ${MAX_ATTEMPTS} times; the job may crash its process`,
+      );
       job.running = undefined;
     }
   }
 
-  private applyPlan(job: Job, { dueMs, nextDueMs, runMs, schedule }: CronPlan): void {
+  private applyPlan(name: string, job: Job, { dueMs, nextDueMs, runMs, schedule }: CronPlan): void {
     if (dueMs !== job.nextDueMs || !isSameSchedule(schedule, job.schedule)) return;
     job.nextDueMs = nextDueMs;
-    if (runMs !== dueMs) this.recordSkipped(job, dueMs);
+    if (runMs !== dueMs) this.recordSkipped(name, job, dueMs);
     if (runMs === undefined) return;
     job.lastDueMs = runMs;
     this.start(job, runMs, 1);
@@ -241,11 +307,12 @@ export class CronJobs extends StateMachine {
     job.owner = session;
   }
 
-  private recordSkipped(job: Job, dueMs: number): void {
-    this.record(job, { dueMs, attempt: 0, startedAtMs: this.context.time }, 'skipped');
+  private recordSkipped(name: string, job: Job, dueMs: number): void {
+    this.record(name, job, { dueMs, attempt: 0, startedAtMs: this.context.time }, 'skipped');
   }
 
   private record(
+    name: string,
     job: Job,
     ended: Omit<CronAttempt, 'token'>,
     outcome: CronRecord['outcome'],
@@ -255,9 +322,16 @@ export class CronJobs extends StateMachine {
     const record = { dueMs, attempt, startedAtMs, endedAtMs: this.context.time, outcome };
     job.history.push(error === undefined ? record : { ...record, error: truncateReason(error) });
     if (job.history.length > MAX_HISTORY) job.history.shift();
+    const totals = this.totals.get(name) ?? createTotals();
+    totals[outcome] += 1;
+    this.totals.set(name, totals);
   }
 }
 
 function isSameSchedule(left: CronSchedule, right: CronSchedule): boolean {
   return left.pattern === right.pattern && left.timeZone === right.timeZone;
+}
+
+function createTotals(): CronTotals {
+  return { succeeded: 0, failed: 0, interrupted: 0, skipped: 0 };
 }

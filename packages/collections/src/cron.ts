@@ -1,22 +1,12 @@
-import { type Cluster, DecoraftError, type Unsubscribe } from 'decoraft/client';
-import {
-  checkOptionNames,
-  checkPositive,
-  describeError,
-  describeFailedCall,
-  hasCode,
-  MAX_TIMER_MS,
-  rethrow,
-  unwrapRejection,
-  warn,
-} from './calls.js';
-import type { CronAttempt, CronPlan, CronSchedule, CronStatus } from './cron-jobs.machine.js';
+import { type Cluster, DecoraftError, onAbort, type Unsubscribe } from 'decoraft/client';
+import { checkOptionNames, checkPositive, describeError, MAX_TIMER_MS, rethrow, warn } from './calls.js';
+import type { CronAttempt, CronPlan, CronSchedule, CronStatus, CronStep } from './cron-jobs.machine.js';
 import { getNextDueMs, type MissedRunOptions, planRun } from './cron-times.js';
 import { CronJobsClient } from './generated/cron-jobs.client.js';
 import { truncateReason } from './queue-state.js';
-import { isRetryableOrUnknown } from './waiting.js';
+import { checkTimeouts, type JobOptions, runJob, WorkerCalls } from './worker.js';
 
-export interface CronOptions extends MissedRunOptions {
+export interface CronOptions extends MissedRunOptions, JobOptions {
   /**
    * An IANA name such as `Europe/Berlin`. `UTC` by default, because the local zone may differ between
    * processes.
@@ -26,7 +16,7 @@ export interface CronOptions extends MissedRunOptions {
 
 /** The argument of a job. */
 export interface CronRun extends CronAttempt {
-  /** Aborts when the client learns that its session has ended, so that another process may repeat the run. */
+  /** Aborts when the client's session has ended, so that another process may repeat the run, or at `timeoutMs`. */
   readonly signal: AbortSignal;
 }
 
@@ -37,13 +27,15 @@ export type CronHandler = (run: CronRun) => unknown;
 export interface CronTask {
   /** Resolves when the cluster has stored the schedule. Rejects, and logs, if the cluster refuses it. */
   readonly ready: Promise<void>;
-  /** Stops running the job in this process. Resolves when a current run has finished and is recorded. */
+  /**
+   * Stops running the job in this process. Resolves when a current run has finished and is recorded. Waits at
+   * most 10 s for the cluster.
+   */
   stop(): Promise<void>;
 }
 
 /** Limits the drift between a local timer and log time. */
 const MAX_SLEEP_MS = 600_000;
-const MAX_BACKOFF_MS = 5_000;
 
 /**
  * Runs scheduled jobs once in the cluster. Every process schedules the same jobs, and one of them gets each
@@ -88,10 +80,11 @@ export class Cron {
       throw new DecoraftError('InvalidArgument', `cron job ${name}: ${problem}`);
     };
     if (typeof handler !== 'function') refuse(`handler must be a function, got ${typeof handler}`);
-    checkOptionNames(`cron job ${name}`, options, ['timeZone', 'missed', 'graceMs']);
+    checkOptionNames(`cron job ${name}`, options, ['timeZone', 'missed', 'graceMs', 'timeoutMs']);
     if (!['latest', 'all', 'skip'].includes(missed))
       refuse(`missed must be latest, all or skip, got ${missed}`);
     checkPositive({ graceMs });
+    checkTimeouts({ timeoutMs: options.timeoutMs });
     const schedule = { pattern, timeZone };
     if (getNextDueMs(schedule, 0) === undefined) refuse(`the pattern '${pattern}' matches no date`);
     const { tasks } = this.#connection;
@@ -137,8 +130,8 @@ export class Cron {
   }
 
   /**
-   * Stops all tasks of this process. Call it before `cluster.close()`, or current runs are repeated
-   * elsewhere. Without a majority of nodes, it may wait until the majority is back or the client is closed.
+   * Stops all tasks of this connection, like {@link CronTask.stop}. `cluster.drain()` does so too, and so does
+   * SIGTERM in the process of a node. After `cluster.close()`, current runs are repeated elsewhere.
    */
   async stop(): Promise<void> {
     await Promise.all([...this.#connection.tasks.values()].map((task) => task.stop()));
@@ -196,27 +189,30 @@ class Task implements CronTask {
   readonly ready: Promise<void>;
   readonly #connection: CronConnection;
   readonly #job: JobDefinition;
+  readonly #stopping = new AbortController();
+  readonly #calls: WorkerCalls;
   readonly #ended: Promise<void>;
   #lost = new AbortController();
   #endSleep: (() => void) | undefined;
   #isWoken = false;
-  #isDefined = false;
-  #isStopping = false;
 
   constructor(connection: CronConnection, job: JobDefinition) {
+    const { cluster, tasks } = connection;
     this.#connection = connection;
     this.#job = job;
+    this.#calls = new WorkerCalls(cluster, `cron job ${job.name}`, this.#stopping.signal);
     this.ready = this.#define();
-    this.#ended = this.ready
-      .then(() => this.#loop())
+    this.#ended = cluster.workers
+      .run(`cron job ${job.name}`, (stopping) => this.#loop(stopping))
       .catch((error: unknown) => {
-        if (!this.#isClosed) this.#warn('no longer runs in this process', error);
+        if (!['closed', 'draining'].includes(cluster.status))
+          this.#warn('no longer runs in this process', error);
       })
-      .finally(() => connection.tasks.delete(job.name));
+      .finally(() => tasks.delete(job.name));
   }
 
   stop(): Promise<void> {
-    this.#isStopping = true;
+    this.#stopping.abort();
     this.wake();
     return this.#ended;
   }
@@ -231,52 +227,69 @@ class Task implements CronTask {
     this.wake();
   }
 
-  get #isClosed(): boolean {
-    return ['closed', 'draining'].includes(this.#connection.cluster.status);
-  }
-
   async #define(): Promise<void> {
     const { jobs } = this.#connection;
     const { name, schedule } = this.#job;
-    while (!this.#isDefined) {
-      this.#isDefined = await this.#retry(async () => {
-        const startMs = await jobs.readScheduleStart(name);
-        return jobs.define(name, schedule, getNextDueMs(schedule, startMs));
-      });
-    }
+    const define = async (): Promise<boolean> => {
+      const startMs = await jobs.readScheduleStart(name);
+      return jobs.define(name, schedule, getNextDueMs(schedule, startMs));
+    };
+    while (!(await this.#calls.retry(define)));
   }
 
-  async #loop(): Promise<void> {
-    const { name, options } = this.#job;
+  async #loop(stopping: AbortSignal): Promise<void> {
+    const { options } = this.#job;
+    const { signal } = this.#stopping;
+    onAbort(stopping, () => void this.stop());
+    await this.#calls.limit(this.ready);
     let plan: CronPlan | undefined;
-    while (!this.#isStopping) {
-      // Retries even after `stop`: a call without a response may have granted a run.
-      const step = await this.#retry(async () => {
-        this.#isWoken = false;
-        await this.#connection.subscribe();
-        this.#lost = new AbortController();
-        return this.#connection.jobs.advance(name, plan);
-      });
+    while (!signal.aborted) {
+      const step = await this.#advance(plan);
+      if (!step) return;
       plan = step.kind === 'plan' ? planRun(step.schedule, step.dueMs, step.nowMs, options) : undefined;
       if (step.kind === 'unknown') return this.#warn('was removed, and no longer runs in this process');
       if (step.kind === 'run') await this.#run(step.attempt, (step.nextDueMs ?? Infinity) - step.nowMs);
-      if (step.kind === 'wait' && !this.#isWoken && !this.#isStopping) {
+      if (step.kind === 'wait' && !this.#isWoken && !signal.aborted) {
         await this.#sleep(Math.min(MAX_SLEEP_MS, (step.untilMs ?? Infinity) - step.nowMs));
       }
     }
   }
 
+  /** Returns the next step; `undefined` if the task has stopped without it. */
+  async #advance(plan: CronPlan | undefined): Promise<CronStep | undefined> {
+    // Retries even after `stop`: a call without a response may have granted a run.
+    const advancing = this.#retry(async () => {
+      this.#isWoken = false;
+      await this.#connection.subscribe();
+      this.#lost = new AbortController();
+      return this.#connection.jobs.advance(this.#job.name, plan);
+    });
+    const step = await this.#calls.limit(advancing);
+    if (!step) advancing.then((late) => this.#release(late)).catch(() => undefined);
+    return step;
+  }
+
+  /** Returns a run that arrived after the task had stopped. A new task of this connection runs it instead. */
+  async #release(step: CronStep): Promise<void> {
+    const { jobs, tasks } = this.#connection;
+    const { name } = this.#job;
+    if (step.kind === 'run' && !tasks.has(name))
+      await this.#calls.retry(() => jobs.release(name, step.attempt.token));
+  }
+
   async #run(attempt: CronAttempt, untilNextMs: number): Promise<void> {
-    const { handler, name } = this.#job;
-    const { signal } = this.#lost;
-    if (signal.aborted) return;
+    const { handler, name, options } = this.#job;
+    const { signal: lost } = this.#lost;
+    if (lost.aborted) return;
+    const run = new AbortController();
+    onAbort(lost, () => run.abort(lost.reason));
     const overdue = setTimeout(
       () => this.#warn('is still running and delays its next run'),
       Math.min(MAX_TIMER_MS, Math.max(5_000, untilNextMs)),
     );
     let error: string | undefined;
     try {
-      await handler({ ...attempt, signal });
+      await runJob(() => handler({ ...attempt, signal: run.signal }), run, options);
     } catch (thrown) {
       // A job that obeys its signal has not failed: the run must be repeated.
       if (this.#lost.signal.aborted) return this.#warn('was interrupted', thrown);
@@ -285,25 +298,12 @@ class Task implements CronTask {
     } finally {
       clearTimeout(overdue);
     }
-    await this.#retry(() => this.#connection.jobs.finish(name, attempt.token, error));
+    await this.#calls.limit(this.#retry(() => this.#connection.jobs.finish(name, attempt.token, error)));
   }
 
-  /** Retries an idempotent call. Once the job is defined, only closing the client ends the retries. */
-  async #retry<Result>(call: () => Promise<Result>): Promise<Result> {
-    let isExpired = false;
-    for (let backoffMs = 100; ; backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS)) {
-      try {
-        if (isExpired) await this.#connection.cluster.renewSession();
-        return await call();
-      } catch (thrown) {
-        isExpired = hasCode(thrown, 'SessionExpired');
-        const isTemporary = isExpired || isRetryableOrUnknown(thrown);
-        if (this.#isClosed || (!isTemporary && !this.#isDefined)) throw unwrapRejection(thrown);
-        if (!isExpired)
-          this.#warn(`waits for the cluster and retries by itself: ${describeFailedCall(thrown)}`);
-        await this.#sleep(backoffMs);
-      }
-    }
+  /** Once the job is defined, every error is retried: a schedule must not end while its process runs. */
+  #retry<Result>(call: () => Promise<Result>): Promise<Result> {
+    return this.#calls.retry(call, () => true);
   }
 
   async #sleep(durationMs: number): Promise<void> {

@@ -1,4 +1,4 @@
-import { SortedKeys } from './map-index.js';
+import { SortedKeys } from './sorted-keys.js';
 
 /** Digits of the largest safe integer. */
 const DIGITS = 16;

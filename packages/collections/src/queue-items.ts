@@ -2,27 +2,26 @@ import { DecoraftError } from 'decoraft';
 import { checkInteger } from './checks.js';
 import { countBytes } from './count-bytes.js';
 import type { Data } from './data.js';
-import {
-  createFifo,
-  type Failed,
-  type InFlightItem,
-  isUnused,
-  type ItemOptions,
-  type ItemStatus,
-  peek,
-  type Pending,
-  type PendingState,
-  push,
-  type QueueCounts,
-  type QueueItem,
-  type QueueState,
-  removeAt,
+import { createFifo, peek, push, removeAt } from './fifo.js';
+import type { QueueIndex } from './queue-index.js';
+import type {
+  Failed,
+  InFlightItem,
+  ItemOptions,
+  ItemStatus,
+  PendingState,
+  QueueCounts,
+  QueueItem,
+  QueueState,
 } from './queue-state.js';
 
 /** Maximum number of items in one delivery or command. */
 export const MAX_BATCH = 1_000;
 const MAX_PRIORITY = 1_000;
 const MAX_RESULT_BYTES = 65_536;
+/** Below the limits of messages, so that the delivery around an item fits too. */
+const MAX_LEVELS = 60;
+const MAX_ELEMENTS = 900_000;
 
 type QueuesByName = Map<string, QueueState>;
 
@@ -40,7 +39,27 @@ export function checkSmall(name: string, value: Data | undefined): void {
   throw new DecoraftError('InvalidArgument', message);
 }
 
-function getDeadName(queues: QueuesByName, name: string): string {
+/** Refuses an item that fits in a command, but not in a delivery. Each attempt to deliver it would throw. */
+export function checkDeliverable(body: Data): void {
+  let elements = 0;
+  const visit = (data: Data | undefined, levels: number): void => {
+    const isNested =
+      typeof data === 'object' && data !== null && !(data instanceof Uint8Array || data instanceof Date);
+    if (++elements > MAX_ELEMENTS || (isNested && levels === MAX_LEVELS)) {
+      const message = `an item may have ${MAX_LEVELS} levels and ${MAX_ELEMENTS} elements; store larger data elsewhere`;
+      throw new DecoraftError('InvalidArgument', message);
+    }
+    if (isNested) for (const child of getChildren(data)) visit(child, levels + 1);
+  };
+  visit(body, 0);
+}
+
+function getChildren(data: object): Iterable<Data | undefined> {
+  if (Array.isArray(data) || data instanceof Set) return data as Iterable<Data>;
+  return (data instanceof Map ? [...data].flat() : Object.entries(data).flat()) as Data[];
+}
+
+export function getDeadName(queues: QueuesByName, name: string): string {
   return queues.get(name)?.settings.deadLetters ?? `${name}.dead`;
 }
 
@@ -66,26 +85,24 @@ function getOptions({ items }: QueueState, id: number): ItemOptions | undefined 
   return item?.failure ? undefined : item?.options;
 }
 
-export function addReady(queue: QueueState, id: number): void {
+export function addReady(queue: QueueState, { positions }: QueueIndex, id: number): void {
   const priority = getOptions(queue, id)?.priority ?? 0;
   if (priority > 0 && !queue.prioritized.has(priority)) queue.prioritized.set(priority, createFifo());
-  push(queue.prioritized.get(priority) ?? queue.ready, id);
+  const list = queue.prioritized.get(priority) ?? queue.ready;
+  positions.set(id, list.next);
+  push(list, id);
 }
 
-/** Takes constant time for the first item of a priority. @returns Whether the item was ready. */
-export function removeReady(queue: QueueState, id: number): boolean {
+/** @returns Whether the item was ready in this queue. */
+export function removeReady(queue: QueueState, { positions }: QueueIndex, id: number): boolean {
+  const position = positions.get(id);
+  if (position === undefined || !queue.items.has(id)) return false;
   const priority = getOptions(queue, id)?.priority ?? 0;
   const list = queue.prioritized.get(priority) ?? queue.ready;
-  const position = peek(list) === id ? list.first : findKey(list.values, (other) => other === id);
-  if (position === undefined) return false;
+  positions.delete(id);
   removeAt(list, position);
   if (list.values.size === 0) queue.prioritized.delete(priority);
   return true;
-}
-
-function findKey<Value>(map: Map<number, Value>, matches: (value: Value) => boolean): number | undefined {
-  for (const [key, value] of map) if (matches(value)) return key;
-  return undefined;
 }
 
 /** Returns the next item; `undefined` if none is ready, or a pause or limit holds it back. */
@@ -127,13 +144,28 @@ export function countItems({ delayed, inFlight, prioritized, ready, receivers }:
   };
 }
 
-export function getStatus(queues: QueuesByName, name: string, id: number): ItemStatus | undefined {
+/** Returns since when the oldest ready item is ready; `undefined` if there is none. */
+export function getOldestReadyMs({ items, prioritized, ready }: QueueState): number | undefined {
+  const first = [ready, ...prioritized.values()].flatMap((list) => items.get(peek(list) ?? 0) ?? []);
+  if (first.length === 0) return undefined;
+  return Math.min(...first.map(({ enqueuedAtMs, readyAtMs = enqueuedAtMs }) => readyAtMs));
+}
+
+export function getPendingState(queue: QueueState, { delivered }: QueueIndex, id: number): PendingState {
+  if (delivered.has(id)) return 'delivered';
+  return queue.delayed.has(id) ? 'delayed' : 'ready';
+}
+
+export function getStatus(
+  queues: QueuesByName,
+  index: QueueIndex,
+  name: string,
+  id: number,
+): ItemStatus | undefined {
   const queue = queues.get(name);
   if (queue?.results.has(id)) return { id, state: 'completed', result: queue.results.get(id) };
   if (queue?.items.has(id)) {
-    const waiting = queue.delayed.has(id) ? 'delayed' : 'ready';
-    const state = findKey(queue.inFlight, ({ item }) => item === id) === undefined ? waiting : 'delivered';
-    return { id, state, progress: queue.items.get(id)?.progress };
+    return { id, state: getPendingState(queue, index, id), progress: queue.items.get(id)?.progress };
   }
   const dead = queues.get(getDeadName(queues, name))?.items.get(id);
   return dead?.failure && dead.from === name
@@ -141,27 +173,7 @@ export function getStatus(queues: QueuesByName, name: string, id: number): ItemS
     : undefined;
 }
 
-/** Finds the first 1,000 items with an ID above `after`, in order of their IDs. */
-export function findPending(queue: QueueState, after: number, only?: PendingState): readonly Pending[] {
-  const delivered = new Set(Array.from(queue.inFlight.values(), ({ item }) => item));
-  const getState = (id: number): PendingState => {
-    if (delivered.has(id)) return 'delivered';
-    return queue.delayed.has(id) ? 'delayed' : 'ready';
-  };
-  return [...queue.items.values()]
-    .filter(({ id }) => id > after && (only === undefined || getState(id) === only))
-    .toSorted((left, right) => left.id - right.id)
-    .slice(0, MAX_BATCH)
-    .map(({ attempts, body, enqueuedAtMs, id }) => ({
-      id,
-      body,
-      state: getState(id),
-      attempts,
-      enqueuedAtMs,
-    }));
-}
-
-/** Finds up to 1,000 waiting items, from the front of each list, where `removeReady` is fast. */
+/** Finds up to 1,000 waiting items, from the front of each list. */
 export function findDrainable(
   queue: QueueState,
   includeDelayed: boolean,
@@ -179,39 +191,12 @@ export function findDrainable(
   return ids;
 }
 
-/** Finds dead letters of a queue, except those that a receiver of the dead-letter queue is working on. */
-export function findFailed(
-  queues: QueuesByName,
-  name: string,
-  limit: number,
-  matches: (id: number, position: number) => boolean,
-): readonly Failed[] {
+/** Yields dead letters of a queue, except those that a receiver of the dead-letter queue is working on. */
+export function* findFailed(queues: QueuesByName, name: string, after: number): Iterable<Failed> {
   const dead = queues.get(getDeadName(queues, name));
-  if (!dead) return [];
-  const found: Failed[] = [];
+  if (!dead) return;
   for (const [position, id] of dead.ready.values) {
-    if (found.length === limit) break;
-    const item = matches(id, position) ? dead.items.get(id) : undefined;
-    if (item?.failure && item.from === name) found.push({ id, body: item.body, position, ...item.failure });
+    const item = position > after ? dead.items.get(id) : undefined;
+    if (item?.failure && item.from === name) yield { id, body: item.body, position, ...item.failure };
   }
-  return found;
-}
-
-/** Removes dead letters of a queue, and returns them. */
-export function takeFailed(queues: QueuesByName, name: string, ids: readonly number[]): readonly QueueItem[] {
-  if (ids.length > MAX_BATCH) {
-    throw new DecoraftError('InvalidArgument', `pass at most ${MAX_BATCH} IDs at a time, got ${ids.length}`);
-  }
-  const deadName = getDeadName(queues, name);
-  const dead = queues.get(deadName);
-  if (!dead) return [];
-  const selected = new Set(ids);
-  const failed = findFailed(queues, name, selected.size, (id) => selected.has(id));
-  const items = failed.flatMap(({ id }) => dead.items.get(id) ?? []);
-  for (const { id, position } of failed) {
-    dead.items.delete(id);
-    removeAt(dead.ready, position);
-  }
-  if (isUnused(deadName, dead)) queues.delete(deadName);
-  return items;
 }

@@ -1,43 +1,6 @@
-import type { TimerId } from 'decoraft';
+import type { Activity } from './activity.js';
 import type { Data } from './data.js';
-
-/**
- * A first-in, first-out queue as plain data. Unlike a Map that is emptied from its front, it finds its first
- * element in constant time.
- */
-export interface Fifo<Value> {
-  /** Position of the first element. */
-  first: number;
-  /** Position of the next element to be added. */
-  next: number;
-  readonly values: Map<number, Value>;
-}
-
-export function createFifo<Value>(): Fifo<Value> {
-  return { first: 0, next: 0, values: new Map() };
-}
-
-export function push<Value>(fifo: Fifo<Value>, value: Value): void {
-  fifo.values.set(fifo.next++, value);
-}
-
-/** Returns the first element without removing it; `undefined` if empty. */
-export function peek<Value>({ first, values }: Fifo<Value>): Value | undefined {
-  return values.get(first);
-}
-
-/** Removes and returns the first element; `undefined` if empty. */
-export function shift<Value>(fifo: Fifo<Value>): Value | undefined {
-  const value = fifo.values.get(fifo.first);
-  removeAt(fifo, fifo.first);
-  return value;
-}
-
-/** Removes the element at a position. The others keep theirs. */
-export function removeAt<Value>(fifo: Fifo<Value>, position: number): void {
-  fifo.values.delete(position);
-  while (fifo.first < fifo.next && !fifo.values.has(fifo.first)) fifo.first += 1;
-}
+import { createFifo, type Fifo, peek, push, shift } from './fifo.js';
 
 /** Settings of a queue; see `Queues.configure`. */
 export interface QueueSettings {
@@ -106,12 +69,25 @@ export interface Completion {
   readonly forward?: readonly { readonly queue: string; readonly item: Data }[];
 }
 
+/**
+ * Identifies a {@link Task} if it is negative. Otherwise it is a `TimerId`: version 1 of `Queues` had one timer
+ * for each task, and those stay valid after the upgrade.
+ */
+export type TaskId = number;
+
+/** A transition that takes place later. `kind` is the command that version 1 scheduled for it. */
+export type Task =
+  | { readonly kind: 'endDelay'; readonly queue: string; readonly id: number }
+  | { readonly kind: 'expire'; readonly queue: string; readonly receipt: number }
+  | { readonly kind: 'enqueueRepeated'; readonly queue: string; readonly key: string }
+  | { readonly kind: 'endRateWindow'; readonly queue: string };
+
 /** An item that is enqueued at a fixed interval. */
 export interface Repetition {
   body: Data;
   readonly everyMs: number;
   readonly startMs: number;
-  timer: TimerId;
+  timer: TaskId;
   /** ID of the latest item; 0 before the first. */
   lastItem: number;
 }
@@ -128,6 +104,10 @@ export interface QueueItem {
   readonly from?: string;
   readonly options?: ItemOptions | undefined;
   progress?: Data;
+  /** The reason why the latest attempt failed, while the item has attempts left. */
+  error?: string;
+  /** The log time at which the item last became ready, unless that is `enqueuedAtMs`. */
+  readyAtMs?: number;
   /** Only for dead letters. */
   readonly failure?: Failure;
 }
@@ -160,7 +140,7 @@ export interface InFlightItem {
   readonly waiter: number;
   /** ID of the request that received the item. */
   readonly requestId: number;
-  timer: TimerId;
+  timer: TaskId;
 }
 
 /** A waiting `receive` request. */
@@ -189,9 +169,9 @@ export interface QueueState {
   readonly results: Map<number, Data | undefined>;
   readonly repetitions: Map<string, Repetition>;
   /** Deliveries in the current window of the rate limit; `undefined` between windows. */
-  rateWindow: { count: number; readonly timer: TimerId } | undefined;
-  /** Timers of the items that become ready later, by item ID. */
-  readonly delayed: Map<number, TimerId>;
+  rateWindow: { count: number; readonly timer: TaskId } | undefined;
+  /** Tasks of the items that become ready later, by item ID. */
+  readonly delayed: Map<number, TaskId>;
   /** By receipt. */
   readonly inFlight: Map<number, InFlightItem>;
   /** In order of arrival. Empty while any item can be delivered. */
@@ -339,6 +319,25 @@ export interface Pending {
   readonly attempts: number;
   /** Log time in milliseconds since 1970. */
   readonly enqueuedAtMs: number;
+  /** The log time at which a delayed item becomes ready. */
+  readonly dueMs?: number;
+  /** The reason why the latest attempt failed. */
+  readonly error?: string;
+}
+
+/** The counts and the activity of a queue. Times are log time, in milliseconds since 1970. */
+export interface QueueSummary extends QueueCounts {
+  readonly name: string;
+  /** Items that have used all their attempts, and are still stored. */
+  readonly failed: number;
+  /** Items that other queues have moved to this one after their last attempt. */
+  readonly deadLetters: number;
+  readonly isPaused: boolean;
+  readonly maxItems: number;
+  /** Since when the oldest ready item is ready; `undefined` if there is none. */
+  readonly oldestReadyMs: number | undefined;
+  /** `undefined` unless the queue is among the 1,000 that were last active. */
+  readonly activity: Activity | undefined;
 }
 
 /** Result of one `drain` command. */

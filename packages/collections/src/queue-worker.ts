@@ -1,10 +1,13 @@
-import { DecoraftError, onAbort } from 'decoraft/client';
-import { checkOptionNames, describeError, hasCode, MAX_TIMER_MS, sleep } from './calls.js';
+import { type Cluster, DecoraftError, onAbort } from 'decoraft/client';
+import { callInSession, checkOptionNames, describeError, hasCode, warn } from './calls.js';
 import { type Data, StaleReceipt, UnrecoverableError } from './data.js';
+import type { Completion } from './queue-state.js';
 import type { ConsumeOptions, Delivery, HandledDelivery, ReceiveOptions } from './queue.js';
 import { isRetryableOrUnknown } from './waiting.js';
+import { checkTimeouts, runJob, WorkerCalls } from './worker.js';
 
 interface ItemSource<Item> {
+  readonly name: string;
   receive(options: ReceiveOptions): Promise<readonly Delivery<Item>[]>;
 }
 
@@ -13,13 +16,13 @@ type Handler<Item> = (delivery: HandledDelivery<Item>) => unknown;
 /** How long a worker waits for items in one call, in milliseconds. */
 const WAIT_MS = 20_000;
 const MAX_CONCURRENCY = 1_000;
-
-const RETRY_DELAY_MS = 200;
+const DEFAULT_VISIBILITY_MS = 30_000;
 
 const CONSUME_OPTIONS = [
   'concurrency',
   'signal',
   'visibilityMs',
+  'timeoutMs',
   'retryDelayMs',
   'maxRetryDelayMs',
   'onFailed',
@@ -27,27 +30,131 @@ const CONSUME_OPTIONS = [
 
 /** Implements `Queue.consume`. */
 export async function consume<Item>(
+  cluster: Cluster,
   source: ItemSource<Item>,
   handler: Handler<Item>,
   options: ConsumeOptions,
 ): Promise<void> {
   checkConsumeOptions(handler, options);
-  const { concurrency = 1 } = options;
-  // A failing worker stops the others; they would otherwise run on unnoticed.
-  const end = new AbortController();
-  const abort = (): void => end.abort();
-  if (options.signal?.aborted) return;
-  const removeAbortListener = onAbort(options.signal, abort);
-  try {
-    const workers = Array.from({ length: concurrency }, () =>
-      runWorker(source, handler, options, end.signal).finally(abort),
+  const worker = new QueueWorker(cluster, source, handler, options);
+  await cluster.workers.run(`queue ${source.name}`, (stopping) => worker.run(stopping));
+}
+
+/** Receives items, runs the handler, and reports each outcome to the machine. */
+class QueueWorker<Item> {
+  readonly #cluster: Cluster;
+  readonly #source: ItemSource<Item>;
+  readonly #handler: Handler<Item>;
+  readonly #options: ConsumeOptions;
+  readonly #end = new AbortController();
+  readonly #calls: WorkerCalls;
+
+  constructor(cluster: Cluster, source: ItemSource<Item>, handler: Handler<Item>, options: ConsumeOptions) {
+    this.#cluster = cluster;
+    this.#source = source;
+    this.#handler = handler;
+    this.#options = options;
+    this.#calls = new WorkerCalls(cluster, `queue ${source.name}`, this.#end.signal);
+  }
+
+  async run(stopping: AbortSignal): Promise<void> {
+    const { concurrency = 1, signal } = this.#options;
+    const end = (): void => this.#end.abort();
+    const removeListeners = [onAbort(signal, end), onAbort(stopping, end)];
+    // A failing loop stops the others; they would otherwise run on unnoticed.
+    const ends = await Promise.allSettled(
+      Array.from({ length: concurrency }, () => this.#loop().finally(end)),
     );
-    const ends = await Promise.allSettled(workers);
+    for (const remove of removeListeners) remove();
     const failed = ends.find((result) => result.status === 'rejected');
     if (failed) throw failed.reason;
-  } finally {
-    removeAbortListener();
   }
+
+  async #loop(): Promise<void> {
+    const { visibilityMs = DEFAULT_VISIBILITY_MS } = this.#options;
+    const { signal } = this.#end;
+    const receive = (): Promise<readonly Delivery<Item>[]> =>
+      this.#source.receive({ visibilityMs, waitMs: WAIT_MS, signal });
+    while (!signal.aborted) {
+      const deliveries = await this.#calls.limit(this.#calls.retry(receive)).catch((thrown: unknown) => {
+        if (!signal.aborted) throw thrown;
+      });
+      for (const delivery of deliveries ?? []) await this.#handle(delivery, visibilityMs);
+    }
+  }
+
+  /** Never throws: a failing item must not stop the loop. */
+  async #handle(delivery: Delivery<Item>, visibilityMs: number): Promise<void> {
+    try {
+      const completion = await this.#runHandler(delivery, visibilityMs);
+      await this.#confirm(() => delivery.acknowledge(completion)).catch(toCompletionError);
+    } catch (error) {
+      this.#reportFailure(error, delivery);
+      const rejection = {
+        delayMs: getRetryDelayMs(delivery, this.#options),
+        reason: describeError(error),
+        isFinal: error instanceof UnrecoverableError,
+      };
+      await this.#confirm(() => delivery.reject(rejection)).catch(() => undefined);
+    }
+  }
+
+  async #runHandler(delivery: Delivery<Item>, visibilityMs: number): Promise<Completion | undefined> {
+    const extender = new DeliveryExtender(this.#cluster, delivery, visibilityMs);
+    const forward: { queue: string; item: Data }[] = [];
+    const handled: HandledDelivery<Item> = {
+      ...delivery,
+      signal: extender.lost.signal,
+      forward: (queue, item) => void forward.push({ queue, item }),
+    };
+    try {
+      const returned = await runJob(() => this.#handler(handled), extender.lost, this.#options);
+      const result = delivery.keepResult ? (returned as Data | undefined) : undefined;
+      return result === undefined && forward.length === 0 ? undefined : { result, forward };
+    } finally {
+      extender.end();
+    }
+  }
+
+  /**
+   * Retries until the cluster has confirmed the call. If an attempt took effect without a response, the receipt
+   * is stale in the next one.
+   */
+  async #confirm(call: () => Promise<void>): Promise<void> {
+    let mayHaveHappened = false;
+    const attempt = (): Promise<void> =>
+      call().catch((thrown: unknown) => {
+        if (mayHaveHappened && thrown instanceof StaleReceipt) return;
+        mayHaveHappened ||= thrown instanceof DecoraftError && thrown.nextStep === 'may have happened';
+        throw thrown;
+      });
+    // The machine's own `Overloaded` can last for days. It fails the attempt.
+    const isTemporary = (thrown: unknown): boolean =>
+      isRetryableOrUnknown(thrown) && !hasCode((thrown as Error).cause, 'CommandRejected');
+    await this.#calls.limit(this.#calls.retry(attempt, isTemporary));
+  }
+
+  #reportFailure(error: unknown, delivery: Delivery<Item>): void {
+    const { name } = this.#source;
+    const { onFailed } = this.#options;
+    if (!onFailed)
+      return warn(
+        this.#cluster,
+        `queue ${name}: attempt ${delivery.attempts} of item ${delivery.id} failed`,
+        error,
+      );
+    // Also catches the rejection of an asynchronous callback.
+    new Promise((resolve) => resolve(onFailed(error, delivery))).catch((thrown: unknown) =>
+      warn(this.#cluster, `queue ${name}: onFailed threw`, thrown),
+    );
+  }
+}
+
+/** The handler has succeeded. Running it again would repeat its effects, and return an equally invalid value. */
+function toCompletionError(thrown: unknown): never {
+  if (!hasCode(thrown, 'InvalidArgument')) throw thrown;
+  const message = `the handler succeeded, but its result or a forwarded item cannot be stored: ${describeError(thrown)}`;
+  throw new UnrecoverableError(message, { cause: thrown });
 }
 
 /** Runs before the first item is received. Otherwise an invalid option would fail, and reject, every item. */
@@ -56,15 +163,12 @@ function checkConsumeOptions(handler: unknown, options: ConsumeOptions): void {
     throw new DecoraftError('InvalidArgument', `handler must be a function, got ${typeof handler}`);
   }
   checkOptionNames('consume', options, CONSUME_OPTIONS);
-  const { concurrency = 1, maxRetryDelayMs = 0, retryDelayMs = 0, visibilityMs = 1 } = options;
+  const { concurrency = 1, maxRetryDelayMs = 0, retryDelayMs = 0, timeoutMs, visibilityMs } = options;
   if (!Number.isSafeInteger(concurrency) || concurrency < 1 || concurrency > MAX_CONCURRENCY) {
     const message = `concurrency must be an integer from 1 to ${MAX_CONCURRENCY}, got ${concurrency}`;
     throw new DecoraftError('InvalidArgument', message);
   }
-  if (!(visibilityMs > 0 && visibilityMs <= MAX_TIMER_MS)) {
-    const message = `visibilityMs must be above 0 and at most ${MAX_TIMER_MS}, got ${visibilityMs}`;
-    throw new DecoraftError('InvalidArgument', message);
-  }
+  checkTimeouts({ visibilityMs, timeoutMs });
   for (const [name, delayMs] of Object.entries({ retryDelayMs, maxRetryDelayMs })) {
     if (Number.isFinite(delayMs) && delayMs >= 0) continue;
     throw new DecoraftError('InvalidArgument', `${name} must be a number of at least 0, got ${delayMs}`);
@@ -80,125 +184,58 @@ function getRetryDelayMs({ attempts, receipt }: Delivery<unknown>, options: Cons
   return Math.ceil(fullMs * (1 - jitter / 2));
 }
 
-async function runWorker<Item>(
-  source: ItemSource<Item>,
-  handler: Handler<Item>,
-  options: ConsumeOptions,
-  end: AbortSignal,
-): Promise<void> {
-  const { visibilityMs = 30_000 } = options;
-  let isExpired = false;
-  while (!end.aborted) {
-    try {
-      const deliveries = await source.receive({ visibilityMs, waitMs: WAIT_MS, signal: end });
-      isExpired = false;
-      for (const delivery of deliveries) await handle(delivery, handler, visibilityMs, options);
-    } catch (thrown) {
-      if (end.aborted) return;
-      const isEnded = hasCode(thrown, 'SessionExpired');
-      // The next call opens a new session, or fails with the same error again.
-      if (!isRetryableOrUnknown(thrown) && (!isEnded || isExpired)) throw thrown;
-      isExpired = isEnded;
-      await sleep(RETRY_DELAY_MS);
-    }
-  }
-}
-
-/** Never throws: a failing item must not stop the loop. */
-async function handle<Item>(
-  delivery: Delivery<Item>,
-  handler: Handler<Item>,
-  visibilityMs: number,
-  options: ConsumeOptions,
-): Promise<void> {
-  const { onFailed } = options;
-  const extender = new DeliveryExtender(delivery, visibilityMs);
-  try {
-    const forward: { queue: string; item: Data }[] = [];
-    const returned = await handler({
-      ...delivery,
-      signal: extender.signal,
-      forward: (queue, item) => void forward.push({ queue, item }),
-    });
-    extender.end();
-    const result = delivery.keepResult ? (returned as Data | undefined) : undefined;
-    const completion = result === undefined && forward.length === 0 ? undefined : { result, forward };
-    await confirm(() => delivery.acknowledge(completion));
-  } catch (error) {
-    extender.end();
-    onFailed?.(error, delivery);
-    const rejection = {
-      delayMs: getRetryDelayMs(delivery, options),
-      reason: describeError(error),
-      isFinal: error instanceof UnrecoverableError,
-    };
-    await confirm(() => delivery.reject(rejection)).catch(() => undefined);
-  }
-}
-
-/**
- * Retries until the cluster has confirmed the call. If the first attempt took effect without a response, the
- * receipt is stale in the second.
- */
-async function confirm(call: () => Promise<void>): Promise<void> {
-  for (let isFirst = true; ; isFirst = false) {
-    try {
-      return await call();
-    } catch (thrown) {
-      if (!isFirst && thrown instanceof StaleReceipt) return;
-      // The machine's own `Overloaded` can last for days. It fails the attempt.
-      const isRefused = thrown instanceof Error && hasCode(thrown.cause, 'CommandRejected');
-      if (isRefused || !isRetryableOrUnknown(thrown)) throw thrown;
-    }
-    await sleep(RETRY_DELAY_MS);
-  }
-}
-
-/**
- * Extends the visibility timeout of an item while its handler runs, and aborts its signal when the item is
- * lost.
- */
+/** Extends the visibility timeout of an item while its handler runs. */
 class DeliveryExtender {
-  readonly #lost = new AbortController();
+  /** Aborts when another receiver may have the item. */
+  readonly lost = new AbortController();
+  readonly #cluster: Cluster;
   readonly #delivery: Delivery<unknown>;
   readonly #visibilityMs: number;
-  readonly #timer: ReturnType<typeof setInterval>;
-  /** Start of the last successful extension, in local monotonic time. */
-  #heldAtMs = performance.now();
-  #isExtending = false;
+  #extension: ReturnType<typeof setTimeout> | undefined;
+  /** Fires when the visibility timeout ends. Needs no response, so it works in an outage too. */
+  #expiry: ReturnType<typeof setTimeout> | undefined;
+  #isEnded = false;
 
-  constructor(delivery: Delivery<unknown>, visibilityMs: number) {
+  constructor(cluster: Cluster, delivery: Delivery<unknown>, visibilityMs: number) {
+    this.#cluster = cluster;
     this.#delivery = delivery;
     this.#visibilityMs = visibilityMs;
-    this.#timer = setInterval(() => void this.#extend(), visibilityMs / 3);
-  }
-
-  get signal(): AbortSignal {
-    return this.#lost.signal;
+    this.#scheduleExpiry(visibilityMs);
+    this.#scheduleExtension(visibilityMs / 3);
   }
 
   end(): void {
-    clearInterval(this.#timer);
+    this.#isEnded = true;
+    clearTimeout(this.#extension);
+    clearTimeout(this.#expiry);
   }
 
   async #extend(): Promise<void> {
-    const nowMs = performance.now();
-    // After a long pause or disconnection, the timeout has certainly ended. No request is needed to find out.
-    if (nowMs - this.#heldAtMs > this.#visibilityMs) this.#lose(new StaleReceipt(this.#delivery.receipt));
-    if (this.#isExtending) return;
-    this.#isExtending = true;
+    const startMs = performance.now();
     try {
-      await this.#delivery.extend(this.#visibilityMs);
-      this.#heldAtMs = nowMs;
+      await callInSession(this.#cluster, () => this.#delivery.extend(this.#visibilityMs));
+      this.#scheduleExpiry(startMs + this.#visibilityMs - performance.now());
     } catch (thrown) {
       if (thrown instanceof StaleReceipt) this.#lose(thrown);
-    } finally {
-      this.#isExtending = false;
     }
+    this.#scheduleExtension(startMs + this.#visibilityMs / 3 - performance.now());
+  }
+
+  #scheduleExtension(delayMs: number): void {
+    if (!this.#isEnded) this.#extension = setTimeout(() => void this.#extend(), Math.max(0, delayMs));
+  }
+
+  #scheduleExpiry(delayMs: number): void {
+    if (this.#isEnded) return;
+    clearTimeout(this.#expiry);
+    this.#expiry = setTimeout(
+      () => this.#lose(new StaleReceipt(this.#delivery.receipt)),
+      Math.max(0, delayMs),
+    );
   }
 
   #lose(reason: StaleReceipt): void {
-    this.#lost.abort(reason);
+    if (!this.#isEnded) this.lost.abort(reason);
     this.end();
   }
 }

@@ -1,5 +1,5 @@
 import { type CallOptions, type Cluster, DecoraftError, type Subscription } from 'decoraft/client';
-import { checkOptionNames, hasCode, rethrow, unwrapRejection, warn } from './calls.js';
+import { checkOptionNames, hasCode, rethrow, unwrapRejection } from './calls.js';
 import { type Data, StaleReceipt } from './data.js';
 import { QueuesClient } from './generated/queues.client.js';
 import {
@@ -19,6 +19,7 @@ import {
 } from './queue-state.js';
 import { consume } from './queue-worker.js';
 import { getWaiterSessions, requestAndWait, type WaiterSessions, type WaitOptions } from './waiting.js';
+import type { JobOptions } from './worker.js';
 
 export interface ReceiveOptions extends WaitOptions {
   /** Maximum number of items, 1 to 1,000; 1 by default. */
@@ -90,7 +91,7 @@ export interface FailedItem<Item> extends Failure {
 
 /** A delivery passed to a handler. */
 export interface HandledDelivery<Item> extends Delivery<Item> {
-  /** Aborts when another receiver may have the item, so that its result would come too late. */
+  /** Aborts when another receiver may have the item, or `timeoutMs` has passed: a result would come too late. */
   readonly signal: AbortSignal;
   /**
    * Enqueues an item in a queue of the same machine when the handler returns: exactly once, however often the
@@ -100,7 +101,7 @@ export interface HandledDelivery<Item> extends Delivery<Item> {
 }
 
 /** Options of `Queue.consume`. */
-export interface ConsumeOptions {
+export interface ConsumeOptions extends JobOptions {
   /** How many items are handled at the same time: an integer from 1 to 1,000; 1 by default. */
   readonly concurrency?: number;
   /** Stops receiving when aborted. Running handlers finish. */
@@ -119,7 +120,7 @@ export interface ConsumeOptions {
   /** Limit of the doubled delay, in milliseconds; by default 300,000, or `retryDelayMs` if that is more. */
   readonly maxRetryDelayMs?: number;
   /**
-   * Called with errors thrown by the handler, and with items lost to other receivers. Must not throw. By
+   * Called with errors thrown by the handler, and with items lost to other receivers. By
    * default, a warning goes to the `logger` of `connect`, or to the console if there is none.
    */
   readonly onFailed?: (error: unknown, delivery: Delivery<unknown>) => void;
@@ -197,7 +198,7 @@ export class Queue<Item = Data> {
    * the last item is unfinished. Every process may call this at its start: the same `key` updates the
    * repetition.
    *
-   * @throws DecoraftError `InvalidArgument`; `Overloaded` if the group has too many timers.
+   * @throws DecoraftError `InvalidArgument`
    */
   repeat(key: string, item: Item, { everyMs }: { readonly everyMs: number }): Promise<void> {
     return this.#queues.repeat(this.name, key, item as Data, everyMs).catch(rethrow);
@@ -237,7 +238,7 @@ export class Queue<Item = Data> {
 
   /**
    * Yields the ready, delayed and delivered items, or those in one `state`, in order of their IDs. Each page
-   * of up to 1,000 items is a linearizable read that scans the whole queue.
+   * of up to 1,000 items is a linearizable read.
    */
   async *items(state?: PendingState): AsyncIterable<PendingItem<Item>> {
     for (let after = 0; ;) {
@@ -350,21 +351,23 @@ export class Queue<Item = Data> {
   }
 
   /**
-   * Receives items and passes them to `handler` until the signal aborts. Acknowledges an item when the
-   * handler returns, and rejects it when the handler throws. The visibility timeout is extended while the
-   * handler runs, however long it takes. After the queue's `maxAttempts`, 10 by default, or an
-   * `UnrecoverableError`, an item moves to {@link failed}.
+   * Receives items and passes them to `handler`, until the signal aborts, the connection drains or SIGTERM
+   * closes a node of this process. Acknowledges an item when the handler returns, and rejects it when the
+   * handler throws. The visibility timeout is extended while the handler runs, for up to `timeoutMs`. An item
+   * moves to {@link failed} after the queue's `maxAttempts`, 10 by default, after an `UnrecoverableError`, or
+   * if its result cannot be stored.
    *
-   * @returns After the signal aborted and all running handlers have finished.
-   * @throws DecoraftError `SessionExpired` if the client's session ended and is not renewed automatically
-   *   (see `onSessionExpired` of `connect`), and other permanent errors.
+   * Outlasts outages: it logs a warning, retries, and renews the session of its connection if that expires.
+   *
+   * @returns After it has stopped and all running handlers have finished. If the cluster does not confirm their
+   *   outcome, at most 10 s later; such items are delivered again.
+   * @throws DecoraftError `Cancelled` if the client is closed, and permanent errors such as `PermissionDenied`.
    */
   consume(
     handler: (delivery: HandledDelivery<Item>) => unknown,
     options: ConsumeOptions = {},
   ): Promise<void> {
-    const { onFailed = (error, delivery) => this.#logFailure(error, delivery) } = options;
-    return consume(this, handler, { ...options, onFailed });
+    return consume(this.#sessions.cluster, this, handler, options);
   }
 
   /** Yields the items that have used all their attempts, the earliest failure first. Reads them in pages. */
@@ -417,10 +420,6 @@ export class Queue<Item = Data> {
     } finally {
       ends.close().catch(() => undefined);
     }
-  }
-
-  #logFailure(err: unknown, { attempts, id }: Delivery<unknown>): void {
-    warn(this.#sessions.cluster, `queue ${this.name}: attempt ${attempts} of item ${id} failed`, err);
   }
 
   #toDelivery({ body, ...delivered }: Delivered): Delivery<Item> {

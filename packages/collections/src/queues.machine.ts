@@ -1,59 +1,51 @@
-import { cmd, DecoraftError, event, qry, StateMachine, sub, type TimerId } from 'decoraft';
-import { checkDuration, checkInteger, getPageLimit, takePage } from './checks.js';
-import { countBytes, MAX_PAGE_BYTES } from './count-bytes.js';
+import { cmd, DecoraftError, qry } from 'decoraft';
+import {
+  checkDuration,
+  checkInteger,
+  getPageKeys,
+  getPageLimit,
+  type PageOptions,
+  takePage,
+} from './checks.js';
 import type { Data } from './data.js';
 import {
-  addReady,
   checkItemOptions,
   checkRoom,
   checkSmall,
   countItems,
-  describeFull,
   findDrainable,
   findFailed,
-  findPending,
+  getDeadName,
   getDelivery,
+  getOldestReadyMs,
+  getPendingState,
   getStatus,
   isDead,
   keepResult,
   MAX_BATCH,
-  peekDeliverable,
   removeReady,
-  takeFailed,
 } from './queue-items.js';
 import {
   type Completion,
-  createQueueState,
-  type Delivered,
   type Drained,
   type Enqueued,
   type EnqueueRequest,
   type Failed,
   findDuplicate,
   type ItemStatus,
-  isUnused,
   type Pending,
   type PendingState,
   type QueueCounts,
-  type QueueDeliveryNotice,
   type QueueItem,
   type QueueSettings,
-  type QueueState,
+  type QueueSummary,
   type ReceiveResponse,
-  type Receiver,
   type ReceiveRequest,
   rememberDeduplicationId,
-  truncateReason,
 } from './queue-state.js';
-import {
-  addWaiter,
-  createWaiters,
-  findWaiter,
-  getClaimKey,
-  getSessionEndedResult,
-  getWaitersOfSession,
-  removeWaiter,
-} from './wait-line.js';
+import { QueueTransitions } from './queue-transitions.js';
+import { SortedKeys } from './sorted-keys.js';
+import { addWaiter, findWaiter, getClaimKey } from './wait-line.js';
 
 /** Maximum number of receivers that wait for the items of one queue. */
 const MAX_RECEIVERS = 10_000;
@@ -68,28 +60,15 @@ const MAX_RECEIVERS = 10_000;
  * On the nodes: `machines: { queues: new Queues() }`. In a client:
  * `new Queue<Task>(cluster, 'queues', 'mail')`.
  */
-export class Queues extends StateMachine {
+export class Queues extends QueueTransitions {
+  /** Version 2 needs one timer instead of one for each delay and delivery, and counts throughput. */
+  static override readonly version: number = 2;
+
   /** A consumer can read the deliveries of all queues, so the token of a user is not enough. */
   static override readonly roles: readonly string[] = ['backend'];
 
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
-
-  private readonly waiters = createWaiters();
-  private readonly queues = new Map<string, QueueState>();
-  /** Queue names by receipt, for each waiter. */
-  private readonly receipts = new Map<number, Map<number, string>>();
-  private lastItem = 0;
-  private lastReceipt = 0;
-
-  /** Notifies a waiter that one of its waiting requests got items. */
-  @sub onDelivered = event<(waiter: number) => QueueDeliveryNotice>();
-
-  /** Notifies when an item of this queue reports progress, completes, fails or is removed. */
-  @sub onChanged = event<(name: string) => ItemStatus>();
-
-  /** Notifies when this item completes, fails or is removed. */
-  @sub onEnded = event<(name: string, id: number) => ItemStatus>();
 
   /** Registers the client's session as a waiter, until the session ends. @returns The waiter's ID. */
   @cmd register(): number {
@@ -111,7 +90,7 @@ export class Queues extends StateMachine {
       queue.rateWindow &&
       (queue.settings.rateLimit === 0 || queue.settings.rateWindowMs !== rateWindowMs)
     ) {
-      this.cancel(queue.rateWindow.timer);
+      this.cancelTask(queue.rateWindow.timer);
       queue.rateWindow = undefined;
     }
     this.dispatch(name, queue);
@@ -126,6 +105,7 @@ export class Queues extends StateMachine {
   @cmd enqueue(name: string, request: EnqueueRequest): Enqueued {
     const { deduplicationId } = request;
     checkItemOptions(request.options ?? {});
+    this.checkBody(request.body);
     const { time } = this.context;
     const queue = this.findOrCreateQueue(name);
     if (deduplicationId !== undefined) {
@@ -141,11 +121,12 @@ export class Queues extends StateMachine {
   /** Enqueues an item every `everyMs`, at least 100. Keeps the phase if `key` has this interval already. */
   @cmd repeat(name: string, key: string, body: Data, everyMs: number): void {
     checkInteger('everyMs', everyMs, 100);
+    this.checkBody(body);
     const queue = this.findOrCreateQueue(name);
     const before = queue.repetitions.get(key);
     if (before?.everyMs === everyMs) return void (before.body = body);
-    const timer = this.schedule(everyMs, 'enqueueRepeated', name, key);
-    if (before) this.cancel(before.timer);
+    const timer = this.addTask(everyMs, { kind: 'enqueueRepeated', queue: name, key });
+    if (before) this.cancelTask(before.timer);
     const lastItem = before?.lastItem ?? 0;
     queue.repetitions.set(key, { body, everyMs, startMs: this.context.time, timer, lastItem });
     this.save(name, queue);
@@ -156,7 +137,7 @@ export class Queues extends StateMachine {
     const queue = this.findOrCreateQueue(name);
     const repetition = queue.repetitions.get(key);
     if (!repetition) return false;
-    this.cancel(repetition.timer);
+    this.cancelTask(repetition.timer);
     queue.repetitions.delete(key);
     this.save(name, queue);
     return true;
@@ -166,8 +147,8 @@ export class Queues extends StateMachine {
   @cmd remove(name: string, id: number): boolean {
     const queue = this.findOrCreateQueue(name);
     const timer = queue.delayed.get(id);
-    if (timer !== undefined) this.cancel(timer);
-    if (!queue.delayed.delete(id) && !removeReady(queue, id)) return false;
+    if (timer !== undefined) this.cancelTask(timer);
+    if (!queue.delayed.delete(id) && !removeReady(queue, this.index, id)) return false;
     this.endItem(name, queue, { id, state: 'removed' });
     return true;
   }
@@ -189,7 +170,7 @@ export class Queues extends StateMachine {
     const queue = this.findOrCreateQueue(name);
     const timer = queue.delayed.get(id);
     if (timer === undefined) return false;
-    this.cancel(timer);
+    this.cancelTask(timer);
     queue.delayed.delete(id);
     this.makeReady(name, queue, id);
     return true;
@@ -201,14 +182,14 @@ export class Queues extends StateMachine {
     after: number,
     state?: PendingState,
   ): readonly Pending[] {
-    return takePage(findPending(this.findOrCreateQueue(name), after, state), ({ body }) => body);
+    return takePage(this.findPending(name, after, state), ({ body, error = '' }) => [body, error], MAX_BATCH);
   }
 
   /**
    * Receives items, or waits for them.
    *
    * @throws DecoraftError `InvalidArgument` for an invalid number of items or visibility timeout;
-   *   `Overloaded` if 10,000 receivers wait already, or the group has too many timers.
+   *   `Overloaded` if 10,000 receivers wait already.
    */
   @cmd receive(name: string, request: ReceiveRequest): ReceiveResponse {
     const { shouldWait, max, requestId, visibilityMs, waiter } = request;
@@ -265,9 +246,11 @@ export class Queues extends StateMachine {
     const queue = this.findOrCreateQueue(name);
     getDelivery(queue, receipt);
     checkSmall('result', result);
+    for (const { item } of forward) this.checkBody(item);
     for (const next of forward) if (next.queue !== name) checkRoom(this.queues, next.queue);
     const item = this.endDelivery(queue, receipt);
     if (item.options?.keepResult) keepResult(queue, item.id, result);
+    this.countItem(name, 'completed');
     this.endItem(name, queue, { id: item.id, state: 'completed', result });
     for (const { item: body, queue: to } of forward)
       this.add(to, this.findOrCreateQueue(to), { body, delayMs: 0 });
@@ -295,8 +278,8 @@ export class Queues extends StateMachine {
   @cmd extend(name: string, receipt: number, visibilityMs: number): void {
     checkDuration('visibilityMs', visibilityMs);
     const delivery = getDelivery(this.findOrCreateQueue(name), receipt);
-    const timer = this.schedule(visibilityMs, 'expire', name, receipt);
-    this.cancel(delivery.timer);
+    const timer = this.addTask(visibilityMs, { kind: 'expire', queue: name, receipt });
+    this.cancelTask(delivery.timer);
     delivery.timer = timer;
   }
 
@@ -310,11 +293,11 @@ export class Queues extends StateMachine {
     const queue = this.findOrCreateQueue(name);
     const { item: id } = getDelivery(queue, receipt);
     const isDelayed = delayMs !== 0 && !isDead(name, queue, id);
-    // Throws if the group has too many timers, so it must run before any change.
-    if (isDelayed) queue.delayed.set(id, this.schedule(delayMs, 'endDelay', name, id));
+    if (isDelayed) queue.delayed.set(id, this.addTask(delayMs, { kind: 'endDelay', queue: name, id }));
     const item = this.endDelivery(queue, receipt);
-    if (isDelayed) this.dispatch(name, queue);
-    else this.redeliver(name, queue, item, reason ?? 'rejected');
+    if (!isDelayed) return this.redeliver(name, queue, item, reason ?? 'rejected');
+    this.recordError(item, reason ?? 'rejected');
+    this.dispatch(name, queue);
   }
 
   /**
@@ -333,8 +316,7 @@ export class Queues extends StateMachine {
    */
   @qry listFailed(name: string, after?: number, limit?: number): readonly Failed[] {
     const count = getPageLimit(limit === undefined ? {} : { limit });
-    const failed = findFailed(this.queues, name, count, (_id, position) => position > (after ?? -1));
-    return takePage(failed, ({ body, reason }) => [body, reason]);
+    return takePage(findFailed(this.queues, name, after ?? -1), ({ body, reason }) => [body, reason], count);
   }
 
   /**
@@ -344,10 +326,10 @@ export class Queues extends StateMachine {
    * @throws DecoraftError `InvalidArgument` for more than 1,000 IDs.
    */
   @cmd retryFailed(name: string, ids: readonly number[]): number {
-    const items = takeFailed(this.queues, name, ids);
+    const items = this.takeFailed(name, ids);
     const queue = this.findOrCreateQueue(name);
     for (const { body, enqueuedAtMs, id, options } of items) {
-      queue.items.set(id, { id, body, enqueuedAtMs, attempts: 0, ...(options && { options }) });
+      this.addItem(name, queue, { id, body, enqueuedAtMs, attempts: 0, ...(options && { options }) });
       this.makeReady(name, queue, id);
     }
     this.save(name, queue);
@@ -356,45 +338,7 @@ export class Queues extends StateMachine {
 
   /** Deletes failed items. Returns and throws like `retryFailed`. */
   @cmd removeFailed(name: string, ids: readonly number[]): number {
-    return takeFailed(this.queues, name, ids).length;
-  }
-
-  /** Called by a timer when the delay of an item ends. */
-  @cmd endDelay(name: string, id: number): void {
-    this.assertCalledByTimer();
-    const queue = this.queues.get(name);
-    if (queue?.delayed.delete(id)) this.makeReady(name, queue, id);
-  }
-
-  /**
-   * Called by the timer of a repetition. Skips a turn while its last item is unfinished or the queue is full.
-   */
-  @cmd enqueueRepeated(name: string, key: string): void {
-    this.assertCalledByTimer();
-    const queue = this.findOrCreateQueue(name);
-    const repetition = queue.repetitions.get(key);
-    if (!repetition) return;
-    const { body, everyMs, lastItem, startMs } = repetition;
-    const delayMs = everyMs - ((this.context.time - startMs) % everyMs);
-    repetition.timer = this.schedule(delayMs, 'enqueueRepeated', name, key);
-    if (queue.items.has(lastItem) || describeFull(this.queues, name)) return;
-    repetition.lastItem = this.add(name, queue, { body, delayMs: 0 });
-  }
-
-  /** Called by a timer when a window of the rate limit ends. */
-  @cmd endRateWindow(name: string): void {
-    this.assertCalledByTimer();
-    const queue = this.findOrCreateQueue(name);
-    queue.rateWindow = undefined;
-    this.dispatch(name, queue);
-  }
-
-  /** Called by a timer when an item was not acknowledged in time. */
-  @cmd expire(name: string, receipt: number): void {
-    this.assertCalledByTimer();
-    const queue = this.queues.get(name);
-    if (!queue?.inFlight.has(receipt)) return;
-    this.redeliver(name, queue, this.endDelivery(queue, receipt), 'the visibility timeout ended');
+    return this.takeFailed(name, ids).length;
   }
 
   /** Returns all items of this waiter, cancels its requests and removes it. */
@@ -409,7 +353,7 @@ export class Queues extends StateMachine {
 
   /** Returns the state of an item; `undefined` if it is no longer stored. */
   @qry({ consistency: 'linearizable' }) getStatus(name: string, id: number): ItemStatus | undefined {
-    return getStatus(this.queues, name, id);
+    return getStatus(this.queues, this.index, name, id);
   }
 
   /** Returns the settings of a queue. */
@@ -417,175 +361,74 @@ export class Queues extends StateMachine {
     return this.findOrCreateQueue(name).settings;
   }
 
-  override sessionEnded(session: number, limit: number): 'more' | undefined {
-    let left = limit;
-    for (const waiter of getWaitersOfSession(this.waiters, session)) {
-      left -= this.releaseAll(waiter, left);
-      if (left <= 0) break;
-    }
-    return getSessionEndedResult(this.waiters, session);
-  }
-
-  /** Returns the queue, or a new one. `save` adds a new queue to the state. */
-  private findOrCreateQueue(name: string): QueueState {
-    return this.queues.get(name) ?? createQueueState(name);
-  }
-
-  /** Call after every change. Deletes a queue that is as good as new. */
-  private save(name: string, queue: QueueState): void {
-    if (isUnused(name, queue)) this.queues.delete(name);
-    else this.queues.set(name, queue);
-  }
-
-  private add(name: string, queue: QueueState, { body, delayMs, options }: EnqueueRequest): number {
-    const id = this.lastItem + 1;
-    if (delayMs !== 0) queue.delayed.set(id, this.schedule(delayMs, 'endDelay', name, id));
-    this.lastItem = id;
-    queue.items.set(id, {
-      id,
-      body,
-      enqueuedAtMs: this.context.time,
-      attempts: 0,
-      ...(options && { options }),
-    });
-    this.save(name, queue);
-    if (delayMs === 0) this.makeReady(name, queue, id);
-    return id;
-  }
-
-  private endItem(name: string, queue: QueueState, status: ItemStatus): void {
-    queue.items.delete(status.id);
-    this.onChanged(name).notify(status);
-    this.onEnded(name, status.id).notify(status);
-    this.dispatch(name, queue);
-    this.save(name, queue);
-  }
-
   /**
-   * Cancels a waiter's requests, then returns its items. In the other order, it would receive its own items
-   * again.
+   * Returns a page of the queues that have items, receivers, settings or recent activity, sorted by name.
+   * Reads the names of all queues.
    *
-   * @param limit Maximum number of requests and items. The waiter stays registered while any are left.
-   * @returns Their number, plus 1 for the waiter.
+   * @throws DecoraftError `InvalidArgument` for an invalid limit.
    */
-  private releaseAll(waiter: number, limit = Infinity): number {
-    let count = 1;
-    const requests = this.waiters.byId.get(waiter)?.requests ?? new Map<number, string>();
-    for (const [requestId, name] of requests) {
-      if (count > limit) return count;
-      count += 1;
-      requests.delete(requestId);
-      const queue = this.findOrCreateQueue(name);
-      queue.receivers.delete(getClaimKey(waiter, requestId));
-      this.save(name, queue);
-    }
-    const receipts = this.receipts.get(waiter) ?? new Map<number, string>();
-    for (const [receipt, name] of receipts) {
-      if (count > limit) return count;
-      count += 1;
-      const queue = this.queues.get(name);
-      if (queue?.settings.onSessionEnd !== 'redeliver') receipts.delete(receipt);
-      else this.redeliver(name, queue, this.endDelivery(queue, receipt), "the receiver's session ended");
-    }
-    this.receipts.delete(waiter);
-    removeWaiter(this.waiters, waiter);
-    return count;
+  @qry listQueues(options: PageOptions = {}): readonly QueueSummary[] {
+    const names = new SortedKeys();
+    names.reset(new Set([...this.queues.keys(), ...this.activity.keys(), ...this.index.failing]));
+    const page = takePage(getPageKeys(names, options), (name) => name, getPageLimit(options));
+    return page.map((name) => this.getSummary(name));
   }
 
-  /**
-   * Delivers ready items, as many as were requested and fit in one reply.
-   *
-   * @param mustThrow Whether to throw if the group has too many timers for the first item. Waiting receivers
-   *   have no pending call that could fail.
-   */
-  private deliver(
-    name: string,
-    queue: QueueState,
-    receiver: Receiver,
-    mustThrow: boolean,
-  ): readonly Delivered[] {
-    const { max, requestId, visibilityMs, waiter } = receiver;
-    const delivered: Delivered[] = [];
-    let bytes = 0;
-    const { rateLimit, rateWindowMs } = queue.settings;
-    for (let item = peekDeliverable(queue); item && delivered.length < max; item = peekDeliverable(queue)) {
-      bytes += countBytes(item.body);
-      if (delivered.length > 0 && bytes > MAX_PAGE_BYTES) break;
-      const receipt = Math.max(this.lastReceipt + 1, this.context.index);
-      let timer: TimerId;
-      try {
-        if (rateLimit > 0)
-          queue.rateWindow ??= { count: 0, timer: this.schedule(rateWindowMs, 'endRateWindow', name) };
-        timer = this.schedule(visibilityMs, 'expire', name, receipt);
-      } catch (thrown) {
-        if (mustThrow && delivered.length === 0) throw thrown;
-        break;
-      }
-      this.lastReceipt = receipt;
-      removeReady(queue, item.id);
-      if (queue.rateWindow) queue.rateWindow.count += 1;
-      item.attempts += 1;
-      queue.inFlight.set(receipt, { item: item.id, waiter, requestId, timer });
-      const receipts = this.receipts.get(waiter) ?? new Map<number, string>();
-      this.receipts.set(waiter, receipts.set(receipt, name));
-      const { failure: _failure, progress: _progress, options, ...fields } = item;
-      delivered.push({ ...fields, receipt, ...(options?.keepResult && { keepResult: true }) });
-    }
-    return delivered;
-  }
-
-  private endDelivery(queue: QueueState, receipt: number): QueueItem {
-    const { item: id, timer, waiter } = getDelivery(queue, receipt);
-    const item = queue.items.get(id);
-    if (!item) throw new DecoraftError('Internal', `the item of receipt ${receipt} is missing`);
-    this.cancel(timer);
-    queue.inFlight.delete(receipt);
-    const receipts = this.receipts.get(waiter);
-    receipts?.delete(receipt);
-    if (receipts?.size === 0) this.receipts.delete(waiter);
-    return item;
-  }
-
-  /** Makes an item available again after a failed delivery, or moves it to the dead-letter queue. */
-  private redeliver(name: string, queue: QueueState, item: QueueItem, reason: string): void {
-    if (isDead(name, queue, item.id)) this.moveToDeadLetters(name, queue, item, reason);
-    else this.makeReady(name, queue, item.id);
-  }
-
-  private moveToDeadLetters(name: string, queue: QueueState, item: QueueItem, reason: string): void {
-    const { deadLetters } = queue.settings;
-    this.endItem(name, queue, { id: item.id, state: 'failed', reason: truncateReason(reason) });
-    const dead = this.findOrCreateQueue(deadLetters);
-    const failure = {
-      reason: truncateReason(reason),
-      attempts: item.attempts,
-      failedAtMs: this.context.time,
+  /** Returns the counts and the activity of a queue. */
+  @qry getSummary(name: string): QueueSummary {
+    const queue = this.findOrCreateQueue(name);
+    const { isPaused, maxItems } = queue.settings;
+    return {
+      ...countItems(queue),
+      ...this.index.getFailedCounts(name),
+      name,
+      isPaused,
+      maxItems,
+      oldestReadyMs: getOldestReadyMs(queue),
+      activity: this.activity.get(name),
     };
-    // Ignores `maxItems` of the dead-letter queue, so that no item is lost.
-    dead.items.set(item.id, { ...item, attempts: 0, from: name, failure });
-    this.save(deadLetters, dead);
-    this.makeReady(deadLetters, dead, item.id);
   }
 
-  private makeReady(name: string, queue: QueueState, id: number): void {
-    addReady(queue, id);
-    this.dispatch(name, queue);
-  }
-
-  /** Delivers ready items to waiting receivers, as far as the settings allow. */
-  private dispatch(name: string, queue: QueueState): void {
-    for (const [key, receiver] of queue.receivers) {
-      const items = this.deliver(name, queue, receiver, false);
-      if (items.length === 0) return;
-      queue.receivers.delete(key);
-      this.waiters.byId.get(receiver.waiter)?.requests.delete(receiver.requestId);
-      this.onDelivered(receiver.waiter).notify({ kind: 'delivered', requestId: receiver.requestId, items });
+  private *findPending(name: string, after: number, only: PendingState | undefined): Iterable<Pending> {
+    const queue = this.findOrCreateQueue(name);
+    for (const id of this.index.getIds(name, after)) {
+      const state = getPendingState(queue, this.index, id);
+      const item = (only ?? state) === state ? queue.items.get(id) : undefined;
+      if (!item) continue;
+      const { attempts, body, enqueuedAtMs, error } = item;
+      const dueMs = this.tasks.get(queue.delayed.get(id) ?? 0)?.dueMs;
+      yield {
+        id,
+        body,
+        state,
+        attempts,
+        enqueuedAtMs,
+        ...(dueMs !== undefined && { dueMs }),
+        ...(error !== undefined && { error }),
+      };
     }
   }
 
-  private assertCalledByTimer(): void {
-    if (this.context.session !== undefined) {
-      throw new DecoraftError('PermissionDenied', 'only timers may call this command');
+  /** Removes dead letters of a queue, and returns them in the order of their failure. */
+  private takeFailed(name: string, ids: readonly number[]): readonly QueueItem[] {
+    if (ids.length > MAX_BATCH) {
+      throw new DecoraftError(
+        'InvalidArgument',
+        `pass at most ${MAX_BATCH} IDs at a time, got ${ids.length}`,
+      );
     }
+    const deadName = getDeadName(this.queues, name);
+    const dead = this.findOrCreateQueue(deadName);
+    const getPosition = ({ id }: QueueItem): number => this.index.positions.get(id) ?? -1;
+    const items = [...new Set(ids)]
+      .flatMap((id) => dead.items.get(id) ?? [])
+      .filter((item) => item.from === name && getPosition(item) >= 0)
+      .toSorted((left, right) => getPosition(left) - getPosition(right));
+    for (const { id } of items) {
+      removeReady(dead, this.index, id);
+      this.deleteItem(deadName, dead, id);
+    }
+    this.save(deadName, dead);
+    return items;
   }
 }

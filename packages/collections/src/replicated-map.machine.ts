@@ -26,12 +26,12 @@ import {
   type PrefixWatch,
   type RemovalReason,
   type SetOptions,
-  SortedKeys,
   type StoredEntry,
   type StoredExpiry,
   WatchedPrefixes,
 } from './map-index.js';
 import { getFirst, REMOVAL_INTERVAL_MS, MAX_REMOVED_PER_COMMAND } from './removal.js';
+import { SortedKeys } from './sorted-keys.js';
 
 /**
  * A map from strings to data, sorted by key. Entries can expire after a time to live, or with the session of
@@ -46,6 +46,9 @@ import { getFirst, REMOVAL_INTERVAL_MS, MAX_REMOVED_PER_COMMAND } from './remova
  * invalid key, time to live or page limit, and `Overloaded` if a limit of the map is reached.
  */
 export class ReplicatedMap extends StateMachine {
+  /** Version 2 takes its timer from the reserve, so that other machines cannot starve it. */
+  static override readonly version: number = 2;
+
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
 
@@ -320,7 +323,10 @@ export class ReplicatedMap extends StateMachine {
     // Cancels first: this frees a timer, so that `schedule` cannot fail for lack of one.
     if (this.expiryTimer) this.cancel(this.expiryTimer.timer);
     this.expiryTimer = undefined;
-    this.expiryTimer = { dueMs, timer: this.schedule(Math.max(0, dueMs - this.context.time), 'expire') };
+    const { time, version } = this.context;
+    const delayMs = Math.max(0, dueMs - time);
+    const timer = version < 2 ? this.schedule(delayMs, 'expire') : this.scheduleReserved(delayMs, 'expire');
+    this.expiryTimer = { dueMs, timer };
   }
 
   /** Removes a batch of expired and cleared entries, with notifications. */

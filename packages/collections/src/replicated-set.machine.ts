@@ -1,7 +1,7 @@
 import { canonicalKey, cmd, DecoraftError, derived, event, qry, StateMachine, sub } from 'decoraft';
 import { getPageKeys, getPageLimit, takePage } from './checks.js';
 import type { Data } from './data.js';
-import { SortedKeys } from './map-index.js';
+import { SortedKeys } from './sorted-keys.js';
 import { getFirst, REMOVAL_INTERVAL_MS, MAX_REMOVED_PER_COMMAND } from './removal.js';
 
 /** Selects a page of values. */
@@ -33,6 +33,9 @@ const MAX_VALUES = 1_000_000;
  * key, so the set is best for small values.
  */
 export class ReplicatedSet extends StateMachine {
+  /** Version 2 takes its timer from the reserve, so that other machines cannot starve it. */
+  static override readonly version: number = 2;
+
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
 
@@ -109,7 +112,7 @@ export class ReplicatedSet extends StateMachine {
     // Schedules before any change, because that throws if the group has too many timers. If notifications are
     // pending, their timer is already set.
     const isPending = this.cleared.size > 0;
-    if (!isPending && size > MAX_REMOVED_PER_COMMAND) this.schedule(REMOVAL_INTERVAL_MS, 'finishClear');
+    if (!isPending && size > MAX_REMOVED_PER_COMMAND) this.scheduleBatch();
     if (isPending) for (const [key, value] of this.byKey) this.cleared.set(key, value);
     else this.cleared = this.byKey;
     this.byKey = new Map();
@@ -124,7 +127,12 @@ export class ReplicatedSet extends StateMachine {
       throw new DecoraftError('InvalidArgument', 'only the timer of the set may call finishClear');
     }
     this.notifyBatch();
-    if (this.cleared.size > 0) this.schedule(REMOVAL_INTERVAL_MS, 'finishClear');
+    if (this.cleared.size > 0) this.scheduleBatch();
+  }
+
+  private scheduleBatch(): void {
+    if (this.context.version < 2) this.schedule(REMOVAL_INTERVAL_MS, 'finishClear');
+    else this.scheduleReserved(REMOVAL_INTERVAL_MS, 'finishClear');
   }
 
   private notifyBatch(): void {

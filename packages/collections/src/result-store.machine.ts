@@ -47,6 +47,9 @@ export class ResultStore extends StateMachine {
   /** Callers can read and replace every result, so the token of a user is not enough. */
   static override readonly roles: readonly string[] = ['backend'];
 
+  /** Version 2 takes its timer from the reserve, so that other machines cannot starve it. */
+  static override readonly version: number = 2;
+
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
 
@@ -200,6 +203,9 @@ export class ResultStore extends StateMachine {
     if (this.expiryTimer && this.expiryTimer.dueMs <= dueMs) return;
     if (this.expiryTimer) this.cancel(this.expiryTimer.timer);
     this.expiryTimer = undefined;
-    this.expiryTimer = { dueMs, timer: this.schedule(dueMs - this.context.time, 'expire') };
+    const { time, version } = this.context;
+    const delayMs = dueMs - time;
+    const timer = version < 2 ? this.schedule(delayMs, 'expire') : this.scheduleReserved(delayMs, 'expire');
+    this.expiryTimer = { dueMs, timer };
   }
 }

@@ -409,7 +409,7 @@ const MAX_BACKOFF_MS = 2_000;
  *
  * @throws The last error if it is permanent, the client is closed or `hasEnded` returns true.
  */
-async function retryUntilAnswered<Result>(
+export async function retryUntilAnswered<Result>(
   cluster: Cluster,
   call: () => Promise<Result>,
   { hasEnded = () => false, shouldRetry = isRetryable }: RetryPolicy = {},

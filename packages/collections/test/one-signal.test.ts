@@ -82,8 +82,13 @@ describe('one abort signal for many waits adds one listener', () => {
       return [];
     };
     const { signal } = controller;
+    const run = (_what: string, work: (stopping: AbortSignal) => unknown) =>
+      work(new AbortController().signal);
+    const cluster = { workers: { run } } as Cluster;
     const options = { signal, concurrency: MANY };
-    const loops = Array.from({ length: MANY }, () => consume({ receive }, () => undefined, options));
+    const loops = Array.from({ length: MANY }, () =>
+      consume(cluster, { name: 'mail', receive }, () => undefined, options),
+    );
     await expect.poll(() => sent).toBe(MANY * MANY);
     expect([maxListeners, listenerCount(signal)]).toEqual([1, 1]);
     controller.abort();

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
-import { consume } from '../src/queue-worker.js';
+import { Queue } from '../src/client.js';
+import { runScenario } from './support/scenario.js';
 
 it.each<[string, unknown, object]>([
   ['handler must be a function, got string', 'print', {}],
@@ -12,20 +13,17 @@ it.each<[string, unknown, object]>([
     { visibilityMs: 1e18 },
   ],
   ['visibilityMs must be above 0 and at most 2147483647, got NaN', () => 0, { visibilityMs: Number.NaN }],
+  ['timeoutMs must be above 0 and at most 2147483647, got Infinity', () => 0, { timeoutMs: Infinity }],
   ['consume: unknown option concurency; use concurrency, signal', () => 0, { concurency: 4 }],
   ['retryDelayMs must be a number of at least 0, got -1', () => 0, { retryDelayMs: -1 }],
   ['retryDelayMs must be a number of at least 0, got NaN', () => 0, { retryDelayMs: Number.NaN }],
-])('invalid options are rejected before items are received: %s', async (message, handler, options) => {
-  let received = 0;
-  const source = {
-    receive: () => {
-      received++;
-      return Promise.resolve([]);
-    },
-  };
-  const signal = AbortSignal.timeout(5_000);
-  await expect(consume(source, handler as () => void, { signal, ...options })).rejects.toThrow(
-    `InvalidArgument: ${message}`,
-  );
-  expect(received).toBe(0);
-});
+])('invalid options are rejected before items are received: %s', (message, handler, options) =>
+  runScenario(async ({ client }) => {
+    const queue = new Queue(client, 'queues', 'q');
+    await queue.enqueue(1);
+    await expect(queue.consume(handler as () => void, options)).rejects.toThrow(
+      `InvalidArgument: ${message}`,
+    );
+    expect(await queue.receive()).toMatchObject([{ attempts: 1 }]);
+  }),
+);

@@ -333,7 +333,7 @@ function getCallEffect({ expression }: ts.CallExpression, own: OwnMembers): Effe
   if (name === undefined) return undefined;
   const target = expression.expression;
   if (target.kind === ts.SyntaxKind.ThisKeyword) {
-    if (name === 'schedule' || name === 'cancel') return 'schedules';
+    if (name === 'schedule' || name === 'scheduleReserved' || name === 'cancel') return 'schedules';
     return own.commands.has(name) ? 'calls-command' : undefined;
   }
   if (name !== 'notify' || !ts.isCallExpression(target)) return undefined;

@@ -9,20 +9,27 @@ cmd readScheduleStart(name: string): number
 cmd define(name: string, schedule: CronSchedule, nextDueMs: number | undefined): boolean
 cmd advance(name: string, plan?: CronPlan): CronStep
 cmd finish(name: string, token: number, error?: string): void
+cmd release(name: string, token: number): void
 cmd setPaused(name: string, isPaused: boolean): void
 cmd trigger(name: string): void
 cmd remove(name: string): boolean
 qry getStatus(name: string): CronStatus | undefined
 qry listNames(): string[]
+qry listJobs(options?: PageOptions): CronSummary[]
 type CronAttempt = { dueMs: number; attempt: number; token: number; startedAtMs: number }
 type CronPlan = { schedule: CronSchedule; dueMs: number; runMs: number | undefined; nextDueMs: number |
   undefined }
 type CronRecord = { dueMs: number; attempt: number; startedAtMs: number; endedAtMs: number;
   outcome: "succeeded" | "failed" | "interrupted" | "skipped"; error?: string }
 type CronSchedule = { pattern: string; timeZone: string }
-type CronStatus = { nextDueMs: number | undefined; isPaused: boolean; running: CronAttempt | undefined;
-  history: CronRecord[]; pattern: string; timeZone: string }
+type CronStatus = { history: CronRecord[]; nextDueMs: number | undefined; isPaused: boolean;
+  running: CronAttempt | undefined; pattern: string; timeZone: string }
 type CronStep = { kind: "unknown"; nowMs: number } | { kind: "wait"; nowMs: number; untilMs: number |
   undefined } | { kind: "plan"; nowMs: number; dueMs: number; schedule: CronSchedule } | { kind: "run";
   nowMs: number; attempt: CronAttempt; nextDueMs: number | undefined }
+type CronSummary = { name: string; last: CronRecord | undefined; recent: { records: number; failed: number;
+  skipped: number }; totals: CronTotals; nextDueMs: number | undefined; isPaused: boolean;
+  running: CronAttempt | undefined; pattern: string; timeZone: string }
+type CronTotals = { succeeded: number; failed: number; interrupted: number; skipped: number }
+type PageOptions = { prefix?: string; after?: string; limit?: number }
 `;

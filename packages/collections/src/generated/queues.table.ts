@@ -3,10 +3,7 @@
 
 /** The operations of `Queues` and their types, for its client and for nodes. */
 export const TABLE = `
-machine Queues
-sub onDelivered(waiter: number): QueueDeliveryNotice
-sub onChanged(name: string): ItemStatus
-sub onEnded(name: string, id: number): ItemStatus
+machine Queues version 2
 cmd register(): number
 cmd configure(name: string, settings: { maxItems?: number; maxAttempts?: number; deadLetters?: string;
   deduplicationMs?: number; onSessionEnd?: "redeliver" | "wait"; isPaused?: boolean; maxInFlight?: number;
@@ -28,14 +25,22 @@ cmd fail(name: string, receipt: number, reason: string): void
 qry listFailed(name: string, after?: number, limit?: number): Failed[]
 cmd retryFailed(name: string, ids: number[]): number
 cmd removeFailed(name: string, ids: number[]): number
-cmd endDelay(name: string, id: number): void
-cmd enqueueRepeated(name: string, key: string): void
-cmd endRateWindow(name: string): void
-cmd expire(name: string, receipt: number): void
 cmd unregister(waiter: number): void
 qry count(name: string): QueueCounts
 qry getStatus(name: string, id: number): ItemStatus | undefined
 qry getSettings(name: string): QueueSettings
+qry listQueues(options?: PageOptions): QueueSummary[]
+qry getSummary(name: string): QueueSummary
+sub onDelivered(waiter: number): QueueDeliveryNotice
+sub onChanged(name: string): ItemStatus
+sub onEnded(name: string, id: number): ItemStatus
+cmd runDueTasks(): void
+cmd endDelay(name: string, id: number): void
+cmd enqueueRepeated(name: string, key: string): void
+cmd endRateWindow(name: string): void
+cmd expire(name: string, receipt: number): void
+type Activity = { total: Throughput; minutes: { enqueued: number; completed: number; failed: number;
+  startMs: number }[] }
 type Completion = { result?: Data | undefined; forward?: { queue: string; item: Data }[] }
 type Data = null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data |
   undefined> | Map<Data, Data> | Set<Data>
@@ -49,15 +54,21 @@ type Failed = { id: number; body: Data; position: number; reason: string; attemp
 type ItemOptions = { priority?: number; maxAttempts?: number; keepResult?: boolean }
 type ItemStatus = { id: number; state: PendingState | "completed" | "failed" | "removed"; progress?: Data |
   undefined; result?: Data | undefined; reason?: string }
-type Pending = { id: number; body: Data; state: PendingState; attempts: number; enqueuedAtMs: number }
+type PageOptions = { prefix?: string; after?: string; limit?: number }
+type Pending = { id: number; body: Data; state: PendingState; attempts: number; enqueuedAtMs: number;
+  dueMs?: number; error?: string }
 type PendingState = "ready" | "delayed" | "delivered"
 type QueueCounts = { ready: number; delayed: number; delivered: number; receivers: number }
 type QueueDeliveryNotice = { requestId: number; kind: "delivered"; items: Delivered[] }
 type QueueSettings = { maxItems: number; maxAttempts: number; deadLetters: string; deduplicationMs: number;
   onSessionEnd: "redeliver" | "wait"; isPaused: boolean; maxInFlight: number; rateLimit: number;
   rateWindowMs: number; maxResults: number }
+type QueueSummary = { name: string; failed: number; deadLetters: number; isPaused: boolean; maxItems: number;
+  oldestReadyMs: number | undefined; activity: Activity | undefined; ready: number; delayed: number;
+  delivered: number; receivers: number }
 type ReceiveRequest = { waiter: number; requestId: number; max: number; visibilityMs: number;
   shouldWait: boolean }
 type ReceiveResponse = { kind: "delivered"; items: Delivered[] } | { kind: "waiting" } | { kind: "empty" } |
   { kind: "unknown-waiter" }
+type Throughput = { enqueued: number; completed: number; failed: number }
 `;

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { stableHash } from 'decoraft/internal/base';
 import {
+  encodeOperationTable,
   encodeProposal,
   machineId,
   type OperationId,
@@ -41,11 +42,26 @@ export class MachineLog {
   #index = 0;
   #timeMs = 1_000_000;
 
-  /** @param make Creates the machine of a replica. Two replicas exist from the start. */
-  constructor(make: () => StateMachine) {
+  /**
+   * @param make Creates the machine of a replica. Two replicas exist from the start.
+   * @param version The version to start with; by default that of the class.
+   */
+  constructor(make: () => StateMachine, version?: number) {
     this.#make = make;
     this.join();
     this.join();
+    this.activate(version);
+  }
+
+  /** Switches to a version of the machine; by default to that of the class. */
+  activate(version?: number): void {
+    const machines = Array.from(this.#first.machines.registered(), (machine) => ({
+      machine: machine.id,
+      name: machine.name,
+      version: version ?? machine.version,
+      table: encodeOperationTable(machine.table),
+    }));
+    this.#append({ kind: 'agree-machines', onlyFirst: false, machines });
   }
 
   /** Index of the last entry. */
@@ -190,6 +206,7 @@ export class MachineLog {
       assertEqual(other.apply(entry), applied, 'two replicas returned different results for an entry');
     }
     for (const effect of applied.effects ?? []) {
+      if (effect.kind === 'machine-agreed') continue;
       throw new Error(`a timer or sessionEnded() failed: ${JSON.stringify(effect)}`);
     }
     return applied;

@@ -13,7 +13,6 @@ import {
   type Wait,
 } from '#base';
 import {
-  checkGroupName,
   type Consistency,
   DEFAULT_GROUP,
   GROUP_METHOD,
@@ -29,6 +28,7 @@ import { ConnectionMonitor, type ConnectionStatus, type StatusChange } from './c
 import { ContractNegotiator } from './contracts.js';
 import { EventDispatcher } from './events.js';
 import type { MachineCall } from './group-call.js';
+import { GroupConnections } from './group-connections.js';
 import type { InFlightLimits } from './in-flight-window.js';
 import {
   applyInterceptors,
@@ -57,6 +57,7 @@ import {
   type Subscription,
   type Unsubscribe,
 } from './subscription.js';
+import { createWorkers, describeUnfinished, SHUTDOWN_TIMEOUT_MS, type Workers } from './workers.js';
 
 /** Events of a connection: `cluster.on('statusChanged', …)`. */
 export interface ClusterEvents {
@@ -143,8 +144,10 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   readonly services: ServiceCalls;
   /** The `logger` of `connect`, for libraries that build on this connection. */
   readonly logger: Logger | undefined;
+  /** Work that {@link drain} and SIGTERM stop and wait for. Queue and cron workers register here. */
+  readonly workers: Workers;
   readonly #closePool: () => void;
-  readonly #groups: GroupConnections;
+  readonly #groups: GroupConnections<Cluster>;
   readonly #nodes: NodeRouter;
   readonly #keepsStandbys: boolean;
   readonly #lastSeen: LastSeenIndex;
@@ -184,6 +187,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     this.groupName = group;
     this.#keepsStandbys = parts.keepsStandbys;
     this.logger = logger === noopLogger ? undefined : logger;
+    this.workers = createWorkers(clock);
     this.#interceptors = interceptors;
     this.#calls = new CallTracker(clock);
     this.#waits = new PendingWaits(clock, logger);
@@ -380,11 +384,17 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   /**
-   * Closes gracefully: rejects new calls with `Cancelled`, waits until pending calls settle, acknowledges
-   * consumed events, then closes. May be called repeatedly.
+   * Closes gracefully: stops the {@link workers} and waits for their running jobs, rejects new calls with
+   * `Cancelled`, waits until pending calls settle, acknowledges consumed events, then closes. May be called
+   * repeatedly. A job that awaits `drain` waits for itself, until the timeout.
+   *
+   * @param options `timeoutMs` limits the wait for jobs, in milliseconds; 15,000 by default. Jobs that run
+   *   longer are logged, and repeated by another process. Pending calls have their own timeouts.
+   * @throws DecoraftError `InvalidArgument` for an invalid timeout.
    */
-  drain(): Promise<void> {
-    return (this.#draining ??= this.#drain());
+  async drain(options: { readonly timeoutMs?: number } = {}): Promise<void> {
+    checkCallOptions(options);
+    await (this.#draining ??= this.#drain(options.timeoutMs ?? SHUTDOWN_TIMEOUT_MS));
   }
 
   /**
@@ -400,10 +410,16 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     await this.close();
   }
 
-  async #drain(): Promise<void> {
+  async #drain(timeoutMs: number): Promise<void> {
+    // Jobs of this group may call other groups.
+    if (!this.workers.isIdle && !this.#closed) {
+      const unfinished = await this.workers.stop(timeoutMs);
+      if (unfinished.length > 0)
+        this.logger?.log('warn', describeUnfinished(unfinished, 'timeoutMs', timeoutMs));
+    }
     if (this.#closed) return this.#closed;
     this.#monitor.become('draining');
-    await Promise.all([this.#calls.drain(), this.#groups.drain()]);
+    await Promise.all([this.#calls.drain(), this.#groups.drain(timeoutMs)]);
     if (!this.#closed) await this.#events.acknowledge().catch(() => undefined);
     await this.close();
   }
@@ -549,45 +565,5 @@ export class ClusterNode implements ServiceTarget {
   /** Returns an untyped client of a service on this node. */
   service(name: ServiceName): RemoteService {
     return remoteService(this, name);
-  }
-}
-
-/** Connections to other groups, by name. They share the sockets of the first connection and nothing else. */
-class GroupConnections {
-  readonly #open: (group: string) => Cluster;
-  readonly #connections = new Map<string, Cluster>();
-  #isClosed = false;
-
-  /** @param open Creates the connection to a group, and calls {@link remove} when that closes. */
-  constructor(open: (group: string) => Cluster) {
-    this.#open = open;
-  }
-
-  /**
-   * Returns the open connection to the group, or opens one.
-   *
-   * @throws DecoraftError `InvalidArgument` for an invalid group name, `Cancelled` after {@link close}.
-   */
-  to(group: string): Cluster {
-    checkGroupName(group);
-    const existing = this.#connections.get(group);
-    if (existing) return existing;
-    if (this.#isClosed) throw new DecoraftError('Cancelled', 'the connection to the cluster is closed');
-    const connection = this.#open(group);
-    this.#connections.set(group, connection);
-    return connection;
-  }
-
-  remove(group: string): void {
-    this.#connections.delete(group);
-  }
-
-  async drain(): Promise<void> {
-    await Promise.all([...this.#connections.values()].map((connection) => connection.drain()));
-  }
-
-  async close(): Promise<void> {
-    this.#isClosed = true;
-    await Promise.all([...this.#connections.values()].map((connection) => connection.close()));
   }
 }

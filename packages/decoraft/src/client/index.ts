@@ -8,6 +8,7 @@
  * - `machine-client.ts`, `service-calls.ts`: base classes of generated clients; service calls are never
  *   retried.
  * - `nodes.ts`, `connection-status.ts`, `call-tracker.ts`: finds the leader, reconnects, drains and closes.
+ * - `workers.ts`: jobs that a drain waits for. `group-connections.ts`: connections to further groups.
  * - `command-executor.ts`, `command-pipeline.ts`, `session.ts`, `retry.ts`: ordered commands that are safe to
  *   retry. `pending-command.ts` is one of them, and `in-flight-window.ts` limits their number.
  * - `query-executor.ts`, `group-call.ts`, `contracts.ts`, `interceptors.ts`: queries, and what all calls
@@ -50,3 +51,4 @@ export {
 } from './service-calls.js';
 export type { OnSessionExpired, SessionExpired } from './session.js';
 export type { Subscription, SubscriptionState, SubscriptionStatus, Unsubscribe } from './subscription.js';
+export type { Workers } from './workers.js';

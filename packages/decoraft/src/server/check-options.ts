@@ -48,6 +48,7 @@ const NODE = is.options<NodeOptions>(
     listen: is.text,
     advertise: is.text,
     handleSignals: is.boolean,
+    shutdownTimeoutMs: is.delayMs,
     insecure: is.boolean,
     secret: is.matching(
       'a string or a list of strings',

@@ -15,10 +15,16 @@ export interface NodeOptions extends Omit<NodeDescription, 'id' | 'peers' | 'onF
   /** See {@link NodeDescription.peers}. Default: `DECORAFT_PEERS`, or a single node at `127.0.0.1:2100`. */
   readonly peers?: Peers;
   /**
-   * Whether SIGTERM and SIGINT close the node; true by default. The process then exits, unless the program
-   * listens for the signal itself.
+   * Whether SIGTERM and SIGINT close the node; true by default. Before that, they stop the queue and cron
+   * workers of this process, and wait for running jobs. The process then exits, unless the program listens for
+   * the signal itself.
    */
   readonly handleSignals?: boolean;
+  /**
+   * How long SIGTERM and SIGINT wait for running jobs, in milliseconds; 15,000 by default. Jobs that run longer
+   * are logged, and repeated later. Keep it below the time after which the process is killed.
+   */
+  readonly shutdownTimeoutMs?: number;
   /**
    * Data directory; created if missing. The group `x` of `groups` uses the subdirectory `groups/x`.
    * `':memory:'` stores nothing on disk, for tests. Default: `DECORAFT_DATA`, or `./data/<id>`.

@@ -1,4 +1,5 @@
-import { afterEventLoopTurn, DecoraftError, type Logger, systemClock, systemRandom } from '#base';
+import { afterEventLoopTurn, DecoraftError, systemClock, systemRandom } from '#base';
+import { describeUnfinished, processWorkers, SHUTDOWN_TIMEOUT_MS } from '#client/workers';
 import { DEFAULT_GROUP } from '#protocol';
 import { hasAuthentication } from '#rpc/server';
 import { durableStorage, type DurableStorageOptions, memoryStorage, type Storage } from '#storage';
@@ -25,14 +26,19 @@ const IN_MEMORY = ':memory:';
 export async function startNode(options: NodeOptions): Promise<DecoraftNode> {
   checkNodeOptions(options);
   const starting = assembleWithSystem({ ...options, ...resolvePlacement(options, readEnvironment()) });
-  return options.handleSignals === false ? starting : withSignals(starting, options.logger ?? stderrLogger());
+  return options.handleSignals === false ? starting : withSignals(starting, options);
 }
 
 /** Also covers the start, because the first process of a container ignores signals without a listener. */
-async function withSignals(starting: Promise<DecoraftNode>, logger: Logger): Promise<DecoraftNode> {
+async function withSignals(starting: Promise<DecoraftNode>, options: NodeOptions): Promise<DecoraftNode> {
+  const { logger = stderrLogger(), shutdownTimeoutMs = SHUTDOWN_TIMEOUT_MS } = options;
   let node: DecoraftNode | undefined;
   const close = (): Promise<void> => starting.then((started) => started.close()).finally(release);
   const release = closeOnSignal(async () => {
+    // A job may need this node for its acknowledgement.
+    const unfinished = await processWorkers.stop(shutdownTimeoutMs);
+    if (unfinished.length > 0)
+      logger.log('warn', describeUnfinished(unfinished, 'shutdownTimeoutMs', shutdownTimeoutMs));
     const closing = close();
     closing.catch((err: unknown) => logger.log('error', 'could not close the node', { err }));
     // A start may take long, and has nothing to hand over.

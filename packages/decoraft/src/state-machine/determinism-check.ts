@@ -1,7 +1,7 @@
 import { areEqualBytes, compareText, concatBytes, DecoraftError, getErrorMessageWithoutCode } from '#base';
 import type { TimerId } from '#protocol';
 import { event, isEvent } from './event.js';
-import { StateMachine, type TimerScheduler, type ValueCodec } from './machine.js';
+import { StateMachine, type RequestedTimer, type TimerScheduler, type ValueCodec } from './machine.js';
 import { getClassSources, hasPrivateState } from './private-fields.js';
 import type { RegisteredMachine } from './registration.js';
 import type { CommandPosition, Notification } from './run-command.js';
@@ -49,9 +49,10 @@ class RecordedTimers implements TimerScheduler {
     this.#codec = codec;
   }
 
-  schedule(nowMs: number, delayMs: number, method: string, args: readonly unknown[]): TimerId {
+  schedule(nowMs: number, timer: RequestedTimer): TimerId {
+    const { args, delayMs, method } = timer;
     const request = { schedule: method, delayMs, args: copyValue(this.#codec, args) };
-    return this.#record(request, () => this.#timers.schedule(nowMs, delayMs, method, args)) as TimerId;
+    return this.#record(request, () => this.#timers.schedule(nowMs, timer)) as TimerId;
   }
 
   cancel(id: TimerId): boolean {
@@ -88,7 +89,7 @@ class ReplayedTimers implements TimerScheduler {
     this.#codec = codec;
   }
 
-  schedule(_nowMs: number, delayMs: number, method: string, args: readonly unknown[]): TimerId {
+  schedule(_nowMs: number, { args, delayMs, method }: RequestedTimer): TimerId {
     return this.#replayResult(
       { schedule: method, delayMs, args: copyValue(this.#codec, args) },
       0 as TimerId,

@@ -60,6 +60,15 @@ export interface CommandContext {
   readonly random: Random;
 }
 
+/** The arguments of `StateMachine.schedule`. */
+export interface RequestedTimer {
+  readonly delayMs: number;
+  readonly method: string;
+  readonly args: readonly unknown[];
+  /** Whether the timer may use the reserve, see `StateMachine.scheduleReserved`. */
+  readonly isReserved?: boolean;
+}
+
 /** The timers of one machine, used by its commands. */
 export interface TimerScheduler {
   /**
@@ -67,7 +76,7 @@ export interface TimerScheduler {
    *
    * @param nowMs The current log time.
    */
-  schedule(nowMs: number, delayMs: number, method: string, args: readonly unknown[]): TimerId;
+  schedule(nowMs: number, timer: RequestedTimer): TimerId;
   /** See `StateMachine.cancel`. */
   cancel(id: TimerId): boolean;
 }
@@ -320,7 +329,24 @@ export abstract class StateMachine {
   ): TimerId {
     // `this` is declared this way only so that the compiler can check the method name and arguments.
     const { context, timers } = (this as unknown as StateMachine).#getRunning('schedule');
-    return timers.schedule(context.time, delayMs, method, args);
+    return timers.schedule(context.time, { delayMs, method, args });
+  }
+
+  /**
+   * Like {@link schedule}, but also succeeds while other machines have taken all timers of the group: it may
+   * use a reserve of 1,000 timers above the limit. For a machine that stores its due times in its state, and
+   * keeps a single timer for the earliest one, as the collections do.
+   *
+   * @throws DecoraftError Like {@link schedule}; `Overloaded` only if the reserve is used up too.
+   */
+  protected scheduleReserved<Method extends string, const Args extends readonly unknown[]>(
+    this: { readonly [Name in Method]: (...args: NoInfer<DeepMutable<Args>>) => unknown },
+    delayMs: number,
+    method: Method,
+    ...args: Args
+  ): TimerId {
+    const { context, timers } = (this as unknown as StateMachine).#getRunning('scheduleReserved');
+    return timers.schedule(context.time, { delayMs, method, args, isReserved: true });
   }
 
   /**

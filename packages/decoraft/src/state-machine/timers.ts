@@ -1,12 +1,14 @@
 import { assertInvariant, DecoraftError, getErrorMessageWithoutCode, Heap, type Principal } from '#base';
 import { checkArguments, type MachineId, type Operation, type OperationId, type TimerId } from '#protocol';
-import type { TimerScheduler, ValueCodec } from './machine.js';
+import type { RequestedTimer, TimerScheduler, ValueCodec } from './machine.js';
 import type { CallTable } from './machine-versions.js';
 import type { RegisteredMachine } from './registration.js';
 import type { AgreedLimits } from './sessions.js';
 
 /** A queue is rebuilt when more cancelled timers than this, and more than are waiting, are left in it. */
 const MIN_CANCELLED = 1_024;
+/** Timers above the limit of the group, for `StateMachine.scheduleReserved`. */
+const RESERVED_TIMERS = 1_000;
 
 /** A command that runs when log time reaches its due time. */
 export interface Timer {
@@ -79,9 +81,9 @@ export class Timers {
    * @param uncommitted The timers that the running command has scheduled, less those that it has cancelled.
    * @throws DecoraftError `Overloaded` if the group's limit of timers is reached.
    */
-  assertBelowLimit(uncommitted: number): void {
+  assertBelowLimit(uncommitted: number, isReserved: boolean): void {
     const { timers: limit } = this.#limits.current;
-    if (this.#count + uncommitted >= limit) {
+    if (this.#count + uncommitted >= limit + (isReserved ? RESERVED_TIMERS : 0)) {
       throw new DecoraftError(
         'Overloaded',
         `the group has reached its limit of ${limit} pending timers; cancel some, or raise the limit \`timers\``,
@@ -91,7 +93,7 @@ export class Timers {
 
   /** @throws DecoraftError See {@link assertBelowLimit}. */
   add(timer: Omit<Timer, 'id'>): TimerId {
-    this.assertBelowLimit(0);
+    this.assertBelowLimit(0, true);
     const schedule = this.#getSchedule(timer.machine);
     const id = schedule.nextId;
     schedule.nextId = (id + 1) as TimerId;
@@ -287,7 +289,7 @@ export class MachineTimerScheduler implements TimerScheduler {
     this.#activated = activated;
   }
 
-  schedule(nowMs: number, delayMs: number, method: string, args: readonly unknown[]): TimerId {
+  schedule(nowMs: number, { args, delayMs, isReserved = false, method }: RequestedTimer): TimerId {
     if (!Number.isFinite(delayMs) || delayMs < 0) {
       throw new DecoraftError(
         'InvalidArgument',
@@ -305,7 +307,7 @@ export class MachineTimerScheduler implements TimerScheduler {
     const where = `${name}.${operation.name}`;
     checkArguments(operation, table.types, args, where);
     const encoded = this.#encode(args, where);
-    this.#timers.assertBelowLimit(this.#addedCount - this.#cancelled.size);
+    this.#timers.assertBelowLimit(this.#addedCount - this.#cancelled.size, isReserved);
     this.#requests.push({ machine, dueMs: nowMs + delayMs, operation: id as OperationId, args: encoded });
     return (this.#timers.getNextId(machine) + this.#addedCount++) as TimerId;
   }

@@ -1,0 +1,125 @@
+import { type Cluster, DecoraftError, onAbort } from 'decoraft/client';
+import { describeFailedCall, hasCode, MAX_TIMER_MS, warn } from './calls.js';
+import { isRetryableOrUnknown, retryUntilAnswered } from './waiting.js';
+
+/** Twelve hours, the longest visibility timeout of Amazon SQS. */
+const DEFAULT_TIMEOUT_MS = 43_200_000;
+/** How long a worker that is stopping waits for the cluster. */
+const STOP_GRACE_MS = 10_000;
+
+/** Limits the duration of a job. */
+export interface JobOptions {
+  /**
+   * After this many milliseconds, the job's `signal` aborts and the attempt fails with `DeadlineExceeded`. The
+   * worker continues without waiting for the job. 12 hours by default; above 0, at most 2,147,483,647.
+   */
+  readonly timeoutMs?: number;
+}
+
+/** @throws DecoraftError `InvalidArgument` unless each option is a delay that a timer accepts, above 0. */
+export function checkTimeouts(options: Readonly<Record<string, number | undefined>>): void {
+  for (const [name, value = 1] of Object.entries(options)) {
+    if (typeof value === 'number' && value > 0 && value <= MAX_TIMER_MS) continue;
+    const message = `${name} must be above 0 and at most ${MAX_TIMER_MS}, got ${value}`;
+    throw new DecoraftError('InvalidArgument', message);
+  }
+}
+
+/**
+ * Settles like `job`, or rejects at the timeout.
+ *
+ * @param controller Of the job's signal. Aborts at the timeout.
+ */
+export async function runJob(
+  job: () => unknown,
+  controller: AbortController,
+  { timeoutMs = DEFAULT_TIMEOUT_MS }: JobOptions,
+): Promise<unknown> {
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  try {
+    return await new Promise((resolve, reject) => {
+      timer = setTimeout(() => {
+        const error = new DecoraftError(
+          'DeadlineExceeded',
+          `the job has not ended after ${timeoutMs} ms; fix it, or raise timeoutMs`,
+        );
+        reject(error);
+        controller.abort(error);
+      }, timeoutMs);
+      Promise.resolve(job()).then(resolve, reject);
+    });
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** The calls of a queue or cron worker to its machine. They outlast outages, but not a shutdown. */
+export class WorkerCalls {
+  readonly #cluster: Cluster;
+  readonly #what: string;
+  readonly #stopping: AbortSignal;
+  /** Logged once, until a call succeeds. */
+  #problem: string | undefined;
+
+  /** @param what Names the worker in the log: `queue mail`. */
+  constructor(cluster: Cluster, what: string, stopping: AbortSignal) {
+    this.#cluster = cluster;
+    this.#what = what;
+    this.#stopping = stopping;
+  }
+
+  /**
+   * Retries an idempotent call until it succeeds, in a new session if the session has expired.
+   *
+   * @throws The error of the call if it is not temporary, or the client is closed.
+   */
+  async retry<Result>(call: () => Promise<Result>, isTemporary = isRetryableOrUnknown): Promise<Result> {
+    let isExpired = false;
+    const attempt = async (): Promise<Result> => {
+      if (isExpired) await this.#cluster.renewSession();
+      return call();
+    };
+    const shouldRetry = (thrown: unknown): boolean => {
+      isExpired = hasCode(thrown, 'SessionExpired');
+      if (isExpired) return true;
+      if (['closed', 'draining'].includes(this.#cluster.status) || !isTemporary(thrown)) return false;
+      this.#report(describeFailedCall(thrown));
+      return true;
+    };
+    const result = await retryUntilAnswered(this.#cluster, attempt, { shouldRetry });
+    this.#problem = undefined;
+    return result;
+  }
+
+  /**
+   * Settles like `call`, but waits at most 10 s for it once the worker is stopping. The call then continues in
+   * the background, until the client is closed.
+   *
+   * @returns `undefined` after that time.
+   */
+  async limit<Result>(call: Promise<Result>): Promise<Result | undefined> {
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    let removeListener: (() => void) | undefined;
+    try {
+      return await new Promise((resolve, reject) => {
+        const leave = (): void => {
+          this.#report(
+            'it has stopped, and another process may repeat its last job',
+            'cannot reach the cluster',
+          );
+          resolve(undefined);
+        };
+        removeListener = onAbort(this.#stopping, () => (timer = setTimeout(leave, STOP_GRACE_MS)));
+        call.then(resolve, reject);
+      });
+    } finally {
+      removeListener?.();
+      clearTimeout(timer);
+    }
+  }
+
+  #report(problem: string, state = 'waits for the cluster and retries by itself'): void {
+    if (problem !== this.#problem) warn(this.#cluster, `${this.#what} ${state}: ${problem}`);
+    this.#problem = problem;
+  }
+}
