@@ -89,7 +89,7 @@ class QueueWorker<Item> {
       const completion = await this.#runHandler(delivery, visibilityMs);
       await this.#confirm(() => delivery.acknowledge(completion)).catch(toCompletionError);
     } catch (error) {
-      this.#reportFailure(error, delivery);
+      void this.#reportFailure(error, delivery);
       const rejection = {
         delayMs: getRetryDelayMs(delivery, this.#options),
         reason: describeError(error),
@@ -128,26 +128,25 @@ class QueueWorker<Item> {
         mayHaveHappened ||= thrown instanceof DecoraftError && thrown.nextStep === 'may have happened';
         throw thrown;
       });
-    // The machine's own `Overloaded` can last for days. It fails the attempt.
-    const isTemporary = (thrown: unknown): boolean =>
-      isRetryableOrUnknown(thrown) && !hasCode((thrown as Error).cause, 'CommandRejected');
     await this.#calls.limit(this.#calls.retry(attempt, isTemporary));
   }
 
-  #reportFailure(error: unknown, delivery: Delivery<Item>): void {
+  async #reportFailure(error: unknown, delivery: Delivery<Item>): Promise<void> {
     const { name } = this.#source;
     const { onFailed } = this.#options;
-    if (!onFailed)
-      return warn(
-        this.#cluster,
-        `queue ${name}: attempt ${delivery.attempts} of item ${delivery.id} failed`,
-        error,
-      );
-    // Also catches the rejection of an asynchronous callback.
-    new Promise((resolve) => resolve(onFailed(error, delivery))).catch((thrown: unknown) =>
-      warn(this.#cluster, `queue ${name}: onFailed threw`, thrown),
-    );
+    try {
+      // Awaited, because the callback may be asynchronous in spite of its type.
+      if (onFailed) await Promise.resolve(onFailed(error, delivery));
+      else warn(this.#cluster, `queue ${name}: attempt ${delivery.attempts} of item ${delivery.id} failed`, error);
+    } catch (thrown) {
+      warn(this.#cluster, `queue ${name}: onFailed threw`, thrown);
+    }
   }
+}
+
+/** The machine's own `Overloaded` can last for days. It fails the attempt. */
+function isTemporary(thrown: unknown): boolean {
+  return isRetryableOrUnknown(thrown) && !hasCode((thrown as Error).cause, 'CommandRejected');
 }
 
 /** The handler has succeeded. Running it again would repeat its effects, and return an equally invalid value. */

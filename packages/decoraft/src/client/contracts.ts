@@ -95,12 +95,12 @@ export class ContractNegotiator {
     other = contract && this.#activated.get(contract)?.get(target),
   ): Uint8Array {
     if (!contract) return encode?.(args) ?? encodeValue(args);
-    const { hash, operation, types } = contract;
+    const { hash } = contract;
     const adapted = other?.hash === hash ? undefined : other?.adapt(args);
     // Positions may have another meaning in the node's contract.
     const positional = adapted ? undefined : encode?.(args, (bytes) => prependContractHash(hash, bytes));
     if (positional) return positional;
-    const declared = adapted ?? checkArguments(operation, types, args, `${target}.${operation.name}`);
+    const declared = adapted ?? selectDeclared(contract, args, target);
     return prependContractHash(other && adapted ? other.hash : hash, encodeValue(declared));
   }
 
@@ -213,4 +213,18 @@ export function getNodeContracts(thrown: unknown): {
   readonly next?: Contract;
 } {
   return (thrown instanceof DecoraftError && thrown.code === 'SchemaMismatch' && thrown.data) || {};
+}
+
+/** Like `checkArguments`. A circular argument overflows its stack; the encoder can name the place. */
+function selectDeclared(
+  { operation, types }: Contract,
+  args: readonly unknown[],
+  target: string,
+): readonly unknown[] {
+  try {
+    return checkArguments(operation, types, args, `${target}.${operation.name}`);
+  } catch (thrown) {
+    if (!(thrown instanceof DecoraftError)) encodeValue(args);
+    throw thrown;
+  }
 }
