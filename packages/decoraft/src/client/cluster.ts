@@ -207,7 +207,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
         resolvers.resolve(start(withArguments(call, request), request.options)),
       ),
     );
-    this.#events = new EventDispatcher({ ...caller, commands: this.#commands, logger });
+    this.#events = new EventDispatcher({ ...caller, commands: this.#commands, logger, sessionTimeoutMs });
     this.#events.start();
     this.#commands.onExpired((event) => emitSafely(() => this.emit('sessionExpired', event)));
     const refresh = async (): Promise<void> => {
@@ -377,6 +377,21 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
    */
   renewSession(): Promise<void> {
     return this.#guarded({}, () => this.#commands.renewSession());
+  }
+
+  /**
+   * Waits until this client's session is certainly alive; usually it is. For holders of anything that ends with
+   * the session. From the first call on, a majority confirms every heartbeat of the session.
+   *
+   * @param options `timeoutMs` and `signal`.
+   * @returns A signal that aborts before the cluster can expire the session, unless this process is paused: with
+   *   `Unavailable` when nine tenths of the session's timeout have passed since the last confirmed heartbeat was
+   *   sent. The session may survive; call again for a new signal. It also aborts with `SessionExpired` if the
+   *   session ends in another way, and with `Cancelled` when this connection closes.
+   * @throws DecoraftError `SessionExpired` without a session, `Unavailable` if no leader confirms it in time.
+   */
+  confirmSession(options: CallOptions = {}): Promise<AbortSignal> {
+    return this.#guarded(options, () => this.#events.confirmSession(options));
   }
 
   /**

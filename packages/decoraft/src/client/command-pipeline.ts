@@ -201,7 +201,13 @@ export class CommandPipeline {
     const first = batch[0]!;
     const timeoutMs = Math.min(deadlineMs - ports.clock.monotonicMs(), ATTEMPT_TIMEOUT_MS);
     const { metadata, signal } = first.options;
-    const attempt = { timeoutMs, signal: batch.length === 1 ? signal : undefined, metadata, number };
+    const attempt = {
+      timeoutMs,
+      deadlineMs,
+      signal: batch.length === 1 ? signal : undefined,
+      metadata,
+      number,
+    };
     callGroup(this.#options, route, PROPOSE, payload, attempt).then(
       (response) => this.#handleResponse(batch, number, response, route),
       (thrown: unknown) => {

@@ -33,8 +33,9 @@ import {
   leaveNode,
   type MachineCall,
 } from './group-call.js';
+import type { Route } from './nodes.js';
 import type { CallOptions } from './options.js';
-import { SessionKeepAlive } from './session.js';
+import { SessionKeepAlive } from './session-keep-alive.js';
 import { ClientSubscription, type SubscriptionFeed } from './subscription.js';
 
 const EVENTS = methodId(GROUP_METHOD.events);
@@ -64,7 +65,7 @@ export class EventReader {
   /** The session whose events are being read. */
   #session: SessionId | undefined;
   /** The node from which the stream was requested, whether or not an item has arrived. */
-  #requestedFrom: string | undefined;
+  #requestedFrom: Route | undefined;
   #isLive = false;
   #lastFailure = '';
 
@@ -75,6 +76,11 @@ export class EventReader {
   /** Whether a leader serves the stream now. */
   get isLive(): boolean {
     return this.#isLive;
+  }
+
+  /** Whether the stream comes over a connection that has gone silent. */
+  get isSilent(): boolean {
+    return this.#requestedFrom?.channel.isSilent ?? false;
   }
 
   /** Why the last stream ended; empty before that. */
@@ -92,7 +98,7 @@ export class EventReader {
    * attempt.
    */
   follow(address: string): void {
-    if (this.#session !== undefined && this.#requestedFrom !== address) this.resume();
+    if (this.#session !== undefined && this.#requestedFrom?.address !== address) this.resume();
   }
 
   /**
@@ -100,7 +106,7 @@ export class EventReader {
    * times out.
    */
   suspect(address: string): void {
-    if (this.#requestedFrom === address) this.resume();
+    if (this.#requestedFrom?.address === address) this.resume();
   }
 
   /**
@@ -136,10 +142,11 @@ export class EventReader {
 
   async #readOnce(session: SessionId, signal: AbortSignal, onItem: () => void): Promise<void> {
     const { nodes, positions, service, onRecord } = this.#options;
-    const { address, channel, insteadOf } = await nodes.toLeader(signal);
+    const route = await nodes.toLeader(signal);
+    const { address, channel, insteadOf } = route;
     const method = insteadOf === undefined ? EVENTS : RELAY_EVENTS;
     const request = encodeSessionPositions({ session, positions: positions() });
-    this.#requestedFrom = address;
+    this.#requestedFrom = route;
     const joiner = new EventJoiner();
     try {
       for await (const item of channel.stream(service, method, request, { signal })) {
@@ -183,6 +190,7 @@ const MAX_EARLY_RECORDS = 65_536;
 
 export interface EventDispatcherOptions extends GroupCallContext {
   readonly commands: CommandExecutor;
+  readonly sessionTimeoutMs: number;
   readonly logger: Logger;
 }
 
@@ -228,14 +236,17 @@ export class EventDispatcher implements SubscriptionFeed {
       onLeader: (address) => this.#reader.follow(address),
       onRelayed: (address) => {
         // Any follower may serve the stream, but a node that has not responded yet may be dead.
-        if (!this.#reader.isLive) this.#reader.follow(address);
+        if (!this.#reader.isLive || this.#reader.isSilent) this.#reader.follow(address);
       },
       onTimeout: (address) => this.#reader.suspect(address),
       onExpired,
     });
     // Stream and heartbeat may both hang on a dead node.
     options.nodes.onLeaderConfirmed = (address) => this.#reader.follow(address);
-    commands.onExpired(({ error }) => this.#endAll(error));
+    commands.onExpired(({ error }) => {
+      this.#heartbeats.sessionEnded(error);
+      this.#endAll(error);
+    });
   }
 
   /** Reports the subscriptions while no leader delivers their events. */
@@ -287,6 +298,11 @@ export class EventDispatcher implements SubscriptionFeed {
   /** Acknowledges all consumed events now. */
   acknowledge(): Promise<void> {
     return this.#heartbeats.send();
+  }
+
+  /** See `Cluster.confirmSession`. */
+  confirmSession(options: CallOptions): Promise<AbortSignal> {
+    return this.#heartbeats.confirm(options);
   }
 
   /** Logs an error thrown by a listener. Without a logger, it surfaces as an uncaught exception. */

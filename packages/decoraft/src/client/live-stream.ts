@@ -254,6 +254,7 @@ export class LiveStream {
       const refused = await channel.call(service, methodId(GROUP_METHOD.watch), request, {
         signal,
         timeoutMs: ATTEMPT_TIMEOUT_MS,
+        maxTimeoutMs: Infinity,
       });
       if (refused.length > 0) for (const update of decodeLiveUpdates(refused)) this.#receive(update);
     }

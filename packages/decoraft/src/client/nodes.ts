@@ -184,9 +184,10 @@ export class NodeRouter {
     this.#lastError = `${address}: ${reason}`;
   }
 
-  /** The leader if it is known and connected: the common case, which needs no waiting. */
+  /** The leader if it is known, connected and not silent: the common case, which needs no waiting. */
   get connectedLeader(): Route | undefined {
-    return this.#leader === undefined ? undefined : this.#getConnected(this.#leader);
+    const route = this.#leader === undefined ? undefined : this.#getConnected(this.#leader);
+    return route?.channel.isSilent ? undefined : route;
   }
 
   /**
@@ -206,8 +207,17 @@ export class NodeRouter {
     const leader = this.#leader;
     if (leader === undefined) return this.toAny(signal);
     const connected = this.#getConnected(leader);
-    if (connected) return connected;
+    if (connected)
+      return connected.channel.isSilent ? ((await this.toDetour(leader)) ?? connected) : connected;
     if (this.#isUnreachable(leader)) return this.#findOtherRoute(leader, signal);
+    // After a failure, the next attempt waits for a backoff and may fail again.
+    const hasFailed = this.#unreachableSinceMs.has(leader) || this.#pool.lastError(leader) !== undefined;
+    const detour = hasFailed && this.#getDetour(leader);
+    if (detour) {
+      this.#unreachableSinceMs.set(leader, this.#clock.monotonicMs());
+      this.#connectInBackground(leader);
+      return detour;
+    }
     try {
       return await this.#limitAttempt(this.to(leader, signal));
     } catch {
@@ -216,6 +226,21 @@ export class NodeRouter {
       this.#unreachableSinceMs.set(leader, this.#clock.monotonicMs());
       return this.#findOtherRoute(leader, signal);
     }
+  }
+
+  /** Returns another node, which forwards requests to the leader, if one is reachable. Never rejects. */
+  async toDetour(insteadOf: string): Promise<Route | undefined> {
+    const silent = this.#known.filter((address) => this.#getConnected(address)?.channel.isSilent);
+    const route = this.#getDetour(insteadOf) ?? (await this.toOther([insteadOf, ...silent]));
+    return route && { ...route, insteadOf };
+  }
+
+  #getDetour(insteadOf: string): Route | undefined {
+    const others = this.#inService(this.#known).filter(
+      (other) => other !== insteadOf && !this.#isSilent(other),
+    );
+    const route = others.map((address) => this.#getConnected(address)).find(Boolean);
+    return route && { ...route, insteadOf };
   }
 
   #limitAttempt(attempt: Promise<Route>): Promise<Route> {
@@ -318,7 +343,6 @@ export class NodeRouter {
       ...this.#configured.slice(start),
       ...this.#configured.slice(0, start),
     ]);
-    if (this.#silentSinceMs.size === 0) return configured;
     return [
       ...configured.filter((address) => !this.#isSilent(address)),
       ...configured.filter((address) => this.#isSilent(address)),
@@ -347,6 +371,7 @@ export class NodeRouter {
   }
 
   #isSilent(address: string): boolean {
+    if (this.#pool.peek(address)?.isSilent) return true;
     const sinceMs = this.#silentSinceMs.get(address);
     if (sinceMs === undefined) return false;
     if (this.#clock.monotonicMs() - sinceMs < SILENT_MS) return true;

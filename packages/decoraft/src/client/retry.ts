@@ -84,7 +84,10 @@ export function isOutOfOrder(thrown: unknown): boolean {
   return getDetail(thrown, 'outOfOrder') === true;
 }
 
-/** Limit of one attempt, so that a node that hangs does not use up the whole call. */
+/**
+ * Limit of one attempt, so that a node that hangs does not use up the whole call. Time on a slow link does not
+ * count while bytes are moving.
+ */
 export const ATTEMPT_TIMEOUT_MS = 3_000;
 /** Timeouts of attempts shorter than this say nothing about the cause; the previous error is more useful. */
 const SHORT_ATTEMPT_MS = 500;
@@ -141,7 +144,9 @@ export function retryCall<Result>(
  */
 export function getRequestOptions({ clock }: RetryPorts, attempt: RetryAttempt) {
   const { deadlineMs = Infinity, metadata, signal, timeoutMs } = attempt;
-  return { timeoutMs: Math.min(timeoutMs, Math.max(1, deadlineMs - clock.monotonicMs())), signal, metadata };
+  const leftMs = Math.max(1, deadlineMs - clock.monotonicMs());
+  const maxTimeoutMs = deadlineMs === Infinity ? undefined : leftMs;
+  return { timeoutMs: Math.min(timeoutMs, leftMs), maxTimeoutMs, signal, metadata };
 }
 
 /**

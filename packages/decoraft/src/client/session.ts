@@ -1,17 +1,13 @@
-import { DecoraftError, EventEmitter, getErrorMessageWithoutCode, isOutOfService, type Timer } from '#base';
+import { DecoraftError, EventEmitter, getErrorMessageWithoutCode } from '#base';
 import {
   decodeToken,
   encodeClientProposal,
-  encodeSessionPositions,
   encodeToken,
-  GROUP_METHOD,
   type Reply,
   type RequestId,
   type SessionId,
-  type SubscriptionPosition,
 } from '#protocol';
-import { methodId } from '#rpc';
-import { getReplyValue, type GroupCallContext } from './group-call.js';
+import { getReplyValue } from './group-call.js';
 import { isTransient } from './retry.js';
 
 /**
@@ -135,123 +131,6 @@ export class LastSeenIndex {
     const mismatch = this.checkCluster({ cluster });
     if (mismatch) throw mismatch;
     return { cluster, index };
-  }
-}
-
-const KEEP_ALIVE = methodId(GROUP_METHOD.keepAlive);
-const RELAY_KEEP_ALIVE = methodId(GROUP_METHOD.relayKeepAlive);
-/** Interval of heartbeats, which also acknowledge consumed events. */
-const HEARTBEAT_INTERVAL_MS = 1_000;
-const HEARTBEAT_TIMEOUT_MS = 3_000;
-/**
- * Every so many heartbeats, all positions are sent again: an earlier leader may have failed before it logged
- * them.
- */
-const FULL_HEARTBEAT_INTERVAL = 8;
-
-export interface SessionKeepAliveOptions extends GroupCallContext {
-  /** The open session, if any. */
-  readonly session: () => SessionId | undefined;
-  /** Positions of consumed events: those changed since the last call, or all. */
-  readonly positions: (which: 'changed' | 'all') => readonly SubscriptionPosition[];
-  /** The node at `address` responded as the leader. */
-  readonly onLeader: (address: string) => void;
-  /** Called with a follower that has forwarded a heartbeat to the leader. */
-  readonly onRelayed: (address: string) => void;
-  /** The node at `address` did not respond in time. */
-  readonly onTimeout: (address: string) => void;
-  /** The cluster has expired the session. */
-  readonly onExpired: (session: SessionId, error: DecoraftError) => void;
-}
-
-/**
- * Sends a client's heartbeats to the leader: every second, and at once after many events were consumed. They
- * also acknowledge consumed events, so the cluster's backlog measures how slow the consumer is, not how
- * rarely it reports. Heartbeats are not logged.
- */
-export class SessionKeepAlive {
-  readonly #options: SessionKeepAliveOptions;
-  #timer: Timer | undefined;
-  /** The heartbeat in flight. */
-  #sending: Promise<void> | undefined;
-  /** Another heartbeat must follow the one in flight. */
-  #isPending = false;
-  #count = 0;
-  /** The leader that received the last heartbeat; `undefined` if it failed. */
-  #lastReceiver: string | undefined;
-  #isClosed = false;
-
-  constructor(options: SessionKeepAliveOptions) {
-    this.#options = options;
-  }
-
-  /** Starts sending heartbeats while a session is open. */
-  start(): void {
-    if (this.#isClosed) return;
-    this.#timer = this.#options.ports.clock.after(HEARTBEAT_INTERVAL_MS, () => {
-      this.send()
-        .catch(() => undefined)
-        .finally(() => this.start());
-    });
-  }
-
-  close(): void {
-    this.#isClosed = true;
-    this.#timer?.cancel();
-  }
-
-  /** Sends a heartbeat now; resolves when it was sent or has failed. Heartbeats are sent one at a time. */
-  async send(): Promise<void> {
-    this.#isPending = true;
-    this.#sending ??= this.#sendAll();
-    await this.#sending;
-  }
-
-  async #sendAll(): Promise<void> {
-    try {
-      while (this.#isPending && !this.#isClosed) {
-        this.#isPending = false;
-        // If another node leads, send it there.
-        if (await this.#sendOnce()) await this.#sendOnce();
-      }
-    } finally {
-      this.#sending = undefined;
-    }
-  }
-
-  /**
-   * Sends one heartbeat; failures are ignored because the next one follows soon. Returns whether the response
-   * named another leader.
-   */
-  async #sendOnce(): Promise<boolean> {
-    const { nodes, onLeader, onExpired, onTimeout, positions, service, session: getSession } = this.#options;
-    const session = getSession();
-    if (session === undefined) return false;
-    const route = await nodes.toLeader().catch(() => undefined);
-    if (!route) return false;
-    const isFull = this.#lastReceiver !== route.address || this.#count++ % FULL_HEARTBEAT_INTERVAL === 0;
-    const request = encodeSessionPositions({ session, positions: positions(isFull ? 'all' : 'changed') });
-    this.#lastReceiver = undefined;
-    try {
-      const method = route.insteadOf === undefined ? KEEP_ALIVE : RELAY_KEEP_ALIVE;
-      await route.channel.call(service, method, request, { timeoutMs: HEARTBEAT_TIMEOUT_MS });
-      this.#lastReceiver = route.address;
-      if (route.insteadOf === undefined) onLeader(route.address);
-      else this.#options.onRelayed(route.address);
-      return false;
-    } catch (thrown) {
-      const error = DecoraftError.from(thrown);
-      // The next heartbeat goes to another node, if one is known.
-      if (isOutOfService(error)) return nodes.noteOutOfService(route.address, error);
-      const hint = error.leaderAddress;
-      nodes.noteLeader(hint);
-      if (error.code === 'SessionExpired') onExpired(session, error);
-      if (error.code === 'DeadlineExceeded') {
-        nodes.doubtLeader(route.address);
-        onTimeout(route.address);
-      }
-      return hint !== undefined && hint !== route.address;
-    }
   }
 }
 

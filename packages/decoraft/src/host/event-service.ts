@@ -1,6 +1,14 @@
-import { DecoraftError, NO_BYTES } from '#base';
-import { decodeSessionPositions, GROUP_METHOD, type SessionId, type SessionPositions } from '#protocol';
+import { createRefusal, DecoraftError } from '#base';
+import {
+  CONFIRM_SESSION,
+  decodeSessionPositions,
+  encodeSessionTimeout,
+  GROUP_METHOD,
+  type SessionId,
+  type SessionPositions,
+} from '#protocol';
 import type { CallContext, Method } from '#rpc';
+import type { Session } from '#state-machine';
 import { assertOwnSession, createAccessCheck, measureWhenReady } from './access.js';
 import { createNotLeaderError } from './errors.js';
 import { LazyAsyncIterator } from './event-delivery.js';
@@ -12,7 +20,7 @@ import type { RaftNode } from './raft-node.js';
 export interface EventServiceOptions {
   readonly host: GroupHost;
   readonly forwarder: LeaderForwarder;
-  readonly duties: Pick<LeaderDuties, 'proposeAcknowledged' | 'touch'>;
+  readonly duties: Pick<LeaderDuties, 'isExpiring' | 'proposeAcknowledged' | 'touch'>;
 }
 
 /**
@@ -51,9 +59,22 @@ export class EventService {
     const { session, positions } = decodeSessionPositions(payload);
     await this.#checkSession(node, session, call);
     this.#options.duties.touch(session);
+    const { term } = node.state;
     if (await measureWhenReady(call, () => node.events.acknowledge(session, positions)))
       this.#options.duties.proposeAcknowledged(node);
-    return NO_BYTES;
+    if (call.metadata[CONFIRM_SESSION] !== undefined) await this.#confirm(node, session, term, call);
+    return encodeSessionTimeout(getSession(node, session).timeoutMs);
+  }
+
+  /**
+   * Resolves if the session will last for its timeout from the heartbeat that has arrived in `term`. A deposed
+   * leader cannot promise that: its successor does not receive the heartbeat.
+   */
+  async #confirm(node: RaftNode, session: SessionId, term: number, call: CallContext): Promise<void> {
+    await node.linearize('round', call);
+    if (!node.isLeader || node.state.term !== term) throw createNotLeaderError(node);
+    if (this.#options.duties.isExpiring(session))
+      throw createRefusal('Unavailable', `session ${session} is about to expire`);
   }
 
   async #relayKeepAlive(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
@@ -88,9 +109,14 @@ export class EventService {
     if (!node.isLeader) throw createNotLeaderError(node);
     if (!node.replica.sessions.get(session)) await node.linearize('round', call);
     assertOwnSession(node.replica, session, call);
-    if (node.replica.sessions.get(session)) return;
-    throw new DecoraftError('SessionExpired', `session ${session} has ended`);
+    getSession(node, session);
   }
+}
+
+function getSession({ replica }: RaftNode, id: SessionId): Session {
+  const session = replica.sessions.get(id);
+  if (session) return session;
+  throw new DecoraftError('SessionExpired', `session ${id} has ended`);
 }
 
 function hasSubscriptions({ replica }: RaftNode, { positions }: SessionPositions): boolean {

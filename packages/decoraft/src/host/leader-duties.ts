@@ -27,6 +27,8 @@ export class LeaderDuties {
   readonly #host: GroupHost;
   readonly #monitor = new SessionMonitor();
   readonly #initialLimits: InitialLimitsProposer;
+  /** The sessions of each proposal to expire them that is still pending. */
+  readonly #expiring = new Set<ReadonlySet<SessionId>>();
   #checkedMs = 0;
   #isDiskFull = false;
 
@@ -68,9 +70,14 @@ export class LeaderDuties {
     this.#monitor.touch(session, this.#nowMs);
   }
 
+  /** Whether this leader has proposed to end the session, so that a heartbeat comes too late. */
+  isExpiring(session: SessionId): boolean {
+    return [...this.#expiring].some((sessions) => sessions.has(session));
+  }
+
   /** Proposes the event positions that clients have acknowledged. */
   proposeAcknowledged(node: RaftNode): void {
-    for (const proposal of node.events.takeAcknowledged()) this.#proposeInBackground(node, proposal);
+    for (const proposal of node.events.takeAcknowledged()) void this.#proposeInBackground(node, proposal);
   }
 
   /** Ends all sessions of the principal in the request. Responds with their number. */
@@ -111,12 +118,16 @@ export class LeaderDuties {
       ...this.#monitor.expired(node.replica.sessions.alive(), nowMs, this.#options.isRevoked),
       ...this.#options.quotas.findExcess(node.replica, nowMs),
     ];
-    if (sessions.length > 0) this.#proposeInBackground(node, { kind: 'expire-sessions', sessions });
+    if (sessions.length === 0) return;
+    const expiring = new Set(sessions);
+    this.#expiring.add(expiring);
+    const proposing = this.#proposeInBackground(node, { kind: 'expire-sessions', sessions });
+    void proposing.then(() => this.#expiring.delete(expiring));
   }
 
-  /** Proposes without waiting for the result. Periodic maintenance repeats a failed proposal. */
-  #proposeInBackground(node: RaftNode, proposal: Proposal): void {
-    node.proposeOwn(proposal).catch((thrown: unknown) => {
+  /** Never rejects. Periodic maintenance repeats a failed proposal. */
+  async #proposeInBackground(node: RaftNode, proposal: Proposal): Promise<void> {
+    await node.proposeOwn(proposal).catch((thrown: unknown) => {
       const { logger } = this.#host.ports;
       logger.log('debug', 'could not append a maintenance entry; retrying', {
         kind: proposal.kind,

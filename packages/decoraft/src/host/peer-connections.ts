@@ -1,4 +1,4 @@
-import { type Clock, getErrorMessage, type Logger } from '#base';
+import { type Clock, getDetail, getErrorMessage, type Logger } from '#base';
 import { GROUP_METHOD } from '#protocol';
 import { type ChannelPool, methodId, serviceId } from '#rpc';
 import {
@@ -11,6 +11,11 @@ import {
 const STEP = methodId(GROUP_METHOD.step);
 const PEER_SERVICE = serviceId(PEER_SERVICE_NAME);
 const MESSAGES = methodId(PEER_SERVICE_METHOD.messages);
+/**
+ * How many refusals after the loss of a connection are reported. More than one, because a message that the peer
+ * sent before it stopped may arrive after the first.
+ */
+const REPORTED_REFUSALS = 3;
 
 export interface PeerConnectionsOptions {
   readonly channels: Pick<ChannelPool, 'channel' | 'peek' | 'release'>;
@@ -40,6 +45,8 @@ export class PeerConnections {
   readonly #options: PeerConnectionsOptions;
   /** Addresses of the other members of each group, by the group's service. */
   readonly #members = new Map<number, ReadonlySet<string>>();
+  /** The listener of each group for {@link onStopped}. */
+  readonly #stopListeners = new Map<number, (address: string) => void>();
   /** Addresses for which {@link #keepConnected} runs. */
   readonly #maintained = new Set<string>();
   /** By address, then by group and kind. */
@@ -59,10 +66,19 @@ export class PeerConnections {
     for (const address of previous) this.#releaseUnused(address);
   }
 
+  /**
+   * Sets the listener of a group for servers that have probably stopped: their connection has closed, and their
+   * port refuses a new one. Not called for a silent server, nor behind a proxy that accepts connections.
+   */
+  onStopped(service: number, listener: (address: string) => void): void {
+    this.#stopListeners.set(service, listener);
+  }
+
   /** Removes a group and closes connections that no other group needs. */
   removeGroup(service: number): void {
     const previous = this.#members.get(service) ?? [];
     this.#members.delete(service);
+    this.#stopListeners.delete(service);
     for (const address of previous) this.#releaseUnused(address);
   }
 
@@ -124,13 +140,17 @@ export class PeerConnections {
   async #keepConnected(address: string): Promise<void> {
     const { channels, logger } = this.#options;
     this.#maintained.add(address);
+    let reportsLeft = 0;
     do {
       try {
         const channel = await channels.channel(address);
         this.#sendKept(address);
         await channel.closed;
+        reportsLeft = REPORTED_REFUSALS;
       } catch (thrown) {
         logger.log('debug', 'peer is unreachable', { address, reason: getErrorMessage(thrown) });
+        if (getDetail(thrown, 'isRefused') === true && reportsLeft-- > 0)
+          for (const listener of this.#stopListeners.values()) listener(address);
       }
     } while (this.#isUsed(address));
     this.#maintained.delete(address);

@@ -218,6 +218,9 @@ export class RaftNode implements NodeView {
   start(): void {
     this.#setMembers(this.#group.configuration);
     this.#quiescence?.start();
+    this.#options.shared.connections.onStopped(this.#options.service, (address) =>
+      this.#peerStopped(address),
+    );
     this.#leaveTicker = this.#options.shared.ticker.join({
       tick: (count, at) => this.#tick(count, at),
       paused: (durationMs) => this.#paused(durationMs),
@@ -447,6 +450,11 @@ export class RaftNode implements NodeView {
       this.#reads.tick();
     });
     this.#timeAdvancer.maybeAdvance();
+  }
+
+  #peerStopped(address: string): void {
+    const { leader } = this.#state;
+    if (address === this.leaderAddress) this.#loop.input(() => this.#raft.reportStopped(leader));
   }
 
   #paused(durationMs: number): void {

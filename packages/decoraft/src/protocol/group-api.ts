@@ -6,6 +6,7 @@ import {
   hash32,
   isErrorCode,
   MalformedBytes,
+  MAX_INT32,
   NO_BYTES,
   type PendingWait,
   toWellFormed,
@@ -85,7 +86,10 @@ export const GROUP_METHOD = {
    * ones.
    */
   watch: 'watch',
-  /** Unary, to the leader: keeps a session alive, and acknowledges events up to these positions. */
+  /**
+   * Unary, to the leader: keeps a session alive, and acknowledges events up to these positions. Responds with
+   * the session's timeout. See {@link CONFIRM_SESSION}.
+   */
   keepAlive: 'keep-alive',
   /** Server stream, from the leader: the events of a session after these positions. */
   events: 'events',
@@ -289,6 +293,22 @@ export function decodeSessionPositions(bytes: Uint8Array): SessionPositions {
   const request = { session: reader.u53() as SessionId, positions: readPositions(reader) };
   reader.end();
   return request;
+}
+
+/**
+ * A key in the metadata of `keepAlive`: the leader responds only after a majority has confirmed that it still
+ * leads. Metadata, because earlier releases forward and ignore it.
+ */
+export const CONFIRM_SESSION = 'decoraft-confirm-session';
+
+/** Reply to `keepAlive`, in milliseconds. */
+export function encodeSessionTimeout(timeoutMs: number): Uint8Array {
+  return new ByteWriter(4).u32(Math.min(Math.floor(timeoutMs), MAX_INT32)).finish();
+}
+
+/** `undefined` from an earlier release, whose reply is empty. */
+export function decodeSessionTimeout(bytes: Uint8Array): number | undefined {
+  return bytes.length === 0 ? undefined : new ByteReader(bytes).u32();
 }
 
 /** Reply to `info`, from the point of view of the server. */

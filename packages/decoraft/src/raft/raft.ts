@@ -10,6 +10,7 @@ import {
   tickElection,
 } from './election.js';
 import { type Index, NO_NODE, type NodeId } from './entry.js';
+import { observePreVoteRequest, reportStopped, tickFailover } from './failover.js';
 import { handleAppendRequest, handleInstallSnapshotRequest } from './follower.js';
 import { handleHeartbeat, handleHeartbeatResponse, tickHeartbeat } from './heartbeat.js';
 import {
@@ -70,7 +71,7 @@ import { observeTerm } from './terms.js';
  * - Candidates and heartbeats of an earlier term always receive a response, even without pre-vote and
  *   check-quorum (figure 2). Rejected votes carry the commit index (`terms.ts`).
  * - Append requests are created when a ready is taken, so that several inputs share one.
- * - `paused` and priorities do not exist in etcd.
+ * - `paused`, `reportStopped` and priorities do not exist in etcd.
  */
 export class Raft {
   readonly #state: RaftState;
@@ -88,6 +89,7 @@ export class Raft {
     const state = this.#state;
     if (message.to !== state.id || message.from === state.id) return;
     if (endsQuiescence(state, message)) wake(state);
+    if (message.kind === 'pre-vote-request') observePreVoteRequest(state, message);
     if (observeTerm(state, message)) route(state, message);
   }
 
@@ -101,6 +103,7 @@ export class Raft {
     if (this.#state.isQuiescent) return;
     if (this.#state.role === 'leader') tickHeartbeat(this.#state, at);
     else tickElection(this.#state);
+    tickFailover(this.#state);
   }
 
   /**
@@ -168,6 +171,15 @@ export class Raft {
   forgetLeader(): void {
     wake(this.#state);
     forgetLeader(this.#state);
+  }
+
+  /**
+   * Reports evidence that the process of this peer has ended. If it was the leader, an election starts without
+   * an election timeout; see `failover.ts`. A wrong report is safe. Ignored with lease reads and without
+   * pre-vote.
+   */
+  reportStopped(peer: NodeId): void {
+    reportStopped(this.#state, peer);
   }
 
   /**

@@ -11,7 +11,7 @@ import {
 } from './entry.js';
 import { Inflights } from './inflights.js';
 import { RaftLog } from './log.js';
-import type { Message } from './message.js';
+import type { Message, PreVoteRequest } from './message.js';
 import type { RaftOptions, RaftSettings } from './options.js';
 import type { ReadState, Ready, Role, SoftState } from './ready.js';
 import { Tracker } from './tracker.js';
@@ -56,6 +56,15 @@ interface OutstandingReady {
   readonly ownVote: Term;
 }
 
+/** The turns in which voters try to replace a leader that has stopped; see `failover.ts`. */
+interface Failover {
+  /** The term of that leader. */
+  readonly term: Term;
+  readonly order: readonly NodeId[];
+  /** Ticks since the first turn. */
+  ticks: number;
+}
+
 /** The complete state of one server. Handlers receive and modify it. */
 export interface RaftState {
   readonly id: NodeId;
@@ -87,6 +96,10 @@ export interface RaftState {
   electionTimeout: number;
   /** Elections in which this server was a candidate since it last followed a leader. */
   candidacies: number;
+  /** `undefined` unless the driver has recently reported that the leader has stopped. */
+  failover: Failover | undefined;
+  /** The latest pre-vote request received, whether or not it was answered. */
+  lastPreVoteRequest: PreVoteRequest | undefined;
 
   /**
    * The commit index of the last heartbeat if this log lacks that entry; otherwise 0. See `divergence.ts`.
@@ -187,6 +200,8 @@ export function createState(options: RaftOptions, settings: RaftSettings, logger
     electionElapsed: 0,
     electionTimeout: 0,
     candidacies: 0,
+    failover: undefined,
+    lastPreVoteRequest: undefined,
     missingIndex: toIndex(0),
     heartbeatElapsed: 0,
     heartbeatIsDue: false,

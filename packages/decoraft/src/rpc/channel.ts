@@ -42,6 +42,12 @@ export function decodeMetadata(bytes: Uint8Array): Metadata {
 export interface CallOptions {
   /** Milliseconds until the call fails with `DeadlineExceeded`, on both sides. No limit by default. */
   readonly timeoutMs?: number | undefined;
+  /**
+   * Allows for a slow link: the call does not time out on this side before the server has been silent for
+   * `timeoutMs`, or this many milliseconds have passed. The server still ends the call `timeoutMs` after its
+   * arrival.
+   */
+  readonly maxTimeoutMs?: number | undefined;
   /** Aborting fails the call with `Cancelled` and aborts the handler's signal. */
   readonly signal?: AbortSignal | undefined;
   /** Sent along with the payload. */
@@ -121,6 +127,11 @@ export interface Channel {
   readonly bufferedBytes: number;
   /** Whether new calls would be sent. False once the channel is closed or the server is shutting down. */
   readonly isOpen: boolean;
+  /**
+   * Whether a call with `maxTimeoutMs` has timed out after a second or more without any message from the
+   * server, and none has arrived since.
+   */
+  readonly isSilent: boolean;
   /** Resolves with the reason when the connection has ended. Never rejects. */
   readonly closed: Promise<DecoraftError>;
   /** Fails all pending requests with `Unavailable` and closes the connection. */

@@ -40,8 +40,11 @@ import {
   writeRequest,
 } from './frames.js';
 import type { RpcLimits } from './limits.js';
+import { isPart, PartJoiner } from './parts.js';
 
 const MIN_RENEWAL_DELAY_MS = 250;
+/** A shorter silence says nothing about the connection. */
+const MIN_SILENCE_MS = 1_000;
 
 /** Current load of a channel. */
 interface ChannelLoad {
@@ -83,6 +86,10 @@ export class ClientChannel implements Channel, ChannelLoad {
   readonly #keepAlive: KeepAlive;
   readonly #requests = new PendingRequests();
   readonly #closed = createDeferred<DecoraftError>();
+  readonly #parts = new PartJoiner();
+  /** Monotonic time of the last message or part. */
+  #receivedMs: number;
+  #isSilent = false;
   #streamCount = 0;
   readonly #backpressure: WriteBackpressure;
   /** Whether the server accepts no new requests. */
@@ -100,12 +107,14 @@ export class ClientChannel implements Channel, ChannelLoad {
     this.#limits = negotiateLimits(limits, hello);
     this.#streamWindowBytes = limits.streamWindowBytes;
     this.#clock = clock;
+    this.#receivedMs = clock.monotonicMs();
     this.#metadata = metadata;
     this.#batcher = new FrameBatcher(connection, () => this.drained());
     this.#backpressure = new WriteBackpressure(
       () => !this.#end && this.bufferedBytes > limits.highWaterBytes,
     );
     this.#batcher.limitTo(hello.maxMessageBytes);
+    if (hello.acceptsParts) this.#batcher.sendInParts();
     this.#deadlines = new DeadlineTimer(clock, (nowMs) => this.#expire(nowMs));
     this.#keepAlive = new KeepAlive({
       clock,
@@ -123,6 +132,10 @@ export class ClientChannel implements Channel, ChannelLoad {
 
   get isOpen(): boolean {
     return !this.#end && !this.#isDraining;
+  }
+
+  get isSilent(): boolean {
+    return this.#isSilent;
   }
 
   get closed(): Promise<DecoraftError> {
@@ -221,12 +234,18 @@ export class ClientChannel implements Channel, ChannelLoad {
   receive(message: Uint8Array): void {
     if (this.#end) return;
     this.#keepAlive.recordActivity();
+    this.#receivedMs = this.#clock.monotonicMs();
+    this.#isSilent = false;
     const handle = (frame: Frame): boolean => {
       this.#handle(frame);
       return !this.#end;
     };
     try {
-      readFrames(message, handle, this.#received);
+      const whole = isPart(message)
+        ? this.#parts.add(message, this.#options.limits.maxMessageBytes)
+        : message;
+      if (whole) readFrames(whole, handle, this.#received);
+      else if (this.#parts.isPongDue(this.#receivedMs)) writeBare(this.#batcher, 'pong');
     } catch (thrown) {
       this.#fail(
         CloseCode.protocolError,
@@ -303,13 +322,15 @@ export class ClientChannel implements Channel, ChannelLoad {
 
   #send(
     request: RequestFrame,
-    { signal }: CallOptions,
+    { maxTimeoutMs, signal, timeoutMs = Infinity }: CallOptions,
     pending: PendingRequest,
     payloads?: AsyncIterable<Uint8Array>,
   ): void {
     const { requestId } = request;
     if (request.kind !== 'call') this.#streamCount += 1;
     if (payloads) pending.items = this.#createItems(requestId, payloads);
+    if (maxTimeoutMs !== undefined && timeoutMs < Infinity)
+      pending.extension = { timeoutMs, limitMs: pending.deadlineMs - timeoutMs + maxTimeoutMs };
     this.#requests.add(requestId, pending);
     this.#deadlines.note(pending.deadlineMs);
     if (signal) pending.watch(signal, () => this.#abandon(requestId, createCancelledError(signal, true)));
@@ -404,14 +425,22 @@ export class ClientChannel implements Channel, ChannelLoad {
   }
 
   #expire(nowMs: number): number {
-    const { requestIds, nextDeadlineMs } = this.#requests.due(nowMs);
+    const { requestIds, nextDeadlineMs } = this.#requests.due(nowMs, this.#receivedMs);
     for (const requestId of requestIds) {
+      const waitedMs = this.#requests.get(requestId)?.extension?.timeoutMs ?? 0;
+      if (Math.min(waitedMs, nowMs - this.#receivedMs) >= MIN_SILENCE_MS) this.#becomeSilent();
       this.#abandon(
         requestId,
         new DecoraftError('DeadlineExceeded', 'no response before the deadline', { mayHaveHappened: true }),
       );
     }
     return nextDeadlineMs;
+  }
+
+  /** The ping ends the silence as soon as the connection works. */
+  #becomeSilent(): void {
+    if (!this.#isSilent) writeBare(this.#batcher, 'ping');
+    this.#isSilent = true;
   }
 
   /** Fails a request and sends `cancel`, so that the server can stop working on it. */

@@ -97,7 +97,9 @@ function toStreamError(thrown: unknown): DecoraftError {
 /** A request in flight on a channel. */
 export abstract class PendingRequest {
   /** Monotonic time at which the request times out; Infinity without a deadline. */
-  readonly deadlineMs: number;
+  deadlineMs: number;
+  /** Set if messages from the server postpone the deadline: by `timeoutMs` each, up to `limitMs`. */
+  extension: { readonly timeoutMs: number; readonly limitMs: number } | undefined;
   /** The batcher's flush count when the request was written: tells whether it has been sent. */
   writtenAt = 0;
   /** The caller's items, for requests that send a stream. */
@@ -111,6 +113,13 @@ export abstract class PendingRequest {
   /** Whether the request counts as a stream of its channel. */
   get isStream(): boolean {
     return this.items !== undefined;
+  }
+
+  /** Postpones the deadline, if the request allows it, for a message that arrived at `receivedMs`. */
+  extend(receivedMs: number): void {
+    if (!this.extension) return;
+    const { limitMs, timeoutMs } = this.extension;
+    this.deadlineMs = Math.max(this.deadlineMs, Math.min(receivedMs + timeoutMs, limitMs));
   }
 
   /** Calls `listener` if the signal aborts before {@link release}. */
@@ -234,11 +243,20 @@ export class PendingRequests {
     return request;
   }
 
-  /** Returns the requests whose deadline has passed at `nowMs`, and the earliest deadline of all others. */
-  due(nowMs: number): { readonly requestIds: readonly number[]; readonly nextDeadlineMs: number } {
+  /**
+   * Returns the requests whose deadline has passed at `nowMs`, and the earliest deadline of all others.
+   *
+   * @param receivedMs See {@link PendingRequest.extend}.
+   */
+  due(
+    nowMs: number,
+    receivedMs: number,
+  ): { readonly requestIds: readonly number[]; readonly nextDeadlineMs: number } {
     const requestIds: number[] = [];
     let nextDeadlineMs = Infinity;
-    for (const [requestId, { deadlineMs }] of this.#requests) {
+    for (const [requestId, request] of this.#requests) {
+      request.extend(receivedMs);
+      const { deadlineMs } = request;
       if (deadlineMs <= nowMs) requestIds.push(requestId);
       else nextDeadlineMs = Math.min(nextDeadlineMs, deadlineMs);
     }

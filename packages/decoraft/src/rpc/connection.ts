@@ -11,6 +11,7 @@ import type { BufferPool } from './buffer-pool.js';
 import type { DialCredentials } from './credentials.js';
 import type { FrameCounter, FrameSink } from './frames.js';
 import type { RpcLimits } from './limits.js';
+import { PartSender } from './parts.js';
 
 /**
  * A connection that carries whole messages in order, in both directions. Implemented over WebSockets and in
@@ -98,7 +99,10 @@ export interface DialOptions {
 
 /** The connecting side of a transport. */
 export interface Dialer {
-  /** Connects to `address`. Rejects with `Unavailable` if no server answers. */
+  /**
+   * Connects to `address`. Rejects with `Unavailable` if no server answers. Its `data.isRefused` should be true
+   * if the host has responded that nothing listens on the port: followers then replace a leader at once.
+   */
   dial(address: string, events: ConnectionEvents, options: DialOptions): Promise<Connection>;
 }
 
@@ -165,6 +169,7 @@ export class FrameBatcher implements FrameSink {
   readonly #connection: Connection;
   readonly #onFlushed: () => void;
   readonly #flush = () => this.flush();
+  #parts: PartSender | undefined;
   #batch: ByteWriter | undefined;
   #isScheduled = false;
   #isClosed = false;
@@ -180,7 +185,7 @@ export class FrameBatcher implements FrameSink {
 
   /** Unsent bytes: the current batch plus those buffered by the connection. */
   get bufferedBytes(): number {
-    return (this.#batch?.length ?? 0) + this.#connection.bufferedBytes;
+    return (this.#batch?.length ?? 0) + (this.#parts?.queuedBytes ?? 0) + this.#connection.bufferedBytes;
   }
 
   /** Number of messages sent. A frame written at count n has been sent once the count is above n. */
@@ -192,6 +197,26 @@ export class FrameBatcher implements FrameSink {
   limitTo(maxMessageBytes: number): void {
     this.#maxMessageBytes = Math.min(MAX_BATCHED_MESSAGE_BYTES, maxMessageBytes);
     this.#messageBytes = Math.min(this.#messageBytes, this.#maxMessageBytes);
+  }
+
+  /**
+   * Sends large messages in parts from now on. The other side must have announced that it joins them.
+   *
+   * @param windowBytes See {@link PartSender}. If given, {@link drained} must be called.
+   */
+  sendInParts(windowBytes = Infinity): void {
+    this.#parts = new PartSender(this.#connection, windowBytes);
+  }
+
+  /** Call when bytes have been sent. */
+  drained(): void {
+    this.#parts?.sendQueued();
+  }
+
+  /** Like {@link flush}, but also passes on the parts that wait for the window: the connection will close. */
+  flushAll(): void {
+    this.flush();
+    this.#parts?.sendQueued(Infinity);
   }
 
   reserve(bytes: number): ByteWriter {
@@ -226,7 +251,7 @@ export class FrameBatcher implements FrameSink {
     if (!batch || this.#isClosed) return;
     this.#batch = undefined;
     this.#flushCount += 1;
-    this.#connection.send(batch.finish(), this.#connection.buffers?.prepareReturn(batch));
+    (this.#parts ?? this.#connection).send(batch.finish(), this.#connection.buffers?.prepareReturn(batch));
     this.#onFlushed();
   }
 
@@ -234,6 +259,7 @@ export class FrameBatcher implements FrameSink {
   close(): void {
     this.#isClosed = true;
     this.#batch = undefined;
+    this.#parts = undefined;
   }
 }
 

@@ -23,6 +23,7 @@ import { decodeValue, encodeValue } from './values.js';
  *     credit   bytes u32
  *     end, cancel, ping, pong, goodbye
  *              empty
+ *     part     offset u32 · bytes; the field of the request ID holds the total size: see `parts.ts`
  *
  * Clients send requests and `cancel`. Servers send `reply`, `fail`, `refuse` and `goodbye`. Both send
  * `hello`, `item`, `end`, `credit`, `ping` and `pong`. The client assigns request IDs. A hello has no request
@@ -102,12 +103,15 @@ const KINDS = [
   'goodbye',
   'gather',
   'converse',
-] as const satisfies readonly Frame['kind'][];
+  'part',
+] as const satisfies readonly RawFrame['kind'][];
 
-const LENGTH_BYTES = 4;
+export const PART_KIND = KINDS.indexOf('part') + 1;
+
+export const LENGTH_BYTES = 4;
 const HEADER_BYTES = 5;
 const NUMBER_BYTES = 2;
-const HAS_NUMBER = 0x80;
+export const HAS_NUMBER = 0x80;
 const HAS_DEADLINE = 1;
 const HAS_METADATA = 2;
 const MAX_U32 = 0xffff_ffff;
@@ -198,7 +202,7 @@ export function readFrames(
 
 /** An undecoded frame. */
 export interface RawFrame {
-  readonly kind: Frame['kind'];
+  readonly kind: Frame['kind'] | 'part';
   /** A view of the message, including the frame's length. */
   readonly bytes: Uint8Array;
 }
@@ -263,6 +267,8 @@ export function readFrame(reader: ByteReader, received?: FrameCounter): Frame {
       return { kind, requestId };
     case 'hello':
       return { kind, features: requestId, body: readRest(reader, end) };
+    case 'part':
+      throw new MalformedBytes('a part must be a message of its own, after the hello');
     default:
       return unreachable(kind);
   }
@@ -304,6 +310,8 @@ const PROTOCOL_VERSION = 1;
  * side announces them, so a new feature needs no new protocol version.
  */
 const ACCEPTS_ITEMS = 1;
+/** Feature bit: joins the parts of large messages. */
+const ACCEPTS_PARTS = 8;
 /** Bits for the optional fields of a hello. */
 const HAS_TOKEN = 2;
 const HAS_EXPIRY = 4;
@@ -323,6 +331,8 @@ export interface Hello extends HelloAuthentication {
   readonly maxStreams: number;
   /** Whether this side supports request streams: `gather` and `converse`. */
   readonly acceptsItems: boolean;
+  /** Whether this side joins the parts of large messages. */
+  readonly acceptsParts: boolean;
 }
 
 export function writeHello(
@@ -338,7 +348,7 @@ export function writeHello(
     .u32(limits.maxStreams);
   if (token) body.text(token);
   if (expiresInMs) body.u32(Math.min(Math.ceil(expiresInMs), MAX_U32 - 1));
-  const features = ACCEPTS_ITEMS | (token ? HAS_TOKEN : 0) | (expiresInMs ? HAS_EXPIRY : 0);
+  const features = ACCEPTS_ITEMS | ACCEPTS_PARTS | (token ? HAS_TOKEN : 0) | (expiresInMs ? HAS_EXPIRY : 0);
   writePayload(sink, 'hello', features, body.finish());
 }
 
@@ -366,6 +376,7 @@ export function decodeHello(frame: HelloFrame): Hello {
     maxInFlightCalls: reader.u32(),
     maxStreams: reader.u32(),
     acceptsItems: (frame.features & ACCEPTS_ITEMS) !== 0,
+    acceptsParts: (frame.features & ACCEPTS_PARTS) !== 0,
     ...(frame.features & HAS_TOKEN ? { token: reader.text() } : {}),
     ...(frame.features & HAS_EXPIRY ? { expiresInMs: reader.u32() } : {}),
   };

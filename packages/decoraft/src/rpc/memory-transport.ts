@@ -168,7 +168,11 @@ export function memoryNetwork(): MemoryNetwork {
       // Asynchronous, like a real network.
       await Promise.resolve();
       const host = endpoints.get(address);
-      if (!host || signal.aborted) throw new DecoraftError('Unavailable', `no server listens on ${address}`);
+      if (!host || signal.aborted) {
+        throw new DecoraftError('Unavailable', `no server listens on ${address}`, {
+          data: { isRefused: !host },
+        });
+      }
       return host.connect(events);
     },
 

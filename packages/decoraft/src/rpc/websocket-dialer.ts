@@ -34,6 +34,7 @@ export interface WebSocketEventLike {
   readonly code?: number;
   readonly reason?: string;
   readonly message?: string;
+  readonly error?: unknown;
 }
 
 /** Options of `ws`. Browsers ignore them and have limits of their own. */
@@ -141,10 +142,19 @@ export function webSocketDialer(options: WebSocketDialerOptions = {}): Dialer {
         }
         throw new DecoraftError('Unavailable', `cannot connect to ${address}: ${getErrorMessage(cause)}`, {
           cause,
+          data: { isRefused: isRefused(cause) },
         });
       }
     },
   };
+}
+
+/** Whether no process listens on the port. Only Node.js reveals that. */
+function isRefused(thrown: unknown): boolean {
+  const { cause, code, errors } = Object(thrown) as Partial<AggregateError & { readonly code: string }>;
+  // A host name with several addresses has an error for each.
+  if (errors) return errors.some(isRefused);
+  return code === 'ECONNREFUSED' || (cause !== undefined && isRefused(cause));
 }
 
 function toUrl(address: string, scheme: string): string {
@@ -159,6 +169,7 @@ function open(
   if (socket.binaryType !== 'nodebuffer') socket.binaryType = 'arraybuffer';
   return new Promise((resolve, reject) => {
     let message = describeRefusedConnection();
+    let cause: unknown;
     let connection: WebSocketConnection | undefined;
     const cancel = () => socket.close();
     signal.addEventListener('abort', cancel);
@@ -168,10 +179,13 @@ function open(
       resolve(connection);
     });
     // The error event has the details; the close event after it has none.
-    socket.addEventListener('error', (event) => void (message = event.message || message));
+    socket.addEventListener('error', (event) => {
+      message = event.message || message;
+      cause = event.error;
+    });
     socket.addEventListener('close', ({ code = 1_006, reason = '' }) => {
       signal.removeEventListener('abort', cancel);
-      if (!connection) return reject(new Error(message));
+      if (!connection) return reject(new Error(message, { cause }));
       connection.stop();
       events.closed(code, reason);
     });

@@ -235,13 +235,14 @@ export class SimulatedNetwork {
     const { address, options, process } = call;
     return new Promise((resolve, reject) => {
       const { signal } = options;
-      const fail = (): void => reject(new DecoraftError('Unavailable', `cannot connect to ${address}`));
+      const fail = (isRefused = false): void =>
+        reject(new DecoraftError('Unavailable', `cannot connect to ${address}`, { data: { isRefused } }));
       const attempt = (): void => {
         if (signal.aborted) return;
         const delayMs = this.#reach(call, resolve, fail);
         if (delayMs !== undefined) process.schedule(delayMs, 'redial', attempt);
       };
-      signal.addEventListener('abort', fail);
+      signal.addEventListener('abort', () => fail());
       attempt();
     });
   }
@@ -250,7 +251,7 @@ export class SimulatedNetwork {
   #reach(
     call: Dial,
     resolve: (connection: SimulatedConnection) => void,
-    fail: () => void,
+    fail: (isRefused?: boolean) => void,
   ): number | undefined {
     const { links } = this;
     const { address, machine, process } = call;
@@ -261,7 +262,7 @@ export class SimulatedNetwork {
     const thereMs = links.latencyMs(machine, target);
     const port = this.#ports.get(address);
     if (!port?.process.isAlive || links.isRefused(machine, target)) {
-      process.schedule(thereMs + links.latencyMs(target, machine), 'refused', fail);
+      process.schedule(thereMs + links.latencyMs(target, machine), 'refused', () => fail(true));
       return undefined;
     }
     const secondMs = links.latencyMs(target, machine) + links.latencyMs(machine, target);

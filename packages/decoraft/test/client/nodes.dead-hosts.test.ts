@@ -9,6 +9,7 @@ function createRouter(hosts: Record<string, 'connected' | 'up' | 'refusing' | 'd
   const clock = new VirtualClock();
   const pool = {
     peek: (address: string) => (hosts[address] === 'connected' ? {} : undefined),
+    lastError: () => undefined,
     async channel(address: string) {
       if (hosts[address] === 'refusing') throw new Error('refused');
       return hosts[address] === 'dead' ? new Promise(() => undefined) : {};

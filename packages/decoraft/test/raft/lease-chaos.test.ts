@@ -79,6 +79,8 @@ class LeaseChaos {
         return raft.campaign();
       case 3:
         return raft.forgetLeader();
+      case 6:
+        return raft.reportStopped(any.id);
       case 4:
         return void (this.#below(4) === 0 && raft.transferLeadership(any.id));
       case 5:

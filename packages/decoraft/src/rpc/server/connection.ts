@@ -26,6 +26,7 @@ import {
   writeHello,
   writePayload,
 } from '../frames.js';
+import { isPart, PartJoiner } from '../parts.js';
 import type { AuthenticatedCaller, Identity } from '../security/access.js';
 import type { Authenticator } from '../security/authenticator.js';
 import type { Account } from '../security/quotas.js';
@@ -36,6 +37,9 @@ import { Dispatcher, type ServerScope, SHUTTING_DOWN } from './dispatcher.js';
 const MESSAGE_WORK_MS = 0.05;
 const BYTE_WORK_MS = 10 / (1 << 20);
 const HELLO_WORK_MS = 2;
+
+/** See `PartSender`. */
+const PART_WINDOW_BYTES = 131_072;
 
 /**
  * Returns the error to send to the caller. A DecoraftError is meant for callers. Others may contain paths,
@@ -121,6 +125,7 @@ export class ServerConnection implements ConnectionEvents {
   readonly #info: Omit<ConnectionInfo, 'maxResultBytes'>;
   readonly #batcher: FrameBatcher;
   readonly #received: FrameCounter = { count: 0 };
+  readonly #parts = new PartJoiner();
   readonly #onClosed: () => void;
   readonly #helloTimer: Timer;
   /** Both are set after the client's hello. */
@@ -172,16 +177,18 @@ export class ServerConnection implements ConnectionEvents {
     if (this.#hasEnded) return;
     this.#keepAlive?.recordActivity();
     try {
-      if (this.#account) this.#enqueue(message, this.#account);
-      else if (this.#dispatcher)
-        readFrames(message, (frame) => this.#handle(frame, this.#dispatcher), this.#received);
-      else this.#handleHello(readHello(message));
+      if (!this.#dispatcher) return this.#handleHello(readHello(message));
+      const whole = isPart(message) ? this.#join(message) : message;
+      if (!whole) return;
+      if (this.#account) this.#enqueue(whole, this.#account);
+      else readFrames(whole, (frame) => this.#handle(frame, this.#dispatcher), this.#received);
     } catch (thrown) {
       this.#reject(thrown);
     }
   }
 
   drained(): void {
+    this.#batcher.drained();
     this.#countBuffered(this.#batcher.bufferedBytes);
     // Without congestion, this only means that the kernel accepted the bytes. It also does so for half-open
     // connections.
@@ -217,7 +224,7 @@ export class ServerConnection implements ConnectionEvents {
   end(code: number, reason: string): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    this.#batcher.flush();
+    this.#batcher.flushAll();
     this.#finish(reason);
     this.#connection.close(code, reason);
   }
@@ -234,6 +241,17 @@ export class ServerConnection implements ConnectionEvents {
     if (this.#hasEnded || !this.#identity) return;
     const reason = this.#scope.authenticator?.review(this.#identity, this.#info.remoteAddress);
     if (reason !== undefined) this.end(CloseCode.policyViolation, reason);
+  }
+
+  /** Returns the whole message after its last part. */
+  #join(part: Uint8Array): Uint8Array | undefined {
+    const whole = this.#parts.add(part, this.#maxMessageBytes);
+    if (!whole && this.#parts.isPongDue(this.#scope.clock.monotonicMs())) writeBare(this.#batcher, 'pong');
+    return whole;
+  }
+
+  get #maxMessageBytes(): number {
+    return Math.min(this.#scope.limits.maxMessageBytes, this.#account?.quotas.messageBytes ?? Infinity);
   }
 
   #enqueue(message: Uint8Array, account: Account): void {
@@ -314,16 +332,16 @@ export class ServerConnection implements ConnectionEvents {
     const { clock, limits } = this.#scope;
     const expiresAtMs = this.#identity?.expiresAtMs ?? Infinity;
     const expiresInMs = expiresAtMs === Infinity ? undefined : Math.max(1, expiresAtMs - clock.now());
-    const maxMessageBytes = Math.min(limits.maxMessageBytes, this.#account?.quotas.messageBytes ?? Infinity);
-    writeHello(this.#batcher, { ...limits, maxMessageBytes }, { expiresInMs });
+    writeHello(this.#batcher, { ...limits, maxMessageBytes: this.#maxMessageBytes }, { expiresInMs });
     this.#batcher.flush();
   }
 
-  #open({ maxMessageBytes }: Hello, caller: AuthenticatedCaller | undefined): void {
+  #open({ acceptsParts, maxMessageBytes }: Hello, caller: AuthenticatedCaller | undefined): void {
     const { clock, limits } = this.#scope;
     this.#helloTimer.cancel();
     this.#scope.openConnections += 1;
     this.#batcher.limitTo(maxMessageBytes);
+    if (acceptsParts) this.#batcher.sendInParts(PART_WINDOW_BYTES);
     this.#dispatcher = new Dispatcher({
       scope: this.#scope,
       caller,

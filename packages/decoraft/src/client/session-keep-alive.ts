@@ -1,0 +1,205 @@
+import { DecoraftError, isOutOfService, type Timer, withTimeout } from '#base';
+import {
+  CONFIRM_SESSION,
+  decodeSessionTimeout,
+  encodeSessionPositions,
+  GROUP_METHOD,
+  type SessionId,
+  type SubscriptionPosition,
+} from '#protocol';
+import { methodId } from '#rpc';
+import { describeTimeLimit, type GroupCallContext } from './group-call.js';
+import type { Route } from './nodes.js';
+import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
+import { SessionDoubt } from './session-doubt.js';
+
+const KEEP_ALIVE = methodId(GROUP_METHOD.keepAlive);
+const RELAY_KEEP_ALIVE = methodId(GROUP_METHOD.relayKeepAlive);
+const CONFIRM = { [CONFIRM_SESSION]: '1' };
+/** Interval of heartbeats, which also acknowledge consumed events. */
+const HEARTBEAT_INTERVAL_MS = 1_000;
+const HEARTBEAT_TIMEOUT_MS = 3_000;
+/** Neither the interval nor the wait before a detour takes more than this share of the session's timeout. */
+const MAX_TIMEOUT_SHARE = 0.25;
+/**
+ * Every so many heartbeats, all positions are sent again: an earlier leader may have failed before it logged
+ * them.
+ */
+const FULL_HEARTBEAT_INTERVAL = 8;
+
+export interface SessionKeepAliveOptions extends GroupCallContext {
+  /** The timeout that the client requests. A quota may shorten it. */
+  readonly sessionTimeoutMs: number;
+  /** The open session, if any. */
+  readonly session: () => SessionId | undefined;
+  /** Positions of consumed events: those changed since the last call, or all. */
+  readonly positions: (which: 'changed' | 'all') => readonly SubscriptionPosition[];
+  /** The node at `address` responded as the leader. */
+  readonly onLeader: (address: string) => void;
+  /** Called with a follower that has forwarded a heartbeat to the leader. */
+  readonly onRelayed: (address: string) => void;
+  /** The node at `address` did not respond in time. */
+  readonly onTimeout: (address: string) => void;
+  /** The cluster has expired the session. */
+  readonly onExpired: (session: SessionId, error: DecoraftError) => void;
+}
+
+/**
+ * Sends a client's heartbeats to the leader: every second, and at once after many events were consumed. They
+ * also acknowledge consumed events, so the cluster's backlog measures how slow the consumer is, not how
+ * rarely it reports. Heartbeats are not logged.
+ */
+export class SessionKeepAlive {
+  readonly #options: SessionKeepAliveOptions;
+  #timer: Timer | undefined;
+  /** The heartbeat in flight. */
+  #sending: Promise<void> | undefined;
+  /** Another heartbeat must follow the one in flight. */
+  #isPending = false;
+  #count = 0;
+  /** The leader that received the last heartbeat; `undefined` if it failed. */
+  #lastReceiver: string | undefined;
+  /** The session's timeout, as last reported by a leader. */
+  #timeoutMs: number;
+  /** Only set on demand: a confirmation costs a round of Raft heartbeats, and ends quiescence. */
+  #doubt: SessionDoubt | undefined;
+  #isClosed = false;
+
+  constructor(options: SessionKeepAliveOptions) {
+    this.#options = options;
+    this.#timeoutMs = options.sessionTimeoutMs;
+  }
+
+  /** Starts sending heartbeats while a session is open. */
+  start(): void {
+    if (this.#isClosed) return;
+    this.#timer = this.#options.ports.clock.after(this.#limit(HEARTBEAT_INTERVAL_MS), () => {
+      this.#timer = undefined;
+      this.send()
+        .catch(() => undefined)
+        .finally(() => this.start());
+    });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    this.sessionEnded(new DecoraftError('Cancelled', 'the client was closed'));
+  }
+
+  sessionEnded(reason: DecoraftError): void {
+    const doubt = this.#doubt;
+    this.#doubt = undefined;
+    doubt?.end(reason);
+  }
+
+  /** See `Cluster.confirmSession`. */
+  async confirm(options: CallOptions): Promise<AbortSignal> {
+    const { ports, session: getSession } = this.#options;
+    const session = getSession();
+    if (session === undefined) {
+      const message = 'this client has no session; run a command first, or call cluster.renewSession()';
+      throw new DecoraftError('SessionExpired', message);
+    }
+    const doubt = (this.#doubt ??= new SessionDoubt(session, ports.clock));
+    const { signal } = doubt;
+    if (signal) return signal;
+    const confirmed = doubt.whenConfirmed();
+    void this.send();
+    const createError = (): DecoraftError =>
+      new DecoraftError('Unavailable', `no leader has confirmed the session ${describeTimeLimit(options)}`);
+    const { timeoutMs = DEFAULT_TIMEOUT_MS } = options;
+    return withTimeout(ports.clock, timeoutMs, confirmed, createError, options.signal);
+  }
+
+  /** Sends a heartbeat now; resolves when it was sent or has failed. Heartbeats are sent one at a time. */
+  async send(): Promise<void> {
+    this.#isPending = true;
+    this.#sending ??= this.#sendAll();
+    await this.#sending;
+  }
+
+  async #sendAll(): Promise<void> {
+    try {
+      while (this.#isPending && !this.#isClosed) {
+        this.#isPending = false;
+        // If another node leads, send it there.
+        if (await this.#sendOnce()) await this.#sendOnce();
+      }
+    } finally {
+      this.#sending = undefined;
+    }
+  }
+
+  /**
+   * Sends one heartbeat, and a copy through another node if the response is late: the path may be silent, or
+   * busy with a large message. Returns whether the response named another leader.
+   */
+  async #sendOnce(): Promise<boolean> {
+    const { nodes, ports, positions, session: getSession } = this.#options;
+    const session = getSession();
+    if (session === undefined) return false;
+    const route = await nodes.toLeader().catch(() => undefined);
+    if (!route) return false;
+    const isFull = this.#lastReceiver !== route.address || this.#count++ % FULL_HEARTBEAT_INTERVAL === 0;
+    const request = encodeSessionPositions({ session, positions: positions(isFull ? 'all' : 'changed') });
+    this.#lastReceiver = undefined;
+    const direct = this.#call(route, session, request);
+    try {
+      return await withTimeout(
+        ports.clock,
+        this.#limit(HEARTBEAT_TIMEOUT_MS),
+        direct,
+        () => new Error('late'),
+      );
+    } catch {
+      const detour = this.#isClosed ? undefined : await nodes.toDetour(route.address);
+      return detour ? Promise.race([direct, this.#call(detour, session, request)]) : direct;
+    }
+  }
+
+  /** Never rejects: the next heartbeat follows soon. Returns whether the response named another leader. */
+  async #call(
+    { address, channel, insteadOf }: Route,
+    session: SessionId,
+    request: Uint8Array,
+  ): Promise<boolean> {
+    const { nodes, onExpired, onLeader, onRelayed, onTimeout, ports, service } = this.#options;
+    const doubt = this.#doubt?.session === session ? this.#doubt : undefined;
+    const method = insteadOf === undefined ? KEEP_ALIVE : RELAY_KEEP_ALIVE;
+    const options = { timeoutMs: HEARTBEAT_TIMEOUT_MS, maxTimeoutMs: Infinity, metadata: doubt && CONFIRM };
+    const sentMs = ports.clock.monotonicMs();
+    try {
+      this.#setTimeout(decodeSessionTimeout(await channel.call(service, method, request, options)));
+      if (doubt === this.#doubt) doubt?.confirm(sentMs, this.#timeoutMs);
+      this.#lastReceiver = address;
+      if (insteadOf === undefined) onLeader(address);
+      else onRelayed(address);
+      return false;
+    } catch (thrown) {
+      const error = DecoraftError.from(thrown);
+      // The next heartbeat goes to another node, if one is known.
+      if (isOutOfService(error)) return nodes.noteOutOfService(address, error);
+      const hint = error.leaderAddress;
+      nodes.noteLeader(hint);
+      if (error.code === 'SessionExpired') onExpired(session, error);
+      if (error.code === 'DeadlineExceeded') {
+        nodes.doubtLeader(address);
+        onTimeout(address);
+      }
+      return hint !== undefined && hint !== address;
+    }
+  }
+
+  #setTimeout(timeoutMs = this.#timeoutMs): void {
+    const isSooner = MAX_TIMEOUT_SHARE * timeoutMs < this.#limit(HEARTBEAT_INTERVAL_MS);
+    this.#timeoutMs = timeoutMs;
+    if (!isSooner || !this.#timer) return;
+    this.#timer.cancel();
+    this.start();
+  }
+
+  #limit(durationMs: number): number {
+    return Math.min(durationMs, MAX_TIMEOUT_SHARE * this.#timeoutMs);
+  }
+}

@@ -1,0 +1,127 @@
+/**
+ * A WebSocket only delivers whole messages, so a large one on a slow link looks like silence to both sides.
+ * Therefore it travels in parts. Each part is a sign of life for the receiver, which responds with `pong` now
+ * and then, as a sign of life for the sender.
+ */
+import { ByteReader, ByteWriter, concatBytes, MalformedBytes, WaitQueue } from '#base';
+import type { Connection } from './connection.js';
+import { HAS_NUMBER, LENGTH_BYTES, PART_KIND } from './frames.js';
+
+/** The size of a part with its header. A link must carry one within the 3 s of an attempt: 11 kB/s. */
+const PART_BYTES = 32_768;
+const HEADER_BYTES = 13;
+const CONTENT_BYTES = PART_BYTES - HEADER_BYTES;
+const PONG_INTERVAL_MS = 250;
+
+export function isPart(message: Uint8Array): boolean {
+  return message[LENGTH_BYTES] === PART_KIND;
+}
+
+/**
+ * Only a message with a single frame is larger than a part. One-way frames, which have no number, stay whole:
+ * no caller waits for them, and Raft splits its own large messages.
+ */
+function needsParts(message: Uint8Array): boolean {
+  return message.length > PART_BYTES && (message[LENGTH_BYTES]! & HAS_NUMBER) !== 0;
+}
+
+interface QueuedMessage {
+  readonly message: Uint8Array;
+  readonly onWritten: (() => void) | undefined;
+  /** The bytes before it have been passed to the connection. */
+  offset: number;
+}
+
+/** Passes messages to a connection in order, the large ones in parts. */
+export class PartSender {
+  readonly #connection: Connection;
+  readonly #windowBytes: number;
+  readonly #queue = new WaitQueue<QueuedMessage>();
+  #queuedBytes = 0;
+
+  /**
+   * @param windowBytes Parts wait here while the connection has more unsent bytes. A socket would write them
+   *   all in one operation, and report no progress before its end.
+   */
+  constructor(connection: Connection, windowBytes: number) {
+    this.#connection = connection;
+    this.#windowBytes = windowBytes;
+  }
+
+  /** Bytes that have not been passed to the connection yet. */
+  get queuedBytes(): number {
+    return this.#queuedBytes;
+  }
+
+  /** See {@link Connection.send}. */
+  send(message: Uint8Array, onWritten?: () => void): void {
+    if (this.#queuedBytes === 0 && !needsParts(message)) return this.#connection.send(message, onWritten);
+    this.#queue.add({ message, onWritten, offset: 0 });
+    this.#queuedBytes += message.length;
+    this.sendQueued();
+  }
+
+  sendQueued(windowBytes = this.#windowBytes): void {
+    for (let next = this.#queue.first; next; next = this.#queue.first) {
+      if (this.#connection.bufferedBytes > windowBytes) return;
+      if (needsParts(next.message)) {
+        this.#sendPart(next);
+      } else {
+        this.#queue.shift();
+        this.#queuedBytes -= next.message.length;
+        this.#connection.send(next.message, next.onWritten);
+      }
+    }
+  }
+
+  #sendPart(queued: QueuedMessage): void {
+    const { message, offset, onWritten } = queued;
+    const { buffers } = this.#connection;
+    const content = message.subarray(offset, offset + CONTENT_BYTES);
+    const bytes = HEADER_BYTES + content.length;
+    const writer = buffers?.take(bytes) ?? new ByteWriter(bytes);
+    writer.u32(bytes - LENGTH_BYTES).u8(PART_KIND);
+    writer.u32(message.length).u32(offset).raw(content);
+    queued.offset += content.length;
+    this.#queuedBytes -= content.length;
+    this.#connection.send(writer.finish(), buffers?.prepareReturn(writer));
+    if (queued.offset < message.length) return;
+    this.#queue.shift();
+    onWritten?.();
+  }
+}
+
+/** Joins the parts that arrive on one connection. Takes memory only for bytes that have arrived. */
+export class PartJoiner {
+  readonly #contents: Uint8Array[] = [];
+  #totalBytes = 0;
+  #pongMs = -Infinity;
+
+  /** Returns the whole message after its last part. Throws MalformedBytes, also if a part was lost. */
+  add(part: Uint8Array, maxMessageBytes: number): Uint8Array | undefined {
+    const reader = new ByteReader(part);
+    const length = reader.u32();
+    reader.u8();
+    const totalBytes = reader.u32();
+    const offset = reader.u32();
+    if (totalBytes > maxMessageBytes)
+      throw new MalformedBytes(`a message of ${totalBytes} bytes exceeds the limit of ${maxMessageBytes}`);
+    if (offset === 0) this.#totalBytes = totalBytes;
+    const expected = this.#contents.length * CONTENT_BYTES;
+    if (offset !== expected || totalBytes !== this.#totalBytes)
+      throw new MalformedBytes(`expected the part at ${expected}; check for a proxy that loses messages`);
+    // Tiny parts would each keep a buffer of the socket alive.
+    const bytes = Math.min(CONTENT_BYTES, totalBytes - offset);
+    if (reader.remaining !== bytes || length !== part.length - LENGTH_BYTES)
+      throw new MalformedBytes(`the part at ${offset} of ${totalBytes} must have ${bytes} bytes`);
+    this.#contents.push(reader.raw(bytes));
+    return offset + bytes < totalBytes ? undefined : concatBytes(this.#contents.splice(0));
+  }
+
+  /** Whether the sender needs a sign of life now. If so, the caller must send it. */
+  isPongDue(nowMs: number): boolean {
+    if (nowMs - this.#pongMs < PONG_INTERVAL_MS) return false;
+    this.#pongMs = nowMs;
+    return true;
+  }
+}
