@@ -94,6 +94,14 @@ export const ELECTIONS: readonly Mutation[] = [
     replace: '  return false;\n',
   },
   {
+    name: 'one follower that is refused by its leader unseats it',
+    point: 'C6',
+    theme: 'failovers',
+    file: 'packages/decoraft/src/raft/failover.ts',
+    find: 'import { campaignOnRequest,',
+    replace: 'import { campaignByTransfer as campaignOnRequest,',
+  },
+  {
     name: 'a vote request is dropped while its connection opens',
     point: 'C10',
     theme: 'maintenance',

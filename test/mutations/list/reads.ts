@@ -52,6 +52,14 @@ export const READS: readonly Mutation[] = [
     replace: 'leaseRounds.findLast(({ sequence }) => sequence <= proven + 1_000_000)',
   },
   {
+    name: 'followers that are refused by their leader disregard its lease',
+    point: 'C37',
+    theme: 'firewalls',
+    file: 'packages/decoraft/src/raft/failover.ts',
+    find: "  if (readOnlyOption === 'lease') return;\n",
+    replace: "  if (readOnlyOption === 'lease') state.voteSuppressionTicks = 0;\n",
+  },
+  {
     name: 'a lease stays valid during a leadership transfer',
     point: 'C38',
     theme: 'leases',

@@ -25,7 +25,7 @@ export function loyaltyFacts(nowMs: () => number, loyalForMs: number): Check {
   return {
     steppedUnseen: (id) => void unseen.add(id),
     sent: (message) => {
-      if (message.kind === 'vote-request' && message.transfer) chosen.add(`${message.from}/${message.term}`);
+      if (message.kind === 'timeout-now') chosen.add(`${message.to}/${message.term + 1}`);
       if (message.kind !== 'heartbeat-response') return;
       lastHeartbeats.set(message.from, { leader: message.to, term: message.term, atMs: nowMs() });
     },

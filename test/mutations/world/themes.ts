@@ -10,6 +10,8 @@ export type Theme =
   | 'storms'
   | 'members'
   | 'leases'
+  | 'failovers'
+  | 'firewalls'
   | 'snapshots'
   | 'large'
   | 'events'
@@ -153,6 +155,14 @@ export const THEMES: Readonly<Record<Theme, ThemeOptions>> = {
   reads: READS,
   // Leases require reliable clocks.
   leases: { ...READS, settings: { leaseReads: true } },
+  // Followers take their leader for stopped, rightly or wrongly.
+  failovers: {
+    ...DEFAULTS,
+    thinkMs: [15, 80, 1_000],
+    faults: only({ kill: 6, refused: 10, 'broken-connection': 3, 'slow-disk': 2, 'reorder-storm': 2 }),
+  },
+  // The same while the leader serves reads from its lease.
+  firewalls: { ...READS, settings: { leaseReads: true }, faults: only({ refused: 10, kill: 2 }) },
   snapshots: {
     ...DEFAULTS,
     snapshotEntries: [10, 20, 40],

@@ -153,12 +153,18 @@ export function brokenConnection(how: 'cut' | 'half-open'): Fault {
   };
 }
 
-/** One node refuses new connections. Existing ones continue, except one that is broken. */
+/**
+ * One node refuses new connections, and existing ones continue. Or a firewall also breaks those from the other
+ * nodes, which then take this node for stopped.
+ */
 export const refused: Fault = (context) => {
   const node = pickNode(context);
   if (!node) return undefined;
   const { network } = context.world;
-  network.breakOne(context.random, (_, other) => other === node.id, 'cut');
+  const breakFrom = (isFrom: (machine: string) => boolean): boolean =>
+    network.breakOne(context.random, (from, to) => isFrom(from) && to === node.id, 'cut');
+  if (context.random() < 0.5) breakFrom(() => true);
+  else for (const { id } of context.cluster.nodes) breakFrom((from) => from === id);
   return network.links.refuse((_, to) => to === node.id);
 };
 

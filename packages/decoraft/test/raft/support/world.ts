@@ -116,9 +116,6 @@ export class World {
       case 'forget-leader':
         raft.forgetLeader();
         return true;
-      case 'stopped':
-        raft.reportStopped(nodeId(first));
-        return true;
       case 'paused':
         raft.paused();
         return true;
