@@ -137,7 +137,12 @@ class QueueWorker<Item> {
     try {
       // Awaited, because the callback may be asynchronous in spite of its type.
       if (onFailed) await Promise.resolve(onFailed(error, delivery));
-      else warn(this.#cluster, `queue ${name}: attempt ${delivery.attempts} of item ${delivery.id} failed`, error);
+      else
+        warn(
+          this.#cluster,
+          `queue ${name}: attempt ${delivery.attempts} of item ${delivery.id} failed`,
+          error,
+        );
     } catch (thrown) {
       warn(this.#cluster, `queue ${name}: onFailed threw`, thrown);
     }
