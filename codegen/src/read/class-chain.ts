@@ -130,6 +130,7 @@ const HOOKS: ReadonlySet<string> = new Set([
   'restore',
   'restored',
   'sessionEnded',
+  'shallowCollections',
   'snapshot',
 ]);
 

@@ -241,6 +241,10 @@ export class CronJobs extends StateMachine {
     return takePage(summaries, ({ last, name }) => [name, last?.error ?? ''], getPageLimit(options));
   }
 
+  override shallowCollections(): Iterable<object> {
+    return Array.from(this.jobs.values(), ({ history }) => history);
+  }
+
   override sessionEnded(session: number, limit: number): 'more' | undefined {
     let left = limit;
     for (const [name, job] of this.jobs) {

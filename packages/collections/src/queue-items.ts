@@ -85,6 +85,11 @@ function getOptions({ items }: QueueState, id: number): ItemOptions | undefined 
   return item?.failure ? undefined : item?.options;
 }
 
+export function updateItem({ items }: QueueState, id: number, changes: Partial<QueueItem>): void {
+  const item = items.get(id);
+  if (item) items.set(id, { ...item, ...changes });
+}
+
 export function addReady(queue: QueueState, { positions }: QueueIndex, id: number): void {
   const priority = getOptions(queue, id)?.priority ?? 0;
   if (priority > 0 && !queue.prioritized.has(priority)) queue.prioritized.set(priority, createFifo());

@@ -92,22 +92,22 @@ export interface Repetition {
   lastItem: number;
 }
 
-/** An item, from `enqueue` until it is acknowledged. */
+/** An item, from `enqueue` until it is acknowledged. Replaced when it changes, so that snapshots need no copy. */
 export interface QueueItem {
   readonly id: number;
   readonly body: Data;
   /** Log time in milliseconds since 1970. */
   readonly enqueuedAtMs: number;
   /** Number of deliveries so far. */
-  attempts: number;
+  readonly attempts: number;
   /** The queue that a dead letter comes from. */
   readonly from?: string;
   readonly options?: ItemOptions | undefined;
-  progress?: Data;
+  readonly progress?: Data;
   /** The reason why the latest attempt failed, while the item has attempts left. */
-  error?: string;
+  readonly error?: string;
   /** The log time at which the item last became ready, unless that is `enqueuedAtMs`. */
-  readyAtMs?: number;
+  readonly readyAtMs?: number;
   /** Only for dead letters. */
   readonly failure?: Failure;
 }
@@ -140,7 +140,7 @@ export interface InFlightItem {
   readonly waiter: number;
   /** ID of the request that received the item. */
   readonly requestId: number;
-  timer: TaskId;
+  readonly timer: TaskId;
 }
 
 /** A waiting `receive` request. */

@@ -14,6 +14,7 @@ import {
   MAX_BATCH,
   peekDeliverable,
   removeReady,
+  updateItem,
 } from './queue-items.js';
 import {
   createQueueState,
@@ -75,6 +76,13 @@ export abstract class QueueTransitions extends StateMachine {
   override restored(): void {
     this.index.reset(this.queues);
     this.dueTimes.reset(Array.from(this.tasks, ([id, { dueMs }]) => [toTaskKey(id), dueMs]));
+  }
+
+  override *shallowCollections(): Iterable<object> {
+    yield this.tasks;
+    for (const { deduplicationExpiries, inFlight, items, known, ready, results } of this.queues.values()) {
+      yield* [deduplicationExpiries.values, inFlight, items, known, ready.values, results];
+    }
   }
 
   override sessionEnded(session: number, limit: number): 'more' | undefined {
@@ -264,11 +272,12 @@ export abstract class QueueTransitions extends StateMachine {
       removeReady(queue, this.index, item.id);
       this.index.delivered.add(item.id);
       if (queue.rateWindow) queue.rateWindow.count += 1;
-      item.attempts += 1;
+      const attempts = item.attempts + 1;
+      updateItem(queue, item.id, { attempts });
       queue.inFlight.set(receipt, { item: item.id, waiter, requestId, timer });
       const receipts = this.receipts.get(waiter) ?? new Map<number, string>();
       this.receipts.set(waiter, receipts.set(receipt, name));
-      delivered.push(toDelivered(item, receipt));
+      delivered.push(toDelivered(item, attempts, receipt));
     }
     return delivered;
   }
@@ -289,17 +298,17 @@ export abstract class QueueTransitions extends StateMachine {
   /** Makes an item available again after a failed delivery, or moves it to the dead-letter queue. */
   protected redeliver(name: string, queue: QueueState, item: QueueItem, reason: string): void {
     if (isDead(name, queue, item.id)) return this.moveToDeadLetters(name, queue, item, reason);
-    this.recordError(item, reason);
+    this.recordError(queue, item.id, reason);
     this.makeReady(name, queue, item.id);
   }
 
-  protected recordError(item: QueueItem, reason: string): void {
-    if (this.context.version >= 2) item.error = truncateReason(reason);
+  protected recordError(queue: QueueState, id: number, reason: string): void {
+    if (this.context.version >= 2) updateItem(queue, id, { error: truncateReason(reason) });
   }
 
   protected moveToDeadLetters(name: string, queue: QueueState, item: QueueItem, reason: string): void {
     const { deadLetters } = queue.settings;
-    delete item.error;
+    const { error: _replaced, ...kept } = item;
     this.countItem(name, 'failed');
     this.endItem(name, queue, { id: item.id, state: 'failed', reason: truncateReason(reason) });
     const dead = this.findOrCreateQueue(deadLetters);
@@ -309,15 +318,15 @@ export abstract class QueueTransitions extends StateMachine {
       failedAtMs: this.context.time,
     };
     // Ignores `maxItems` of the dead-letter queue, so that no item is lost.
-    this.addItem(deadLetters, dead, { ...item, attempts: 0, from: name, failure });
+    this.addItem(deadLetters, dead, { ...kept, attempts: 0, from: name, failure });
     this.save(deadLetters, dead);
     this.makeReady(deadLetters, dead, item.id);
   }
 
   protected makeReady(name: string, queue: QueueState, id: number): void {
     const { time, version } = this.context;
-    const item = queue.items.get(id);
-    if (item && version >= 2 && time !== item.enqueuedAtMs) item.readyAtMs = time;
+    if (version >= 2 && time !== queue.items.get(id)?.enqueuedAtMs)
+      updateItem(queue, id, { readyAtMs: time });
     addReady(queue, this.index, id);
     this.dispatch(name, queue);
   }
@@ -395,7 +404,8 @@ function toTaskKey(id: TaskId): string {
 }
 
 function toDelivered(
-  { attempts, body, enqueuedAtMs, from, id, options }: QueueItem,
+  { body, enqueuedAtMs, from, id, options }: QueueItem,
+  attempts: number,
   receipt: number,
 ): Delivered {
   return {

@@ -24,6 +24,7 @@ import {
   keepResult,
   MAX_BATCH,
   removeReady,
+  updateItem,
 } from './queue-items.js';
 import {
   type Completion,
@@ -229,7 +230,7 @@ export class Queues extends QueueTransitions {
     for (const receipt of this.receipts.get(waiter)?.keys() ?? []) {
       if (queue.inFlight.get(receipt)?.requestId !== requestId) continue;
       const item = this.endDelivery(queue, receipt);
-      item.attempts -= 1;
+      updateItem(queue, item.id, { attempts: item.attempts - 1 });
       this.makeReady(name, queue, item.id);
     }
     this.save(name, queue);
@@ -264,8 +265,7 @@ export class Queues extends QueueTransitions {
     checkSmall('progress', progress);
     const queue = this.findOrCreateQueue(name);
     const { item: id } = getDelivery(queue, receipt);
-    const item = queue.items.get(id);
-    if (item) item.progress = progress;
+    updateItem(queue, id, { progress });
     this.onChanged(name).notify({ id, state: 'delivered', progress });
   }
 
@@ -277,10 +277,11 @@ export class Queues extends QueueTransitions {
    */
   @cmd extend(name: string, receipt: number, visibilityMs: number): void {
     checkDuration('visibilityMs', visibilityMs);
-    const delivery = getDelivery(this.findOrCreateQueue(name), receipt);
+    const queue = this.findOrCreateQueue(name);
+    const delivery = getDelivery(queue, receipt);
     const timer = this.addTask(visibilityMs, { kind: 'expire', queue: name, receipt });
     this.cancelTask(delivery.timer);
-    delivery.timer = timer;
+    queue.inFlight.set(receipt, { ...delivery, timer });
   }
 
   /**
@@ -296,7 +297,7 @@ export class Queues extends QueueTransitions {
     if (isDelayed) queue.delayed.set(id, this.addTask(delayMs, { kind: 'endDelay', queue: name, id }));
     const item = this.endDelivery(queue, receipt);
     if (!isDelayed) return this.redeliver(name, queue, item, reason ?? 'rejected');
-    this.recordError(item, reason ?? 'rejected');
+    this.recordError(queue, id, reason ?? 'rejected');
     this.dispatch(name, queue);
   }
 

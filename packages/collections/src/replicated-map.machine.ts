@@ -92,6 +92,10 @@ export class ReplicatedMap extends StateMachine {
     for (const [key, { owner }] of this.stored) this.addToOwner(owner, key);
   }
 
+  override shallowCollections(): Iterable<object> {
+    return [this.stored, this.cleared, this.watches];
+  }
+
   override sessionEnded(session: SessionId, limit: number): 'more' | undefined {
     for (const [id, watch] of this.watches) if (watch.session === session) this.endWatch(id, watch);
     for (const key of getFirst(this.owned.get(session)?.from('') ?? [], limit)) {

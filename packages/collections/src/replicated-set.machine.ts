@@ -51,6 +51,10 @@ export class ReplicatedSet extends StateMachine {
   /** Notifies of every removed value. */
   @sub onRemoved = event<() => Data>();
 
+  override shallowCollections(): Iterable<object> {
+    return [this.byKey, this.cleared];
+  }
+
   override restored(): void {
     this.sorted.reset(this.byKey.keys());
   }

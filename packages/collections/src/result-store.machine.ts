@@ -62,6 +62,10 @@ export class ResultStore extends StateMachine {
   private expiryTimer: { readonly dueMs: number; readonly timer: TimerId } | undefined;
   @derived private readonly expiries = new ExpiryIndex();
 
+  override shallowCollections(): Iterable<object> {
+    return [this.entries];
+  }
+
   override restored(): void {
     this.expiries.reset(Array.from(this.entries, ([key, { expiresAtMs }]) => [key, expiresAtMs]));
   }

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { stableHash } from 'decoraft/internal/base';
+import { concatBytes, stableHash } from 'decoraft/internal/base';
 import {
   encodeOperationTable,
   encodeProposal,
@@ -15,6 +15,8 @@ import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { type Applied, Replica, type StateMachine } from 'decoraft/internal/state-machine';
 
 const NAME = 'machine';
+/** Two snapshots of a larger state at every entry would take too long. */
+const MAX_CHECKED_BYTES = 30_000;
 
 /** The error of a rejected command or query. */
 export class Refused extends Error {
@@ -40,6 +42,7 @@ export class MachineLog {
   readonly #notifications = new WeakMap<Replica, unknown[]>();
   readonly #sequences = new Map<SessionId, number>();
   #index = 0;
+  #snapshotBytes = 0;
   #timeMs = 1_000_000;
 
   /**
@@ -197,11 +200,22 @@ export class MachineLog {
     return { session, sequence, acknowledged: sequence - 1 };
   }
 
+  /** Applies an entry to the first replica while a snapshot is open, which must not show the entry. */
+  #applyDuringSnapshot(entry: Parameters<Replica['apply']>[0]): Applied {
+    const replica = this.#first;
+    if (this.#snapshotBytes > MAX_CHECKED_BYTES) return replica.apply(entry);
+    const [before, view] = [replica.snapshot(), replica.view()];
+    const applied = replica.apply(entry);
+    this.#snapshotBytes = before.length;
+    assertEqual(concatBytes([...view.chunksNow()]), before, 'an entry has changed an open snapshot');
+    return applied;
+  }
+
   #append(proposal: Proposal): Applied {
     this.#index += 1;
     const data = encodeTimestampedProposal(this.#timeMs, encodeProposal(proposal));
     const entry = { index: this.#index, term: 1, data };
-    const applied = this.#first.apply(entry);
+    const applied = this.#applyDuringSnapshot(entry);
     for (const other of this.#replicas.slice(1)) {
       assertEqual(other.apply(entry), applied, 'two replicas returned different results for an entry');
     }

@@ -130,7 +130,7 @@ export class ApplyLoop {
     const { group } = this.#options;
     switch (work.kind) {
       case 'entries':
-        if (group.hasOpenViews && !this.#isPaused) return this.#applySettled(work.entries);
+        if (group.needsSettling && !this.#isPaused) return this.#applySettled(work.entries);
         this.#apply(work.entries);
         return undefined;
       case 'snapshot':
@@ -177,7 +177,7 @@ export class ApplyLoop {
       if (applied.notices) notices.push(...applied.notices);
       if (applied.effects) listener.handleEffects(applied.effects);
       // A view of the state at this entry is open: settle it before applying the next entry.
-      if ((applied.effects && group.hasOpenViews) || this.#hasTurnEnded()) break;
+      if ((applied.effects && group.needsSettling) || this.#hasTurnEnded()) break;
     }
     if (this.#isStopped) return;
     if (count < entries.length) this.#queue.unshift({ kind: 'entries', entries: entries.slice(count) });

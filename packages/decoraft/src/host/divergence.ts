@@ -15,7 +15,7 @@ import type { GroupState, GroupStateView, YieldToEventLoop } from './group-state
 import { getMemberIds } from './members.js';
 import type { NodeView, ProposeOwn } from './node-view.js';
 import type { HostPorts } from './ports.js';
-import { getElectionTimeoutMs, type HostSettings } from './settings.js';
+import { getElectionTimeoutMs, getIntervalFactor, type HostSettings } from './settings.js';
 
 /** Maximum attempts to report hashes. The leader may change in between. */
 const MAX_ATTEMPTS = 4;
@@ -59,7 +59,8 @@ export class DivergenceChecker {
   maybePropose(): void {
     const { group, node, settings } = this.#options;
     if (settings.stateCheckEntries === 0 || this.#isProposing || !node.isLeader) return;
-    const dueIndex = this.#lastCheckIndex + settings.stateCheckEntries + this.#expectedReports;
+    const interval = settings.stateCheckEntries * getIntervalFactor(group.snapshotBytes);
+    const dueIndex = this.#lastCheckIndex + interval + this.#expectedReports;
     if (group.appliedIndex >= dueIndex) void this.#proposeCheck();
   }
 
@@ -80,8 +81,12 @@ export class DivergenceChecker {
     return requestedView.promise;
   }
 
-  /** Handles an entry that requests a comparison. Must be called before any later entry is applied. */
-  due({ index, nodes }: StateCheckDue): void {
+  /**
+   * Handles an entry that requests a comparison. Must be called before any later entry is applied.
+   *
+   * @param share Returns whether it takes the view, to read it to its end or close it.
+   */
+  due({ index, nodes }: StateCheckDue, share: (view: GroupStateView) => boolean): void {
     const { group, node } = this.#options;
     this.#lastCheckIndex = index;
     this.#expectedReports = nodes.length;
@@ -90,7 +95,8 @@ export class DivergenceChecker {
     if (!nodes.includes(node.id)) return view.close();
     const requestedView = this.#requestedView;
     this.#requestedView = undefined;
-    void this.#hashAndReport(view, requestedView);
+    requestedView?.resolve(view);
+    void this.#hashAndReport(view, requestedView !== undefined || share(view));
   }
 
   async #proposeCheck(): Promise<void> {
@@ -106,15 +112,11 @@ export class DivergenceChecker {
     }
   }
 
-  async #hashAndReport(
-    view: GroupStateView,
-    requestedView: Deferred<GroupStateView | undefined> | undefined,
-  ): Promise<void> {
+  async #hashAndReport(view: GroupStateView, isShared: boolean): Promise<void> {
     const { node, ports, yieldToEventLoop } = this.#options;
     const { index } = view.metadata;
     try {
-      requestedView?.resolve(view);
-      if (requestedView) await view.closed;
+      if (isShared) await view.closed;
       const hashes = await view.hashes(yieldToEventLoop);
       await this.#reportWithRetries({ kind: 'state-hashes', node: node.id, index, hashes });
     } catch (thrown) {

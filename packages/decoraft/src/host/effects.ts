@@ -15,7 +15,7 @@ import type { SnapshotScheduler } from './snapshots.js';
 export interface EffectHandlerParts {
   readonly node: Pick<NodeView, 'isLeader'>;
   readonly checker: Pick<DivergenceChecker, 'due'>;
-  readonly snapshots: Pick<SnapshotScheduler, 'requireCoverage'>;
+  readonly snapshots: Pick<SnapshotScheduler, 'adopt' | 'requireCoverage'>;
   /** Stops the node after a fatal error. */
   readonly fail: (error: unknown) => void;
 }
@@ -39,7 +39,8 @@ export class EffectHandler {
   /** Must be called before any later entry is applied. */
   handle(effects: readonly Effect[]): void {
     for (const effect of effects) {
-      if (effect.kind === 'state-check-due') this.#parts.checker.due(effect);
+      if (effect.kind === 'state-check-due')
+        this.#parts.checker.due(effect, (view) => this.#parts.snapshots.adopt(view));
       if (effect.kind === 'timer-failed' || effect.kind === 'session-end-failed') this.#logFailure(effect);
       if (effect.kind === 'machine-agreed' || effect.kind === 'migration-failed')
         this.#reportVersionChange(effect);

@@ -54,9 +54,10 @@ export type YieldToEventLoop = () => Promise<void>;
 export class GroupState {
   readonly members: MemberDirectory;
   readonly replica: Replica;
+  /** The size of the latest snapshot that was saved or restored; 0 before the first. */
+  snapshotBytes = 0;
   #appliedTerm: Term = toTerm(0);
   #configuration = createConfiguration({ voters: [] });
-  readonly #openViews = new Set<GroupStateView>();
 
   constructor(members: MemberDirectory, replica: Replica) {
     this.members = members;
@@ -88,9 +89,9 @@ export class GroupState {
     return { index: entry.index, term: entry.term, outcome };
   }
 
-  /** Whether a view is open, so that commands must preserve the state it reads. */
-  get hasOpenViews(): boolean {
-    return this.#openViews.size > 0;
+  /** Whether the next command would block the event loop without {@link settleViews}. */
+  get needsSettling(): boolean {
+    return this.replica.machines.needsSettling;
   }
 
   /**
@@ -133,6 +134,7 @@ export class GroupState {
     const restored = decodeMembershipSnapshot(members);
     await this.replica.restoreFrom(replica, yieldToEventLoop);
     this.members.restore(restored);
+    this.snapshotBytes = snapshot.dataBytes;
     this.#appliedTerm = snapshot.term;
     this.#configuration = snapshot.configuration;
   }
@@ -160,14 +162,11 @@ export class GroupState {
   }
 
   #createView(replica: ReplicaView): GroupStateView {
-    const view = new GroupStateView({
+    return new GroupStateView({
       metadata: { index: this.appliedIndex, term: this.#appliedTerm, configuration: this.#configuration },
       members: this.members.encode(),
       replica,
     });
-    this.#openViews.add(view);
-    void view.closed.then(() => this.#openViews.delete(view));
-    return view;
   }
 
   /**
@@ -269,16 +268,7 @@ export class GroupStateView {
   async *chunks(yieldToEventLoop: YieldToEventLoop): AsyncGenerator<Uint8Array> {
     try {
       yield encodeNodeSnapshotHeader(this.#members);
-      yield* verifySnapshot(this.#readReplica(yieldToEventLoop), yieldToEventLoop);
-    } finally {
-      this.close();
-    }
-  }
-
-  /** Closes the view at its end, so that commands do not wait for the verification. */
-  async *#readReplica(yieldToEventLoop: YieldToEventLoop): AsyncGenerator<Uint8Array> {
-    try {
-      for await (const chunk of this.#replica.chunks()) {
+      for await (const chunk of verifySnapshot(this.#replica.chunks())) {
         yield chunk;
         await yieldToEventLoop();
       }

@@ -61,11 +61,11 @@ export interface HostSettings {
   readonly maxLeaderlessMs: number;
   /**
    * Applied entries after which a node takes a snapshot and compacts its log. Each command of a batch counts
-   * as one.
+   * as one. Above 32 MiB, the number grows with the size of the last snapshot.
    */
   readonly snapshotEntries: number;
   /**
-   * Bytes of applied entries after which a node takes a snapshot. The log tail kept after it is at most about
+   * Bytes of applied entries after which a node takes a snapshot, or the size of the last snapshot if that is more. The log tail kept after it is at most about
    * half of this.
    */
   readonly snapshotBytes: number;
@@ -83,7 +83,7 @@ export interface HostSettings {
    * starts one before its own snapshots, which costs it nothing extra.
    *
    * A comparison costs each server one small entry and as much CPU as a snapshot: about 20 to 60 ms per
-   * megabyte of state, during which commands wait. A value of 1 compares after every batch of commands and
+   * megabyte of state. Like `snapshotEntries`, the number grows with the state. A value of 1 compares after every batch of commands and
    * suits development and small states. The entries of a comparison do not trigger another one.
    */
   readonly stateCheckEntries: number;
@@ -168,4 +168,12 @@ export const DEFAULT_SETTINGS: HostSettings = resolveSettings();
 /** The shortest election timeout in milliseconds. */
 export function getElectionTimeoutMs({ electionTicks, tickMs }: HostSettings): number {
   return electionTicks * tickMs;
+}
+
+/** The size of a snapshot up to which `snapshotEntries` and `stateCheckEntries` apply as they are. */
+const BASE_SNAPSHOT_BYTES = 32 * MEBIBYTE;
+
+/** Returns by how much the intervals of snapshots and comparisons grow for a snapshot of this size. */
+export function getIntervalFactor(snapshotBytes: number): number {
+  return Math.max(1, snapshotBytes / BASE_SNAPSHOT_BYTES);
 }

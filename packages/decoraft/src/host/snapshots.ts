@@ -3,7 +3,8 @@ import type { Index, LogStore } from '#raft';
 import type { DivergenceChecker } from './divergence.js';
 import type { GroupState, GroupStateView, YieldToEventLoop } from './group-state.js';
 import { getMemberIds } from './members.js';
-import type { HostSettings } from './settings.js';
+import type { NodeView } from './node-view.js';
+import { getIntervalFactor, type HostSettings } from './settings.js';
 import type { SnapshotTransfers } from './snapshot-transfer.js';
 
 interface Mark {
@@ -58,13 +59,18 @@ const MARKS_PER_SNAPSHOT = 64;
  * Number of further snapshots for which the entries after a snapshot in transfer are kept for its follower.
  */
 const MAX_DELAYED_SNAPSHOTS = 4;
+/** Above this size, encoding takes long enough that a snapshot and a comparison should share it. */
+const LARGE_BYTES = 8 * 2 ** 20;
+/** A follower takes a large snapshot this much later, so that the leader's comparison usually comes first. */
+const FOLLOWER_DELAY = 1.25;
 
 export interface SnapshotSchedulerOptions {
+  readonly node: Pick<NodeView, 'isLeader'>;
   readonly log: LogStore;
   readonly settings: HostSettings;
   readonly logger: Logger;
   readonly yieldToEventLoop: YieldToEventLoop;
-  readonly group: Pick<GroupState, 'appliedIndex' | 'view'>;
+  readonly group: Pick<GroupState, 'appliedIndex' | 'snapshotBytes' | 'view'>;
   readonly checker: Pick<DivergenceChecker, 'viewToCompare'>;
   readonly transfers: Pick<SnapshotTransfers, 'oldestSent'>;
   /** Called after a disk error. */
@@ -127,9 +133,16 @@ export class SnapshotScheduler {
    * log is compacted; 0 if nothing has been applied yet. Rejects with `DiskFailed` or `DiskFull`, with
    * `InvalidArgument` or `Internal` if the state cannot be encoded, and with `Cancelled`.
    */
-  take(): Promise<number> {
-    this.#taking ??= this.#take().finally(() => (this.#taking = undefined));
+  take(view?: GroupStateView): Promise<number> {
+    this.#taking ??= this.#take(view).finally(() => (this.#taking = undefined));
     return this.#taking;
+  }
+
+  /** Saves the view of a comparison as a snapshot, if that spares encoding a large state twice. */
+  adopt(view: GroupStateView): boolean {
+    if (this.#taking || !this.#isLarge || view.metadata.index < this.#notBefore) return false;
+    this.take(view).catch((error: unknown) => this.#failed(error));
+    return true;
   }
 
   /** Cancels the snapshot in progress. Resolves when it no longer reads the state. */
@@ -154,15 +167,25 @@ export class SnapshotScheduler {
     return group.appliedIndex - (log.snapshot()?.index ?? 0) + this.#batchedCommands;
   }
 
+  /** An estimate: the state may have grown by the size of the entries since the last snapshot. */
+  get #isLarge(): boolean {
+    const { group, log } = this.#options;
+    return group.snapshotBytes + this.#bytes.since(log.snapshot()?.index ?? 0) >= LARGE_BYTES;
+  }
+
+  /** The log must be large relative to the last snapshot, so that the cost per command is constant (thesis §5.1.2). */
   get #isDue(): boolean {
-    const { group, log, settings } = this.#options;
+    const { group, log, node, settings } = this.#options;
     const { appliedIndex } = group;
     const newest = log.snapshot();
     const index = newest?.index ?? 0;
     if (appliedIndex < this.#notBefore || appliedIndex <= index) return false;
     if (index < this.#requiredIndex) return true;
-    if (this.replayLength >= settings.snapshotEntries) return true;
-    if (this.#bytes.since(index) >= settings.snapshotBytes) return true;
+    const delay = !node.isLeader && settings.stateCheckEntries > 0 && this.#isLarge ? FOLLOWER_DELAY : 1;
+    if (this.replayLength >= delay * settings.snapshotEntries * getIntervalFactor(group.snapshotBytes))
+      return true;
+    if (this.#bytes.since(index) >= delay * Math.max(settings.snapshotBytes, group.snapshotBytes))
+      return true;
     const known = newest && getMemberIds(newest.configuration);
     return known !== undefined && this.#members.some((id) => !known.includes(id));
   }
@@ -181,11 +204,11 @@ export class SnapshotScheduler {
     });
   }
 
-  async #take(): Promise<number> {
+  async #take(given: GroupStateView | undefined): Promise<number> {
     const { checker, group, log } = this.#options;
     const cancelled = this.#cancelled;
     const view =
-      (await checker.viewToCompare()) ?? (cancelled === this.#cancelled ? group.view() : undefined);
+      given ?? (await checker.viewToCompare()) ?? (cancelled === this.#cancelled ? group.view() : undefined);
     if (!view) return 0;
     const { metadata } = view;
     const entries = metadata.index - (log.snapshot()?.index ?? 0);
@@ -203,6 +226,7 @@ export class SnapshotScheduler {
   }
 
   async *#chunks(view: GroupStateView, cancelled: number): AsyncGenerator<Uint8Array> {
+    let bytes = 0;
     for await (const chunk of view.chunks(this.#options.yieldToEventLoop)) {
       if (cancelled !== this.#cancelled) {
         throw new DecoraftError(
@@ -210,8 +234,10 @@ export class SnapshotScheduler {
           'the snapshot was cancelled because the node is closing or its state is being replaced',
         );
       }
+      bytes += chunk.length;
       yield chunk;
     }
+    this.#options.group.snapshotBytes = bytes;
   }
 
   async #compact(): Promise<void> {

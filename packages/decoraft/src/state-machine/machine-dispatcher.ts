@@ -1,4 +1,4 @@
-import { type CheckAccess, DecoraftError } from '#base';
+import { type CheckAccess, concatBytes, DecoraftError } from '#base';
 import {
   type Call,
   isReservedMachine,
@@ -29,19 +29,16 @@ import type { QueryVerifier } from './read-only-check.js';
 import { assertNotRetired, type RegisteredMachine, validateBuiltInMachine } from './registration.js';
 import {
   assertNotPromise,
-  BytesSource,
   callRestoredHook,
-  type DecodedPart,
   decodeMachineState,
-  decodePart,
   type YieldToEventLoop,
-  type Incremental,
   restoreMachineState,
   restoresAsynchronously,
-  runToCompletion,
 } from './snapshot/machine-state.js';
-import type { ReplicaSnapshot } from './snapshot/replica-snapshot.js';
-import { MachineViews, type PartView } from './snapshot/replica-view.js';
+import type { DecodedPart } from './snapshot/part-decoder.js';
+import { type CopyOnWrite, MachineViews, type PartView } from './snapshot/replica-view.js';
+import { type ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
+import { BytesSource } from './snapshot/state-source.js';
 import { checkSubscriptionBytes, parseEventParameters, parseEventPrefix } from './subscriptions.js';
 import { addNextContract, canWaitForUse, findFirstUse } from './table-changes.js';
 import { MachineTimerScheduler, type Timers } from './timers.js';
@@ -142,11 +139,7 @@ export class MachineDispatcher {
     machine.become(runnable, table);
     if (part) {
       assertRestoresSynchronously(runnable);
-      assertNotPromise(
-        name,
-        'restore',
-        restoreMachineState(runnable, runToCompletion(decodeMachineState(runnable, part))),
-      );
+      assertNotPromise(name, 'restore', restoreMachineState(runnable, decodeMachineState(runnable, part)));
     }
     this.#machines.set(machine.id, machine);
     this.#machinesChanged();
@@ -214,13 +207,23 @@ export class MachineDispatcher {
     return views.toSorted((left, right) => left.machine - right.machine);
   }
 
-  /** Encodes the next piece of an unread view. Returns true if nothing is left. */
+  /** See `MachineViews.needsSettling`. */
+  get needsSettling(): boolean {
+    return this.#views.needsSettling;
+  }
+
+  /** See `MachineViews.settleSome`. */
   settleSome(): boolean {
     return this.#views.settleSome();
   }
 
+  /** Returns a reader for a snapshot that {@link decode} accepts. */
+  createReader(): SnapshotReader {
+    return new SnapshotReader((machine) => (this.#machines.has(machine) ? 'decode' : 'keep'));
+  }
+
   /** See {@link decodeMachines}. Wait for {@link whenInitial} first if a `snapshot()` is asynchronous. */
-  decode(snapshot: ReplicaSnapshot): Incremental<DecodedMachines> {
+  decode(snapshot: ReplicaSnapshot): DecodedMachines {
     return decodeMachines(this.#machines, snapshot);
   }
 
@@ -377,12 +380,12 @@ export class MachineDispatcher {
     return this.#sessionListeners;
   }
 
-  /**
-   * Must be called before a command runs. Returns the results of the machine's live queries, if it has any.
-   */
-  prepareChange({ id }: RunnableVersion): ReturnType<LiveResults['find']> {
-    this.#views.settle(id);
-    return this.#live.find(id);
+  /** Must be called before a command runs. Returns the machine's open views and live queries, if it has any. */
+  prepareChange({ id }: RunnableVersion): {
+    readonly views: CopyOnWrite | undefined;
+    readonly watched: ReturnType<LiveResults['find']>;
+  } {
+    return { views: this.#views.prepareChange(id), watched: this.#live.find(id) };
   }
 
   /**
@@ -494,12 +497,12 @@ export class MachineDispatcher {
  * @throws DecoraftError `SchemaMismatch` if a machine is at a version that this build cannot run, `Corrupted`
  *   for invalid state, `Unimplemented` if a machine with an asynchronous `snapshot()` is missing.
  */
-function* decodeMachines(machines: Machines, snapshot: ReplicaSnapshot): Incremental<DecodedMachines> {
+function decodeMachines(machines: Machines, snapshot: ReplicaSnapshot): DecodedMachines {
   const { parts, time } = snapshot;
   const tables = (snapshot.activated ?? []).map(toActivatedOperations);
-  // Check all versions before decoding anything.
+  // An unknown version explains other errors.
   for (const table of tables) selectRunnableVersion(machines.get(table.activated.machine)?.versions, table);
-  const byMachine = new Map(parts.map(({ machine, state }) => [machine, state]));
+  const byMachine = new Map(parts.map(({ decoder, machine }) => [machine, decoder]));
   const states: DecodedState[] = [];
   for (const machine of machines.values()) {
     const table = tables.find(({ activated }) => activated.machine === machine.id);
@@ -507,16 +510,20 @@ function* decodeMachines(machines: Machines, snapshot: ReplicaSnapshot): Increme
     if (!table && tables.length > 0) continue;
     const given = byMachine.get(machine.id);
     // Before the first command, the stored state may be the initial state of another build.
-    const bytes = table || time > 0 || machine.active.oldest === 1 ? given : undefined;
-    const runnable = (table ?? bytes) ? machine.selectVersion(table) : machine.active;
-    const part = yield* decodeMachineState(runnable, bytes ?? encodeInitialState(runnable));
-    if (bytes) assertNoFieldsLost(runnable, table, part);
+    const stored = table || time > 0 || machine.active.oldest === 1 ? given : undefined;
+    const runnable = (table ?? stored) ? machine.selectVersion(table) : machine.active;
+    const part = decodeMachineState(runnable, stored ?? encodeInitialState(runnable));
+    if (stored) assertNoFieldsLost(runnable, table, part);
     states.push({ machine, runnable, table, part });
   }
   const unknown = parts.filter(({ machine }) => !machines.has(machine));
   // Report invalid states now rather than when their machine is registered.
-  for (const { machine, state } of unknown) yield* decodePart(state, `the machine with ID ${machine}`);
-  return { tables, states, waiting: new Map(unknown.map(({ machine, state }) => [machine, state.slice()])) };
+  for (const { decoder, machine } of unknown) decoder.end(`the machine with ID ${machine}`);
+  return {
+    tables,
+    states,
+    waiting: new Map(unknown.map(({ blocks, machine }) => [machine, concatBytes(blocks)])),
+  };
 }
 
 /**

@@ -26,12 +26,11 @@ import {
   assertNotPromise,
   callRestoredHook,
   decodeMachineState,
-  decodePart,
   encodeMachineState,
   restoreMachineState,
   restoresAsynchronously,
-  runToCompletion,
 } from './snapshot/machine-state.js';
+import { decodePart } from './snapshot/part-decoder.js';
 import type { MachineTimerScheduler } from './timers.js';
 
 /** The operations that calls of a machine are validated against. */
@@ -184,7 +183,7 @@ function resetState(runnable: MachineVersion): void {
     assertNotPromise(
       runnable.name,
       'restore',
-      restoreMachineState(runnable, runToCompletion(decodeMachineState(runnable, runnable.initial))),
+      restoreMachineState(runnable, decodeMachineState(runnable, runnable.initial)),
     );
   } catch {
     // Its `restore()` failed, but this version is not used any more.
@@ -198,17 +197,13 @@ function migrateTo(before: MachineVersion, after: MachineVersion): void {
     throw new DecoraftError('Internal', `${before.name}.snapshot() is asynchronous`);
   const taken = after.instance.migrate ? runMigration(before, after, bytes) : bytes;
   const whole = after.instance.restore ? taken : withInitialFields(after, taken);
-  assertNotPromise(
-    after.name,
-    'restore',
-    restoreMachineState(after, runToCompletion(decodeMachineState(after, whole))),
-  );
+  assertNotPromise(after.name, 'restore', restoreMachineState(after, decodeMachineState(after, whole)));
   callRestoredHook(after);
 }
 
 function runMigration(before: MachineVersion, after: MachineVersion, bytes: Uint8Array): Uint8Array {
   const where = `${after.name}.migrate()`;
-  const part = runToCompletion(decodePart(bytes, `machine ${before.name}`));
+  const part = decodePart(bytes, `machine ${before.name}`);
   const state = part.kind === 'stream' ? part.chunks : part.state;
   let given: unknown;
   try {
@@ -234,7 +229,7 @@ function withInitialFields(after: MachineVersion, taken: Uint8Array): Uint8Array
 }
 
 function decodeState({ name }: MachineVersion, bytes: Uint8Array): unknown {
-  const part = runToCompletion(decodePart(bytes, `machine ${name}`));
+  const part = decodePart(bytes, `machine ${name}`);
   return part.kind === 'state' ? part.state : undefined;
 }
 
@@ -485,7 +480,7 @@ export class VersionUpgrade {
     // Until the group has activated any version, all machines are at version 1; later ones are new.
     const before = activations.of(id)?.activated.version ?? (isFirst && !isFresh ? 1 : undefined);
     try {
-      beforeSwitch(id);
+      if (runnable !== hosted.active) beforeSwitch(id);
       if (before === undefined) hosted.become(runnable, table);
       else hosted.switchTo(runnable, table);
     } catch (thrown) {

@@ -184,8 +184,8 @@ export abstract class StateMachine {
    * they must depend on the state only. An object referenced by two chunks is duplicated. Chunks of a few
    * hundred entries work well, since each is written in one go.
    *
-   * Without a generator, the state is written piece by piece until the machine's next command, and the rest
-   * of it before that command, which can delay the command by up to a second for a million entries.
+   * Without a generator, commands continue too: an object is copied before its first change. For machines
+   * whose changes are invisible, see {@link shallowCollections}.
    *
    * Chunks of an `async *snapshot()` are validated only when they are yielded, not at registration.
    *
@@ -203,6 +203,17 @@ export abstract class StateMachine {
    * ```
    */
   snapshot?(): unknown;
+
+  /**
+   * Returns the Maps, Sets and arrays of the state whose keys and elements never change in place: commands only
+   * add, replace and remove them. Give the elements `readonly` types. An element that does change is stored
+   * with its newer value, so that replicas diverge.
+   *
+   * Only needed by a large machine that is not {@link transactional}, or has `#` fields. The changes of its
+   * commands are invisible, so they must wait until a snapshot has encoded the state. With this method, they
+   * only wait for a copy of these collections and of the other objects: about 30 ms per million elements.
+   */
+  shallowCollections?(): Iterable<object>;
 
   /**
    * Replaces the machine's state by one that {@link snapshot} returned, whatever the current state is. The

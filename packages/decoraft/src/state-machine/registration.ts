@@ -227,7 +227,14 @@ function isAsync(method: object): boolean {
   return ['AsyncFunction', 'AsyncGeneratorFunction', 'GeneratorFunction'].includes(method.constructor.name);
 }
 
-type Hook = 'snapshot' | 'restore' | 'restored' | 'sessionEnded' | 'previous' | 'migrate';
+type Hook =
+  | 'snapshot'
+  | 'restore'
+  | 'restored'
+  | 'sessionEnded'
+  | 'previous'
+  | 'migrate'
+  | 'shallowCollections';
 
 /** The allowed kinds of function for each hook, by constructor name. */
 const HOOK_FUNCTION_KINDS: Readonly<Record<Hook, readonly string[]>> = {
@@ -237,6 +244,7 @@ const HOOK_FUNCTION_KINDS: Readonly<Record<Hook, readonly string[]>> = {
   sessionEnded: ['Function'],
   previous: ['Function'],
   migrate: ['Function'],
+  shallowCollections: ['Function', 'GeneratorFunction'],
 };
 
 const WRONG_KIND_MESSAGE = {
@@ -246,6 +254,7 @@ const WRONG_KIND_MESSAGE = {
   sessionEnded: 'is async: it must be synchronous',
   previous: 'is async: it must be synchronous',
   migrate: 'is async: it must be synchronous',
+  shallowCollections: 'is async: it must be synchronous',
 } as const;
 
 /** When Decoraft calls each hook, for messages. */
@@ -256,6 +265,7 @@ const HOOK_OCCASION = {
   sessionEnded: 'when a session ends',
   previous: 'to load older versions',
   migrate: 'when the version changes',
+  shallowCollections: 'when it takes a snapshot',
 } as const;
 
 /** Validates the methods that only Decoraft calls. */

@@ -34,15 +34,11 @@ import { ReadOnlyQueryVerifier, trustQueries } from './read-only-check.js';
 import type { RegisteredMachine } from './registration.js';
 import { type CommandListener, CommandRunner } from './run-command.js';
 import { AgreedLimits, checkSequence, Sessions } from './sessions.js';
-import { type YieldToEventLoop, runIncrementally, runToCompletion } from './snapshot/machine-state.js';
-import {
-  encodeHead,
-  type ReplicaSnapshot,
-  type ReplicaSnapshotHeader,
-  withoutErrorTexts,
-} from './snapshot/replica-snapshot.js';
+import type { YieldToEventLoop } from './snapshot/machine-state.js';
+import { encodeHead, type ReplicaSnapshotHeader, withoutErrorTexts } from './snapshot/replica-snapshot.js';
 import { ReplicaView } from './snapshot/replica-view.js';
-import { SnapshotReader } from './snapshot/snapshot-stream.js';
+import type { ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
+import { PIECE_BYTES } from './snapshot/state-source.js';
 import { subscriptionKey, Subscriptions } from './subscriptions.js';
 import { findEventMismatch } from './table-changes.js';
 import { Timers } from './timers.js';
@@ -210,8 +206,9 @@ export class Replica {
    * Everything except the machines is encoded immediately; machines only as far as necessary, see
    * `StateMachine.snapshot`.
    *
-   * A machine without a streaming `snapshot()` is encoded piece by piece while the view is read. Its next
-   * command encodes the rest first, unless {@link settleViews} has done so before.
+   * A machine without a streaming `snapshot()` is encoded piece by piece while the view is read, and its
+   * commands copy each object before its first change. If their changes are invisible, the next command settles
+   * the whole rest first, unless {@link settleViews} has done so before.
    *
    * @returns A view that must be read to its end or closed.
    * @throws DecoraftError `InvalidArgument` naming machine and field if a value is not data; `Internal` if a
@@ -251,7 +248,7 @@ export class Replica {
   }
 
   /**
-   * Encodes the unread rest of open views piece by piece, so that the next command does not have to do it at
+   * Settles the views of machines with invisible changes piece by piece, so that the next command does not have to do it at
    * once. Wait for it before applying the next entry if a blocked event loop is worse than slower commands.
    *
    * @param yieldToEventLoop Awaited after every piece. Apply and restore nothing until the promise resolves.
@@ -284,10 +281,10 @@ export class Replica {
    */
   restore(snapshot: Uint8Array): void {
     this.machines.assertRestoresNow();
-    const reader = new SnapshotReader();
+    const reader = this.machines.createReader();
     reader.push(snapshot);
     const read = this.#readReplicaSnapshot(reader);
-    const machines = runToCompletion(this.machines.decode(read));
+    const machines = this.machines.decode(read);
     // Machines first: after this, nothing can fail.
     this.machines.install(machines);
     this.#finishRestore(read);
@@ -305,11 +302,16 @@ export class Replica {
     chunks: AsyncIterable<Uint8Array>,
     yieldToEventLoop: YieldToEventLoop = async () => {},
   ): Promise<void> {
-    const reader = new SnapshotReader();
-    for await (const chunk of chunks) reader.push(chunk);
+    const reader = this.machines.createReader();
+    for await (const chunk of chunks) {
+      for (let at = 0; at < chunk.length; at += PIECE_BYTES) {
+        reader.push(chunk.subarray(at, at + PIECE_BYTES));
+        if (at + PIECE_BYTES <= chunk.length) await yieldToEventLoop();
+      }
+    }
     const read = this.#readReplicaSnapshot(reader);
     await this.machines.whenInitial();
-    const machines = await runIncrementally(this.machines.decode(read), yieldToEventLoop);
+    const machines = this.machines.decode(read);
     await this.machines.installLater(machines, yieldToEventLoop);
     this.#finishRestore(read);
   }

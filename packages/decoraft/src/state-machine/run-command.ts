@@ -8,7 +8,6 @@ import {
 } from './determinism-check.js';
 import { type ApplyEffects, detachError, type LogEntry, toErrorOutcome } from './entry-result.js';
 import { bindEvent } from './event.js';
-import type { WriteSet } from './live-queries.js';
 import { type CommandContext, type Running, setRunning, type ValueCodec } from './machine.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
 import type { ActivatedVersions, RunnableVersion } from './machine-versions.js';
@@ -17,7 +16,7 @@ import type { RegisteredMachine } from './registration.js';
 import type { Session } from './sessions.js';
 import { subscriptionKey, type Subscriptions } from './subscriptions.js';
 import type { Timers } from './timers.js';
-import { runTransaction } from './transaction.js';
+import { type ChangeObservers, runTransaction } from './transaction.js';
 import { ABORTED, type UndoLog } from './undo-log.js';
 
 /** The position and identity of a running command. */
@@ -183,12 +182,12 @@ export class CommandRunner {
   /** Runs a command, updates the live queries that it affects, and publishes its events. */
   #execute(method: CommandMethod, args: Uint8Array, position: CommandPosition): Uint8Array {
     const { effects, machines, subscriptions } = this.#options;
-    const watched = machines.prepareChange(method.machine);
+    const { views, watched } = machines.prepareChange(method.machine);
     const { notifications, result } = watched
       ? watched.runCommand(method.machine.instance, (writes) =>
-          this.#transact(method, args, position, writes),
+          this.#transact(method, args, position, { views, writes }),
         )
-      : this.#transact(method, args, position, undefined);
+      : this.#transact(method, args, position, { views });
     for (const { key, ordinal, value } of notifications) {
       effects.addNotices(subscriptions.publish(key, { index: position.index, ordinal }, value));
     }
@@ -200,7 +199,7 @@ export class CommandRunner {
     method: CommandMethod,
     args: Uint8Array,
     position: CommandPosition,
-    writes: WriteSet | undefined,
+    observers: ChangeObservers,
   ): CommandExecution {
     const { machine, name, observer } = method;
     const { isTransactional, timers } = machine;
@@ -210,8 +209,8 @@ export class CommandRunner {
     observer?.started();
     try {
       const execution = this.#verifier
-        ? this.#verifier.run(name, run, (each) => this.#protectFields(method, args, each, writes))
-        : this.#protectFields(method, args, run, writes);
+        ? this.#verifier.run(name, run, (each) => this.#protectFields(method, args, each, observers))
+        : this.#protectFields(method, args, run, observers);
       observer?.ended(false);
       return execution;
     } catch (thrown) {
@@ -231,7 +230,7 @@ export class CommandRunner {
     method: CommandMethod,
     args: Uint8Array,
     run: CommandRun,
-    writes: WriteSet | undefined,
+    observers: ChangeObservers,
   ): CommandExecution {
     const { machine } = method;
     const isCopy = run.machine !== machine;
@@ -248,7 +247,7 @@ export class CommandRunner {
         throw thrown === ABORTED ? thrown : detachError(this.#options.codec, thrown);
       }
     };
-    return runTransaction(machine, attempt, writes);
+    return runTransaction(machine, attempt, observers);
   }
 
   #attempt(method: CommandMethod, args: Uint8Array, run: CommandRun, log?: UndoLog): CommandExecution {

@@ -7,7 +7,7 @@
  */
 import { memoizeOutcome } from './determinism-check.js';
 import type { WriteSet } from './live-queries.js';
-import { Checkpoint } from './object-graph.js';
+import { type AccessObserver, Checkpoint } from './object-graph.js';
 import type { RegisteredMachine } from './registration.js';
 import {
   callRestoredHook,
@@ -15,21 +15,29 @@ import {
   resetDerived,
   resetMachineState,
 } from './snapshot/machine-state.js';
+import type { CopyOnWrite } from './snapshot/replica-view.js';
 import { UndoLog } from './undo-log.js';
+
+/** The parts of a node that follow the changes of a command. */
+export interface ChangeObservers {
+  /** Set if the machine has live queries. */
+  readonly writes?: WriteSet | undefined;
+  /** Set while a snapshot reads the machine. */
+  readonly views?: CopyOnWrite | undefined;
+}
 
 /**
  * Runs a command. If it throws, so does this function, and the fields are as before.
  *
  * @param attempt Runs the command, and discards the events and timers of an earlier attempt.
- * @param writes Receives the writes, if the machine has live queries.
  */
 export function runTransaction<Result>(
   machine: RegisteredMachine,
   attempt: (log?: UndoLog) => Result,
-  writes?: WriteSet,
+  { views, writes }: ChangeObservers = {},
 ): Result {
   if (!machine.hasPrivateFields) {
-    const log = new UndoLog(machine.instance, writes);
+    const log = new UndoLog(machine.instance, writes && views ? combine(writes, views) : (writes ?? views));
     try {
       return log.run(() => attempt(log));
     } catch (thrown) {
@@ -37,6 +45,7 @@ export function runTransaction<Result>(
     } finally {
       if (writes) writes.isComplete = !log.isAborted;
     }
+    views?.settle();
     // Commands are deterministic, so this one will succeed again.
     if (log.hasSucceeded) return attempt();
   }
@@ -69,5 +78,13 @@ function saveHiddenState(machine: RegisteredMachine): (() => void) | undefined {
   return () => {
     resetDerived(machine.instance, machine.derived);
     callRestoredHook(machine);
+  };
+}
+
+function combine(...observers: readonly AccessObserver[]): AccessObserver {
+  return {
+    read() {},
+    write: (target, key) => observers.forEach((observer) => observer.write(target, key)),
+    expose: (value) => observers.forEach((observer) => observer.expose(value)),
   };
 }

@@ -184,8 +184,12 @@ export class UndoLog {
     } else if (kind === 'collection') {
       const collection = created as Collection;
       const entries = [...collection.entries()];
+      const stored = entries.map(([key, value]) => [this.store(key), this.store(value)] as const);
+      // A constant may be part of the state already, and a snapshot may be iterating over it.
+      if (stored.every((entry, at) => entry.every((part, side) => Object.is(part, entries[at]![side]))))
+        return;
       collection.clear();
-      for (const [key, value] of entries) insert(collection, this.store(key), this.store(value));
+      for (const [key, value] of stored) insert(collection, key, value);
     }
   }
 

@@ -268,7 +268,7 @@ describe('invalid bytes are rejected or harmless', () => {
   });
 
   it.each<[string, number[], string]>([
-    ['a count larger than the input', [13, 0xff, 0xff, 0xff, 0xff], '4294967295 items do not fit'],
+    ['a count larger than the input', [13, 0xff, 0xff, 0xff, 0xff], '0 left'],
     ['a length larger than the input', [6, 0xff, 0xff, 0xff, 0x7f], 'bytes declared'],
     ['an unknown tag', [99], 'tag 99'],
     ['a reference to a missing object', [8, 5, 0, 0, 0], 'reference to a missing object 5'],

@@ -185,25 +185,6 @@ describe('a view shows the state at its index, whatever is applied while it is r
     expect(instance.items).not.toEqual(before);
   });
 
-  it('can be copied in small steps before it is read', async () => {
-    const { instance, replica } = createHost(new Plain());
-    const log = fill(replica, 5_000);
-    const expected = replica.snapshot().slice();
-    const [half, unread] = [replica.view(), replica.view()];
-    const chunks = half.chunks();
-    const first = (await chunks.next()).value!;
-    let turns = 0;
-    await replica.settleViews(async () => void (turns += 1));
-    expect(turns).toBeGreaterThan(10);
-    // The copy is complete: changes made directly to the machine do not affect it either.
-    instance.order.length = 0;
-    instance.items.clear();
-    log.push(put(5_001, 'key 0', 'changed'));
-    applyTo(replica, log, 5_001);
-    expect(hash128(concatBytes([first, await readAll(chunks)]))).toBe(hash128(expected));
-    expect(hash128(await readAll(unread.chunks()))).toBe(hash128(expected));
-  });
-
   it('several views can be open, and one that is never read does no harm', async () => {
     const { replica } = createHost(new Plain());
     const log = fill(replica, 10);

@@ -1,4 +1,4 @@
-import { ByteReader, DecoraftError, unreachable } from '#base';
+import { ByteReader, concatBytes, DecoraftError, NO_BYTES } from '#base';
 import { INTEGRITY, IS_ARRAY, MEMORY_CLASSES, NO_PROTOTYPE, readText, TAG } from './format.js';
 
 const HEXADECIMAL = /^-?[0-9a-f]+$/;
@@ -12,73 +12,105 @@ const DISCARDED = {};
  * @throws DecoraftError For invalid bytes. The caller adds whose state it is.
  */
 export function decodeState(bytes: Uint8Array): unknown {
-  const decoder = new StateDecoder(bytes);
-  decoder.read(Infinity);
-  return decoder.state;
+  return new StateDecoder().end(bytes);
 }
 
-/** A container and the number of items left to read; `undefined` before the count is read. */
-type Fill = (
-  | {
-      readonly kind: 'object' | 'irregular';
-      readonly object: Record<string, unknown>;
-      readonly integrity: number;
-    }
-  | { readonly kind: 'array'; readonly array: unknown[]; readonly integrity: number }
-  | { readonly kind: 'map'; readonly map: Map<unknown, unknown>; count: number }
-  | { readonly kind: 'set'; readonly set: Set<unknown>; count: number }
-) & { left: number | undefined };
+/** The code of an object is its tag times this, plus its flags. 0 if no contents follow. */
+const FLAG_VALUES = 256;
 
-/** Incremental form of {@link decodeState}. */
+/** The container whose contents are being read. */
+interface OpenContainer {
+  readonly tag: number;
+  readonly integrity: number;
+  readonly container: object;
+  readonly count: number;
+  left: number;
+}
+
+/** Decodes a state while its bytes arrive, and keeps only those that it cannot read yet. */
 export class StateDecoder {
-  readonly #reader: ByteReader;
-  /** The offset at which the current piece ends. */
-  #end = 0;
-  #root: { readonly state: unknown } | undefined;
-  /** Indexed by their numbers. */
-  readonly #objects: object[] = [];
-  readonly #keys: string[] = [];
-  /** Containers in traversal order. */
-  readonly #fills: Fill[] = [];
-  /** The number of complete containers. */
-  #filled = 0;
-
   readonly #isCheckOnly: boolean;
+  #reader = new ByteReader(NO_BYTES);
+  #pending: Uint8Array[] = [];
+  #pendingBytes = 0;
+  /** Doubles after each attempt without progress, so that a very long value takes linear time. */
+  #wantedBytes = 0;
+  #root: { readonly state: unknown } | undefined;
+  /** Indexed by their numbers, as are their codes. */
+  readonly #objects: object[] = [];
+  readonly #codes: number[] = [];
+  readonly #keys: string[] = [];
+  /** The number of the next object whose contents may follow. */
+  #next = 0;
+  #open: OpenContainer | undefined;
+  /** The offset and counts before the current step, to repeat it when more bytes have arrived. */
+  readonly #mark = { offset: 0, objects: 0, keys: 0 };
 
-  /** @param isCheckOnly Reads everything but leaves the containers empty, which needs far less memory. */
-  constructor(bytes: Uint8Array, isCheckOnly = false) {
+  /** @param isCheckOnly Reads everything but keeps no objects, which needs far less memory. */
+  constructor(isCheckOnly = false) {
     this.#isCheckOnly = isCheckOnly;
-    this.#reader = new ByteReader(bytes);
+  }
+
+  /** Reads more bytes, which must not change afterwards. Never throws: {@link end} reports invalid bytes. */
+  push(bytes: Uint8Array): void {
+    this.#pending.push(bytes);
+    this.#pendingBytes += bytes.length;
+    if (this.#pendingBytes < this.#wantedBytes) return;
+    const input = this.#takePending();
+    const mark = this.#mark;
+    try {
+      this.#read(input);
+      mark.offset = this.#reader.offset;
+    } catch {
+      this.#objects.length = this.#codes.length = mark.objects;
+      this.#keys.length = mark.keys;
+    }
+    this.#pending = [input.subarray(mark.offset)];
+    this.#pendingBytes = input.length - mark.offset;
+    this.#wantedBytes = 2 * this.#pendingBytes;
   }
 
   /**
-   * Reads about `limit` more bytes. Returns true at the end.
+   * Reads the last bytes, and returns the state.
    *
    * @throws DecoraftError See {@link decodeState}.
    */
-  read(limit: number): boolean {
-    this.#end = this.#reader.offset + limit;
-    this.#root ??= { state: this.#value() };
-    while (!this.#isPieceComplete) {
-      // The array grows during the traversal.
-      const fill = this.#fills[this.#filled];
-      if (!fill) {
-        this.#reader.end();
-        return true;
-      }
-      fill.left ??= this.#count(fill);
-      if (this.#continue(fill, fill.left)) this.#filled += 1;
-    }
-    return false;
-  }
-
-  /** The decoded state, once everything is read. */
-  get state(): unknown {
+  end(bytes: Uint8Array = NO_BYTES): unknown {
+    this.#pending.push(bytes);
+    this.#read(this.#takePending());
+    this.#reader.end();
     return this.#root?.state;
   }
 
-  get #isPieceComplete(): boolean {
-    return this.#reader.offset >= this.#end;
+  #takePending(): Uint8Array {
+    return this.#pending.length === 1 ? this.#pending[0]! : concatBytes(this.#pending);
+  }
+
+  /** Reads in steps, each of which has no lasting effect if it throws. */
+  #read(bytes: Uint8Array): void {
+    this.#reader = new ByteReader(bytes);
+    this.#setMark();
+    this.#root ??= { state: this.#value() };
+    // The array grows during the traversal.
+    for (; this.#next < this.#codes.length; this.#next++) {
+      if (this.#codes[this.#next] === 0) continue;
+      this.#setMark();
+      const open = (this.#open ??= this.#begin(this.#next));
+      for (; open.left > 0; open.left--) {
+        this.#setMark();
+        this.#item(open);
+      }
+      this.#setMark();
+      if (!this.#isCheckOnly) finish(open);
+      this.#open = undefined;
+    }
+  }
+
+  #setMark(): void {
+    const mark = this.#mark;
+    mark.offset = this.#reader.offset;
+    mark.objects = this.#codes.length;
+    mark.keys = this.#keys.length;
   }
 
   #value(): unknown {
@@ -111,81 +143,47 @@ export class StateDecoder {
   }
 
   #container(tag: number): object {
-    switch (tag) {
-      case TAG.object: {
-        const flags = this.#reader.u8();
-        const bare = flags >= NO_PROTOTYPE;
-        const object = (bare ? Object.create(null) : {}) as Record<string, unknown>;
-        const integrity = bare ? flags - NO_PROTOTYPE : flags;
-        this.#fills.push({ kind: 'object', object, integrity, left: undefined });
-        return this.#register(object);
-      }
-      case TAG.irregular: {
-        const flags = this.#reader.u8();
-        const object = (flags >= IS_ARRAY ? [] : {}) as Record<string, unknown>;
-        const integrity = flags >= IS_ARRAY ? flags - IS_ARRAY : flags;
-        this.#fills.push({ kind: 'irregular', object, integrity, left: undefined });
-        return this.#register(object);
-      }
-      case TAG.array: {
-        const array: unknown[] = [];
-        this.#fills.push({ kind: 'array', array, integrity: this.#reader.u8(), left: undefined });
-        return this.#register(array);
-      }
-      case TAG.map: {
-        const map = new Map<unknown, unknown>();
-        this.#fills.push({ kind: 'map', map, count: 0, left: undefined });
-        return this.#register(map);
-      }
-      case TAG.set: {
-        const set = new Set<unknown>();
-        this.#fills.push({ kind: 'set', set, count: 0, left: undefined });
-        return this.#register(set);
-      }
-      default:
-        throw corrupted(`unknown value tag ${tag}`);
-    }
+    if (tag === TAG.map) return this.#register(new Map(), tag * FLAG_VALUES);
+    if (tag === TAG.set) return this.#register(new Set(), tag * FLAG_VALUES);
+    if (tag !== TAG.object && tag !== TAG.array && tag !== TAG.irregular)
+      throw corrupted(`unknown value tag ${tag}`);
+    const flags = this.#reader.u8();
+    const code = tag * FLAG_VALUES + flags;
+    if (tag === TAG.array) return this.#register([], code);
+    if (tag === TAG.irregular && flags >= IS_ARRAY) return this.#register([], code - IS_ARRAY);
+    if (tag === TAG.object && flags >= NO_PROTOTYPE)
+      return this.#register(Object.create(null) as object, code - NO_PROTOTYPE);
+    return this.#register({}, code);
   }
 
-  #register<Value extends object>(value: Value): Value {
-    this.#objects.push(this.#isCheckOnly ? DISCARDED : value);
+  #register<Value extends object>(value: Value, code = 0): Value {
+    // An irregular object is needed to read its length and check its prototype.
+    const isKept = !this.#isCheckOnly || code >= TAG.irregular * FLAG_VALUES;
+    this.#objects.push(isKept ? value : DISCARDED);
+    this.#codes.push(code);
     return value;
   }
 
-  /** Returns true if the container is complete, false if the piece ends first. */
-  #continue(fill: Fill, left: number): boolean {
-    for (; left > 0; left--) {
-      if (this.#isPieceComplete) {
-        fill.left = left;
-        return false;
-      }
-      if (this.#isCheckOnly) this.#skipItem(fill);
-      else this.#item(fill);
-    }
-    if (!this.#isCheckOnly) finish(fill);
-    return true;
+  #begin(number: number): OpenContainer {
+    const [container, code] = [this.#objects[number]!, this.#codes[number]!];
+    const tag = Math.floor(code / FLAG_VALUES);
+    if (tag === TAG.irregular) this.#beginIrregular(container);
+    const count = this.#reader.u32();
+    return { tag, integrity: code % FLAG_VALUES, container, count, left: count };
   }
 
-  #skipItem({ kind }: Fill): void {
-    if (kind === 'object' || kind === 'irregular') this.#key();
-    if (kind === 'map') this.#value();
+  #item({ container, tag }: OpenContainer): void {
+    if (this.#isCheckOnly) return this.#skipItem(tag);
+    if (tag === TAG.array) (container as unknown[]).push(this.#value());
+    else if (tag === TAG.map) (container as Map<unknown, unknown>).set(this.#value(), this.#value());
+    else if (tag === TAG.set) (container as Set<unknown>).add(this.#value());
+    else this.#property(container as Record<string, unknown>, tag === TAG.object);
+  }
+
+  #skipItem(tag: number): void {
+    if (tag === TAG.object || tag === TAG.irregular) this.#key();
+    if (tag === TAG.map) this.#value();
     this.#value();
-  }
-
-  #item(fill: Fill): void {
-    switch (fill.kind) {
-      case 'object':
-      case 'irregular':
-        return this.#property(fill.object, fill.kind === 'object');
-      case 'array':
-        return void fill.array.push(this.#value());
-      case 'map':
-        return void fill.map.set(this.#value(), this.#value());
-      case 'set':
-        return void fill.set.add(this.#value());
-      default:
-        return unreachable(fill);
-    }
   }
 
   #property(object: Record<string, unknown>, isPlain: boolean): void {
@@ -245,36 +243,13 @@ export class StateDecoder {
     if (typeof prototype !== 'object' || !Reflect.setPrototypeOf(object, prototype))
       throw corrupted('an object has an invalid prototype');
   }
-
-  /** Reads the number of items, which cannot exceed the number of remaining bytes. */
-  #count(fill: Fill): number {
-    if (fill.kind === 'irregular') this.#beginIrregular(fill.object);
-    const count = this.#reader.u32();
-    if (count > this.#reader.remaining) {
-      throw corrupted(`${count} items do not fit into the remaining ${this.#reader.remaining} bytes`);
-    }
-    if (fill.kind === 'map' || fill.kind === 'set') fill.count = count;
-    return count;
-  }
 }
 
 /** Validates and freezes a complete container. */
-function finish(fill: Fill): void {
-  switch (fill.kind) {
-    case 'object':
-    case 'irregular':
-      return restrict(fill.object, fill.integrity);
-    case 'array':
-      return restrict(fill.array, fill.integrity);
-    case 'map':
-      if (fill.map.size !== fill.count) throw corrupted('a Map has a duplicate key');
-      return;
-    case 'set':
-      if (fill.set.size !== fill.count) throw corrupted('a Set has a duplicate element');
-      return;
-    default:
-      return unreachable(fill);
-  }
+function finish({ container, count, integrity, tag }: OpenContainer): void {
+  if (tag !== TAG.map && tag !== TAG.set) return restrict(container, integrity);
+  if ((container as Set<unknown>).size === count) return;
+  throw corrupted(tag === TAG.map ? 'a Map has a duplicate key' : 'a Set has a duplicate element');
 }
 
 /**

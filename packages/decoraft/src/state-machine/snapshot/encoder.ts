@@ -1,5 +1,6 @@
 import { ByteWriter, DecoraftError, NO_BYTES, unreachable } from '#base';
-import { hasDataPrototype } from '../object-graph.js';
+import { type Collection, hasDataPrototype } from '../object-graph.js';
+import { BeforeImages, type CollectionImage, isDense, type MemoryImage } from './before-images.js';
 import {
   type Container,
   INTEGRITY,
@@ -27,10 +28,10 @@ interface Range {
 
 /** Tracks which bytes of which buffers the views in a state show. */
 class SharedBufferViews {
-  readonly #ranges = new Map<ArrayBuffer, Range[]>();
+  readonly #ranges = new Map<ArrayBufferLike, Range[]>();
 
-  note(buffer: ArrayBuffer, { byteOffset: start, length }: Uint8Array, place: BufferPlace): void {
-    const range = { start, end: start + length, place };
+  note({ buffer, byteOffset: start, bytes }: MemoryImage, place: BufferPlace): void {
+    const range = { start, end: start + bytes.length, place };
     const ranges = this.#ranges.get(buffer);
     if (ranges) ranges.push(range);
     else this.#ranges.set(buffer, [range]);
@@ -52,11 +53,35 @@ class SharedBufferViews {
 }
 
 /** Returns the bytes of a float array with all NaNs in one representation; `undefined` for other memory. */
-function normalizeNaN(value: object): Uint8Array | undefined {
+function normalizeNaN(value: object, bytes: Uint8Array): Uint8Array | undefined {
   if (!(value instanceof Float32Array || value instanceof Float64Array)) return undefined;
-  const copy = value.slice();
+  const { buffer } = bytes.slice();
+  const copy = value instanceof Float32Array ? new Float32Array(buffer) : new Float64Array(buffer);
   for (let at = 0; at < copy.length; at++) if (Number.isNaN(copy[at])) copy[at] = Number.NaN;
   return new Uint8Array(copy.buffer);
+}
+
+/** Growing a larger Map would block the event loop for more than about 50 ms. */
+const MAX_NUMBERS_PER_MAP = 1 << 20;
+
+/** Numbers objects from 0, in the order in which they are added. */
+class ObjectNumbers {
+  readonly #full: Map<object, number>[] = [];
+  #last = new Map<object, number>();
+
+  get(value: object): number | undefined {
+    let number = this.#last.get(value);
+    for (let at = 0; number === undefined && at < this.#full.length; at++)
+      number = this.#full[at]!.get(value);
+    return number;
+  }
+
+  add(value: object): void {
+    this.#last.set(value, this.#full.length * MAX_NUMBERS_PER_MAP + this.#last.size);
+    if (this.#last.size < MAX_NUMBERS_PER_MAP) return;
+    this.#full.push(this.#last);
+    this.#last = new Map();
+  }
 }
 
 /** Lengths are encoded in 4 bytes. */
@@ -78,32 +103,16 @@ export function encodeState(state: unknown, where: string): Uint8Array {
   return new StateEncoder(state, where).next(Infinity) ?? NO_BYTES;
 }
 
-/** A container whose contents are being written, with the progress. */
-type OpenContainer =
-  | { readonly kind: 'array'; readonly array: readonly unknown[]; at: number }
-  | {
-      readonly kind: 'map';
-      readonly map: ReadonlyMap<unknown, unknown>;
-      readonly entries: Iterator<readonly [unknown, unknown]>;
-      position: number;
-    }
-  | {
-      readonly kind: 'set';
-      readonly set: ReadonlySet<unknown>;
-      readonly elements: Iterator<unknown>;
-      position: number;
-    }
-  | {
-      readonly kind: 'object';
-      readonly object: object;
-      readonly keys: readonly string[];
-      readonly integrity: number;
-      at: number;
-    };
+/** A container whose contents are being written, with the progress. The contents may come from its image. */
+type OpenContainer = { readonly container: Container; at: number } & (
+  | { readonly kind: 'array'; array: readonly unknown[] }
+  | { readonly kind: 'collection'; keys: Iterator<unknown>; values: Iterator<unknown> | undefined }
+  | { readonly kind: 'object'; object: object; readonly keys: readonly string[]; readonly integrity: number }
+);
 
 /**
- * Incremental form of {@link encodeState}. The state must not change between the first piece and the last.
- * The size of the pieces does not affect the bytes.
+ * Incremental form of {@link encodeState}. Between the first piece and the last, an object of the state may only
+ * change after {@link preserve}. Neither that nor the size of the pieces affects the bytes.
  */
 export class StateEncoder {
   readonly #root: unknown;
@@ -116,7 +125,8 @@ export class StateEncoder {
   #opened = 0;
   #progress: 'pending' | 'writing' | 'done' = 'pending';
   /** Objects numbered in traversal order. */
-  readonly #numbers = new Map<object, number>();
+  readonly #numbers = new ObjectNumbers();
+  readonly #images = new BeforeImages();
   readonly #keys = new Map<string, number>();
   /** Containers whose contents must be written, in order of their numbers. */
   readonly #containers: Container[] = [];
@@ -144,6 +154,24 @@ export class StateEncoder {
     this.#progress = this.#writeContents() ? 'done' : 'writing';
     if (this.#progress === 'done') this.#rejectSharedMemory();
     return this.#writer.finish();
+  }
+
+  /** Saves the current contents of an object that is about to change, unless they are written or saved. */
+  preserve(value: object): void {
+    if (this.#images.has(value) || this.#isWritten(value)) return;
+    this.#images.save(value);
+    const open = this.#open;
+    if (open?.container !== value) return;
+    if (open.kind === 'array') open.array = this.#images.getObject(open.array);
+    else if (open.kind === 'object') open.object = this.#images.getObject(value);
+    else Object.assign(open, iterateImage(this.#images.getCollection(value as Collection)!, open.at));
+  }
+
+  /** Containers are written in the order of their numbers. */
+  #isWritten(value: object): boolean {
+    const latest = this.#containers[this.#opened - 1];
+    if (!latest || value === latest) return latest !== undefined && this.#open === undefined;
+    return (this.#numbers.get(value) ?? Infinity) < this.#numbers.get(latest)!;
   }
 
   /** Returns true if everything is written, false if the piece is full. */
@@ -189,26 +217,33 @@ export class StateEncoder {
   #object(value: object, owner: Container | undefined, step: Step): void {
     const number = this.#numbers.get(value);
     if (number !== undefined) return void this.#writer.u8(TAG.reference).u32(number);
-    this.#numbers.set(value, this.#numbers.size);
+    this.#numbers.add(value);
     switch (Object.getPrototypeOf(value)) {
-      case Object.prototype:
-        return this.#container(TAG.object, value, getIntegrityLevel(value));
-      case null:
-        if (Array.isArray(value)) return this.#irregularContainer(value);
-        return this.#container(TAG.object, value, getIntegrityLevel(value) + NO_PROTOTYPE);
-      case Array.prototype:
-        if (!isDense(value)) return this.#irregularContainer(value);
-        return this.#container(TAG.array, value, getIntegrityLevel(value));
       case Map.prototype:
         return this.#container(TAG.map, value);
       case Set.prototype:
         return this.#container(TAG.set, value);
       case Date.prototype:
         this.#rejectProperties(value, owner, step);
-        return void this.#writer.u8(TAG.date).f64((value as Date).getTime());
+        return void this.#writer.u8(TAG.date).f64(this.#images.getObject(value as Date).getTime());
+      case Object.prototype:
+      case Array.prototype:
+      case null:
+        return this.#plain(value, this.#images.getObject(value));
       default:
-        return hasDataPrototype(value) ? this.#irregularContainer(value) : this.#memory(value, owner, step);
+        if (!hasDataPrototype(value)) return this.#memory(value, owner, step);
+        return this.#irregularContainer(value, this.#images.getObject(value));
     }
+  }
+
+  #plain(value: Container, image: object): void {
+    const prototype: unknown = Object.getPrototypeOf(image);
+    const integrity = getIntegrityLevel(image);
+    if (prototype === Object.prototype) this.#container(TAG.object, value, integrity);
+    else if (prototype === Array.prototype && isDense(image)) this.#container(TAG.array, value, integrity);
+    else if (prototype === null && !Array.isArray(image))
+      this.#container(TAG.object, value, integrity + NO_PROTOTYPE);
+    else this.#irregularContainer(value, image);
   }
 
   #container(tag: number, value: Container, integrity?: number): void {
@@ -217,24 +252,27 @@ export class StateEncoder {
     this.#containers.push(value);
   }
 
-  #irregularContainer(value: Container): void {
+  #irregularContainer(value: Container, image: object): void {
     this.#irregular.add(value);
-    this.#container(TAG.irregular, value, getIntegrityLevel(value) + (Array.isArray(value) ? IS_ARRAY : 0));
-  }
-
-  #beginIrregular(object: Container): OpenContainer {
-    const prototype: unknown = Object.getPrototypeOf(object);
-    this.#value(prototype === Array.prototype ? undefined : prototype, object, '__proto__');
-    if (Array.isArray(object)) this.#writer.u32(object.length);
-    return this.#beginObject(object);
+    this.#container(TAG.irregular, value, getIntegrityLevel(image) + (Array.isArray(image) ? IS_ARRAY : 0));
   }
 
   #begin(container: Container): OpenContainer {
-    if (this.#irregular.has(container)) return this.#beginIrregular(container);
-    if (Array.isArray(container)) return this.#beginArray(container);
-    if (container instanceof Map) return this.#beginMap(container as Map<unknown, unknown>);
-    if (container instanceof Set) return this.#beginSet(container as Set<unknown>);
-    return this.#beginObject(container);
+    const isIrregular = this.#irregular.has(container);
+    if (!isIrregular && (container instanceof Map || container instanceof Set))
+      return this.#beginCollection(container);
+    const image = this.#images.getObject(container);
+    if (isIrregular) return this.#beginIrregular(container, image);
+    if (!Array.isArray(image)) return this.#beginObject(container, image);
+    this.#writer.u32(image.length);
+    return { kind: 'array', container, at: 0, array: image };
+  }
+
+  #beginIrregular(container: Container, image: object): OpenContainer {
+    const prototype: unknown = Object.getPrototypeOf(image);
+    this.#value(prototype === Array.prototype ? undefined : prototype, container, '__proto__');
+    if (Array.isArray(image)) this.#writer.u32(image.length);
+    return this.#beginObject(container, image);
   }
 
   /** Returns true if all contents are written, false if the piece is full. */
@@ -242,10 +280,8 @@ export class StateEncoder {
     switch (open.kind) {
       case 'array':
         return this.#elements(open);
-      case 'map':
+      case 'collection':
         return this.#entries(open);
-      case 'set':
-        return this.#members(open);
       case 'object':
         return this.#properties(open);
       default:
@@ -253,78 +289,63 @@ export class StateEncoder {
     }
   }
 
-  #beginArray(array: readonly unknown[]): OpenContainer {
-    this.#writer.u32(array.length);
-    return { kind: 'array', array, at: 0 };
-  }
-
   #elements(open: OpenContainer & { readonly kind: 'array' }): boolean {
-    const { array } = open;
+    const { array, container } = open;
     for (; open.at < array.length; open.at++) {
       if (this.#isFull) return false;
-      this.#value(array[open.at], array, open.at);
+      this.#value(array[open.at], container, open.at);
     }
     return true;
   }
 
-  #beginMap(map: ReadonlyMap<unknown, unknown>): OpenContainer {
-    this.#rejectProperties(map, map, 0);
-    this.#writer.u32(map.size);
-    return { kind: 'map', map, entries: map.entries(), position: 0 };
+  #beginCollection(container: Collection): OpenContainer {
+    this.#rejectProperties(container, container, 0);
+    const image = this.#images.getCollection(container);
+    this.#writer.u32(image ? image.keys.length : container.size);
+    if (image) return { kind: 'collection', container, at: 0, ...iterateImage(image, 0) };
+    const values = container instanceof Map ? container.values() : undefined;
+    return { kind: 'collection', container, at: 0, keys: container.keys(), values };
   }
 
-  #entries(open: OpenContainer & { readonly kind: 'map' }): boolean {
-    const { entries, map } = open;
-    while (!this.#isFull) {
-      const next = entries.next();
-      if (next.done === true) return true;
-      const [key, value] = next.value;
-      this.#value(key, map, open.position++);
-      this.#value(value, map, open.position++);
+  #entries(open: OpenContainer & { readonly kind: 'collection' }): boolean {
+    const { container, keys, values } = open;
+    for (; !this.#isFull; open.at++) {
+      const key = keys.next();
+      if (key.done === true) return true;
+      this.#value(key.value, container, values ? 2 * open.at : open.at);
+      if (values) this.#value(values.next().value, container, 2 * open.at + 1);
     }
     return false;
   }
 
-  #beginSet(set: ReadonlySet<unknown>): OpenContainer {
-    this.#rejectProperties(set, set, 0);
-    this.#writer.u32(set.size);
-    return { kind: 'set', set, elements: set.values(), position: 0 };
-  }
-
-  #members(open: OpenContainer & { readonly kind: 'set' }): boolean {
-    const { elements, set } = open;
-    while (!this.#isFull) {
-      const next = elements.next();
-      if (next.done === true) return true;
-      this.#value(next.value, set, open.position++);
-    }
-    return false;
-  }
-
-  #beginObject(object: object): OpenContainer {
+  #beginObject(container: Container, object: object): OpenContainer {
     const [symbol] = Object.getOwnPropertySymbols(object);
     if (symbol)
-      this.#reject(object, String(symbol), 'has a symbol as its name, which cannot be stored: use a string');
+      this.#reject(
+        container,
+        String(symbol),
+        'has a symbol as its name, which cannot be stored: use a string',
+      );
     const keys = Object.keys(object);
     this.#writer.u32(keys.length);
-    return { kind: 'object', object, keys, integrity: getIntegrityLevel(object), at: 0 };
+    return { kind: 'object', container, at: 0, object, keys, integrity: getIntegrityLevel(object) };
   }
 
   #properties(open: OpenContainer & { readonly kind: 'object' }): boolean {
-    const { integrity, keys, object } = open;
+    const { container, integrity, keys, object } = open;
     for (; open.at < keys.length; open.at++) {
       if (this.#isFull) return false;
       const key = keys[open.at] ?? '';
       const property = Object.getOwnPropertyDescriptor(object, key);
       if (!property || !isOrdinary(property, integrity)) {
         this.#reject(
-          object,
+          container,
           key,
           'is an accessor or read-only, which cannot be restored: use an ordinary property',
         );
       }
       this.#key(key);
-      this.#value(property.value, object, key);
+      this.#value(property.value, container, key);
     }
     return true;
   }
@@ -347,20 +368,18 @@ export class StateEncoder {
         `holds an instance of ${getClassName(value)}, which cannot be stored: use plain data`,
       );
     }
-    const bytes = ArrayBuffer.isView(value)
-      ? new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
-      : new Uint8Array(value as ArrayBuffer);
-    const { buffer } = bytes;
+    const memory = this.#images.getMemory(value);
+    const { buffer, bytes } = memory;
     if (!(buffer instanceof ArrayBuffer) || ('resizable' in buffer && buffer.resizable === true)) {
       this.#reject(owner, step, 'holds shared or resizable memory, which cannot be stored');
     }
     if (bytes.length > MAX_BYTES)
       this.#reject(owner, step, 'holds 4 GiB of memory or more, which is above the limit');
-    this.#memories.note(buffer, bytes, { owner, step });
+    this.#memories.note(memory, { owner, step });
     this.#writer
       .u8(TAG.memory)
       .u8(code)
-      .bytes(normalizeNaN(value) ?? bytes);
+      .bytes(normalizeNaN(value, bytes) ?? bytes);
   }
 
   /**
@@ -388,13 +407,12 @@ export class StateEncoder {
   }
 }
 
-/**
- * Whether a value is an array without holes and extra properties. `Object.keys` lists the positions first.
- */
-function isDense(value: object): boolean {
-  if (!Array.isArray(value)) return false;
-  const keys = Object.keys(value);
-  return keys.length === value.length && (keys.length === 0 || keys.at(-1) === String(value.length - 1));
+/** Iterates over an image from a position on. */
+function iterateImage(
+  { keys, values }: CollectionImage,
+  from: number,
+): Pick<OpenContainer & { readonly kind: 'collection' }, 'keys' | 'values'> {
+  return { keys: keys.slice(from).values(), values: values?.slice(from).values() };
 }
 
 function getIntegrityLevel(value: object): number {

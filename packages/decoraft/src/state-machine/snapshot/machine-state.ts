@@ -1,17 +1,10 @@
-import {
-  ByteReader,
-  ByteWriter,
-  compareText,
-  concatBytes,
-  DecoraftError,
-  forbidContext,
-  getErrorMessageWithoutCode,
-} from '#base';
+import { compareText, concatBytes, DecoraftError, forbidContext, getErrorMessageWithoutCode } from '#base';
 import { isEvent } from '../event.js';
 import type { StateMachine } from '../machine.js';
-import { decodeState, StateDecoder } from './decoder.js';
-import { encodeState, StateEncoder } from './encoder.js';
-import { TAG } from './format.js';
+import { decodeState } from './decoder.js';
+import { encodeState } from './encoder.js';
+import { type DecodedPart, decodePart, PartDecoder } from './part-decoder.js';
+import { type ChunkIterator, type MachineStateSource, StateSource, StreamSource } from './state-source.js';
 
 /** The `@derived` fields of a machine. */
 export interface DerivedFields {
@@ -79,217 +72,8 @@ function isData(value: unknown): boolean {
   }
 }
 
-/** Work in pieces of a few milliseconds: other tasks can run in between. */
-export type Incremental<Result> = Generator<void, Result>;
-
 /** Yields to the event loop, so that other tasks can run. */
 export type YieldToEventLoop = () => Promise<void>;
-
-export function runToCompletion<Result>(work: Incremental<Result>): Result {
-  for (;;) {
-    const step = work.next();
-    if (step.done === true) return step.value;
-  }
-}
-
-export async function runIncrementally<Result>(
-  work: Incremental<Result>,
-  yieldToEventLoop: YieldToEventLoop,
-): Promise<Result> {
-  for (;;) {
-    const step = work.next();
-    if (step.done === true) return step.value;
-    await yieldToEventLoop();
-  }
-}
-
-/** How much of a state is encoded or decoded at once: a few milliseconds of work. */
-const PIECE_BYTES = 64 * 1024;
-
-/**
- * Encodes one machine's state while it is read. All bytes show the state at the moment when the source was
- * created, provided that {@link settle} is called before the machine changes.
- */
-export interface MachineStateSource {
-  /**
-   * Returns the next piece; `undefined` at the end. A promise only if the machine streams asynchronously.
-   *
-   * @throws DecoraftError `InvalidArgument` naming a value that is not data, `Internal` if the machine's own
-   *   code throws.
-   */
-  next(): Uint8Array | undefined | Promise<Uint8Array | undefined>;
-  /** Encodes the rest at once, so that the machine may change. Errors are thrown by {@link next}. */
-  settle(): void;
-  /** Encodes one more piece. Returns true if nothing is left. */
-  settleSome(): boolean;
-  /** Stops early. */
-  close(): void;
-}
-
-/** A state that is already encoded. */
-export class BytesSource implements MachineStateSource {
-  #bytes: Uint8Array | undefined;
-
-  constructor(bytes: Uint8Array) {
-    this.#bytes = bytes;
-  }
-
-  next(): Uint8Array | undefined {
-    const bytes = this.#bytes;
-    this.#bytes = undefined;
-    return bytes;
-  }
-
-  settle(): void {
-    // The bytes never change.
-  }
-
-  settleSome(): boolean {
-    return true;
-  }
-
-  close(): void {
-    this.#bytes = undefined;
-  }
-}
-
-/** Encodes a state piece by piece while it does not change, and the rest before it does. */
-class StateSource implements MachineStateSource {
-  #encoder: StateEncoder | undefined;
-  /** Pieces encoded in advance. The last one may throw the error that ended the encoding. */
-  #ahead: (() => Uint8Array | undefined)[] = [];
-
-  constructor(state: unknown, where: string) {
-    this.#encoder = new StateEncoder(state, where);
-  }
-
-  next(): Uint8Array | undefined {
-    const ahead = this.#ahead.shift();
-    return ahead ? ahead() : this.#encoder?.next(PIECE_BYTES);
-  }
-
-  settle(): void {
-    this.#encodeAhead(Infinity);
-    this.#encoder = undefined;
-  }
-
-  settleSome(): boolean {
-    this.#encodeAhead(PIECE_BYTES);
-    return this.#encoder === undefined;
-  }
-
-  /** Encodes a piece in advance. */
-  #encodeAhead(limit: number): void {
-    try {
-      const piece = this.#encoder?.next(limit);
-      if (piece) this.#ahead.push(() => piece);
-      else this.#encoder = undefined;
-    } catch (thrown) {
-      this.#encoder = undefined;
-      this.#ahead.push(() => {
-        throw thrown;
-      });
-    }
-  }
-
-  close(): void {
-    this.#encoder = undefined;
-    this.#ahead = [];
-  }
-}
-
-type Chunk = IteratorResult<unknown, unknown>;
-type ChunkIterator = Iterator<unknown> | AsyncIterator<unknown>;
-
-/**
- * Streams the chunks of a machine's own generator. The first chunk is requested immediately, so that the code
- * before the first `yield` runs at the moment of the snapshot.
- */
-class StreamSource implements MachineStateSource {
-  readonly #name: string;
-  readonly #chunks: ChunkIterator;
-  #first: { readonly chunk: Uint8Array | undefined | Promise<Uint8Array | undefined> } | undefined;
-  #isFirst = true;
-  #hasEnded = false;
-
-  /**
-   * @param name The name of the machine.
-   * @throws DecoraftError See {@link next}, for errors in the first chunk.
-   */
-  constructor(chunks: ChunkIterator, name: string) {
-    this.#name = name;
-    this.#chunks = chunks;
-    const chunk = this.#requestChunk();
-    // If this rejects, next() reports it.
-    if (chunk instanceof Promise) chunk.catch(() => undefined);
-    this.#first = { chunk };
-  }
-
-  next(): Uint8Array | undefined | Promise<Uint8Array | undefined> {
-    const first = this.#first;
-    this.#first = undefined;
-    return first ? first.chunk : this.#requestChunk();
-  }
-
-  settle(): void {
-    // A generator must take a stable view itself.
-  }
-
-  settleSome(): boolean {
-    return true;
-  }
-
-  close(): void {
-    if (this.#hasEnded) return;
-    this.#hasEnded = true;
-    try {
-      const closing: unknown = this.#chunks.return?.();
-      if (closing instanceof Promise) closing.catch(() => undefined);
-    } catch {
-      // Closing it anyway.
-    }
-  }
-
-  #requestChunk(): Uint8Array | undefined | Promise<Uint8Array | undefined> {
-    if (this.#hasEnded) return undefined;
-    try {
-      const chunk = this.#chunks.next() as Chunk | Promise<Chunk>;
-      return chunk instanceof Promise ? this.#encodeLater(chunk) : this.#encode(chunk);
-    } catch (cause) {
-      return this.#fail(cause);
-    }
-  }
-
-  async #encodeLater(chunk: Promise<Chunk>): Promise<Uint8Array | undefined> {
-    try {
-      return this.#encode(await chunk);
-    } catch (cause) {
-      return this.#fail(cause);
-    }
-  }
-
-  #encode({ done, value }: Chunk): Uint8Array | undefined {
-    const writer = new ByteWriter(64);
-    const isFirst = this.#isFirst;
-    this.#isFirst = false;
-    if (isFirst) writer.u8(TAG.stream);
-    if (done === true) {
-      this.#hasEnded = true;
-      return isFirst ? writer.finish() : undefined;
-    }
-    return writer.bytes(encodeState(value, `${this.#name}.snapshot()`)).finish();
-  }
-
-  #fail(cause: unknown): never {
-    this.close();
-    if (cause instanceof DecoraftError) throw cause;
-    throw new DecoraftError(
-      'Internal',
-      `${this.#name}.snapshot() threw: ${getErrorMessageWithoutCode(cause)}`,
-      { cause },
-    );
-  }
-}
 
 /** A machine with the information needed to encode its state. */
 export interface NamedMachine {
@@ -302,17 +86,21 @@ export interface NamedMachine {
 /**
  * Opens the current state of a machine: the result of its `snapshot()`, or its fields.
  *
+ * @param findShallow See `StateSource`.
  * @throws DecoraftError `InvalidArgument` naming a field that is not data; `Internal` if the machine's
  *   `snapshot()` throws. Errors found only while encoding are thrown by the source.
  */
-export function openMachineState(machine: NamedMachine): MachineStateSource {
+export function openMachineState(
+  machine: NamedMachine,
+  findShallow?: () => Iterable<object>,
+): MachineStateSource {
   const { name, instance } = machine;
-  if (!instance.snapshot) return new StateSource(getFields(machine), name);
+  if (!instance.snapshot) return new StateSource(getFields(machine), name, findShallow);
   const given = runHook(name, 'snapshot', () => instance.snapshot?.());
   assertNotPromise(name, 'snapshot', given);
   return isChunkIterator(given)
     ? new StreamSource(given, name)
-    : new StateSource(given, `${name}.snapshot()`);
+    : new StateSource(given, `${name}.snapshot()`, findShallow);
 }
 
 /** Recognises the result of a generator, even if a compiler has rewritten it. Data has no `next` method. */
@@ -346,58 +134,19 @@ async function encodeRest(
   return concatBytes(pieces);
 }
 
-/** A decoded machine state, not installed yet. */
-export type DecodedPart =
-  | { readonly kind: 'state'; readonly state: unknown }
-  | { readonly kind: 'stream'; readonly chunks: readonly unknown[] };
-
 /**
  * Decodes and validates a machine's state without changing the machine.
  *
  * @throws DecoraftError `Corrupted` naming the machine.
  */
-export function* decodeMachineState(
+export function decodeMachineState(
   { name, instance }: NamedMachine,
-  part: Uint8Array,
-): Incremental<DecodedPart> {
-  const decoded = yield* decodePart(part, `machine ${name}`);
+  part: PartDecoder | Uint8Array,
+): DecodedPart {
+  const owner = `machine ${name}`;
+  const decoded = part instanceof PartDecoder ? part.end(owner) : decodePart(part, owner);
   if (!instance.restore) checkFields(name, instance, decoded);
   return decoded;
-}
-
-/**
- * Decodes a state.
- *
- * @param owner The owner of the state, for the error message.
- * @param isCheckOnly See `StateDecoder`.
- * @throws DecoraftError `Corrupted`
- */
-export function* decodePart(part: Uint8Array, owner: string, isCheckOnly = false): Incremental<DecodedPart> {
-  try {
-    if (part[0] === TAG.stream) return { kind: 'stream', chunks: yield* decodeChunks(part, isCheckOnly) };
-    return { kind: 'state', state: yield* decodeInPieces(part, isCheckOnly) };
-  } catch (cause) {
-    throw new DecoraftError('Corrupted', `the state of ${owner}: ${getErrorMessageWithoutCode(cause)}`, {
-      cause,
-    });
-  }
-}
-
-function* decodeInPieces(bytes: Uint8Array, isCheckOnly: boolean): Incremental<unknown> {
-  const decoder = new StateDecoder(bytes, isCheckOnly);
-  while (!decoder.read(PIECE_BYTES)) yield;
-  return decoder.state;
-}
-
-function* decodeChunks(part: Uint8Array, isCheckOnly: boolean): Incremental<readonly unknown[]> {
-  const reader = new ByteReader(part);
-  reader.u8();
-  const chunks: unknown[] = [];
-  while (reader.remaining > 0) {
-    chunks.push(yield* decodeInPieces(reader.bytes(), isCheckOnly));
-    yield;
-  }
-  return chunks;
 }
 
 /**
@@ -433,7 +182,7 @@ export function restoreMachineState(
  * @throws DecoraftError `Internal` if the machine's own code fails.
  */
 export function resetMachineState(machine: NamedMachine, state: Uint8Array): void {
-  const part = runToCompletion(decodeMachineState(machine, state));
+  const part = decodeMachineState(machine, state);
   assertNotPromise(machine.name, 'restore', restoreMachineState(machine, part));
   callRestoredHook(machine);
 }

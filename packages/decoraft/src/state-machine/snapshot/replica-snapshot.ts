@@ -285,12 +285,6 @@ function readTimer(reader: ByteReader, machine: MachineId): Timer {
   return { machine, id, dueMs, operation: reader.u32() as OperationId, args: reader.bytes().slice() };
 }
 
-/** The state of one machine. */
-export interface MachinePart {
-  readonly machine: MachineId;
-  readonly state: Uint8Array;
-}
-
 /** A group's replicated state outside of machines, at one log index (§7). */
 export interface ReplicaSnapshotHeader {
   /** The log index of the last applied entry. */
@@ -308,12 +302,6 @@ export interface ReplicaSnapshotHeader {
   readonly activated?: readonly MachineDefinition[];
   /** Whether an operator holds upgrades; false by default. */
   readonly isHeld?: boolean;
-}
-
-/** The replicated state of a group at one log index. */
-export interface ReplicaSnapshot extends ReplicaSnapshotHeader {
-  /** Sorted by machine ID, since nodes may register machines in any order. */
-  readonly parts: readonly MachinePart[];
 }
 
 /** Flags in the byte before the limits. */

@@ -1,13 +1,8 @@
 import { DecoraftError, getErrorMessageWithoutCode, Hasher128 } from '#base';
 import { type MachineHash, type MachineId, MASTER_MACHINE } from '#protocol';
+import type { AccessObserver } from '../object-graph.js';
 import type { RegisteredMachine } from '../registration.js';
-import {
-  decodePart,
-  type MachineStateSource,
-  openMachineState,
-  runIncrementally,
-  type YieldToEventLoop,
-} from './machine-state.js';
+import { openMachineState, type YieldToEventLoop } from './machine-state.js';
 import {
   BlockWriter,
   CHUNK_BYTES,
@@ -17,6 +12,7 @@ import {
   partHead,
   SnapshotReader,
 } from './snapshot-stream.js';
+import type { MachineStateSource } from './state-source.js';
 
 /** The state of one machine in a view. */
 export interface PartView {
@@ -43,7 +39,7 @@ type Step =
 
 /**
  * The whole state of a replica at one log index, readable while later entries are applied. Can be read only
- * once. Close it unless you read it to its end: until then, commands pay for encoding the unread rest.
+ * once. Close it unless you read it to its end: until then, commands copy what they change.
  *
  * Each pull encodes at most one chunk, a few milliseconds of work. The reader must let other tasks run
  * between pulls: waiting for disk or network does that, awaiting a settled promise does not.
@@ -167,22 +163,18 @@ export class ReplicaView {
 
 /**
  * Passes the chunks of a view on, and ends only after it has read them as a restore would. The machines' own
- * `restore()` methods do not run. Keeps the bytes in memory until then, but no second copy of the state.
+ * `restore()` methods do not run. Keeps neither the bytes nor a second copy of the state.
  *
  * @throws DecoraftError `Internal` if the snapshot could not be restored.
  */
-export async function* verifySnapshot(
-  chunks: AsyncIterable<Uint8Array>,
-  yieldToEventLoop: YieldToEventLoop,
-): AsyncGenerator<Uint8Array> {
+export async function* verifySnapshot(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
-    const reader = new SnapshotReader();
+    const reader = new SnapshotReader(() => 'check');
     for await (const chunk of chunks) {
       reader.push(chunk);
       yield chunk;
     }
-    for (const { machine, state } of reader.end().parts)
-      await runIncrementally(decodePart(state, `the machine with ID ${machine}`, true), yieldToEventLoop);
+    for (const { decoder, machine } of reader.end().parts) decoder.end(`the machine with ID ${machine}`);
   } catch (cause) {
     if (DecoraftError.from(cause).code !== 'Corrupted') throw cause;
     const message = `discarded a snapshot that would not restore: ${getErrorMessageWithoutCode(cause)}; report this bug`;
@@ -195,43 +187,74 @@ function createAsyncError(): DecoraftError {
   return new DecoraftError('Unimplemented', message);
 }
 
-/**
- * Open views of machine states. Each must be settled before the machine's next command, so that it shows the
- * state from before.
- */
+/** Keeps the open views of one machine unchanged while a transaction runs. */
+export interface CopyOnWrite extends AccessObserver {
+  /** Must be called before changes that the observer does not see. */
+  settle(): void;
+}
+
+interface OpenView extends PartView {
+  /** Whether the undo log sees the changes of the machine's commands. */
+  readonly isObserved: boolean;
+}
+
+/** Open views of machine states. Each must keep showing the state from before the machine's next command. */
 export class MachineViews {
-  /** Almost always empty. */
-  readonly #views = new Set<PartView>();
+  /** Almost always empty. A view is removed when it is settled. */
+  readonly #views = new Set<OpenView>();
 
   /** @throws DecoraftError See {@link openMachineState}. */
   open(machine: RegisteredMachine): PartView {
-    const source = openMachineState(machine);
-    const view: PartView = {
+    const { hasPrivateFields, instance, isTransactional } = machine;
+    const isObserved = isTransactional && !hasPrivateFields;
+    const source = openMachineState(
+      machine,
+      isObserved ? undefined : instance.shallowCollections?.bind(instance),
+    );
+    const view: OpenView = {
       machine: machine.id,
       source,
+      isObserved,
       close: () => {
         source.close();
         this.#views.delete(view);
       },
     };
-    this.#views.add(view);
+    if (source.settle) this.#views.add(view);
     return view;
   }
 
-  /** Encodes the unread rest of a machine's views. Call it before the machine changes. */
+  /** Whether a command would have to wait for {@link settleSome}. */
+  get needsSettling(): boolean {
+    for (const { isObserved } of this.#views) if (!isObserved) return true;
+    return false;
+  }
+
+  /** Call it before each command. Returns the observer for its transaction, if the machine has open views. */
+  prepareChange(machine: MachineId): CopyOnWrite | undefined {
+    if (this.#views.size === 0) return undefined;
+    const views = [...this.#views].filter((view) => view.machine === machine);
+    if (!views[0]?.isObserved) return void this.settle(machine);
+    const preserve = (value: object): void => {
+      for (const { source } of views) source.preserve?.(value);
+    };
+    return { read() {}, write: preserve, expose: preserve, settle: () => this.settle(machine) };
+  }
+
+  /** Makes the views of a machine independent of it, so that it may change in any way. */
   settle(machine: MachineId): void {
-    if (this.#views.size === 0) return;
     for (const view of this.#views) {
       if (view.machine !== machine) continue;
-      view.source.settle();
+      view.source.settle?.();
       this.#views.delete(view);
     }
   }
 
-  /** Encodes the next piece of an unread view. Returns true if nothing is left. */
+  /** Does a piece of the work that the next commands would have to do. Returns true if nothing is left. */
   settleSome(): boolean {
     for (const view of this.#views) {
-      if (!view.source.settleSome()) return false;
+      if (view.isObserved) continue;
+      if (view.source.settleSome?.() === false) return false;
       this.#views.delete(view);
     }
     return true;

@@ -1,9 +1,9 @@
 import { ByteReader, ByteWriter, concatBytes, DecoraftError } from '#base';
 import type { MachineId } from '#protocol';
 import { toEnded } from '../sessions.js';
-import { decodeHead, encodeHead, type MachinePart, type ReplicaSnapshot } from './replica-snapshot.js';
+import { PartDecoder } from './part-decoder.js';
+import { decodeHead, encodeHead, type ReplicaSnapshotHeader } from './replica-snapshot.js';
 
-/** Joins arrays into a new one. */
 /**
  * The snapshot format. Format 4 is a stream: the format byte, the head with its length, then the state of
  * every machine, sorted by ID. Each machine starts with the byte 1, its ID and blocks with a length each; a
@@ -93,15 +93,33 @@ export class BlockWriter {
 
 const asBlock = (bytes: Uint8Array): Uint8Array => new ByteWriter(bytes.length + 4).bytes(bytes).finish();
 
-/** Reads a snapshot from its chunks, however they are split. */
+/** The state of one machine in a snapshot that was read. */
+export interface MachinePart {
+  readonly machine: MachineId;
+  readonly decoder: PartDecoder;
+  /** The encoded state. Only kept for machines that are not restored. */
+  readonly blocks: readonly Uint8Array[];
+}
+
+/** The replicated state of a group at one log index. */
+export interface ReplicaSnapshot extends ReplicaSnapshotHeader {
+  /** Sorted by machine ID, since nodes may register machines in any order. */
+  readonly parts: readonly MachinePart[];
+}
+
+/** What to do with the state of a machine: decode it, check it, or check it and keep its bytes. */
+type SelectUse = (machine: MachineId) => 'decode' | 'check' | 'keep';
+
+/** Reads a snapshot from its chunks, however they are split. Decodes states while they arrive. */
 export class SnapshotReader {
-  readonly #parser = parse();
+  readonly #parser: Parser<ReplicaSnapshot>;
   #step: IteratorResult<number, ReplicaSnapshot>;
   /** Bytes that are not parsed yet. */
   #pending: Uint8Array[] = [];
   #pendingBytes = 0;
 
-  constructor() {
+  constructor(selectUse: SelectUse) {
+    this.#parser = parse(selectUse);
     this.#step = this.#parser.next();
   }
 
@@ -151,7 +169,7 @@ export function decodeSnapshotHead(beginning: Uint8Array): ReturnType<typeof dec
 type Parser<Result> = Generator<number, Result, Uint8Array>;
 
 /** Each `yield` requests a number of bytes and returns them. */
-function* parse(): Parser<ReplicaSnapshot> {
+function* parse(selectUse: SelectUse): Parser<ReplicaSnapshot> {
   checkFormat(yield* byte());
   const head = decodeHead(yield* sized());
   const parts: MachinePart[] = [];
@@ -159,7 +177,7 @@ function* parse(): Parser<ReplicaSnapshot> {
     if (tag !== PART) throw corrupted(`unexpected byte ${tag} before a machine`);
     const machine = new ByteReader(yield 4).u32() as MachineId;
     if (machine <= (parts.at(-1)?.machine ?? -1)) throw corrupted(`machine ${machine} is out of order`);
-    parts.push({ machine, state: yield* blocks() });
+    parts.push(yield* part(machine, selectUse(machine)));
   }
   return { ...head, parts };
 }
@@ -172,12 +190,14 @@ function* sized(): Parser<Uint8Array> {
   return yield new ByteReader(yield 4).u32();
 }
 
-function* blocks(): Parser<Uint8Array> {
-  const blocksOfPart: Uint8Array[] = [];
+function* part(machine: MachineId, use: ReturnType<SelectUse>): Parser<MachinePart> {
+  const decoder = new PartDecoder(use !== 'decode');
+  const blocks: Uint8Array[] = [];
   for (let block = yield* sized(); block.length > 0; block = yield* sized()) {
-    blocksOfPart.push(block);
+    decoder.push(block);
+    if (use === 'keep') blocks.push(block);
   }
-  return concatBytes(blocksOfPart);
+  return { machine, decoder, blocks };
 }
 
 function checkFormat(format: number): void {
