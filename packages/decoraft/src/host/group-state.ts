@@ -268,7 +268,7 @@ export class GroupStateView {
   async *chunks(yieldToEventLoop: YieldToEventLoop): AsyncGenerator<Uint8Array> {
     try {
       yield encodeNodeSnapshotHeader(this.#members);
-      for await (const chunk of verifySnapshot(this.#replica.chunks())) {
+      for await (const chunk of verifySnapshot(this.#replica.chunks(yieldToEventLoop))) {
         yield chunk;
         await yieldToEventLoop();
       }

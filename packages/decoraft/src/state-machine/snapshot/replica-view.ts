@@ -12,7 +12,7 @@ import {
   partHead,
   SnapshotReader,
 } from './snapshot-stream.js';
-import type { MachineStateSource } from './state-source.js';
+import { type MachineStateSource, PIECE_BYTES } from './state-source.js';
 
 /** The state of one machine in a view. */
 export interface PartView {
@@ -35,14 +35,12 @@ export interface ReplicaViewOptions {
 
 type Step =
   | { readonly kind: 'chunk'; readonly chunk: Uint8Array }
+  | { readonly kind: 'pause' }
   | { readonly kind: 'wait'; readonly bytes: Promise<Uint8Array | undefined> };
 
 /**
  * The whole state of a replica at one log index, readable while later entries are applied. Can be read only
  * once. Close it unless you read it to its end: until then, commands copy what they change.
- *
- * Each pull encodes at most one chunk, a few milliseconds of work. The reader must let other tasks run
- * between pulls: waiting for disk or network does that, awaiting a settled promise does not.
  */
 export class ReplicaView {
   /** The log index of the last entry included. */
@@ -63,10 +61,11 @@ export class ReplicaView {
    * The snapshot in chunks of 256 KiB, the last one shorter, each with its own memory. Equal on all replicas
    * that have applied the same log and host the same machines. Leaving the loop early closes the view.
    *
+   * @param yieldToEventLoop Awaited after every few milliseconds of work, so that other tasks can run.
    * @throws DecoraftError `InvalidArgument` naming machine and field if a value is not data; `Internal` if a
    *   machine's `snapshot()` throws. The replica is unchanged and can continue.
    */
-  async *chunks(): AsyncGenerator<Uint8Array, void> {
+  async *chunks(yieldToEventLoop?: YieldToEventLoop): AsyncGenerator<Uint8Array, void> {
     try {
       let arrived: Uint8Array | undefined;
       for (;;) {
@@ -74,6 +73,7 @@ export class ReplicaView {
         arrived = undefined;
         if (step.done === true) return;
         if (step.value.kind === 'chunk') yield step.value.chunk;
+        else if (step.value.kind === 'pause') await yieldToEventLoop?.();
         else arrived = await step.value.bytes;
       }
     } finally {
@@ -90,7 +90,7 @@ export class ReplicaView {
     try {
       for (let step = this.#steps.next(); step.done !== true; step = this.#steps.next()) {
         if (step.value.kind === 'wait') throw createAsyncError();
-        yield step.value.chunk;
+        if (step.value.kind === 'chunk') yield step.value.chunk;
       }
     } finally {
       this.close();
@@ -101,11 +101,11 @@ export class ReplicaView {
    * Returns a hash of every machine's state and, under `MASTER_MACHINE`, of all other state: equal on equal
    * replicas. Reads the unread rest of the view.
    *
-   * @param yieldToEventLoop Awaited after every chunk, so that other tasks can run.
+   * @param yieldToEventLoop See {@link chunks}.
    * @throws DecoraftError See {@link chunks}; `InvalidArgument` if the view was closed before its end.
    */
   async hashes(yieldToEventLoop: YieldToEventLoop): Promise<readonly MachineHash[]> {
-    for await (const _ of this.chunks()) await yieldToEventLoop();
+    for await (const _ of this.chunks(yieldToEventLoop)) await yieldToEventLoop();
     return this.#getHashes();
   }
 
@@ -136,6 +136,7 @@ export class ReplicaView {
   *#read(head: Uint8Array, comparedHead: Uint8Array): Generator<Step, void, Uint8Array | undefined> {
     const chunks = new FixedSizeChunker(CHUNK_BYTES);
     chunks.add(headBytes(head));
+    let unpausedBytes = 0;
     for (const { close, machine, source } of this.#parts) {
       const [blocks, hasher] = [new BlockWriter(), new Hasher128()];
       chunks.add(partHead(machine));
@@ -146,6 +147,10 @@ export class ReplicaView {
         hasher.update(bytes);
         for (const block of blocks.add(bytes)) chunks.add(block);
         for (let chunk = chunks.full(); chunk; chunk = chunks.full()) yield { kind: 'chunk', chunk };
+        unpausedBytes += bytes.length;
+        if (unpausedBytes < PIECE_BYTES) continue;
+        unpausedBytes = 0;
+        yield { kind: 'pause' };
       }
       for (const block of blocks.end()) chunks.add(block);
       this.#hashes.push({ machine, hash: hasher.digest() });

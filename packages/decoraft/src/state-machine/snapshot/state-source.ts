@@ -4,7 +4,7 @@ import { encodeState, StateEncoder } from './encoder.js';
 import { TAG } from './format.js';
 
 /** How much of a state is encoded or decoded at once: a few milliseconds of work. */
-export const PIECE_BYTES = 64 * 1024;
+export const PIECE_BYTES = 32 * 1024;
 /** How many values are visited at once to preserve a state. */
 const PIECE_VALUES = 20_000;
 
