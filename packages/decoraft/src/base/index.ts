@@ -94,3 +94,9 @@ export * from './errors.js';
 export * from './events.js';
 export * from './values.js';
 export * as is from './option-types.js';
+export {
+  compareBytes,
+  createMemoryTable,
+  type CreateScratchTable,
+  type ScratchTable,
+} from './scratch-table.js';

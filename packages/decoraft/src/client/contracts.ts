@@ -15,6 +15,7 @@ import {
   prependContractHash,
   type SchemaDifference,
   type ServiceMethod,
+  toEntityTable,
 } from '#protocol';
 import { encodeValue } from '#rpc';
 
@@ -41,23 +42,31 @@ export interface ClientOperation {
 }
 
 const operationsByTable = new Map<string, Map<string, ClientOperation>>();
+const entityOperationsByTable: typeof operationsByTable = new Map();
 
 /**
  * Finds an operation by its name. Its encoder is composed, and its contract hashed, when it is first called.
  *
  * @param table The text of the generated table.
+ * @param isEntity Whether to return the operation of entities, which takes their key first.
  */
-export function getClientOperation(table: string | undefined, name: string): ClientOperation {
+export function getClientOperation(
+  table: string | undefined,
+  name: string,
+  isEntity = false,
+): ClientOperation {
   if (table === undefined) return { id: stableHash(name), contract: undefined, encode: undefined };
-  let operations = operationsByTable.get(table);
-  if (!operations) operationsByTable.set(table, (operations = new Map()));
+  const byTable = isEntity ? entityOperationsByTable : operationsByTable;
+  let operations = byTable.get(table);
+  if (!operations) byTable.set(table, (operations = new Map()));
   let operation = operations.get(name);
-  if (!operation) operations.set(name, (operation = createClientOperation(table, name)));
+  if (!operation) operations.set(name, (operation = createClientOperation(table, name, isEntity)));
   return operation;
 }
 
-function createClientOperation(text: string, name: string): ClientOperation {
-  const table = parseTable(text);
+function createClientOperation(text: string, name: string, isEntity: boolean): ClientOperation {
+  const parsed = parseTable(text);
+  const table = isEntity && !('service' in parsed) ? toEntityTable(parsed) : parsed;
   const { types } = table;
   const operations: readonly (Operation | ServiceMethod)[] =
     'service' in table ? table.methods : table.operations;

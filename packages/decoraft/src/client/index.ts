@@ -28,6 +28,7 @@ export {
 export { Cluster, type ClusterEvents, type ClusterInfo, ClusterNode, type MemberInfo } from './cluster.js';
 export { connect, type ConnectOptions } from './connect.js';
 export type { ConnectionStatus, StatusChange } from './connection-status.js';
+export type { EntityClients } from './entity-clients.js';
 export { ResumingWatcher, type WatchedEvents, type WatchedState } from './follow-state.js';
 export type { MachineCall } from './group-call.js';
 export type { InFlightLimits } from './in-flight-window.js';

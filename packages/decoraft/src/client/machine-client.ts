@@ -1,7 +1,8 @@
 import { DecoraftError } from '#base';
-import { type Consistency, getStrongerConsistency, isConsistency, parseTable } from '#protocol';
+import { type Consistency, getStrongerConsistency, isConsistency, LIST_KEYS, parseTable } from '#protocol';
 import type { Cluster } from './cluster.js';
 import { getClientOperation } from './contracts.js';
+import { EntityClients } from './entity-clients.js';
 import { checkMachineName } from './group-call.js';
 import type { LiveQuery } from './live-query.js';
 import type { CallOptions } from './options.js';
@@ -52,6 +53,8 @@ export abstract class MachineClient {
   protected readonly cluster: Cluster;
   protected readonly machineName: string;
   protected readonly options: CallOptions;
+  /** The arguments before those of each call: the key of an entity. `undefined` for a single machine. */
+  #leading: readonly string[] | undefined;
   #live: object | undefined;
 
   /**
@@ -78,12 +81,43 @@ export abstract class MachineClient {
   }
 
   /**
+   * Returns the clients of a class that the nodes host with `entities(…)`. The parameters are those of the
+   * constructor.
+   *
+   * @example
+   * ```ts
+   * const rooms = RoomClient.entities(cluster, 'rooms');
+   * await rooms.get('lobby').post('hello');
+   * ```
+   */
+  static entities<Client extends MachineClient>(
+    this: new (cluster: Cluster, machineName: string, options?: CallOptions) => Client,
+    cluster: Cluster,
+    machineName: string,
+    options?: CallOptions,
+  ): EntityClients<Client> {
+    const create = (leading: readonly string[]): Client => {
+      const client = new this(cluster, machineName, options);
+      client.#leading = leading;
+      return client;
+    };
+    const all = create([]);
+    return new EntityClients({
+      machine: machineName,
+      createClient: (key) => create([key]),
+      listKeys: (prefix, after) => all.query(LIST_KEYS.name, [prefix, after]),
+    });
+  }
+
+  /**
    * Returns the same client with different call options. Omitted options are unchanged. A subclass whose
    * constructor has other parameters must override this method.
    */
   with(options: CallOptions): this {
     const Client = this.constructor as new (...args: ConstructorParameters<typeof MachineClient>) => this;
-    return new Client(this.cluster, this.machineName, { ...this.options, ...options });
+    const client = new Client(this.cluster, this.machineName, { ...this.options, ...options });
+    client.#leading = this.#leading;
+    return client;
   }
 
   protected command<Result>(name: string, args: readonly unknown[]): Promise<Result> {
@@ -131,9 +165,10 @@ export abstract class MachineClient {
     return this.cluster.listen(call, this.options, listener as (value: unknown) => void);
   }
 
-  #call(name: string, args: readonly unknown[]) {
+  #call(name: string, given: readonly unknown[]) {
+    const args = this.#leading ? [...this.#leading, ...given] : given;
     const { table } = this.constructor as typeof MachineClient;
-    const { id, contract, encode } = getClientOperation(table, name);
+    const { id, contract, encode } = getClientOperation(table, name, this.#leading !== undefined);
     return { machine: this.machineName, operation: id, name, args, contract, encode };
   }
 }

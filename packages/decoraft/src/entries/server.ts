@@ -3,3 +3,4 @@
  */
 export { DecoraftError, type ErrorCode, NEXT_STEP, type NextStep } from '#base';
 export * from '#server';
+export { entities, type Entities, type EntityOptions } from '#state-machine';

@@ -2,6 +2,7 @@ import { DecoraftError, getErrorMessage, type Logger, ThrottledLogger } from '#b
 import type {
   DivergenceFound,
   Effect,
+  EntityMigrationFailed,
   MachineUpgraded,
   MigrationFailed,
   SessionEndFailed,
@@ -11,6 +12,12 @@ import type { DivergenceChecker } from './divergence.js';
 import type { RaftNodeOptions } from './node-options.js';
 import type { NodeView } from './node-view.js';
 import type { SnapshotScheduler } from './snapshots.js';
+
+const FAILURES = {
+  'timer-failed': "a timer's command failed",
+  'session-end-failed': 'a machine failed as a session ended',
+  'entity-migration-failed': 'an entity could not be migrated',
+} as const;
 
 export interface EffectHandlerParts {
   readonly node: Pick<NodeView, 'isLeader'>;
@@ -41,7 +48,12 @@ export class EffectHandler {
     for (const effect of effects) {
       if (effect.kind === 'state-check-due')
         this.#parts.checker.due(effect, (view) => this.#parts.snapshots.adopt(view));
-      if (effect.kind === 'timer-failed' || effect.kind === 'session-end-failed') this.#logFailure(effect);
+      if (
+        effect.kind === 'timer-failed' ||
+        effect.kind === 'session-end-failed' ||
+        effect.kind === 'entity-migration-failed'
+      )
+        this.#logFailure(effect);
       if (effect.kind === 'machine-agreed' || effect.kind === 'migration-failed')
         this.#reportVersionChange(effect);
     }
@@ -56,12 +68,14 @@ export class EffectHandler {
    * Logs the failure of a command without a caller. It is the same on every server, so only the leader logs
    * it.
    */
-  #logFailure({ code, index, machine, message, ...of }: TimerFailed | SessionEndFailed): void {
-    if (!this.#parts.node.isLeader) return;
-    const what =
-      of.kind === 'timer-failed' ? "a timer's command failed" : 'a machine failed as a session ended';
-    const which = of.kind === 'timer-failed' ? { timer: of.timer } : { session: of.session };
-    this.#failureLogger.log('warn', `${what}: ${code}: ${message}`, { machine, ...which, index });
+  #logFailure({
+    code,
+    kind,
+    message,
+    ...details
+  }: TimerFailed | SessionEndFailed | EntityMigrationFailed): void {
+    if (this.#parts.node.isLeader)
+      this.#failureLogger.log('warn', `${FAILURES[kind]}: ${code}: ${message}`, details);
   }
 
   /** Called on every server, because each has either switched or not. */

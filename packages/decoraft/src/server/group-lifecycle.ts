@@ -2,6 +2,8 @@ import {
   afterEventLoopTurn,
   createChildLogger,
   createDeferred,
+  createMemoryTable,
+  type CreateScratchTable,
   DecoraftError,
   emitSafely,
   type EventEmitter,
@@ -88,6 +90,9 @@ export interface NodeLocation {
   readonly peers: ConfiguredPeers | undefined;
 }
 
+const LARGE_ENTITY =
+  'an entity is larger than 1 MB, so waking it delays other commands; divide its data among several keys';
+
 /**
  * One node of one group, from construction to close. Decides when it starts and stops, and how it answers
  * afterwards.
@@ -100,6 +105,8 @@ export class GroupLifecycle implements GroupHost {
     { encode: encodeValue, decode: decodeValue },
     {
       getExternalHashes: () => this.#group.getExternalHashes(),
+      createScratchTable: () => (this.#createScratchTable ?? createMemoryTable)(),
+      onLargeEntity: (entity) => this.ports.logger.log('warn', LARGE_ENTITY, { ...entity }),
       onCommand: (call, position, outcome) =>
         this.history.add(this.replica.machines.activations.of(call.machine), call, position, outcome),
       ...(process.env['NODE_ENV'] !== 'production' && {
@@ -121,6 +128,7 @@ export class GroupLifecycle implements GroupHost {
   #location: NodeLocation = { address: '', peers: undefined };
   #opening: Promise<NodeLog> | undefined;
   #log: NodeLog | undefined;
+  #createScratchTable: CreateScratchTable | undefined;
   #node: RaftNode | undefined;
   #bootstrap: ClusterBootstrap | undefined;
   #maintenance: Timer | undefined;
@@ -301,6 +309,8 @@ export class GroupLifecycle implements GroupHost {
       const log = await this.#opening;
       this.#assertOpen();
       this.#log = log;
+      if (this.replica.machines.entities.size > 0)
+        this.#createScratchTable = await this.#options.storage.prepareScratch?.();
       const prepared = await prepare(log);
       this.#assertOpen();
       if (prepared instanceof ClusterBootstrap) await this.#startBootstrap(log, prepared);
@@ -325,6 +335,7 @@ export class GroupLifecycle implements GroupHost {
     this.#stop();
     // If the log is still opening, wait for it; otherwise its directory would stay locked.
     const log = this.#log ?? (await this.#opening?.catch(() => undefined));
+    this.replica.machines.close();
     await log?.close();
   }
 

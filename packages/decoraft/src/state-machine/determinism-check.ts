@@ -1,7 +1,13 @@
 import { areEqualBytes, compareText, concatBytes, DecoraftError, getErrorMessageWithoutCode } from '#base';
 import type { TimerId } from '#protocol';
 import { event, isEvent } from './event.js';
-import { StateMachine, type RequestedTimer, type TimerScheduler, type ValueCodec } from './machine.js';
+import {
+  StateMachine,
+  type RequestedTimer,
+  setKey,
+  type TimerScheduler,
+  type ValueCodec,
+} from './machine.js';
 import { getClassSources, hasPrivateState } from './private-fields.js';
 import type { RegisteredMachine } from './registration.js';
 import type { CommandPosition, Notification } from './run-command.js';
@@ -50,8 +56,8 @@ class RecordedTimers implements TimerScheduler {
   }
 
   schedule(nowMs: number, timer: RequestedTimer): TimerId {
-    const { args, delayMs, method } = timer;
-    const request = { schedule: method, delayMs, args: copyValue(this.#codec, args) };
+    const { args, delayMs, method, to } = timer;
+    const request = { schedule: method, delayMs, args: copyValue(this.#codec, args), ...to };
     return this.#record(request, () => this.#timers.schedule(nowMs, timer)) as TimerId;
   }
 
@@ -89,9 +95,9 @@ class ReplayedTimers implements TimerScheduler {
     this.#codec = codec;
   }
 
-  schedule(_nowMs: number, { args, delayMs, method }: RequestedTimer): TimerId {
+  schedule(_nowMs: number, { args, delayMs, method, to }: RequestedTimer): TimerId {
     return this.#replayResult(
-      { schedule: method, delayMs, args: copyValue(this.#codec, args) },
+      { schedule: method, delayMs, args: copyValue(this.#codec, args), ...to },
       0 as TimerId,
     );
   }
@@ -276,6 +282,7 @@ export class ShadowMachine {
   readonly #isConstructed: boolean;
 
   private constructor(first: RegisteredMachine, instance: StateMachine, isConstructed: boolean) {
+    if (first.key !== undefined) setKey(instance, first.key);
     this.machine = { ...first, instance };
     this.#isConstructed = isConstructed;
   }
@@ -330,6 +337,8 @@ function hasNoParameters(text: string): boolean {
 export interface CommandExecution {
   readonly result: Uint8Array;
   readonly notifications: readonly Notification[];
+  /** Whether the command has destroyed its entity. */
+  readonly isDestroyed: boolean;
 }
 
 /** The machine, timers and position that a command runs with. */

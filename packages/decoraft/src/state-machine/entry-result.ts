@@ -31,7 +31,8 @@ export type Effect =
   | TimerFailed
   | SessionEndFailed
   | MachineUpgraded
-  | MigrationFailed;
+  | MigrationFailed
+  | EntityMigrationFailed;
 
 /** Nodes that have applied the same log have different states. */
 export interface DivergenceFound {
@@ -69,7 +70,17 @@ export interface StateCheckDue {
   readonly nodes: readonly string[];
 }
 
-/** A timer's command has failed. No client awaits its result, so the leader logs the error. */
+/** An entity stays at its old version. Its calls fail until a build can migrate it. */
+export interface EntityMigrationFailed {
+  readonly kind: 'entity-migration-failed';
+  readonly index: number;
+  readonly machine: string;
+  readonly key: string;
+  readonly code: ErrorCode;
+  readonly message: string;
+}
+
+/** A timer's command, or a message, has failed. No client awaits its result, so the leader logs the error. */
 export interface TimerFailed {
   readonly kind: 'timer-failed';
   /** The entry at which it fired. */

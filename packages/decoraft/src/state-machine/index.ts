@@ -7,10 +7,11 @@
  * - `machine.ts`, `decorators.ts`, `event.ts`: the public API.
  * - `registration.ts`, `private-fields.ts`: validate machines when a node starts.
  * - `replica.ts`: applies entries. Uses `run-command.ts`, `operation.ts`, `entry-result.ts`, `sessions.ts`,
- *   `subscriptions.ts`, `topic.ts`, `timers.ts` and `machine-dispatcher.ts`; `machine-versions.ts` upgrades
+ *   `subscriptions.ts`, `topic.ts`, `timers.ts`, `timer-scheduler.ts` and `machine-dispatcher.ts`; `machine-versions.ts` upgrades
  *   machines.
  * - `transaction.ts`, `undo-log.ts`, `object-graph.ts`, `structured-clone.ts`: roll back a command that
  *   throws.
+ * - `entities/`: one instance of a class per key. Start with `entity-store.ts`.
  * - `live-queries.ts`: finds the live queries that a command may have changed.
  * - `snapshot/`: encodes and restores all of it. Start with `replica-view.ts` and `machine-state.ts`.
  * - `determinism-check.ts`, `read-only-check.ts`, `divergence.ts`: find mistakes in machines.
@@ -41,6 +42,7 @@ export {
   type DeliveryNotice,
   type DivergenceFound,
   type Effect,
+  type EntityMigrationFailed,
   type LogEntry,
   type MachineUpgraded,
   type MigrationFailed,
@@ -50,6 +52,7 @@ export {
   type TimerFailed,
   toErrorOutcome,
 } from './entry-result.js';
+export { type Entities, entities, type EntityOptions, getEntityOptions } from './entities/entities.js';
 export {
   event,
   type EventName,
@@ -59,11 +62,11 @@ export {
   type Notifier,
 } from './event.js';
 export { areEqualOutcomes, type WatchedResult } from './live-queries.js';
-export type { CallTable } from './machine-versions.js';
 export { type CommandContext, StateMachine, type ValueCodec } from './machine.js';
 export { type CommandObserver, decodeCall } from './operation.js';
-export { defineOperations, getOperations } from './registration.js';
-export { Replica, type ReplicaOptions } from './replica.js';
+export { type CallTable, defineOperations, getOperations } from './registration.js';
+export { Replica } from './replica.js';
+export type { ReplicaOptions } from './replica-options.js';
 export type { CommandPosition } from './run-command.js';
 export { countReplyBytes, type Session } from './sessions.js';
 export { type ReplicaView, verifySnapshot } from './snapshot/replica-view.js';

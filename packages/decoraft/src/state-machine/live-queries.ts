@@ -17,6 +17,8 @@ import { UndoLog } from './undo-log.js';
 const MAX_READS = 10_000;
 /** Stands for the whole state of a machine. Every command writes it. */
 const WHOLE_MACHINE = {};
+/** Stands for all entities of a machine. Their objects change with each sleep, so only their keys count. */
+const ENTITIES = {};
 
 /** The result of a query, until a command may have changed it. Shared by equal calls. */
 export interface WatchedResult {
@@ -44,6 +46,10 @@ export class ReadSet implements AccessObserver {
 
   /** Runs a query, and runs it again without proxies if they have failed. */
   run<Result>(machine: RegisteredMachine, query: (self: RegisteredMachine) => Result): Result {
+    if (machine.key !== undefined) {
+      this.read(ENTITIES, machine.key);
+      return query(machine);
+    }
     if (machine.isTransactional && !machine.hasPrivateFields) {
       const log = (this.#log = new UndoLog(machine.instance, this));
       try {
@@ -187,6 +193,10 @@ class MachineResults {
     }
   }
 
+  invalidateEntity(key: string): void {
+    this.#invalidateReaders(ENTITIES, key);
+  }
+
   invalidateAll(): void {
     for (const entry of this.entries.values()) this.#invalidate(entry);
   }
@@ -241,14 +251,14 @@ export class LiveResults {
     if (!entry) {
       const reads = new ReadSet();
       entry = results.add(id, run(reads), reads.keys);
-      results.noteFields(machine.instance);
+      if (machine.key === undefined) results.noteFields(machine.instance);
     }
     entry.listeners.add(onChange);
     return entry;
   }
 
   /** Returns `undefined` if the machine has no valid result, so that its commands need no tracking. */
-  find(machine: MachineId): Pick<MachineResults, 'runCommand'> | undefined {
+  find(machine: MachineId): Pick<MachineResults, 'invalidateEntity' | 'runCommand'> | undefined {
     const results = this.#machines.size > 0 ? this.#machines.get(machine) : undefined;
     return results?.entries.size ? results : undefined;
   }

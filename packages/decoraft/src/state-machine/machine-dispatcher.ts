@@ -1,21 +1,28 @@
-import { type CheckAccess, concatBytes, DecoraftError } from '#base';
+import { type CheckAccess, type CreateScratchTable, DecoraftError } from '#base';
 import {
   type Call,
   isReservedMachine,
+  LIST_KEYS,
   type MachineDefinition,
   type MachineId,
+  machineId,
   type OperationKind,
   type Outcome,
   type Proposal,
 } from '#protocol';
+import {
+  assertRestoresSynchronously,
+  type DecodedMachines,
+  decodeMachines,
+  restoreUnclaimed,
+} from './decode-machines.js';
+import { EntityStore, type EntityStoreOptions } from './entities/entity-store.js';
+import { ScratchGuard } from './entities/scratch-guard.js';
 import { detachError, toErrorOutcome } from './entry-result.js';
 import { LiveResults, type WatchedResult } from './live-queries.js';
 import type { StateMachine, ValueCodec } from './machine.js';
 import {
-  type ActivatedOperations,
   ActivatedVersions,
-  type CallTable,
-  getPendingFields,
   loadMachineVersions,
   type MachineVersion,
   type RunnableVersion,
@@ -30,36 +37,17 @@ import { assertNotRetired, type RegisteredMachine, validateBuiltInMachine } from
 import {
   assertNotPromise,
   callRestoredHook,
-  decodeMachineState,
-  type YieldToEventLoop,
   restoreMachineState,
-  restoresAsynchronously,
+  type YieldToEventLoop,
 } from './snapshot/machine-state.js';
-import type { DecodedPart } from './snapshot/part-decoder.js';
+import { PartDecoder } from './snapshot/part-decoder.js';
 import { type CopyOnWrite, MachineViews, type PartView } from './snapshot/replica-view.js';
 import { type ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
 import { BytesSource } from './snapshot/state-source.js';
 import { checkSubscriptionBytes, parseEventParameters, parseEventPrefix } from './subscriptions.js';
 import { addNextContract, canWaitForUse, findFirstUse } from './table-changes.js';
-import { MachineTimerScheduler, type Timers } from './timers.js';
-
-/** Decoded machine states of a snapshot, not installed yet. */
-export interface DecodedMachines {
-  readonly tables: readonly ActivatedOperations[];
-  readonly states: readonly DecodedState[];
-  /** Encoded states of machines that are not registered. */
-  readonly waiting: ReadonlyMap<MachineId, Uint8Array>;
-}
-
-interface DecodedState {
-  readonly machine: VersionedMachine;
-  /** The class version of the state. */
-  readonly runnable: RunnableVersion;
-  readonly table: ActivatedOperations | undefined;
-  readonly part: DecodedPart;
-}
-
-type Machines = ReadonlyMap<MachineId, VersionedMachine>;
+import { MachineTimerScheduler, type SchedulingGroup } from './timer-scheduler.js';
+import type { Timers, TimerStore } from './timers.js';
 
 export interface MachineDispatcherOptions {
   readonly codec: ValueCodec;
@@ -68,6 +56,8 @@ export interface MachineDispatcherOptions {
   readonly guard: QueryVerifier;
   /** Connects the events of a machine, see `CommandRunner.bindEvents`. */
   readonly bindEvents: (machine: RegisteredMachine) => void;
+  readonly createScratchTable: CreateScratchTable;
+  readonly onLargeEntity: EntityStoreOptions['onLarge'];
 }
 
 /** Hosts the machines of a group, finds the operations of calls, validates them and runs queries. */
@@ -75,16 +65,19 @@ export class MachineDispatcher {
   /** Returns the observer of a command method, for metrics. */
   getObserver: ((machine: RegisteredMachine, method: string) => CommandObserver) | undefined;
   getQueryObserver: MachineDispatcher['getObserver'];
+  /** Must be checked after each entry. */
+  readonly scratch: ScratchGuard;
+  readonly #options: MachineDispatcherOptions;
   readonly #codec: ValueCodec;
-  readonly #guard: QueryVerifier;
-  readonly #bindEvents: MachineDispatcherOptions['bindEvents'];
-  readonly #timers: Timers;
+  readonly #group: SchedulingGroup;
+  /** Sorted by machine ID: the order must be the same on every replica. */
+  #entities: ReadonlyMap<MachineId, EntityStore> = new Map();
   readonly #machines = new Map<MachineId, VersionedMachine>();
   readonly activations = new ActivatedVersions();
   readonly #versions: VersionUpgrade;
   /** Built-in machines, which have no state and only handle queries. */
   readonly #builtIn = new Map<MachineId, RunnableVersion>();
-  /** Machines with a `sessionEnded()` method, by ID: the order must be the same on every replica. */
+  /** Entities, and machines with a `sessionEnded()` method, by ID: the order must be the same on every replica. */
   #sessionListeners: readonly RunnableVersion[] = [];
   /** The operations that were called since the machines last changed, by machine and operation. */
   readonly #bound = new Map<MachineId, Map<number, BoundOperation>>();
@@ -98,16 +91,25 @@ export class MachineDispatcher {
   readonly #views = new MachineViews();
   readonly #live = new LiveResults();
 
-  constructor({ bindEvents, codec, guard, timers }: MachineDispatcherOptions) {
+  constructor(options: MachineDispatcherOptions) {
+    const { codec, timers } = options;
+    this.#options = options;
     this.#codec = codec;
-    this.#guard = guard;
-    this.#bindEvents = bindEvents;
-    this.#timers = timers;
+    this.scratch = new ScratchGuard(options.createScratchTable);
+    const findActivated = (machine: MachineId) => this.activations.of(machine);
+    this.#group = { codec, timers, findActivated, getReceiver: (name) => this.#getReceiver(name) };
     this.#versions = new VersionUpgrade({
       activations: this.activations,
       machines: this.#machines,
-      beforeSwitch: (machine) => this.#views.settle(machine),
+      beforeSwitch: (machine, isOtherClass) => {
+        this.#entities.get(machine)?.sleepAll();
+        if (isOtherClass) this.#views.settle(machine);
+      },
     });
+  }
+
+  get entities(): ReadonlyMap<MachineId, EntityStore> {
+    return this.#entities;
   }
 
   /**
@@ -137,16 +139,39 @@ export class MachineDispatcher {
     const part = this.#unclaimed.get(machine.id);
     const runnable = (table ?? part) ? machine.selectVersion(table) : machine.active;
     machine.become(runnable, table);
-    if (part) {
-      assertRestoresSynchronously(runnable);
-      assertNotPromise(name, 'restore', restoreMachineState(runnable, decodeMachineState(runnable, part)));
-    }
+    const store = this.#createStore(machine);
+    if (part) restoreUnclaimed(runnable, store, part);
+    if (store)
+      this.#entities = new Map(
+        [...this.#entities, [machine.id, store] as const].toSorted(([left], [right]) => left - right),
+      );
     this.#machines.set(machine.id, machine);
     this.#machinesChanged();
-    this.#timers.hosted(machine.id);
+    this.#group.timers.hosted(machine.id);
     if (!part) return;
     this.#unclaimed = new Map([...this.#unclaimed].filter(([id]) => id !== machine.id));
-    callRestoredHook(runnable);
+    if (!store) callRestoredHook(runnable);
+  }
+
+  #createStore(machine: VersionedMachine): EntityStore | undefined {
+    const { entityOptions } = machine.newest;
+    return (
+      entityOptions &&
+      new EntityStore({
+        ...entityOptions,
+        machine,
+        createTable: this.scratch.createTable,
+        getVersion: () => this.activations.of(machine.id)?.activated.version ?? 1,
+        connect: (runnable, entity) => this.#toRunnable(runnable, entity),
+        onLarge: this.#options.onLargeEntity,
+      })
+    );
+  }
+
+  /** Frees the files of entities. They cannot be used afterwards. */
+  close(): void {
+    this.scratch.close();
+    for (const store of this.#entities.values()) store.close();
   }
 
   /**
@@ -161,10 +186,19 @@ export class MachineDispatcher {
     this.#machinesChanged();
   }
 
-  #toRunnable(runnable: MachineVersion): RunnableVersion {
-    this.#bindEvents(runnable);
-    const activated = (): CallTable | undefined => this.activations.of(runnable.id);
-    return { ...runnable, timers: new MachineTimerScheduler(runnable, this.#timers, this.#codec, activated) };
+  #toRunnable(runnable: MachineVersion, entity?: TimerStore): RunnableVersion {
+    this.#options.bindEvents(runnable);
+    return { ...runnable, timers: new MachineTimerScheduler(runnable, this.#group, entity) };
+  }
+
+  #getReceiver(name: string): RegisteredMachine {
+    const machine = this.#machines.get(machineId(name));
+    if (machine?.name === name && (this.activations.isEmpty || this.activations.of(machine.id)))
+      return machine.active;
+    throw new DecoraftError(
+      'NotFound',
+      `send: the group runs no machine ${name}; check the name; a new machine runs from the first command that a client sends to it`,
+    );
   }
 
   /** Must be called when a machine, its version or its table has changed. */
@@ -172,7 +206,7 @@ export class MachineDispatcher {
     this.#bound.clear();
     this.#lastBound = undefined;
     this.#sessionListeners = Array.from(this.#getActive(), ({ active }) => active)
-      .filter(({ instance }) => instance.sessionEnded !== undefined)
+      .filter(({ entityOptions, instance }) => entityOptions ?? instance.sessionEnded !== undefined)
       .toSorted((left, right) => left.id - right.id);
   }
 
@@ -196,7 +230,10 @@ export class MachineDispatcher {
   view(): readonly PartView[] {
     const views: PartView[] = [];
     try {
-      for (const { active } of this.#getActive()) views.push(this.#views.open(active));
+      for (const { active, id } of this.#getActive()) {
+        const source = this.#entities.get(id)?.openView();
+        views.push(source ? { machine: id, source, close: () => source.close() } : this.#views.open(active));
+      }
     } catch (thrown) {
       for (const view of views) view.close();
       throw thrown;
@@ -219,12 +256,17 @@ export class MachineDispatcher {
 
   /** Returns a reader for a snapshot that {@link decode} accepts. */
   createReader(): SnapshotReader {
-    return new SnapshotReader((machine) => (this.#machines.has(machine) ? 'decode' : 'keep'));
+    return new SnapshotReader(
+      (machine) =>
+        this.#entities.get(machine)?.createDecoder() ??
+        (this.#machines.has(machine) ? new PartDecoder() : undefined),
+    );
   }
 
   /** See {@link decodeMachines}. Wait for {@link whenInitial} first if a `snapshot()` is asynchronous. */
   decode(snapshot: ReplicaSnapshot): DecodedMachines {
-    return decodeMachines(this.#machines, snapshot);
+    this.scratch.assertHealthy();
+    return decodeMachines(this.#machines, this.#entities, snapshot);
   }
 
   /** Waits until the initial states of all machines are encoded. */
@@ -246,11 +288,7 @@ export class MachineDispatcher {
    */
   install({ states, tables, waiting }: DecodedMachines): void {
     this.#live.invalidateAll();
-    for (const { machine, part, runnable, table } of states) {
-      this.#views.settle(machine.id);
-      machine.become(runnable, table);
-      assertNotPromise(machine.name, 'restore', restoreMachineState(runnable, part));
-    }
+    for (const state of states) assertNotPromise(state.machine.name, 'restore', this.#installState(state));
     this.#unclaimed = waiting;
     this.activations.restore(tables);
     this.#machinesChanged();
@@ -258,12 +296,18 @@ export class MachineDispatcher {
 
   /** Like {@link install}, but supports asynchronous `restore()` methods, which run one after the other. */
   async installLater(decoded: DecodedMachines, yieldToEventLoop: YieldToEventLoop): Promise<void> {
-    for (const { machine, part, runnable, table } of decoded.states) {
-      this.#views.settle(machine.id);
-      machine.become(runnable, table);
-      await restoreMachineState(runnable, part, yieldToEventLoop);
-    }
+    for (const state of decoded.states) await this.#installState(state, yieldToEventLoop);
     this.install({ ...decoded, states: [] });
+  }
+
+  #installState(
+    { machine, part, runnable, table }: DecodedMachines['states'][number],
+    yieldToEventLoop?: YieldToEventLoop,
+  ): void | Promise<void> {
+    this.#views.settle(machine.id);
+    machine.become(runnable, table);
+    if (typeof part === 'boolean') return this.#entities.get(machine.id)?.install(part);
+    return restoreMachineState(runnable, part, yieldToEventLoop);
   }
 
   /** The registered name of a machine; `undefined` if it is not registered. */
@@ -314,13 +358,16 @@ export class MachineDispatcher {
    * @throws DecoraftError `Internal` if one of them throws.
    */
   announceRestored(): void {
-    for (const { active } of this.#getActive()) callRestoredHook(active);
+    for (const { active } of this.#getActive()) if (!active.entityOptions) callRestoredHook(active);
   }
 
   /** See {@link VersionUpgrade.activate}. */
   activate(...entry: Parameters<VersionUpgrade['activate']>): ReturnType<VersionUpgrade['activate']> {
     this.#live.invalidateAll();
     const effects = this.#versions.activate(...entry);
+    for (const { from, kind, machine, to } of effects) {
+      if (kind === 'machine-agreed' && from !== to) this.#entities.get(machineId(machine))?.beginMigration();
+    }
     this.#machinesChanged();
     return effects;
   }
@@ -395,12 +442,15 @@ export class MachineDispatcher {
    */
   query(call: Call, checkAccess?: CheckAccess): Uint8Array {
     const bound = this.#admit('qry', call, checkAccess);
-    const args = bound.readNew(call.args);
-    const { machine, observer, operation } = bound;
+    const all = bound.readNew(call.args);
+    const { entities, observer, operation } = bound;
+    if (entities && operation === LIST_KEYS)
+      return this.#codec.encode(entities.listKeys(...(all as [string, string])));
+    const machine = entities ? entities.wake(entities.load(all[0]), bound.machine) : bound.machine;
     let result: Uint8Array | undefined;
     observer?.started();
     try {
-      result = this.#guard.run(machine, operation, () => bound.call(machine, args));
+      result = this.#options.guard.run(machine, operation, () => bound.call(machine, all));
       return result;
     } finally {
       observer?.ended(!result);
@@ -409,11 +459,14 @@ export class MachineDispatcher {
 
   /** See `Replica.watch`. Throws for an invalid or refused call. */
   watch(call: Call, onChange: () => void, checkAccess?: CheckAccess): WatchedResult | { outcome: Outcome } {
-    if (this.#builtIn.has(call.machine))
+    if (this.#builtIn.has(call.machine) || call.operation === LIST_KEYS.id)
       return { outcome: { kind: 'value', value: this.query(call, checkAccess).slice() } };
     const bound = this.#admit('qry', call, checkAccess);
     bound.check(call.args);
-    const { machine, operation } = bound;
+    const { entities, operation } = bound;
+    const machine = entities
+      ? entities.wake(entities.load(bound.read(call.args)[0]), bound.machine)
+      : bound.machine;
     const query = (self: RegisteredMachine): Uint8Array => {
       try {
         return bound.run(self, call.args);
@@ -427,7 +480,7 @@ export class MachineDispatcher {
         // A copy, because the codec's buffer is much larger than one result.
         return {
           kind: 'value',
-          value: this.#guard.run(machine, operation, () => reads.run(machine, query)).slice(),
+          value: this.#options.guard.run(machine, operation, () => reads.run(machine, query)).slice(),
         };
       } catch (thrown) {
         return toErrorOutcome(this.#codec, thrown);
@@ -473,7 +526,15 @@ export class MachineDispatcher {
     const operation = getOperation(kind, activated ?? machine, call);
     const getObserver = { cmd: this.getObserver, qry: this.getQueryObserver, sub: undefined }[kind];
     const observer = getObserver?.(machine, operation.name);
-    const bound = new BoundOperation({ machine, activated, operation, codec: this.#codec, observer });
+    const entities = this.#entities.get(machine.id);
+    const bound = new BoundOperation({
+      machine,
+      entities,
+      activated,
+      operation,
+      codec: this.#codec,
+      observer,
+    });
     const operations = this.#bound.get(machine.id) ?? new Map<number, BoundOperation>();
     this.#bound.set(machine.id, operations.set(operation.id, bound));
     return bound;
@@ -489,75 +550,4 @@ export class MachineDispatcher {
     const message = `no machine has id ${id} in this group, or not all members have it yet`;
     throw new DecoraftError('NotFound', message);
   }
-}
-
-/**
- * Decodes a snapshot for all registered machines. Machines missing from it get their initial state.
- *
- * @throws DecoraftError `SchemaMismatch` if a machine is at a version that this build cannot run, `Corrupted`
- *   for invalid state, `Unimplemented` if a machine with an asynchronous `snapshot()` is missing.
- */
-function decodeMachines(machines: Machines, snapshot: ReplicaSnapshot): DecodedMachines {
-  const { parts, time } = snapshot;
-  const tables = (snapshot.activated ?? []).map(toActivatedOperations);
-  // An unknown version explains other errors.
-  for (const table of tables) selectRunnableVersion(machines.get(table.activated.machine)?.versions, table);
-  const byMachine = new Map(parts.map(({ decoder, machine }) => [machine, decoder]));
-  const states: DecodedState[] = [];
-  for (const machine of machines.values()) {
-    const table = tables.find(({ activated }) => activated.machine === machine.id);
-    // Once a group has activated machine versions, machines without one have no state yet.
-    if (!table && tables.length > 0) continue;
-    const given = byMachine.get(machine.id);
-    // Before the first command, the stored state may be the initial state of another build.
-    const stored = table || time > 0 || machine.active.oldest === 1 ? given : undefined;
-    const runnable = (table ?? stored) ? machine.selectVersion(table) : machine.active;
-    const part = decodeMachineState(runnable, stored ?? encodeInitialState(runnable));
-    if (stored) assertNoFieldsLost(runnable, table, part);
-    states.push({ machine, runnable, table, part });
-  }
-  const unknown = parts.filter(({ machine }) => !machines.has(machine));
-  // Report invalid states now rather than when their machine is registered.
-  for (const { decoder, machine } of unknown) decoder.end(`the machine with ID ${machine}`);
-  return {
-    tables,
-    states,
-    waiting: new Map(unknown.map(({ blocks, machine }) => [machine, concatBytes(blocks)])),
-  };
-}
-
-/**
- * Rejects a snapshot whose values would be lost: a command can assign a field that its class only declares.
- * If the class initialises the field now, the field is pending until the group has activated it, and its
- * stored value would be reset.
- */
-function assertNoFieldsLost(
-  runnable: RunnableVersion,
-  table: ActivatedOperations | undefined,
-  part: DecodedPart,
-): void {
-  const state: unknown = part.kind === 'state' ? part.state : undefined;
-  const field = getPendingFields(runnable, table).find((name) =>
-    Object.hasOwn(Object(state) as object, name),
-  );
-  if (field === undefined) return;
-  const { name } = runnable.instance.constructor;
-  throw new DecoraftError(
-    'SchemaMismatch',
-    `the state of machine ${runnable.name} contains the field ${field}, which its class used to only declare: ` +
-      `keep \`declare\` in front of ${name}.${field}, or raise the version of ${name} and keep the old class in previous()`,
-  );
-}
-
-/** @throws DecoraftError `Unimplemented` if the machine's `restore()` is asynchronous. */
-function assertRestoresSynchronously(runnable: RunnableVersion): void {
-  if (!restoresAsynchronously(runnable)) return;
-  const message = `${runnable.name}.restore() is asynchronous; use restoreFrom() instead of restore()`;
-  throw new DecoraftError('Unimplemented', message);
-}
-
-function encodeInitialState({ initial, name }: RunnableVersion): Uint8Array {
-  if (initial instanceof Uint8Array) return initial;
-  const message = `${name}.snapshot() is asynchronous and the snapshot does not contain ${name}; use restoreFrom()`;
-  throw new DecoraftError('Unimplemented', message);
 }

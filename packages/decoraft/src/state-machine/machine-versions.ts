@@ -10,12 +10,13 @@ import {
   type MachineId,
   type Operation,
   type Proposal,
-  type Schema,
   type UpgradeMachinesProposal,
 } from '#protocol';
 import { type MachineUpgraded, type MigrationFailed } from './entry-result.js';
+import { getEntityOptions } from './entities/entities.js';
 import type { StateMachine } from './machine.js';
 import {
+  type CallTable,
   getClassVersions,
   indexOperations,
   type RegisteredMachine,
@@ -31,15 +32,7 @@ import {
   restoresAsynchronously,
 } from './snapshot/machine-state.js';
 import { decodePart } from './snapshot/part-decoder.js';
-import type { MachineTimerScheduler } from './timers.js';
-
-/** The operations that calls of a machine are validated against. */
-export interface CallTable {
-  /** The machine's name, for messages. */
-  readonly name: string;
-  readonly operations: ReadonlyMap<number, Operation>;
-  readonly types: Readonly<Record<string, Schema>>;
-}
+import type { MachineTimerScheduler } from './timer-scheduler.js';
 
 /** The operations of a machine as activated by the group, ready to validate calls. */
 export interface ActivatedOperations extends CallTable {
@@ -115,7 +108,7 @@ export function loadMachineVersions(
       throw mistake(newest, `previous() never ends: more than ${MAX_VERSIONS} versions`);
   }
   const versions = instances.map((instance, at): MachineVersion => {
-    const machine = validateMachine(name, instance);
+    const machine = validateMachine(name, instance, getEntityOptions(newest));
     const before = instances[at - 1];
     const oldest = before ? getClassVersions(before).version + 1 : getClassVersions(instance).oldest;
     return { ...machine, oldest };
@@ -169,7 +162,7 @@ function mistake({ constructor }: StateMachine, what: string): DecoraftError {
  * @throws DecoraftError `InvalidArgument`, `Corrupted` or `Internal`. The first class is unchanged; the
  *   others may be in any state, which does not matter because they are restored completely before use.
  */
-function migrateState(versions: readonly MachineVersion[]): void {
+export function migrateState(versions: readonly MachineVersion[]): void {
   for (const [at, after] of versions.entries()) {
     const before = versions[at - 1];
     if (before) migrateTo(before, after);
@@ -375,7 +368,8 @@ export class VersionedMachine {
    */
   switchTo(runnable: RunnableVersion, table: ActivatedOperations): void {
     const [from, to] = [this.versions.indexOf(this.#active), this.versions.indexOf(runnable)];
-    if (from === to) return this.become(runnable, table);
+    // Entities migrate one by one, when they wake.
+    if (from === to || runnable.entityOptions) return this.become(runnable, table);
     const passed = this.versions.slice(from, to + 1);
     updatePendingFields(runnable, table);
     migrateState(passed);
@@ -405,8 +399,8 @@ function updatePendingFields(runnable: RunnableVersion, table: ActivatedOperatio
 export interface VersionUpgradeOptions {
   readonly activations: ActivatedVersions;
   readonly machines: ReadonlyMap<MachineId, VersionedMachine>;
-  /** Called before the state of a machine is migrated. */
-  readonly beforeSwitch: (machine: MachineId) => void;
+  /** Called before a machine changes its table, and perhaps its class. If it throws, the machine does not. */
+  readonly beforeSwitch: (machine: MachineId, isOtherClass: boolean) => void;
 }
 
 /**
@@ -480,7 +474,7 @@ export class VersionUpgrade {
     // Until the group has activated any version, all machines are at version 1; later ones are new.
     const before = activations.of(id)?.activated.version ?? (isFirst && !isFresh ? 1 : undefined);
     try {
-      if (runnable !== hosted.active) beforeSwitch(id);
+      beforeSwitch(id, runnable !== hosted.active);
       if (before === undefined) hosted.become(runnable, table);
       else hosted.switchTo(runnable, table);
     } catch (thrown) {

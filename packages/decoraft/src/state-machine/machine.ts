@@ -67,6 +67,8 @@ export interface RequestedTimer {
   readonly args: readonly unknown[];
   /** Whether the timer may use the reserve, see `StateMachine.scheduleReserved`. */
   readonly isReserved?: boolean;
+  /** The receiver of a message, see `StateMachine.send`. By default, the machine itself. */
+  readonly to?: { readonly machine: string; readonly key: string | undefined };
 }
 
 /** The timers of one machine, used by its commands. */
@@ -85,6 +87,22 @@ export interface TimerScheduler {
 export interface Running {
   readonly context: CommandContext;
   readonly timers: TimerScheduler;
+  /** See `StateMachine.destroy`. */
+  destroy(): void;
+}
+
+/** The commands of a machine as messages, see `StateMachine.send`. Other methods do not exist at run time. */
+export type MessageSender<Machine> = {
+  readonly [
+    Name in Exclude<keyof Machine, keyof StateMachine> as Machine[Name] extends (...args: never[]) => unknown
+      ? Name
+      : never
+  ]: Machine[Name] extends (...args: infer Args) => unknown ? (...args: Args) => void : never;
+};
+
+/** Gives an entity its key. Not enumerable, so that it is not part of the state. */
+export function setKey(machine: StateMachine, key: string): void {
+  Object.defineProperty(machine, 'key', { value: key });
 }
 
 /**
@@ -271,6 +289,12 @@ export abstract class StateMachine {
    */
   sessionEnded?(session: SessionId, limit: number): void | 'more';
 
+  /**
+   * The key of this entity, see `entities`. Readable in commands, queries and hooks, but not in the constructor
+   * or in the initial value of a field. `undefined` in a single machine.
+   */
+  declare protected readonly key: string;
+
   /** A `#` field, so that it is not part of the machine's state. */
   #running: Running | undefined;
 
@@ -370,6 +394,48 @@ export abstract class StateMachine {
    */
   protected cancel(timer: TimerId): boolean {
     return this.#getRunning('cancel').timers.cancel(timer);
+  }
+
+  /**
+   * Sends a message to a machine or entity of this group: `this.send(Account, 'accounts', to).deposit(amount)`.
+   * The message exists only if the running command succeeds. It runs at a later entry as a command of its own:
+   * exactly once, in the order in which the messages to that machine were sent, with the principal of this
+   * command and without a session. Roles are not checked. Its result is discarded. If it throws, the leader logs
+   * a warning, and it does not run again.
+   *
+   * A message is a timer without a delay, and counts towards the group's limit of timers until it has run.
+   *
+   * @param _type The class of the receiver. Only gives the types.
+   * @param machine The name under which the receiver is registered.
+   * @param key The key of the receiver, if it is an entity.
+   * @returns The commands of the receiver. They copy their arguments immediately, and throw `NotFound` for an
+   *   unknown machine, `InvalidArgument` for an invalid key, method or argument, and `Overloaded` like
+   *   {@link schedule}.
+   * @throws DecoraftError `InvalidArgument` outside of a command.
+   */
+  protected send<Machine extends StateMachine>(
+    _type: abstract new (...args: never[]) => Machine,
+    machine: string,
+    key?: string,
+  ): MessageSender<Machine> {
+    this.#getRunning('send');
+    const get =
+      (_target: object, method: string | symbol) =>
+      (...args: unknown[]): void => {
+        const { context, timers } = this.#getRunning('send');
+        timers.schedule(context.time, { delayMs: 0, method: String(method), args, to: { machine, key } });
+      };
+    return new Proxy({}, { get }) as MessageSender<Machine>;
+  }
+
+  /**
+   * Removes this entity with its fields and timers when the running command has succeeded. Its events and
+   * messages are still sent. A later command finds the initial state.
+   *
+   * @throws DecoraftError `InvalidArgument` outside of a command, or in a single machine.
+   */
+  protected destroy(): void {
+    this.#getRunning('destroy').destroy();
   }
 
   #getRunning(member: string): Running {

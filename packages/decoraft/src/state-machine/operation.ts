@@ -8,9 +8,10 @@ import {
   readCall,
   readContractHash,
 } from '#protocol';
+import type { EntityStore } from './entities/entity-store.js';
 import type { ValueCodec } from './machine.js';
-import type { ActivatedOperations, CallTable, RunnableVersion } from './machine-versions.js';
-import type { RegisteredMachine } from './registration.js';
+import type { ActivatedOperations, RunnableVersion } from './machine-versions.js';
+import type { CallTable, RegisteredMachine } from './registration.js';
 import { ABORTED } from './undo-log.js';
 
 /** Measures the runs of a command or query method. Must not throw or touch the state. */
@@ -35,6 +36,8 @@ export interface CommandMethod {
 
 export interface BoundOperationOptions {
   readonly machine: RunnableVersion;
+  /** Set if the first argument is the key of an entity. */
+  readonly entities: EntityStore | undefined;
   /** The table that the group has activated. Without one, the table of the machine's class applies. */
   readonly activated: ActivatedOperations | undefined;
   readonly operation: Operation;
@@ -48,6 +51,8 @@ export interface BoundOperationOptions {
  */
 export class BoundOperation implements CommandMethod, CallTarget {
   readonly machine: RunnableVersion;
+  /** Set if the first argument is the key of an entity. */
+  readonly entities: EntityStore | undefined;
   readonly operation: Operation;
   readonly types: CallTable['types'];
   /** The activated name, for messages: they must be equal on all replicas. */
@@ -59,7 +64,8 @@ export class BoundOperation implements CommandMethod, CallTarget {
   readonly #readOptions: Parameters<typeof readCall>[2];
   readonly #codec: ValueCodec;
 
-  constructor({ activated, codec, machine, observer, operation }: BoundOperationOptions) {
+  constructor({ activated, codec, entities, machine, observer, operation }: BoundOperationOptions) {
+    this.entities = entities;
     this.machine = machine;
     this.operation = operation;
     this.types = (activated ?? machine).types;
@@ -114,7 +120,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
 
   /** Like {@link run}, with decoded arguments. Throws like {@link callMethod}. */
   call(self: RegisteredMachine, args: readonly unknown[]): Uint8Array {
-    const result = callMethod(self, this.own.name, args, this.where);
+    const result = callMethod(self, this.own.name, this.entities ? args.slice(1) : args, this.where);
     if (isThenable(result)) throw createPromiseError(this.where, `a @${this.operation.kind}`);
     return this.#codec.encode(result);
   }

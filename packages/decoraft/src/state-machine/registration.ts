@@ -1,6 +1,7 @@
 import { DecoraftError } from '#base';
 import {
   isReservedMachine,
+  LIST_KEYS,
   type MachineId,
   machineId,
   type Operation,
@@ -8,8 +9,10 @@ import {
   type OperationTable,
   parseTable,
   type Schema,
+  toEntityTable,
 } from '#protocol';
 import { getMemberTags, getRoles, type MemberTag } from './decorators.js';
+import type { EntityOptions } from './entities/entities.js';
 import { isEvent } from './event.js';
 import type { StateMachine } from './machine.js';
 import { Checkpoint } from './object-graph.js';
@@ -64,6 +67,14 @@ export function indexOperations(table: OperationTable): ReadonlyMap<number, Oper
   return new Map(table.operations.map((operation) => [operation.id, operation]));
 }
 
+/** The operations that calls of a machine are validated against. */
+export interface CallTable {
+  /** The machine's name, for messages. */
+  readonly name: string;
+  readonly operations: ReadonlyMap<number, Operation>;
+  readonly types: Readonly<Record<string, Schema>>;
+}
+
 /** The versions of a machine that one class serves. */
 export interface ClassVersions {
   readonly version: number;
@@ -94,6 +105,9 @@ export interface RegisteredMachine {
   readonly id: MachineId;
   readonly name: string;
   readonly instance: StateMachine;
+  /** Set for entities. {@link instance} is then only a template, unless {@link key} is set too. */
+  readonly entityOptions: Required<EntityOptions> | undefined;
+  readonly key?: string;
   /** See `StateMachine.version`. */
   readonly version: number;
   /** The generated operation table, with the names of the state fields. */
@@ -123,13 +137,18 @@ export interface RegisteredMachine {
  *
  * @throws DecoraftError `InvalidArgument`
  */
-export function validateMachine(name: string, instance: StateMachine): RegisteredMachine {
+export function validateMachine(
+  name: string,
+  instance: StateMachine,
+  entityOptions?: Required<EntityOptions>,
+): RegisteredMachine {
   const className = instance.constructor.name;
   const tags = mergeTags(className, getMemberTags(instance));
   for (const tag of tags.values()) checkMember(className, tag, instance);
   assertEventsDecorated(className, tags, instance);
-  const table = getOperations(instance);
-  assertTableUpToDate(className, tags, table.operations);
+  const generated = getOperations(instance);
+  assertTableUpToDate(className, tags, generated.operations);
+  const table = entityOptions ? toEntityTable(generated) : generated;
   checkHooks(className, tags, instance);
   checkState(className, tags, instance);
   const names = [...tags.values()].filter(({ kind }) => kind === 'derived').map(({ member }) => member);
@@ -152,11 +171,13 @@ export function validateMachine(name: string, instance: StateMachine): Registere
       'fields, or check all conditions before the first change and declare `static override readonly transactional = false`';
     throw mistake(className, 'snapshot()', message);
   }
+  if (entityOptions) checkEntityClass(instance, hasSynchronousHooks);
   const operations = indexOperations(table);
   const { version } = getClassVersions(instance);
   return {
     ...named,
     id: machineId(name),
+    entityOptions,
     version,
     table: instance.snapshot ? table : { ...table, fields: getStateFields(named) },
     operations,
@@ -165,8 +186,24 @@ export function validateMachine(name: string, instance: StateMachine): Registere
     hasSynchronousHooks,
     isTransactional,
     hasPrivateFields,
-    roles: new Map(table.operations.map((operation) => [operation.id, getRoles(instance, operation.name)])),
+    roles: new Map(
+      table.operations.map((operation) => [
+        operation.id,
+        operation === LIST_KEYS ? ['backend'] : getRoles(instance, operation.name),
+      ]),
+    ),
   };
+}
+
+function checkEntityClass(instance: StateMachine, hasSynchronousHooks: boolean): void {
+  const { name } = instance.constructor;
+  if ('key' in instance) throw mistake(name, 'key', 'is the key of an entity; give the member another name');
+  if (!hasSynchronousHooks)
+    throw mistake(
+      name,
+      'snapshot()',
+      'and restore() must be synchronous, because an entity wakes within a call',
+    );
 }
 
 /**

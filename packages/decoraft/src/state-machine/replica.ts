@@ -2,6 +2,7 @@ import {
   assertInvariant,
   type CheckAccess,
   concatBytes,
+  createMemoryTable,
   DecoraftError,
   getErrorMessageWithoutCode,
   hash128,
@@ -24,7 +25,6 @@ import {
   type TimestampedProposal,
   type UpgradeMachinesProposal,
 } from '#protocol';
-import type { NondeterministicCommand } from './determinism-check.js';
 import { DivergenceCheckView, DivergenceDetector } from './divergence.js';
 import { type Applied, ApplyEffects, EMPTY_OUTCOME, type LogEntry, toErrorOutcome } from './entry-result.js';
 import type { WatchedResult } from './live-queries.js';
@@ -32,7 +32,8 @@ import type { StateMachine, ValueCodec } from './machine.js';
 import { MachineDispatcher } from './machine-dispatcher.js';
 import { ReadOnlyQueryVerifier, trustQueries } from './read-only-check.js';
 import type { RegisteredMachine } from './registration.js';
-import { type CommandListener, CommandRunner } from './run-command.js';
+import { CommandRunner } from './run-command.js';
+import type { ReplicaOptions } from './replica-options.js';
 import { AgreedLimits, checkSequence, Sessions } from './sessions.js';
 import type { YieldToEventLoop } from './snapshot/machine-state.js';
 import { encodeHead, type ReplicaSnapshotHeader, withoutErrorTexts } from './snapshot/replica-snapshot.js';
@@ -42,27 +43,6 @@ import { PIECE_BYTES } from './snapshot/state-source.js';
 import { subscriptionKey, Subscriptions } from './subscriptions.js';
 import { findEventMismatch } from './table-changes.js';
 import { Timers } from './timers.js';
-
-export interface ReplicaOptions {
-  readonly onCommand?: CommandListener;
-  /**
-   * Returns hashes of further replicated state that this replica does not hold, as of the entry being
-   * applied. They are compared with those of other nodes. Must be synchronous and use IDs that no machine
-   * has.
-   */
-  readonly getExternalHashes?: () => readonly MachineHash[];
-  /**
-   * Rejects queries that change their machine, and undoes the change. For development: slows down queries,
-   * more so for large states. See `read-only-check.ts`.
-   */
-  readonly verifyQueries?: boolean;
-  /**
-   * Runs every command a second time on a copy of its machine and reports differences. For development:
-   * commands take at least four times as long, more for large states, but their effects do not change. Must
-   * not throw. See `determinism-check.ts`.
-   */
-  readonly onNondeterminism?: (differed: NondeterministicCommand) => void;
-}
 
 /**
  * The number of due timers per machine that fire at one entry, and of items that ended sessions release
@@ -111,12 +91,20 @@ export class Replica {
 
   constructor(codec: ValueCodec, options: ReplicaOptions = {}) {
     const { getExternalHashes = () => [], verifyQueries = false, onNondeterminism } = options;
+    const { createScratchTable = createMemoryTable, onLargeEntity } = options;
     this.#codec = codec;
     this.#getExternalHashes = getExternalHashes;
     const { subscriptions, timers } = this;
     const guard = verifyQueries ? new ReadOnlyQueryVerifier() : trustQueries;
     const bindEvents = (machine: RegisteredMachine): void => this.#commands.bindEvents(machine);
-    this.machines = new MachineDispatcher({ codec, timers, guard, bindEvents });
+    this.machines = new MachineDispatcher({
+      codec,
+      timers,
+      guard,
+      bindEvents,
+      createScratchTable,
+      onLargeEntity,
+    });
     this.#commands = new CommandRunner({
       codec,
       machines: this.machines,
@@ -137,7 +125,9 @@ export class Replica {
    * releases what it holds. Infinity if there is none.
    */
   get nextDueMs(): number {
-    return this.sessions.firstEnded ? 0 : this.timers.nextDueMs;
+    let dueMs = this.sessions.firstEnded ? 0 : this.timers.nextDueMs;
+    for (const { nextDueMs } of this.machines.entities.values()) dueMs = Math.min(dueMs, nextDueMs);
+    return dueMs;
   }
 
   /** The index of the last applied entry. */
@@ -172,7 +162,7 @@ export class Replica {
    * proposal.
    *
    * @throws DecoraftError `SchemaMismatch` if this build cannot decode or run the entry. The entry has had no
-   *   effect, and the owner must stop the replica.
+   *   effect, and the owner must stop the replica. It must also stop after `DiskFailed` from a scratch table.
    */
   apply(entry: LogEntry): Applied;
   /**
@@ -183,6 +173,12 @@ export class Replica {
    */
   apply(entry: LogEntry, shouldPause: () => boolean): Applied | undefined;
   apply(entry: LogEntry, shouldPause = never): Applied | undefined {
+    const applied = this.#apply(entry, shouldPause);
+    this.machines.scratch.assertHealthy();
+    return applied;
+  }
+
+  #apply(entry: LogEntry, shouldPause: () => boolean): Applied | undefined {
     if (this.#batch?.entry.index !== entry.index) {
       this.#assertNext(entry.index);
       const isFresh = this.#time === 0;

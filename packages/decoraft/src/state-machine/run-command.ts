@@ -7,15 +7,16 @@ import {
   type NondeterministicCommand,
 } from './determinism-check.js';
 import { type ApplyEffects, detachError, type LogEntry, toErrorOutcome } from './entry-result.js';
+import type { EntityStore } from './entities/entity-store.js';
 import { bindEvent } from './event.js';
 import { type CommandContext, type Running, setRunning, type ValueCodec } from './machine.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
 import type { ActivatedVersions, RunnableVersion } from './machine-versions.js';
-import { callSessionEnded, type CommandMethod, getMachineMember } from './operation.js';
+import { type BoundOperation, callSessionEnded, type CommandMethod, getMachineMember } from './operation.js';
 import type { RegisteredMachine } from './registration.js';
 import type { Session } from './sessions.js';
 import { subscriptionKey, type Subscriptions } from './subscriptions.js';
-import type { Timers } from './timers.js';
+import type { Timer, Timers } from './timers.js';
 import { type ChangeObservers, runTransaction } from './transaction.js';
 import { ABORTED, type UndoLog } from './undo-log.js';
 
@@ -95,7 +96,13 @@ export class CommandRunner {
   begin({ index, term }: LogEntry, time: number, limit: number): void {
     this.#entry = { index, term, time, ordinals: { next: 0 } };
     this.#count = 0;
-    if (this.#options.timers.nextDueMs <= time) this.#fireDueTimers(limit);
+    const { machines, timers } = this.#options;
+    if (timers.nextDueMs <= time) for (const timer of timers.takeDue(time, limit)) this.#fire(timer);
+    for (const store of machines.entities.values()) {
+      if (store.nextDueMs > time) continue;
+      for (const timer of store.takeDue(time, limit)) this.#fire(timer, `/${timer.key}`);
+      store.migrateSome(time, limit, (key, thrown) => this.#reportMigration(store, key, thrown));
+    }
   }
 
   /** Runs the command of a client or timer. Its errors are part of the outcome. */
@@ -104,7 +111,11 @@ export class CommandRunner {
     const position = this.#nextPosition(session, principal, seed);
     let outcome: Outcome;
     try {
-      outcome = { kind: 'value', value: this.#execute(machines.resolve('cmd', call), call.args, position) };
+      const bound = machines.resolve('cmd', call);
+      const { result } = bound.entities
+        ? this.#callEntity(bound.entities, bound, call.args, position)
+        : this.#execute(bound, call.args, position);
+      outcome = { kind: 'value', value: result };
     } catch (thrown) {
       outcome = toErrorOutcome(codec, thrown);
     }
@@ -122,13 +133,34 @@ export class CommandRunner {
   endSession(ended: Session, limit: number): boolean {
     for (const machine of this.#options.machines.sessionListeners) {
       if (machine.id <= ended.acknowledged) continue;
-      if (this.#release(machine, ended, limit) === 'more') return false;
+      const store = this.#options.machines.entities.get(machine.id);
+      if (store ? this.#releaseEntities(store, ended, limit) : this.#release(machine, ended, limit))
+        return false;
       ended.acknowledged = machine.id;
     }
     return true;
   }
 
-  #release(machine: RunnableVersion, { id: session, principal }: Session, limit: number): unknown {
+  /** Returns whether any entity holds more. The entities share the limit. */
+  #releaseEntities(store: EntityStore, ended: Session, limit: number): boolean {
+    const keys = store.listOfSession(ended.id, limit);
+    const share = Math.ceil(limit / keys.length);
+    const unfinished = keys.filter((key) => {
+      const hasMore =
+        store.machine.instance.sessionEnded !== undefined && this.#release(store.machine, ended, share, key);
+      if (!hasMore) store.forgetSession(key, ended.id);
+      return hasMore;
+    });
+    return unfinished.length > 0 || keys.length === limit;
+  }
+
+  /** Returns whether the machine, or its entity with this key, holds more. */
+  #release(
+    machine: RunnableVersion,
+    { id: session, principal }: Session,
+    limit: number,
+    key?: string,
+  ): boolean {
     const { codec, effects, machines } = this.#options;
     const method: CommandMethod = {
       machine,
@@ -136,34 +168,47 @@ export class CommandRunner {
       observer: machines.getObserver?.(machine, 'sessionEnded'),
       run: (self) => codec.encode(callSessionEnded(self, session, limit) ? 'more' : undefined),
     };
-    const position = this.#nextPosition(session, principal, this.#createSeed(`end/${machine.id}/${session}`));
+    const seed = this.#createSeed(`end/${machine.id}/${session}${key === undefined ? '' : `/${key}`}`);
+    const position = this.#nextPosition(session, principal, seed);
+    const store = machines.entities.get(machine.id);
     try {
-      return codec.decode(this.#execute(method, NO_BYTES, position));
+      const { result } = store
+        ? this.#executeOnEntity(store, key, method, NO_BYTES, position)
+        : this.#execute(method, NO_BYTES, position);
+      return codec.decode(result) === 'more';
     } catch (thrown) {
       const { code, message } = toErrorOutcome(codec, thrown);
       const { index } = position;
       effects.addEffects([
         { kind: 'session-end-failed', index, machine: machine.name, session, code, message },
       ]);
-      return undefined;
+      return false;
     }
   }
 
-  #fireDueTimers(limit: number): void {
-    const { effects, machines, timers } = this.#options;
-    const { index, time } = this.#entry;
-    for (const timer of timers.takeDue(time, limit)) {
-      const outcome = this.run(
-        timer,
-        undefined,
-        timer.principal,
-        this.#createSeed(`${timer.machine}/${timer.id}`),
-      );
-      if (outcome.kind === 'value') continue;
-      const { code, message } = outcome;
-      const machine = machines.findName(timer.machine) ?? '';
-      effects.addEffects([{ kind: 'timer-failed', index, machine, timer: timer.id, code, message }]);
-    }
+  /** @param owner Tells the timers of different entities apart, whose IDs may be equal. */
+  #fire(timer: Timer, owner = ''): void {
+    const { effects, machines } = this.#options;
+    const outcome = this.run(
+      timer,
+      undefined,
+      timer.principal,
+      this.#createSeed(`${timer.machine}/${timer.id}${owner}`),
+    );
+    if (outcome.kind === 'value') return;
+    const { code, message } = outcome;
+    const machine = (machines.findName(timer.machine) ?? '') + owner;
+    effects.addEffects([
+      { kind: 'timer-failed', index: this.#entry.index, machine, timer: timer.id, code, message },
+    ]);
+  }
+
+  #reportMigration({ machine }: EntityStore, key: string, thrown: unknown): void {
+    const { code, message } = toErrorOutcome(this.#options.codec, thrown);
+    const { index } = this.#entry;
+    this.#options.effects.addEffects([
+      { kind: 'entity-migration-failed', index, machine: machine.name, key, code, message },
+    ]);
   }
 
   #nextPosition(
@@ -179,19 +224,60 @@ export class CommandRunner {
     return stableHash(`${this.#entry.index}/${this.#entry.term}/${what}`);
   }
 
+  #callEntity(
+    store: EntityStore,
+    bound: BoundOperation,
+    args: Uint8Array,
+    position: CommandPosition,
+  ): CommandExecution {
+    // Read for the key, and used by the first attempt. Each attempt needs its own copy.
+    const unused = [bound.read(args)];
+    const run = (self: RegisteredMachine): Uint8Array => bound.call(self, unused.pop() ?? bound.read(args));
+    return this.#executeOnEntity(
+      store,
+      unused[0]![0],
+      { name: bound.name, observer: bound.observer, run },
+      args,
+      position,
+    );
+  }
+
+  /** Wakes an entity, runs a command like that of a single machine, and keeps what it has changed. */
+  #executeOnEntity(
+    store: EntityStore,
+    key: unknown,
+    { name, observer, run }: Omit<CommandMethod, 'machine'>,
+    args: Uint8Array,
+    position: CommandPosition,
+  ): CommandExecution {
+    const entity = store.load(key);
+    const machine = store.wake(entity);
+    store.prepareChange(entity);
+    let execution: CommandExecution | undefined;
+    try {
+      return (execution = this.#execute({ machine, name, observer, run }, args, position));
+    } finally {
+      const session = machine.instance.sessionEnded && position.session;
+      const isDestroyed = execution?.isDestroyed ?? false;
+      if (execution ?? !machine.isTransactional)
+        store.commit(entity, { session, addedBytes: args.length, isDestroyed });
+    }
+  }
+
   /** Runs a command, updates the live queries that it affects, and publishes its events. */
-  #execute(method: CommandMethod, args: Uint8Array, position: CommandPosition): Uint8Array {
+  #execute(method: CommandMethod, args: Uint8Array, position: CommandPosition): CommandExecution {
     const { effects, machines, subscriptions } = this.#options;
+    const { instance, key: entity } = method.machine;
     const { views, watched } = machines.prepareChange(method.machine);
-    const { notifications, result } = watched
-      ? watched.runCommand(method.machine.instance, (writes) =>
-          this.#transact(method, args, position, { views, writes }),
-        )
-      : this.#transact(method, args, position, { views });
-    for (const { key, ordinal, value } of notifications) {
+    if (entity !== undefined) watched?.invalidateEntity(entity);
+    const execution =
+      watched && entity === undefined
+        ? watched.runCommand(instance, (writes) => this.#transact(method, args, position, { views, writes }))
+        : this.#transact(method, args, position, { views });
+    for (const { key, ordinal, value } of execution.notifications) {
       effects.addNotices(subscriptions.publish(key, { index: position.index, ordinal }, value));
     }
-    return result;
+    return execution;
   }
 
   /** Keeps the timers and events of a command only if it succeeds. */
@@ -254,7 +340,8 @@ export class CommandRunner {
     const running = new RunningCommand(run, this.#options.machines.activations, log);
     setRunning(run.machine.instance, (this.#running = running));
     try {
-      return { result: method.run(run.machine, args), notifications: running.notifications };
+      const result = method.run(run.machine, args);
+      return { result, notifications: running.notifications, isDestroyed: running.isDestroyed };
     } finally {
       setRunning(run.machine.instance, (this.#running = undefined));
     }
@@ -280,7 +367,11 @@ export class CommandRunner {
       run.onNotified?.(name, parameters, value);
       const ordinal = isCounted ? ordinals.next++ : ordinals.next + notifications.length;
       const notification = subscriptions.encodeIfObserved(machine.id, id as OperationId, () => {
-        const key = subscriptionKey(machine.id, id as OperationId, parameters);
+        const key = subscriptionKey(
+          machine.id,
+          id as OperationId,
+          machine.key === undefined ? parameters : [machine.key, ...parameters],
+        );
         return { key, ordinal, value: codec.encode(value) };
       });
       if (notification) notifications.push(notification);
@@ -293,6 +384,7 @@ class RunningCommand implements Running {
   readonly run: CommandRun;
   readonly log: UndoLog | undefined;
   readonly notifications: Notification[] = [];
+  isDestroyed = false;
   readonly #activations: ActivatedVersions;
   #context: CommandContext | undefined;
 
@@ -304,6 +396,16 @@ class RunningCommand implements Running {
 
   get timers(): Running['timers'] {
     return this.run.timers;
+  }
+
+  destroy(): void {
+    const { key, name } = this.run.machine;
+    if (key === undefined)
+      throw new DecoraftError(
+        'InvalidArgument',
+        `destroy() removes an entity, but ${name} is a single machine; register it with entities(…)`,
+      );
+    this.isDestroyed = true;
   }
 
   /** Created on first use: most commands never read it. */

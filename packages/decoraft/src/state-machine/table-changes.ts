@@ -15,9 +15,9 @@ import {
   type Operation,
 } from '#protocol';
 import type { ValueCodec } from './machine.js';
-import type { ActivatedOperations, CallTable } from './machine-versions.js';
+import type { ActivatedOperations } from './machine-versions.js';
 import { decodeCall } from './operation.js';
-import type { RegisteredMachine } from './registration.js';
+import type { CallTable, RegisteredMachine } from './registration.js';
 
 /**
  * Whether the activation of a class can wait for a call that needs it. A new field cannot: any command may

@@ -1,8 +1,5 @@
-import { assertInvariant, DecoraftError, getErrorMessageWithoutCode, Heap, type Principal } from '#base';
-import { checkArguments, type MachineId, type Operation, type OperationId, type TimerId } from '#protocol';
-import type { RequestedTimer, TimerScheduler, ValueCodec } from './machine.js';
-import type { CallTable } from './machine-versions.js';
-import type { RegisteredMachine } from './registration.js';
+import { assertInvariant, DecoraftError, Heap, type Principal } from '#base';
+import type { MachineId, OperationId, TimerId } from '#protocol';
 import type { AgreedLimits } from './sessions.js';
 
 /** A queue is rebuilt when more cancelled timers than this, and more than are waiting, are left in it. */
@@ -23,6 +20,9 @@ export interface Timer {
   /** The principal of the command that scheduled it. */
   principal?: Principal;
 }
+
+/** Holds the timers of a machine: {@link Timers}, or an entity. */
+export type TimerStore = Pick<Timers, 'add' | 'assertBelowLimit' | 'cancel' | 'getNextId' | 'isPending'>;
 
 /** The pending timers of a machine. */
 export interface PendingMachineTimers {
@@ -258,102 +258,4 @@ const isLess = (left: number, right: number): boolean => left < right;
 
 function compareTurns(left: Timer, right: Timer): number {
   return left.dueMs - right.dueMs || left.machine - right.machine || left.id - right.id;
-}
-
-/**
- * Schedules and cancels timers for the commands of one machine, and validates their arguments at run time.
- * Requests take effect at {@link commit}.
- */
-export class MachineTimerScheduler implements TimerScheduler {
-  readonly #machine: RegisteredMachine;
-  readonly #timers: Timers;
-  readonly #codec: ValueCodec;
-  readonly #activated: () => CallTable | undefined;
-  /** The requests of the running command, in order: a timer to add or an ID to cancel. */
-  #requests: (Omit<Timer, 'id'> | TimerId)[] = [];
-  #addedCount = 0;
-  readonly #cancelled = new Set<TimerId>();
-
-  /**
-   * @param activated Returns the activated operations of the machine, if any. They validate the arguments.
-   */
-  constructor(
-    machine: RegisteredMachine,
-    timers: Timers,
-    codec: ValueCodec,
-    activated: () => CallTable | undefined,
-  ) {
-    this.#machine = machine;
-    this.#timers = timers;
-    this.#codec = codec;
-    this.#activated = activated;
-  }
-
-  schedule(nowMs: number, { args, delayMs, isReserved = false, method }: RequestedTimer): TimerId {
-    if (!Number.isFinite(delayMs) || delayMs < 0) {
-      throw new DecoraftError(
-        'InvalidArgument',
-        `schedule: delayMs must be a finite number of at least 0, got ${String(delayMs)}`,
-      );
-    }
-    const { id: machine, name } = this.#machine;
-    const table = this.#activated() ?? this.#machine;
-    const { id } = this.#findCommand(method);
-    const operation = table.operations.get(id);
-    if (!operation) {
-      const message = `schedule: the group has not agreed on ${name}.${method}; raise the version of the machine, because an existing command now starts another timer`;
-      throw new DecoraftError('InvalidArgument', message);
-    }
-    const where = `${name}.${operation.name}`;
-    checkArguments(operation, table.types, args, where);
-    const encoded = this.#encode(args, where);
-    this.#timers.assertBelowLimit(this.#addedCount - this.#cancelled.size, isReserved);
-    this.#requests.push({ machine, dueMs: nowMs + delayMs, operation: id as OperationId, args: encoded });
-    return (this.#timers.getNextId(machine) + this.#addedCount++) as TimerId;
-  }
-
-  cancel(id: TimerId): boolean {
-    const nextId = this.#timers.getNextId(this.#machine.id);
-    const isAdded = Number.isInteger(id) && id >= nextId && id < nextId + this.#addedCount;
-    if (this.#cancelled.has(id) || !(isAdded || this.#timers.isPending(this.#machine.id, id))) return false;
-    this.#cancelled.add(id);
-    this.#requests.push(id);
-    return true;
-  }
-
-  commit(principal: Principal | undefined): void {
-    for (const request of this.#requests) {
-      if (typeof request === 'object') this.#timers.add(principal ? { ...request, principal } : request);
-      else this.#timers.cancel(this.#machine.id, request);
-    }
-    this.discard();
-  }
-
-  discard(): void {
-    if (this.#requests.length === 0) return;
-    this.#requests = [];
-    this.#addedCount = 0;
-    if (this.#cancelled.size > 0) this.#cancelled.clear();
-  }
-
-  #findCommand(method: unknown): Operation {
-    const { name, operations } = this.#machine;
-    for (const operation of operations.values()) {
-      if (operation.kind === 'cmd' && operation.name === method) return operation;
-    }
-    throw createNotCommandError(name, method);
-  }
-
-  #encode(args: readonly unknown[], where: string): Uint8Array {
-    try {
-      return this.#codec.encode(args);
-    } catch (cause) {
-      const message = `schedule ${where}: the arguments cannot be encoded: ${getErrorMessageWithoutCode(cause)}`;
-      throw new DecoraftError('InvalidArgument', message, { cause });
-    }
-  }
-}
-
-function createNotCommandError(name: string, method: unknown): DecoraftError {
-  return new DecoraftError('InvalidArgument', `schedule: machine ${name} has no @cmd ${String(method)}`);
 }

@@ -25,6 +25,7 @@ import {
 import { SegmentWriter } from './log/segment-writer.js';
 import { type Metadata, METADATA_FILE, readMetadata, resolveLogOwner, writeMetadata } from './metadata.js';
 import { nodeDisk } from './node-disk.js';
+import { prepareScratchFiles } from './scratch-files.js';
 import { recoverSnapshots, SnapshotFiles } from './snapshots/snapshot-store.js';
 import type { LogOwner, LogStoreWithStatistics, OpenOptions, Storage } from './storage.js';
 
@@ -56,6 +57,8 @@ export interface DurableStorageOptions {
 
 const DEFAULT_CACHE_BYTES = 32 << 20;
 const DEFAULT_KEPT_SNAPSHOTS = 2;
+
+const SCRATCH_DIRECTORY = 'scratch';
 
 /** A durable storage, whose log keeps statistics. */
 export interface DurableStorage extends Storage {
@@ -94,6 +97,15 @@ export function durableStorage(directory: string, options: DurableStorageOptions
       } catch (error) {
         throw toStorageError(error, `could not open ${directory}`);
       }
+    },
+    async prepareScratch() {
+      // lmdb cannot use another file system.
+      if (location.disk !== nodeDisk) return undefined;
+      return prepareScratchFiles(join(directory, SCRATCH_DIRECTORY), location.logger).catch(
+        (error: unknown) => {
+          throw toStorageError(error, `could not prepare ${SCRATCH_DIRECTORY} in ${directory}`);
+        },
+      );
     },
   };
 }

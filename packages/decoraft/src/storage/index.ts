@@ -10,6 +10,7 @@
  * - `log/log-index.ts` and `log/read-entries.ts`: finding and reading old entries.
  * - `log/recovery.ts` and `log/segment-reader.ts`: opening a log after a crash.
  * - `snapshots/`: snapshots and backups. `inspection/`: a read-only report for operators.
+ * - `scratch-files.ts`: sleeping entities, in lmdb.
  * - `disk.ts`: the port to the file system, implemented by `node-disk.ts` and, for tests, `simulated.ts`.
  *
  * Not supported: encryption.

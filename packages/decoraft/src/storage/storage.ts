@@ -1,4 +1,4 @@
-import type { DurationHistogram } from '#base';
+import type { CreateScratchTable, DurationHistogram } from '#base';
 import type { LogStore, NodeId } from '#raft';
 
 export interface OpenOptions {
@@ -28,6 +28,11 @@ export interface Storage {
    * - `PermissionDenied`, `DiskFailed`: the operating system reported an error.
    */
   open(options: OpenOptions): Promise<NodeLog>;
+  /**
+   * Prepares room for sleeping entities. Called at most once after each {@link open}. Without it, or if it
+   * resolves with `undefined`, they stay in memory.
+   */
+  prepareScratch?(): Promise<CreateScratchTable | undefined>;
 }
 
 /** The node that owns a log. Votes and entries of one node must never be used by another (thesis §3.8). */

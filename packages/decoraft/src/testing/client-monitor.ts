@@ -22,7 +22,7 @@ export class ProgressProbe extends StateMachine {
   @sub onSent = event<(client: string) => number>();
 
   /** Returns the index of its entry. */
-  @cmd send(client: string, number: number): number {
+  @cmd report(client: string, number: number): number {
     this.onSent(client).notify(number);
     return this.context.index;
   }
@@ -33,7 +33,7 @@ defineOperations(
   `
 machine ProgressProbe
 sub onSent(client: string): number
-cmd send(client: string, number: number): number
+cmd report(client: string, number: number): number
 `,
 );
 
@@ -42,8 +42,8 @@ export class ProgressProbeClient extends MachineClient {
     super(cluster, PROBE);
   }
 
-  send(client: string, number: number): Promise<number> {
-    return this.command('send', [client, number]);
+  report(client: string, number: number): Promise<number> {
+    return this.command('report', [client, number]);
   }
 
   onSent(client: string, listener: (number: number) => void): Promise<Unsubscribe> {
@@ -204,7 +204,7 @@ export class ClientMonitor {
     if (!this.#listening || this.#listening.status.kind === 'ended') {
       this.#listening = await probe.onSent(this.#name, (received) => void (this.#received = received));
     }
-    this.#committedIndex = await probe.send(this.#name, number);
+    this.#committedIndex = await probe.report(this.#name, number);
     this.#committed = number;
   }
 }

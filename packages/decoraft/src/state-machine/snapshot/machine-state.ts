@@ -301,7 +301,8 @@ function getFields(machine: NamedMachine): Readonly<Fields> {
  * Whether the class has a member of this name. A state must not contain it: the field would replace a method.
  */
 function isInherited(instance: StateMachine, field: string): boolean {
-  return field in (Object.getPrototypeOf(instance) as object);
+  // Older classes may have fields with these names.
+  return field !== 'send' && field !== 'destroy' && field in (Object.getPrototypeOf(instance) as object);
 }
 
 function checkFields(name: string, instance: StateMachine, part: DecodedPart): void {

@@ -3,6 +3,7 @@ import { type MachineHash, type MachineId, MASTER_MACHINE } from '#protocol';
 import type { AccessObserver } from '../object-graph.js';
 import type { RegisteredMachine } from '../registration.js';
 import { openMachineState, type YieldToEventLoop } from './machine-state.js';
+import { PartDecoder } from './part-decoder.js';
 import {
   BlockWriter,
   CHUNK_BYTES,
@@ -174,7 +175,7 @@ export class ReplicaView {
  */
 export async function* verifySnapshot(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
-    const reader = new SnapshotReader(() => 'check');
+    const reader = new SnapshotReader(() => new PartDecoder(true));
     for await (const chunk of chunks) {
       reader.push(chunk);
       yield chunk;

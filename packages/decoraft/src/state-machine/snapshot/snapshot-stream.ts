@@ -107,8 +107,8 @@ export interface ReplicaSnapshot extends ReplicaSnapshotHeader {
   readonly parts: readonly MachinePart[];
 }
 
-/** What to do with the state of a machine: decode it, check it, or check it and keep its bytes. */
-type SelectUse = (machine: MachineId) => 'decode' | 'check' | 'keep';
+/** Returns the decoder for the state of a machine; `undefined` to check the state and keep its bytes. */
+type CreateDecoder = (machine: MachineId) => PartDecoder | undefined;
 
 /** Reads a snapshot from its chunks, however they are split. Decodes states while they arrive. */
 export class SnapshotReader {
@@ -118,8 +118,8 @@ export class SnapshotReader {
   #pending: Uint8Array[] = [];
   #pendingBytes = 0;
 
-  constructor(selectUse: SelectUse) {
-    this.#parser = parse(selectUse);
+  constructor(createDecoder: CreateDecoder) {
+    this.#parser = parse(createDecoder);
     this.#step = this.#parser.next();
   }
 
@@ -169,7 +169,7 @@ export function decodeSnapshotHead(beginning: Uint8Array): ReturnType<typeof dec
 type Parser<Result> = Generator<number, Result, Uint8Array>;
 
 /** Each `yield` requests a number of bytes and returns them. */
-function* parse(selectUse: SelectUse): Parser<ReplicaSnapshot> {
+function* parse(createDecoder: CreateDecoder): Parser<ReplicaSnapshot> {
   checkFormat(yield* byte());
   const head = decodeHead(yield* sized());
   const parts: MachinePart[] = [];
@@ -177,7 +177,7 @@ function* parse(selectUse: SelectUse): Parser<ReplicaSnapshot> {
     if (tag !== PART) throw corrupted(`unexpected byte ${tag} before a machine`);
     const machine = new ByteReader(yield 4).u32() as MachineId;
     if (machine <= (parts.at(-1)?.machine ?? -1)) throw corrupted(`machine ${machine} is out of order`);
-    parts.push(yield* part(machine, selectUse(machine)));
+    parts.push(yield* part(machine, createDecoder(machine)));
   }
   return { ...head, parts };
 }
@@ -190,12 +190,12 @@ function* sized(): Parser<Uint8Array> {
   return yield new ByteReader(yield 4).u32();
 }
 
-function* part(machine: MachineId, use: ReturnType<SelectUse>): Parser<MachinePart> {
-  const decoder = new PartDecoder(use !== 'decode');
+function* part(machine: MachineId, given: PartDecoder | undefined): Parser<MachinePart> {
+  const decoder = given ?? new PartDecoder(true);
   const blocks: Uint8Array[] = [];
   for (let block = yield* sized(); block.length > 0; block = yield* sized()) {
     decoder.push(block);
-    if (use === 'keep') blocks.push(block);
+    if (!given) blocks.push(block);
   }
   return { machine, decoder, blocks };
 }

@@ -1,0 +1,40 @@
+/**
+ * Entities are a machine whose operations take a key as their first argument. So the log, sessions,
+ * subscriptions, live queries, roles and tools need no second path for them.
+ */
+import { DecoraftError, isWellFormed } from '#base';
+import { operationId } from './ids.js';
+import type { Operation, OperationTable, ParameterSchema } from './schema.js';
+
+const MAX_KEY_LENGTH = 256;
+/** The maximum number of keys in one result of {@link LIST_KEYS}. */
+export const MAX_LISTED_KEYS = 1_000;
+
+const createText = (name: string): ParameterSchema => ({ name, schema: { kind: 'string' }, optional: false });
+
+/** Returns the first keys that start with `prefix` and follow `after`, sorted by their code points. */
+export const LIST_KEYS: Operation = {
+  id: operationId('$keys'),
+  name: '$keys',
+  kind: 'qry',
+  parameters: [createText('prefix'), createText('after')],
+  result: { kind: 'array', element: { kind: 'string' } },
+};
+
+/** Returns the operations of all entities of a class. */
+export function toEntityTable(table: OperationTable): OperationTable {
+  const key = createText('entity');
+  const operations = table.operations.map((operation) => ({
+    ...operation,
+    parameters: [key, ...operation.parameters],
+  }));
+  return { ...table, operations: [...operations, LIST_KEYS] };
+}
+
+/** @throws DecoraftError `InvalidArgument` unless `key` is a string of 1 to 256 characters. */
+export function checkEntityKey(machine: string, key: unknown): asserts key is string {
+  if (typeof key === 'string' && key !== '' && key.length <= MAX_KEY_LENGTH && isWellFormed(key)) return;
+  const given = typeof key === 'string' ? `${JSON.stringify(key.slice(0, 40))} (${key.length})` : typeof key;
+  const message = `${machine}: the key of an entity must be a string of 1 to ${MAX_KEY_LENGTH} characters, got ${given}`;
+  throw new DecoraftError('InvalidArgument', message);
+}

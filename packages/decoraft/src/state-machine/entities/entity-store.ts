@@ -1,0 +1,326 @@
+/**
+ * # Entities
+ *
+ * One instance of a class per key. The replicated state is one record per entity (`record.ts`). Where a record
+ * is differs between replicas, and no command can notice it:
+ *
+ * - `rows.ts`: all records and their indexes, in a scratch table that every restore rebuilds.
+ * - `entity.ts`, `entity-cache.ts`: recently used entities, whose rows are written when they leave the cache.
+ * - `entity-snapshot.ts`: snapshots copy the rows, and encode only changed entities.
+ *
+ * Calls, events and live queries are those of a single machine, with the key as the first argument.
+ */
+import { type CreateScratchTable, DecoraftError, NO_BYTES } from '#base';
+import { checkEntityKey, MAX_LISTED_KEYS, type SessionId } from '#protocol';
+import type { RunnableVersion, VersionedMachine } from '../machine-versions.js';
+import { PartDecoder } from '../snapshot/part-decoder.js';
+import { type MachineStateSource, StreamSource } from '../snapshot/state-source.js';
+import type { Timer } from '../timers.js';
+import { EntityCache } from './entity-cache.js';
+import { EntityView, type Migration, RestoredEntities } from './entity-snapshot.js';
+import { Entity } from './entity.js';
+import { EntityRows, NOT_INDEXED } from './rows.js';
+
+/** Waking a larger entity takes more than about 5 ms. */
+const LARGE_BYTES = 1_000_000;
+/** A step of a migration takes some milliseconds. Part of the log's semantics: never change these values. */
+const MIN_MIGRATED_PER_STEP = 100;
+const MIGRATION_INTERVAL_MS = 20;
+
+/** An entity whose size deserves a warning. */
+export interface LargeEntity {
+  readonly machine: string;
+  readonly key: string;
+  readonly bytes: number;
+}
+
+export interface EntityStoreOptions {
+  readonly machine: VersionedMachine;
+  readonly cacheBytes: number;
+  readonly createTable: CreateScratchTable;
+  /** Returns the version that the group has activated. */
+  readonly getVersion: () => number;
+  /** Connects the events and timers of a new instance. */
+  readonly connect: (machine: RunnableVersion, entity: Entity) => RunnableVersion;
+  /** Called for the first such entity, and for each that is twice as large as the last. */
+  readonly onLarge: ((entity: LargeEntity) => void) | undefined;
+}
+
+/** How a command has ended, if it has changed its entity. */
+export interface EntityChange {
+  /** The caller, if its end must call `sessionEnded()`. */
+  readonly session: SessionId | undefined;
+  /** An estimate of how much the entity has grown. */
+  readonly addedBytes: number;
+  readonly isDestroyed: boolean;
+}
+
+/** The entities of one machine. */
+export class EntityStore {
+  readonly #options: EntityStoreOptions;
+  #rows: EntityRows;
+  #cache: EntityCache;
+  #count = 0;
+  #migration: Migration | undefined;
+  readonly #views = new Set<EntityView>();
+  /** Of a snapshot that is being read. */
+  #restored: RestoredEntities | undefined;
+  #largeBytes = LARGE_BYTES;
+
+  constructor(options: EntityStoreOptions) {
+    this.#options = options;
+    this.#rows = new EntityRows(options.createTable);
+    this.#cache = new EntityCache(options.cacheBytes);
+  }
+
+  get machine(): RunnableVersion {
+    return this.#options.machine.active;
+  }
+
+  /** The number of entities, of those in the heap, and whether some still have an older version. */
+  get status(): { readonly count: number; readonly awake: number; readonly isMigrating: boolean } {
+    return { count: this.#count, awake: this.#cache.size, isMigrating: this.#migration !== undefined };
+  }
+
+  /** No timer and no step of a migration is due before this log time. */
+  get nextDueMs(): number {
+    return Math.min(this.#rows.nextDueMs, this.#migration?.dueMs ?? Infinity);
+  }
+
+  /**
+   * Returns an entity, which need not exist. Valid until the next call: it may then leave the cache.
+   *
+   * @throws DecoraftError `InvalidArgument` for an invalid key.
+   */
+  load(key: unknown): Entity {
+    const cached = this.#cache.get(key as string);
+    if (cached) {
+      cached.isUsed = true;
+      return cached;
+    }
+    checkEntityKey(this.machine.name, key);
+    this.#cache.evict((entity) => this.#trySave(entity));
+    const entity = new Entity(key, this.#rows.get(key));
+    if (entity.exists) this.#cache.add(entity);
+    return entity;
+  }
+
+  /**
+   * Returns the entity as a machine that can run calls.
+   *
+   * @param active The class to run. A machine that the group has not activated yet runs queries on its newest.
+   * @throws DecoraftError See {@link Entity.instantiate}.
+   */
+  wake(entity: Entity, active = this.machine): RunnableVersion {
+    const { connect, machine } = this.#options;
+    return (entity.machine ??= connect(
+      { ...active, key: entity.key, instance: entity.instantiate(machine.versions, active) },
+      entity,
+    ));
+  }
+
+  /** Must be called before an entity or its header may change. */
+  prepareChange({ key }: Entity): void {
+    for (const view of this.#views) view.preserve(key);
+  }
+
+  /** Makes the fields that a command has left part of the record. */
+  commit(entity: Entity, { addedBytes, isDestroyed, session }: EntityChange): void {
+    if (isDestroyed) return this.#destroy(entity);
+    const { header } = entity;
+    if (!entity.exists) this.#create(entity);
+    entity.state = undefined;
+    header.version = this.#options.getVersion();
+    if (session !== undefined && !header.sessions.includes(session))
+      header.sessions = [...header.sessions, session];
+    this.#cache.resize(entity, entity.bytes + addedBytes);
+    this.#markChanged(entity);
+  }
+
+  /** See `LIST_KEYS`. */
+  listKeys(prefix: string, after: string): readonly string[] {
+    for (const text of [prefix, after]) if (text !== '') checkEntityKey(this.machine.name, text);
+    return this.#rows.listKeys(after, MAX_LISTED_KEYS, prefix);
+  }
+
+  /** Like `Timers.takeDue`. Entities take turns by their earliest due time, then by key. */
+  *takeDue(timeMs: number, limit: number): Generator<Timer & { readonly key: string }, void> {
+    if (this.#rows.nextDueMs > timeMs) return;
+    const { id: machine } = this.machine;
+    let left = limit;
+    for (const key of this.#rows.listDue(timeMs, limit)) {
+      const due = this.load(key).header.timers.filter(({ dueMs }) => dueMs <= timeMs);
+      for (const timer of due.toSorted((one, other) => one.dueMs - other.dueMs).slice(0, left)) {
+        left -= 1;
+        if (this.#takeTimer(this.load(key), timer.id)) yield { ...timer, machine, key };
+      }
+    }
+    this.#rows.listDue(timeMs, 1);
+  }
+
+  /** Returns the first entities that have run a command of this session. */
+  listOfSession(session: SessionId, limit: number): readonly string[] {
+    return this.#rows.listOfSession(session, limit);
+  }
+
+  forgetSession(key: string, session: SessionId): void {
+    const entity = this.load(key);
+    if (!entity.exists) return;
+    this.prepareChange(entity);
+    entity.header.sessions = entity.header.sessions.filter((other) => other !== session);
+    this.#markChanged(entity);
+  }
+
+  /**
+   * Must be called before the group activates other fields or another version: a record must not depend on when
+   * it is encoded.
+   *
+   * @throws DecoraftError See {@link Entity.encode}.
+   */
+  sleepAll(): void {
+    for (const entity of this.#cache.values()) this.#save(entity);
+    this.#cache = new EntityCache(this.#options.cacheBytes);
+  }
+
+  /** Migrates all entities at later entries, so that the old class can be removed one day. */
+  beginMigration(): void {
+    if (this.#count > 0) this.#migration = { after: '', dueMs: 0 };
+  }
+
+  /** Does the next step of a migration, if it is due. An entity whose migration throws stays as it is. */
+  migrateSome(timeMs: number, limit: number, onFailed: (key: string, thrown: unknown) => void): void {
+    if (!this.#migration || this.#migration.dueMs > timeMs) return;
+    const count = Math.max(limit, MIN_MIGRATED_PER_STEP);
+    const keys = this.#rows.listKeys(this.#migration.after, count);
+    for (const key of keys) {
+      const entity = this.load(key);
+      if (entity.header.version === this.#options.getVersion()) continue;
+      try {
+        this.wake(entity);
+      } catch (thrown) {
+        onFailed(key, thrown);
+        continue;
+      }
+      this.prepareChange(entity);
+      this.commit(entity, { session: undefined, addedBytes: 0, isDestroyed: false });
+    }
+    this.#migration =
+      keys.length < count ? undefined : { after: keys.at(-1)!, dueMs: timeMs + MIGRATION_INTERVAL_MS };
+  }
+
+  /** Returns the entities as they are now, for a snapshot. */
+  openView(): MachineStateSource {
+    const { createTable } = this.#options;
+    const view = new EntityView({
+      rows: this.#rows,
+      read: (key) => this.#read(key),
+      migration: this.#migration,
+      createTable,
+    });
+    this.#views.add(view);
+    const source = new StreamSource(view.chunks(), this.machine.name);
+    return {
+      next: () => source.next(),
+      close: () => {
+        source.close();
+        if (this.#views.delete(view)) view.close();
+      },
+    };
+  }
+
+  /** Returns the decoder for the entities of a snapshot. Nothing changes before {@link install}. */
+  createDecoder(): PartDecoder {
+    this.#restored?.rows.close();
+    const restored = (this.#restored = new RestoredEntities(this.#options.createTable));
+    return new PartDecoder(false, (chunk) => restored.add(chunk));
+  }
+
+  /** @throws DecoraftError `Corrupted`; `SchemaMismatch` unless this build can wake all decoded entities. */
+  checkRestored(decoder: PartDecoder): void {
+    const [oldest] = this.#options.machine.versions;
+    decoder.end(`machine ${oldest.name}`);
+    this.#restored?.assertRunnable(oldest);
+  }
+
+  /** Replaces all entities: by the decoded ones, or by none. */
+  install(isDecoded: boolean): void {
+    const restored = isDecoded ? this.#restored : undefined;
+    if (restored) this.#restored = undefined;
+    this.close();
+    this.#rows = restored?.rows ?? new EntityRows(this.#options.createTable);
+    this.#count = restored?.count ?? 0;
+    this.#migration = restored?.migration;
+  }
+
+  /** Discards all entities, and frees their files. */
+  close(): void {
+    for (const view of this.#views)
+      view.fail(new DecoraftError('Cancelled', 'the entities were replaced or closed'));
+    this.#rows.close();
+    this.#restored?.rows.close();
+    this.#restored = undefined;
+    this.#cache = new EntityCache(this.#options.cacheBytes);
+  }
+
+  #create(entity: Entity): void {
+    // An empty row lists the key. The entity is in the cache until it has a record.
+    this.#rows.set(entity.key, NO_BYTES);
+    entity.exists = true;
+    this.#count += 1;
+    this.#cache.add(entity);
+  }
+
+  #destroy(entity: Entity): void {
+    if (!entity.exists) return;
+    this.#rows.updateIndexes(entity.key, entity.indexed, NOT_INDEXED);
+    this.#rows.delete(entity.key);
+    this.#cache.delete(entity);
+    this.#count -= 1;
+  }
+
+  #takeTimer(entity: Entity, id: Timer['id']): boolean {
+    const { id: machine } = this.machine;
+    if (!entity.isPending(machine, id)) return false;
+    this.prepareChange(entity);
+    entity.cancel(machine, id);
+    this.#markChanged(entity);
+    return true;
+  }
+
+  #markChanged(entity: Entity): void {
+    const { header, indexed, key } = entity;
+    entity.isChanged = true;
+    if (indexed.timers === header.timers && indexed.sessions === header.sessions) return;
+    this.#rows.updateIndexes(key, indexed, header);
+    entity.indexed = { ...header };
+  }
+
+  #read(key: string): Uint8Array | undefined {
+    const entity = this.#cache.get(key);
+    return (entity && this.#save(entity)) ?? this.#rows.get(key);
+  }
+
+  /** Writes the row of a changed entity, and returns its record. */
+  #save(entity: Entity): Uint8Array | undefined {
+    if (!entity.isChanged) return undefined;
+    const record = entity.encode();
+    this.#rows.set(entity.key, record);
+    entity.isChanged = false;
+    this.#cache.resize(entity, record.length);
+    if (record.length > this.#largeBytes) {
+      this.#largeBytes = 2 * record.length;
+      this.#options.onLarge?.({ machine: this.machine.name, key: entity.key, bytes: record.length });
+    }
+    return record;
+  }
+
+  /** An entity that cannot be encoded stays awake. The next snapshot reports it. */
+  #trySave(entity: Entity): boolean {
+    try {
+      this.#save(entity);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+}

@@ -1,0 +1,134 @@
+import { assertInvariant, DecoraftError } from '#base';
+import type { MachineId, TimerId } from '#protocol';
+import { type MachineVersion, migrateState, type RunnableVersion } from '../machine-versions.js';
+import { setKey, type StateMachine } from '../machine.js';
+import {
+  callRestoredHook,
+  decodeMachineState,
+  encodeMachineState,
+  PendingFields,
+  restoreMachineState,
+} from '../snapshot/machine-state.js';
+import type { Timer, TimerStore } from '../timers.js';
+import { decodeRecord, encodeRecord, type EntityHeader } from './record.js';
+import { type Indexed, NOT_INDEXED } from './rows.js';
+
+/** Each sleep encodes all of them. */
+const MAX_TIMERS = 1_000;
+
+/** One entity in the heap: its record, and its instance once a call has needed it. */
+export class Entity implements TimerStore {
+  readonly key: string;
+  readonly header: EntityHeader;
+  /** The encoded fields, at `header.version`; `undefined` after a command, until they are encoded again. */
+  state: Uint8Array | undefined;
+  /** Of the active class. May be migrated while {@link state} is not: a query must not change the record. */
+  machine: RunnableVersion | undefined;
+  /** False until the first successful command. */
+  exists: boolean;
+  /** Whether the record differs from the stored one. */
+  isChanged = false;
+  /** Whether it was called since the cache last looked at it. */
+  isUsed = true;
+  /** The estimated size of the record. */
+  bytes: number;
+  /** The header as the indexes show it. */
+  indexed: Indexed;
+
+  /** @param record `undefined` for an entity that does not exist. */
+  constructor(key: string, record: Uint8Array | undefined) {
+    const stored = record && decodeRecord(record);
+    this.key = key;
+    this.header = stored?.header ?? {
+      ...NOT_INDEXED,
+      version: 0,
+      nextTimer: 1 as TimerId,
+      deletedFields: [],
+    };
+    this.state = stored?.state;
+    this.exists = stored !== undefined;
+    this.bytes = record?.length ?? 0;
+    this.indexed = { ...this.header };
+  }
+
+  /** @throws DecoraftError `InvalidArgument` if a field holds a value that is not data. */
+  encode(): Uint8Array {
+    const { header, key, machine } = this;
+    if (!this.state) {
+      assertInvariant(machine !== undefined, 'an entity without its encoded state must be awake');
+      const { instance, name, pending, table } = machine;
+      this.state = encodeMachineState({ ...machine, name: `${name}[${JSON.stringify(key)}]` }) as Uint8Array;
+      header.deletedFields = (table.fields ?? []).filter(
+        (field) => !Object.hasOwn(instance, field) && !pending.names.has(field),
+      );
+    }
+    return encodeRecord({ header, state: this.state });
+  }
+
+  /**
+   * Creates the instance of the class `active`, with the fields of the record. Migrates them if necessary.
+   *
+   * @param versions All classes of the machine, the oldest first.
+   * @throws DecoraftError If `migrate`, `restore` or `restored` throws, which happens on every replica.
+   */
+  instantiate(versions: readonly MachineVersion[], active: MachineVersion): StateMachine {
+    const { header, key, state } = this;
+    const last = versions.indexOf(active);
+    const first = state ? versions.findIndex(({ version }) => version >= header.version) : last;
+    const chain: MachineVersion[] = [];
+    let instance = new (versions.at(-1)!.instance.constructor as new () => StateMachine)();
+    for (let at = versions.length - 1; at >= first; at--) {
+      setKey(instance, key);
+      // The pending fields of an older class depend on whether this replica has ever run it.
+      if (at <= last)
+        chain.unshift({ ...versions[at]!, instance, ...(at < last && { pending: new PendingFields() }) });
+      if (at > first) instance = instance.previous!();
+    }
+    if (state) this.#restore(chain[0]!, state);
+    migrateState(chain);
+    return chain.at(-1)!.instance;
+  }
+
+  assertBelowLimit(uncommitted: number): void {
+    if (this.header.timers.length + uncommitted < MAX_TIMERS) return;
+    const message = `entity ${this.key} has reached its limit of ${MAX_TIMERS} pending timers; keep due times in a field, and one timer for the earliest`;
+    throw new DecoraftError('Overloaded', message);
+  }
+
+  getNextId(): TimerId {
+    return this.header.nextTimer;
+  }
+
+  isPending(_machine: MachineId, id: TimerId): boolean {
+    return this.header.timers.some((timer) => timer.id === id);
+  }
+
+  add({ args, dueMs, operation, principal }: Omit<Timer, 'id'>): TimerId {
+    const { header } = this;
+    const id = header.nextTimer++ as TimerId;
+    header.timers = [
+      ...header.timers,
+      { id, dueMs, operation, args: args.slice(), ...(principal && { principal }) },
+    ];
+    return id;
+  }
+
+  cancel(_machine: MachineId, id: TimerId): boolean {
+    const { timers } = this.header;
+    this.header.timers = timers.filter((timer) => timer.id !== id);
+    return this.header.timers.length < timers.length;
+  }
+
+  #restore(machine: MachineVersion, state: Uint8Array): void {
+    const part = decodeMachineState(machine, state);
+    if (part.kind === 'state') {
+      const [stored, initial] = [part.state, machine.instance] as Record<string, unknown>[];
+      for (const field of machine.table.fields ?? []) {
+        if (!Object.hasOwn(stored!, field) && !this.header.deletedFields.includes(field))
+          stored![field] = initial![field];
+      }
+    }
+    void restoreMachineState(machine, part);
+    callRestoredHook(machine);
+  }
+}
