@@ -17,6 +17,7 @@ const scripts = {
   'docs:build': ['node site/main.mjs'],
   'docs:test': ['node site/main.mjs', 'node --import tsx --test-reporter=spec site/site.test.mjs'],
   soak: ['node scripts/soak.mjs'],
+  'soak:jobs': ['node --import tsx test/soak-jobs/main.ts'],
   crash: ['node scripts/crash.mjs'],
   blackbox: ['node scripts/blackbox.mjs'],
   release: ['node scripts/release.mjs'],

@@ -23,19 +23,19 @@ export interface NodesOptions {
   readonly directory: string;
   readonly peers: Readonly<Record<string, string>>;
   readonly network: FaultyNetwork;
+  /** Arguments of `node` for a program that calls `runNode`. Default: a node with the journal. */
+  readonly program?: readonly string[];
 }
 
 /** The nodes, as processes that connect through the faulty network. */
 export class Nodes {
   readonly processes: readonly NodeProcess[];
 
-  constructor({ directory, network, peers }: NodesOptions) {
+  constructor({ directory, network, peers, program = [PROGRAM] }: NodesOptions) {
     const ids = Object.keys(peers);
     const routes = Object.fromEntries(ids.map((id) => [id, network.getRoutes(id)]));
     const more = { settings: SETTINGS, storage: STORAGE, routes };
-    this.processes = ids.map(
-      (id) => new NodeProcess(id, join(directory, id), peers, { program: [PROGRAM], more }),
-    );
+    this.processes = ids.map((id) => new NodeProcess(id, join(directory, id), peers, { program, more }));
   }
 
   start(): void {

@@ -72,6 +72,16 @@ export class FaultyNetwork {
     if (isRefusing) this.reset(one, other);
   }
 
+  /**
+   * Closes the ports of all proxies to a node while `work` runs. Connections then fail with `ECONNREFUSED`,
+   * as at the port of a dead process; an open proxy accepts them first.
+   */
+  async withClosedPorts(node: string, work: () => Promise<void>): Promise<void> {
+    const links = [...this.#links].filter(([key]) => key.endsWith(getKey('', node))).map(([, link]) => link);
+    await Promise.all([...links.map((link) => link.close()), work()]);
+    await Promise.all(links.map((link) => link.listen()));
+  }
+
   async close(): Promise<void> {
     for (const wire of this.#wires.values()) wire.set({ kind: 'pass' });
     await Promise.all([...this.#links.values()].map((link) => link.close()));

@@ -1,5 +1,7 @@
-import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
+import { once } from 'node:events';
+import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { Random } from 'decoraft/internal/base';
+import { freePeers } from '../../support/node-process.js';
 import { Pipe } from './pipe.js';
 import type { Wire } from './wire.js';
 
@@ -14,27 +16,29 @@ export interface LinkOptions {
 
 /** Proxy through which a single party connects to a single node. */
 export class Link {
+  readonly address: string;
   readonly #options: LinkOptions;
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
   #isRefusing = false;
 
-  private constructor(options: LinkOptions) {
+  private constructor(address: string, options: LinkOptions) {
+    this.address = address;
     this.#options = options;
     this.#server = createServer({ allowHalfOpen: true }, (socket) => this.#accept(socket));
   }
 
   static async open(options: LinkOptions): Promise<Link> {
-    const link = new Link(options);
-    await new Promise<void>((resolve, reject) => {
-      link.#server.once('error', reject);
-      link.#server.listen(0, '127.0.0.1', resolve);
-    });
+    const { address = '' } = await freePeers(['address']);
+    const link = new Link(address, options);
+    await link.listen();
     return link;
   }
 
-  get address(): string {
-    return `127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
+  /** Opens the port, also again after {@link close}. */
+  async listen(): Promise<void> {
+    const [host, port] = this.address.split(':');
+    await once(this.#server.listen(Number(port), host), 'listening');
   }
 
   /** Refuses new connections, or accepts them again. */
