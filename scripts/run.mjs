@@ -18,6 +18,7 @@ const scripts = {
   'docs:test': ['node site/main.mjs', 'node --import tsx --test-reporter=spec site/site.test.mjs'],
   soak: ['node scripts/soak.mjs'],
   'soak:jobs': ['node --import tsx test/soak-jobs/main.ts'],
+  parity: ['npx tsx --tsconfig test/tsconfig.json --test-reporter=spec test/parity/main.mjs'],
   crash: ['node scripts/crash.mjs'],
   blackbox: ['node scripts/blackbox.mjs'],
   release: ['node scripts/release.mjs'],
@@ -43,6 +44,8 @@ if (name === 'create' && rest.length === 0) {
 for (const folder of name.startsWith('docs') ? ['.', 'site'] : ['.']) {
   if (!isInstalled(join(ROOT, folder))) run(`cd ${folder} && npm ci --no-audit --no-fund --loglevel=error`);
 }
+if (name === 'parity')
+  run('cd test/parity && npm install --no-package-lock --no-audit --no-fund --loglevel=error');
 run('npm run --silent build');
 for (const command of commands) run([command, ...rest.map(quote)].join(' '));
 
