@@ -1,4 +1,5 @@
 import { Cache } from '@decoraft/collections/client';
+import { webSocketDialer } from 'decoraft/internal/rpc';
 import { createRecorder, findMethods, Gate, sleep, until } from '../observe.mjs';
 
 export const pages = ['docs/machines/cache.md'];
@@ -99,13 +100,22 @@ export const scenarios = [
     rows: ['Many keys in one request | mget, mset | Promise.all'],
     async theirs({ cache }) {
       await cache.mset(['a', 'b'].map((key, value) => ({ key, value })));
-      return cache.mget(['a', 'b', 'c']);
+      return { values: await cache.mget(['a', 'b', 'c']) };
     },
-    async ours({ cache }) {
+    async ours({ world }) {
+      const sent = createRecorder();
+      const dial = async (...args) => {
+        const connection = await webSocketDialer().dial(...args);
+        const send = connection.send.bind(connection);
+        return Object.assign(connection, { send: (...message) => (sent(), send(...message)) });
+      };
+      const cache = new Cache(await world.connect({ transport: { dial } }), 'results');
+      await cache.clear();
+      const before = sent.values.length;
       await Promise.all(['a', 'b'].map((key, value) => cache.set(key, value)));
-      return read(cache, 'abc');
+      return { values: await read(cache, 'abc'), messages: sent.values.length - before };
     },
-    both: [0, 1, undefined],
+    differ: [{ values: [0, 1, undefined] }, { values: [0, 1, undefined], messages: 2 }],
   },
   {
     rows: ['Background refresh, tiers, events | yes | no'],

@@ -67,7 +67,7 @@ async function repeatRequest(url) {
     return response.status !== 409 && (response.ok ? (await response.json()).count : response.status);
   };
   const results = [];
-  for (const [key, body] of [['a'], ['a'], ['a', { other: true }], ['b'], []])
+  for (const [key, body] of [['a'], ['a'], ['a', { other: true }], ['b'], [], ['b']])
     results.push(await until(() => send(key, body)));
   return results;
 }
@@ -103,7 +103,7 @@ function visitWithStores({ serveExpress, serveFastify }, createForExpress, creat
   ]);
 }
 
-const REPLAYED = [1, 1, 422, 2, 3];
+const REPLAYED = [1, 1, 422, 2, 3, 2];
 const twice = (value) => [value, value];
 
 export const scenarios = [

@@ -92,7 +92,7 @@ export const scenarios = [
   {
     rows: [
       'Repeat | interval or cron | repeat; patterns with Cron',
-      'queue.upsertJobScheduler(key, { every }) | queue.repeat(key, item, { everyMs })',
+      'queue.upsertJobScheduler(key, { every }) | queue.repeat(key, item, { everyMs }), first after an interval',
     ],
     async theirs({ queue, work }) {
       const seen = createRecorder(getData);
@@ -209,7 +209,7 @@ export const scenarios = [
       'Progress, events, results | yes | setProgress, changes, result',
       'job.updateProgress(50) | delivery.setProgress(50)',
       'job.waitUntilFinished(events) | { keepResult: true }, then queue.result(id)',
-      "new QueueEvents('mail') | queue.changes()",
+      "new QueueEvents('mail') | queue.changes(), which reports only progress and ends",
     ],
     async theirs({ add, events, work }) {
       const seen = createRecorder();
@@ -288,7 +288,7 @@ export const scenarios = [
   {
     rows: [
       'Deduplication | until done, by time, debounce | by time',
-      '{ deduplication: { id } } | { deduplicationId }',
+      '{ deduplication: { id } } | { deduplicationId }, which lasts for a time, not until done',
     ],
     async theirs({ add, events, queue, work }) {
       const isDuplicate = async (first, deduplication) =>

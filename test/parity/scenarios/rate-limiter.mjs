@@ -65,7 +65,7 @@ export const scenarios = [
     ],
   },
   {
-    rows: ['Cost per request, reset | yes | yes'],
+    rows: ['Cost per request, reset | yes; a refused request counts | yes; a refused request is free'],
     async theirs({ create, take }) {
       const limiter = create({ points: 5 });
       return [
