@@ -23,7 +23,7 @@ export function findUnfinished(evidence: Evidence): readonly string[] {
   return [...findLostItems(evidence), ...findMissingRuns(evidence), ...findIdleWorkers(evidence)];
 }
 
-/** Returns the violations that further waiting cannot mend. */
+/** Returns the violations that further waiting cannot fix. */
 export function findViolations(evidence: Evidence): readonly string[] {
   const beliefs = groupBy(getBeliefs(evidence), ({ lock }) => lock);
   return [

@@ -444,7 +444,10 @@ export const scenarios = [
 async function describeRepetitions({ values }) {
   const findRepeated = () => [...new Set(values.filter((value, index) => values.indexOf(value) < index))];
   await until(() => findRepeated().length >= 2);
-  return { repeated: findRepeated().toSorted(), startsAtOnce: values.includes('hourly') };
+  return {
+    repeated: findRepeated().toSorted((a, b) => a.localeCompare(b)),
+    startsAtOnce: values.includes('hourly'),
+  };
 }
 
 async function stopDuringJob(work) {
