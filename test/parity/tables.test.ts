@@ -22,7 +22,7 @@ it('the scenarios run against the versions that the pages name', () => {
   }
 });
 
-describe.each(subjects)('the scenarios in $name.mjs', ({ pages, scenarios }) => {
+describe.each(subjects)('the scenarios of $name', ({ pages, scenarios }) => {
   it('quote exactly the rows of their tables; after a change to a row, run `npm run parity`', () => {
     const documented = pages.flatMap((page) => comparisons.get(page) ?? []);
     expect(new Set(scenarios.flatMap(({ rows }) => rows))).toEqual(new Set(documented));
