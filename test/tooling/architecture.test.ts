@@ -52,7 +52,6 @@ const PACKAGES: Readonly<Record<string, string>> = {
 /** The only layers that may import each library or each kind of I/O. */
 const DOORS: Readonly<Record<string, readonly string[]>> = {
   ws: ['rpc'],
-  croner: ['collections'],
   msgpackr: ['rpc'],
   // The certificate library needs it too.
   'reflect-metadata': ['state-machine', 'rpc'],
@@ -225,8 +224,7 @@ describe('browser code', () => {
       );
       for (const [, from = ''] of loaded) {
         if (from.startsWith('.')) follow(resolve(dirname(file), from.replace(/\.js$/, '.ts')));
-        else if (!['decoraft/client', 'croner'].includes(from))
-          outside.push(`${relative(root, file)}: ${from}`);
+        else if (from !== 'decoraft/client') outside.push(`${relative(root, file)}: ${from}`);
       }
     };
     follow(join(getDirectory('collections'), 'client.ts'));

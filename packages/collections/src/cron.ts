@@ -11,7 +11,7 @@ import {
   warn,
 } from './calls.js';
 import type { CronAttempt, CronPlan, CronSchedule, CronStatus } from './cron-jobs.machine.js';
-import { getNextDueMs, type MissedRunOptions, planRun } from './cron-times.js';
+import { getNextDueMs, type MissedRunOptions, planRun, toSchedule } from './cron-times.js';
 import { CronJobsClient } from './generated/cron-jobs.client.js';
 import { truncateReason } from './queue-state.js';
 import { isRetryableOrUnknown } from './waiting.js';
@@ -21,7 +21,7 @@ export interface CronOptions extends MissedRunOptions {
    * An IANA name such as `Europe/Berlin`. `UTC` by default, because the local zone may differ between
    * processes.
    */
-  readonly timeZone?: string;
+  readonly timeZone?: string | undefined;
 }
 
 /** The argument of a job. */
@@ -75,7 +75,7 @@ export class Cron {
    * the pattern and time zone for all processes.
    *
    * @param name Identifies the job in the cluster; at most 1,024 characters.
-   * @param pattern Five fields, or six with seconds first, in the syntax of `croner`.
+   * @param pattern Five fields, or six with seconds first, in the syntax of node-cron.
    * @throws DecoraftError `InvalidArgument` for an invalid pattern or option, or a name that this connection
    *   has scheduled already.
    */
@@ -83,7 +83,7 @@ export class Cron {
   schedule(name: string, pattern: string, options: CronOptions, handler: CronHandler): CronTask;
   schedule(name: string, pattern: string, ...rest: [CronHandler] | [CronOptions, CronHandler]): CronTask {
     const [options, handler]: [CronOptions, CronHandler] = rest.length === 1 ? [{}, rest[0]] : rest;
-    const { graceMs = 1, missed = 'latest', timeZone = 'UTC' } = options;
+    const { graceMs = 1, missed = 'latest' } = options;
     const refuse = (problem: string): never => {
       throw new DecoraftError('InvalidArgument', `cron job ${name}: ${problem}`);
     };
@@ -92,7 +92,7 @@ export class Cron {
     if (!['latest', 'all', 'skip'].includes(missed))
       refuse(`missed must be latest, all or skip, got ${missed}`);
     checkPositive({ graceMs });
-    const schedule = { pattern, timeZone };
+    const schedule = toSchedule(pattern, options.timeZone);
     if (getNextDueMs(schedule, 0) === undefined) refuse(`the pattern '${pattern}' matches no date`);
     const { tasks } = this.#connection;
     if (tasks.has(name)) refuse('scheduled already on this connection; await stop() of that task first');
