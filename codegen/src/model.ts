@@ -263,6 +263,7 @@ export type ImpurityKind =
   | 'order'
   | 'float'
   | 'locale'
+  | 'proxy'
   | 'code';
 
 export interface ImpurityModel extends ReachedModel {

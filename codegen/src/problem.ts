@@ -56,6 +56,7 @@ export const PROBLEM_CODES = [
   'impure-float',
   'impure-locale',
   'impure-code',
+  'impure-proxy',
   'allow-without-reason',
   'allow-unused',
   'schedule-delay',

@@ -13,7 +13,6 @@ import express from 'express';
 import session from 'express-session';
 import fastify, { type FastifyRequest } from 'fastify';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { getNetwork } from '../../packages/collections/src/http/policies.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 
 type Route = () => Promise<{ readonly status: number; readonly chunks: readonly string[] }>;
@@ -129,11 +128,18 @@ describe.each([
 
   it('share a rate limit, and fail as chosen without a majority', async () => {
     const { call, cluster } = await start();
-    expect(await call('/limited')).toMatchObject({ status: 200, headers: { 'ratelimit-remaining': '1' } });
+    expect(await call('/limited')).toMatchObject({
+      status: 200,
+      headers: {
+        'ratelimit-remaining': '1',
+        ratelimit: '"api";r=1',
+        'ratelimit-policy': '"api";q=2;w=2000000',
+      },
+    });
     expect(await call('/limited')).toMatchObject({ status: 200 });
     expect(await call('/limited')).toMatchObject({
       status: 429,
-      headers: { 'retry-after': expect.any(String) },
+      headers: { 'retry-after': expect.any(String), ratelimit: expect.stringMatching(/^"api";r=0;t=\d+$/) },
     });
     for (const id of ['a', 'b']) await cluster.stopNode(id);
     expect(await call('/limited')).toMatchObject({ status: 503 });
@@ -189,15 +195,4 @@ describe.each([
       headers: { location: '/paid' },
     });
   });
-});
-
-it('addresses of one IPv6 network share a key', () => {
-  const keys = [
-    '2001:db8::1',
-    '2001:DB8:0:ff:1:2:3:4',
-    '2001:db8:0:100::',
-    '::ffff:10.0.0.1',
-    '10.0.0.1',
-  ].map((ip) => getNetwork({ ip }));
-  expect(keys.map((key) => keys.indexOf(key))).toEqual([0, 0, 2, 3, 3]);
 });

@@ -389,6 +389,17 @@ describe('one user cannot take', () => {
     await expect.poll(await watch('ada', 1), POLL).toContain('"live"');
   });
 
+  it('more live queries than the quota, but refused ones start when there is room', async () => {
+    const { profiles } = await (await start({ quotas: { liveQueries: 5 } })).signIn('ada');
+    const queries = Array.from({ length: 10 }, (_, at) => profiles.live.download(at));
+    const stops = queries.map((query) => query.subscribe(() => undefined));
+    const expectLast = (status: string) =>
+      expect.poll(() => queries.slice(5).map((query) => query.getSnapshot().status), POLL).toEqual(Array(5).fill(status));
+    await expectLast('failed');
+    for (const stop of stops.slice(0, 5)) stop();
+    await expectLast('live');
+  });
+
   it('the connections of the node, with or without its token', async () => {
     const { address, dial } = await start({ limits: { maxConnections: 20 }, quotas: { connections: 3 } });
     const users = [await dial(), await dial(), await dial()];

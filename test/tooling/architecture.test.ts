@@ -59,8 +59,10 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   react: ['react'],
   jose: ['rpc'],
   'node:tls': ['rpc'],
-  // The CLI hashes uploads, and the server compares the monitor token.
-  'node:crypto': ['rpc', 'cli', 'server'],
+  // The CLI and the HTTP middleware hash uploads, and the server compares the monitor token.
+  'node:crypto': ['rpc', 'cli', 'server', 'collections'],
+  // Fastify reports the end of a handler there.
+  'node:diagnostics_channel': ['collections'],
   eventemitter3: ['base'],
   aws4fetch: ['cli'],
   commander: ['cli'],
@@ -70,7 +72,8 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:http': ['rpc'],
   'node:net': ['rpc'],
   'node:stream': ['rpc'],
-  'node:fs': ['storage', 'codegen', 'cli'],
+  // `collections` reads uploads that a parser has written to disk.
+  'node:fs': ['storage', 'codegen', 'cli', 'collections'],
   // `rpc` reads certificate files.
   'node:fs/promises': ['rpc', 'storage', 'codegen', 'cli'],
   // CRC-32 of records and of messages between nodes.

@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { createElement } from 'react';
 import { prerenderToNodeStream } from 'react-dom/static';
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { Counter } from '../../examples/counter/src/generated/operations.js';
 import { freePeers } from '../support/node-process.js';
@@ -72,6 +72,69 @@ it.for([
   await cluster.close();
   await node.close();
   await shown().toEqual(['reconnecting stale 3 [1,3] false InvalidArgument', '3.0', 'NotFound']);
+});
+
+it('each hook works in 20,000 components', { timeout: 400_000 }, async (context) => {
+  const ROWS = 20_000;
+  const chromium = chromiumFor(context);
+  const modules = '../../node_modules';
+  const { code } = await bundle('test/web/react/rows.tsx', undefined, {
+    alias: { react: toPath(`${modules}/react`), 'react-dom': toPath(`${modules}/react-dom`) },
+  });
+  const server = later(await PageServer.start(() => code));
+  const { counter, node } = await start([server.origin]);
+  const page = later(await Page.open(chromium, `${server.origin}#${node.address}`));
+  const expectRows = (text: number | string) =>
+    expect.poll(() => page.evaluate('page.show()'), { interval: 200, timeout: 120_000 }).toEqual({ [text]: ROWS });
+  await expect.poll(() => page.evaluate('typeof page')).toBe('object');
+
+  await page.evaluate(`page.mount('useLive', ${ROWS})`);
+  await expectRows(0);
+  await expectRows(await counter.add(1));
+
+  // Each value is loaded once, although the rows cannot commit for a while.
+  await page.evaluate(`page.mount('useSuspenseLive', ${ROWS}, 5_000)`);
+  await expectRows(1);
+  expect(await page.evaluate('page.calls')).toEqual({ live: ROWS });
+  await expectRows(await counter.add(1));
+
+  // The first attempt to subscribe fails.
+  await page.evaluate(`page.mount('useEvent', ${ROWS}); page.refusals = 1`);
+  await expect.poll(() => page.evaluate('Object.values(page.calls)')).toEqual([2]);
+  await expectRows('none');
+  await expectRows(await counter.add(1));
+
+  // Unmounts while all commands are in flight.
+  await page.evaluate(`page.mount('useCommand', ${ROWS})`);
+  await expectRows('idle');
+  await page.evaluate("for (const each of document.querySelectorAll('b')) each.click(); page.unmount()");
+  await expect.poll(() => counter.current()).toBe(3 + ROWS);
+
+  await page.evaluate(`page.mount('useConnection', ${ROWS})`);
+  await expectRows('connected');
+  await node.close();
+  await expectRows('reconnecting');
+  expect(await page.evaluate('page.unmount(), page.errors')).toEqual([]);
+});
+
+it('a server render without a cluster ends with an error, and the next one tries again', async () => {
+  const { counter, node } = await start();
+  await node.close();
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  for (const _ of [1, 2]) {
+    let [elapsedMs, outcome]: [number, unknown] = [0, undefined];
+    void prerenderToNodeStream(
+      createElement(() => useSuspenseLive(counter.current)),
+      { onError: () => undefined },
+    ).catch((thrown: unknown) => (outcome = thrown));
+    for (; outcome === undefined && elapsedMs < 60_000; elapsedMs += 500) {
+      await new Promise((resolve) => setImmediate(resolve));
+      await vi.advanceTimersByTimeAsync(500);
+    }
+    expect([outcome, elapsedMs >= 30_000]).toMatchObject([{ code: 'Unavailable' }, true]);
+    await vi.advanceTimersByTimeAsync(5_000);
+  }
 });
 
 it('a streaming server render waits for a live value instead of using a cached one', async () => {

@@ -126,6 +126,10 @@ const IMPURITY_MESSAGES: Readonly<Record<ImpurityKind, ImpurityMessages>> = {
       'Compare strings with < and >, use the UTC methods of Date, and format values in the client.',
     ),
   },
+  proxy: {
+    describe: 'sees the proxies that stand for the state during a command',
+    remedy: forAllRoles('Use `instanceof Map` or `instanceof Set`, and build texts from the values.'),
+  },
   code: {
     describe: 'depends on the JavaScript engine or the build, or cannot be analysed',
     remedy: forAllRoles('Use only the state and the arguments, in code that is not created at run time.'),

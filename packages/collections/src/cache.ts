@@ -1,5 +1,5 @@
 import { type Cluster, type Consistency, DecoraftError } from 'decoraft/client';
-import { checkPositive, describeFailedCall, warn } from './calls.js';
+import { checkPositive, describeFailedCall, hasCode, MAX_TIMER_MS, warn } from './calls.js';
 import type { Data } from './data.js';
 import type { ResultStoreClient } from './generated/result-store.client.js';
 import { type Flight, SingleFlight, type StoreOptions } from './single-flight.js';
@@ -7,6 +7,8 @@ import { type Flight, SingleFlight, type StoreOptions } from './single-flight.js
 export interface CacheOptions extends StoreOptions {
   /** Time to live of an entry, in milliseconds; 300,000 by default. */
   readonly ttlMs?: number;
+  /** Time limit of a loader, in milliseconds; 60,000 by default. Its `signal` aborts then. */
+  readonly timeoutMs?: number;
   /** By default, reads see this client's own writes. With `linearizable`, they see those of all clients. */
   readonly consistency?: Consistency;
 }
@@ -28,6 +30,7 @@ type Loader<Value> = (flight: Flight) => Value | Promise<Value>;
 export class Cache<Value = Data> {
   readonly #flights: SingleFlight;
   readonly #reader: ResultStoreClient;
+  readonly #timeoutMs: number;
   readonly #loading = new Map<string, Promise<Value>>();
 
   /**
@@ -35,7 +38,9 @@ export class Cache<Value = Data> {
    * @throws DecoraftError `InvalidArgument` for numbers that are not positive integers.
    */
   constructor(cluster: Cluster, machine: string, options: CacheOptions = {}) {
-    const { consistency, ttlMs = 300_000 } = options;
+    const { consistency, timeoutMs = 60_000, ttlMs = 300_000 } = options;
+    checkPositive({ timeoutMs }, MAX_TIMER_MS);
+    this.#timeoutMs = timeoutMs;
     this.#flights = new SingleFlight(cluster, machine, { ...options, ttlMs, mayEvict: true });
     this.#reader = this.#flights.store.with(consistency ? { consistency } : {});
   }
@@ -80,7 +85,9 @@ export class Cache<Value = Data> {
    * Returns the value. If there is none, one caller in the cluster loads and stores it, and the others wait.
    * A value that cannot be stored is still returned, with a warning in the log.
    *
-   * @throws The error of `load`, which is not stored; the errors of queries and commands.
+   * @throws The error of `load`, which is not stored; DecoraftError `DeadlineExceeded` if `load` takes longer
+   *   than `timeoutMs`, or other processes load for `timeoutMs` plus twice `leaseMs`; the errors of queries
+   *   and commands.
    */
   async getOrLoad(
     key: string,
@@ -103,12 +110,22 @@ export class Cache<Value = Data> {
 
   async #load(key: string, load: Loader<Value>, ttlMs: number | undefined): Promise<Value> {
     const flights = this.#flights;
-    const claim = await flights.claim(key, '', Infinity);
+    // Long enough to take over from one process that hangs.
+    const waitMs = this.#timeoutMs + 2 * flights.leaseMs;
+    const claim = await flights.claim(key, '', waitMs);
     if (claim.kind === 'stored') return claim.value as Value;
-    if (claim.kind !== 'claimed') {
+    if (claim.kind === 'pending') {
+      const message = `cache key ${key}: other processes have not loaded it in ${waitMs} ms; check the loader`;
+      throw new DecoraftError('DeadlineExceeded', message);
+    }
+    if (claim.kind === 'mismatch') {
       throw new DecoraftError('InvalidArgument', `${key} is an idempotency key; use another ResultStore`);
     }
-    const value = await flights.hold(key, claim, load);
+    const value = await flights.hold(key, claim, load, this.#timeoutMs).catch(async (thrown: unknown) => {
+      // A loader has no effects, so the next one need not wait for the lease.
+      if (hasCode(thrown, 'DeadlineExceeded')) await flights.abandon(key, claim.token);
+      throw thrown;
+    });
     await flights.complete(key, claim.token, value, ttlMs).catch((error: unknown) => {
       warn(flights.cluster, `cache key ${key} may not be stored: ${describeFailedCall(error)}`);
       return flights.abandon(key, claim.token);

@@ -1,26 +1,49 @@
 import { type Cluster, DecoraftError } from 'decoraft/client';
-import { checkPositive, describeError } from './calls.js';
+import { checkPositive, describeError, hasCode, MAX_TIMER_MS } from './calls.js';
 import { type Flight, SingleFlight, type StoreOptions } from './single-flight.js';
+import { addScope } from './store-scopes.js';
+import { isRetryableOrUnknown } from './waiting.js';
 
 export interface IdempotencyOptions extends StoreOptions {
   /** How long a result is kept, in milliseconds; 24 hours by default. */
   readonly ttlMs?: number;
   /** How long a duplicate waits for the first call to finish, in milliseconds; 0 by default. */
   readonly waitMs?: number;
+  /** Time limit of the work, in milliseconds; 600,000 by default. Its `signal` aborts then. */
+  readonly timeoutMs?: number;
 }
+
+interface RunOptions extends Pick<IdempotencyOptions, 'timeoutMs'> {
+  /** Describes the request, to detect a key that is used for another one. */
+  readonly fingerprint?: string;
+  /**
+   * Names the caller. The keys of a scope may fill half of the room that the others leave. Counts as a part of
+   * the fingerprint, not of the key.
+   */
+  readonly scope?: string;
+}
+
+const CONFLICTS = {
+  pending: ['Unavailable', 'is in use; retry later'],
+  mismatch: ['InvalidArgument', 'belongs to another request; use a new key'],
+  quota: ['Overloaded', 'is refused, because its scope has too many; raise maxEntries or maxBytes'],
+} as const;
+
+/** The property of a stored value that replaces a result that could not be stored. Holds the reason. */
+const UNSTORABLE = 'decoraft.unstorable';
 
 /**
  * The work did not start. `pending`, code `Unavailable`: an earlier call with this key is in flight.
- * `mismatch`, code `InvalidArgument`: the key was used with another fingerprint.
+ * `mismatch`, code `InvalidArgument`: the key was used with another fingerprint. `quota`, code
+ * `Overloaded`: the scope holds as much as is still free.
  */
 export class IdempotencyConflict extends DecoraftError {
   override name = 'IdempotencyConflict';
-  readonly reason: 'pending' | 'mismatch';
+  readonly reason: 'pending' | 'mismatch' | 'quota';
 
-  constructor(key: string, reason: 'pending' | 'mismatch') {
-    const problem =
-      reason === 'pending' ? 'is in use; retry later' : 'belongs to another request; use a new key';
-    super(reason === 'pending' ? 'Unavailable' : 'InvalidArgument', `idempotency key ${key} ${problem}`);
+  constructor(key: string, reason: IdempotencyConflict['reason']) {
+    const [code, problem] = CONFLICTS[reason];
+    super(code, `idempotency key ${key} ${problem}`);
     this.reason = reason;
   }
 }
@@ -38,16 +61,19 @@ export class IdempotencyConflict extends DecoraftError {
 export class IdempotencyKeys {
   readonly #flights: SingleFlight;
   readonly #waitMs: number;
+  readonly #timeoutMs: number;
 
   /**
    * @param machine The name of a `ResultStore` that serves only these keys.
    * @throws DecoraftError `InvalidArgument` for numbers that are not positive integers.
    */
   constructor(cluster: Cluster, machine: string, options: IdempotencyOptions = {}) {
-    const { ttlMs = 86_400_000, waitMs = 0 } = options;
+    const { timeoutMs = 600_000, ttlMs = 86_400_000, waitMs = 0 } = options;
     if (waitMs !== 0) checkPositive({ waitMs });
+    checkPositive({ timeoutMs }, MAX_TIMER_MS);
     this.#flights = new SingleFlight(cluster, machine, { ...options, ttlMs, mayEvict: false });
     this.#waitMs = waitMs;
+    this.#timeoutMs = timeoutMs;
   }
 
   /**
@@ -56,34 +82,59 @@ export class IdempotencyKeys {
    *
    * @param key At most 1,024 characters.
    * @param work Returns plain data or nothing.
-   * @param options `fingerprint` describes the request, to detect a key that is used for another one.
    * @throws IdempotencyConflict; the error of `work`; DecoraftError `Overloaded` if the store is full;
-   *   `Indeterminate` if the work ran but its result may not be stored; the errors of commands.
+   *   `DeadlineExceeded` after `timeoutMs`; `InvalidArgument`, also for duplicates, if the work ran but
+   *   returned a value that cannot be stored; `Indeterminate` if the work ran but its result may not be stored;
+   *   the errors of commands.
    */
   async run<Result>(
     key: string,
     work: (flight: Flight) => Result | Promise<Result>,
-    { fingerprint = '' }: { readonly fingerprint?: string } = {},
+    { fingerprint = '', scope, timeoutMs = this.#timeoutMs }: RunOptions = {},
   ): Promise<Result> {
-    const claim = await this.#flights.claim(key, fingerprint, this.#waitMs);
-    if (claim.kind === 'stored') return claim.value as Result;
-    if (claim.kind !== 'claimed') throw new IdempotencyConflict(key, claim.kind);
-    const result = await this.#flights.hold(key, claim, work);
-    const what = `idempotency key ${key}: the work ran, but`;
-    const isStored = await this.#flights.complete(key, claim.token, result).catch((cause: unknown) => {
-      throw new DecoraftError('Indeterminate', `${what} storing its result failed: ${describeError(cause)}`, {
-        cause,
+    checkPositive({ timeoutMs }, MAX_TIMER_MS);
+    const claim = await this.#flights
+      .claim(key, addScope(fingerprint, scope), this.#waitMs)
+      .catch((thrown: unknown) => {
+        const isQuota = hasCode(thrown, 'Overloaded') && (thrown as DecoraftError).data === 'scope';
+        throw isQuota ? new IdempotencyConflict(key, 'quota') : thrown;
       });
-    });
-    if (isStored) return result;
-    throw new DecoraftError(
-      'Indeterminate',
-      `${what} its claim had ended; check its effects, or raise leaseMs`,
-    );
+    if (claim.kind === 'stored') return readResult(key, claim.value) as Result;
+    if (claim.kind !== 'claimed') throw new IdempotencyConflict(key, claim.kind);
+    const result = await this.#flights.hold(key, claim, work, timeoutMs);
+    return readResult(key, await this.#store(key, claim.token, result)) as Result;
   }
 
   /** Deletes a key, so that its work can run again. @returns Whether the key was known. */
   forget(key: string): Promise<boolean> {
     return this.#flights.call((store) => store.delete(key));
   }
+
+  /** Returns the stored value: the result, or the reason why no retry could store it. */
+  async #store(key: string, token: number, result: unknown): Promise<unknown> {
+    const what = `idempotency key ${key}: the work ran, but`;
+    let value = result;
+    const isStored = await this.#flights
+      .complete(key, token, result)
+      .catch((thrown: unknown) => {
+        if (isRetryableOrUnknown(thrown)) throw thrown;
+        value = { [UNSTORABLE]: describeError(thrown).slice(0, 1_000) };
+        return this.#flights.complete(key, token, value);
+      })
+      .catch((cause: unknown) => {
+        const message = `${what} storing its result failed: ${describeError(cause)}`;
+        throw new DecoraftError('Indeterminate', message, { cause });
+      });
+    if (isStored) return value;
+    throw new DecoraftError(
+      'Indeterminate',
+      `${what} its claim had ended; check its effects, or raise leaseMs`,
+    );
+  }
+}
+
+function readResult(key: string, value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || !(UNSTORABLE in value)) return value;
+  const message = `idempotency key ${key}: the work ran, but its result cannot be stored; return plain data`;
+  throw new DecoraftError('InvalidArgument', `${message}: ${String(value[UNSTORABLE])}`);
 }

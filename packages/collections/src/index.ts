@@ -12,7 +12,8 @@
  * - Locks, semaphores, elections and barriers: `wait-line.ts` queues the waiting clients in the machine, and
  *   `waiting.ts` waits in the client. Start with `locks.machine.ts`, then `lock.ts`.
  * - Queues: `queue-state.ts`, `queue-items.ts`, `queues.machine.ts`, then `queue.ts` and `queue-worker.ts`.
- * - Cron: `cron-jobs.machine.ts`, `cron.ts`. Rate limits: `rate-limits.machine.ts`, `rate-limiter.ts`.
+ * - Cron: `cron-jobs.machine.ts`, `cron.ts`; `cron-times.ts` computes due times.
+ * - Rate limits: `rate-limits.machine.ts`, `rate-limiter.ts`.
  * - `cache.ts` and `idempotency-keys.ts` share `result-store.machine.ts` and `single-flight.ts`.
  * - `http/` has the adapters for Express and Fastify. They import neither framework.
  *

@@ -58,7 +58,9 @@ const MAX_LOCAL_MS = 1_000;
  * ```
  */
 export class RateLimiter {
+  readonly name: string;
   readonly limit: number;
+  readonly windowMs: number;
   readonly #cluster: Cluster;
   readonly #limits: RateLimitsClient;
   readonly #prefix: string;
@@ -75,7 +77,9 @@ export class RateLimiter {
   constructor(cluster: Cluster, machine: string, name: string, options: RateLimiterOptions) {
     const { algorithm = 'sliding-window', limit, reserve = 0, timeoutMs = 5_000, windowMs } = options;
     checkPositive({ limit, windowMs, ...(reserve !== 0 && { reserve }) }, 1e12);
+    this.name = name;
     this.limit = limit;
+    this.windowMs = windowMs;
     this.#cluster = cluster;
     this.#limits = new RateLimitsClient(cluster, machine, { timeoutMs });
     this.#prefix = JSON.stringify([name, windowMs]);
@@ -89,7 +93,7 @@ export class RateLimiter {
    *
    * @param key At most 1,000 characters, together with the limiter's name.
    * @throws DecoraftError `InvalidArgument` unless `cost` is 1 to `limit`; `Overloaded` if the machine has
-   *   1,000,000 active keys; the errors of commands.
+   *   1,000,000 active keys and this limiter 250,000; the errors of commands.
    */
   async consume(key: string, cost = 1): Promise<RateLimitResult> {
     checkPositive({ cost }, this.limit);

@@ -7,6 +7,10 @@ import { getFirst } from './removal.js';
 /** A sliding window counts in this many slots, so that its memory does not depend on the limit. */
 const SLOTS = 32;
 const MAX_PERIOD_MS = 1e12;
+/** Every limiter may have this many keys, even if others have filled the machine. */
+const KEYS_PER_LIMITER = 250_000;
+/** `RateLimiter` starts its keys with its name and window, as JSON. */
+const LIMITER = /^\["(?:[^"\\]|\\.)*",\d+\]/;
 
 export interface RatePolicy {
   readonly algorithm: 'sliding-window' | 'token-bucket';
@@ -26,8 +30,11 @@ export interface RateGrant {
 interface Usage {
   /** Sliding window: permits in use, by the log time at which they become free. */
   readonly slots: { readonly freeAtMs: number; count: number }[];
-  /** Token bucket: missing tokens at `updatedAtMs`, multiplied by the window so that they are integers. */
-  debt: number;
+  /**
+   * Token bucket: missing tokens at `updatedAtMs`, multiplied by the window so that they are integers. A
+   * bigint if that product can exceed 2^53.
+   */
+  debt: number | bigint;
   updatedAtMs: number;
   /** Log time until which all requests are refused. */
   blockedUntilMs: number;
@@ -36,8 +43,8 @@ interface Usage {
 }
 
 /**
- * Rate limits for up to 1,000,000 active keys, in log time. Needs no timers: each new key deletes expired
- * ones.
+ * Rate limits in log time. Above 1,000,000 active keys, only limiters with fewer than 250,000 can add more.
+ * Needs no timers: each new key deletes expired ones.
  *
  * On the nodes: `machines: { limits: new RateLimits() }`. In a client:
  * `new RateLimiter(cluster, 'limits', …)`.
@@ -46,21 +53,27 @@ export class RateLimits extends StateMachine {
   /** Callers choose key and policy, so the token of a user is not enough. */
   static override readonly roles: readonly string[] = ['backend'];
 
+  /** Version 2 keeps room for every limiter, and counts large token buckets exactly. */
+  static override readonly version: number = 2;
+
   /** Every command checks its conditions before its first visible change. */
   static override readonly transactional: boolean = false;
 
   private readonly usages = new Map<string, Usage>();
   @derived private readonly expiries = new ExpiryIndex();
+  @derived private readonly keyCounts = new Map<string, number>();
 
   override restored(): void {
     this.expiries.reset(Array.from(this.usages, ([key, { expiresAtMs }]) => [key, expiresAtMs]));
+    this.keyCounts.clear();
+    for (const key of this.usages.keys()) this.count(key, 1);
   }
 
   /**
    * Takes `cost` permits or none, and up to `extra` more. Extra permits are at most half of the remaining
    * ones.
    *
-   * @throws DecoraftError `Overloaded` for a new key if 1,000,000 are active; `InvalidArgument`
+   * @throws DecoraftError `Overloaded` if there is no room for a new key; `InvalidArgument`
    */
   @cmd take(key: string, policy: RatePolicy, cost: number, extra: number): RateGrant {
     const { algorithm, limit, windowMs } = policy;
@@ -74,9 +87,14 @@ export class RateLimits extends StateMachine {
     if (usage.blockedUntilMs > time) return refuse(0, usage.blockedUntilMs - time);
     // Keeps the key longer than necessary, so that the index changes only once per window.
     if (usage.expiresAtMs <= time + 2 * windowMs) this.keep(key, usage, time + 3 * windowMs);
-    return algorithm === 'token-bucket'
-      ? takeFromBucket(usage, policy, time, cost, extra)
-      : takeFromWindow(usage, policy, time, cost, extra);
+    if (algorithm !== 'token-bucket') return takeFromWindow(usage, policy, time, cost, extra);
+    return (this.isLargeBucket(policy) ? takeFromLargeBucket : takeFromBucket)(
+      usage,
+      policy,
+      time,
+      cost,
+      extra,
+    );
   }
 
   /** Returns the number of free permits. A command, because queries have no clock. */
@@ -85,6 +103,7 @@ export class RateLimits extends StateMachine {
     const usage = this.usages.get(key);
     if (!usage) return policy.limit;
     if (usage.blockedUntilMs > time) return 0;
+    if (this.isLargeBucket(policy)) return countFreeInLargeBucket(getLargeDebt(usage, policy, time), policy);
     const used =
       policy.algorithm === 'token-bucket'
         ? Math.ceil(getDebt(usage, policy, time) / policy.windowMs)
@@ -104,12 +123,25 @@ export class RateLimits extends StateMachine {
   /** Frees all permits of a key, and ends its block. */
   @cmd reset(key: string): void {
     this.expiries.delete(key, this.usages.get(key)?.expiresAtMs ?? 0);
-    this.usages.delete(key);
+    if (this.usages.delete(key)) this.count(key, -1);
   }
 
   /** Returns the number of stored keys. */
   @qry size(): number {
     return this.usages.size;
+  }
+
+  private isLargeBucket({ algorithm, limit, windowMs }: RatePolicy): boolean {
+    return (
+      algorithm === 'token-bucket' && limit * windowMs > Number.MAX_SAFE_INTEGER && this.context.version >= 2
+    );
+  }
+
+  private count(key: string, change: number): void {
+    const limiter = getLimiter(key);
+    const count = (this.keyCounts.get(limiter) ?? 0) + change;
+    if (count === 0) this.keyCounts.delete(limiter);
+    else this.keyCounts.set(limiter, count);
   }
 
   private keep(key: string, usage: Usage, untilMs: number): void {
@@ -120,13 +152,27 @@ export class RateLimits extends StateMachine {
 
   private add(key: string): Usage {
     for (const expired of getFirst(this.expiries.through(this.context.time), 8)) this.reset(expired);
-    if (this.usages.size >= MAX_ENTRIES) {
-      throw new DecoraftError('Overloaded', `${MAX_ENTRIES} rate limit keys are active; use shorter windows`);
-    }
+    if (this.usages.size >= MAX_ENTRIES) this.checkRoom(getLimiter(key));
     const usage = { slots: [], debt: 0, updatedAtMs: 0, blockedUntilMs: 0, expiresAtMs: 0 };
     this.usages.set(key, usage);
+    this.count(key, 1);
     return usage;
   }
+
+  private checkRoom(limiter: string): void {
+    if (this.context.version < 2) {
+      throw new DecoraftError('Overloaded', `${MAX_ENTRIES} rate limit keys are active; use shorter windows`);
+    }
+    const count = this.keyCounts.get(limiter) ?? 0;
+    const hasExpiredKeys = this.expiries.after(0) <= this.context.time;
+    if (count < KEYS_PER_LIMITER || hasExpiredKeys) return;
+    const message = `rate limiter ${limiter} has ${count} of ${this.usages.size} active keys; use a shorter window`;
+    throw new DecoraftError('Overloaded', message);
+  }
+}
+
+function getLimiter(key: string): string {
+  return LIMITER.exec(key)?.[0] ?? '';
 }
 
 function checkPeriod(name: string, periodMs: number): void {
@@ -136,7 +182,7 @@ function checkPeriod(name: string, periodMs: number): void {
 }
 
 function getDebt({ debt, updatedAtMs }: Usage, { limit, windowMs }: RatePolicy, nowMs: number): number {
-  return Math.max(0, Math.min(debt, limit * windowMs) - (nowMs - updatedAtMs) * limit);
+  return Math.max(0, Math.min(Number(debt), limit * windowMs) - (nowMs - updatedAtMs) * limit);
 }
 
 function grant(free: number, cost: number, extra: number): RateGrant {
@@ -156,13 +202,47 @@ function takeFromBucket(
   extra: number,
 ): RateGrant {
   const { limit, windowMs } = policy;
-  usage.debt = getDebt(usage, policy, nowMs);
+  const debt = (usage.debt = getDebt(usage, policy, nowMs));
   usage.updatedAtMs = nowMs;
-  const free = limit - Math.ceil(usage.debt / windowMs);
-  if (free < cost) return refuse(free, (usage.debt - (limit - cost) * windowMs) / limit);
+  const free = limit - Math.ceil(debt / windowMs);
+  if (free < cost) return refuse(free, (debt - (limit - cost) * windowMs) / limit);
   const result = grant(free, cost, extra);
-  usage.debt += result.granted * windowMs;
+  usage.debt = debt + result.granted * windowMs;
   return result;
+}
+
+function getLargeDebt({ debt, updatedAtMs }: Usage, { limit, windowMs }: RatePolicy, nowMs: number): bigint {
+  const stored = typeof debt === 'bigint' ? debt : BigInt(Math.ceil(debt));
+  const capacity = BigInt(limit) * BigInt(windowMs);
+  const refill = BigInt(Math.floor(nowMs) - Math.floor(updatedAtMs)) * BigInt(limit);
+  const left = (stored < capacity ? stored : capacity) - refill;
+  return left > 0n ? left : 0n;
+}
+
+function countFreeInLargeBucket(debt: bigint, { limit, windowMs }: RatePolicy): number {
+  return limit - divideUp(debt, windowMs);
+}
+
+/** Like {@link takeFromBucket}, for numbers that floating point would round. */
+function takeFromLargeBucket(
+  usage: Usage,
+  policy: RatePolicy,
+  nowMs: number,
+  cost: number,
+  extra: number,
+): RateGrant {
+  const { limit, windowMs } = policy;
+  const debt = (usage.debt = getLargeDebt(usage, policy, nowMs));
+  usage.updatedAtMs = nowMs;
+  const free = countFreeInLargeBucket(debt, policy);
+  if (free < cost) return refuse(free, divideUp(debt - BigInt(limit - cost) * BigInt(windowMs), limit));
+  const result = grant(free, cost, extra);
+  usage.debt = debt + BigInt(result.granted) * BigInt(windowMs);
+  return result;
+}
+
+function divideUp(dividend: bigint, divisor: number): number {
+  return Number((dividend + BigInt(divisor - 1)) / BigInt(divisor));
 }
 
 function takeFromWindow(

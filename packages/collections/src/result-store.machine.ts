@@ -5,6 +5,7 @@ import type { Data } from './data.js';
 import { ExpiryIndex } from './entry-ends.js';
 import { checkKey } from './map-index.js';
 import { getFirst } from './removal.js';
+import { ScopeUsages } from './store-scopes.js';
 
 const MAX_EXPIRED_PER_COMMAND = 1_000;
 
@@ -47,7 +48,7 @@ export class ResultStore extends StateMachine {
   /** Callers can read and replace every result, so the token of a user is not enough. */
   static override readonly roles: readonly string[] = ['backend'];
 
-  /** Version 2 takes its timer from the reserve, so that other machines cannot starve it. */
+  /** Version 2 takes its timer from the reserve, so that other machines cannot starve it, and limits scopes. */
   static override readonly version: number = 2;
 
   /** Every command checks its conditions before its first change. */
@@ -61,9 +62,12 @@ export class ResultStore extends StateMachine {
   private nowMs = 0;
   private expiryTimer: { readonly dueMs: number; readonly timer: TimerId } | undefined;
   @derived private readonly expiries = new ExpiryIndex();
+  @derived private readonly scopes = new ScopeUsages();
 
   override restored(): void {
     this.expiries.reset(Array.from(this.entries, ([key, { expiresAtMs }]) => [key, expiresAtMs]));
+    this.scopes.clear();
+    for (const entry of this.entries.values()) this.scopes.count(entry, 1);
   }
 
   /** Returns the value; `undefined` if there is none yet. */
@@ -89,6 +93,7 @@ export class ResultStore extends StateMachine {
     if (entry && entry.fingerprint !== fingerprint) return { kind: 'mismatch' };
     if (entry && !entry.lease) return { kind: 'stored', value: entry.value };
     if (entry?.lease && entry.lease.untilMs > time) return { kind: 'pending' };
+    if (!entry) this.checkScope(fingerprint, policy);
     const token = Math.max(this.lastToken + 1, index);
     const attempt = (entry?.lease?.attempt ?? 0) + 1;
     this.put(key, { fingerprint, token, lease: { untilMs: time + leaseMs, attempt } }, policy);
@@ -132,6 +137,7 @@ export class ResultStore extends StateMachine {
     const entry = this.entries.get(key);
     if (!entry) return false;
     this.bytes -= entry.bytes;
+    this.scopes.count(entry, -1);
     this.expiries.delete(key, entry.expiresAtMs);
     return this.entries.delete(key);
   }
@@ -141,6 +147,7 @@ export class ResultStore extends StateMachine {
     this.checkUse(true);
     this.entries.clear();
     this.expiries.reset([]);
+    this.scopes.clear();
     this.bytes = 0;
   }
 
@@ -164,6 +171,15 @@ export class ResultStore extends StateMachine {
     if (this.entries.size === 0 || mayEvict === this.mayEvict) return;
     const message = 'a Cache and IdempotencyKeys cannot share a ResultStore; register one for each';
     throw new DecoraftError('InvalidArgument', message);
+  }
+
+  /** No scope may hold more than is still free, like the quotas of users. */
+  private checkScope(fingerprint: string, { maxBytes, maxEntries }: StorePolicy): void {
+    const own = this.context.version < 2 ? undefined : this.scopes.get(fingerprint);
+    if (!own || own.entries === 0) return;
+    if (own.entries < maxEntries - this.entries.size && own.bytes < maxBytes - this.bytes) return;
+    const message = `the scope has ${own.entries} keys of ${own.bytes} bytes; raise maxEntries or maxBytes`;
+    throw new DecoraftError('Overloaded', message, { data: 'scope' });
   }
 
   private put(key: string, entry: Entry, { maxBytes, maxEntries, mayEvict, ttlMs }: StorePolicy): void {
@@ -196,6 +212,7 @@ export class ResultStore extends StateMachine {
     this.entries.set(key, { ...entry, expiresAtMs, bytes });
     this.expiries.add(key, expiresAtMs);
     this.bytes += bytes;
+    this.scopes.count({ fingerprint: entry.fingerprint, bytes }, 1);
   }
 
   /** Makes sure that `expire` runs at `dueMs` or earlier. */

@@ -4,6 +4,7 @@ import type { Data } from './data.js';
 import { ResultStoreClient } from './generated/result-store.client.js';
 import type { ClaimResponse, StorePolicy } from './result-store.machine.js';
 import { isRetryableOrUnknown } from './waiting.js';
+import { runJob } from './worker.js';
 
 export interface StoreOptions {
   /** Maximum number of keys; 100,000 by default. */
@@ -23,7 +24,7 @@ export interface Flight {
   readonly token: number;
   /** Above 1 if an earlier attempt was interrupted. Its effects may have taken place. */
   readonly attempt: number;
-  /** Aborts when this process learns that its result will not be stored. */
+  /** Aborts when this process learns that its result will not be stored, or after `timeoutMs`. */
   readonly signal: AbortSignal;
 }
 
@@ -36,7 +37,7 @@ export class SingleFlight {
   readonly cluster: Cluster;
   readonly store: ResultStoreClient;
   readonly policy: StorePolicy;
-  readonly #leaseMs: number;
+  readonly leaseMs: number;
 
   constructor(
     cluster: Cluster,
@@ -49,7 +50,7 @@ export class SingleFlight {
     this.cluster = cluster;
     this.store = new ResultStoreClient(cluster, machine);
     this.policy = { maxBytes, maxEntries, mayEvict, ttlMs };
-    this.#leaseMs = leaseMs;
+    this.leaseMs = leaseMs;
   }
 
   call<Result>(command: (store: ResultStoreClient) => Promise<Result>): Promise<Result> {
@@ -60,31 +61,38 @@ export class SingleFlight {
   async claim(key: string, fingerprint: string, waitMs: number): Promise<ClaimResponse> {
     const endMs = performance.now() + waitMs;
     for (let pollMs = 10; ; pollMs = Math.min(2 * pollMs, MAX_POLL_MS)) {
-      const response = await this.call((store) => store.claim(key, fingerprint, this.#leaseMs, this.policy));
+      const response = await this.call((store) => store.claim(key, fingerprint, this.leaseMs, this.policy));
       const leftMs = endMs - performance.now();
       if (response.kind !== 'pending' || leftMs <= 0) return response;
       await sleep(Math.min(pollMs, leftMs));
     }
   }
 
-  /** Extends the claim while `work` runs, and abandons it if `work` throws. */
+  /**
+   * Extends the claim while `work` runs, and abandons it if `work` throws. After `timeoutMs`, rejects with
+   * `DeadlineExceeded` and stops extending. The next claim then counts as a further attempt.
+   */
   async hold<Value>(
     key: string,
     { attempt, token }: Claim,
     work: (flight: Flight) => Value | Promise<Value>,
+    timeoutMs: number,
   ): Promise<Value> {
     const lost = new AbortController();
     const extend = async (): Promise<void> => {
-      const extended = this.call((store) => store.extend(key, token, this.#leaseMs, this.policy));
+      const extended = this.call((store) => store.extend(key, token, this.leaseMs, this.policy));
       if (await extended.catch(() => this.cluster.status !== 'closed')) return;
       clearInterval(timer);
       lost.abort(new DecoraftError('Cancelled', `the claim of key ${key} has ended`));
     };
-    const timer = setInterval(() => void extend(), this.#leaseMs / 3);
+    const timer = setInterval(() => void extend(), this.leaseMs / 3);
     try {
-      return await work({ attempt, token, signal: lost.signal });
+      return (await runJob(() => work({ attempt, token, signal: lost.signal }), lost, {
+        timeoutMs,
+      })) as Value;
     } catch (thrown) {
-      await this.abandon(key, token);
+      const hasTimedOut = lost.signal.aborted && thrown === lost.signal.reason;
+      if (!hasTimedOut) await this.abandon(key, token);
       throw thrown;
     } finally {
       clearInterval(timer);
@@ -101,7 +109,7 @@ export class SingleFlight {
    * one.
    */
   async complete(key: string, token: number, value: unknown, ttlMs = this.policy.ttlMs): Promise<boolean> {
-    const endMs = performance.now() + this.#leaseMs;
+    const endMs = performance.now() + this.leaseMs;
     for (;;) {
       try {
         return await this.call((store) =>

@@ -4,7 +4,7 @@ import { createRandom, scaled, seeds } from '../../../test/support/seeds.js';
 import { sleep } from '../src/calls.js';
 import { RateLimiter } from '../src/client.js';
 import { RateLimits } from '../src/index.js';
-import { runScenario } from './support/scenario.js';
+import { runScenario, useProductionMode } from './support/scenario.js';
 
 it.each(['sliding-window', 'token-bucket'] as const)(
   '%s keeps its limit, and retryAfterMs is exact',
@@ -37,6 +37,37 @@ it.each(['sliding-window', 'token-bucket'] as const)(
     expect(limits.size()).toBe(1);
   },
 );
+
+it('a token bucket is exact, although limit times window exceeds 2^53', () => {
+  const limits = testMachine(new RateLimits());
+  // 1 TB in a month.
+  const policy = { algorithm: 'token-bucket', limit: 999_999_999_989, windowMs: 2_592_000_001 } as const;
+  const random = createRandom();
+  let left: number = policy.limit;
+  for (let step = 0; step < 200; step++) {
+    const cost = 1 + Math.floor(random() * 4e9);
+    expect(limits.take('key', policy, cost, 0).remaining).toBe((left -= cost));
+  }
+  expect(limits.countFree('key', policy)).toBe(left);
+  expect(limits.take('key', policy, left, 0)).toMatchObject({ granted: left, remaining: 0 });
+  expect(limits.take('key', policy, 1, 0)).toMatchObject({ granted: 0, retryAfterMs: 1 });
+  limits.$advance(1);
+  expect(limits.countFree('key', policy)).toBe(385);
+});
+
+it('a limiter that has filled the machine does not starve another', () => {
+  useProductionMode();
+  const usage = { slots: [], debt: 0, updatedAtMs: 0, blockedUntilMs: 0, expiresAtMs: 2 ** 50 };
+  const usages = new Map(Array.from({ length: 1_000_000 }, (_, at) => [`["api",1000]${at}`, usage]));
+  const machine = new RateLimits();
+  const limits = testMachine(machine);
+  // A million commands would take a minute.
+  Object.assign(machine, { usages }).restored();
+  const take = (key: string) =>
+    limits.take(key, { algorithm: 'token-bucket', limit: 1, windowMs: 1_000 }, 1, 0);
+  expect(() => take('["api",1000]new')).toThrow('["api",1000] has 1000000 of 1000000 active keys');
+  expect(take('["logins",1000]ada').granted).toBe(1);
+});
 
 it('a hot key costs few commits, and a cold key loses no permits to the reserve', () =>
   runScenario(async ({ client }) => {

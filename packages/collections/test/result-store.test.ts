@@ -4,6 +4,8 @@ import { seeds } from '../../../test/support/seeds.js';
 import { sleep } from '../src/calls.js';
 import { Cache, IdempotencyKeys } from '../src/client.js';
 import { ResultStore } from '../src/index.js';
+import { addScope } from '../src/store-scopes.js';
+import { MachineLog } from './support/machine-log.js';
 import { MORTAL, runScenario } from './support/scenario.js';
 
 it('a cache keeps its limits of entries, bytes and time', () =>
@@ -58,6 +60,73 @@ it('a key passes from a dead process to the next, is replayed, and is never evic
     await keys.forget('a');
     await expect(keys.run('a', () => keys)).rejects.toThrow('the work ran');
   }));
+
+it('a result that cannot be stored is an error for duplicates too, and the work does not run again', () =>
+  runScenario(async ({ client }) => {
+    const keys = new IdempotencyKeys(client, 'store', { leaseMs: 500 });
+    const circular: unknown[] = [];
+    circular.push(circular);
+    for (const [key, result] of Object.entries({ keys, circular, large: new Uint8Array(2 ** 26) })) {
+      let runs = 0;
+      for (const _ of [1, 2]) {
+        await expect(keys.run(key, () => (runs++, result))).rejects.toThrow('its result cannot be stored');
+        await sleep(1_000);
+      }
+      expect(runs).toBe(1);
+    }
+  }));
+
+it('work that never returns is aborted, and counts as an interrupted attempt', () =>
+  runScenario(async ({ client }) => {
+    const keys = new IdempotencyKeys(client, 'store', { leaseMs: 600, timeoutMs: 2_000, waitMs: 1_500 });
+    const signals: AbortSignal[] = [];
+    const hung = keys.run('a', ({ signal }) => new Promise(() => signals.push(signal)));
+    await expect(hung).rejects.toMatchObject({ code: 'DeadlineExceeded' });
+    expect(signals).toMatchObject([{ aborted: true }]);
+    expect(await keys.run('a', ({ attempt }) => attempt)).toBe(2);
+  }));
+
+it('a loader that never returns is replaced, and no caller waits for a series of them', () =>
+  runScenario(async ({ client }) => {
+    const read = (load: () => Promise<number>, timeoutMs = 2_000) =>
+      new Cache<number>(client, 'store', { leaseMs: 600, timeoutMs }).getOrLoad('a', load).catch(String);
+    const hung = read(() => new Promise(() => undefined), 3_000);
+    await sleep(200);
+    expect(await Promise.all([hung, read(async () => 1, 100), read(async () => 2, 3_000)])).toEqual([
+      expect.stringContaining('has not ended after 3000 ms'),
+      expect.stringContaining('other processes have not loaded it'),
+      2,
+    ]);
+  }));
+
+it.each([
+  [{ maxEntries: 8 }, [4, 2, 1]],
+  [{ maxBytes: 8_000 }, [4, 2, 1]],
+])('one scope leaves room for the others: %o', (limits, counts) =>
+  runScenario(async ({ client }) => {
+    const keys = new IdempotencyKeys(client, 'store', limits);
+    const fill = async (scope: string): Promise<number> => {
+      for (let count = 0; ; count++) {
+        const result = await keys.run(scope + count, () => new Uint8Array(1_000), { scope }).catch(String);
+        if (typeof result === 'string') return result.includes('its scope has too many') ? count : NaN;
+      }
+    };
+    expect([await fill('eve'), await fill('ada'), await fill('bob')]).toEqual(counts);
+    for (const key of ['eve0', 'eve1', 'eve2']) await keys.forget(key);
+    expect(await keys.run('eve4', () => 'room', { scope: 'eve' })).toBe('room');
+  }),
+);
+
+it('scopes count from version 2 on, also on a replica that starts from a snapshot', () => {
+  const log = new MachineLog(() => new ResultStore(), 1);
+  const policy = { ttlMs: 9_000, maxEntries: 4, maxBytes: 999, mayEvict: false };
+  const claim = (key: string) => log.command(session, 'claim', key, addScope('', 'eve'), 100, policy);
+  const session = log.open();
+  for (const key of ['a', 'b', 'c']) claim(key);
+  log.join();
+  log.activate(2);
+  expect(() => claim('d')).toThrow('the scope has 3 keys');
+});
 
 it('only the latest claim stores a value', () => {
   const store = testMachine(new ResultStore());

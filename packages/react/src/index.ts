@@ -14,14 +14,12 @@ import {
   type Unsubscribe,
 } from 'decoraft/client';
 import { useCallback, useEffect, useInsertionEffect, useRef, useState, useSyncExternalStore } from 'react';
+import { Hold, isServer } from './hold.js';
+import { joinEvent } from './shared-event.js';
 
 type Method<Args extends readonly unknown[], Result> = (...args: Args) => Promise<Result>;
 
 const LOADING = { status: 'loading' } as const;
-/**
- * How long a query stays subscribed after its first result, so that a suspended component can take it over.
- */
-const HOLD_MS = 2_000;
 
 /**
  * Returns `{ status, value, error }` of a query, and renders again when they change. Arguments are compared
@@ -40,7 +38,7 @@ export function useLive<Args extends readonly unknown[], Value>(
 
 /**
  * Like {@link useLive}, but returns the value. Suspends until there is one, and throws errors to the nearest
- * error boundary. A streaming server render waits for a live value.
+ * error boundary. A streaming server render waits for a live value, and throws `Unavailable` after 30 s.
  */
 export function useSuspenseLive<Args extends readonly unknown[], Value>(
   query: Method<Args, Value>,
@@ -48,29 +46,19 @@ export function useSuspenseLive<Args extends readonly unknown[], Value>(
 ): Value {
   const live = getLiveQuery(query)(...args);
   const { error, status, value } = useSyncExternalStore(live.subscribe, live.getSnapshot, live.getSnapshot);
+  // The component has subscribed by itself now.
+  useEffect(() => Hold.find(live)?.endSoon(), [live]);
   if (status === 'failed') throw error;
+  let hold = Hold.find(live);
   // A server renders once, so a value from an earlier request would never be corrected.
-  const isOutdated = status === 'stale' && !('window' in globalThis) && !loads.get(live)?.isDone;
-  if (status === 'loading' || isOutdated) throw load(live);
+  const isOutdated = status === 'stale' && isServer() && !hold?.hasResult;
+  if (status === 'loading' || isOutdated) {
+    hold ??= new Hold(live);
+    hold.use();
+    throw hold.error ?? hold.promise;
+  }
+  hold?.use();
   return value;
-}
-
-/** Subscriptions for suspended components, which have no effects yet. */
-const loads = new WeakMap<object, { readonly promise: Promise<unknown>; isDone: boolean }>();
-
-function load<Value>(live: LiveQuery<Value>): Promise<unknown> {
-  const running = loads.get(live);
-  if (running) return running.promise;
-  let unsubscribe: () => void;
-  const promise = new Promise((resolve) => (unsubscribe = live.subscribe(resolve))).finally(() => {
-    loads.set(live, { promise, isDone: true });
-    setTimeout(() => {
-      loads.delete(live);
-      unsubscribe();
-    }, HOLD_MS);
-  });
-  loads.set(live, { promise, isDone: false });
-  return promise;
 }
 
 /** Shows a changed copy of a live query's value until the result of the command has arrived. */
@@ -118,10 +106,10 @@ export function useCommand<Args extends readonly unknown[], Result>(
 
 /**
  * Calls a listener with each event while the component is mounted: `useEvent(boards.onMoved, id, listener)`.
- * A new listener keeps the subscription. After an expired session, it subscribes again; events in between are
- * lost.
+ * A new listener keeps the subscription, and components share equal ones. After an expired session or a
+ * temporary error, it subscribes again; events in between are lost.
  *
- * @returns The error that has prevented or ended the subscription, if any.
+ * @returns The error that has prevented or ended the subscription, until it has succeeded.
  */
 export function useEvent<Args extends readonly unknown[]>(
   event: Method<Args, Unsubscribe>,
@@ -130,44 +118,32 @@ export function useEvent<Args extends readonly unknown[]>(
   const [error, setError] = useState<DecoraftError>();
   const listener = useLatest(args.at(-1) as (value: unknown) => void);
   const parameters = args.slice(0, -1);
-  useEffect(() => {
-    let isMounted = true;
-    let unsubscribe: Unsubscribe | undefined;
-    const stop = (): void => {
-      isMounted = false;
-      unsubscribe?.().catch(() => undefined);
-    };
-    const deliver = (value: unknown): unknown => isMounted && listener.current(value);
-    const follow = async (): Promise<void> => {
-      unsubscribe = await event(...([...parameters, deliver] as unknown as Args));
-      if (!isMounted) return stop();
-      for await (const status of unsubscribe.statusChanges()) {
-        if (status.kind !== 'ended' || !status.reason || !isMounted) continue;
-        if (status.reason.code === 'SessionExpired') return follow();
-        throw status.reason;
-      }
-    };
-    setError(undefined);
-    follow().catch((thrown: unknown) => isMounted && setError(DecoraftError.from(thrown)));
-    return stop;
-  }, [event, JSON.stringify(parameters, toComparable)]);
+  const key = JSON.stringify(parameters, toComparable);
+  useEffect(
+    () => joinEvent(event as never, parameters, key, { onEvent: (value) => listener.current(value), onError: setError }),
+    [event, key],
+  );
   return error;
 }
 
 /** Returns the status of a connection, and renders again when it changes. `connected` on a server. */
 export function useConnection(cluster: Cluster): ConnectionStatus {
-  const subscribe = useCallback(
-    (onChange: () => void) => {
-      cluster.on('statusChanged', onChange);
-      return () => void cluster.off('statusChanged', onChange);
-    },
-    [cluster],
-  );
+  const subscribe = useCallback((onChange: () => void) => onStatusChanged(cluster, onChange), [cluster]);
   return useSyncExternalStore(
     subscribe,
     () => cluster.status,
     () => 'connected',
   );
+}
+
+const statusListeners = new WeakMap<Cluster, Set<() => void>>();
+
+/** Adds only one listener to the cluster, which removes listeners in linear time. */
+function onStatusChanged(cluster: Cluster, listener: () => void): () => void {
+  const listeners = statusListeners.get(cluster) ?? new Set();
+  if (!statusListeners.has(cluster)) cluster.on('statusChanged', () => listeners.forEach((each) => each()));
+  statusListeners.set(cluster, listeners.add(listener));
+  return () => void listeners.delete(listener);
 }
 
 /** Holds the value of the last committed render. */
@@ -180,5 +156,6 @@ function useLatest<Value>(value: Value): { readonly current: Value } {
 /** Converts the values that JSON lacks. */
 function toComparable(_key: string, value: unknown): unknown {
   if (value instanceof Map || value instanceof Set) return [...value];
-  return typeof value === 'bigint' ? `${value}n` : value;
+  const isLost = typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value));
+  return isLost ? { [typeof value]: `${value}` } : value;
 }

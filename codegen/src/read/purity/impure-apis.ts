@@ -105,7 +105,7 @@ export function getVariableDeclaration(declaration: ts.Node): ts.Node {
 
 /** Returns the verdict for a path. Only its first two names count. */
 export function getVerdict({ module, names }: GlobalPath): Verdict | undefined {
-  return module === undefined ? getGlobalVerdict(names) : getModuleVerdict(module, names[0]);
+  return module === undefined ? getGlobalVerdict(names) : getModuleVerdict(module, names);
 }
 
 /** Whether a path refers to an object that is harmless by itself, unlike its members. */
@@ -350,6 +350,12 @@ const PURE_CRYPTO_MEMBERS: ReadonlySet<string> = new Set([
   ...'createCipheriv createDecipheriv Hash Hmac KeyObject'.split(' '),
 ]);
 
+/** Functions that bypass the traps of the undo log's proxies, so that no command can be run again for them. */
+const PROXY_DETECTORS: ReadonlySet<string> = new Set([
+  ...'isMap isSet isMapIterator isSetIterator isGeneratorObject isProxy'.split(' ').map((name) => `util.types.${name}`),
+  'util.inspect',
+]);
+
 /** Returns `fs/promises` for `node:fs/promises`; `undefined` if the module is not one of Node's. */
 export function getNodeModule(specifier: string): string | undefined {
   const name = specifier.replace(/^node:/, '');
@@ -360,9 +366,11 @@ export function getNodeModule(specifier: string): string | undefined {
 /**
  * Returns the verdict for a member of a Node module.
  *
- * @param member `undefined` for the whole module.
+ * @param names Empty for the whole module.
  */
-function getModuleVerdict(module: string, member: string | undefined): Verdict | undefined {
+function getModuleVerdict(module: string, names: readonly string[]): Verdict | undefined {
+  if (PROXY_DETECTORS.has([...module.split('/'), ...names.slice(0, 2)].join('.'))) return called('proxy');
+  const [member] = names;
   const name = module.split('/', 1)[0] ?? '';
   if (name === 'crypto' && member !== undefined && PURE_CRYPTO_MEMBERS.has(member)) return undefined;
   if (name === 'crypto' && member === 'subtle') return { kind: 'await', isValue: false };

@@ -5,8 +5,8 @@ import type { RateGrant, RateLimits, RatePolicy } from '../rate-limits.machine.j
 import { TABLE } from './rate-limits.table.js';
 
 /**
- * Rate limits for up to 1,000,000 active keys, in log time. Needs no timers: each new key deletes expired
- * ones.
+ * Rate limits in log time. Above 1,000,000 active keys, only limiters with fewer than 250,000 can add more.
+ * Needs no timers: each new key deletes expired ones.
  *
  * On the nodes: `machines: { limits: new RateLimits() }`. In a client:
  * `new RateLimiter(cluster, 'limits', …)`.
@@ -19,7 +19,7 @@ export class RateLimitsClient extends MachineClient {
    * Takes `cost` permits or none, and up to `extra` more. Extra permits are at most half of the remaining
    * ones.
    *
-   * @throws DecoraftError `Overloaded` for a new key if 1,000,000 are active; `InvalidArgument`
+   * @throws DecoraftError `Overloaded` if there is no room for a new key; `InvalidArgument`
    * @see {@link RateLimits.take}
    */
   take(key: string, policy: RatePolicy, cost: number, extra: number): Promise<RateGrant> {

@@ -2,40 +2,30 @@
 import type { Cluster } from 'decoraft/client';
 import type { IdempotencyKeys } from '../idempotency-keys.js';
 import type { RateLimiter } from '../rate-limiter.js';
-import {
-  checkIdempotentOptions,
-  type Exchange,
-  type HttpRequest,
-  type HttpResponse,
-  type IdempotentOptions,
-  limitRate,
-  type RateLimitOptions,
-  type RawResponse,
-  runOnce,
-} from './policies.js';
+import type { Exchange, HttpRequest, HttpResponse, RawResponse } from './exchange.js';
+import { createIdempotent, type IdempotentOptions } from './idempotent.js';
+import { createRateLimit, type RateLimitOptions } from './rate-limit.js';
 import { createSessionStore as createStore, type SessionStoreOptions } from './sessions.js';
 
 type Response = RawResponse & { end(body: Uint8Array): unknown };
 type Middleware<Request> = (request: Request, response: Response, next: (error?: unknown) => void) => void;
 
-/** Returns middleware that responds with 429 and `Retry-After` above the limit. */
+/** Returns middleware that sets `RateLimit`, and responds with 429 above the limit. */
 export function rateLimit<Request extends HttpRequest>(
   limiter: RateLimiter,
   options: RateLimitOptions<Request> = {},
 ): Middleware<Request> {
-  return toMiddleware((exchange) => limitRate(limiter, options, exchange));
+  return toMiddleware(createRateLimit(limiter, options));
 }
 
 /**
- * Returns middleware that runs a route once per `Idempotency-Key`. Add it after authentication and the body
- * parser.
+ * Returns middleware that runs a route once per `Idempotency-Key`. Add it after authentication.
  */
 export function idempotent<Request extends HttpRequest>(
   keys: IdempotencyKeys,
   options: IdempotentOptions<Request>,
 ): Middleware<Request> {
-  checkIdempotentOptions(options);
-  return toMiddleware((exchange) => runOnce(keys, options, exchange));
+  return toMiddleware(createIdempotent(keys, options));
 }
 
 /**

@@ -1,17 +1,10 @@
 /** # Rate limits, idempotency and sessions for Fastify */
+import { subscribe } from 'node:diagnostics_channel';
 import type { IdempotencyKeys } from '../idempotency-keys.js';
 import type { RateLimiter } from '../rate-limiter.js';
-import {
-  checkIdempotentOptions,
-  type Exchange,
-  type HttpRequest,
-  type HttpResponse,
-  type IdempotentOptions,
-  limitRate,
-  type RateLimitOptions,
-  type RawResponse,
-  runOnce,
-} from './policies.js';
+import type { Exchange, HttpRequest, HttpResponse, RawResponse } from './exchange.js';
+import { createIdempotent, type IdempotentOptions } from './idempotent.js';
+import { createRateLimit, type RateLimitOptions } from './rate-limit.js';
 
 export { createSessionStore } from './sessions.js';
 
@@ -20,16 +13,17 @@ interface Reply {
   code(status: number): unknown;
   headers(values: Record<string, string>): unknown;
   send(body?: unknown): unknown;
+  then(...args: never[]): unknown;
 }
 
 type Hook<Request> = (request: Request, reply: Reply, done: (error?: Error) => void) => void;
 
-/** Returns an `onRequest` hook that responds with 429 and `Retry-After` above the limit. */
+/** Returns an `onRequest` hook that sets `RateLimit`, and responds with 429 above the limit. */
 export function rateLimit<Request extends HttpRequest = HttpRequest>(
   limiter: RateLimiter,
   options: RateLimitOptions<Request> = {},
 ): Hook<NoInfer<Request>> {
-  return toHook((exchange) => limitRate(limiter, options, exchange));
+  return toHook(createRateLimit(limiter, options));
 }
 
 /** Returns a `preHandler` hook that runs a route once per `Idempotency-Key`. Add it after authentication. */
@@ -37,8 +31,8 @@ export function idempotent<Request extends HttpRequest = HttpRequest>(
   keys: IdempotencyKeys,
   options: IdempotentOptions<Request>,
 ): Hook<NoInfer<Request>> {
-  checkIdempotentOptions(options);
-  return toHook((exchange) => runOnce(keys, options, exchange));
+  watchHandlers();
+  return toHook(createIdempotent(keys, options));
 }
 
 function toHook<Request>(handle: (exchange: Exchange<Request>) => Promise<void>): Hook<Request> {
@@ -48,6 +42,34 @@ function toHook<Request>(handle: (exchange: Exchange<Request>) => Promise<void>)
       reply.headers(headers);
       reply.send(body.length > 0 ? Buffer.from(body) : undefined);
     };
-    handle({ request, raw: reply.raw, respond, next }).catch(next);
+    handle({ request, raw: reply.raw, respond, next, onRecord: () => sendAfterHandler(reply) }).catch(next);
   };
+}
+
+/** Recorded replies that their handler has neither sent, returned nor awaited. */
+const unsent = new WeakSet<Reply>();
+let isWatching = false;
+
+/**
+ * If a handler returns nothing, Fastify sends the reply only to a caller that is still connected. The retry
+ * of a caller that has left needs it too.
+ */
+function watchHandlers(): void {
+  if (isWatching) return;
+  isWatching = true;
+  subscribe('tracing:fastify.request.handler:asyncEnd', (message) => {
+    const { reply } = message as { readonly reply: Reply };
+    if (unsent.has(reply) && reply.raw.destroyed) reply.send();
+  });
+}
+
+function sendAfterHandler(reply: Reply): void {
+  unsent.add(reply);
+  for (const method of ['send', 'then'] as const) {
+    const original = reply[method].bind(reply) as (...args: unknown[]) => unknown;
+    reply[method] = (...args: unknown[]) => {
+      unsent.delete(reply);
+      return original(...args);
+    };
+  }
 }

@@ -1,7 +1,7 @@
 import type { Cluster } from 'decoraft/client';
 import { callInSession, checkPositive, describeFailedCall, warn } from '../calls.js';
 import { ReplicatedMapClient } from '../replicated-map.js';
-import { toHttpError } from './policies.js';
+import { toHttpError } from './exchange.js';
 
 export interface SessionStoreOptions {
   /** Time to live of a session whose cookie has no expiry, in milliseconds; 24 hours by default. */
@@ -11,6 +11,10 @@ export interface SessionStoreOptions {
 interface WebSession {
   readonly cookie: { readonly expires?: Date | string | null | undefined };
 }
+
+/** Replaces a destroyed session for a while, so that a request that is still running cannot store it again. */
+const DESTROYED = 'null';
+const DESTROYED_TTL_MS = 600_000;
 
 /** `never` fits the session type of every application. */
 type Callback = (error: Error | null, session?: never) => void;
@@ -46,16 +50,21 @@ export function createSessionStore(
       callInSession(cluster, command).then(() => undefined),
       callback,
     );
+  const replace = async (id: string, session: WebSession): Promise<void> => {
+    const text = JSON.stringify(session);
+    const { value, version = 0 } = (await map.getEntry(id)) ?? {};
+    // If the version has changed, the concurrent write counts as the later one.
+    if (value !== DESTROYED) await map.setIfVersion(id, version, text, { ttlMs: getTtlMs(session) });
+  };
   return {
     get: (id, callback) =>
       settle(
-        map.get(id).then((text = 'null'): unknown => JSON.parse(text)),
+        map.get(id).then((text = DESTROYED): unknown => JSON.parse(text)),
         callback,
       ),
-    set: (id, session, callback) =>
-      write(() => map.set(id, JSON.stringify(session), { ttlMs: getTtlMs(session) }), callback),
+    set: (id, session, callback) => write(() => replace(id, session), callback),
     touch: (id, session, callback) => write(() => map.touch(id, getTtlMs(session)), callback),
-    destroy: (id, callback) => write(() => map.delete(id), callback),
+    destroy: (id, callback) => write(() => map.set(id, DESTROYED, { ttlMs: DESTROYED_TTL_MS }), callback),
   };
 }
 

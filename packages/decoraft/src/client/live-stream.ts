@@ -40,6 +40,8 @@ import { ATTEMPT_TIMEOUT_MS, isTransient } from './retry.js';
 
 /** How many queries without a subscriber keep their last value. */
 const MAX_IDLE = 1_000;
+/** The pause before a query that has exceeded a quota is sent again. */
+const REFUSED_RETRY_MS = 2_000;
 const BACKOFF = { baseMs: 20, maxMs: 1_000 } as const;
 
 /** A live query with subscribers. */
@@ -69,6 +71,9 @@ export class LiveStream {
   readonly #signalIds = new WeakMap<AbortSignal, number>();
   readonly #sent = new Map<number, Watch>();
   readonly #unsent = new Set<Watch>();
+  /** Sent queries that exceeded a quota, the oldest first. The node does not keep them. */
+  readonly #refused = new Set<Watch>();
+  #isRetrying = false;
   #removed: number[] = [];
   #lastId = 0;
   #isRunning = false;
@@ -162,6 +167,7 @@ export class LiveStream {
   #remove(watch: Watch): void {
     if (this.#sent.delete(watch.id)) this.#removed.push(watch.id);
     this.#unsent.delete(watch);
+    this.#refused.delete(watch);
     this.#wake?.();
   }
 
@@ -255,7 +261,34 @@ export class LiveStream {
         signal,
         timeoutMs: ATTEMPT_TIMEOUT_MS,
       });
-      if (refused.length > 0) for (const update of decodeLiveUpdates(refused)) this.#receive(update);
+      if (refused.length > 0) for (const update of decodeLiveUpdates(refused)) this.#refuse(update);
+      else this.#retryRefused(2 * added.length);
+    }
+  }
+
+  #refuse(update: LiveUpdate): void {
+    const watch = this.#sent.get(update.id);
+    if (watch) this.#refused.add(watch);
+    this.#receive(update);
+    if (!this.#isRetrying) void this.#probeQuota();
+  }
+
+  /** Tries one refused query at a time. Each that the node accepts is followed by two more. */
+  async #probeQuota(): Promise<void> {
+    const { clock, closed } = this.#caller.ports;
+    this.#isRetrying = true;
+    while (this.#refused.size > 0 && !closed.aborted) {
+      await sleep(clock, REFUSED_RETRY_MS, closed);
+      this.#retryRefused(1);
+    }
+    this.#isRetrying = false;
+  }
+
+  #retryRefused(count: number): void {
+    let left = count;
+    for (const watch of this.#refused) {
+      if (left-- === 0) return;
+      this.#request(watch);
     }
   }
 

@@ -469,6 +469,8 @@ class CollectionHandler extends Handler<Collection> {
       this.log.observer?.read(target, ALL_KEYS);
       return (this.#isCleared ? 0 : target.size - (this.#deleted?.size ?? 0)) + (this.#added?.size ?? 0);
     }
+    // Generic code, such as `isDeepStrictEqual`, reads the tag before native checks that no proxy passes.
+    if (key === Symbol.toStringTag) this.log.abort();
     const value = (target as unknown as Properties)[key];
     if (!isReference(value)) return value;
     return COLLECTION_METHODS.get(value) ?? (key in Object.prototype ? value : this.log.abort());

@@ -1,0 +1,93 @@
+import { checkPositive } from '../calls.js';
+import type { RateLimiter, RateLimitResult } from '../rate-limiter.js';
+import { isRetryableOrUnknown } from '../waiting.js';
+import { createProblem, type Exchange, type HttpRequest, type RawResponse, toHttpError } from './exchange.js';
+import { hashJson } from './fingerprint.js';
+
+export interface RateLimitOptions<Request> {
+  /**
+   * Returns the key of a request, or `undefined` for no limit. By default the IPv4 address or IPv6 network.
+   */
+  readonly key?: (request: Request) => string | undefined;
+  /** Prefix length of the IPv6 networks that share the default key, 1 to 128 bits; 56 by default. */
+  readonly ipv6Subnet?: number;
+  /** Whether requests pass while the cluster is unavailable. By default they fail with status 503. */
+  readonly failOpen?: boolean;
+}
+
+const MAX_KEY_LENGTH = 255;
+
+/**
+ * IPv6 prefixes, in hexadecimal, that an IPv4 address follows: mapped (RFC 4291), translated (RFC 2765),
+ * NAT64 (RFC 6052, and RFC 8215 as /96) and 6to4 (RFC 3056). By network, all IPv4 callers would share a key.
+ */
+const EMBEDDED_IPV4 = /^(?:0{20}ffff|0{16}ffff0000|0064ff9b0{16}|0064ff9b0001.{12}|2002)(.{8})/;
+
+/** @throws DecoraftError `InvalidArgument` for an invalid option. */
+export function createRateLimit<Request extends HttpRequest>(
+  limiter: RateLimiter,
+  options: RateLimitOptions<Request>,
+): (exchange: Exchange<Request>) => Promise<void> {
+  const { failOpen = false, ipv6Subnet = 56, key: getKey = ({ ip }) => getNetwork(ip, ipv6Subnet) } = options;
+  checkPositive({ ipv6Subnet }, 128);
+  return async ({ next, raw, request, respond }) => {
+    try {
+      const key = getKey(request);
+      if (key !== undefined) {
+        const result = await limiter.consume(key.length > MAX_KEY_LENGTH ? hashJson(key) : key);
+        setHeaders(raw, limiter, result);
+        if (!result.isAllowed) return respond(createProblem(429, 'Too many requests', result));
+      }
+    } catch (thrown) {
+      if (!failOpen || !isRetryableOrUnknown(thrown)) return next(toHttpError(thrown));
+    }
+    next();
+  };
+}
+
+/** draft-ietf-httpapi-ratelimit-headers-11, and two fields of its first versions. */
+function setHeaders(raw: RawResponse, { limit, name, windowMs }: RateLimiter, result: RateLimitResult): void {
+  const before = raw.getHeaders();
+  // A string of RFC 9651 has only printable ASCII characters.
+  const policy = JSON.stringify(name.replaceAll(/[^ -~]/gu, '?'));
+  const append = (field: string, parameters: string): void =>
+    void raw.setHeader(field, [before[field] ?? [], policy + parameters].flat().join(', '));
+  append('ratelimit-policy', `;q=${limit}${windowMs % 1_000 === 0 ? `;w=${windowMs / 1_000}` : ''}`);
+  append(
+    'ratelimit',
+    `;r=${result.remaining}${result.isAllowed ? '' : `;t=${Math.ceil(result.retryAfterMs / 1_000)}`}`,
+  );
+  // These fields describe one limit: the one that is closest to refusing.
+  if (result.remaining > Number(before['ratelimit-remaining'] ?? Infinity)) return;
+  raw.setHeader('ratelimit-limit', `${limit}`);
+  raw.setHeader('ratelimit-remaining', `${result.remaining}`);
+}
+
+/**
+ * Returns an IPv4 address, or the prefix of an IPv6 address: one customer has a whole network. Ignores ports,
+ * which some proxies add to `X-Forwarded-For`, and zones.
+ */
+function getNetwork(ip = '', bits: number): string {
+  const [, ipv4] = /^(?:::ffff:)?(\d+(?:\.\d+){3})(?::\d+)?$/i.exec(ip) ?? [];
+  if (ipv4) return ipv4;
+  const hex = parseIpv6(ip.replace(/^\[(.*)\](?::\d+)?$/, '$1').split('%', 1)[0] ?? '');
+  if (hex === undefined) return ip;
+  const [, embedded] = EMBEDDED_IPV4.exec(hex) ?? [];
+  if (embedded) return Buffer.from(embedded, 'hex').join('.');
+  const digits = Math.ceil(bits / 4);
+  return (BigInt(`0x${hex}`) >> BigInt(128 - bits)).toString(16).padStart(digits, '0');
+}
+
+/** Returns 32 hexadecimal digits; `undefined` unless `text` is an IPv6 address. */
+function parseIpv6(text: string): string | undefined {
+  if (!/^[\d.:a-f]+$/i.test(text) || !URL.canParse(`http://[${text}]`)) return undefined;
+  // `URL` converts a dotted end to groups.
+  const halves = new URL(`http://[${text}]`).hostname.slice(1, -1).split('::');
+  const [head = '', tail = ''] = halves.map((half) =>
+    half
+      .split(':')
+      .map((group) => group.padStart(4, '0'))
+      .join(''),
+  );
+  return head + tail.padStart(32 - head.length, '0');
+}
