@@ -9,6 +9,7 @@ import {
 import type { Cluster, ConnectOptions } from 'decoraft/client';
 import { createDeferred, type Timer } from 'decoraft/internal/base';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { FaultyLinks } from '../support/faulty-links.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 
 let cluster: VirtualCluster;
@@ -182,16 +183,19 @@ describe('without a cluster', () => {
 });
 
 it.each(['renew', 'fail'] as const)(
-  'consume outlasts several ended sessions with onSessionExpired: %s',
+  'consume outlasts several expired sessions with onSessionExpired: %s',
   async (onSessionExpired) => {
     const handler = vi.fn();
-    const worker = await connect({ onSessionExpired, sessionTimeoutMs: 5_000 });
+    const links = new FaultyLinks(cluster.network, cluster.clock);
+    const worker = await connect({ onSessionExpired, sessionTimeoutMs: 5_000, transport: links });
     const expired = vi.fn();
     worker.on('sessionExpired', expired);
     const working = new Queue(worker, 'queues', 'mail').consume(handler);
     for (const outage of [1, 2, 3]) {
       await cluster.pass(3_000);
-      await cluster.during(cluster.node('a').endSessions('decoraft:anonymous'));
+      links.silence(...NODES.map((id) => cluster.address(id)));
+      await cluster.pass(8_000);
+      links.heal();
       await cluster.until('the session has ended', () => expired.mock.calls.length === outage);
     }
     await cluster.during(queue.enqueue('Ada'));
@@ -209,4 +213,18 @@ it('an onFailed that throws neither stops the worker nor keeps the item', async 
   await expect(cluster.during(queue.result(id))).rejects.toThrow('has failed: Error: broken');
   expect(warnings).toContain('queue mail: onFailed threw: Error: broken');
   await cluster.during(Promise.all([client.drain(), working]));
+});
+
+it("a cron run's signal aborts before another process repeats the run", async () => {
+  const links = new FaultyLinks(cluster.network, cluster.clock);
+  const first = new Cron(await connect({ sessionTimeoutMs: 5_000, transport: links }), 'cron');
+  const runs: CronRun[] = [];
+  await cluster.during(first.schedule('job', '@yearly', (run) => runs.push(run) && never()).ready);
+  await cluster.during(cron.trigger('job'));
+  const { signal } = await cluster.until('the job runs', () => runs[0]);
+
+  links.silence(...NODES.map((id) => cluster.address(id)));
+  const wasAborted = new Promise((resolve) => cron.schedule('job', '@yearly', () => resolve(signal.aborted)));
+  expect(await cluster.during(wasAborted)).toBe(true);
+  links.heal();
 });
