@@ -96,7 +96,11 @@ describe('the retry of a caller that has left', () => {
   it.each<[string, (reply: FastifyReply) => unknown, RegExp]>([
     ['nothing', (reply) => void reply.code(204), /^204 $/],
     ['a stream', () => Readable.from(['a', 'b']), /^410/],
-    ['a reply that it sends later', (reply) => (setImmediate(() => reply.send('late')), reply), /^200 late$/],
+    [
+      'a reply that it sends later',
+      (reply) => (setImmediate(() => void reply.send('late')), reply),
+      /^200 late$/,
+    ],
   ])('gets a final response from a Fastify handler that returns %s', async (_, route, expected) => {
     const response = await retry((leave) =>
       serveFastify((app) => app.post('/', (_request, reply) => leave(reply.raw).then(() => route(reply)))),

@@ -394,7 +394,9 @@ describe('one user cannot take', () => {
     const queries = Array.from({ length: 10 }, (_, at) => profiles.live.download(at));
     const stops = queries.map((query) => query.subscribe(() => undefined));
     const expectLast = (status: string) =>
-      expect.poll(() => queries.slice(5).map((query) => query.getSnapshot().status), POLL).toEqual(Array(5).fill(status));
+      expect
+        .poll(() => queries.slice(5).map((query) => query.getSnapshot().status), POLL)
+        .toEqual(Array(5).fill(status));
     await expectLast('failed');
     for (const stop of stops.slice(0, 5)) stop();
     await expectLast('live');

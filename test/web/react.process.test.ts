@@ -84,8 +84,10 @@ it('each hook works in 20,000 components', { timeout: 400_000 }, async (context)
   const server = later(await PageServer.start(() => code));
   const { counter, node } = await start([server.origin]);
   const page = later(await Page.open(chromium, `${server.origin}#${node.address}`));
-  const expectRows = (text: number | string) =>
-    expect.poll(() => page.evaluate('page.show()'), { interval: 200, timeout: 120_000 }).toEqual({ [text]: ROWS });
+  const expectRows = (shown: number | string) =>
+    expect
+      .poll(() => page.evaluate('page.show()'), { interval: 200, timeout: 120_000 })
+      .toEqual({ [shown]: ROWS });
   await expect.poll(() => page.evaluate('typeof page')).toBe('object');
 
   await page.evaluate(`page.mount('useLive', ${ROWS})`);
@@ -128,7 +130,8 @@ it('a server render without a cluster ends with an error, and the next one tries
       createElement(() => useSuspenseLive(counter.current)),
       { onError: () => undefined },
     ).catch((thrown: unknown) => (outcome = thrown));
-    for (; outcome === undefined && elapsedMs < 60_000; elapsedMs += 500) {
+    const isPending = (): boolean => outcome === undefined;
+    for (; isPending() && elapsedMs < 60_000; elapsedMs += 500) {
       await new Promise((resolve) => setImmediate(resolve));
       await vi.advanceTimersByTimeAsync(500);
     }

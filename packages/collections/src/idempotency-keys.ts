@@ -17,8 +17,8 @@ interface RunOptions extends Pick<IdempotencyOptions, 'timeoutMs'> {
   /** Describes the request, to detect a key that is used for another one. */
   readonly fingerprint?: string;
   /**
-   * Names the caller. The keys of a scope may fill half of the room that the others leave. Counts as a part of
-   * the fingerprint, not of the key.
+   * Names the caller. The keys of a scope may fill half of the room that the others leave. Counts as a part
+   * of the fingerprint, not of the key.
    */
   readonly scope?: string;
 }
@@ -84,8 +84,8 @@ export class IdempotencyKeys {
    * @param work Returns plain data or nothing.
    * @throws IdempotencyConflict; the error of `work`; DecoraftError `Overloaded` if the store is full;
    *   `DeadlineExceeded` after `timeoutMs`; `InvalidArgument`, also for duplicates, if the work ran but
-   *   returned a value that cannot be stored; `Indeterminate` if the work ran but its result may not be stored;
-   *   the errors of commands.
+   *   returned a value that cannot be stored; `Indeterminate` if the work ran but its result may not be
+   *   stored; the errors of commands.
    */
   async run<Result>(
     key: string,

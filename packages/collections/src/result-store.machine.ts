@@ -48,7 +48,7 @@ export class ResultStore extends StateMachine {
   /** Callers can read and replace every result, so the token of a user is not enough. */
   static override readonly roles: readonly string[] = ['backend'];
 
-  /** Version 2 takes its timer from the reserve, so that other machines cannot starve it, and limits scopes. */
+  /** Version 2 takes its timer from the reserve, which other machines cannot use up, and limits scopes. */
   static override readonly version: number = 2;
 
   /** Every command checks its conditions before its first change. */

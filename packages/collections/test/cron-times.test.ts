@@ -1,5 +1,5 @@
 import { CronExpressionParser } from 'cron-parser';
-import nodeCron from 'node-cron';
+import { createTask, validate } from 'node-cron';
 import { afterEach, expect, it, vi } from 'vitest';
 import { createRandom, scaled } from '../../../test/support/seeds.js';
 import { Cron } from '../src/client.js';
@@ -9,7 +9,7 @@ import { runScenario } from './support/scenario.js';
 const HOUR_MS = 3_600_000;
 const random = createRandom();
 const draw = (min: number, max: number): number => min + Math.floor(random() * (max - min + 1));
-const pick = <Item>(...items: Item[]): Item => items[draw(0, items.length - 1)] as Item;
+const pick = <Item>(...items: Item[]): Item => items[draw(0, items.length - 1)]!;
 
 function listDue(
   pattern: string,
@@ -35,8 +35,15 @@ it('patterns and time zones are accepted as they come from configuration', () =>
   runScenario(async ({ client }) => {
     const cron = new Cron(client, 'cron');
     const patterns = [
-      ...['0 0 L-3 * *', '0 9 * * Monday-Friday', '0 0 1 January,September *', '0 22-2 * * *'],
-      ...['0 0 * * FRI-MON', ' 0\t8  * * *\r\n', '@Midnight ', '0 0 12 ? * 5L', '*/90 * * * *'],
+      '0 0 L-3 * *',
+      '0 9 * * Monday-Friday',
+      '0 0 1 January,September *',
+      '0 22-2 * * *',
+      '0 0 * * FRI-MON',
+      ' 0\t8  * * *\r\n',
+      '@Midnight ',
+      '0 0 12 ? * 5L',
+      '*/90 * * * *',
     ];
     for (const [at, pattern] of patterns.entries()) {
       const timeZone = ['', ' utc ', undefined, 'europe/berlin\n'][at % 4];
@@ -96,10 +103,10 @@ it('random patterns of node-cron have its due times, with + before the weekday',
     );
     // Few times a day make the search reach other months.
     const start = `${pick(time, '0 0', '59 59 23')} ${day} ${month}`;
-    if (!nodeCron.validate(`${start} ${weekday}`)) continue;
+    if (!validate(`${start} ${weekday}`)) continue;
     const fromMs = Date.UTC(2030, 0) + draw(0, 4 * 8_760) * HOUR_MS + draw(0, HOUR_MS);
     vi.setSystemTime(fromMs);
-    const task = nodeCron.createTask(`${start} ${weekday}`, () => undefined, { timezone: 'UTC' });
+    const task = createTask(`${start} ${weekday}`, () => undefined, { timezone: 'UTC' });
     const ours = listDue(`${start} +${weekday}`, 'UTC', fromMs, 6);
     if (ours.length === 0) expect(() => task.getNextRuns(1), `${start} ${weekday}`).toThrow('Could not find');
     // node-cron searches for 100 years.
@@ -112,14 +119,22 @@ it('random patterns of node-cron have its due times, with + before the weekday',
 
 /** Clock changes: by an hour, half an hour, two hours and a day; at night and at midnight. */
 const CHANGES = [
-  ...['Europe/Berlin 2024-03-31T01:00Z', 'Europe/Berlin 2024-10-27T01:00Z'],
-  ...['America/New_York 2024-03-10T07:00Z', 'America/New_York 2024-11-03T06:00Z'],
-  ...['America/Santiago 2024-09-08T04:00Z', 'America/Santiago 2024-04-07T03:00Z'],
-  ...['America/Havana 2024-03-10T05:00Z', 'America/Havana 2024-11-03T05:00Z'],
-  ...['Australia/Lord_Howe 2024-10-05T15:30Z', 'Australia/Lord_Howe 2024-04-06T15:00Z'],
-  ...['Pacific/Chatham 2024-09-28T14:00Z', 'Pacific/Chatham 2024-04-06T14:00Z'],
-  ...['Antarctica/Troll 2024-03-31T01:00Z', 'Antarctica/Troll 2024-10-27T01:00Z'],
-  ...['America/Nuuk 2024-03-31T01:00Z', 'Pacific/Apia 2011-12-30T10:00Z'],
+  'Europe/Berlin 2024-03-31T01:00Z',
+  'Europe/Berlin 2024-10-27T01:00Z',
+  'America/New_York 2024-03-10T07:00Z',
+  'America/New_York 2024-11-03T06:00Z',
+  'America/Santiago 2024-09-08T04:00Z',
+  'America/Santiago 2024-04-07T03:00Z',
+  'America/Havana 2024-03-10T05:00Z',
+  'America/Havana 2024-11-03T05:00Z',
+  'Australia/Lord_Howe 2024-10-05T15:30Z',
+  'Australia/Lord_Howe 2024-04-06T15:00Z',
+  'Pacific/Chatham 2024-09-28T14:00Z',
+  'Pacific/Chatham 2024-04-06T14:00Z',
+  'Antarctica/Troll 2024-03-31T01:00Z',
+  'Antarctica/Troll 2024-10-27T01:00Z',
+  'America/Nuuk 2024-03-31T01:00Z',
+  'Pacific/Apia 2011-12-30T10:00Z',
 ];
 
 function drawPattern(): { pattern: string; isEveryHour: boolean } {

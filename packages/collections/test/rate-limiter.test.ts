@@ -62,7 +62,8 @@ it('a limiter that has filled the machine does not starve another', () => {
   const machine = new RateLimits();
   const limits = testMachine(machine);
   // A million commands would take a minute.
-  Object.assign(machine, { usages }).restored();
+  Object.assign(machine, { usages });
+  machine.restored();
   const take = (key: string) =>
     limits.take(key, { algorithm: 'token-bucket', limit: 1, windowMs: 1_000 }, 1, 0);
   expect(() => take('["api",1000]new')).toThrow('["api",1000] has 1000000 of 1000000 active keys');

@@ -1,7 +1,7 @@
 import { DecoraftError, type LiveQuery } from 'decoraft/client';
 import { afterRenderPause, noteRender } from './render-pause.js';
 
-/** The longest wait for a first result, and then for a render or commit. React reports no abandoned render. */
+/** The longest wait for a first result, and then for a commit. React reports no abandoned render. */
 const MAX_WAIT_MS = 30_000;
 /** Long enough for React to render a result or an error that has arrived. */
 const RENDER_MS = 2_000;
@@ -61,7 +61,10 @@ export class Hold {
 
   #timeOut(): void {
     if (!isServer()) return this.#end();
-    this.error = new DecoraftError('Unavailable', `no node has sent the value of a live query in ${MAX_WAIT_MS} ms`);
+    this.error = new DecoraftError(
+      'Unavailable',
+      `no node has sent the value of a live query in ${MAX_WAIT_MS} ms`,
+    );
     this.endSoon();
     this.#resolve();
   }

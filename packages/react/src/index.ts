@@ -120,7 +120,11 @@ export function useEvent<Args extends readonly unknown[]>(
   const parameters = args.slice(0, -1);
   const key = JSON.stringify(parameters, toComparable);
   useEffect(
-    () => joinEvent(event as never, parameters, key, { onEvent: (value) => listener.current(value), onError: setError }),
+    () =>
+      joinEvent(event as never, parameters, key, {
+        onEvent: (value) => listener.current(value),
+        onError: setError,
+      }),
     [event, key],
   );
   return error;

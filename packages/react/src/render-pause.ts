@@ -13,8 +13,8 @@ let pauseEndsAtMs = 0;
 /**
  * Notes a render that may be followed by others.
  *
- * @param count The number of queries that are held for uncommitted renders. Each extends the pause by 1 ms, so a
- *   single query is not delayed.
+ * @param count The number of queries that are held for uncommitted renders. Each extends the pause by 1 ms,
+ *   so a single query is not delayed.
  */
 export function noteRender(count: number): void {
   pauseEndsAtMs = performance.now() + Math.min(count, MAX_PAUSE_MS);

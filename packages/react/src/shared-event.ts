@@ -20,7 +20,12 @@ const shared = new WeakMap<EventMethod, Map<string, SharedEvent>>();
  * @param key Equal for equal parameters.
  * @returns A function that removes the member.
  */
-export function joinEvent(event: EventMethod, parameters: readonly unknown[], key: string, member: Member): () => void {
+export function joinEvent(
+  event: EventMethod,
+  parameters: readonly unknown[],
+  key: string,
+  member: Member,
+): () => void {
   const byKey = shared.get(event) ?? new Map<string, SharedEvent>();
   const forget = (): void => void (byKey.get(key) === own && byKey.delete(key));
   const own: SharedEvent =

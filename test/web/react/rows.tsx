@@ -5,7 +5,14 @@ import { lazy, type ReactNode, StrictMode, Suspense, useState } from 'react';
 import { createRoot, type Root } from 'react-dom/client';
 import { CounterClient } from '../../../examples/counter/src/generated/counter.client.js';
 
-const page = { calls: {} as Record<string, number>, refusals: 0, errors: [] as string[], mount, unmount, show };
+const page = {
+  calls: {} as Record<string, number>,
+  refusals: 0,
+  errors: [] as string[],
+  mount,
+  unmount,
+  show,
+};
 addEventListener('error', ({ message }) => page.errors.push(message));
 addEventListener('unhandledrejection', ({ reason }) => page.errors.push(String(reason)));
 
@@ -73,7 +80,8 @@ function unmount(): void {
 /** Counts the rows by their text. */
 function show(): Record<string, number> {
   const counts: Record<string, number> = {};
-  for (const { textContent } of container.querySelectorAll('p')) counts[textContent] = (counts[textContent] ?? 0) + 1;
+  for (const { textContent } of container.querySelectorAll('p'))
+    counts[textContent] = (counts[textContent] ?? 0) + 1;
   return counts;
 }
 

@@ -350,9 +350,11 @@ const PURE_CRYPTO_MEMBERS: ReadonlySet<string> = new Set([
   ...'createCipheriv createDecipheriv Hash Hmac KeyObject'.split(' '),
 ]);
 
-/** Functions that bypass the traps of the undo log's proxies, so that no command can be run again for them. */
+/** Functions that bypass the traps of the undo log's proxies, so that it cannot notice them. */
 const PROXY_DETECTORS: ReadonlySet<string> = new Set([
-  ...'isMap isSet isMapIterator isSetIterator isGeneratorObject isProxy'.split(' ').map((name) => `util.types.${name}`),
+  ...'isMap isSet isMapIterator isSetIterator isGeneratorObject isProxy'
+    .split(' ')
+    .map((name) => `util.types.${name}`),
   'util.inspect',
 ]);
 

@@ -53,14 +53,9 @@ export function createIdempotent<Request extends HttpRequest>(
   options: IdempotentOptions<Request>,
 ): (exchange: Exchange<Request>) => Promise<void> {
   checkOptions(options);
+  const { documentationUrl, isRequired = false, scope, timeoutMs = 600_000 } = options;
   // oxlint-disable-next-line no-console -- The response is sent, so the failure would be invisible.
-  const {
-    documentationUrl,
-    isRequired = false,
-    onError = console.warn,
-    scope,
-    timeoutMs = 600_000,
-  } = options;
+  const { onError = console.warn } = options;
 
   return async ({ next, onRecord, raw, request, respond }) => {
     const refuse = (reason: keyof typeof REFUSALS): void => {

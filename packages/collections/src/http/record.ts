@@ -37,7 +37,9 @@ export function record(raw: RawResponse, timeoutMs: number): Promise<HttpRespons
 
   return new Promise((resolve) => {
     let silence: ReturnType<typeof setTimeout> | undefined;
+    let isFinished = false;
     const finish = (response: HttpResponse | undefined): void => {
+      isFinished = true;
       clearTimeout(deadline);
       clearTimeout(silence);
       resolve(response);
@@ -46,7 +48,7 @@ export function record(raw: RawResponse, timeoutMs: number): Promise<HttpRespons
     deadline.unref();
     const awaitSilence = (): void => {
       clearTimeout(silence);
-      if (!isClosed || !(hasBegun || isUploadBroken())) return;
+      if (isFinished || !isClosed || !(hasBegun || isUploadBroken())) return;
       silence = setTimeout(() => finish(getResponse(false)), MAX_SILENCE_MS).unref();
     };
     const begin = (): void => {

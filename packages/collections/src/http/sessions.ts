@@ -12,7 +12,7 @@ interface WebSession {
   readonly cookie: { readonly expires?: Date | string | null | undefined };
 }
 
-/** Replaces a destroyed session for a while, so that a request that is still running cannot store it again. */
+/** Replaces a destroyed session for a while, so that a request in flight cannot store it again. */
 const DESTROYED = 'null';
 const DESTROYED_TTL_MS = 600_000;
 
