@@ -9,7 +9,7 @@ import { runScenario } from './support/scenario.js';
 const HOUR_MS = 3_600_000;
 const random = createRandom();
 const draw = (min: number, max: number): number => min + Math.floor(random() * (max - min + 1));
-const pick = <Item>(...items: Item[]): Item => items[draw(0, items.length - 1)]!;
+const pick = <Item>(first: Item, ...others: Item[]): Item => others[draw(0, others.length)] ?? first;
 
 function listDue(
   pattern: string,
@@ -80,7 +80,7 @@ it.each([
 
 it('random patterns of node-cron have its due times, with + before the weekday', async () => {
   const drawField = (min: number, max: number, names: string[], drawSpecial?: () => string): string => {
-    const value = (): string => (names.length > 0 && random() < 0.4 ? pick(...names) : `${draw(min, max)}`);
+    const value = (): string => names[draw(0, 2 * names.length)] ?? `${draw(min, max)}`;
     const item = (): string =>
       pick(
         value,
