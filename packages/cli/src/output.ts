@@ -124,3 +124,11 @@ export function alignPairs(pairs: readonly (readonly [name: string, value: strin
   const width = Math.max(...pairs.map(([name]) => name.length));
   return pairs.map(([name, value]) => `${name.padEnd(width)}  ${value}`);
 }
+
+/** Users may choose IDs and names, and control characters would reach the terminal. */
+export function escapeControls(text: string): string {
+  return text.replaceAll(
+    /\p{Control}/gu,
+    (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`,
+  );
+}

@@ -110,6 +110,22 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'List the sessions of each principal, or end those of one.',
     load: async () => (await import('./cluster/sessions.js')).sessionsCommand,
   },
+  queues: {
+    summary: 'Show queues and their items; retry, remove or pause.',
+    load: async () => (await import('./cluster/dashboards.js')).queuesCommand,
+  },
+  cron: {
+    summary: 'Show schedules and their runs; run now or pause.',
+    load: async () => (await import('./cluster/dashboards.js')).cronCommand,
+  },
+  locks: {
+    summary: 'Show the holders and waiters of locks.',
+    load: async () => (await import('./cluster/dashboards.js')).locksCommand,
+  },
+  dashboard: {
+    summary: 'List the problems of all machines, or show the dashboard of one.',
+    load: async () => (await import('./cluster/dashboards.js')).dashboardCommand,
+  },
   add: {
     summary: 'Make a new node or a learner a voter.',
     load: async () => (await import('./cluster/members.js')).addCommand,

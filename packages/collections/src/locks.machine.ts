@@ -1,4 +1,7 @@
 import { cmd, DecoraftError, event, qry, StateMachine, sub } from 'decoraft';
+import { getPageLimit, takePage } from './checks.js';
+import { listByName, type ListOptions } from './listing.js';
+import { locksDashboard } from './locks-dashboard.js';
 import {
   addWaiter,
   checkClaim,
@@ -36,6 +39,22 @@ export interface LockHolder {
   readonly sinceMs: number;
 }
 
+/** A lock that is held or awaited. */
+export interface LockSummary {
+  readonly name: string;
+  /** `undefined` while the first request waits for another of its names. */
+  readonly holder: LockHolder | undefined;
+  /** The number of waiting requests. */
+  readonly waiting: number;
+}
+
+/** A request that waits for a lock. */
+export interface LockWaiter {
+  readonly session: number;
+  /** The first 10 names of the request. */
+  readonly names: readonly string[];
+}
+
 interface LockRequest {
   readonly waiter: number;
   readonly requestId: number;
@@ -63,6 +82,8 @@ interface LockRequest {
 export class Locks extends StateMachine {
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+
+  static readonly dashboard = locksDashboard;
 
   private readonly waiters = createWaiters();
   /** Granted and waiting requests, by claim key. */
@@ -134,6 +155,55 @@ export class Locks extends StateMachine {
   @qry({ consistency: 'linearizable' }) waitingFor(names: readonly string[]): number {
     const keys = new Set([...new Set(names)].flatMap((name) => Array.from(this.lines.get(name) ?? [])));
     return [...keys].filter((key) => !this.requests.get(key)?.holder).length;
+  }
+
+  /** Returns the numbers of granted and of waiting requests. Reads all requests. */
+  @qry({ roles: ['admin'] }) countRequests(): { readonly granted: number; readonly waiting: number } {
+    let granted = 0;
+    for (const { holder } of this.requests.values()) if (holder) granted += 1;
+    return { granted, waiting: this.requests.size - granted };
+  }
+
+  /**
+   * Returns a page of the locks with or without waiting requests, sorted by name. Reads the names of all locks.
+   *
+   * @throws DecoraftError `InvalidArgument` for an invalid limit.
+   */
+  @qry({ roles: ['admin'] }) listLocks(
+    hasWaiting: boolean,
+    options: ListOptions = {},
+  ): { readonly summaries: readonly LockSummary[]; readonly hasMore: boolean } {
+    const awaited = new Set<string>();
+    for (const request of this.requests.values()) {
+      if (!request.holder) for (const name of request.names) awaited.add(name);
+    }
+    const listed = hasWaiting ? awaited : [...this.lines.keys()].filter((name) => !awaited.has(name));
+    return listByName(
+      listed,
+      options,
+      (name) => this.getLock(name),
+      ({ name }) => name,
+    );
+  }
+
+  /** Returns the holder of a lock, and the number of waiting requests. */
+  @qry({ roles: ['admin'] }) getLock(name: string): LockSummary {
+    const holder = this.findFirst(name)?.holder;
+    return { name, holder, waiting: (this.lines.get(name)?.size ?? 0) - (holder ? 1 : 0) };
+  }
+
+  /**
+   * Returns up to `limit` waiting requests of a lock in order of arrival, after the first `skip`.
+   *
+   * @throws DecoraftError `InvalidArgument` unless `limit` is 1 to 1,000.
+   */
+  @qry({ roles: ['admin'] }) listWaiting(name: string, skip: number, limit: number): readonly LockWaiter[] {
+    const waiting = [...(this.lines.get(name) ?? [])]
+      .flatMap((key) => this.requests.get(key) ?? [])
+      .filter(({ holder }) => !holder)
+      .slice(skip, skip + getPageLimit({ limit }))
+      .map(({ names, session }) => ({ session, names: names.slice(0, 10) }));
+    return takePage(waiting, ({ names }) => names);
   }
 
   override sessionEnded(session: number, limit: number): 'more' | undefined {

@@ -20,9 +20,29 @@ export const Badge = ({ children, tone = 'plain' }: Parent & { tone?: Tone }) =>
   <span class={`badge ${tone}`}>{children}</span>
 );
 
+/** Matches a string of JSON, or captures a number that is a time from 2017 to 2049. */
+const STRING_OR_TIME = /"(?:[^"\\]|\\.)*"?|(?<![\d.-])((?:1[5-9]|2[0-4])\d{11})(?![\d.])/g;
+
+/** Returns the time for a moment of today, and date and time otherwise. */
+export function formatShortTime(timeMs: number): string {
+  return formatTime(timeMs).replace(`${formatTime(Date.now()).split(' ')[0]} `, '');
+}
+
+/** Shows JSON with readable times. */
+export function Json({ text }: { text: string }) {
+  const parts: ComponentChildren[] = [];
+  let end = 0;
+  for (const { 1: digits, index } of text.matchAll(STRING_OR_TIME)) {
+    if (!digits) continue;
+    parts.push(text.slice(end, index), <time title={digits}>{formatShortTime(Number(digits))}</time>);
+    end = index + digits.length;
+  }
+  return <>{[...parts, text.slice(end)]}</>;
+}
+
 export const CallText = ({ args, name }: Pick<CallRecord, 'args' | 'name'>) => (
   <code>
-    <b>{name}</b>({args})
+    <b>{name}</b>(<Json text={args} />)
   </code>
 );
 
@@ -43,19 +63,21 @@ export const Placeholder = ({ children, source: { error, value } }: Parent & { s
 );
 
 /** The classes set the width and alignment: see `style.css`. */
-type Column<Row> = readonly [title: string, classes: string, render: (row: Row) => ComponentChildren];
+export type Column<Row> = readonly [title: string, classes: string, render: (row: Row) => ComponentChildren];
 
 interface TableProps<Row> extends Parent {
   readonly rows: readonly Row[] | undefined;
   readonly columns: readonly Column<Row>[];
   readonly getKey: (row: Row) => string | number;
   readonly source?: Loaded<unknown>;
+  readonly class?: string;
 }
 
 /** A table whose columns never move. Shows its children if there are no rows. */
-export function Table<Row>({ children, columns, getKey, rows, source = { value: rows } }: TableProps<Row>) {
+export function Table<Row>(props: TableProps<Row>) {
+  const { children, columns, getKey, rows, source = { value: rows } } = props;
   return (
-    <div class="card">
+    <div class={`card ${props.class ?? ''}`}>
       <table>
         <thead>
           <tr>

@@ -1,17 +1,22 @@
 import { DecoraftError } from '#base';
 import { type Cluster, connect, type Dialer, webSocketDialer } from '#client';
+import { DASHBOARD_SERVICE, type DashboardRecord, DashboardsClient } from '#dashboard';
 import { ConsoleServiceClient } from '../src/console/generated/console-service.client.js';
 import { CONSOLE_SERVICE, type GroupRecord, type NodeRecord } from '../src/console/records.js';
+import type { Loaded } from './hooks.js';
 
 export interface Connection {
   readonly cluster: Cluster;
   readonly service: ConsoleServiceClient;
+  readonly dashboardService: DashboardsClient;
 }
 
 /** The input of every view. `cluster` is connected to the selected group. */
 export interface ViewProps extends Connection {
   readonly node: NodeRecord;
   readonly group: GroupRecord;
+  /** Those of all groups. */
+  readonly dashboards: Loaded<readonly DashboardRecord[]>;
 }
 
 /** Above the node's own limit, whose error has the reason. */
@@ -38,7 +43,12 @@ async function fetchToken(): Promise<string> {
 export async function openConnection(enteredToken: string | null): Promise<Connection> {
   const token = enteredToken ?? ((await fetchToken()) ? fetchToken : undefined);
   const cluster = await connect([ADDRESS], { token, transport, onSessionExpired: 'renew' });
-  return { cluster, service: new ConsoleServiceClient(cluster, CONSOLE_SERVICE, { timeoutMs: 8_000 }) };
+  const options = { timeoutMs: 8_000 };
+  return {
+    cluster,
+    service: new ConsoleServiceClient(cluster, CONSOLE_SERVICE, options),
+    dashboardService: new DashboardsClient(cluster, DASHBOARD_SERVICE, options),
+  };
 }
 
 /** Whether the user must sign in, or sign in again. */

@@ -1,19 +1,20 @@
 /** Connects, signs in, and shows the view that the fragment of the URL names: `#log/main`. */
-import { DEFAULT_GROUP } from '#protocol';
 import { render } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
-import { Badge, Placeholder } from './components.js';
+import { Badge, formatNumber, Placeholder } from './components.js';
 import { type Connection, isRefusal, openConnection } from './connection.js';
 import { settle, usePoll } from './hooks.js';
+import { DASHBOARD_VIEW, parseLink, toDashboardLink, toLink } from './links.js';
 import { Call } from './views/call.js';
-import { Groups, Health } from './views/groups.js';
+import { Dashboard } from './views/dashboard.js';
 import { Log } from './views/log.js';
 import { Members } from './views/members.js';
 import { Methods } from './views/methods.js';
+import { Health, Overview } from './views/overview.js';
 import { Sessions, Timers, Versions } from './views/state.js';
 
 const VIEWS = [
-  ['Groups', Groups, 'The leader of each group, and the lag of its members.'],
+  ['Overview', Overview, 'Problems of your application, then the state of the cluster.'],
   ['Methods', Methods, 'Calls that have run on this node since its start.'],
   ['Log', Log, 'The latest commands and their results, newest first.'],
   ['Call', Call, 'Run a command, or follow a query as it changes.'],
@@ -87,14 +88,21 @@ function SignIn({ reason }: { reason: string | undefined }) {
   );
 }
 
-function App({ cluster, service }: Connection) {
+function App(connection: Connection) {
+  const { cluster, dashboardService, service } = connection;
   const [hash, setHash] = useState(location.hash);
   const overview = usePoll(() => service.overview());
+  const dashboards = usePoll(() => dashboardService.list());
   const { error, value: node } = overview;
-  const [path, groupName = DEFAULT_GROUP] = hash.slice(1).split('/');
-  const [title, View, summary] = VIEWS.find(([name]) => name.toLowerCase() === path) ?? VIEWS[0];
+  const { groupName, machine, path, view } = parseLink(hash);
+  const isDashboard = view === DASHBOARD_VIEW;
+  const [viewName, View, summary] = VIEWS.find(([name]) => name.toLowerCase() === view) ?? VIEWS[0];
+  const own = dashboards.value?.filter((each) => each.group === groupName) ?? [];
+  const dashboard = own.find((each) => isDashboard && each.machine === machine);
+  const title = isDashboard ? (dashboard?.title ?? machine) : viewName;
   const group = node?.groups.find(({ name }) => name === groupName);
-  const toLink = (view: string, name = groupName): string => `#${view.toLowerCase()}/${name}`;
+  const props = node &&
+    group && { ...connection, cluster: cluster.group(group.name), node, group, dashboards };
   useLayoutEffect(() => addEventListener('hashchange', () => setHash(location.hash)), []);
   useLayoutEffect(() => {
     document.title = `${title} · ${node?.id ?? location.host} · Decoraft`;
@@ -110,14 +118,14 @@ function App({ cluster, service }: Connection) {
           aria-label="Group"
           aria-keyshortcuts="g"
           value={groupName}
-          onChange={(event) => (location.hash = toLink(title, event.currentTarget.value))}
+          onChange={(event) => (location.hash = toLink(viewName, event.currentTarget.value))}
         >
           {node?.groups.map(({ name }) => (
             <option>{name}</option>
           ))}
         </select>
         <span class="status" role="status">
-          {error ? <Badge tone="bad">Offline</Badge> : group && <Health group={group} />}
+          {error ? <Badge tone="bad">Offline</Badge> : node && <Health node={node} dashboards={dashboards} />}
           <span class="optional muted">{node && `as seen by node ${node.id}`}</span>
         </span>
         {token && <button onClick={() => restartWith('')}>Sign out</button>}
@@ -132,23 +140,49 @@ function App({ cluster, service }: Connection) {
       </header>
       <nav>
         {VIEWS.map(([name], at) => (
-          <a href={toLink(name)} aria-current={name === title && 'page'} aria-keyshortcuts={String(at + 1)}>
+          <a
+            href={toLink(name, groupName)}
+            aria-current={name === viewName && !isDashboard && 'page'}
+            aria-keyshortcuts={String(at + 1)}
+          >
             {name}
             <kbd class="optional" aria-hidden>
               {at + 1}
             </kbd>
           </a>
         ))}
+        {own.length > 0 && (
+          <div>
+            {own.map((each) => (
+              <a href={toDashboardLink(each)} aria-current={each === dashboard && 'page'}>
+                <span>
+                  {own.filter((other) => other.title === each.title).length > 1 ? each.machine : each.title}
+                </span>
+                {each.problems[0] && (
+                  <Badge tone={each.problems[0].tone}>{formatNumber(each.problemCount)}</Badge>
+                )}
+              </a>
+            ))}
+          </div>
+        )}
       </nav>
-      <main key={toLink(title)} class={error && 'stale'}>
-        <h1>{title}</h1>
-        <p class="muted">{summary}</p>
-        {node && group ? (
-          <View cluster={cluster.group(group.name)} service={service} node={node} group={group} />
+      <main key={`${view}/${groupName}/${machine}`} class={error && 'stale'}>
+        {props && dashboard ? (
+          <Dashboard {...props} dashboard={dashboard} path={path} />
         ) : (
-          <Placeholder source={overview}>
-            This node hosts no group {groupName}. Choose another one above.
-          </Placeholder>
+          <>
+            <h1>{title}</h1>
+            <p class="muted">{!isDashboard && summary}</p>
+            {!props && (
+              <Placeholder source={overview}>
+                This node hosts no group {groupName}. Choose another one above.
+              </Placeholder>
+            )}
+            {props && isDashboard && (
+              <Placeholder source={dashboards}>This group has no dashboard {machine}.</Placeholder>
+            )}
+            {props && !isDashboard && <View {...props} />}
+          </>
         )}
       </main>
       {error && (

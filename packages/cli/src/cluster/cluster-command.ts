@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { DecoraftError, type ErrorCode } from 'decoraft/client';
+import { type Cluster, connect, DecoraftError, type ErrorCode, type Logger } from 'decoraft/client';
 import { toJson } from 'decoraft/internal/protocol';
-import { CREDENTIALS_HELP } from '../credentials.js';
+import { CREDENTIALS_HELP, readCredentials } from '../credentials.js';
 import { type CliCommand, EXIT, type ExitCode, type Terminal, UsageError } from '../command.js';
 
 /** The parsed command line of a command for a running cluster. */
@@ -17,10 +17,14 @@ export interface Invocation {
   readonly report: (data: unknown, lines: readonly string[]) => void;
 }
 
+type NextSteps = Partial<Record<ErrorCode, string>>;
+
 interface ClusterCommand {
   readonly description: string;
   /** Declares the command's own arguments and options. */
   readonly define?: (command: Command) => void;
+  /** Replaces the usual advice after an error. */
+  readonly nextSteps?: NextSteps;
   readonly run: (invocation: Invocation) => Promise<ExitCode | void>;
 }
 
@@ -32,9 +36,10 @@ type CommonOptions = {
 };
 
 const MAX_TIMEOUT_SECONDS = 86_400;
+const CONNECT_TIMEOUT_MS = 10_000;
 
 const SEE_STATUS = 'Run `decoraft status` to see the members and what they wait for.';
-const NEXT_STEPS: Partial<Record<ErrorCode, string>> = {
+const NEXT_STEPS: NextSteps = {
   Unavailable:
     'Check the addresses, and that a majority runs: `curl HOST:PORT/readyz` shows the state of a node.',
   Indeterminate: 'The command may have run. Check with `decoraft get` before you repeat it.',
@@ -50,6 +55,7 @@ const NEXT_STEPS: Partial<Record<ErrorCode, string>> = {
 export function defineClusterCommand({
   define,
   description,
+  nextSteps = {},
   run,
 }: ClusterCommand): CliCommand<CommonOptions> {
   return {
@@ -76,18 +82,32 @@ export function defineClusterCommand({
       return exitCode ?? EXIT.done;
     },
     formatError(thrown, line) {
-      const error = describeError(thrown, line);
+      const error = describeError(thrown, line, nextSteps);
       return line.includes('--json') ? toJson({ error }) : `decoraft: ${error.message}\n${error.next}`;
     },
   };
 }
 
-function describeError(thrown: unknown, [name]: readonly string[]) {
+/** Connects to the main group for the duration of `work`. */
+export async function withCluster<Result>(
+  { addresses, terminal, timeoutMs }: Invocation,
+  work: (cluster: Cluster) => Promise<Result>,
+): Promise<Result> {
+  const logger: Logger = {
+    log: (level, message) => void (level !== 'debug' && terminal.printError(message)),
+  };
+  const connectTimeoutMs = Math.min(timeoutMs, CONNECT_TIMEOUT_MS);
+  const cluster = await connect(addresses, { ...readCredentials(terminal), connectTimeoutMs, logger });
+  return work(cluster).finally(() => cluster.close());
+}
+
+function describeError(thrown: unknown, [name]: readonly string[], nextSteps: NextSteps) {
   if (thrown instanceof UsageError) {
     return { code: 'InvalidArgument', message: thrown.message, next: `Try \`decoraft ${name} --help\`.` };
   }
   const { code, data, message } = DecoraftError.from(thrown);
-  return { code, message, next: NEXT_STEPS[code] ?? SEE_STATUS, data };
+  const next = nextSteps[code] ?? NEXT_STEPS[code];
+  return { code, message, next: next ?? SEE_STATUS, data };
 }
 
 function parseTimeout(text: string): number {

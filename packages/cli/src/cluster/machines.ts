@@ -1,9 +1,7 @@
 import { type Command, Option } from 'commander';
 import {
   type Cluster,
-  connect,
   type Consistency,
-  type Logger,
   type MachineCall,
   type ReflectedMachine,
   REFLECTION_SERVICE,
@@ -20,13 +18,11 @@ import {
   parseValue,
   toJson,
 } from 'decoraft/internal/protocol';
-import { readCredentials } from '../credentials.js';
 import { createInterruptSignal, Interrupted } from '../output.js';
 import { UsageError } from '../command.js';
-import { defineClusterCommand, type Invocation } from './cluster-command.js';
+import { defineClusterCommand, type Invocation, withCluster } from './cluster-command.js';
 
 const COMMAND_BY_KIND = { qry: 'get', cmd: 'call', sub: 'watch' } as const;
-const CONNECT_TIMEOUT_MS = 10_000;
 
 export const getCommand = defineClusterCommand({
   description: 'Runs a query and prints its result.',
@@ -97,28 +93,20 @@ interface Choice {
 }
 
 /** Connects, and passes the checked call to `work`. Lists the choices instead if no operation is named. */
-async function withCall(
+function withCall(
   kind: OperationKind,
   invocation: Invocation,
   work: (cluster: Cluster, call: MachineCall) => Promise<void>,
 ): Promise<void> {
-  const { addresses, positionals, terminal, timeoutMs } = invocation;
-  const [name, ...texts] = positionals;
-  const logger: Logger = {
-    log: (level, message) => void (level !== 'debug' && terminal.printError(message)),
-  };
-  const connectTimeoutMs = Math.min(timeoutMs, CONNECT_TIMEOUT_MS);
-  const cluster = await connect(addresses, { ...readCredentials(terminal), connectTimeoutMs, logger });
-  try {
+  const [name, ...texts] = invocation.positionals;
+  return withCluster(invocation, async (cluster) => {
     const choices = await readChoices(cluster, invocation);
     const listed = choices.filter(({ machine }) => machine.name === (name ?? machine.name));
     if (name === undefined || (listed.length > 0 && texts.length === 0))
       return printChoices(invocation, kind, listed);
     const choice = select(choices, kind, name);
     await work(cluster.group(choice.machine.group), toCall(choice, texts));
-  } finally {
-    await cluster.close();
-  }
+  });
 }
 
 async function readChoices(cluster: Cluster, { group, timeoutMs }: Invocation): Promise<readonly Choice[]> {

@@ -1,12 +1,9 @@
-import { CONFIGURATION_NAME, ConfigurationClient, connect, type SessionRecord } from 'decoraft/client';
+import { CONFIGURATION_NAME, ConfigurationClient, type SessionRecord } from 'decoraft/client';
 import { compareText } from 'decoraft/internal/base';
-import { readCredentials } from '../credentials.js';
-import { formatNumber, formatTable } from '../output.js';
+import { escapeControls, formatNumber, formatTable } from '../output.js';
 import { UsageError } from '../command.js';
-import { defineClusterCommand, type Invocation } from './cluster-command.js';
+import { defineClusterCommand, type Invocation, withCluster } from './cluster-command.js';
 import { withAdmin } from './members.js';
-
-const CONNECT_TIMEOUT_MS = 10_000;
 
 export const sessionsCommand = defineClusterCommand({
   description:
@@ -24,7 +21,7 @@ export const sessionsCommand = defineClusterCommand({
     if (principal === undefined) {
       const totals = sumByPrincipal(sessions);
       const rows = totals.map((total) => [
-        escape(total.principal),
+        escapeControls(total.principal),
         formatNumber(total.sessions),
         ...formatUsage(total),
       ]);
@@ -46,17 +43,13 @@ const endSessions = withAdmin(async (admin, { positionals: [principal], report }
   report({ principal, ended }, [`Ended ${ended} session(s) of ${principal}.${next}`]);
 });
 
-async function readSessions(
-  { addresses, group, terminal, timeoutMs }: Invocation,
+function readSessions(
+  invocation: Invocation,
   principal: string | undefined,
 ): Promise<readonly SessionRecord[]> {
-  const connectTimeoutMs = Math.min(timeoutMs, CONNECT_TIMEOUT_MS);
-  const cluster = await connect(addresses, {
-    ...readCredentials(terminal),
-    connectTimeoutMs,
-    ...(group && { group }),
-  });
-  try {
+  const { group, timeoutMs } = invocation;
+  return withCluster(invocation, async (main) => {
+    const cluster = group ? main.group(group) : main;
     const options = { consistency: 'linearizable', timeoutMs } as const;
     const configuration = new ConfigurationClient(cluster, CONFIGURATION_NAME, options);
     const sessions: SessionRecord[] = [];
@@ -66,9 +59,7 @@ async function readSessions(
       sessions.push(...page.sessions);
       if (!page.hasMore) return sessions;
     }
-  } finally {
-    await cluster.close();
-  }
+  });
 }
 
 type Usage = Pick<SessionRecord, 'subscriptions' | 'pendingEvents' | 'keptReplyBytes'>;
@@ -87,14 +78,6 @@ function sumByPrincipal(sessions: readonly SessionRecord[]) {
   }
   return [...totals.values()].toSorted(
     (left, right) => right.sessions - left.sessions || compareText(left.principal, right.principal),
-  );
-}
-
-/** Users may choose their IDs, and control characters would reach the terminal. */
-function escape(id: string): string {
-  return id.replaceAll(
-    /\p{Control}/gu,
-    (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`,
   );
 }
 

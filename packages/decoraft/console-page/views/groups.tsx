@@ -11,12 +11,13 @@ function getLag({ commitIndex }: GroupRecord, { appliedIndex }: MemberProgress):
   return appliedIndex === undefined ? undefined : Math.max(0, commitIndex - appliedIndex);
 }
 
-export function Health({ group }: { group: GroupRecord }) {
-  if (!group.leader) return <Badge tone="bad">No leader</Badge>;
-  const isHealthy =
+/** Returns the worst fault of a group, if it has one. */
+export function findFault(group: GroupRecord): { tone: 'bad' | 'warn'; text: string } | undefined {
+  if (!group.leader) return { tone: 'bad', text: 'No leader' };
+  const isInSync =
     group.problems.length === 0 &&
     group.members.every((member) => (getLag(group, member) ?? Infinity) <= HIGH_LAG);
-  return isHealthy ? <Badge tone="good">Healthy</Badge> : <Badge tone="warn">Degraded</Badge>;
+  return isInSync ? undefined : { tone: 'warn', text: 'Degraded' };
 }
 
 /** The columns that all tables of members start with. */
@@ -41,12 +42,13 @@ export function getMemberColumns(self: string, { leader }: GroupRecord) {
   ] as const;
 }
 
-export const Groups = ({ node }: ViewProps) => (
+export const Groups = ({ node }: Pick<ViewProps, 'node'>) => (
   <>
     {node.groups.map((group) => (
       <section key={group.name}>
         <h2>
-          {group.name} <Health group={group} />
+          Group {group.name}{' '}
+          <Badge tone={findFault(group)?.tone ?? 'good'}>{findFault(group)?.text ?? 'In sync'}</Badge>
         </h2>
         <Figures
           values={{

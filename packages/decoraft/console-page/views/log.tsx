@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
 import type { CommandRecord } from '../../src/console/records.js';
-import { CallText, Dialog, formatNumber, formatTime, Table } from '../components.js';
+import { CallText, Dialog, formatNumber, formatTime, Json, Table } from '../components.js';
 import type { ViewProps } from '../connection.js';
 import { usePoll } from '../hooks.js';
 
@@ -19,7 +19,7 @@ function Result({ command: { hasFailed, name, result } }: { command: CommandReco
   return (
     <code class={hasFailed ? 'bad' : ''}>
       {hasFailed ? '✕' : <span class="good">✓</span>}{' '}
-      {hasFailed ? result.replace(`${name}: `, '') : result !== 'undefined' && result}
+      {hasFailed ? result.replace(`${name}: `, '') : result !== 'undefined' && <Json text={result} />}
     </code>
   );
 }
@@ -27,11 +27,12 @@ function Result({ command: { hasFailed, name, result } }: { command: CommandReco
 export function Log({ group, service }: ViewProps) {
   const [text, setText] = useState('');
   const [onlyFailed, setOnlyFailed] = useState(false);
+  const [showsHousekeeping, setShowsHousekeeping] = useState(false);
   const [isPaused, setPaused] = useState(false);
   const [opened, open] = useState<CommandRecord | undefined>(undefined);
   const source = usePoll(
-    !isPaused && !opened && (() => service.commands(group.name, text, onlyFailed)),
-    [text, onlyFailed],
+    !isPaused && !opened && (() => service.commands(group.name, text, onlyFailed, showsHousekeeping)),
+    [text, onlyFailed, showsHousekeeping],
     500,
   );
   return (
@@ -54,6 +55,18 @@ export function Log({ group, service }: ViewProps) {
           Errors{' '}
           <kbd class="optional" aria-hidden>
             e
+          </kbd>
+        </button>
+        <button
+          aria-pressed={showsHousekeeping}
+          aria-keyshortcuts="h"
+          title="Also show polling, renewals and timers of ready-made machines"
+          disabled={isPaused}
+          onClick={() => setShowsHousekeeping(!showsHousekeeping)}
+        >
+          Housekeeping{' '}
+          <kbd class="optional" aria-hidden>
+            h
           </kbd>
         </button>
         <button aria-pressed={isPaused} aria-keyshortcuts="p" onClick={() => setPaused(!isPaused)}>
@@ -87,7 +100,8 @@ export function Log({ group, service }: ViewProps) {
           'None of the latest commands matches.'
         ) : (
           <>
-            No commands since this node started. <a href={`#call/${group.name}`}>Run one</a>.
+            No commands {showsHousekeeping ? 'since this node started' : 'lately, apart from housekeeping'}.{' '}
+            <a href={`#call/${group.name}`}>Run one</a>.
           </>
         )}
       </Table>
@@ -97,11 +111,9 @@ export function Log({ group, service }: ViewProps) {
             {formatTime(opened.timeMs)} · term {opened.term} · {describeCaller(opened)}
           </p>
           <pre>
-            <CallText {...opened} />
+            <b>{opened.name}</b>({opened.args})
           </pre>
-          <pre>
-            <Result command={opened} />
-          </pre>
+          <pre class={opened.hasFailed ? 'bad' : ''}>{opened.result}</pre>
         </Dialog>
       )}
     </>

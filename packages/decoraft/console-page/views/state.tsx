@@ -1,21 +1,11 @@
 /** The state that a group keeps in addition to its machines. */
+import { formatDuration } from '#dashboard';
 import { CONFIGURATION_NAME, ConfigurationClient } from '#service/client';
 import { useState } from 'preact/hooks';
 import { MAX_ROWS, type VersionRecord } from '../../src/console/records.js';
 import { Badge, CallText, Dialog, Figures, formatNumber, formatTime, Table } from '../components.js';
 import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
 import { useLive, usePoll } from '../hooks.js';
-
-const UNITS = [
-  [86_400_000, 'days'],
-  [3_600_000, 'h'],
-  [60_000, 'min'],
-] as const;
-
-function formatDuration(durationMs: number): string {
-  const [unitMs, unit] = UNITS.find(([ms]) => durationMs >= 2 * ms) ?? [1_000, 's'];
-  return `${formatNumber(Math.round(durationMs / unitMs))} ${unit}`;
-}
 
 export function Sessions({ cluster, group, service }: ViewProps) {
   const { live } = new ConfigurationClient(cluster, CONFIGURATION_NAME);

@@ -1,6 +1,7 @@
 import { compareText, DecoraftError, describeWait, withTimeout } from '#base';
+import { findDashboard } from '#dashboard';
 import type { GroupMeters, HostPorts, PendingUpgrade, RaftNode } from '#host';
-import { getNodeName, type GroupMember } from '#protocol';
+import { type Call, getNodeName, type GroupMember } from '#protocol';
 import type { RpcServer } from '#rpc/server';
 import { rpc, RpcService } from '#service';
 import type { Replica } from '#state-machine';
@@ -99,11 +100,23 @@ export class ConsoleService extends RpcService {
     return { atMs: ports.clock.monotonicMs(), methods };
   }
 
-  /** Returns the latest commands that contain a text, ignoring case, the newest first. */
-  @rpc commands(group: string, text: string, onlyFailed: boolean): readonly CommandRecord[] {
+  /**
+   * Returns the latest commands that contain a text, ignoring case, the newest first.
+   *
+   * @param showsHousekeeping Includes the commands that the dashboards of their machines hide.
+   */
+  @rpc commands(
+    group: string,
+    text: string,
+    onlyFailed: boolean,
+    showsHousekeeping?: boolean,
+  ): readonly CommandRecord[] {
+    const { history, replica } = this.#getGroup(group);
     const found: CommandRecord[] = [];
     const wanted = text.toLowerCase();
-    for (const command of this.#getGroup(group).history.newestFirst()) {
+    for (const command of history.newestFirst(
+      showsHousekeeping ? undefined : createHousekeepingFilter(replica),
+    )) {
       const { args, hasFailed, name, principal = '', result, session } = command;
       const line = `${principal} ${session ? `session ${session}` : 'timer'} ${name}(${args}) ${result}`;
       if ((hasFailed || !onlyFailed) && line.toLowerCase().includes(wanted)) found.push(command);
@@ -181,6 +194,22 @@ export class ConsoleService extends RpcService {
       `node ${this.#options.id} hosts no group ${name}; choose another one`,
     );
   }
+}
+
+function createHousekeepingFilter({ machines }: Replica) {
+  const byId = new Map(Array.from(machines.registered(), (machine) => [machine.id, machine]));
+  return (call: Call, readResult: () => unknown): boolean => {
+    const machine = byId.get(call.machine);
+    const method = machine?.operations.get(call.operation)?.name;
+    if (!machine || method === undefined) return false;
+    const rule = findDashboard(machine.instance)?.housekeeping?.[method];
+    try {
+      return rule === true || rule?.(readResult()) === true;
+    } catch {
+      // The result was too large to keep, or is that of an older version.
+      return false;
+    }
+  };
 }
 
 async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {

@@ -72,9 +72,12 @@ export class CommandHistory {
     this.#attached = this.#attachedBytes = this.#attachedBefore = 0;
   }
 
-  *newestFirst(): Iterable<CommandRecord> {
+  /** @param isHidden Receives each command that has succeeded. `readResult` throws for a large result. */
+  *newestFirst(isHidden?: (call: Call, readResult: () => unknown) => boolean): Iterable<CommandRecord> {
     for (let age = 1; age <= this.#ring.length; age++) {
       const command = this.#ring.at(this.#next - age)!;
+      if (command.error === undefined && isHidden?.(command.call, () => decodeValue(command.result)))
+        continue;
       yield (command.record ??= toRecord(command));
     }
   }

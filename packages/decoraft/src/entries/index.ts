@@ -23,6 +23,21 @@ export {
   type VectorClock,
   vectorClock,
 } from '#base';
+export {
+  createDashboard,
+  type Dashboard,
+  type DashboardAction,
+  type DashboardChart,
+  type DashboardField,
+  type DashboardMetric,
+  type DashboardPage,
+  type DashboardQueries,
+  type DashboardRequest,
+  type DashboardRow,
+  type DashboardSubject,
+  type DashboardTab,
+  type DashboardTone,
+} from '#dashboard';
 export { canonicalKey, type SessionId, type TimerId, type Unchecked } from '#protocol';
 export { defineService, rpc, type RpcOptions, RpcService } from '#service';
 export {

@@ -1,4 +1,6 @@
 import { type Clock, createDeferred, DecoraftError } from '#base';
+import { DASHBOARD_SERVICE } from '#dashboard';
+import { Dashboards } from '#dashboard/server';
 import { groupServiceName } from '#protocol';
 import type { Service } from '#rpc';
 import { RpcServer } from '#rpc/server';
@@ -16,7 +18,7 @@ import { addMonitor, type Monitor } from './monitoring/monitor.js';
 import { NodeGroups } from './node-groups.js';
 import type { GroupDescription, NodeDescription, NodePorts, ServiceRegistration } from './options.js';
 import { findListedAddress, parsePeers, type Peers } from './peers.js';
-import type { RaftService } from './raft-service.js';
+import { getLifecycle, type RaftService } from './raft-service.js';
 
 /**
  * Registers the services of a node. Throws like `RpcServer.register`.
@@ -156,6 +158,7 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   const health = node.health === false ? undefined : addHealth(standard);
   const monitor = addMonitor({ ...standard, health, token: node.monitorToken });
   if (node.reflection !== false) addReflection(standard);
+  server.register(DASHBOARD_SERVICE, new Dashboards(() => Array.from(groups.all.values(), getLifecycle)));
   const close = async (): Promise<void> => {
     health?.drain();
     await groups.close();

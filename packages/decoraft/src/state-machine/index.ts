@@ -62,7 +62,7 @@ export { areEqualOutcomes, type WatchedResult } from './live-queries.js';
 export type { CallTable } from './machine-versions.js';
 export { type CommandContext, StateMachine, type ValueCodec } from './machine.js';
 export { type CommandObserver, decodeCall } from './operation.js';
-export { defineOperations, getOperations } from './registration.js';
+export { defineOperations, getOperations, type RegisteredMachine } from './registration.js';
 export { Replica, type ReplicaOptions } from './replica.js';
 export type { CommandPosition } from './run-command.js';
 export { countReplyBytes, type Session } from './sessions.js';

@@ -30,10 +30,17 @@ export class ConsoleServiceClient extends ServiceClient {
 
   /**
    * Returns the latest commands that contain a text, ignoring case, the newest first.
+   *
+   * @param showsHousekeeping Includes the commands that the dashboards of their machines hide.
    * @see {@link ConsoleService.commands}
    */
-  commands(group: string, text: string, onlyFailed: boolean): Promise<readonly CommandRecord[]> {
-    return this.unary('commands', [group, text, onlyFailed]);
+  commands(
+    group: string,
+    text: string,
+    onlyFailed: boolean,
+    showsHousekeeping?: boolean,
+  ): Promise<readonly CommandRecord[]> {
+    return this.unary('commands', [group, text, onlyFailed, showsHousekeeping]);
   }
 
   /**

@@ -6,7 +6,7 @@ export const TABLE = `
 service ConsoleService
 rpc overview(): NodeRecord
 rpc sample(group: string): MethodSample
-rpc commands(group: string, text: string, onlyFailed: boolean): CommandRecord[]
+rpc commands(group: string, text: string, onlyFailed: boolean, showsHousekeeping?: boolean): CommandRecord[]
 rpc timers(group: string): TimerList
 rpc versions(group: string): VersionList
 rpc promote(group: string, id: string): void

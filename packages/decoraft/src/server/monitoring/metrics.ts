@@ -1,4 +1,5 @@
 import { withTimeout } from '#base';
+import { isCounter, listDashboards } from '#dashboard/server';
 import type { RaftNode } from '#host';
 import { CONSISTENCIES, getNodeName } from '#protocol';
 import type { RpcServer } from '#rpc/server';
@@ -41,10 +42,14 @@ export function writeServerMetrics(out: MetricsWriter, server: RpcServer): void 
   }
 }
 
-/** Takes up to two election timeouts if a member does not respond. */
+/** Takes up to two election timeouts if a member does not respond, and 2 s for a slow dashboard. */
 export async function writeGroupMetrics(out: MetricsWriter, group: GroupLifecycle): Promise<void> {
   const node = group.isRunning ? group.node : undefined;
-  await Promise.all([node && writeMembers(out, group, node), writeDisk(out, group)]);
+  await Promise.all([
+    node && writeMembers(out, group, node),
+    node && writeDashboards(out, group),
+    writeDisk(out, group),
+  ]);
   writeConsensus(out, group);
   writeMachines(out, group);
   writeClients(out, group);
@@ -127,6 +132,21 @@ function writeMachines(out: MetricsWriter, { meters, node, pendingUpgrades, repl
   const overdueMs = Math.max(0, (node?.logClock.now() ?? 0) - timers.nextDueMs);
   out.gauge('decoraft_timers', 'Scheduled timers.', timers.count);
   out.gauge('decoraft_timer_delay_seconds', 'Time for which the next timer is overdue.', overdueMs / 1_000);
+}
+
+async function writeDashboards(out: MetricsWriter, group: GroupLifecycle): Promise<void> {
+  const surveys = await Promise.all(
+    listDashboards(group).map(async (dashboard) => [dashboard.name, await dashboard.survey()] as const),
+  );
+  for (const [name, { hasFailed, omittedCount, problemCounts, samples }] of surveys) {
+    const machine = out.with({ machine: name });
+    machine.gauge('decoraft_dashboard_up', 'Whether the dashboard has checked all subjects.', !hasFailed);
+    machine.gauge('decoraft_dashboard_omitted_subjects', 'Subjects without their own series.', omittedCount);
+    for (const [tone, count] of Object.entries(problemCounts))
+      machine.with({ tone }).gauge('decoraft_dashboard_problems', 'Problems on the overview.', count);
+    for (const { labels, metric, value } of samples)
+      machine.with(labels)[isCounter(metric) ? 'counter' : 'gauge'](metric.name, metric.help, value);
+  }
 }
 
 function writeClients(out: MetricsWriter, { readCounts, replica }: GroupLifecycle): void {

@@ -48,7 +48,9 @@ export class MetricsWriter {
 
   #getFamily(name: string, type: string, help: string): string[] {
     let lines = this.#families.get(name);
-    if (!lines) this.#families.set(name, (lines = [`# HELP ${name} ${help}`, `# TYPE ${name} ${type}`]));
+    if (lines) return lines;
+    const escaped = help.replaceAll('\\', '\\\\').replaceAll('\n', '\\n');
+    this.#families.set(name, (lines = [`# HELP ${name} ${escaped}`, `# TYPE ${name} ${type}`]));
     return lines;
   }
 }

@@ -1,0 +1,48 @@
+import { getPageLimit, takePage } from './checks.js';
+import type { Data } from './data.js';
+
+/** Selects a page of a listing that is sorted by name. */
+export interface ListOptions {
+  /** Only names that contain this text, ignoring the case of A to Z; all by default. */
+  readonly search?: string | undefined;
+  /** Only names after this one: the last of the previous page. */
+  readonly after?: string | undefined;
+  /** 1 to 1,000; 100 by default. Pages of large elements have fewer. */
+  readonly limit?: number;
+}
+
+/**
+ * Returns a page of summaries, sorted by name. Reads each name once and sorts only a few of them, so that
+ * commands need not maintain an index for operators.
+ *
+ * @param names Distinct, in any order.
+ * @param getTexts Returns the parts of a summary that may be large.
+ * @throws DecoraftError `InvalidArgument` for an invalid limit.
+ */
+export function listByName<Summary>(
+  names: Iterable<string>,
+  options: ListOptions,
+  summarize: (name: string) => Summary,
+  getTexts: (summary: Summary) => Data,
+): { readonly summaries: readonly Summary[]; readonly hasMore: boolean } {
+  const { after, search = '' } = options;
+  const limit = getPageLimit(options);
+  const wanted = toLowerCase(search);
+  let first: string[] = [];
+  /** Later names cannot be among the first `limit + 1`. */
+  let end: string | undefined;
+  for (const name of names) {
+    if ((after !== undefined && name <= after) || (end !== undefined && name > end)) continue;
+    if (wanted !== '' && !toLowerCase(name).includes(wanted)) continue;
+    if (first.push(name) < 4 * limit) continue;
+    first = first.toSorted().slice(0, limit + 1);
+    end = first.at(-1);
+  }
+  const summaries = takePage(first.toSorted().slice(0, limit).map(summarize), getTexts);
+  return { summaries, hasMore: summaries.length < first.length };
+}
+
+/** The case of other letters depends on the Unicode version of a node. */
+function toLowerCase(text: string): string {
+  return text.replaceAll(/[A-Z]+/g, (letters) => letters.toLowerCase());
+}

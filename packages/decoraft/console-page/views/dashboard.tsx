@@ -1,0 +1,214 @@
+/** Shows any page of any dashboard. */
+import {
+  type ActionRecord,
+  type DashboardField,
+  type DashboardRecord,
+  type PageRecord,
+  type RowRecord,
+  runAction,
+  type TableRecord,
+} from '#dashboard';
+import { useState } from 'preact/hooks';
+import { Badge, type Column, Dialog, formatNumber, Placeholder, Table } from '../components.js';
+import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
+import { settle, usePoll } from '../hooks.js';
+import { toDashboardLink } from '../links.js';
+import { Chart, Facts, Value } from './dashboard-values.js';
+import { listProblems, Problems } from './overview.js';
+
+interface Props extends ViewProps {
+  readonly dashboard: DashboardRecord;
+  readonly path: readonly string[];
+}
+
+/** The classes of a column: see `style.css`. */
+const CLASSES: Readonly<Record<NonNullable<DashboardField['type']>, string>> = {
+  text: 'text',
+  session: 'text',
+  state: 'fit bare',
+  count: 'fit count',
+  duration: 'fit count',
+  time: 'fit',
+  error: 'wide full',
+  data: 'wide full',
+};
+
+/** Renders the buttons of actions, runs them, and reports their outcome. */
+function useActions({ cluster }: Props) {
+  const [confirming, setConfirming] = useState<ActionRecord | undefined>(undefined);
+  const [isPending, setPending] = useState(false);
+  const [report, setReport] = useState<{ text: string; hasFailed?: true } | undefined>(undefined);
+  const [doneCount, setDoneCount] = useState(0);
+  const run = async (action: ActionRecord): Promise<void> => {
+    const result = await runAction(cluster, action, CHANGE_TIMEOUT_MS);
+    setDoneCount((count) => count + 1);
+    const done = {
+      text: `${action.title}: ${result === 0 || result === false ? 'nothing to change' : 'done'}`,
+    };
+    setReport(done);
+    setTimeout(() => setReport((shown) => (shown === done ? undefined : shown)), 3_000);
+  };
+  const start = async (action: ActionRecord): Promise<void> => {
+    if (isPending) return;
+    if (action.warning) return setConfirming(action);
+    setPending(true);
+    const { error } = await settle(run(action));
+    setPending(false);
+    if (error) setReport({ text: `${action.title}: ${error.message}`, hasFailed: true });
+  };
+  const renderButtons = (actions: readonly ActionRecord[], subject?: string) =>
+    actions.map((action) => (
+      <button
+        key={action.name}
+        class={action.warning ? 'bad' : ''}
+        aria-label={subject && `${action.title}: ${subject}`}
+        aria-disabled={isPending}
+        onClick={() => void start(action)}
+      >
+        {action.title}
+        {action.warning && '…'}
+      </button>
+    ));
+  const feedback = (
+    <>
+      {confirming && (
+        <Dialog
+          title={`${confirming.title}?`}
+          isFinal
+          onClose={() => setConfirming(undefined)}
+          action={[confirming.title, () => run(confirming)]}
+        >
+          <p>{confirming.warning}</p>
+        </Dialog>
+      )}
+      {report && (
+        <p class="toast" role={report.hasFailed ? 'alert' : 'status'}>
+          {report.text} {report.hasFailed && <button onClick={() => setReport(undefined)}>Close</button>}
+        </p>
+      )}
+    </>
+  );
+  return { doneCount, feedback, renderButtons };
+}
+
+type RenderButtons = ReturnType<typeof useActions>['renderButtons'];
+
+/** The first column names the row, and links to its page. */
+function getColumns(
+  { columns, rows }: TableRecord,
+  { nowMs }: PageRecord,
+  dashboard: DashboardRecord,
+  renderButtons: RenderButtons,
+): readonly Column<RowRecord>[] {
+  const shown = columns.map((field, at): Column<RowRecord> => {
+    const render = ({ values }: RowRecord) => <Value field={field} value={values[field.key]} nowMs={nowMs} />;
+    const classes = CLASSES[field.type ?? 'text'];
+    if (at > 0) return [field.title, classes, render];
+    const renderName = (row: RowRecord) =>
+      row.path ? <a href={toDashboardLink(dashboard, row.path)}>{render(row)}</a> : render(row);
+    return [field.title, `${classes} lead name`, renderName];
+  });
+  if (rows.every(({ actions }) => actions.length === 0)) return shown;
+  const getName = ({ values }: RowRecord): string => String(values[columns[0]?.key ?? '']);
+  return [...shown, ['Actions', 'fit buttons bare', (row) => renderButtons(row.actions, getName(row))]];
+}
+
+export function Dashboard(props: Props) {
+  const { dashboard, dashboardService, path } = props;
+  const link = toDashboardLink(dashboard, path);
+  /** `ends` has the last key of each previous page of rows. */
+  const first = { link, search: '', ends: [] as readonly string[] };
+  const [latest, select] = useState(first);
+  const { ends, search } = latest.link === link ? latest : first;
+  const { doneCount, feedback, renderButtons } = useActions(props);
+  const source = usePoll(async () => {
+    const selection = { path, search, after: ends.at(-1) };
+    return { link, ...(await settle(dashboardService.page(dashboard.group, dashboard.machine, selection))) };
+  }, [link, search, ends.at(-1), doneCount]);
+  // The previous page stays until the next one has loaded, so that a tab does not flicker.
+  const { error, value: page } = source.value ?? {};
+  const isLoading = source.value?.link !== link;
+  const next = page?.table?.next;
+  const problems = listProblems(dashboard);
+  return (
+    <>
+      <div class="heading">
+        <h1>
+          {[dashboard.title, ...path].map((name, depth) =>
+            depth === path.length ? (
+              <span>{name}</span>
+            ) : (
+              <a href={toDashboardLink(dashboard, path.slice(0, depth))}>{name}</a>
+            ),
+          )}
+        </h1>
+        {page && !isLoading && <div class="toolbar">{renderButtons(page.actions)}</div>}
+        {path.length === 0 && <p class="muted">{dashboard.description}</p>}
+      </div>
+      {page?.isStale && (
+        <p class="notice warn">This node has no contact with a leader, so the values may be old.</p>
+      )}
+      {path.length === 0 && problems.length > 0 && <Problems problems={problems} />}
+      {error?.code === 'NotFound' ? (
+        <p class="card empty">{error.message.replace('NotFound: ', '')}</p>
+      ) : (
+        !page && <Placeholder source={{ error }} />
+      )}
+      {page && (
+        <section inert={isLoading}>
+          <Facts facts={page.facts} nowMs={page.nowMs} />
+          {page.chart && <Chart chart={page.chart} />}
+          {page.tabs.length > 0 && (
+            <div class="tabs">
+              {page.tabs.map(({ count, isCurrent, path: target, title, tone }) => (
+                <a href={toDashboardLink(dashboard, target)} aria-current={isCurrent && 'true'}>
+                  {title}{' '}
+                  {count !== undefined && (
+                    <Badge tone={(count > 0 && tone) || 'plain'}>{formatNumber(count)}</Badge>
+                  )}
+                </a>
+              ))}
+            </div>
+          )}
+          {page.table?.isSearchable && (
+            <input
+              type="search"
+              aria-label="Search"
+              aria-keyshortcuts="/"
+              placeholder="Search (press /)"
+              value={search}
+              onInput={(event) => select({ link, search: event.currentTarget.value, ends: [] })}
+            />
+          )}
+          {page.table && (
+            <Table
+              class="flexible"
+              rows={page.table.rows}
+              getKey={({ key }) => key}
+              columns={getColumns(page.table, page, dashboard, renderButtons)}
+            >
+              {search ? 'Nothing matches.' : ends.length > 0 ? 'No further rows.' : page.table.empty}
+            </Table>
+          )}
+          {(next !== undefined || ends.length > 0) && (
+            <div class="toolbar">
+              <button
+                disabled={ends.length === 0}
+                onClick={() => select({ link, search, ends: ends.slice(0, -1) })}
+              >
+                Previous
+              </button>
+              <button
+                disabled={next === undefined || next === ends.at(-1)}
+                onClick={() => select({ link, search, ends: [...ends, next!] })}
+              >
+                Next
+              </button>
+            </div>
+          )}
+        </section>
+      )}
+      {feedback}
+    </>
+  );
+}

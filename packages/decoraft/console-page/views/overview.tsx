@@ -1,0 +1,121 @@
+import type { DashboardRecord } from '#dashboard';
+import { Badge, formatNumber } from '../components.js';
+import type { ViewProps } from '../connection.js';
+import { toDashboardLink, toLink } from '../links.js';
+import { Value } from './dashboard-values.js';
+import { findFault, Groups } from './groups.js';
+
+type Sources = Pick<ViewProps, 'dashboards' | 'node'>;
+
+export interface Problem {
+  readonly tone: 'bad' | 'warn';
+  /** The title of its dashboard. */
+  readonly source: string;
+  readonly subject: string;
+  readonly message: string;
+  readonly link: string;
+}
+
+/** Ends with one entry for the problems that the node has only counted. */
+export function listProblems(dashboard: DashboardRecord): readonly Problem[] {
+  const { problemCount, problems, title: source } = dashboard;
+  const listed = problems.map(({ path, ...rest }) => ({
+    ...rest,
+    source,
+    link: toDashboardLink(dashboard, path),
+  }));
+  const more = problemCount - problems.length;
+  if (more === 0) return listed;
+  const message = `and ${formatNumber(more)} more`;
+  return [...listed, { tone: 'warn', source, subject: '', message, link: toDashboardLink(dashboard) }];
+}
+
+function listAllProblems({ dashboards: { error, value = [] }, node }: Sources): readonly Problem[] {
+  const faults = node.groups.flatMap((group) => {
+    const fault = findFault(group);
+    const link = toLink('members', group.name);
+    return fault
+      ? { tone: fault.tone, source: 'Cluster', subject: group.name, message: fault.text, link }
+      : [];
+  });
+  const unchecked: Problem[] = error
+    ? [{ tone: 'warn', source: 'Console', subject: '', message: `Not checked: ${error.message}`, link: '#' }]
+    : [];
+  return [...faults, ...unchecked, ...value.flatMap(listProblems)].toSorted(
+    (left, right) => Number(right.tone === 'bad') - Number(left.tone === 'bad'),
+  );
+}
+
+/** The state of the whole node: all its groups, and all their dashboards. */
+export function Health(sources: Sources) {
+  const { dashboards, node } = sources;
+  const [worst] = listAllProblems(sources);
+  if (!worst) return dashboards.value ? <Badge tone="good">Healthy</Badge> : <Badge>Checking…</Badge>;
+  const count = (dashboards.value ?? []).reduce(
+    (sum, { problemCount }) => sum + problemCount,
+    node.groups.filter(findFault).length + Number(Boolean(dashboards.error)),
+  );
+  return (
+    <a class={`badge ${worst.tone}`} href="#">
+      {worst.source === 'Cluster' ? worst.message : `${formatNumber(count)} problem${count === 1 ? '' : 's'}`}
+    </a>
+  );
+}
+
+export const Problems = ({ problems }: { problems: readonly Problem[] }) => (
+  <div class="card problems">
+    {problems.map(({ link, message, source, subject, tone }) => (
+      <a href={link}>
+        <span class={`mark ${tone}`} role="img" aria-label={tone === 'bad' ? 'Error' : 'Warning'}>
+          {tone === 'bad' ? '✕' : '!'}
+        </span>
+        <span class="source">{source}</span>
+        <b>{subject}</b>
+        <span class="message">{message}</span>
+      </a>
+    ))}
+  </div>
+);
+
+export function Overview({ dashboards, node }: ViewProps) {
+  const problems = listAllProblems({ dashboards, node });
+  if (!dashboards.value && !dashboards.error) return <p class="empty">Loading…</p>;
+  return (
+    <>
+      {problems.length > 0 ? (
+        <section>
+          <h2>Needs attention</h2>
+          <Problems problems={problems} />
+        </section>
+      ) : (
+        <p class="notice good">✓ Nothing needs attention.</p>
+      )}
+      {Boolean(dashboards.value?.length) && (
+        <section class="summaries">
+          {dashboards.value?.map((dashboard) => (
+            <a class="card panel" href={toDashboardLink(dashboard)}>
+              <h2>
+                {dashboard.title}
+                <code class="muted">
+                  {node.groups.length > 1 && `${dashboard.group}/`}
+                  {dashboard.machine}
+                </code>
+              </h2>
+              <dl>
+                {dashboard.figures.map((figure) => (
+                  <div>
+                    <dt>{figure.title}</dt>
+                    <dd>
+                      <Value field={figure} value={figure.value} nowMs={0} />
+                    </dd>
+                  </div>
+                ))}
+              </dl>
+            </a>
+          ))}
+        </section>
+      )}
+      <Groups node={node} />
+    </>
+  );
+}

@@ -1,0 +1,27 @@
+/**
+ * # Dashboards
+ *
+ * A machine class brings its own pages, problems and metrics along, as plain data that it derives from its
+ * queries. The console, the command line and `/metrics` show the same data, and import no machine.
+ *
+ * - `dashboard.ts`: the definition that users write. `records.ts`: the data that a node sends.
+ * - `machine-dashboard.ts` runs a definition. `pages.ts` and `survey.ts` bound its results.
+ * - `dashboards.service.ts` serves them. `presentation.ts` is shared by the console and the command line.
+ *
+ * This file loads no server code; `server.ts` does.
+ */
+export {
+  createDashboard,
+  type Dashboard,
+  type DashboardAction,
+  type DashboardMetric,
+  type DashboardPage,
+  type DashboardQueries,
+  type DashboardRequest,
+  type DashboardRow,
+  type DashboardSubject,
+  findDashboard,
+} from './dashboard.js';
+export { DashboardsClient } from './generated/dashboards.client.js';
+export { formatDuration, formatRelativeTime, runAction } from './presentation.js';
+export * from './records.js';

@@ -1,0 +1,160 @@
+import { type Clock, DecoraftError, withTimeout } from '#base';
+import type { HostPorts, RaftNode } from '#host';
+import type { OperationId } from '#protocol';
+import { decodeValue, encodeValue } from '#rpc';
+import type { RegisteredMachine, Replica } from '#state-machine';
+import { type AnyMachine, type Dashboard, type DashboardQueries, findDashboard } from './dashboard.js';
+import { MAX_ROWS, shorten, toPageRecord } from './pages.js';
+import type { PageRecord, PageSelection } from './records.js';
+import { Survey } from './survey.js';
+
+/** The time limit of a page, and of a survey. */
+const TIMEOUT_MS = 2_000;
+const CATCH_UP_TIMEOUT_MS = 750;
+/** A survey is reused for this multiple of its duration, which limits its share of the processor. */
+const REUSE_FACTOR = 9;
+const SUBJECTS_PER_TURN = 1_000;
+
+/** One group on this node. Implemented by `GroupLifecycle`. */
+export interface DashboardGroup {
+  readonly group: string;
+  readonly servingNode: RaftNode | undefined;
+  readonly replica: Replica;
+  readonly ports: HostPorts;
+}
+
+/** The work of one page or survey. Both members reject once its time is up. */
+interface Reading {
+  readonly queries: DashboardQueries<AnyMachine>;
+  readonly nextTurn: () => Promise<void>;
+}
+
+const instances = new WeakMap<RegisteredMachine, MachineDashboard>();
+
+/** Returns the dashboards of a group's machines. The service and `/metrics` share them, with their surveys. */
+export function listDashboards(group: DashboardGroup): readonly MachineDashboard[] {
+  return [...group.replica.machines.registered()].flatMap((machine) => {
+    const definition = findDashboard(machine.instance);
+    if (!definition) return [];
+    const dashboard = instances.get(machine) ?? new MachineDashboard(group, machine, definition);
+    instances.set(machine, dashboard);
+    return dashboard;
+  });
+}
+
+/** Runs the dashboard of one machine on this node's replica, within limits of time and size. */
+export class MachineDashboard {
+  readonly definition: Dashboard<AnyMachine>;
+  readonly #group: DashboardGroup;
+  readonly #machine: RegisteredMachine;
+  readonly #clock: Clock;
+  #survey: Promise<Survey> | undefined;
+  /** Monotonic time; infinite while the survey runs. */
+  #surveyExpiryMs = 0;
+
+  constructor(group: DashboardGroup, machine: RegisteredMachine, definition: Dashboard<AnyMachine>) {
+    this.definition = definition;
+    this.#group = group;
+    this.#machine = machine;
+    this.#clock = group.ports.clock;
+  }
+
+  get name(): string {
+    return this.#machine.name;
+  }
+
+  /** Needs no leader, and never rejects: an error is a problem of the result. */
+  survey(): Promise<Survey> {
+    const startedMs = this.#clock.monotonicMs();
+    if (this.#survey && startedMs < this.#surveyExpiryMs) return this.#survey;
+    this.#surveyExpiryMs = Infinity;
+    return (this.#survey = this.#takeSurvey().finally(() => {
+      const endedMs = this.#clock.monotonicMs();
+      this.#surveyExpiryMs = endedMs + REUSE_FACTOR * (endedMs - startedMs);
+    }));
+  }
+
+  /** @throws DecoraftError `NotFound` for an unknown path; the errors of the dashboard. */
+  async readPage({ after, path, search = '' }: PageSelection): Promise<PageRecord> {
+    const isStale = !(await this.#catchUp());
+    const request = { path, after, search, limit: MAX_ROWS, nowMs: this.#getNode().logClock.now() };
+    const page = await this.#read(({ queries }) => this.definition.page(queries, request));
+    const source = { machine: this.#machine, replica: this.#group.replica };
+    if (page) return { ...toPageRecord(page, source), nowMs: request.nowMs, isStale };
+    const name = shorten(path.join(' '), 200);
+    throw new DecoraftError('NotFound', `${this.name} has no page '${name}'; start at its first page`);
+  }
+
+  async #takeSurvey(): Promise<Survey> {
+    const survey = new Survey(this.definition);
+    const addAll = async ({ nextTurn, queries }: Reading): Promise<void> => {
+      const nowMs = this.#getNode().logClock.now();
+      for await (const subject of this.definition.survey?.(queries, nowMs) ?? []) {
+        survey.add(subject);
+        if (survey.subjectCount % SUBJECTS_PER_TURN === 0) await nextTurn();
+      }
+    };
+    await this.#read(addAll).catch((thrown: unknown) => survey.fail(thrown));
+    return survey;
+  }
+
+  /** Returns whether this node has applied all committed entries, so that a page shows the last action. */
+  async #catchUp(): Promise<boolean> {
+    const node = this.#getNode();
+    // A quiescent group has applied everything.
+    if (node.isQuiescent) return true;
+    const caller = { isAwaited: true };
+    try {
+      const createError = (): Error => new Error('timed out');
+      await withTimeout(this.#clock, CATCH_UP_TIMEOUT_MS, node.linearize('round', caller), createError);
+      return true;
+    } catch {
+      return false;
+    } finally {
+      caller.isAwaited = false;
+    }
+  }
+
+  async #read<Result>(work: (reading: Reading) => Promise<Result>): Promise<Result> {
+    const { ports, replica } = this.#group;
+    const { id, name, operations, version } = this.#machine;
+    let hasEnded = false;
+    const createError = (): DecoraftError =>
+      new DecoraftError('DeadlineExceeded', `the dashboard of ${name} took more than ${TIMEOUT_MS} ms`);
+    const nextTurn = async (): Promise<void> => {
+      await new Promise<void>((resolve) => ports.soon(resolve));
+      while (this.#getNode().whenRestored()) await this.#getNode().whenRestored();
+      if (hasEnded) throw createError();
+    };
+    const query = async (operation: number, args: readonly unknown[]): Promise<unknown> => {
+      await nextTurn();
+      const outcome = replica.query({
+        machine: id,
+        operation: operation as OperationId,
+        args: encodeValue(args),
+      });
+      if (outcome.kind === 'value') return decodeValue(outcome.value);
+      const isOutdated = (replica.machines.activations.of(id)?.activated.version ?? version) < version;
+      const hint = isOutdated
+        ? `; the dashboard needs version ${version} of ${name}, so finish the upgrade`
+        : '';
+      throw new DecoraftError(outcome.code, `${outcome.message}${hint}`);
+    };
+    const queries: DashboardQueries<AnyMachine> = Object.fromEntries(
+      [...operations.values()]
+        .filter(({ kind }) => kind === 'qry')
+        .map((operation) => [operation.name, (...args) => query(operation.id, args)]),
+    );
+    try {
+      return await withTimeout(this.#clock, TIMEOUT_MS, work({ queries, nextTurn }), createError);
+    } finally {
+      hasEnded = true;
+    }
+  }
+
+  #getNode(): RaftNode {
+    const { group, servingNode } = this.#group;
+    if (servingNode) return servingNode;
+    throw new DecoraftError('Unavailable', `group ${group} does not run on this node; use another node`);
+  }
+}

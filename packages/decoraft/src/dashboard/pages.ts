@@ -1,0 +1,115 @@
+/** Converts the page that a dashboard returns to a record of bounded size. */
+import { DecoraftError, toWellFormed } from '#base';
+import { type SessionId, toJson } from '#protocol';
+import { encodeValue } from '#rpc';
+import type { RegisteredMachine, Replica } from '#state-machine';
+import type { AnyMachine, DashboardAction, DashboardPage } from './dashboard.js';
+import type { ActionRecord, Cell, DashboardField, PageRecord, RowRecord, TableRecord } from './records.js';
+
+export const MAX_ROWS = 50;
+/** Keys, paths and the arguments of actions cannot be shortened. */
+const MAX_TABLE_BYTES = 524_288;
+const MAX_CELL_LENGTH = 200;
+const MAX_FACT_LENGTH = 10_000;
+
+type Page = DashboardPage<AnyMachine>;
+
+interface Source {
+  readonly machine: RegisteredMachine;
+  readonly replica: Replica;
+}
+
+/** @throws DecoraftError `InvalidArgument` if an action names no command of the machine. */
+export function toPageRecord(page: Page, source: Source): Omit<PageRecord, 'isStale' | 'nowMs'> {
+  const { actions = [], chart, facts = [], table, tabs = [] } = page;
+  return {
+    actions: actions.map((action) => toActionRecord(action, source)),
+    facts: facts
+      .filter(({ value }) => value !== undefined)
+      .map((fact) => ({ ...fact, value: toCell(source, fact, fact.value, MAX_FACT_LENGTH, 2) })),
+    chart,
+    tabs,
+    table: table && toTableRecord(table, source),
+  };
+}
+
+function toTableRecord(table: NonNullable<Page['table']>, source: Source): TableRecord {
+  const { empty = 'Nothing to show.', hasMore = false, isSearchable = false } = table;
+  const columns = Object.entries(table.columns).map(([key, field]) => ({ ...field, key }));
+  const rows: RowRecord[] = [];
+  let bytes = 0;
+  for (const { actions = [], key, path, values } of table.rows.slice(0, MAX_ROWS)) {
+    const cells = columns.map((column) => [
+      column.key,
+      toCell(source, column, values[column.key], MAX_CELL_LENGTH),
+    ]);
+    const row: RowRecord = {
+      key,
+      path,
+      values: Object.fromEntries(cells) as RowRecord['values'],
+      actions: actions.map((action) => toActionRecord(action, source)),
+    };
+    bytes += encodeValue(row).length;
+    if (rows.length > 0 && bytes > MAX_TABLE_BYTES) break;
+    rows.push(row);
+  }
+  const next = hasMore || rows.length < table.rows.length ? rows.at(-1)?.key : undefined;
+  return { columns, rows, next, isSearchable, empty };
+}
+
+function toActionRecord(action: DashboardAction<AnyMachine>, { machine }: Source): ActionRecord {
+  const { command, name, repeats = false, title, warning } = action;
+  const [method, ...args] = command;
+  const operation = machine.table.operations.find((each) => each.name === method && each.kind === 'cmd');
+  if (!operation) {
+    const message = `the action ${name} calls ${machine.name}.${method}, which is not a @cmd; correct the dashboard`;
+    throw new DecoraftError('InvalidArgument', message);
+  }
+  const call = { machine: machine.name, operation: operation.id, name: method, args: encodeValue(args) };
+  return { name, title, warning: warning && shorten(warning, MAX_FACT_LENGTH), repeats, call };
+}
+
+function toCell(
+  { replica }: Source,
+  { type }: DashboardField,
+  value: unknown,
+  maxLength: number,
+  indent?: number,
+): Cell {
+  if (value === undefined) return undefined;
+  if (type === 'count' || type === 'time' || type === 'duration') return Number(value);
+  if (type === 'session') {
+    const principal = replica.sessions.get(value as SessionId)?.principal?.id;
+    const session = `session ${Number(value)}`;
+    return principal === undefined ? session : `${shorten(principal, MAX_CELL_LENGTH)} (${session})`;
+  }
+  if (type !== 'data' && typeof value === 'string') return shorten(value, maxLength);
+  return shorten(toJson(prune(value, { left: maxLength }), indent), maxLength);
+}
+
+/**
+ * Omits parts of a value that would start after `budget.left` characters of its JSON, so that a large value
+ * is not formatted in full.
+ */
+function prune(value: unknown, budget: { left: number }): unknown {
+  budget.left--;
+  if (typeof value === 'string' || value instanceof Uint8Array) {
+    const start = value.slice(0, Math.max(0, budget.left));
+    budget.left -= start.length;
+    return start;
+  }
+  if (typeof value !== 'object' || value === null || value instanceof Date) return value;
+  const isList = Symbol.iterator in value;
+  const kept: unknown[] = [];
+  for (const element of isList ? (value as Iterable<unknown>) : Object.entries(value)) {
+    if (budget.left <= 0) break;
+    if (isList) kept.push(prune(element, budget));
+    else kept.push((element as readonly unknown[]).map((part) => prune(part, budget)));
+  }
+  return isList ? kept : Object.fromEntries(kept as [string, unknown][]);
+}
+
+/** Returns a well-formed text of at most `maxLength` characters, and `…` if it was longer. */
+export function shorten(text: string, maxLength: number): string {
+  return toWellFormed(text.length > maxLength ? `${text.slice(0, maxLength)}…` : text);
+}

@@ -1,0 +1,118 @@
+/** Name of the built-in service that serves dashboards. Its methods may change with every release. */
+export const DASHBOARD_SERVICE = 'decoraft.dashboards';
+
+export type DashboardTone = 'good' | 'warn' | 'bad';
+
+/** A column of a table, or a single value. */
+export interface DashboardField {
+  readonly title: string;
+  /**
+   * `text` by default. A `time` is in milliseconds since 1970, and a `duration` in milliseconds. A `state` is
+   * a short text in a badge. `data` is any value, shown as JSON. The ID of a `session` is shown with its principal.
+   */
+  readonly type?: 'text' | 'state' | 'count' | 'time' | 'duration' | 'error' | 'data' | 'session';
+  /** Colours every value but 0. */
+  readonly tone?: DashboardTone | undefined;
+  /** The colours of a `state`, by its value. */
+  readonly tones?: Readonly<Record<string, DashboardTone>>;
+}
+
+/** Stacked bars over time. */
+export interface DashboardChart {
+  readonly title: string;
+  /** The start of the first bar, in milliseconds since 1970. */
+  readonly startMs: number;
+  /** The time that each bar covers, in milliseconds. */
+  readonly stepMs: number;
+  readonly series: readonly {
+    readonly title: string;
+    readonly tone: DashboardTone;
+    readonly values: readonly number[];
+  }[];
+}
+
+/** A link to a page with another table. */
+export interface DashboardTab {
+  readonly title: string;
+  readonly path: readonly string[];
+  readonly isCurrent: boolean;
+  readonly count?: number;
+  /** Colours a count above 0. */
+  readonly tone?: DashboardTone | undefined;
+}
+
+/** A number for counts, times and durations; otherwise a text of limited length. */
+export type Cell = string | number | undefined;
+
+export interface FactRecord extends DashboardField {
+  readonly value: Cell;
+}
+
+export interface ProblemRecord {
+  readonly tone: 'bad' | 'warn';
+  /** `''` for a problem of the whole dashboard. */
+  readonly subject: string;
+  readonly message: string;
+  readonly path: readonly string[];
+}
+
+/** The dashboard of one machine, with the result of its survey. */
+export interface DashboardRecord {
+  readonly group: string;
+  readonly machine: string;
+  readonly title: string;
+  readonly description: string;
+  readonly figures: readonly FactRecord[];
+  /** The worst first. */
+  readonly problems: readonly ProblemRecord[];
+  /** Includes the problems that are not listed. */
+  readonly problemCount: number;
+}
+
+export interface ActionRecord {
+  readonly name: string;
+  readonly title: string;
+  readonly warning: string | undefined;
+  readonly repeats: boolean;
+  /** A `MachineCall`, with its arguments as MessagePack. */
+  readonly call: {
+    readonly machine: string;
+    readonly operation: number;
+    readonly name: string;
+    readonly args: Uint8Array;
+  };
+}
+
+export interface RowRecord {
+  readonly key: string;
+  readonly values: Readonly<Record<string, Cell>>;
+  readonly path: readonly string[] | undefined;
+  readonly actions: readonly ActionRecord[];
+}
+
+export interface TableRecord {
+  readonly columns: readonly (DashboardField & { readonly key: string })[];
+  readonly rows: readonly RowRecord[];
+  /** `after` for the next rows; `undefined` if there are none. */
+  readonly next: string | undefined;
+  readonly isSearchable: boolean;
+  readonly empty: string;
+}
+
+export interface PageSelection {
+  readonly path: readonly string[];
+  readonly after?: string | undefined;
+  readonly search?: string | undefined;
+}
+
+export interface PageRecord {
+  /** The log time at which the page was read. */
+  readonly nowMs: number;
+  /** Whether the node could not confirm that it has all committed changes. */
+  readonly isStale: boolean;
+  readonly actions: readonly ActionRecord[];
+  readonly facts: readonly FactRecord[];
+  readonly chart: DashboardChart | undefined;
+  readonly tabs: readonly DashboardTab[];
+  readonly table: TableRecord | undefined;
+}
