@@ -124,3 +124,56 @@ groups:
         annotations:
           summary: 'A certificate of {{ $labels.instance }} expires soon.'
           description: 'Renew the files of `tls`; the node reloads them. Certificates from the secret renew themselves at half their life: check the clock and the log of the node.'
+
+  # Every node reports these measures. The rules read those of the leader, because other nodes may lag.
+  - name: decoraft-jobs
+    rules:
+      - alert: DecoraftQueueHasFailedItems
+        expr: max without (instance, pod) ((decoraft_queue_failed_items > 0) and on (job, instance, group) decoraft_is_leader == 1)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Queue {{ $labels.queue }} has {{ $value }} failed items.'
+          description: 'Read their errors with `decoraft queues NAME failed` or in the console. Remove the cause, then add `--retry`, or `--remove`.'
+
+      - alert: DecoraftQueueStalled
+        expr: max without (instance, pod) ((decoraft_queue_oldest_ready_seconds > 900 unless decoraft_queue_paused == 1) and on (job, instance, group) decoraft_is_leader == 1)
+        labels:
+          severity: warning
+        annotations:
+          summary: 'An item of queue {{ $labels.queue }} has waited for a worker for over 15 minutes.'
+          description: 'Run `decoraft queues NAME`. Without workers, start them. Otherwise add workers, or raise `concurrency`, `maxInFlight` or `rateLimit`.'
+
+      - alert: DecoraftCronFailing
+        expr: max without (instance, pod) ((decoraft_cron_failing == 1 or decoraft_cron_recently_failed_runs > 1) and on (job, instance, group) decoraft_is_leader == 1)
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Runs of schedule {{ $labels.schedule }} fail.'
+          description: 'Read the errors with `decoraft cron NAME` or in the console. Remove the cause, then add `--run`: a failed run is not repeated by itself.'
+
+      - alert: DecoraftCronLate
+        expr: max without (instance, pod) ((decoraft_cron_late_seconds > 300) and on (job, instance, group) decoraft_is_leader == 1)
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The next run of schedule {{ $labels.schedule }} is over 5 minutes late.'
+          description: 'Run `decoraft cron NAME`. Either the previous run has not ended, or no process schedules the job. If the job is no longer needed, add `--remove`.'
+
+      - alert: DecoraftCronMissedRuns
+        expr: max without (instance, pod) ((decoraft_cron_since_missed_seconds < 3600) and on (job, instance, group) decoraft_is_leader == 1)
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Schedule {{ $labels.schedule }} has skipped runs within the last hour.'
+          description: '`decoraft cron NAME` shows the first skipped due time. No process was running, or a run took longer than the interval. Add `--run` if the work is still needed.'
+
+      - alert: DecoraftDashboardFailing
+        expr: max without (instance, pod) ((decoraft_dashboard_up == 0) and on (job, instance, group) decoraft_is_leader == 1)
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The problems and metrics of machine {{ $labels.machine }} are incomplete.'
+          description: '`decoraft dashboard` shows the error. Other alerts may be silent meanwhile. Finish a pending upgrade, or correct the dashboard of the machine.'

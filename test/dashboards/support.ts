@@ -1,0 +1,58 @@
+import type { StateMachine } from 'decoraft';
+import {
+  DASHBOARD_SERVICE,
+  DashboardsClient,
+  type PageSelection,
+  runAction,
+} from 'decoraft/internal/dashboard';
+import { onTestFinished } from 'vitest';
+import { parseMetrics } from '../monitoring/promtool.js';
+import { VirtualCluster } from '../support/virtual-cluster.js';
+
+/** Starts three nodes in virtual time, and reads the dashboards of node a. */
+export async function startDashboards(machines: () => Readonly<Record<string, StateMachine>>) {
+  const world = await VirtualCluster.start({}, { machines });
+  onTestFinished(() => world.close());
+  await world.leadBy('a');
+  const cluster = await world.connect();
+  const service = new DashboardsClient(cluster.node(world.address('a')), DASHBOARD_SERVICE);
+  const page = (machine: string, path: readonly string[] = [], more: Omit<PageSelection, 'path'> = {}) =>
+    world.during(service.page('main', machine, { ...more, path }));
+  /** A node reuses a survey for nine times its duration, which is virtual here. */
+  const afresh = async <Result>(read: () => Promise<Result>): Promise<Result> => {
+    const startedMs = world.clock.now();
+    const result = await world.during(read());
+    await world.pass(10 * (world.clock.now() - startedMs));
+    return result;
+  };
+  const list = () => afresh(() => service.list());
+  const scrape = () => afresh(() => world.assembled('a').monitor.collectMetrics());
+  return {
+    world,
+    cluster,
+    page,
+    list,
+    scrape,
+    metrics: async () => Object.fromEntries(parseMetrics(await scrape())),
+    problems: async () =>
+      (await list()).flatMap(({ problems }) =>
+        problems.map(({ message, subject, tone }) => `${tone} ${subject}: ${message}`),
+      ),
+    /** Returns the values of the rows of all pages. */
+    async allRows(machine: string, path: readonly string[] = []) {
+      const rows = [];
+      let after: string | undefined;
+      do {
+        const { table } = await page(machine, path, { after });
+        rows.push(...(table?.rows ?? []).map(({ values }) => values));
+        after = table?.next;
+      } while (after !== undefined);
+      return rows;
+    },
+    async act(machine: string, path: readonly string[], name: string) {
+      const action = (await page(machine, path)).actions.find((each) => each.name === name);
+      if (!action) throw new Error(`${path.join('/')} has no action ${name}`);
+      return world.during(runAction(cluster, action, 60_000));
+    },
+  };
+}
