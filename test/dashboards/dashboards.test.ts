@@ -13,7 +13,6 @@ function withDashboard(parts: Partial<Dashboard<Orders>>): Orders {
   class Custom extends Orders {
     static override readonly dashboard = createDashboard<Orders>({
       title: 'Custom',
-      page: async () => ({}),
       ...parts,
     });
   }
@@ -68,7 +67,7 @@ describe('the documented dashboard', () => {
 });
 
 describe('a faulty dashboard', () => {
-  const FAULTS: Readonly<Record<string, readonly [Dashboard<Orders>['page'], string]>> = {
+  const FAULTS: Readonly<Record<string, readonly [NonNullable<Dashboard<Orders>['page']>, string]>> = {
     throws: [() => Promise.reject(new Error('a bug')), 'a bug'],
     'never returns': [() => new Promise(() => undefined), 'took more than 2000 ms'],
     'queries forever': [

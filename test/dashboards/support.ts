@@ -1,3 +1,4 @@
+import type { Queue } from '@decoraft/collections/client';
 import type { StateMachine } from 'decoraft';
 import {
   DASHBOARD_SERVICE,
@@ -6,15 +7,16 @@ import {
   runAction,
 } from 'decoraft/internal/dashboard';
 import { onTestFinished } from 'vitest';
+import type { CronJobsClient } from '../../packages/collections/src/generated/cron-jobs.client.js';
 import { parseMetrics } from '../monitoring/promtool.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 
 /** Starts three nodes in virtual time, and reads the dashboards of node a. */
 export async function startDashboards(machines: () => Readonly<Record<string, StateMachine>>) {
-  const world = await VirtualCluster.start({}, { machines });
+  const world = await VirtualCluster.start({ tickMs: 1_000 }, { machines });
   onTestFinished(() => world.close());
   await world.leadBy('a');
-  const cluster = await world.connect();
+  const cluster = await world.connect({ sessionTimeoutMs: 3_600_000 });
   const service = new DashboardsClient(cluster.node(world.address('a')), DASHBOARD_SERVICE);
   const page = (machine: string, path: readonly string[] = [], more: Omit<PageSelection, 'path'> = {}) =>
     world.during(service.page('main', machine, { ...more, path }));
@@ -55,4 +57,22 @@ export async function startDashboards(machines: () => Readonly<Record<string, St
       return world.during(runAction(cluster, action, 60_000));
     },
   };
+}
+
+export const SCHEDULE = { pattern: '0 3 * * *', timeZone: 'UTC' };
+
+/** Enqueues an item in an empty queue, and fails it for good. Returns its ID. */
+export async function failItem(queue: Queue<string>, item: string, reason: string): Promise<number> {
+  const { id } = await queue.enqueue(item);
+  const [delivery] = await queue.receive();
+  await queue.reject(delivery!.receipt, { isFinal: true, reason });
+  return id;
+}
+
+/** Runs a job once, outside of its schedule. */
+export async function runJob(cron: CronJobsClient, name: string, error?: string): Promise<void> {
+  await cron.trigger(name);
+  const step = await cron.advance(name);
+  if (step.kind !== 'run') throw new Error(`the step of ${name} is ${step.kind}`);
+  await cron.finish(name, step.attempt.token, error);
 }

@@ -2,6 +2,8 @@
  * Causes the condition of each alert on real nodes in virtual time, and passes their metrics to Prometheus'
  * own rule engine. Each scrape counts as two minutes.
  */
+import { CronJobs, Queues } from '@decoraft/collections';
+import { Queue } from '@decoraft/collections/client';
 import { VirtualClock } from 'decoraft/internal/base';
 import { addMonitor, createSecret, RpcServer, takeBackup } from 'decoraft/server';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -9,8 +11,10 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, type TestContext, vi } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
+import { CronJobsClient } from '../../packages/collections/src/generated/cron-jobs.client.js';
 import { createAuthority } from '../../packages/decoraft/src/rpc/security/certificates.js';
 import { deriveKeys } from '../../packages/decoraft/src/rpc/security/keys.js';
+import { failItem, runJob, SCHEDULE } from '../dashboards/support.js';
 import { PAGES } from '../support/documentation.js';
 import { IDS, type MonitoredCluster, startMonitored } from './monitored-cluster.js';
 import { createDirectory, parseMetrics, runPromtool } from './promtool.js';
@@ -235,6 +239,76 @@ it.for([
   recording.expectAlerts(context, alerts);
 });
 
+/** Also has a queue with a completed item, and a schedule with a successful run. */
+async function startWithJobs() {
+  const world = await startMonitored(
+    { tickMs: 1_000 },
+    { machines: () => ({ queues: new Queues(), cron: new CronJobs() }) },
+  );
+  const { cluster } = world;
+  const client = await cluster.connect({ sessionTimeoutMs: 3_600_000 });
+  const mail = new Queue<string>(client, 'queues', 'mail');
+  const cron = new CronJobsClient(client, 'cron');
+  await cluster.during(mail.enqueue('first'));
+  const [delivery] = await cluster.during(mail.receive());
+  await cluster.during(mail.acknowledge(delivery!.receipt));
+  await cluster.during(cron.define('report', SCHEDULE, cluster.clock.now() + 86_400_000));
+  await cluster.during(runJob(cron, 'report'));
+  /** Expects exactly these alerts for the current state. */
+  const expectAlerts = async (context: TestContext, alerts: readonly string[]): Promise<void> => {
+    await cluster.pass(2_000);
+    (await new Recording().scrape(world)).expectAlerts(context, alerts);
+  };
+  return { ...world, mail, cron, expectAlerts };
+}
+
+it('a failed item fires its alert until it is removed', async (context) => {
+  const { cluster, expectAlerts, mail } = await startWithJobs();
+  await expectAlerts(context, []);
+  const id = await cluster.during(failItem(mail, 'second', 'no such user'));
+  await expectAlerts(context, ['DecoraftQueueHasFailedItems']);
+  await cluster.during(mail.removeFailed([id]));
+  await expectAlerts(context, []);
+});
+
+it('an item that waits for 15 minutes fires its alert, unless its queue is paused', async (context) => {
+  const { cluster, expectAlerts, mail } = await startWithJobs();
+  await cluster.during(mail.enqueue('second'));
+  await cluster.pass(14 * 60_000, 500);
+  await expectAlerts(context, []);
+  await cluster.pass(60_000, 500);
+  await expectAlerts(context, ['DecoraftQueueStalled']);
+  await cluster.during(mail.pause());
+  await expectAlerts(context, []);
+});
+
+it('a schedule of which every second run fails keeps firing its alert', async (context) => {
+  const { cluster, cron, expectAlerts } = await startWithJobs();
+  for (const [error, isFiring] of [['no disk', true], [undefined, false], ['no disk', true], [undefined, true]] as const) {
+    await cluster.during(runJob(cron, 'report', error));
+    await expectAlerts(context, isFiring ? ['DecoraftCronFailing'] : []);
+  }
+});
+
+it('a schedule without a process is late, and has then missed runs', async (context) => {
+  const { cluster, cron, expectAlerts } = await startWithJobs();
+  const dueMs = cluster.clock.now() - 310_000;
+  await cluster.during(cron.define('orphan', SCHEDULE, dueMs));
+  await expectAlerts(context, ['DecoraftCronLate']);
+  const plan = { schedule: SCHEDULE, dueMs, runMs: undefined, nextDueMs: dueMs + 86_400_000 };
+  await cluster.during(cron.advance('orphan', plan));
+  await expectAlerts(context, ['DecoraftCronMissedRuns']);
+});
+
+it('a dashboard that throws fires its alert', async (context) => {
+  const { expectAlerts } = await startWithJobs();
+  const broken = vi.spyOn(Queues.prototype, 'listQueues').mockImplementation(() => {
+    throw new Error('a bug');
+  });
+  onTestFinished(() => broken.mockRestore());
+  await expectAlerts(context, ['DecoraftDashboardFailing']);
+});
+
 it('every alert has a test and instructions', () => {
   const alerts = readFileSync(RULES, 'utf8').match(/(?<=alert: )\w+/g) ?? [];
   const tests = readFileSync(new URL(import.meta.url), 'utf8');
@@ -243,7 +317,7 @@ it('every alert has a test and instructions', () => {
 });
 
 it('every query of the dashboard returns data', async (context) => {
-  const world = await startMonitored();
+  const world = await startWithJobs();
   await backUp(world);
   const recording = await new Recording().scrape(world, 3, () =>
     Promise.all([world.counter.add(1), world.cluster.pass(300)]),

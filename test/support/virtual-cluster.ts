@@ -204,8 +204,9 @@ export class VirtualCluster {
     throw new Error(`not within ${STEPS_LIMIT * STEP_MS} virtual milliseconds: ${what}`);
   }
 
-  async pass(durationMs: number): Promise<void> {
-    for (let step = 0; step < durationMs / STEP_MS; step++) await this.#step();
+  /** @param stepMs Larger steps are faster, but must stay well below the election timeout. */
+  async pass(durationMs: number, stepMs = STEP_MS): Promise<void> {
+    for (let step = 0; step < durationMs / stepMs; step++) await this.#step(stepMs);
   }
 
   async close(): Promise<void> {
@@ -237,8 +238,8 @@ export class VirtualCluster {
   }
 
   /** Runs pending work first, then advances the clock. */
-  async #step(): Promise<void> {
+  async #step(stepMs = STEP_MS): Promise<void> {
     for (let turn = 0; turn < 4; turn++) await new Promise((resolve) => setImmediate(resolve));
-    this.clock.advance(STEP_MS);
+    this.clock.advance(stepMs);
   }
 }

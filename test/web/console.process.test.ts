@@ -1,3 +1,5 @@
+import { CronJobs, Locks, Queues } from '@decoraft/collections';
+import { Cron, Lock, Queue } from '@decoraft/collections/client';
 import { noopLogger } from 'decoraft/internal/base';
 import { connect } from 'decoraft/client';
 import { createSecret, createToken, type NodeOptions, startNode } from 'decoraft/server';
@@ -165,10 +167,14 @@ function operate(page: Page) {
     press,
     see: (expected: string | RegExp) => expect.poll(read).toMatch(expected),
     click: (selector: string) => act(`${selector}:enabled`, 'element.click()'),
+    /** Clicks the first link whose text contains `label`. */
+    follow: (label: string) =>
+      act('body', `[...element.querySelectorAll('a')].find((link) => link.textContent.includes(${JSON.stringify(label)})).click()`),
+    read,
     fill: (selector: string, value: string) =>
       act(
         selector,
-        `element.focus(); element.value = ${JSON.stringify(value)}; element.dispatchEvent(new Event('change'))`,
+        `element.focus(); element.value = ${JSON.stringify(value)}; for (const type of ['input', 'change']) element.dispatchEvent(new Event(type))`,
       ),
   };
 }
@@ -263,6 +269,97 @@ describe('the console in Chromium', () => {
     await see(/Offline.*Reconnecting/);
     await start({ secret, id: 'c', peers: { c: b.address }, console: 'open' });
     await see(/Healthy.*c · this node leader/);
+  });
+
+  it('finds a failed job from the first page, retries it and sees it complete', async (context) => {
+    const chromium = chromiumFor(context);
+    const { address } = await start({ machines: { queues: new Queues() }, secret, console: 'open' });
+    const cluster = later(await connect([address], { secret }));
+    const page = later(await Page.open(chromium, `http://${address}/console`));
+    const { click, fill, follow, press, read, see } = operate(page);
+    await see(/Healthy.*Nothing needs attention/);
+
+    // The queue with the problem comes after thousands of others, and its name needs escaping in a URL.
+    const name = 'zz/mail #1 100%';
+    const idle = Array.from({ length: 2_000 }, (_, at) => new Queue(cluster, 'queues', `idle-${at}`, PATIENT));
+    await Promise.all(idle.map((queue) => queue.configure({ maxAttempts: 3 })));
+    const mail = new Queue<{ to: string }>(cluster, 'queues', name, PATIENT);
+    const sent: string[] = [];
+    let isServerDown = true;
+    const end = new AbortController();
+    const working = mail.consume(
+      ({ item }) => {
+        if (isServerDown) throw new Error('SMTP said <b>550</b>');
+        sent.push(item.to);
+      },
+      { signal: end.signal },
+    );
+    const { id } = await mail.enqueue({ to: 'ada@example.org' }, { maxAttempts: 1 });
+    await see(/1 problem.*Needs attention ✕ Queues zz\/mail #1 100% 1 failed item/);
+    expect(await read()).not.toContain('Healthy');
+
+    await follow('1 failed item');
+    await see(/Completed 0.*Failed 1.*{"to":"ada@example.org"} SMTP said <b>550<\/b> 1 /);
+    isServerDown = false;
+    await click(`[aria-label="Retry: ${id}"]`);
+    await see(/Healthy.*Completed 1.*1 completed.*No failed items/);
+    expect(sent).toEqual(['ada@example.org']);
+
+    await follow('Queues');
+    await see(/idle-0 .*Next/);
+    await click('section > .toolbar :last-child');
+    await see(/Actions idle-1042 /);
+    await fill('[type=search]', 'MAIL');
+    await click(`[aria-label="Pause: ${name}"]`);
+    await see('100% paused');
+    await mail.enqueue({ to: 'bob@example.org' });
+    await follow(name);
+    await click('[aria-label^=Remove]');
+    await click('dialog .primary');
+    await see('No ready items');
+
+    await press('Escape', '3');
+    await see(/console queues.retryFailed/);
+    end.abort();
+    await working;
+    expect(page.console).toEqual([]);
+  });
+
+  it('runs a failing schedule, shows the waiters of a lock, and hides housekeeping', async (context) => {
+    const chromium = chromiumFor(context);
+    const machines = { cron: new CronJobs(), locks: new Locks() };
+    const { address } = await start({ machines, secret, console: 'open' });
+    const signIn = async (id: string) =>
+      later(await connect([address], { token: await createToken({ secret, id, roles: ['admin'] }) }));
+    const [ada, bob] = [await signIn('ada'), await signIn('bob')];
+    let runs = 0;
+    const cron = new Cron(ada, 'cron');
+    await cron.schedule('report', '0 0 29 2 *', () => {
+      if (++runs === 1) throw new Error('no paper');
+    }).ready;
+    await new Lock(ada, 'locks', 'printer').acquire();
+    new Lock(bob, 'locks', 'printer').acquire().catch(() => undefined);
+    const page = later(await Page.open(chromium, `http://${address}/console`));
+    const { click, follow, press, read, see } = operate(page);
+
+    await follow('Schedules');
+    await click('[aria-label="Run now: report"]');
+    await see(/1 problem.*The last run failed: no paper/);
+    await follow('no paper');
+    await see(/Error of the last run no paper/);
+    await click('.heading button');
+    await see(/Healthy.*succeeded.*failed .* no paper/);
+    await follow('Locks');
+    await follow('printer');
+    await see(/Holder ada \(session \d+\).*Waiter .* bob \(session \d+\)/);
+
+    await press('3');
+    await see(/cron.finish.*cron.define\("report", .*, \d{4}-02-2\d \d\d:\d\d:00\)/);
+    expect(await read()).not.toContain('cron.advance');
+    await press('h');
+    await see('cron.advance');
+    await cron.stop();
+    expect(page.console).toEqual([]);
   });
 
   it('needs the role admin, and hides the data when the token ends', async (context) => {

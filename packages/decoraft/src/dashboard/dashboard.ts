@@ -128,8 +128,11 @@ export interface Dashboard<Machine> {
   };
   /** Yields all subjects, for the overview and for metrics. `nowMs` is the current log time. */
   survey?(machine: DashboardQueries<Machine>, nowMs: number): AsyncIterable<DashboardSubject>;
-  /** Returns `undefined` for an unknown path, or throws a `DecoraftError` with the code `NotFound`. */
-  page(
+  /**
+   * Returns `undefined` for an unknown path, or throws a `DecoraftError` with the code `NotFound`. A dashboard
+   * without `page` and `survey` is not in the console's menu.
+   */
+  page?(
     machine: DashboardQueries<Machine>,
     request: DashboardRequest,
   ): Promise<DashboardPage<Machine> | undefined>;

@@ -35,7 +35,7 @@ const instances = new WeakMap<RegisteredMachine, MachineDashboard>();
 export function listDashboards(group: DashboardGroup): readonly MachineDashboard[] {
   return [...group.replica.machines.registered()].flatMap((machine) => {
     const definition = findDashboard(machine.instance);
-    if (!definition) return [];
+    if (!definition?.page && !definition?.survey) return [];
     const dashboard = instances.get(machine) ?? new MachineDashboard(group, machine, definition);
     instances.set(machine, dashboard);
     return dashboard;
@@ -78,7 +78,7 @@ export class MachineDashboard {
   async readPage({ after, path, search = '' }: PageSelection): Promise<PageRecord> {
     const isStale = !(await this.#catchUp());
     const request = { path, after, search, limit: MAX_ROWS, nowMs: this.#getNode().logClock.now() };
-    const page = await this.#read(({ queries }) => this.definition.page(queries, request));
+    const page = await this.#read(async ({ queries }) => this.definition.page ? this.definition.page(queries, request) : {});
     const source = { machine: this.#machine, replica: this.#group.replica };
     if (page) return { ...toPageRecord(page, source), nowMs: request.nowMs, isStale };
     const name = shorten(path.join(' '), 200);

@@ -1,0 +1,109 @@
+import { CronJobs, Locks, Queues } from '@decoraft/collections';
+import { Lock, Queue } from '@decoraft/collections/client';
+import { connect } from 'decoraft/client';
+import { noopLogger } from 'decoraft/internal/base';
+import { createSecret, createToken, type NodeOptions, startNode } from 'decoraft/server';
+import { afterEach, expect, it, vi } from 'vitest';
+import { run } from '../../packages/cli/src/run.js';
+import { CronJobsClient } from '../../packages/collections/src/generated/cron-jobs.client.js';
+import { closeAll, later } from '../support/later.js';
+import { freePeers } from '../support/node-process.js';
+import { Orders } from './generated/operations.js';
+import { OrdersClient } from './generated/orders.client.js';
+import { failItem, runJob, SCHEDULE } from './support.js';
+
+const secret = createSecret();
+
+afterEach(async () => {
+  vi.unstubAllEnvs();
+  await closeAll();
+});
+
+/** Returns the exit code and the output, with the errors after a failure. */
+async function decoraft(line: string): Promise<string> {
+  const [output, errors]: [string[], string[]] = [[], []];
+  const code = await run(line.split(' '), {
+    cwd: import.meta.dirname,
+    print: (text) => void output.push(text),
+    printError: (text) => void errors.push(text),
+    printOver: undefined,
+    untilInterrupted: () => new Promise(() => undefined),
+  });
+  return `${code}: ${[...output, ...(code === 0 ? [] : errors)].join('\n')}`;
+}
+
+const readJson = async (line: string): Promise<unknown> => JSON.parse((await decoraft(`${line} --json`)).slice(3));
+
+async function start(options: Partial<NodeOptions> = {}) {
+  const machines = { jobs: new Queues(), cron: new CronJobs(), locks: new Locks(), orders: new Orders() };
+  const peers = await freePeers(['a']);
+  const { address } = later(await startNode({ id: 'a', dataDir: ':memory:', logger: noopLogger, peers, machines, secret, ...options }));
+  vi.stubEnv('DECORAFT_SECRET', secret);
+  vi.stubEnv('DECORAFT_ADDRESSES', address);
+  return later(await connect([address], { secret }));
+}
+
+it('finds, shows and retries failed items, also without a console', async () => {
+  const mail = new Queue<string>(await start({ console: false }), 'jobs', 'mail');
+  expect(await decoraft('dashboard')).toMatch(/^0: Queues.*Nothing needs attention.$/s);
+  const id = await failItem(mail, 'Ada', 'no such user\u001B[2J');
+  await failItem(mail, 'Bob', 'over quota');
+  await failItem(mail, 'Eve', 'over quota');
+
+  await expect.poll(() => decoraft('dashboard')).toMatch(/^1: .*Failed 3\nerror +mail: 3 failed items\n.*1 problem.$/s);
+  expect(await decoraft('queues')).toMatch(/^0: QUEUE +STATE +READY.*\nmail +idle +0 +0 +0 +3 /);
+  expect(await decoraft('queues mail')).toMatch(/\[Failed 3\].*"Ada" +no such user\\x1b\[2J +1 .*Actions: pause, retry$/s);
+  expect(await readJson(`queues mail ${id}`)).toMatchObject({ facts: { State: 'failed', Data: '"Ada"' }, actions: ['retry', 'remove'] });
+
+  expect(await decoraft(`queues mail ${id} --remove`)).toBe(`0: mail ${id}: Remove: done.`);
+  expect(await decoraft('queues mail --remove')).toMatch(/^1: .*mail has no action remove now; its actions: pause, retry/);
+  expect(await decoraft('queues mail failed --retry')).toBe('0: mail failed: Retry all: done (2).');
+  expect(await decoraft('queues mail --pause')).toMatch(/^0/);
+  expect(await readJson('queues')).toMatchObject({ rows: [{ name: 'mail', state: 'paused', ready: 2, failed: 0 }] });
+});
+
+it('shows and runs schedules, shows locks, and pages the dashboard of a user', async () => {
+  const cluster = await start();
+  const cron = new CronJobsClient(cluster, 'cron');
+  await cron.define('report', SCHEDULE, Date.now() + 36_000_000);
+  await runJob(cron, 'report', 'no paper');
+  expect(await decoraft('cron')).toMatch(/report +scheduled +0 3 \* \* \* +in 10 h .* failed +no paper/);
+  expect(await decoraft('cron report --run')).toBe('0: report: Run now: done.');
+  expect(await cron.advance('report')).toMatchObject({ kind: 'run' });
+
+  await new Lock(cluster, 'locks', 'printer').acquire();
+  expect(await decoraft('locks printer')).toMatch(/State +held\nHolder +\S+ \(session \d+\)/);
+
+  const orders = new OrdersClient(cluster, 'orders');
+  await Promise.all(Array.from({ length: 51 }, (_, at) => orders.place(`a${10 + at}`)));
+  expect(await decoraft('dashboard orders')).toMatch(/\na59 .*\nMore with: --after a59$/);
+  expect(await readJson('dashboard orders --after a59')).toMatchObject({ rows: [{ id: 'a60', path: ['a60'] }] });
+  expect(await readJson('dashboard orders a17 --action ship')).toEqual({ action: 'ship', path: ['a17'], result: true });
+});
+
+it('names the mistake and the choices', async () => {
+  const groups = { eu: { machines: { jobs: new Queues(), bulk: new Queues() } } };
+  const cluster = await start({ groups });
+  await new Queue<string>(cluster.group('eu'), 'bulk', 'mail').enqueue('Ada');
+  const mail = 'queues mail --machine bulk';
+  for (const [line, expected] of [
+    ['queues', /^2: .*choose one with --machine: jobs \(--group main\), jobs \(--group eu\), bulk/],
+    ['queues --machine jobs', /^2: .*choose one with --group/],
+    ['queues --machine job', /^2: .*there is no machine job with queues/],
+    ['locks --group eu', /^2: .*hosts no machine with locks/],
+    ['locks --group us', /^2: .*no dashboard in group us/],
+    ['queues --pause', /^2: .*--pause needs the name of a queue/],
+    [`${mail} --pause --resume`, /^2: .*exclude each other/],
+    [`${mail} dead`, /^1: .*'dead' is neither the ID of an item nor one of ready, delivered/],
+    [`${mail} 99 --retry`, /^1: .*queue mail has no item 99/],
+    [`${mail} --after x`, /^1: .*after must be an integer/],
+    ['queues male --machine bulk --pause', /^1: .*NotFound: queue male has no items.*\nOmit the last argument/],
+    ['cron reprot --run --json', /^1: {"error":{"code":"NotFound","message":".*no schedule reprot/],
+    [`${mail} --pause`, /^0: mail: Pause: done/],
+  ] as const) {
+    expect(await decoraft(line)).toMatch(expected);
+  }
+  vi.stubEnv('DECORAFT_SECRET', undefined);
+  vi.stubEnv('DECORAFT_TOKEN', await createToken({ secret, id: 'worker', roles: ['backend'] }));
+  expect(await decoraft('cron')).toMatch(/^1: .*PermissionDenied/);
+});
