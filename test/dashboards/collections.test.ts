@@ -10,7 +10,11 @@ const MINUTE_MS = 60_000;
 const range = (length: number): readonly number[] => Array.from({ length }, (_, at) => at);
 
 async function start() {
-  const started = await startDashboards(() => ({ queues: new Queues(), cron: new CronJobs(), locks: new Locks() }));
+  const started = await startDashboards(() => ({
+    queues: new Queues(),
+    cron: new CronJobs(),
+    locks: new Locks(),
+  }));
   const { cluster, page, world } = started;
   return {
     ...started,
@@ -32,17 +36,29 @@ describe('the dashboard of queues', () => {
     const [retried] = await run(mail.receive({ max: 2 }));
     await run(mail.reject(retried!.receipt, { delayMs: 600_000, reason: 'busy' }));
 
-    expect(await allRows('queues')).toMatchObject([{ name: 'mail', ready: 1, delivered: 1, delayed: 1, failed: 1 }]);
-    expect(await allRows('queues', ['mail'])).toMatchObject([{ body: '"dead"', error: 'no such user', attempts: 1 }]);
-    expect(await allRows('queues', ['mail', 'delayed'])).toMatchObject([{ body: '"retried"', error: 'busy' }]);
+    expect(await allRows('queues')).toMatchObject([
+      { name: 'mail', ready: 1, delivered: 1, delayed: 1, failed: 1 },
+    ]);
+    expect(await allRows('queues', ['mail'])).toMatchObject([
+      { body: '"dead"', error: 'no such user', attempts: 1 },
+    ]);
+    expect(await allRows('queues', ['mail', 'delayed'])).toMatchObject([
+      { body: '"retried"', error: 'busy' },
+    ]);
     expect(await allRows('queues', ['mail', 'delivered'])).toMatchObject([{ body: '"held"', attempts: 1 }]);
-    expect(await facts('queues', ['mail', String(failed)])).toMatchObject({ State: 'failed', Error: 'no such user' });
+    expect(await facts('queues', ['mail', String(failed)])).toMatchObject({
+      State: 'failed',
+      Error: 'no such user',
+    });
     expect((await page('queues', ['mail'])).chart?.series[1]?.values.filter(Boolean)).toEqual([1]);
 
     await act('queues', ['mail', String(retried!.id)], 'promote');
     await act('queues', ['mail', String(failed)], 'retry');
     await act('queues', ['mail', String(retried!.id)], 'remove');
-    expect(await allRows('queues', ['mail', 'ready'])).toMatchObject([{ body: '"dead"' }, { body: '"ready"' }]);
+    expect(await allRows('queues', ['mail', 'ready'])).toMatchObject([
+      { body: '"dead"' },
+      { body: '"ready"' },
+    ]);
     await expect(page('queues', ['mail', String(retried!.id)])).rejects.toThrow('has no item');
     await expect(page('queues', ['male'])).rejects.toThrow('NotFound: queue male');
   });
@@ -50,7 +66,13 @@ describe('the dashboard of queues', () => {
   it('reports an item without a worker, a paused queue, a growing backlog and a full queue', async () => {
     const { act, problems, queue, run, wait } = await start();
     const mail = queue('mail');
-    await run(Promise.all([mail.enqueue('a'), mail.enqueue('b'), queue('later').enqueue('c', { delayMs: 20 * MINUTE_MS })]));
+    await run(
+      Promise.all([
+        mail.enqueue('a'),
+        mail.enqueue('b'),
+        queue('later').enqueue('c', { delayMs: 20 * MINUTE_MS }),
+      ]),
+    );
     expect(await problems()).toEqual([]);
     await wait(3 * MINUTE_MS);
     expect(await problems()).toEqual(['bad mail: No worker: 2 items ready, the oldest for 3 min']);
@@ -80,7 +102,7 @@ describe('the dashboard of queues', () => {
     const { act, allRows, cluster, page, queue, run, world } = await start();
     const mail = queue('mail');
     const failAll = async (count: number): Promise<void> => {
-      for (let left = count; left > 0; ) {
+      for (let left = count; left > 0;) {
         const deliveries = await mail.receive({ max: 1_000 });
         await Promise.all(deliveries.map(({ receipt }) => mail.reject(receipt, { isFinal: true })));
         left -= deliveries.length;
@@ -92,7 +114,9 @@ describe('the dashboard of queues', () => {
     expect(await act('queues', ['mail', 'failed'], 'retry')).toBe(2_500);
 
     await run(failAll(2_500));
-    const removeAll = (await page('queues', ['mail', 'failed'])).actions.find(({ name }) => name === 'remove')!;
+    const removeAll = (await page('queues', ['mail', 'failed'])).actions.find(
+      ({ name }) => name === 'remove',
+    )!;
     await world.pass(100);
     await run(failItem(mail, 'unseen', 'later'));
     expect(await run(runAction(cluster, removeAll, MINUTE_MS))).toBe(2_500);
@@ -104,12 +128,17 @@ describe('the dashboard of queues', () => {
     const names = range(3_000).map((at) => `tenant-${(at * 7_919) % 3_000}`);
     await run(Promise.all(names.map((name) => queue(name).configure({ maxAttempts: 3 }))));
     const name = 'z'.repeat(50_000);
-    for (const at of range(3)) await run(failItem(queue(name), `${at}${'x'.repeat(400_000)}`, 'e'.repeat(100_000)));
+    for (const at of range(3))
+      await run(failItem(queue(name), `${at}${'x'.repeat(400_000)}`, 'e'.repeat(100_000)));
 
     expect(await problems()).toEqual([`bad ${'z'.repeat(100)}…: 3 failed items`]);
     expect((await allRows('queues')).slice(0, -1).map((row) => row['name'])).toEqual(names.toSorted());
     expect((await page('queues', [], { search: 'ANT-299' })).table?.rows).toHaveLength(11);
-    expect((await allRows('queues', [name])).map(({ body }) => String(body).slice(0, 3))).toEqual(['"0x', '"1x', '"2x']);
+    expect((await allRows('queues', [name])).map(({ body }) => String(body).slice(0, 3))).toEqual([
+      '"0x',
+      '"1x',
+      '"2x',
+    ]);
     const text = await scrape();
     expect(text.match(/^decoraft_queue_failed_items/gm)).toHaveLength(200);
     expect(text).toMatch(/^decoraft_queue_failed_items{.*queue="z{100}…\w+"} 3$/m);
@@ -130,7 +159,12 @@ describe('the dashboard of schedules', () => {
     expect(await problems()).toEqual(['bad report: 2 of the last 3 runs failed: no ink']);
     await run(runJob(cron, 'report'));
     expect(await problems()).toEqual(['warn report: 2 of the last 4 runs failed']);
-    expect((await allRows('cron', ['report'])).map(({ error }) => error)).toEqual([undefined, 'no ink', undefined, 'no paper']);
+    expect((await allRows('cron', ['report'])).map(({ error }) => error)).toEqual([
+      undefined,
+      'no ink',
+      undefined,
+      'no paper',
+    ]);
     expect(await metrics()).toMatchObject({
       'decoraft_cron_failed_runs_total{group="main",machine="cron",schedule="report"}': 2,
     });
@@ -145,15 +179,31 @@ describe('the dashboard of schedules', () => {
   it('tells a missing process from a run that does not end, among thousands of schedules', async () => {
     const { allRows, cron, problems, run, wait, world } = await start();
     const nowMs = world.clock.now();
-    await run(Promise.all(range(3_000).map((at) => cron.define(`job-${at}`, SCHEDULE, nowMs + 60 * MINUTE_MS))));
-    await run(Promise.all([cron.define('orphan', SCHEDULE, nowMs), cron.define('stuck', SCHEDULE, nowMs), cron.trigger('stuck'), cron.advance('stuck')]));
+    await run(
+      Promise.all(range(3_000).map((at) => cron.define(`job-${at}`, SCHEDULE, nowMs + 60 * MINUTE_MS))),
+    );
+    await run(
+      Promise.all([
+        cron.define('orphan', SCHEDULE, nowMs),
+        cron.define('stuck', SCHEDULE, nowMs),
+        cron.trigger('stuck'),
+        cron.advance('stuck'),
+      ]),
+    );
     await wait(3 * MINUTE_MS);
     expect(await problems()).toEqual([
       'bad orphan: 3 min late: no process runs this schedule',
       'warn stuck: 3 min late: the previous run started 3 min ago, and has not ended',
     ]);
     expect(await allRows('cron')).toHaveLength(3_002);
-    await run(cron.advance('orphan', { schedule: SCHEDULE, dueMs: nowMs, runMs: undefined, nextDueMs: nowMs + 60 * MINUTE_MS }));
+    await run(
+      cron.advance('orphan', {
+        schedule: SCHEDULE,
+        dueMs: nowMs,
+        runMs: undefined,
+        nextDueMs: nowMs + 60 * MINUTE_MS,
+      }),
+    );
     expect(await problems()).toContainEqual(expect.stringContaining('warn orphan: Skipped missed runs'));
   });
 });
@@ -174,8 +224,15 @@ describe('the dashboard of locks', () => {
       ...[...awaited, ...reserved].toSorted(),
       ...names.filter((name) => !awaited.includes(name)).toSorted(),
     ]);
-    expect(await facts('locks', ['file-1900'])).toMatchObject({ State: 'held', 'Fencing token': held[1_900]?.token, Waiting: 71 });
-    expect((await allRows('locks', ['file-1900'])).map(({ others }) => others)).toEqual([undefined, ...reserved]);
+    expect(await facts('locks', ['file-1900'])).toMatchObject({
+      State: 'held',
+      'Fencing token': held[1_900]?.token,
+      Waiting: 71,
+    });
+    expect((await allRows('locks', ['file-1900'])).map(({ others }) => others)).toEqual([
+      undefined,
+      ...reserved,
+    ]);
     expect(await facts('locks', ['more-0'])).toEqual({ State: 'reserved', Waiting: 1 });
     expect((await list()).at(-1)?.figures).toMatchObject([{ value: 2_000 }, { value: 130 }]);
   });

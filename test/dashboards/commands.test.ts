@@ -32,12 +32,23 @@ async function decoraft(line: string): Promise<string> {
   return `${code}: ${[...output, ...(code === 0 ? [] : errors)].join('\n')}`;
 }
 
-const readJson = async (line: string): Promise<unknown> => JSON.parse((await decoraft(`${line} --json`)).slice(3));
+const readJson = async (line: string): Promise<unknown> =>
+  JSON.parse((await decoraft(`${line} --json`)).slice(3));
 
 async function start(options: Partial<NodeOptions> = {}) {
   const machines = { jobs: new Queues(), cron: new CronJobs(), locks: new Locks(), orders: new Orders() };
   const peers = await freePeers(['a']);
-  const { address } = later(await startNode({ id: 'a', dataDir: ':memory:', logger: noopLogger, peers, machines, secret, ...options }));
+  const { address } = later(
+    await startNode({
+      id: 'a',
+      dataDir: ':memory:',
+      logger: noopLogger,
+      peers,
+      machines,
+      secret,
+      ...options,
+    }),
+  );
   vi.stubEnv('DECORAFT_SECRET', secret);
   vi.stubEnv('DECORAFT_ADDRESSES', address);
   return later(await connect([address], { secret }));
@@ -50,16 +61,27 @@ it('finds, shows and retries failed items, also without a console', async () => 
   await failItem(mail, 'Bob', 'over quota');
   await failItem(mail, 'Eve', 'over quota');
 
-  await expect.poll(() => decoraft('dashboard')).toMatch(/^1: .*Failed 3\nerror +mail: 3 failed items\n.*1 problem.$/s);
+  await expect
+    .poll(() => decoraft('dashboard'))
+    .toMatch(/^1: .*Failed 3\nerror +mail: 3 failed items\n.*1 problem.$/s);
   expect(await decoraft('queues')).toMatch(/^0: QUEUE +STATE +READY.*\nmail +idle +0 +0 +0 +3 /);
-  expect(await decoraft('queues mail')).toMatch(/\[Failed 3\].*"Ada" +no such user\\x1b\[2J +1 .*Actions: pause, retry$/s);
-  expect(await readJson(`queues mail ${id}`)).toMatchObject({ facts: { State: 'failed', Data: '"Ada"' }, actions: ['retry', 'remove'] });
+  expect(await decoraft('queues mail')).toMatch(
+    /\[Failed 3\].*"Ada" +no such user\\x1b\[2J +1 .*Actions: pause, retry$/s,
+  );
+  expect(await readJson(`queues mail ${id}`)).toMatchObject({
+    facts: { State: 'failed', Data: '"Ada"' },
+    actions: ['retry', 'remove'],
+  });
 
   expect(await decoraft(`queues mail ${id} --remove`)).toBe(`0: mail ${id}: Remove: done.`);
-  expect(await decoraft('queues mail --remove')).toMatch(/^1: .*mail has no action remove now; its actions: pause, retry/);
+  expect(await decoraft('queues mail --remove')).toMatch(
+    /^1: .*mail has no action remove now; its actions: pause, retry/,
+  );
   expect(await decoraft('queues mail failed --retry')).toBe('0: mail failed: Retry all: done (2).');
   expect(await decoraft('queues mail --pause')).toMatch(/^0/);
-  expect(await readJson('queues')).toMatchObject({ rows: [{ name: 'mail', state: 'paused', ready: 2, failed: 0 }] });
+  expect(await readJson('queues')).toMatchObject({
+    rows: [{ name: 'mail', state: 'paused', ready: 2, failed: 0 }],
+  });
 });
 
 it('shows and runs schedules, shows locks, and pages the dashboard of a user', async () => {
@@ -77,8 +99,14 @@ it('shows and runs schedules, shows locks, and pages the dashboard of a user', a
   const orders = new OrdersClient(cluster, 'orders');
   await Promise.all(Array.from({ length: 51 }, (_, at) => orders.place(`a${10 + at}`)));
   expect(await decoraft('dashboard orders')).toMatch(/\na59 .*\nMore with: --after a59$/);
-  expect(await readJson('dashboard orders --after a59')).toMatchObject({ rows: [{ id: 'a60', path: ['a60'] }] });
-  expect(await readJson('dashboard orders a17 --action ship')).toEqual({ action: 'ship', path: ['a17'], result: true });
+  expect(await readJson('dashboard orders --after a59')).toMatchObject({
+    rows: [{ id: 'a60', path: ['a60'] }],
+  });
+  expect(await readJson('dashboard orders a17 --action ship')).toEqual({
+    action: 'ship',
+    path: ['a17'],
+    result: true,
+  });
 });
 
 it('names the mistake and the choices', async () => {
@@ -97,7 +125,10 @@ it('names the mistake and the choices', async () => {
     [`${mail} dead`, /^1: .*'dead' is neither the ID of an item nor one of ready, delivered/],
     [`${mail} 99 --retry`, /^1: .*queue mail has no item 99/],
     [`${mail} --after x`, /^1: .*after must be an integer/],
-    ['queues male --machine bulk --pause', /^1: .*NotFound: queue male has no items.*\nOmit the last argument/],
+    [
+      'queues male --machine bulk --pause',
+      /^1: .*NotFound: queue male has no items.*\nOmit the last argument/,
+    ],
     ['cron reprot --run --json', /^1: {"error":{"code":"NotFound","message":".*no schedule reprot/],
     [`${mail} --pause`, /^0: mail: Pause: done/],
   ] as const) {

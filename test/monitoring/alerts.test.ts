@@ -284,7 +284,12 @@ it('an item that waits for 15 minutes fires its alert, unless its queue is pause
 
 it('a schedule of which every second run fails keeps firing its alert', async (context) => {
   const { cluster, cron, expectAlerts } = await startWithJobs();
-  for (const [error, isFiring] of [['no disk', true], [undefined, false], ['no disk', true], [undefined, true]] as const) {
+  for (const [error, isFiring] of [
+    ['no disk', true],
+    [undefined, false],
+    ['no disk', true],
+    [undefined, true],
+  ] as const) {
     await cluster.during(runJob(cron, 'report', error));
     await expectAlerts(context, isFiring ? ['DecoraftCronFailing'] : []);
   }

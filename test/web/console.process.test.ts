@@ -169,7 +169,10 @@ function operate(page: Page) {
     click: (selector: string) => act(`${selector}:enabled`, 'element.click()'),
     /** Clicks the first link whose text contains `label`. */
     follow: (label: string) =>
-      act('body', `[...element.querySelectorAll('a')].find((link) => link.textContent.includes(${JSON.stringify(label)})).click()`),
+      act(
+        'body',
+        `[...element.querySelectorAll('a')].find((link) => link.textContent.includes(${JSON.stringify(label)})).click()`,
+      ),
     read,
     fill: (selector: string, value: string) =>
       act(
@@ -281,7 +284,10 @@ describe('the console in Chromium', () => {
 
     // The queue with the problem comes after thousands of others, and its name needs escaping in a URL.
     const name = 'zz/mail #1 100%';
-    const idle = Array.from({ length: 2_000 }, (_, at) => new Queue(cluster, 'queues', `idle-${at}`, PATIENT));
+    const idle = Array.from(
+      { length: 2_000 },
+      (_, at) => new Queue(cluster, 'queues', `idle-${at}`, PATIENT),
+    );
     await Promise.all(idle.map((queue) => queue.configure({ maxAttempts: 3 })));
     const mail = new Queue<{ to: string }>(cluster, 'queues', name, PATIENT);
     const sent: string[] = [];

@@ -1,8 +1,9 @@
 import { cmd, DecoraftError, event, qry, StateMachine, sub } from 'decoraft';
-import { checkInteger, getPageKeys, getPageLimit, type PageOptions, takePage } from './checks.js';
+import { checkInteger } from './checks.js';
+import { cronDashboard } from './cron-dashboard.js';
+import { listByName, type Listing, type ListOptions } from './listing.js';
 import { checkKey } from './map-index.js';
 import { truncateReason } from './queue-state.js';
-import { SortedKeys } from './sorted-keys.js';
 
 const MAX_JOBS = 10_000;
 const MAX_HISTORY = 50;
@@ -55,6 +56,10 @@ export interface CronSummary extends CronState {
   readonly name: string;
   /** The latest record of an attempt; `undefined` if the history has none. */
   readonly last: CronRecord | undefined;
+  /** When due times were last skipped; `undefined` if the history has no such record. */
+  readonly lastSkippedAtMs: number | undefined;
+  /** Whether an additional run was requested, and has not started. */
+  readonly isTriggered: boolean;
   /** The numbers of failed attempts and of skipped series among the latest 10 records. */
   readonly recent: { readonly records: number; readonly failed: number; readonly skipped: number };
   /** The number of records so far, by outcome. A series of skipped runs counts once. */
@@ -115,6 +120,8 @@ export class CronJobs extends StateMachine {
 
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+
+  static readonly dashboard = cronDashboard;
 
   private readonly jobs = new Map<string, Job>();
   private lastToken = 0;
@@ -234,11 +241,18 @@ export class CronJobs extends StateMachine {
   }
 
   /** Returns a page of the jobs, sorted by name. @throws DecoraftError `InvalidArgument` for an invalid limit. */
-  @qry listJobs(options: PageOptions = {}): readonly CronSummary[] {
-    const names = new SortedKeys();
-    names.reset(this.jobs.keys());
-    const summaries = getPageKeys(names, options).map((name) => this.summarize(name));
-    return takePage(summaries, ({ last, name }) => [name, last?.error ?? ''], getPageLimit(options));
+  @qry listJobs(options: ListOptions = {}): Listing<CronSummary> {
+    return listByName(
+      this.jobs.keys(),
+      options,
+      (name) => this.summarize(name),
+      ({ last, name, pattern, timeZone }) => [name, pattern, timeZone, last?.error ?? ''],
+    );
+  }
+
+  /** Returns the summary of a job; `undefined` if it is unknown. */
+  @qry getSummary(name: string): CronSummary | undefined {
+    return this.jobs.has(name) ? this.summarize(name) : undefined;
   }
 
   override sessionEnded(session: number, limit: number): 'more' | undefined {
@@ -259,7 +273,7 @@ export class CronJobs extends StateMachine {
   }
 
   private summarize(name: string): CronSummary {
-    const { history, isPaused, nextDueMs, running, schedule } = this.getJob(name);
+    const { history, isPaused, nextDueMs, running, schedule, triggeredAtMs } = this.getJob(name);
     const outcomes = history.slice(-RECENT_RECORDS).map(({ outcome }) => outcome);
     const count = (wanted: CronRecord['outcome']): number =>
       outcomes.filter((outcome) => outcome === wanted).length;
@@ -270,6 +284,8 @@ export class CronJobs extends StateMachine {
       isPaused,
       running,
       last: history.findLast(({ outcome }) => outcome !== 'skipped'),
+      lastSkippedAtMs: history.findLast(({ outcome }) => outcome === 'skipped')?.endedAtMs,
+      isTriggered: triggeredAtMs !== undefined,
       recent: { records: outcomes.length, failed: count('failed'), skipped: count('skipped') },
       totals: this.totals.get(name) ?? createTotals(),
     };

@@ -14,6 +14,7 @@
  * - Queues: `queue-state.ts`, `queue-items.ts`, `queues.machine.ts`, then `queue.ts` and `queue-worker.ts`.
  * - Cron: `cron-jobs.machine.ts`, `cron.ts`. Rate limits: `rate-limits.machine.ts`, `rate-limiter.ts`.
  * - `cache.ts` and `idempotency-keys.ts` share `result-store.machine.ts` and `single-flight.ts`.
+ * - `queues-dashboard.ts`, `cron-dashboard.ts` and `locks-dashboard.ts` describe those machines for operators.
  * - `http/` has the adapters for Express and Fastify. They import neither framework.
  *
  * Not included: collections across several groups (use sharding), and re-entrant locks (a client has no

@@ -11,6 +11,12 @@ export interface ListOptions {
   readonly limit?: number;
 }
 
+/** A page of a listing. */
+export interface Listing<Summary> {
+  readonly summaries: readonly Summary[];
+  readonly hasMore: boolean;
+}
+
 /**
  * Returns a page of summaries, sorted by name. Reads each name once and sorts only a few of them, so that
  * commands need not maintain an index for operators.
@@ -24,7 +30,7 @@ export function listByName<Summary>(
   options: ListOptions,
   summarize: (name: string) => Summary,
   getTexts: (summary: Summary) => Data,
-): { readonly summaries: readonly Summary[]; readonly hasMore: boolean } {
+): Listing<Summary> {
   const { after, search = '' } = options;
   const limit = getPageLimit(options);
   const wanted = toLowerCase(search);

@@ -1,6 +1,6 @@
 import { cmd, DecoraftError, event, qry, StateMachine, sub } from 'decoraft';
 import { getPageLimit, takePage } from './checks.js';
-import { listByName, type ListOptions } from './listing.js';
+import { listByName, type Listing, type ListOptions } from './listing.js';
 import { locksDashboard } from './locks-dashboard.js';
 import {
   addWaiter,
@@ -169,10 +169,7 @@ export class Locks extends StateMachine {
    *
    * @throws DecoraftError `InvalidArgument` for an invalid limit.
    */
-  @qry({ roles: ['admin'] }) listLocks(
-    hasWaiting: boolean,
-    options: ListOptions = {},
-  ): { readonly summaries: readonly LockSummary[]; readonly hasMore: boolean } {
+  @qry({ roles: ['admin'] }) listLocks(hasWaiting: boolean, options: ListOptions = {}): Listing<LockSummary> {
     const awaited = new Set<string>();
     for (const request of this.requests.values()) {
       if (!request.holder) for (const name of request.names) awaited.add(name);

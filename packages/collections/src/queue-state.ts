@@ -328,6 +328,8 @@ export interface Pending {
 /** The counts and the activity of a queue. Times are log time, in milliseconds since 1970. */
 export interface QueueSummary extends QueueCounts {
   readonly name: string;
+  /** Whether the queue has items, receivers, settings or recent activity. */
+  readonly isKnown: boolean;
   /** Items that have used all their attempts, and are still stored. */
   readonly failed: number;
   /** Items that other queues have moved to this one after their last attempt. */

@@ -1,13 +1,7 @@
 import { cmd, DecoraftError, qry } from 'decoraft';
-import {
-  checkDuration,
-  checkInteger,
-  getPageKeys,
-  getPageLimit,
-  type PageOptions,
-  takePage,
-} from './checks.js';
+import { checkDuration, checkInteger, getPageLimit, takePage } from './checks.js';
 import type { Data } from './data.js';
+import { listByName, type Listing, type ListOptions } from './listing.js';
 import {
   checkItemOptions,
   checkRoom,
@@ -44,11 +38,13 @@ import {
   rememberDeduplicationId,
 } from './queue-state.js';
 import { QueueTransitions } from './queue-transitions.js';
-import { SortedKeys } from './sorted-keys.js';
+import { queuesDashboard } from './queues-dashboard.js';
 import { addWaiter, findWaiter, getClaimKey } from './wait-line.js';
 
 /** Maximum number of receivers that wait for the items of one queue. */
 const MAX_RECEIVERS = 10_000;
+/** The minutes of activity in a listing. */
+const LISTED_MINUTES = 10;
 
 /**
  * Any number of named queues with at-least-once delivery. Names need not be created; a queue without items,
@@ -69,6 +65,8 @@ export class Queues extends QueueTransitions {
 
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+
+  static readonly dashboard = queuesDashboard;
 
   /** Registers the client's session as a waiter, until the session ends. @returns The waiter's ID. */
   @cmd register(): number {
@@ -176,13 +174,19 @@ export class Queues extends QueueTransitions {
     return true;
   }
 
-  /** Returns a page of the items with an ID above `after`, in order of their IDs. */
+  /**
+   * Returns a page of the items with an ID above `after`, in order of their IDs.
+   *
+   * @throws DecoraftError `InvalidArgument` unless `limit` is 1 to 1,000, the default.
+   */
   @qry({ consistency: 'linearizable' }) list(
     name: string,
     after: number,
     state?: PendingState,
+    limit?: number,
   ): readonly Pending[] {
-    return takePage(this.findPending(name, after, state), ({ body, error = '' }) => [body, error], MAX_BATCH);
+    const count = getPageLimit({ limit: limit ?? MAX_BATCH });
+    return takePage(this.findPending(name, after, state), ({ body, error = '' }) => [body, error], count);
   }
 
   /**
@@ -341,6 +345,24 @@ export class Queues extends QueueTransitions {
     return this.takeFailed(name, ids).length;
   }
 
+  /** Retries up to 1,000 items that have failed by the log time `untilMs`. @returns Their number. */
+  @cmd retryFailedUntil(name: string, untilMs: number): number {
+    return this.retryFailed(name, this.findFailedUntil(name, untilMs));
+  }
+
+  /** Deletes up to 1,000 items that have failed by the log time `untilMs`. @returns Their number. */
+  @cmd removeFailedUntil(name: string, untilMs: number): number {
+    return this.removeFailed(name, this.findFailedUntil(name, untilMs));
+  }
+
+  /** Returns an item that `listFailed` lists; `undefined` if there is none with this ID. */
+  @qry getFailed(name: string, id: number): Failed | undefined {
+    const item = this.queues.get(getDeadName(this.queues, name))?.items.get(id);
+    const position = this.index.positions.get(id);
+    if (!item?.failure || item.from !== name || position === undefined) return undefined;
+    return { id, body: item.body, position, ...item.failure };
+  }
+
   /** Returns all items of this waiter, cancels its requests and removes it. */
   @cmd unregister(waiter: number): void {
     if (findWaiter(this.waiters, waiter, this.context.session)) this.releaseAll(waiter);
@@ -363,30 +385,58 @@ export class Queues extends QueueTransitions {
 
   /**
    * Returns a page of the queues that have items, receivers, settings or recent activity, sorted by name.
-   * Reads the names of all queues.
+   * Omits queues that only store dead letters, and all but the latest 10 minutes of activity. Reads the names of
+   * all queues.
    *
    * @throws DecoraftError `InvalidArgument` for an invalid limit.
    */
-  @qry listQueues(options: PageOptions = {}): readonly QueueSummary[] {
-    const names = new SortedKeys();
-    names.reset(new Set([...this.queues.keys(), ...this.activity.keys(), ...this.index.failing]));
-    const page = takePage(getPageKeys(names, options), (name) => name, getPageLimit(options));
-    return page.map((name) => this.getSummary(name));
+  @qry listQueues(options: ListOptions = {}): Listing<QueueSummary> {
+    const summarize = (name: string): QueueSummary => {
+      const { activity, ...summary } = this.getSummary(name);
+      return {
+        ...summary,
+        activity: activity && { ...activity, minutes: activity.minutes.slice(-LISTED_MINUTES) },
+      };
+    };
+    return listByName(this.findListedNames(), options, summarize, ({ name }) => name);
   }
 
   /** Returns the counts and the activity of a queue. */
   @qry getSummary(name: string): QueueSummary {
     const queue = this.findOrCreateQueue(name);
     const { isPaused, maxItems } = queue.settings;
+    const failedCounts = this.index.getFailedCounts(name);
     return {
       ...countItems(queue),
-      ...this.index.getFailedCounts(name),
+      ...failedCounts,
       name,
+      isKnown: this.queues.has(name) || this.activity.has(name) || failedCounts.failed > 0,
       isPaused,
       maxItems,
       oldestReadyMs: getOldestReadyMs(queue),
       activity: this.activity.get(name),
     };
+  }
+
+  private *findListedNames(): Iterable<string> {
+    const { activity, index, queues } = this;
+    for (const [name, { inFlight, items, receivers }] of queues) {
+      if (items.size === 0 || inFlight.size + receivers.size > 0) yield name;
+      else {
+        const { deadLetters, failed } = index.getFailedCounts(name);
+        if (deadLetters < items.size || failed > 0) yield name;
+      }
+    }
+    for (const name of activity.keys()) if (!queues.has(name)) yield name;
+    for (const name of index.failing) if (!queues.has(name) && !activity.has(name)) yield name;
+  }
+
+  private findFailedUntil(name: string, untilMs: number): readonly number[] {
+    const ids: number[] = [];
+    for (const { failedAtMs, id } of findFailed(this.queues, name, -1)) {
+      if (failedAtMs <= untilMs && ids.push(id) === MAX_BATCH) break;
+    }
+    return ids;
   }
 
   private *findPending(name: string, after: number, only: PendingState | undefined): Iterable<Pending> {

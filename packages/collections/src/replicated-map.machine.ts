@@ -1,5 +1,6 @@
 import {
   cmd,
+  createDashboard,
   DecoraftError,
   derived,
   event,
@@ -51,6 +52,11 @@ export class ReplicatedMap extends StateMachine {
 
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+
+  static readonly dashboard = createDashboard<ReplicatedMap>({
+    title: 'Maps',
+    housekeeping: { expire: true },
+  });
 
   private stored = new Map<string, StoredEntry>();
   /** Entries removed by `clear` whose notifications are still pending. */

@@ -1,4 +1,14 @@
-import { canonicalKey, cmd, DecoraftError, derived, event, qry, StateMachine, sub } from 'decoraft';
+import {
+  canonicalKey,
+  cmd,
+  createDashboard,
+  DecoraftError,
+  derived,
+  event,
+  qry,
+  StateMachine,
+  sub,
+} from 'decoraft';
 import { getPageKeys, getPageLimit, takePage } from './checks.js';
 import type { Data } from './data.js';
 import { SortedKeys } from './sorted-keys.js';
@@ -38,6 +48,11 @@ export class ReplicatedSet extends StateMachine {
 
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+
+  static readonly dashboard = createDashboard<ReplicatedSet>({
+    title: 'Sets',
+    housekeeping: { finishClear: true },
+  });
 
   /** Values by their canonical key. */
   private byKey = new Map<string, Data>();

@@ -1,4 +1,4 @@
-import { cmd, DecoraftError, derived, qry, StateMachine, type TimerId } from 'decoraft';
+import { cmd, createDashboard, DecoraftError, derived, qry, StateMachine, type TimerId } from 'decoraft';
 import { checkInteger } from './checks.js';
 import { countBytes } from './count-bytes.js';
 import type { Data } from './data.js';
@@ -52,6 +52,11 @@ export class ResultStore extends StateMachine {
 
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+
+  static readonly dashboard = createDashboard<ResultStore>({
+    title: 'Results',
+    housekeeping: { expire: true, extend: true },
+  });
 
   private readonly entries = new Map<string, StoredEntry>();
   private bytes = 0;

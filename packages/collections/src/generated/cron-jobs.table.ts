@@ -15,7 +15,8 @@ cmd trigger(name: string): void
 cmd remove(name: string): boolean
 qry getStatus(name: string): CronStatus | undefined
 qry listNames(): string[]
-qry listJobs(options?: PageOptions): CronSummary[]
+qry listJobs(options?: ListOptions): Listing<CronSummary>
+qry getSummary(name: string): CronSummary | undefined
 type CronAttempt = { dueMs: number; attempt: number; token: number; startedAtMs: number }
 type CronPlan = { schedule: CronSchedule; dueMs: number; runMs: number | undefined; nextDueMs: number |
   undefined }
@@ -27,9 +28,11 @@ type CronStatus = { history: CronRecord[]; nextDueMs: number | undefined; isPaus
 type CronStep = { kind: "unknown"; nowMs: number } | { kind: "wait"; nowMs: number; untilMs: number |
   undefined } | { kind: "plan"; nowMs: number; dueMs: number; schedule: CronSchedule } | { kind: "run";
   nowMs: number; attempt: CronAttempt; nextDueMs: number | undefined }
-type CronSummary = { name: string; last: CronRecord | undefined; recent: { records: number; failed: number;
-  skipped: number }; totals: CronTotals; nextDueMs: number | undefined; isPaused: boolean;
-  running: CronAttempt | undefined; pattern: string; timeZone: string }
+type CronSummary = { name: string; last: CronRecord | undefined; lastSkippedAtMs: number | undefined;
+  isTriggered: boolean; recent: { records: number; failed: number; skipped: number }; totals: CronTotals;
+  nextDueMs: number | undefined; isPaused: boolean; running: CronAttempt | undefined; pattern: string;
+  timeZone: string }
 type CronTotals = { succeeded: number; failed: number; interrupted: number; skipped: number }
-type PageOptions = { prefix?: string; after?: string; limit?: number }
+type ListOptions = { search?: string | undefined; after?: string | undefined; limit?: number }
+type Listing<CronSummary> = { summaries: CronSummary[]; hasMore: boolean }
 `;

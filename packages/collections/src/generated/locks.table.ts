@@ -12,10 +12,11 @@ cmd unregister(waiter: number): void
 qry holderOf(names: string[]): LockHolder | undefined
 qry waitingFor(names: string[]): number
 qry countRequests(): { granted: number; waiting: number }
-qry listLocks(hasWaiting: boolean, options?: ListOptions): { summaries: LockSummary[]; hasMore: boolean }
+qry listLocks(hasWaiting: boolean, options?: ListOptions): Listing<LockSummary>
 qry getLock(name: string): LockSummary
 qry listWaiting(name: string, skip: number, limit: number): LockWaiter[]
 type ListOptions = { search?: string | undefined; after?: string | undefined; limit?: number }
+type Listing<LockSummary> = { summaries: LockSummary[]; hasMore: boolean }
 type LockGrant = { requestId: number; token: number }
 type LockHolder = { token: number; session: number; sinceMs: number }
 type LockResponse = { kind: "granted"; token: number } | { kind: "waiting" } | { kind: "busy" } |

@@ -14,7 +14,7 @@ cmd stopRepeating(name: string, key: string): boolean
 cmd remove(name: string, id: number): boolean
 cmd drain(name: string, includeDelayed: boolean, throughId?: number): Drained
 cmd promote(name: string, id: number): boolean
-qry list(name: string, after: number, state?: PendingState): Pending[]
+qry list(name: string, after: number, state?: PendingState, limit?: number): Pending[]
 cmd receive(name: string, request: ReceiveRequest): ReceiveResponse
 cmd withdraw(name: string, waiter: number, requestId: number): void
 cmd acknowledge(name: string, receipt: number, completion?: Completion): void
@@ -25,11 +25,14 @@ cmd fail(name: string, receipt: number, reason: string): void
 qry listFailed(name: string, after?: number, limit?: number): Failed[]
 cmd retryFailed(name: string, ids: number[]): number
 cmd removeFailed(name: string, ids: number[]): number
+cmd retryFailedUntil(name: string, untilMs: number): number
+cmd removeFailedUntil(name: string, untilMs: number): number
+qry getFailed(name: string, id: number): Failed | undefined
 cmd unregister(waiter: number): void
 qry count(name: string): QueueCounts
 qry getStatus(name: string, id: number): ItemStatus | undefined
 qry getSettings(name: string): QueueSettings
-qry listQueues(options?: PageOptions): QueueSummary[]
+qry listQueues(options?: ListOptions): Listing<QueueSummary>
 qry getSummary(name: string): QueueSummary
 sub onDelivered(waiter: number): QueueDeliveryNotice
 sub onChanged(name: string): ItemStatus
@@ -54,7 +57,8 @@ type Failed = { id: number; body: Data; position: number; reason: string; attemp
 type ItemOptions = { priority?: number; maxAttempts?: number; keepResult?: boolean }
 type ItemStatus = { id: number; state: PendingState | "completed" | "failed" | "removed"; progress?: Data |
   undefined; result?: Data | undefined; reason?: string }
-type PageOptions = { prefix?: string; after?: string; limit?: number }
+type ListOptions = { search?: string | undefined; after?: string | undefined; limit?: number }
+type Listing<QueueSummary> = { summaries: QueueSummary[]; hasMore: boolean }
 type Pending = { id: number; body: Data; state: PendingState; attempts: number; enqueuedAtMs: number;
   dueMs?: number; error?: string }
 type PendingState = "ready" | "delayed" | "delivered"
@@ -63,9 +67,9 @@ type QueueDeliveryNotice = { requestId: number; kind: "delivered"; items: Delive
 type QueueSettings = { maxItems: number; maxAttempts: number; deadLetters: string; deduplicationMs: number;
   onSessionEnd: "redeliver" | "wait"; isPaused: boolean; maxInFlight: number; rateLimit: number;
   rateWindowMs: number; maxResults: number }
-type QueueSummary = { name: string; failed: number; deadLetters: number; isPaused: boolean; maxItems: number;
-  oldestReadyMs: number | undefined; activity: Activity | undefined; ready: number; delayed: number;
-  delivered: number; receivers: number }
+type QueueSummary = { name: string; isKnown: boolean; failed: number; deadLetters: number; isPaused: boolean;
+  maxItems: number; oldestReadyMs: number | undefined; activity: Activity | undefined; ready: number;
+  delayed: number; delivered: number; receivers: number }
 type ReceiveRequest = { waiter: number; requestId: number; max: number; visibilityMs: number;
   shouldWait: boolean }
 type ReceiveResponse = { kind: "delivered"; items: Delivered[] } | { kind: "waiting" } | { kind: "empty" } |

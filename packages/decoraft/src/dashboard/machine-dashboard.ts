@@ -78,7 +78,9 @@ export class MachineDashboard {
   async readPage({ after, path, search = '' }: PageSelection): Promise<PageRecord> {
     const isStale = !(await this.#catchUp());
     const request = { path, after, search, limit: MAX_ROWS, nowMs: this.#getNode().logClock.now() };
-    const page = await this.#read(async ({ queries }) => this.definition.page ? this.definition.page(queries, request) : {});
+    const page = await this.#read(async ({ queries }) =>
+      this.definition.page ? this.definition.page(queries, request) : {},
+    );
     const source = { machine: this.#machine, replica: this.#group.replica };
     if (page) return { ...toPageRecord(page, source), nowMs: request.nowMs, isStale };
     const name = shorten(path.join(' '), 200);

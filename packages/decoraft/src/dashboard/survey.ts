@@ -69,7 +69,8 @@ export class Survey {
       if (value > 0 && !isCounter(metric)) rank = RANK.busy;
     }
     for (const { message, path = [name], tone } of problems) {
-      if (!Object.hasOwn(this.problemCounts, tone)) throw new Error(`tone must be 'bad' or 'warn', got '${tone}'`);
+      if (!Object.hasOwn(this.problemCounts, tone))
+        throw new Error(`tone must be 'bad' or 'warn', got '${tone}'`);
       rank = Math.min(rank, RANK[tone]);
       this.#problems.add(RANK[tone], () => ({
         tone,
