@@ -64,7 +64,7 @@ it('finds, shows and retries failed items, also without a console', async () => 
   await expect
     .poll(() => decoraft('dashboard'))
     .toMatch(/^1: .*Failed 3\nerror +mail: 3 failed items\n.*1 problem.$/s);
-  expect(await decoraft('queues')).toMatch(/^0: QUEUE +STATE +READY.*\nmail +idle +0 +0 +0 +3 /);
+  expect(await decoraft('queues')).toMatch(/^0: QUEUE +STATE +READY.*\nmail +active +0 +0 +0 +3 /);
   expect(await decoraft('queues mail')).toMatch(
     /\[Failed 3\].*"Ada" +no such user\\x1b\[2J +1 .*Actions: pause, retry$/s,
   );
@@ -89,7 +89,7 @@ it('shows and runs schedules, shows locks, and pages the dashboard of a user', a
   const cron = new CronJobsClient(cluster, 'cron');
   await cron.define('report', SCHEDULE, Date.now() + 36_000_000);
   await runJob(cron, 'report', 'no paper');
-  expect(await decoraft('cron')).toMatch(/report +scheduled +0 3 \* \* \* +in 10 h .* failed +no paper/);
+  expect(await decoraft('cron')).toMatch(/report +scheduled +0 3 \* \* \* +in 10 h .* failed +1 +no paper/);
   expect(await decoraft('cron report --run')).toBe('0: report: Run now: done.');
   expect(await cron.advance('report')).toMatchObject({ kind: 'run' });
 

@@ -300,12 +300,13 @@ describe('the console in Chromium', () => {
       },
       { signal: end.signal },
     );
+    working.catch(() => undefined);
     const { id } = await mail.enqueue({ to: 'ada@example.org' }, { maxAttempts: 1 });
     await see(/1 problem.*Needs attention ✕ Queues zz\/mail #1 100% 1 failed item/);
     expect(await read()).not.toContain('Healthy');
 
     await follow('1 failed item');
-    await see(/Completed 0.*Failed 1.*{"to":"ada@example.org"} SMTP said <b>550<\/b> 1 /);
+    await see(/Completed 0.*Failed 1.*{"to":"ada@example.org"} Error: SMTP said <b>550<\/b> 1 /);
     isServerDown = false;
     await click(`[aria-label="Retry: ${id}"]`);
     await see(/Healthy.*Completed 1.*1 completed.*No failed items/);
@@ -314,7 +315,7 @@ describe('the console in Chromium', () => {
     await follow('Queues');
     await see(/idle-0 .*Next/);
     await click('section > .toolbar :last-child');
-    await see(/Actions idle-1042 /);
+    await see(/activity. idle-1042 /);
     await fill('[type=search]', 'MAIL');
     await click(`[aria-label="Pause: ${name}"]`);
     await see('100% paused');
@@ -350,14 +351,14 @@ describe('the console in Chromium', () => {
 
     await follow('Schedules');
     await click('[aria-label="Run now: report"]');
-    await see(/1 problem.*The last run failed: no paper/);
+    await see(/1 problem.*The last run failed: Error: no paper/);
     await follow('no paper');
-    await see(/Error of the last run no paper/);
+    await see(/Error of the last run Error: no paper/);
     await click('.heading button');
     await see(/Healthy.*succeeded.*failed .* no paper/);
     await follow('Locks');
     await follow('printer');
-    await see(/Holder ada \(session \d+\).*Waiter .* bob \(session \d+\)/);
+    await see(/Holder ada \(session \d+\).* bob \(session \d+\)/);
 
     await press('3');
     await see(/cron.finish.*cron.define\("report", .*, \d{4}-02-2\d \d\d:\d\d:00\)/);

@@ -45,12 +45,11 @@ export const cronDashboard: Dashboard<CronJobs> = createDashboard<CronJobs>({
     running: { name: 'decoraft_cron_running', help: 'Whether a run is in progress.', title: 'Running' },
     failing: {
       name: 'decoraft_cron_failing',
-      help: 'Whether the latest run has failed.',
+      help: 'Whether the latest run has failed, or two of the last ten.',
       title: 'Failing',
       tone: 'bad',
     },
     lateSeconds: { name: 'decoraft_cron_late_seconds', help: 'Time for which the next run is overdue.' },
-    recentlyFailed: { name: 'decoraft_cron_recently_failed_runs', help: 'Failed runs among the last 10.' },
     sinceMissedSeconds: {
       name: 'decoraft_cron_since_missed_seconds',
       help: 'Time since runs were last skipped.',
@@ -67,9 +66,8 @@ export const cronDashboard: Dashboard<CronJobs> = createDashboard<CronJobs>({
         ...totals,
         active: Number(!isPaused && nextDueMs !== undefined),
         running: Number(running !== undefined),
-        failing: Number(!isPaused && last?.outcome === 'failed'),
+        failing: Number(!isPaused && (last?.outcome === 'failed' || recent.failed > 1)),
         lateSeconds: getLateMs(job, nowMs) / 1_000,
-        recentlyFailed: isPaused ? 0 : recent.failed,
         sinceMissedSeconds: lastSkippedAtMs && Math.max(0, nowMs - lastSkippedAtMs) / 1_000,
       };
       yield { name, values, problems: isPaused ? [] : findProblems(job, nowMs) };
@@ -141,6 +139,7 @@ async function listSchedules(
         nextDueMs: { title: 'Next run', type: 'time' },
         lastRunMs: { title: 'Last run', type: 'time' },
         outcome: OUTCOME,
+        failures: { title: 'Failures', type: 'count', tone: 'bad' },
         error: { title: 'Error', type: 'error' },
       },
       rows: summaries.map((job) => {
@@ -152,6 +151,7 @@ async function listSchedules(
           nextDueMs: isPaused ? undefined : nextDueMs,
           lastRunMs: last?.startedAtMs,
           outcome: last?.outcome,
+          failures: job.totals.failed,
           error: last?.error,
         };
         return { key: name, path: [name], values, actions: getActions(job) };
@@ -194,7 +194,7 @@ async function showSchedule(
     ],
     table: {
       columns: {
-        dueMs: { title: 'Due', type: 'time' },
+        dueMs: { title: 'Due', type: 'date' },
         outcome: OUTCOME,
         durationMs: { title: 'Duration', type: 'duration' },
         attempt: { title: 'Attempt', type: 'count' },

@@ -128,9 +128,9 @@ function getCondition(queue: QueueSummary, nowMs: number) {
   if (ready + delivered + delayed >= maxItems) return 'full';
   if (isPaused) return 'paused';
   // A worker that polls is not among the receivers.
-  const hasWorker = receivers + delivered + sumRecent(queue, nowMs, 1).finished > 0;
-  if (!hasWorker && nowMs - oldestReadyMs >= UNATTENDED_MS) return 'no worker';
-  return ready + delivered > 0 ? 'active' : 'idle';
+  const isWorking = delivered + sumRecent(queue, nowMs, 1).finished > 0;
+  if (!isWorking && receivers === 0 && nowMs - oldestReadyMs >= UNATTENDED_MS) return 'no worker';
+  return isWorking || ready > 0 ? 'active' : 'idle';
 }
 
 function findProblems(queue: QueueSummary, nowMs: number): readonly Problem[] {
@@ -170,7 +170,7 @@ async function listQueues(queues: DashboardQueries<Queues>, request: DashboardRe
   const { hasMore, summaries } = await queues.listQueues({ after, limit, search });
   const toRow = (queue: QueueSummary): DashboardRow<Queues> => ({
     key: queue.name,
-    path: [queue.name],
+    path: queue.failed > 0 ? [queue.name, 'failed'] : [queue.name],
     values: {
       ...queue,
       state: getCondition(queue, nowMs),
@@ -203,7 +203,7 @@ function getWaitMs({ oldestReadyMs }: QueueSummary, nowMs: number): number | und
   return oldestReadyMs === undefined ? undefined : Math.max(0, nowMs - oldestReadyMs);
 }
 
-/** @param selected `undefined` for the most urgent state that has items. */
+/** @param selected `undefined` for the failed items or, if there are none, the ready ones. */
 async function showQueue(
   queues: DashboardQueries<Queues>,
   name: string,
@@ -213,7 +213,7 @@ async function showQueue(
   const { nowMs } = request;
   const queue = await queues.getSummary(name);
   if (!queue.isKnown) throw new DecoraftError('NotFound', `queue ${name} has no items, workers or settings`);
-  const state = selected ?? (['failed', ...STATES] as const).find((each) => queue[each] > 0) ?? 'ready';
+  const state = selected ?? (queue.failed > 0 ? 'failed' : 'ready');
   const failed = describeCount(queue.failed, 'failed item');
   const actions: Action[] = [getPauseAction(queue)];
   // The time spares items that fail again meanwhile.

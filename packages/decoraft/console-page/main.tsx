@@ -1,4 +1,5 @@
 /** Connects, signs in, and shows the view that the fragment of the URL names: `#log/main`. */
+import type { DashboardRecord } from '#dashboard';
 import { render } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { Badge, formatNumber, Placeholder } from './components.js';
@@ -88,6 +89,41 @@ function SignIn({ reason }: { reason: string | undefined }) {
   );
 }
 
+interface MenuProps {
+  readonly groupName: string;
+  readonly dashboards: readonly DashboardRecord[];
+  readonly current: DashboardRecord | string | undefined;
+}
+
+function Menu({ current, dashboards, groupName }: MenuProps) {
+  const [overview, ...others] = VIEWS.map(([name], at) => (
+    <a href={toLink(name, groupName)} aria-current={name === current && 'page'} aria-keyshortcuts={String(at + 1)}>
+      {name}
+      <kbd class="optional" aria-hidden>
+        {at + 1}
+      </kbd>
+    </a>
+  ));
+  const renderDashboard = (dashboard: DashboardRecord) => {
+    const { machine, problemCount, problems, title } = dashboard;
+    const isAmbiguous = dashboards.some((other) => other !== dashboard && other.title === title);
+    return (
+      <a href={toDashboardLink(dashboard)} aria-current={dashboard === current && 'page'}>
+        <span>{isAmbiguous ? machine : title}</span>
+        {problems[0] && <Badge tone={problems[0].tone}>{formatNumber(problemCount)}</Badge>}
+      </a>
+    );
+  };
+  return (
+    <nav>
+      {overview}
+      {dashboards.map(renderDashboard)}
+      {dashboards.length > 0 && <hr class="optional" />}
+      {others}
+    </nav>
+  );
+}
+
 function App(connection: Connection) {
   const { cluster, dashboardService, service } = connection;
   const [hash, setHash] = useState(location.hash);
@@ -138,34 +174,7 @@ function App(connection: Connection) {
           ◐
         </button>
       </header>
-      <nav>
-        {VIEWS.map(([name], at) => (
-          <a
-            href={toLink(name, groupName)}
-            aria-current={name === viewName && !isDashboard && 'page'}
-            aria-keyshortcuts={String(at + 1)}
-          >
-            {name}
-            <kbd class="optional" aria-hidden>
-              {at + 1}
-            </kbd>
-          </a>
-        ))}
-        {own.length > 0 && (
-          <div>
-            {own.map((each) => (
-              <a href={toDashboardLink(each)} aria-current={each === dashboard && 'page'}>
-                <span>
-                  {own.filter((other) => other.title === each.title).length > 1 ? each.machine : each.title}
-                </span>
-                {each.problems[0] && (
-                  <Badge tone={each.problems[0].tone}>{formatNumber(each.problemCount)}</Badge>
-                )}
-              </a>
-            ))}
-          </div>
-        )}
-      </nav>
+      <Menu groupName={groupName} dashboards={own} current={isDashboard ? dashboard : viewName} />
       <main key={`${view}/${groupName}/${machine}`} class={error && 'stale'}>
         {props && dashboard ? (
           <Dashboard {...props} dashboard={dashboard} path={path} />

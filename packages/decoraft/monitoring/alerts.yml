@@ -146,7 +146,7 @@ groups:
           description: 'Run `decoraft queues NAME`. Without workers, start them. Otherwise add workers, or raise `concurrency`, `maxInFlight` or `rateLimit`.'
 
       - alert: DecoraftCronFailing
-        expr: max without (instance, pod) ((decoraft_cron_failing == 1 or decoraft_cron_recently_failed_runs > 1) and on (job, instance, group) decoraft_is_leader == 1)
+        expr: max without (instance, pod) ((decoraft_cron_failing == 1) and on (job, instance, group) decoraft_is_leader == 1)
         labels:
           severity: warning
         annotations:

@@ -272,6 +272,7 @@ function formatCell({ type }: DashboardField, value: Cell, nowMs: number): strin
     const text = escapeControls(value.replaceAll('\n', ' '));
     return text.length > MAX_CELL_WIDTH ? `${text.slice(0, MAX_CELL_WIDTH - 1)}…` : text;
   }
+  if (type === 'date') return new Date(value).toJSON() ?? '-';
   if (type === 'time') return formatRelativeTime(value, nowMs);
   return type === 'duration' ? formatDuration(value) : formatNumber(value);
 }

@@ -26,12 +26,14 @@ export function Value({ field, nowMs, value }: { field: DashboardField; value: C
           {formatRelativeTime(Number(value), nowMs)}
         </span>
       );
+    case 'date':
+      return <span class={tone}>{formatTime(Number(value))}</span>;
     case 'state':
       return <Badge tone={field.tones?.[value] ?? field.tone ?? 'plain'}>{value}</Badge>;
     case 'error':
     case 'data':
       return (
-        <code class={field.type === 'error' ? 'bad' : tone} title={String(value)}>
+        <code class={`message ${field.type === 'error' ? 'bad' : (tone ?? '')}`}>
           {value}
         </code>
       );

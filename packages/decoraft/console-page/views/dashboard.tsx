@@ -29,6 +29,7 @@ const CLASSES: Readonly<Record<NonNullable<DashboardField['type']>, string>> = {
   count: 'fit count',
   duration: 'fit count',
   time: 'fit',
+  date: 'fit',
   error: 'wide full',
   data: 'wide full',
 };
@@ -105,7 +106,7 @@ function getColumns(
     const classes = CLASSES[field.type ?? 'text'];
     if (at > 0) return [field.title, classes, render];
     const renderName = (row: RowRecord) =>
-      row.path ? <a href={toDashboardLink(dashboard, row.path)}>{render(row)}</a> : render(row);
+      row.path ? <a class="row" href={toDashboardLink(dashboard, row.path)}>{render(row)}</a> : render(row);
     return [field.title, `${classes} lead name`, renderName];
   });
   if (rows.every(({ actions }) => actions.length === 0)) return shown;

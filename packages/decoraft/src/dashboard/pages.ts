@@ -77,7 +77,7 @@ function toCell(
   indent?: number,
 ): Cell {
   if (value === undefined) return undefined;
-  if (type === 'count' || type === 'time' || type === 'duration') return Number(value);
+  if (type === 'count' || type === 'time' || type === 'date' || type === 'duration') return Number(value);
   if (type === 'session') {
     const principal = replica.sessions.get(value as SessionId)?.principal?.id;
     const session = `session ${Number(value)}`;
