@@ -200,7 +200,7 @@ export class CronJobs extends StateMachine {
     this.onChanged().notify(name);
   }
 
-  /** Returns a run that the caller has not started, so that another process gets it. Idempotent. */
+  /** Returns a run that the caller has not finished, so that any process can repeat it. Idempotent. */
   @cmd release(name: string, token: number): void {
     const job = this.jobs.get(name);
     if (job?.running?.token !== token) return;

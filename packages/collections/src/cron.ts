@@ -16,7 +16,7 @@ export interface CronOptions extends MissedRunOptions, JobOptions {
 
 /** The argument of a job. */
 export interface CronRun extends CronAttempt {
-  /** Aborts when the client's session has ended, so that another process may repeat the run, or at `timeoutMs`. */
+  /** Aborts when the client's session is in doubt, before another process may repeat the run, and at `timeoutMs`. */
   readonly signal: AbortSignal;
 }
 
@@ -151,10 +151,6 @@ class CronConnection {
   constructor(cluster: Cluster, machine: string) {
     this.cluster = cluster;
     this.jobs = new CronJobsClient(cluster, machine);
-    cluster.on('sessionExpired', () => this.#interrupt('SessionExpired', "the client's session has ended"));
-    cluster.on('statusChanged', () => {
-      if (cluster.status === 'closed') this.#interrupt('Cancelled', 'the client was closed');
-    });
   }
 
   /** Subscribes, unless the subscription is active. */
@@ -170,10 +166,6 @@ class CronConnection {
     await active?.ended;
     this.#subscription = undefined;
     if (active) for (const task of this.tasks.values()) task.wake();
-  }
-
-  #interrupt(code: 'SessionExpired' | 'Cancelled', message: string): void {
-    for (const task of this.tasks.values()) task.interrupt(new DecoraftError(code, message));
   }
 }
 
@@ -192,7 +184,8 @@ class Task implements CronTask {
   readonly #stopping = new AbortController();
   readonly #calls: WorkerCalls;
   readonly #ended: Promise<void>;
-  #lost = new AbortController();
+  /** Aborts when the session of the latest step is in doubt or has ended. */
+  #session = AbortSignal.abort();
   #endSleep: (() => void) | undefined;
   #isWoken = false;
 
@@ -220,11 +213,6 @@ class Task implements CronTask {
   wake(): void {
     this.#isWoken = true;
     this.#endSleep?.();
-  }
-
-  interrupt(reason: DecoraftError): void {
-    this.#lost.abort(reason);
-    this.wake();
   }
 
   async #define(): Promise<void> {
@@ -261,28 +249,33 @@ class Task implements CronTask {
     const advancing = this.#retry(async () => {
       this.#isWoken = false;
       await this.#connection.subscribe();
-      this.#lost = new AbortController();
+      this.#session = await this.#connection.cluster.confirmSession();
       return this.#connection.jobs.advance(this.#job.name, plan);
     });
     const step = await this.#calls.limit(advancing);
-    if (!step) advancing.then((late) => this.#release(late)).catch(() => undefined);
+    if (!step) void this.#releaseLate(advancing);
     return step;
   }
 
-  /** Returns a run that arrived after the task had stopped. A new task of this connection runs it instead. */
-  async #release(step: CronStep): Promise<void> {
-    const { jobs, tasks } = this.#connection;
-    const { name } = this.#job;
-    if (step.kind === 'run' && !tasks.has(name))
-      await this.#calls.retry(() => jobs.release(name, step.attempt.token));
+  /** Returns a run that arrives after the task has stopped, unless a new task of this connection takes it. */
+  async #releaseLate(advancing: Promise<CronStep>): Promise<void> {
+    const step = await advancing.catch(() => undefined);
+    if (step?.kind === 'run' && !this.#connection.tasks.has(this.#job.name))
+      await this.#release(step.attempt);
+  }
+
+  /** Lets any process repeat the run. If that fails, the run stays with the session. */
+  async #release({ token }: CronAttempt): Promise<void> {
+    const releasing = this.#calls.retry(() => this.#connection.jobs.release(this.#job.name, token));
+    await this.#calls.limit(releasing).catch(() => undefined);
   }
 
   async #run(attempt: CronAttempt, untilNextMs: number): Promise<void> {
     const { handler, name, options } = this.#job;
-    const { signal: lost } = this.#lost;
-    if (lost.aborted) return;
+    const session = this.#session;
+    if (session.aborted) return this.#release(attempt);
     const run = new AbortController();
-    onAbort(lost, () => run.abort(lost.reason));
+    const removeListener = onAbort(session, () => run.abort(session.reason));
     const overdue = setTimeout(
       () => this.#warn('is still running and delays its next run'),
       Math.min(MAX_TIMER_MS, Math.max(5_000, untilNextMs)),
@@ -291,13 +284,14 @@ class Task implements CronTask {
     try {
       await runJob(() => handler({ ...attempt, signal: run.signal }), run, options);
     } catch (thrown) {
-      // A job that obeys its signal has not failed: the run must be repeated.
-      if (this.#lost.signal.aborted) return this.#warn('was interrupted', thrown);
-      this.#warn('failed', thrown);
+      this.#warn(session.aborted ? 'was interrupted' : 'failed', thrown);
       error = truncateReason(describeError(thrown));
     } finally {
       clearTimeout(overdue);
+      removeListener();
     }
+    // A job that obeys its signal has not failed: the run must be repeated.
+    if (error !== undefined && session.aborted) return this.#release(attempt);
     await this.#calls.limit(this.#retry(() => this.#connection.jobs.finish(name, attempt.token, error)));
   }
 

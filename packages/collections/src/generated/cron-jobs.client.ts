@@ -73,7 +73,7 @@ export class CronJobsClient extends MachineClient {
   }
 
   /**
-   * Returns a run that the caller has not started, so that another process gets it. Idempotent.
+   * Returns a run that the caller has not finished, so that any process can repeat it. Idempotent.
    * @see {@link CronJobs.release}
    */
   release(name: string, token: number): Promise<void> {
