@@ -1,4 +1,5 @@
 import { createDashboard, type Dashboard, type DashboardSubject, defineOperations } from 'decoraft';
+import { createDeferred, type Deferred } from 'decoraft/internal/base';
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { runPromtool } from '../monitoring/promtool.js';
@@ -69,26 +70,28 @@ describe('the documented dashboard', () => {
 describe('a faulty dashboard', () => {
   const FAULTS: Readonly<Record<string, readonly [NonNullable<Dashboard<Orders>['page']>, string]>> = {
     throws: [() => Promise.reject(new Error('a bug')), 'a bug'],
-    'never returns': [() => new Promise(() => undefined), 'took more than 2000 ms'],
+    'never returns': [() => new Promise(() => undefined), 'took more than 30000 ms'],
     'queries forever': [
       async (orders) => {
         for (;;) await orders.listOpen();
       },
-      'took more than 2000 ms',
+      'took more than 30000 ms',
     ],
     'calls a command': [async (orders) => void (await orders.place('x')), 'place is not a function'],
   };
 
   it.for(Object.entries(FAULTS))('that %s hides no other one', async ([, [fail, message]]) => {
-    const { list, metrics, page } = await startCustom({
+    const { list, metrics, page, world } = await startCustom({
       page: fail,
       async *survey(orders, nowMs) {
         yield { name: 'first', problems: [{ tone: 'bad', message: 'found before the fault' }] };
         await fail(orders, { path: [], after: undefined, limit: 1, search: '', nowMs });
       },
     });
+    await list();
+    await world.pass(30_000, 500);
     expect(await list()).toMatchObject([
-      { problems: [{ message: expect.stringContaining(message) as string }, { subject: 'first' }] },
+      { problems: [{ subject: 'first' }, { message: expect.stringContaining(message) as string }] },
       { machine: 'orders', problems: [] },
     ]);
     expect(await metrics()).toMatchObject({
@@ -102,7 +105,7 @@ describe('a faulty dashboard', () => {
 
   it('that yields forever is stopped', async () => {
     let hasStopped = false;
-    const { problems } = await startCustom({
+    const { problems, world } = await startCustom({
       async *survey() {
         try {
           for (;;) yield { name: 'again' };
@@ -111,7 +114,9 @@ describe('a faulty dashboard', () => {
         }
       },
     });
-    expect(await problems()).toEqual([expect.stringContaining('took more than 2000 ms')]);
+    await problems();
+    await world.pass(30_000, 500);
+    expect(await problems()).toEqual([expect.stringContaining('took more than 30000 ms')]);
     expect(hasStopped).toBe(true);
   });
 
@@ -142,6 +147,30 @@ describe('a faulty dashboard', () => {
 });
 
 describe('a large dashboard', () => {
+  it('finishes a slow survey in the background, and runs one at a time', async () => {
+    const gates: Deferred<void>[] = [];
+    const { metrics, problems, world } = await startCustom({
+      async *survey() {
+        const gate = createDeferred<void>();
+        const round = gates.push(gate);
+        await gate.promise;
+        yield { name: 'last', problems: [{ tone: 'bad', message: `round ${round}` }] };
+      },
+    });
+    expect(await problems()).toEqual([expect.stringContaining('Not checked completely yet')]);
+    expect(await metrics()).toMatchObject({ 'decoraft_dashboard_up{group="main",machine="custom"}': 0 });
+    gates[0]?.resolve();
+    expect(await problems()).toEqual(['bad last: round 1']);
+    expect(gates).toHaveLength(1);
+
+    await world.pass(60_000, 500);
+    expect(await problems()).toEqual(['bad last: round 1']);
+    gates[1]?.resolve();
+    expect(await problems()).toEqual(['bad last: round 2']);
+    await world.pass(300_000, 500);
+    expect(await problems()).toEqual([expect.stringContaining('Not checked completely yet')]);
+  });
+
   it('exports few series, among them the last subject if it has the problem', async (context) => {
     const long = `"\\\n${'😀'.repeat(5_000)}`;
     const { list, metrics, scrape } = await startCustom({

@@ -20,11 +20,11 @@ export async function startDashboards(machines: () => Readonly<Record<string, St
   const service = new DashboardsClient(cluster.node(world.address('a')), DASHBOARD_SERVICE);
   const page = (machine: string, path: readonly string[] = [], more: Omit<PageSelection, 'path'> = {}) =>
     world.during(service.page('main', machine, { ...more, path }));
-  /** A node reuses a survey for nine times its duration, which is virtual here. */
+  /** A node reuses a survey for four times its duration, which is virtual here. */
   const afresh = async <Result>(read: () => Promise<Result>): Promise<Result> => {
     const startedMs = world.clock.now();
     const result = await world.during(read());
-    await world.pass(10 * (world.clock.now() - startedMs));
+    await world.pass(5 * (world.clock.now() - startedMs));
     return result;
   };
   const list = () => afresh(() => service.list());

@@ -63,7 +63,9 @@ export const cronDashboard: Dashboard<CronJobs> = createDashboard<CronJobs>({
     for await (const job of listAll(cron.listJobs)) {
       const { isPaused, last, lastSkippedAtMs, name, nextDueMs, recent, running, totals } = job;
       const values = {
-        ...totals,
+        succeeded: totals.succeeded,
+        failed: totals.failed,
+        skipped: totals.skipped,
         active: Number(!isPaused && nextDueMs !== undefined),
         running: Number(running !== undefined),
         failing: Number(!isPaused && (last?.outcome === 'failed' || recent.failed > 1)),

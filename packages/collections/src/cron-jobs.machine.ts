@@ -242,11 +242,13 @@ export class CronJobs extends StateMachine {
 
   /** Returns a page of the jobs, sorted by name. @throws DecoraftError `InvalidArgument` for an invalid limit. */
   @qry listJobs(options: ListOptions = {}): Listing<CronSummary> {
-    return listByName(
-      this.jobs.keys(),
+    return listByName<CronSummary>(
+      {
+        names: this.jobs.keys(),
+        summarize: (name) => this.summarize(name),
+        getTexts: ({ last, name, pattern, timeZone }) => [name, pattern, timeZone, last?.error ?? ''],
+      },
       options,
-      (name) => this.summarize(name),
-      ({ last, name, pattern, timeZone }) => [name, pattern, timeZone, last?.error ?? ''],
     );
   }
 
@@ -278,7 +280,8 @@ export class CronJobs extends StateMachine {
     const count = (wanted: CronRecord['outcome']): number =>
       outcomes.filter((outcome) => outcome === wanted).length;
     return {
-      ...schedule,
+      pattern: schedule.pattern,
+      timeZone: schedule.timeZone,
       name,
       nextDueMs,
       isPaused,

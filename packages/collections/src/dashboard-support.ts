@@ -22,7 +22,7 @@ export async function* listAll<Summary extends { readonly name: string }>(
   list: (options: ListOptions) => Promise<Listing<Summary>>,
 ): AsyncIterable<Summary> {
   for (let after: string | undefined, hasMore = true; hasMore;) {
-    const page = await list({ after, limit: 1_000 });
+    const page = await list({ after, limit: 500 });
     yield* page.summaries;
     after = page.summaries.at(-1)?.name;
     ({ hasMore } = page);

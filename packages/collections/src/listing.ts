@@ -17,20 +17,24 @@ export interface Listing<Summary> {
   readonly hasMore: boolean;
 }
 
+interface ListingSource<Summary> {
+  /** Distinct, in any order. */
+  readonly names: Iterable<string>;
+  /** Called only for names that may be on the page. */
+  readonly includes?: (name: string) => boolean;
+  readonly summarize: (name: string) => Summary;
+  /** Returns the parts of a summary that may be large. */
+  readonly getTexts: (summary: Summary) => Data;
+}
+
 /**
  * Returns a page of summaries, sorted by name. Reads each name once and sorts only a few of them, so that
  * commands need not maintain an index for operators.
  *
- * @param names Distinct, in any order.
- * @param getTexts Returns the parts of a summary that may be large.
  * @throws DecoraftError `InvalidArgument` for an invalid limit.
  */
-export function listByName<Summary>(
-  names: Iterable<string>,
-  options: ListOptions,
-  summarize: (name: string) => Summary,
-  getTexts: (summary: Summary) => Data,
-): Listing<Summary> {
+export function listByName<Summary>(source: ListingSource<Summary>, options: ListOptions): Listing<Summary> {
+  const { getTexts, includes = () => true, names, summarize } = source;
   const { after, search = '' } = options;
   const limit = getPageLimit(options);
   const wanted = toLowerCase(search);
@@ -39,7 +43,7 @@ export function listByName<Summary>(
   let end: string | undefined;
   for (const name of names) {
     if ((after !== undefined && name <= after) || (end !== undefined && name > end)) continue;
-    if (wanted !== '' && !toLowerCase(name).includes(wanted)) continue;
+    if ((wanted !== '' && !toLowerCase(name).includes(wanted)) || !includes(name)) continue;
     if (first.push(name) < 4 * limit) continue;
     first = first.toSorted().slice(0, limit + 1);
     end = first.at(-1);

@@ -174,12 +174,14 @@ export class Locks extends StateMachine {
     for (const request of this.requests.values()) {
       if (!request.holder) for (const name of request.names) awaited.add(name);
     }
-    const listed = hasWaiting ? awaited : [...this.lines.keys()].filter((name) => !awaited.has(name));
-    return listByName(
-      listed,
+    return listByName<LockSummary>(
+      {
+        names: this.lines.keys(),
+        includes: (name) => awaited.has(name) === hasWaiting,
+        summarize: (name) => this.getLock(name),
+        getTexts: ({ name }) => name,
+      },
       options,
-      (name) => this.getLock(name),
-      ({ name }) => name,
     );
   }
 

@@ -391,44 +391,51 @@ export class Queues extends QueueTransitions {
    * @throws DecoraftError `InvalidArgument` for an invalid limit.
    */
   @qry listQueues(options: ListOptions = {}): Listing<QueueSummary> {
-    const summarize = (name: string): QueueSummary => {
-      const { activity, ...summary } = this.getSummary(name);
-      return {
-        ...summary,
-        activity: activity && { ...activity, minutes: activity.minutes.slice(-LISTED_MINUTES) },
-      };
-    };
-    return listByName(this.findListedNames(), options, summarize, ({ name }) => name);
+    const { activity, index, queues } = this;
+    const others = new Set([...activity.keys(), ...index.failing].filter((name) => !queues.has(name)));
+    return listByName<QueueSummary>(
+      {
+        names: [...queues.keys(), ...others],
+        includes: (name) => !this.isOnlyDeadLetters(name),
+        summarize: (name) => this.summarize(name, LISTED_MINUTES),
+        getTexts: ({ name }) => name,
+      },
+      options,
+    );
   }
 
   /** Returns the counts and the activity of a queue. */
   @qry getSummary(name: string): QueueSummary {
+    return this.summarize(name, Infinity);
+  }
+
+  /** Has no spread syntax, which would take most of the time of a listing. */
+  private summarize(name: string, minutes: number): QueueSummary {
     const queue = this.findOrCreateQueue(name);
-    const { isPaused, maxItems } = queue.settings;
-    const failedCounts = this.index.getFailedCounts(name);
+    const { delayed, delivered, ready, receivers } = countItems(queue);
+    const { deadLetters, failed } = this.index.getFailedCounts(name);
+    const activity = this.activity.get(name);
     return {
-      ...countItems(queue),
-      ...failedCounts,
       name,
-      isKnown: this.queues.has(name) || this.activity.has(name) || failedCounts.failed > 0,
-      isPaused,
-      maxItems,
+      ready,
+      delayed,
+      delivered,
+      receivers,
+      failed,
+      deadLetters,
+      isKnown: this.queues.has(name) || activity !== undefined || failed > 0,
+      isPaused: queue.settings.isPaused,
+      maxItems: queue.settings.maxItems,
       oldestReadyMs: getOldestReadyMs(queue),
-      activity: this.activity.get(name),
+      activity: activity && { total: activity.total, minutes: activity.minutes.slice(-minutes) },
     };
   }
 
-  private *findListedNames(): Iterable<string> {
-    const { activity, index, queues } = this;
-    for (const [name, { inFlight, items, receivers }] of queues) {
-      if (items.size === 0 || inFlight.size + receivers.size > 0) yield name;
-      else {
-        const { deadLetters, failed } = index.getFailedCounts(name);
-        if (deadLetters < items.size || failed > 0) yield name;
-      }
-    }
-    for (const name of activity.keys()) if (!queues.has(name)) yield name;
-    for (const name of index.failing) if (!queues.has(name) && !activity.has(name)) yield name;
+  private isOnlyDeadLetters(name: string): boolean {
+    const { deadLetters, failed } = this.index.getFailedCounts(name);
+    if (deadLetters === 0 || failed > 0) return false;
+    const { inFlight, items, receivers } = this.findOrCreateQueue(name);
+    return deadLetters === items.size && inFlight.size + receivers.size === 0;
   }
 
   private findFailedUntil(name: string, untilMs: number): readonly number[] {

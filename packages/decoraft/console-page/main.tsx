@@ -97,7 +97,11 @@ interface MenuProps {
 
 function Menu({ current, dashboards, groupName }: MenuProps) {
   const [overview, ...others] = VIEWS.map(([name], at) => (
-    <a href={toLink(name, groupName)} aria-current={name === current && 'page'} aria-keyshortcuts={String(at + 1)}>
+    <a
+      href={toLink(name, groupName)}
+      aria-current={name === current && 'page'}
+      aria-keyshortcuts={String(at + 1)}
+    >
       {name}
       <kbd class="optional" aria-hidden>
         {at + 1}
@@ -118,7 +122,7 @@ function Menu({ current, dashboards, groupName }: MenuProps) {
     <nav>
       {overview}
       {dashboards.map(renderDashboard)}
-      {dashboards.length > 0 && <hr class="optional" />}
+      {dashboards.length > 0 && <hr />}
       {others}
     </nav>
   );

@@ -169,7 +169,7 @@ async function open(
   const { after, search } = options as { readonly after?: string; readonly search?: string };
   const { group, machine } = dashboard;
   const page = await service.page(group, machine, { path, after, search });
-  if (page.isStale) terminal.printError('The node has no contact with a leader, so the values may be old.');
+  if (page.isStale) terminal.printError('The values may be old: the leader has not confirmed them.');
   if (actionName === undefined) return printPage(invocation, page, path.length === 0 ? dashboard : undefined);
   const action = page.actions.find(({ name }) => name === actionName);
   const subject = path.join(' ') || machine;

@@ -32,11 +32,7 @@ export function Value({ field, nowMs, value }: { field: DashboardField; value: C
       return <Badge tone={field.tones?.[value] ?? field.tone ?? 'plain'}>{value}</Badge>;
     case 'error':
     case 'data':
-      return (
-        <code class={`message ${field.type === 'error' ? 'bad' : (tone ?? '')}`}>
-          {value}
-        </code>
-      );
+      return <code class={`message ${field.type === 'error' ? 'bad' : (tone ?? '')}`}>{value}</code>;
     default:
       return (
         <span class={tone} title={String(value)}>

@@ -11,7 +11,7 @@ import {
 import { useState } from 'preact/hooks';
 import { Badge, type Column, Dialog, formatNumber, Placeholder, Table } from '../components.js';
 import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
-import { settle, usePoll } from '../hooks.js';
+import { type Loaded, settle, usePoll } from '../hooks.js';
 import { toDashboardLink } from '../links.js';
 import { Chart, Facts, Value } from './dashboard-values.js';
 import { listProblems, Problems } from './overview.js';
@@ -106,7 +106,13 @@ function getColumns(
     const classes = CLASSES[field.type ?? 'text'];
     if (at > 0) return [field.title, classes, render];
     const renderName = (row: RowRecord) =>
-      row.path ? <a class="row" href={toDashboardLink(dashboard, row.path)}>{render(row)}</a> : render(row);
+      row.path ? (
+        <a class="row" href={toDashboardLink(dashboard, row.path)}>
+          {render(row)}
+        </a>
+      ) : (
+        render(row)
+      );
     return [field.title, `${classes} lead name`, renderName];
   });
   if (rows.every(({ actions }) => actions.length === 0)) return shown;
@@ -122,10 +128,15 @@ export function Dashboard(props: Props) {
   const [latest, select] = useState(first);
   const { ends, search } = latest.link === link ? latest : first;
   const { doneCount, feedback, renderButtons } = useActions(props);
-  const source = usePoll(async () => {
-    const selection = { path, search, after: ends.at(-1) };
-    return { link, ...(await settle(dashboardService.page(dashboard.group, dashboard.machine, selection))) };
-  }, [link, search, ends.at(-1), doneCount]);
+  const source = usePoll<Loaded<PageRecord> & { readonly link: string }>(
+    async (previous) => {
+      const selection = { path, search, after: ends.at(-1) };
+      const loaded = await settle(dashboardService.page(dashboard.group, dashboard.machine, selection));
+      const keepsPage = previous?.link === link && loaded.error?.code !== 'NotFound';
+      return { link, ...(keepsPage && { value: previous.value }), ...loaded };
+    },
+    [link, search, ends.at(-1), doneCount],
+  );
   // The previous page stays until the next one has loaded, so that a tab does not flicker.
   const { error, value: page } = source.value ?? {};
   const isLoading = source.value?.link !== link;
@@ -146,8 +157,10 @@ export function Dashboard(props: Props) {
         {page && !isLoading && <div class="toolbar">{renderButtons(page.actions)}</div>}
         {path.length === 0 && <p class="muted">{dashboard.description}</p>}
       </div>
-      {page?.isStale && (
-        <p class="notice warn">This node has no contact with a leader, so the values may be old.</p>
+      {page && (error ?? page.isStale) && (
+        <p class="notice warn">
+          The values may be old. {error?.message ?? 'The leader has not confirmed them.'}
+        </p>
       )}
       {path.length === 0 && problems.length > 0 && <Problems problems={problems} />}
       {error?.code === 'NotFound' ? (

@@ -5,9 +5,12 @@ import { toDashboardLink, toLink } from '../links.js';
 import { Value } from './dashboard-values.js';
 import { findFault, Groups } from './groups.js';
 
+/** Of each dashboard, so that one cannot hide the others. */
+const MAX_PROBLEMS = 5;
+
 type Sources = Pick<ViewProps, 'dashboards' | 'node'>;
 
-export interface Problem {
+interface Problem {
   readonly tone: 'bad' | 'warn';
   /** The title of its dashboard. */
   readonly source: string;
@@ -16,15 +19,15 @@ export interface Problem {
   readonly link: string;
 }
 
-/** Ends with one entry for the problems that the node has only counted. */
-export function listProblems(dashboard: DashboardRecord): readonly Problem[] {
+/** Ends with one entry for the problems that are only counted. */
+export function listProblems(dashboard: DashboardRecord, limit = Infinity): readonly Problem[] {
   const { problemCount, problems, title: source } = dashboard;
-  const listed = problems.map(({ path, ...rest }) => ({
+  const listed = problems.slice(0, limit).map(({ path, ...rest }) => ({
     ...rest,
     source,
     link: toDashboardLink(dashboard, path),
   }));
-  const more = problemCount - problems.length;
+  const more = problemCount - listed.length;
   if (more === 0) return listed;
   const message = `and ${formatNumber(more)} more`;
   return [...listed, { tone: 'warn', source, subject: '', message, link: toDashboardLink(dashboard) }];
@@ -41,7 +44,7 @@ function listAllProblems({ dashboards: { error, value = [] }, node }: Sources): 
   const unchecked: Problem[] = error
     ? [{ tone: 'warn', source: 'Console', subject: '', message: `Not checked: ${error.message}`, link: '#' }]
     : [];
-  return [...faults, ...unchecked, ...value.flatMap(listProblems)].toSorted(
+  return [...faults, ...unchecked, ...value.flatMap((each) => listProblems(each, MAX_PROBLEMS))].toSorted(
     (left, right) => Number(right.tone === 'bad') - Number(left.tone === 'bad'),
   );
 }

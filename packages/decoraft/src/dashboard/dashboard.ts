@@ -106,7 +106,7 @@ export interface DashboardMetric {
 
 /**
  * Describes a machine for operators. A node calls the functions outside of commands, so they need not be
- * deterministic. Each has 2 s. An error becomes a problem on the overview, or the error of the page.
+ * deterministic. A page has 5 s, and a survey 30 s. An error becomes a problem on the overview, or the error of the page.
  */
 export interface Dashboard<Machine> {
   /** The entry in the console's menu, such as `Queues`. */

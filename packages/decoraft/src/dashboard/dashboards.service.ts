@@ -19,7 +19,7 @@ export class Dashboards extends RpcService {
     return true;
   }
 
-  /** Returns the dashboards of all groups, with their problems. Takes up to 2 s. */
+  /** Returns the dashboards of all groups, with their problems. Takes up to 1 s. */
   @rpc list(): Promise<readonly DashboardRecord[]> {
     const records = this.#groups().flatMap((group) =>
       listDashboards(group).map(async (dashboard) => {
@@ -33,7 +33,7 @@ export class Dashboards extends RpcService {
     return Promise.all(records);
   }
 
-  /** Returns a page with up to 50 rows. Takes up to 3 s. */
+  /** Returns a page with up to 50 rows. Takes up to 6 s. */
   @rpc page(group: string, machine: string, selection: PageSelection): Promise<PageRecord> {
     const hosted = this.#groups().filter((each) => each.group === group);
     const dashboard = hosted.flatMap(listDashboards).find(({ name }) => name === machine);

@@ -8,11 +8,14 @@ import { MAX_ROWS, shorten, toPageRecord } from './pages.js';
 import type { PageRecord, PageSelection } from './records.js';
 import { Survey } from './survey.js';
 
-/** The time limit of a page, and of a survey. */
-const TIMEOUT_MS = 2_000;
+const PAGE_TIMEOUT_MS = 5_000;
 const CATCH_UP_TIMEOUT_MS = 750;
+const SURVEY_TIMEOUT_MS = 30_000;
+/** A longer survey continues in the background, and its caller receives the previous one. */
+const SURVEY_WAIT_MS = 1_000;
+const MAX_SURVEY_AGE_MS = 300_000;
 /** A survey is reused for this multiple of its duration, which limits its share of the processor. */
-const REUSE_FACTOR = 9;
+const REUSE_FACTOR = 4;
 const SUBJECTS_PER_TURN = 1_000;
 
 /** One group on this node. Implemented by `GroupLifecycle`. */
@@ -48,9 +51,9 @@ export class MachineDashboard {
   readonly #group: DashboardGroup;
   readonly #machine: RegisteredMachine;
   readonly #clock: Clock;
-  #survey: Promise<Survey> | undefined;
-  /** Monotonic time; infinite while the survey runs. */
-  #surveyExpiryMs = 0;
+  #running: { readonly survey: Survey; readonly ended: Promise<void> } | undefined;
+  /** With monotonic times. */
+  #latest: { readonly survey: Survey; readonly endedMs: number; readonly expiryMs: number } | undefined;
 
   constructor(group: DashboardGroup, machine: RegisteredMachine, definition: Dashboard<AnyMachine>) {
     this.definition = definition;
@@ -63,22 +66,20 @@ export class MachineDashboard {
     return this.#machine.name;
   }
 
-  /** Needs no leader, and never rejects: an error is a problem of the result. */
-  survey(): Promise<Survey> {
-    const startedMs = this.#clock.monotonicMs();
-    if (this.#survey && startedMs < this.#surveyExpiryMs) return this.#survey;
-    this.#surveyExpiryMs = Infinity;
-    return (this.#survey = this.#takeSurvey().finally(() => {
-      const endedMs = this.#clock.monotonicMs();
-      this.#surveyExpiryMs = endedMs + REUSE_FACTOR * (endedMs - startedMs);
-    }));
+  /** Takes up to 1 s, needs no leader, and never rejects: an error is a problem of the result. */
+  async survey(): Promise<Survey> {
+    if (this.#latest && this.#clock.monotonicMs() < this.#latest.expiryMs) return this.#latest.survey;
+    const { ended, survey } = (this.#running ??= this.#startSurvey());
+    await this.#endsWithin(SURVEY_WAIT_MS, ended);
+    const latest = this.#latest;
+    return latest && this.#clock.monotonicMs() - latest.endedMs < MAX_SURVEY_AGE_MS ? latest.survey : survey;
   }
 
   /** @throws DecoraftError `NotFound` for an unknown path; the errors of the dashboard. */
   async readPage({ after, path, search = '' }: PageSelection): Promise<PageRecord> {
     const isStale = !(await this.#catchUp());
     const request = { path, after, search, limit: MAX_ROWS, nowMs: this.#getNode().logClock.now() };
-    const page = await this.#read(async ({ queries }) =>
+    const page = await this.#read(PAGE_TIMEOUT_MS, async ({ queries }) =>
       this.definition.page ? this.definition.page(queries, request) : {},
     );
     const source = { machine: this.#machine, replica: this.#group.replica };
@@ -87,8 +88,9 @@ export class MachineDashboard {
     throw new DecoraftError('NotFound', `${this.name} has no page '${name}'; start at its first page`);
   }
 
-  async #takeSurvey(): Promise<Survey> {
+  #startSurvey(): { readonly survey: Survey; readonly ended: Promise<void> } {
     const survey = new Survey(this.definition);
+    const startedMs = this.#clock.monotonicMs();
     const addAll = async ({ nextTurn, queries }: Reading): Promise<void> => {
       const nowMs = this.#getNode().logClock.now();
       for await (const subject of this.definition.survey?.(queries, nowMs) ?? []) {
@@ -96,8 +98,25 @@ export class MachineDashboard {
         if (survey.subjectCount % SUBJECTS_PER_TURN === 0) await nextTurn();
       }
     };
-    await this.#read(addAll).catch((thrown: unknown) => survey.fail(thrown));
-    return survey;
+    const ended = this.#read(SURVEY_TIMEOUT_MS, addAll)
+      .then(
+        () => survey.complete(),
+        (thrown: unknown) => survey.fail(thrown),
+      )
+      .finally(() => {
+        const endedMs = this.#clock.monotonicMs();
+        this.#latest = { survey, endedMs, expiryMs: endedMs + REUSE_FACTOR * (endedMs - startedMs) };
+        this.#running = undefined;
+      });
+    return { survey, ended };
+  }
+
+  /** Returns whether `work` has succeeded in time. */
+  #endsWithin(timeoutMs: number, work: Promise<void>): Promise<boolean> {
+    return withTimeout(this.#clock, timeoutMs, work, () => new Error('timed out')).then(
+      () => true,
+      () => false,
+    );
   }
 
   /** Returns whether this node has applied all committed entries, so that a page shows the last action. */
@@ -106,23 +125,17 @@ export class MachineDashboard {
     // A quiescent group has applied everything.
     if (node.isQuiescent) return true;
     const caller = { isAwaited: true };
-    try {
-      const createError = (): Error => new Error('timed out');
-      await withTimeout(this.#clock, CATCH_UP_TIMEOUT_MS, node.linearize('round', caller), createError);
-      return true;
-    } catch {
-      return false;
-    } finally {
-      caller.isAwaited = false;
-    }
+    const hasCaughtUp = await this.#endsWithin(CATCH_UP_TIMEOUT_MS, node.linearize('round', caller));
+    caller.isAwaited = false;
+    return hasCaughtUp;
   }
 
-  async #read<Result>(work: (reading: Reading) => Promise<Result>): Promise<Result> {
+  async #read<Result>(timeoutMs: number, work: (reading: Reading) => Promise<Result>): Promise<Result> {
     const { ports, replica } = this.#group;
     const { id, name, operations, version } = this.#machine;
     let hasEnded = false;
     const createError = (): DecoraftError =>
-      new DecoraftError('DeadlineExceeded', `the dashboard of ${name} took more than ${TIMEOUT_MS} ms`);
+      new DecoraftError('DeadlineExceeded', `the dashboard of ${name} took more than ${timeoutMs} ms`);
     const nextTurn = async (): Promise<void> => {
       await new Promise<void>((resolve) => ports.soon(resolve));
       while (this.#getNode().whenRestored()) await this.#getNode().whenRestored();
@@ -148,7 +161,7 @@ export class MachineDashboard {
         .map((operation) => [operation.name, (...args) => query(operation.id, args)]),
     );
     try {
-      return await withTimeout(this.#clock, TIMEOUT_MS, work({ queries, nextTurn }), createError);
+      return await withTimeout(this.#clock, timeoutMs, work({ queries, nextTurn }), createError);
     } finally {
       hasEnded = true;
     }

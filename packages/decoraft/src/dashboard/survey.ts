@@ -40,14 +40,15 @@ class Ranking<Element> {
   }
 }
 
-const RANK = { failure: 0, bad: 1, warn: 2, busy: 3, idle: 4 } as const;
+const RANK = { bad: 0, warn: 1, busy: 2, idle: 3 } as const;
 
 /** Reduces any number of subjects to their sums, their worst problems, and a bounded set of samples. */
 export class Survey {
   subjectCount = 0;
-  readonly problemCounts = { bad: 0, warn: 0 };
-  /** Whether an error or the time limit ended the survey. The results then cover only some subjects. */
-  hasFailed = false;
+  /** The reason why the results cover only some subjects; `undefined` once they cover all. */
+  #gap: string | undefined = 'Not checked completely yet; the node continues';
+  #hasEnded = false;
+  readonly #problemCounts = { bad: 0, warn: 0 };
   readonly #label: string | undefined;
   readonly #metrics: readonly (readonly [key: string, metric: DashboardMetric])[];
   readonly #sums = new Map<string, number>();
@@ -60,7 +61,7 @@ export class Survey {
   }
 
   add({ name, problems = [], values = {} }: DashboardSubject): void {
-    if (this.hasFailed) throw new Error('the survey has ended');
+    if (this.#hasEnded) throw new Error('the survey has ended');
     let rank: number = RANK.idle;
     for (const [key, metric] of this.#metrics) {
       const value = values[key];
@@ -69,7 +70,7 @@ export class Survey {
       if (value > 0 && !isCounter(metric)) rank = RANK.busy;
     }
     for (const { message, path = [name], tone } of problems) {
-      if (!Object.hasOwn(this.problemCounts, tone))
+      if (!Object.hasOwn(this.#problemCounts, tone))
         throw new Error(`tone must be 'bad' or 'warn', got '${tone}'`);
       rank = Math.min(rank, RANK[tone]);
       this.#problems.add(RANK[tone], () => ({
@@ -78,26 +79,42 @@ export class Survey {
         message: shorten(message, MAX_MESSAGE_LENGTH),
         path: path.join().length > MAX_PATH_LENGTH ? [] : path.map(String),
       }));
-      this.problemCounts[tone]++;
+      this.#problemCounts[tone]++;
     }
     this.#exported.add(rank, () => [toLabelValue(name), values]);
     this.subjectCount++;
   }
 
-  fail(thrown: unknown): void {
-    const message = shorten(`Not checked: ${getErrorMessageWithoutCode(thrown)}`, MAX_MESSAGE_LENGTH);
-    this.#problems.add(RANK.failure, () => ({ tone: 'warn', subject: '', message, path: [] }));
-    this.problemCounts.warn++;
-    this.hasFailed = true;
+  complete(): void {
+    this.#gap = undefined;
+    this.#hasEnded = true;
   }
 
+  fail(thrown: unknown): void {
+    this.#gap = shorten(`Not checked: ${getErrorMessageWithoutCode(thrown)}`, MAX_MESSAGE_LENGTH);
+    this.#hasEnded = true;
+  }
+
+  get isComplete(): boolean {
+    return this.#gap === undefined;
+  }
+
+  /** The worst first. An incomplete survey is the last one. */
   get problems(): readonly ProblemRecord[] {
-    return this.#problems.best;
+    const { best } = this.#problems;
+    return this.#gap === undefined
+      ? best
+      : [...best, { tone: 'warn', subject: '', message: this.#gap, path: [] }];
+  }
+
+  get problemCounts(): { readonly bad: number; readonly warn: number } {
+    const { bad, warn } = this.#problemCounts;
+    return { bad, warn: warn + Number(!this.isComplete) };
   }
 
   get figures(): readonly FactRecord[] {
     return this.#metrics.flatMap(([key, { title, tone }]) =>
-      title ? { title, tone, type: 'count', value: this.hasFailed ? undefined : this.#getSum(key) } : [],
+      title ? { title, tone, type: 'count', value: this.isComplete ? this.#getSum(key) : undefined } : [],
     );
   }
 
@@ -109,7 +126,7 @@ export class Survey {
   get samples(): readonly Sample[] {
     const label = this.#label;
     if (label === undefined) {
-      const complete = this.hasFailed ? [] : this.#metrics;
+      const complete = this.isComplete ? this.#metrics : [];
       return complete.map(([key, metric]) => ({ metric, labels: {}, value: this.#getSum(key) }));
     }
     // Prometheus refuses a series that occurs twice.

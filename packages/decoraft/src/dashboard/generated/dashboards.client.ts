@@ -13,7 +13,7 @@ export class DashboardsClient extends ServiceClient {
   protected static override readonly table: string = TABLE;
 
   /**
-   * Returns the dashboards of all groups, with their problems. Takes up to 2 s.
+   * Returns the dashboards of all groups, with their problems. Takes up to 1 s.
    * @see {@link Dashboards.list}
    */
   list(): Promise<readonly DashboardRecord[]> {
@@ -21,7 +21,7 @@ export class DashboardsClient extends ServiceClient {
   }
 
   /**
-   * Returns a page with up to 50 rows. Takes up to 3 s.
+   * Returns a page with up to 50 rows. Takes up to 6 s.
    * @see {@link Dashboards.page}
    */
   page(group: string, machine: string, selection: PageSelection): Promise<PageRecord> {

@@ -16,15 +16,17 @@ type DashboardRecord = { group: string; machine: string; title: string; descript
 type DashboardTab = { title: string; path: string[]; isCurrent: boolean; count?: number;
   tone?: DashboardTone | undefined }
 type DashboardTone = "good" | "warn" | "bad"
-type FactRecord = { value: Cell; title: string; type?: "text" | "state" | "count" | "time" | "duration" |
-  "error" | "data" | "session"; tone?: DashboardTone | undefined; tones?: Record<string, DashboardTone> }
+type FactRecord = { value: Cell; title: string; type?: "text" | "state" | "count" | "time" | "date" |
+  "duration" | "error" | "data" | "session"; tone?: DashboardTone | undefined; tones?: Record<string,
+  DashboardTone> }
 type PageRecord = { nowMs: number; isStale: boolean; actions: ActionRecord[]; facts: FactRecord[];
   chart: DashboardChart | undefined; tabs: DashboardTab[]; table: TableRecord | undefined }
 type PageSelection = { path: string[]; after?: string | undefined; search?: string | undefined }
 type ProblemRecord = { tone: "bad" | "warn"; subject: string; message: string; path: string[] }
 type RowRecord = { key: string; values: Record<string, Cell>; path: string[] | undefined;
   actions: ActionRecord[] }
-type TableRecord = { columns: { title: string; type?: "text" | "state" | "count" | "time" | "duration" |
-  "error" | "data" | "session"; tone?: DashboardTone | undefined; tones?: Record<string, DashboardTone>;
-  key: string }[]; rows: RowRecord[]; next: string | undefined; isSearchable: boolean; empty: string }
+type TableRecord = { columns: { title: string; type?: "text" | "state" | "count" | "time" | "date" |
+  "duration" | "error" | "data" | "session"; tone?: DashboardTone | undefined; tones?: Record<string,
+  DashboardTone>; key: string }[]; rows: RowRecord[]; next: string | undefined; isSearchable: boolean;
+  empty: string }
 `;

@@ -42,7 +42,7 @@ export function writeServerMetrics(out: MetricsWriter, server: RpcServer): void 
   }
 }
 
-/** Takes up to two election timeouts if a member does not respond, and 2 s for a slow dashboard. */
+/** Takes up to two election timeouts if a member does not respond, and 1 s for a slow dashboard. */
 export async function writeGroupMetrics(out: MetricsWriter, group: GroupLifecycle): Promise<void> {
   const node = group.isRunning ? group.node : undefined;
   await Promise.all([
@@ -138,9 +138,9 @@ async function writeDashboards(out: MetricsWriter, group: GroupLifecycle): Promi
   const surveys = await Promise.all(
     listDashboards(group).map(async (dashboard) => [dashboard.name, await dashboard.survey()] as const),
   );
-  for (const [name, { hasFailed, omittedCount, problemCounts, samples }] of surveys) {
+  for (const [name, { isComplete, omittedCount, problemCounts, samples }] of surveys) {
     const machine = out.with({ machine: name });
-    machine.gauge('decoraft_dashboard_up', 'Whether the dashboard has checked all subjects.', !hasFailed);
+    machine.gauge('decoraft_dashboard_up', 'Whether the dashboard has checked all subjects.', isComplete);
     machine.gauge('decoraft_dashboard_omitted_subjects', 'Subjects without their own series.', omittedCount);
     for (const [tone, count] of Object.entries(problemCounts))
       machine.with({ tone }).gauge('decoraft_dashboard_problems', 'Problems on the overview.', count);
