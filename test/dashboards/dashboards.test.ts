@@ -77,7 +77,7 @@ describe('a faulty dashboard', () => {
       },
       'took more than 30000 ms',
     ],
-    'calls a command': [async (orders) => void (await orders.place('x')), 'place is not a function'],
+    'calls a command': [(orders) => orders.place('x').then(() => ({})), 'place is not a function'],
   };
 
   it.for(Object.entries(FAULTS))('that %s hides no other one', async ([, [fail, message]]) => {

@@ -49,6 +49,12 @@ export const cronDashboard: Dashboard<CronJobs> = createDashboard<CronJobs>({
       title: 'Failing',
       tone: 'bad',
     },
+    late: {
+      name: 'decoraft_cron_late',
+      help: 'Whether the next run is 30 s overdue.',
+      title: 'Late',
+      tone: 'bad',
+    },
     lateSeconds: { name: 'decoraft_cron_late_seconds', help: 'Time for which the next run is overdue.' },
     sinceMissedSeconds: {
       name: 'decoraft_cron_since_missed_seconds',
@@ -69,6 +75,7 @@ export const cronDashboard: Dashboard<CronJobs> = createDashboard<CronJobs>({
         active: Number(!isPaused && nextDueMs !== undefined),
         running: Number(running !== undefined),
         failing: Number(!isPaused && (last?.outcome === 'failed' || recent.failed > 1)),
+        late: Number(getLateMs(job, nowMs) >= LATE_MS),
         lateSeconds: getLateMs(job, nowMs) / 1_000,
         sinceMissedSeconds: lastSkippedAtMs && Math.max(0, nowMs - lastSkippedAtMs) / 1_000,
       };
@@ -175,12 +182,6 @@ async function showSchedule(
   if (!job) throw new DecoraftError('NotFound', `there is no schedule ${name}`);
   const { isPaused, last, nextDueMs, pattern, running, timeZone, totals } = job;
   const warning = `This deletes schedule ${name} and its history. It returns when a process schedules it again.`;
-  const toRow = (record: CronRecord, at: number) => {
-    const { attempt, endedAtMs, outcome, startedAtMs } = record;
-    const run =
-      outcome === 'skipped' ? { attempt: undefined } : { attempt, durationMs: endedAtMs - startedAtMs };
-    return { key: String(at), values: { ...record, ...run } };
-  };
   return {
     actions: [...getActions(job), { name: 'remove', title: 'Remove', command: ['remove', name], warning }],
     facts: [
@@ -202,8 +203,13 @@ async function showSchedule(
         attempt: { title: 'Attempt', type: 'count' },
         error: { title: 'Error', type: 'error' },
       },
-      rows: history.map(toRow).toReversed(),
+      rows: history.map(toHistoryRow).toReversed(),
       empty: 'No run has ended yet.',
     },
   };
+}
+
+function toHistoryRow({ attempt, dueMs, endedAtMs, error, outcome, startedAtMs }: CronRecord, at: number) {
+  const run = outcome !== 'skipped' && { attempt, durationMs: endedAtMs - startedAtMs };
+  return { key: String(at), values: { dueMs, outcome, error, ...run } };
 }

@@ -130,7 +130,8 @@ function getCondition(queue: QueueSummary, nowMs: number) {
   // A worker that polls is not among the receivers.
   const isWorking = delivered + sumRecent(queue, nowMs, 1).finished > 0;
   if (!isWorking && receivers === 0 && nowMs - oldestReadyMs >= UNATTENDED_MS) return 'no worker';
-  return isWorking || ready > 0 ? 'active' : 'idle';
+  if (isWorking) return 'active';
+  return ready > 0 ? 'waiting' : 'idle';
 }
 
 function findProblems(queue: QueueSummary, nowMs: number): readonly Problem[] {

@@ -98,7 +98,11 @@ export async function withCluster<Result>(
   };
   const connectTimeoutMs = Math.min(timeoutMs, CONNECT_TIMEOUT_MS);
   const cluster = await connect(addresses, { ...readCredentials(terminal), connectTimeoutMs, logger });
-  return work(cluster).finally(() => cluster.close());
+  try {
+    return await work(cluster);
+  } finally {
+    await cluster.close();
+  }
 }
 
 function describeError(thrown: unknown, [name]: readonly string[], nextSteps: NextSteps) {

@@ -202,7 +202,9 @@ function createHousekeepingFilter({ machines }: Replica) {
     const machine = byId.get(call.machine);
     const method = machine?.operations.get(call.operation)?.name;
     if (!machine || method === undefined) return false;
-    const rule = findDashboard(machine.instance)?.housekeeping?.[method];
+    const rules: Readonly<Record<string, true | ((result: unknown) => boolean) | undefined>> =
+      findDashboard(machine.instance)?.housekeeping ?? {};
+    const rule = rules[method];
     try {
       return rule === true || rule?.(readResult()) === true;
     } catch {
