@@ -15,7 +15,7 @@ export interface Connection {
 export interface ViewProps extends Connection {
   readonly node: NodeRecord;
   readonly group: GroupRecord;
-  /** Those of all groups. */
+  /** Covers all groups. */
   readonly dashboards: Loaded<readonly DashboardRecord[]>;
 }
 

@@ -5,7 +5,7 @@ import { toDashboardLink, toLink } from '../links.js';
 import { Value } from './dashboard-values.js';
 import { findFault, Groups } from './groups.js';
 
-/** Of each dashboard, so that one cannot hide the others. */
+/** The limit per dashboard, so that one cannot hide the others. */
 const MAX_PROBLEMS = 5;
 
 type Sources = Pick<ViewProps, 'dashboards' | 'node'>;

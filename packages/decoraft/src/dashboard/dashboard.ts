@@ -49,7 +49,7 @@ export interface DashboardRow<Machine> {
 /** The parts of a page, in the order in which they are shown. */
 export interface DashboardPage<Machine> {
   readonly actions?: readonly DashboardAction<Machine>[];
-  /** Single values. Those that are `undefined` are omitted. */
+  /** Single values. A fact without a value is omitted. */
   readonly facts?: readonly (DashboardField & { readonly value: unknown })[];
   readonly chart?: DashboardChart;
   readonly tabs?: readonly DashboardTab[];
