@@ -2,9 +2,11 @@ import { type CallOptions, type Cluster, DecoraftError } from 'decoraft/client';
 import type { BarrierResponse, BarrierNotice, BarrierState } from './barriers.machine.js';
 import { BrokenBarrier } from './data.js';
 import { BarriersClient } from './generated/barriers.client.js';
+import { withoutSignal } from './holding.js';
 import {
   getWaiterSessions,
   requestAndWait,
+  retryInBackground,
   type WaiterSession,
   type WaiterSessions,
   type WaitOptions,
@@ -22,12 +24,17 @@ export interface BarrierEntry {
   readonly signal: AbortSignal;
   /**
    * Leaves, and waits until all other parties have left. After `waitMs` or an abort, this party still counts
-   * as having left.
+   * as having left. Further calls settle like the first.
    *
    * @throws BrokenBarrier if the session of another party ended before it left. DecoraftError
    *   `DeadlineExceeded` after `waitMs`; `SessionExpired` if this client's session has ended.
    */
   leave(options?: WaitOptions): Promise<void>;
+  /**
+   * Leaves without waiting at the end of the block, unless `leave` was called. Otherwise, an error of this
+   * party would keep the others waiting for as long as its session lasts.
+   */
+  [Symbol.asyncDispose](): Promise<void>;
 }
 
 /** Options of a {@link Barrier} and its calls. */
@@ -50,7 +57,7 @@ type Entered = { readonly session: WaiterSession<BarrierNotice> } & WaitResult<
  * const start = new Barrier(cluster, 'barriers', 'start', { parties: 3 });
  * await start.wait({ waitMs: 60_000 });
  *
- * const together = await start.enter();       // as a double barrier
+ * await using together = await start.enter(); // as a double barrier
  * await compute({ signal: together.signal });
  * await together.leave();
  * ```
@@ -59,6 +66,9 @@ export class Barrier {
   readonly name: string;
   readonly #parties: number;
   readonly #barriers: BarriersClient;
+  /** Withdraws also after the signal of the options has aborted. */
+  readonly #cleanUp: BarriersClient;
+  readonly #signal: AbortSignal | undefined;
   readonly #sessions: WaiterSessions<BarrierNotice>;
 
   /**
@@ -71,6 +81,8 @@ export class Barrier {
     this.name = name;
     this.#parties = parties;
     this.#barriers = new BarriersClient(cluster, machine, options);
+    this.#cleanUp = new BarriersClient(cluster, machine, withoutSignal(options));
+    this.#signal = options.signal;
     this.#sessions = getWaiterSessions(cluster, machine, BarriersClient, 'onNotice');
   }
 
@@ -101,15 +113,36 @@ export class Barrier {
       if (kind === 'broken') lost.abort(new BrokenBarrier(this.name, generation));
     };
     const { response, requestId, stop, session } = await this.#enter(options, true, onLaterNotice);
+    if (response.kind !== 'opened') stop();
     const generation = this.#getGeneration(response);
     const removeEndListener = session.onEnd((reason) => lost.abort(reason));
-    const leave = async (waiting: WaitOptions = {}): Promise<void> => {
-      lost.signal.throwIfAborted();
-      await this.#leave(session, requestId, generation, waiting);
-      stop();
-      removeEndListener();
+    const withdraw = (): void => {
+      const hasEnded = (): boolean => session.reason !== undefined;
+      const send = () => this.#cleanUp.withdraw(session.id, requestId);
+      if (!hasEnded()) retryInBackground(this.#sessions.cluster, send, hasEnded);
     };
-    return { generation, signal: lost.signal, leave };
+    const leave = async (waiting: WaitOptions): Promise<void> => {
+      try {
+        lost.signal.throwIfAborted();
+        await this.#leave(session, requestId, generation, waiting);
+      } catch (thrown) {
+        // The command may not have been sent.
+        withdraw();
+        throw thrown;
+      } finally {
+        stop();
+        removeEndListener();
+      }
+    };
+    let left: Promise<void> | undefined;
+    return {
+      generation,
+      signal: lost.signal,
+      leave: (waiting = {}) => (left ??= leave(waiting)),
+      [Symbol.asyncDispose]: async () => {
+        if (!left) await (left = leave({ waitMs: 0 })).catch(() => undefined);
+      },
+    };
   }
 
   /** Returns the state of the barrier (a linearizable read); `undefined` if no party is present. */
@@ -130,7 +163,8 @@ export class Barrier {
         resource: `barrier ${this.name}`,
         send: ({ id: waiter }, requestId, call) =>
           barriers.with(call).enter(this.name, { waiter, requestId, parties, isStaying }),
-        withdraw: ({ id }, requestId) => barriers.withdraw(id, requestId),
+        withdraw: ({ id }, requestId) => this.#cleanUp.withdraw(id, requestId),
+        signal: this.#signal,
         ...(onLaterNotice && { onLaterNotice }),
       },
       options,
@@ -157,8 +191,9 @@ export class Barrier {
             );
           return barriers.with(call).leave(this.name, session.id, requestId, newId);
         },
-        // The party has left already. Other parties do not depend on whether it waits for them.
+        // Other parties do not depend on whether this one waits for them.
         withdraw: () => Promise.resolve(),
+        signal: this.#signal,
       },
       options,
     );

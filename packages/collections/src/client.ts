@@ -8,7 +8,7 @@ export type { Leader, LeaderChange } from './elections.machine.js';
 export { BrokenBarrier, StaleReceipt, UnrecoverableError } from './data.js';
 export { CounterClient } from './generated/counter.client.js';
 export { type CampaignOptions, LeaderElection, type Leadership } from './leader-election.js';
-export { type HeldLock, Lock } from './lock.js';
+export { type HeldLock, Lock, type LockedWork, type UsingOptions } from './lock.js';
 export type { LockHolder } from './locks.machine.js';
 export type { KeyPage, RemovalReason, SetOptions } from './map-index.js';
 export type { PageOptions } from './checks.js';

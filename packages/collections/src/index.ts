@@ -10,7 +10,7 @@
  * - `replicated-map.machine.ts` uses `map-index.ts` (sorted keys, watched prefixes) and `entry-ends.ts`
  *   (expiry).
  * - Locks, semaphores, elections and barriers: `wait-line.ts` queues the waiting clients in the machine, and
- *   `waiting.ts` waits in the client. Start with `locks.machine.ts`, then `lock.ts`.
+ *   `waiting.ts` waits in the client, and `holding.ts` holds. Start with `locks.machine.ts`, then `lock.ts`.
  * - Queues: `queue-state.ts`, `queue-items.ts`, `queues.machine.ts`, then `queue.ts` and `queue-worker.ts`.
  * - Cron: `cron-jobs.machine.ts`, `cron.ts`. Rate limits: `rate-limits.machine.ts`, `rate-limiter.ts`.
  * - `cache.ts` and `idempotency-keys.ts` share `result-store.machine.ts` and `single-flight.ts`.

@@ -7,10 +7,10 @@ import {
 } from 'decoraft/client';
 import type { CampaignResponse, Election, Leader, LeaderChange } from './elections.machine.js';
 import { ElectionsClient } from './generated/elections.client.js';
+import { HeldResource, withoutSignal } from './holding.js';
 import {
   createNotFreeError,
   getWaiterSessions,
-  HeldResource,
   requestAndWait,
   type WaiterSessions,
   type WaitOptions,
@@ -25,8 +25,10 @@ export interface Leadership {
    */
   readonly term: number;
   /**
-   * Aborts when the leadership is lost because the client's session ended. A disconnected client learns of
-   * the loss late.
+   * Aborts before another client can get the leadership, unless this process is paused: stop the work then. The
+   * reason is a `DecoraftError`: `Unavailable` if the session is in doubt (see `Cluster.confirmSession`),
+   * `SessionExpired` if it has ended, `Cancelled` if the client was closed. After a doubt, the client resigns
+   * within 10 s, in case the session has survived.
    */
   readonly signal: AbortSignal;
   /**
@@ -39,8 +41,8 @@ export interface Leadership {
    * Resigns, so that the next candidate leads. Can be called again; has no effect if the leadership was lost.
    *
    * @returns Whether this client still led; `false` if the leadership was lost before.
-   * @throws DecoraftError `Indeterminate` or `Unavailable` if the cluster did not respond in time. Resigning
-   *   is then retried in the background.
+   * @throws DecoraftError `Indeterminate`, `Unavailable` or `Overloaded` if the cluster did not take
+   *   the resignation in time. It is then retried in the background.
    */
   resign(): Promise<boolean>;
   /** Resigns at the end of the block. */
@@ -66,6 +68,9 @@ export interface CampaignOptions extends WaitOptions {
 export class LeaderElection {
   readonly name: string;
   readonly #elections: ElectionsClient;
+  /** Releases also after the signal of the options has aborted. */
+  readonly #cleanUp: ElectionsClient;
+  readonly #signal: AbortSignal | undefined;
   readonly #sessions: WaiterSessions<Election>;
 
   /**
@@ -77,32 +82,36 @@ export class LeaderElection {
   constructor(cluster: Cluster, machine: string, name: string, options?: CallOptions) {
     this.name = name;
     this.#elections = new ElectionsClient(cluster, machine, options);
+    this.#cleanUp = new ElectionsClient(cluster, machine, withoutSignal(options));
+    this.#signal = options?.signal;
     this.#sessions = getWaiterSessions(cluster, machine, ElectionsClient, 'onElected');
   }
 
   /**
    * Becomes a candidate, and waits until it leads.
    *
-   * @throws DecoraftError `DeadlineExceeded` after `waitMs`; `Overloaded` if 10,000 candidates wait already;
+   * @throws DecoraftError `DeadlineExceeded` after `waitMs`; `Overloaded` if 10,000 candidates wait and this session has 100;
    *   `SessionExpired` if the client's session ended while waiting. After an error, this client neither leads
    *   nor is a candidate.
    */
   async campaign({ value = '', ...options }: CampaignOptions = {}): Promise<Leadership> {
     const elections = this.#elections;
     const shouldWait = options.waitMs !== 0;
-    const { response, requestId, session } = await requestAndWait<Election, CampaignResponse>(
+    const { certainty, response, requestId, session } = await requestAndWait<Election, CampaignResponse>(
       this.#sessions,
       {
         resource: `election ${this.name}`,
         send: ({ id: waiter }, newId, call) =>
           elections.with(call).campaign(this.name, { waiter, requestId: newId, value, shouldWait }),
-        withdraw: ({ id }, newId) => elections.resign(id, newId),
+        withdraw: ({ id }, newId) => this.#cleanUp.resign(id, newId),
+        signal: this.#signal,
+        isExclusive: (answer) => 'term' in answer,
       },
       options,
     );
-    if (!('term' in response)) throw createNotFreeError(`election ${this.name}`);
-    const held = new HeldResource(this.#sessions.cluster, session, () =>
-      elections.resign(session.id, requestId),
+    if (!('term' in response) || !certainty) throw createNotFreeError(`election ${this.name}`);
+    const held = new HeldResource(this.#sessions.cluster, session, certainty, () =>
+      this.#cleanUp.resign(session.id, requestId),
     );
     return {
       name: this.name,

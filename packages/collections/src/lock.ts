@@ -1,12 +1,12 @@
-import { type CallOptions, type Cluster, DecoraftError } from 'decoraft/client';
+import { type CallOptions, type Cluster, DecoraftError, onAbort } from 'decoraft/client';
+import { checkOptionNames, checkPositive, MAX_TIMER_MS } from './calls.js';
 import { LocksClient } from './generated/locks.client.js';
 import type { LockResponse, LockGrant, LockHolder } from './locks.machine.js';
+import { HeldResource, toReleasable, withoutSignal } from './holding.js';
 import {
   createNotFreeError,
   getWaiterSessions,
-  HeldResource,
   requestAndWait,
-  toReleasable,
   type WaiterSessions,
   type WaitOptions,
 } from './waiting.js';
@@ -20,22 +20,39 @@ export interface HeldLock {
    */
   readonly token: number;
   /**
-   * Aborts when the lock is lost because the client's session ended. The reason is a `DecoraftError`:
-   * `SessionExpired` if the cluster ended the session, `Cancelled` if the client was closed. A disconnected
-   * or paused client learns of the loss late, possibly after the next holder has the lock. Releasing does not
-   * abort the signal.
+   * Aborts before another client can get the lock, unless this process is paused: stop the work then. The
+   * reason is a `DecoraftError`: `Unavailable` if the session is in doubt (see `Cluster.confirmSession`),
+   * `SessionExpired` if it has ended, `Cancelled` if the client was closed. After a doubt, the client releases the lock
+   * within 10 s, in case the session has survived.
+   * Releasing does not abort the signal.
    */
   readonly signal: AbortSignal;
   /**
    * Releases the lock to the next waiting client. Can be called again; has no effect if the lock was lost.
    *
    * @returns Whether the lock was still held; `false` if it was lost before.
-   * @throws DecoraftError `Indeterminate` or `Unavailable` if the cluster did not respond in time. The
-   *   release is then retried in the background.
+   * @throws DecoraftError `Indeterminate`, `Unavailable` or `Overloaded` if the cluster did not take
+   *   the release in time. It is then retried in the background.
    */
   release(): Promise<boolean>;
   /** Releases the lock at the end of the block: `await using held = await lock.acquire()`. */
   [Symbol.asyncDispose](): Promise<void>;
+}
+
+/** How long to wait for a lock, and how long to hold it. */
+export interface UsingOptions extends WaitOptions {
+  /**
+   * Limits the work, in milliseconds from 1 to 2,147,483,647. Then its signal aborts, the lock is released, and
+   * `using` rejects with `DeadlineExceeded`, even if the work continues. Without it, work that never ends keeps
+   * the lock for as long as the client's session lasts.
+   */
+  readonly maxHoldMs?: number;
+}
+
+/** Passed to the work of {@link Lock.using}. */
+export interface LockedWork extends Pick<HeldLock, 'signal' | 'token'> {
+  /** Aborts when `cluster.drain()` or SIGTERM waits for this work. The lock is still held: finish soon. */
+  readonly stopping: AbortSignal;
 }
 
 /**
@@ -58,6 +75,9 @@ export class Lock {
   readonly name: string;
   readonly #names: readonly string[];
   readonly #locks: LocksClient;
+  /** Releases also after the signal of the options has aborted. */
+  readonly #cleanUp: LocksClient;
+  readonly #signal: AbortSignal | undefined;
   readonly #sessions: WaiterSessions<LockGrant>;
 
   /**
@@ -72,13 +92,15 @@ export class Lock {
     this.#names = typeof name === 'string' ? [name] : [...name];
     this.name = this.#names.join(', ');
     this.#locks = new LocksClient(cluster, machine, options);
+    this.#cleanUp = new LocksClient(cluster, machine, withoutSignal(options));
+    this.#signal = options?.signal;
     this.#sessions = getWaiterSessions(cluster, machine, LocksClient, 'onGranted');
   }
 
   /**
    * Waits for the lock and acquires it.
    *
-   * @throws DecoraftError `DeadlineExceeded` after `waitMs`; `Overloaded` if 10,000 requests wait already;
+   * @throws DecoraftError `DeadlineExceeded` after `waitMs`; `Overloaded` if 10,000 requests wait and this session has 100;
    *   `SessionExpired` if the client's session ended while waiting; `NotFound` if the nodes have no such
    *   machine; with `waitMs: 0` also every error of a command. After an error, the lock is neither held nor
    *   waited for.
@@ -100,26 +122,36 @@ export class Lock {
   }
 
   /**
-   * Acquires the lock, runs `work`, and releases the lock.
+   * Acquires the lock, runs `work`, and releases the lock. `cluster.drain()` and SIGTERM wait for running work.
+   * A release that fails is retried in the background, and does not fail work that has ended under the lock.
    *
-   * @throws The errors of {@link acquire}, `work` and `release`; DecoraftError `SessionExpired` if the lock
-   *   was lost before its release.
+   * @throws The errors of {@link acquire} and `work`. DecoraftError `SessionExpired` if the lock was lost before
+   *   its release, or may have been; `DeadlineExceeded` after `maxHoldMs`.
    */
   async using<Result>(
-    work: (held: Pick<HeldLock, 'signal' | 'token'>) => Result | Promise<Result>,
-    options?: WaitOptions,
+    work: (held: LockedWork) => Result | Promise<Result>,
+    options: UsingOptions = {},
   ): Promise<Result> {
-    const held = await this.acquire(options);
-    let result: Result;
-    try {
-      result = await work(held);
-    } catch (thrown) {
-      await held.release().catch(() => undefined);
-      throw thrown;
-    }
-    if (await held.release()) return result;
-    const message = `lock ${this.name} was lost during the work; check its effects, or raise sessionTimeoutMs`;
-    throw new DecoraftError('SessionExpired', message);
+    const what = `lock ${this.name}`;
+    const { maxHoldMs, ...waiting } = options;
+    checkOptionNames(what, options, ['waitMs', 'signal', 'maxHoldMs']);
+    if (maxHoldMs !== undefined) checkPositive({ maxHoldMs }, MAX_TIMER_MS);
+    const held = await this.acquire(waiting);
+    // Not while waiting: a job that finishes during a shutdown may need the lock.
+    return this.#sessions.cluster.workers.run(what, async (stopping) => {
+      let result: Result;
+      try {
+        result = await limitWork(held, maxHoldMs, async (signal) =>
+          work({ signal, token: held.token, stopping }),
+        );
+      } catch (thrown) {
+        await held.release().catch(() => undefined);
+        throw thrown;
+      }
+      if (await held.release().catch(() => !held.signal.aborted)) return result;
+      const message = `${what} was lost during the work; check its effects, or raise sessionTimeoutMs`;
+      throw new DecoraftError('SessionExpired', message, { cause: held.signal.reason });
+    });
   }
 
   /** Returns the holder of the first name that is held (a linearizable read); `undefined` if none is. */
@@ -135,19 +167,45 @@ export class Lock {
   async #acquire(options: WaitOptions): Promise<HeldLock | undefined> {
     const locks = this.#locks;
     const shouldWait = options.waitMs !== 0;
-    const { response, requestId, session } = await requestAndWait<LockGrant, LockResponse>(
+    const { certainty, response, requestId, session } = await requestAndWait<LockGrant, LockResponse>(
       this.#sessions,
       {
         resource: `lock ${this.name}`,
         send: ({ id }, newId, call) => locks.with(call).acquire(this.#names, id, newId, shouldWait),
-        withdraw: ({ id }, newId) => locks.release(id, newId),
+        withdraw: ({ id }, newId) => this.#cleanUp.release(id, newId),
+        signal: this.#signal,
+        isExclusive: (answer) => 'token' in answer,
       },
       options,
     );
-    if (!('token' in response)) return undefined;
-    const held = new HeldResource(this.#sessions.cluster, session, () =>
-      locks.release(session.id, requestId),
+    if (!('token' in response) || !certainty) return undefined;
+    const held = new HeldResource(this.#sessions.cluster, session, certainty, () =>
+      this.#cleanUp.release(session.id, requestId),
     );
     return { name: this.name, token: response.token, ...toReleasable(held) };
   }
+}
+
+/** Runs `work` with a signal that also aborts after `maxHoldMs`. Does not wait for it any longer. */
+function limitWork<Result>(
+  { name, signal }: HeldLock,
+  maxHoldMs: number | undefined,
+  work: (signal: AbortSignal) => Promise<Result>,
+): Promise<Result> {
+  if (maxHoldMs === undefined) return work(signal);
+  const limit = new AbortController();
+  const removeListener = onAbort(signal, () => limit.abort(signal.reason));
+  let timer: ReturnType<typeof setTimeout>;
+  const timedOut = new Promise<never>((_resolve, reject) => {
+    timer = setTimeout(() => {
+      const message = `lock ${name}: the work has not ended within ${maxHoldMs} ms; check its effects, or raise maxHoldMs`;
+      const error = new DecoraftError('DeadlineExceeded', message, { mayHaveHappened: true });
+      reject(error);
+      limit.abort(error);
+    }, maxHoldMs);
+  });
+  return Promise.race([timedOut, work(limit.signal)]).finally(() => {
+    clearTimeout(timer);
+    removeListener();
+  });
 }

@@ -61,6 +61,9 @@ interface LockRequest {
  * which wraps the generated client.
  */
 export class Locks extends StateMachine {
+  /** Version 2 keeps places in a full line for sessions with few requests. */
+  static override readonly version: number = 2;
+
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
 
@@ -85,7 +88,7 @@ export class Locks extends StateMachine {
    * @param waiter ID from {@link register}.
    * @param requestId Unique among the requests of this waiter.
    * @param shouldWait Whether to wait if the lock is taken. {@link onGranted} notifies of the grant.
-   * @throws DecoraftError `Overloaded` if 10,000 requests wait already; `InvalidArgument` unless there are 1
+   * @throws DecoraftError `Overloaded` if 10,000 requests wait and this session has 100; `InvalidArgument` unless there are 1
    *   to 100 names.
    */
   @cmd acquire(
@@ -102,7 +105,8 @@ export class Locks extends StateMachine {
     if (!known) return { kind: 'unknown-waiter' };
     const isFree = names.every((name) => !this.lines.has(name));
     if (!isFree && !shouldWait) return { kind: 'busy' };
-    for (const name of names) checkClaim(known, requestId, name, (this.lines.get(name)?.size ?? 1) - 1);
+    const claimant = { waiter: known, waiters: this.waiters, version: this.context.version };
+    for (const name of names) checkClaim(claimant, requestId, name, (this.lines.get(name)?.size ?? 1) - 1);
 
     const key = getClaimKey(waiter, requestId);
     const request: LockRequest = { waiter, requestId, session: known.session, names, holder: undefined };

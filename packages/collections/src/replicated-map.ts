@@ -2,12 +2,40 @@ import type { CallOptions, Cluster, Subscription, SubscriptionStatus, Unsubscrib
 import type { PageOptions } from './checks.js';
 import type { Data } from './data.js';
 import { ReplicatedMapClient as Calls } from './generated/replicated-map.client.js';
+import { withoutSignal } from './holding.js';
 import type { KeyPage, MapChange, MapEntry, MapPage, SetOptions } from './map-index.js';
+import { isRetryableOrUnknown, retryInBackground } from './waiting.js';
 
 /** Starts and ends the watch of a prefix. */
 interface PrefixWatcher {
   readonly watch: () => Promise<number>;
+  /** Never rejects. */
   readonly unwatch: (watch: number) => Promise<unknown>;
+}
+
+/** The watch of a subscription. It ends with that subscription, for whatever reason. */
+class PrefixWatch {
+  /** Rejects if the watch could not start. */
+  readonly started: Promise<number>;
+  readonly #watcher: PrefixWatcher;
+  #ended: Promise<unknown> | undefined;
+
+  constructor(
+    watcher: PrefixWatcher,
+    events: Pick<Subscription<unknown>, 'onStatusChanged' | 'status'>,
+    subscribed: Promise<void>,
+  ) {
+    this.#watcher = watcher;
+    this.started = subscribed.then(watcher.watch);
+    const check = ({ kind }: SubscriptionStatus): void => void (kind === 'ended' && this.end());
+    events.onStatusChanged(check);
+    check(events.status);
+  }
+
+  /** Never rejects. */
+  async end(): Promise<void> {
+    await (this.#ended ??= this.started.then(this.#watcher.unwatch, () => undefined));
+  }
 }
 
 /**
@@ -18,19 +46,17 @@ interface PrefixWatcher {
  */
 class PrefixSubscription<Value> implements Subscription<Value> {
   readonly #events: Subscription<Value>;
-  readonly #watcher: PrefixWatcher;
-  readonly #watchId: Promise<number>;
+  readonly #watch: PrefixWatch;
 
   constructor(events: Subscription<Value>, watcher: PrefixWatcher) {
     this.#events = events;
-    this.#watcher = watcher;
-    this.#watchId = this.#start();
-    // Reported by `ready` and the iterator.
-    this.#watchId.catch(() => undefined);
+    this.#watch = new PrefixWatch(watcher, events, events.ready);
+    // `ready` and the iterator report the error.
+    this.#watch.started.catch(() => events.close()).catch(() => undefined);
   }
 
   get ready(): Promise<void> {
-    return this.#watchId.then(() => undefined);
+    return this.#watch.started.then(() => undefined);
   }
 
   get status(): SubscriptionStatus {
@@ -47,41 +73,20 @@ class PrefixSubscription<Value> implements Subscription<Value> {
 
   async close(): Promise<void> {
     await this.#events.close();
-    await this.release();
+    await this.#watch.end();
   }
 
   async *[Symbol.asyncIterator](): AsyncIterator<Value> {
-    await this.#watchId;
+    await this.#watch.started;
     try {
       yield* this.#events;
     } finally {
-      await this.release();
+      await this.#watch.end();
     }
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
-  }
-
-  /**
-   * Ends the watch only. If that fails, the watch ends with its session, and until then only costs some work.
-   */
-  async release(): Promise<void> {
-    try {
-      await this.#watcher.unwatch(await this.#watchId);
-    } catch {
-      // The session has ended, or will end because the cluster is closed. The watch ends with it.
-    }
-  }
-
-  async #start(): Promise<number> {
-    await this.#events.ready;
-    try {
-      return await this.#watcher.watch();
-    } catch (thrown) {
-      this.#events.close().catch(() => undefined);
-      throw thrown;
-    }
   }
 }
 
@@ -91,17 +96,16 @@ async function subscribeWatched(
   watcher: PrefixWatcher,
 ): Promise<Unsubscribe> {
   const stop = await subscribed;
-  let watch: number;
+  const watch = new PrefixWatch(watcher, stop, Promise.resolve());
   try {
-    watch = await watcher.watch();
+    await watch.started;
   } catch (thrown) {
     stop().catch(() => undefined);
     throw thrown;
   }
   const end = async (): Promise<void> => {
     await stop();
-    // If this fails, the watch ends with its session.
-    await watcher.unwatch(watch).catch(() => undefined);
+    await watch.end();
   };
   return Object.defineProperties(end, {
     ended: { get: () => stop.ended },
@@ -295,8 +299,8 @@ export class ReplicatedMapClient<Value = Data> {
    * Notifies when an entry with this key prefix is set or removed: every change after the subscription, once
    * and in order. Takes one additional command to subscribe and one to unsubscribe.
    *
-   * @param prefix At most 1,024 characters; empty for all entries. A map allows 10,000 such subscriptions;
-   *   further ones fail with `CommandRejected` and `data.code` `Overloaded`.
+   * @param prefix At most 1,024 characters; empty for all entries. Once a map has 10,000 such subscriptions,
+   *   further ones of a client that has 100 fail with `CommandRejected` and `data.code` `Overloaded`.
    */
   onPrefixChanged(prefix: string): Subscription<ChangeOf<Value>>;
   onPrefixChanged(prefix: string, listener: (change: ChangeOf<Value>) => void): Promise<Unsubscribe>;
@@ -304,9 +308,15 @@ export class ReplicatedMapClient<Value = Data> {
     prefix: string,
     listener?: (change: ChangeOf<Value>) => void,
   ): Subscription<ChangeOf<Value>> | Promise<Unsubscribe> {
+    const [cluster, name, options] = this.#arguments;
+    // A watch whose start or end is cancelled would stay until the session ends.
+    const calls = new Calls(cluster, name, withoutSignal(options));
     const watcher: PrefixWatcher = {
-      watch: () => this.#calls.watch(prefix),
-      unwatch: (watch) => this.#calls.unwatch(watch),
+      watch: () => calls.watch(prefix),
+      unwatch: (watch) =>
+        calls.unwatch(watch).catch((thrown: unknown) => {
+          if (isRetryableOrUnknown(thrown)) retryInBackground(cluster, () => calls.unwatch(watch));
+        }),
     };
     if (listener) {
       const subscribed = this.#calls.onPrefixChanged(prefix, listener as (change: MapChange) => void);

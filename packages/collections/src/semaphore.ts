@@ -2,12 +2,11 @@ import type { CallOptions, Cluster } from 'decoraft/client';
 import { unwrapRejection } from './calls.js';
 import { SemaphoresClient } from './generated/semaphores.client.js';
 import type { PermitResponse, PermitGrant, SemaphoreState } from './semaphores.machine.js';
+import { HeldResource, toReleasable, withoutSignal } from './holding.js';
 import {
   createNotFreeError,
   getWaiterSessions,
-  HeldResource,
   requestAndWait,
-  toReleasable,
   type WaiterSessions,
   type WaitOptions,
 } from './waiting.js';
@@ -20,16 +19,18 @@ export interface HeldPermits {
   /** The fencing token, greater than all earlier ones of this machine. */
   readonly token: number;
   /**
-   * Aborts when the permits are lost because the client's session ended. A disconnected client learns of the
-   * loss late.
+   * Aborts before another client can get the permits, unless this process is paused: stop the work then. The
+   * reason is a `DecoraftError`: `Unavailable` if the session is in doubt (see `Cluster.confirmSession`),
+   * `SessionExpired` if it has ended, `Cancelled` if the client was closed. After a doubt, the client releases them
+   * within 10 s, in case the session has survived.
    */
   readonly signal: AbortSignal;
   /**
    * Releases all permits. Can be called again; has no effect if they were lost.
    *
    * @returns Whether the permits were still held; `false` if they were lost before.
-   * @throws DecoraftError `Indeterminate` or `Unavailable` if the cluster did not respond in time. The
-   *   release is then retried in the background.
+   * @throws DecoraftError `Indeterminate`, `Unavailable` or `Overloaded` if the cluster did not take
+   *   the release in time. It is then retried in the background.
    */
   release(): Promise<boolean>;
   /** Releases the permits at the end of the block. */
@@ -65,6 +66,9 @@ export class Semaphore {
   readonly name: string;
   readonly #initialPermits: number;
   readonly #semaphores: SemaphoresClient;
+  /** Releases also after the signal of the options has aborted. */
+  readonly #cleanUp: SemaphoresClient;
+  readonly #signal: AbortSignal | undefined;
   readonly #sessions: WaiterSessions<PermitGrant>;
 
   /**
@@ -77,6 +81,8 @@ export class Semaphore {
     this.name = name;
     this.#initialPermits = permits;
     this.#semaphores = new SemaphoresClient(cluster, machine, options);
+    this.#cleanUp = new SemaphoresClient(cluster, machine, withoutSignal(options));
+    this.#signal = options.signal;
     this.#sessions = getWaiterSessions(cluster, machine, SemaphoresClient, 'onGranted');
   }
 
@@ -84,7 +90,7 @@ export class Semaphore {
    * Waits for permits and acquires them.
    *
    * @throws DecoraftError `DeadlineExceeded` after `waitMs`; `InvalidArgument` for more permits than the
-   *   semaphore has; `Overloaded` if 10,000 requests wait already; `SessionExpired` if the client's session
+   *   semaphore has; `Overloaded` if 10,000 requests wait and this session has 100; `SessionExpired` if the client's session
    *   ended while waiting. After an error, no permits are held or waited for.
    */
   async acquire(options: AcquireOptions = {}): Promise<HeldPermits> {
@@ -124,7 +130,7 @@ export class Semaphore {
     const semaphores = this.#semaphores;
     const shouldWait = options.waitMs !== 0;
     const initialPermits = this.#initialPermits;
-    const { response, requestId, session } = await requestAndWait<PermitGrant, PermitResponse>(
+    const { certainty, response, requestId, session } = await requestAndWait<PermitGrant, PermitResponse>(
       this.#sessions,
       {
         resource: `semaphore ${this.name}`,
@@ -132,13 +138,15 @@ export class Semaphore {
           semaphores
             .with(call)
             .acquire(this.name, { waiter, requestId: newId, permits, shouldWait, initialPermits }),
-        withdraw: ({ id }, newId) => semaphores.release(id, newId),
+        withdraw: ({ id }, newId) => this.#cleanUp.release(id, newId),
+        signal: this.#signal,
+        isExclusive: (answer) => 'token' in answer,
       },
       options,
     );
-    if (!('token' in response)) return undefined;
-    const held = new HeldResource(this.#sessions.cluster, session, () =>
-      semaphores.release(session.id, requestId),
+    if (!('token' in response) || !certainty) return undefined;
+    const held = new HeldResource(this.#sessions.cluster, session, certainty, () =>
+      this.#cleanUp.release(session.id, requestId),
     );
     return { name: this.name, permits, token: response.token, ...toReleasable(held) };
   }

@@ -62,6 +62,9 @@ export interface SemaphoreState {
  * 'semaphores', 'downloads', { permits: 3 })`.
  */
 export class Semaphores extends StateMachine {
+  /** Version 2 keeps places in a full line for sessions with few requests. */
+  static override readonly version: number = 2;
+
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
 
@@ -79,7 +82,7 @@ export class Semaphores extends StateMachine {
    * Requests permits.
    *
    * @throws DecoraftError `InvalidArgument` if a number is not an integer of at least 1, or for more permits
-   *   than the semaphore has; `Overloaded` if 10,000 requests wait already.
+   *   than the semaphore has; `Overloaded` if 10,000 requests wait and this session has 100.
    */
   @cmd acquire(name: string, request: PermitRequest): PermitResponse {
     const { context, queues } = this;
@@ -95,7 +98,7 @@ export class Semaphores extends StateMachine {
     }
     if (!shouldWait && !isFree(queue, permits)) return { kind: 'busy' };
     const claim = { waiter, requestId, permits };
-    addClaim(queues, name, queue, known, claim);
+    addClaim(queues, name, queue, { waiter: known, version: context.version }, claim);
     grantPermits(queues, queue, context);
     const holder = findHolder(queue, claim);
     return holder ? { kind: 'granted', token: holder.token } : { kind: 'waiting' };

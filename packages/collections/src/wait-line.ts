@@ -63,8 +63,10 @@ export function getClaimKey(waiter: number, requestId: number): string {
   return `${waiter}/${requestId}`;
 }
 
-/** Maximum number of requests that wait for the same name. */
+/** Maximum number of requests that wait for the same name, apart from {@link RESERVED_REQUESTS}. */
 const MAX_WAITING = 10_000;
+/** A session with fewer requests may join a full line, so that other sessions cannot lock it out. */
+const RESERVED_REQUESTS = 100;
 
 /** A request for permits. */
 export interface PermitClaim {
@@ -134,17 +136,32 @@ export function isFree(queue: PermitQueue, permits: number): boolean {
   return queue.waiting.size === 0 && queue.used + permits <= queue.permits;
 }
 
+/** The waiter that makes a request, and the machine that receives it. */
+export interface Claimant {
+  readonly waiter: Waiter;
+  readonly waiters: Waiters;
+  /** The machine's version. Version 1 reserves no requests. */
+  readonly version: number;
+}
+
+function hasReserve({ version, waiter, waiters }: Claimant): boolean {
+  let count = 0;
+  for (const id of waiters.bySession.get(waiter.session) ?? [])
+    count += waiters.byId.get(id)?.requests.size ?? 0;
+  return version >= 2 && count < RESERVED_REQUESTS;
+}
+
 /**
  * @param waiting Number of requests that wait for `name`.
- * @throws DecoraftError `Overloaded` if 10,000 requests wait already; `InvalidArgument` if the request ID was
- *   used before.
+ * @throws DecoraftError `Overloaded` if 10,000 requests wait already, and the session has 100 requests;
+ *   `InvalidArgument` if the request ID was used before.
  */
-export function checkClaim(waiter: Waiter, requestId: number, name: string, waiting: number): void {
-  if (waiter.requests.has(requestId)) {
+export function checkClaim(claimant: Claimant, requestId: number, name: string, waiting: number): void {
+  if (claimant.waiter.requests.has(requestId)) {
     const message = `requestId ${requestId} was used before; use a new one for each request`;
     throw new DecoraftError('InvalidArgument', message);
   }
-  if (waiting >= MAX_WAITING) {
+  if (waiting >= MAX_WAITING && !hasReserve(claimant)) {
     throw new DecoraftError('Overloaded', `${MAX_WAITING} requests wait for ${name} already; retry later`);
   }
 }
@@ -154,13 +171,13 @@ export function checkClaim(waiter: Waiter, requestId: number, name: string, wait
  * unchanged.
  */
 export function addClaim(
-  { byName }: PermitQueues,
+  { byName, waiters }: PermitQueues,
   name: string,
   queue: PermitQueue,
-  waiter: Waiter,
+  { version, waiter }: Omit<Claimant, 'waiters'>,
   claim: PermitClaim,
 ): void {
-  checkClaim(waiter, claim.requestId, name, queue.waiting.size);
+  checkClaim({ version, waiter, waiters }, claim.requestId, name, queue.waiting.size);
   byName.set(name, queue);
   queue.waiting.set(getClaimKey(claim.waiter, claim.requestId), claim);
   waiter.requests.set(claim.requestId, name);

@@ -1,5 +1,5 @@
 import { type CallOptions, type Cluster, DecoraftError, onAbort, type Unsubscribe } from 'decoraft/client';
-import { checkOptionNames, MAX_TIMER_MS, sleep, unwrapRejection } from './calls.js';
+import { checkOptionNames, hasCode, MAX_TIMER_MS, sleep, unwrapRejection } from './calls.js';
 
 /** How long to wait for a resource that others hold. */
 export interface WaitOptions {
@@ -36,6 +36,10 @@ export interface WaitRequest<Notice extends WaiterNotice, Response extends { rea
   ) => Promise<Response>;
   /** Withdraws the request, whether it was granted or not. Must be idempotent. */
   readonly withdraw: (session: WaiterSession<Notice>, requestId: number) => Promise<unknown>;
+  /** The default for the option `signal`. */
+  readonly signal?: AbortSignal | undefined;
+  /** Whether the response grants something that no other client may get while the caller relies on it. */
+  readonly isExclusive?: (response: Response | Notice) => boolean;
   /** Receives later notifications about the request, while the session lasts. */
   readonly onLaterNotice?: (notice: Notice) => void;
 }
@@ -44,6 +48,8 @@ export interface WaitRequest<Notice extends WaiterNotice, Response extends { rea
 export interface WaitResult<Notice, Response> {
   readonly requestId: number;
   readonly response: Response | Notice;
+  /** Set if the response is exclusive: see `Cluster.confirmSession`. */
+  readonly certainty: AbortSignal | undefined;
   /** Removes the listener for later notifications. */
   readonly stop: () => void;
 }
@@ -58,10 +64,14 @@ export async function requestAndWait<Notice extends WaiterNotice, Response exten
   options: WaitOptions,
 ): Promise<{ readonly session: WaiterSession<Notice> } & WaitResult<Notice, Response>> {
   checkWaitOptions(request.resource, options);
-  const limit = new WaitLimit(request.resource, options);
+  const limit = new WaitLimit(request.resource, options.waitMs, options.signal ?? request.signal);
+  // A registration that is repeated only leaves an unused waiter, until the session ends.
+  const policy = { hasEnded: limit.hasEnded, shouldRetry: isRetryableOrUnknown };
   try {
     for (;;) {
-      const session = await limit.race(retryUntilAnswered(sessions.cluster, () => sessions.current(), limit));
+      const session = await limit.race(
+        retryUntilAnswered(sessions.cluster, () => sessions.current(), policy),
+      );
       const result = await requestOnce(sessions, session, request, limit);
       if (result) return { session, ...result };
       session.end(new DecoraftError('SessionExpired', `${request.resource}: the client's session has ended`));
@@ -75,7 +85,7 @@ export async function requestAndWait<Notice extends WaiterNotice, Response exten
 async function requestOnce<Notice extends WaiterNotice, Response extends { readonly kind: string }>(
   { cluster }: WaiterSessions<Notice>,
   session: WaiterSession<Notice>,
-  { onLaterNotice, resource, send, withdraw }: WaitRequest<Notice, Response>,
+  { isExclusive, onLaterNotice, resource, send, withdraw }: WaitRequest<Notice, Response>,
   limit: WaitLimit,
 ): Promise<WaitResult<Notice, Response> | undefined> {
   const requestId = session.createRequestId();
@@ -93,15 +103,19 @@ async function requestOnce<Notice extends WaiterNotice, Response extends { reado
   });
   firstNotice.catch(() => undefined);
   try {
-    const response = await limit.race(
+    const first = await limit.race(
       retryUntilAnswered(cluster, () => send(session, requestId, limit.callOptions), limit),
     );
-    if (response.kind === 'unknown-waiter') return undefined;
-    if (response.kind === 'waiting') {
-      return { requestId, response: await cluster.trackWait(resource, limit.race(firstNotice)), stop };
-    }
+    if (first.kind === 'unknown-waiter') return undefined;
+    const isWaiting = first.kind === 'waiting';
+    if (isWaiting && !limit.canWait) throw createNotFreeError(resource, 'is not open');
+    const response = isWaiting ? await cluster.trackWait(resource, limit.race(firstNotice)) : first;
     hasResponse = true;
-    return { requestId, response, stop };
+    if (!isExclusive?.(response)) return { requestId, response, certainty: undefined, stop };
+    // The grant may have been on its way for so long that the session has expired.
+    const certainty = await cluster.confirmSession(limit.callOptions);
+    if (session.reason) throw session.reason;
+    return { requestId, response, certainty, stop };
   } catch (thrown) {
     stop();
     const hasEnded = (): boolean => session.reason !== undefined;
@@ -122,23 +136,23 @@ function checkWaitOptions(resource: string, options: WaitOptions): void {
 }
 
 /** The error for `waitMs: 0` when the resource is taken. */
-export function createNotFreeError(resource: string): DecoraftError {
-  return new DecoraftError('DeadlineExceeded', `${resource} is taken; set waitMs above 0 to wait for it`);
+export function createNotFreeError(resource: string, state = 'is taken'): DecoraftError {
+  return new DecoraftError('DeadlineExceeded', `${resource} ${state}; set waitMs above 0 to wait for it`);
 }
 
 /** Time limit and abort signal of one wait. */
 class WaitLimit {
   /** No timeout while waiting, and cancelled when the wait ends. */
   readonly callOptions: CallOptions;
-  readonly #canWait: boolean;
+  readonly canWait: boolean;
   readonly #cancelled: Promise<never>;
   readonly #release: () => void;
   #isEnded = false;
 
-  constructor(resource: string, { signal, waitMs }: WaitOptions) {
+  constructor(resource: string, waitMs: number | undefined, signal: AbortSignal | undefined) {
     const calls = new AbortController();
-    this.#canWait = waitMs !== 0;
-    this.callOptions = { signal: calls.signal, ...(this.#canWait && { timeoutMs: MAX_TIMER_MS }) };
+    this.canWait = waitMs !== 0;
+    this.callOptions = { signal: calls.signal, ...(this.canWait && { timeoutMs: MAX_TIMER_MS }) };
     let reject!: (reason: unknown) => void;
     this.#cancelled = new Promise<never>((_resolve, rejectCancelled) => (reject = rejectCancelled));
     this.#cancelled.catch(() => undefined);
@@ -161,7 +175,7 @@ class WaitLimit {
   }
 
   /** Whether to stop retrying. */
-  readonly hasEnded = (): boolean => this.#isEnded || !this.#canWait;
+  readonly hasEnded = (): boolean => this.#isEnded || !this.canWait;
 
   /** Settles like `work`, or rejects when the wait is cancelled or times out. */
   race<Result>(work: Promise<Result>): Promise<Result> {
@@ -270,8 +284,13 @@ export class WaiterSessions<Notice extends WaiterNotice> {
 
   async #start(): Promise<WaiterSession<Notice>> {
     const session = new WaiterSession<Notice>(await this.#service.register());
-    const subscription = await this.#service.listen(session.id, (notice) => session.notify(notice));
     const { cluster } = this;
+    const subscription = await this.#service
+      .listen(session.id, (notice) => session.notify(notice))
+      .catch((thrown: unknown) => {
+        this.#unregister(session, thrown);
+        throw thrown;
+      });
     void this.#endWith(session, subscription);
     const onStatusChanged = (): void => {
       if (cluster.status === 'closed') session.end(createClosedError());
@@ -284,11 +303,16 @@ export class WaiterSessions<Notice extends WaiterNotice> {
   async #endWith(session: WaiterSession<Notice>, subscription: Unsubscribe): Promise<void> {
     const error = await subscription.ended;
     session.end(error ?? createClosedError());
-    // The client's session may still be alive. Without the subscription, the machine would grant locks that
-    // no caller receives.
-    if (error?.code === 'SubscriptionOverflow') {
-      retryInBackground(this.cluster, () => this.#service.unregister(session.id));
-    }
+    if (error) this.#unregister(session, error);
+  }
+
+  /**
+   * Removes a waiter that has no subscription. While the client's session is alive, the machine would keep its
+   * locks, and grant further ones that no caller receives.
+   */
+  #unregister({ id }: WaiterSession<Notice>, reason: unknown): void {
+    if (!hasCode(reason, 'SessionExpired'))
+      retryInBackground(this.cluster, () => this.#service.unregister(id));
   }
 }
 
@@ -323,60 +347,6 @@ export function getWaiterSessions<Notice extends WaiterNotice, Event extends str
     byKey.set(key, new WaiterSessions(cluster, { register, unregister, listen: client[event] }));
   }
   return byKey.get(key) as WaiterSessions<Notice>;
-}
-
-/** A granted resource, held until it is released or the session ends. */
-export class HeldResource {
-  readonly #cluster: Cluster;
-  readonly #session: SessionLifetime;
-  readonly #sendRelease: () => Promise<boolean>;
-  readonly #lost = new AbortController();
-  readonly #removeEndListener: () => void;
-  #released: Promise<boolean> | undefined;
-
-  /** @param sendRelease Releases the resource and returns whether it was held. Must be idempotent. */
-  constructor(cluster: Cluster, session: SessionLifetime, sendRelease: () => Promise<boolean>) {
-    this.#cluster = cluster;
-    this.#session = session;
-    this.#sendRelease = sendRelease;
-    this.#removeEndListener = session.onEnd((reason) => this.#lost.abort(reason));
-  }
-
-  /** Aborts with the reason when the resource is lost. Releasing does not abort it. */
-  get signal(): AbortSignal {
-    return this.#lost.signal;
-  }
-
-  /**
-   * Releases the resource once, and returns whether it was still held. If the cluster does not respond in
-   * time, rejects and retries in the background.
-   */
-  release(): Promise<boolean> {
-    return (this.#released ??= this.#release());
-  }
-
-  async #release(): Promise<boolean> {
-    this.#removeEndListener();
-    const hasEnded = (): boolean => this.#session.reason !== undefined;
-    if (hasEnded()) return false;
-    try {
-      return await this.#sendRelease();
-    } catch (thrown) {
-      // The session ended meanwhile, and with it everything it held.
-      if (hasEnded()) return false;
-      if (isRetryableOrUnknown(thrown)) retryInBackground(this.#cluster, this.#sendRelease, hasEnded);
-      throw unwrapRejection(thrown);
-    }
-  }
-}
-
-/** Returns the members of a held lock or permit that control it. */
-export function toReleasable(held: HeldResource) {
-  return {
-    signal: held.signal,
-    release: () => held.release(),
-    [Symbol.asyncDispose]: async () => void (await held.release()),
-  };
 }
 
 /**
@@ -426,7 +396,11 @@ async function retryUntilAnswered<Result>(
 }
 
 /** Retries an idempotent call in the background until it succeeds or fails permanently. */
-function retryInBackground(cluster: Cluster, call: () => Promise<unknown>, hasEnded?: () => boolean): void {
+export function retryInBackground(
+  cluster: Cluster,
+  call: () => Promise<unknown>,
+  hasEnded?: () => boolean,
+): void {
   const policy = { shouldRetry: isRetryableOrUnknown, ...(hasEnded && { hasEnded }) };
   retryUntilAnswered(cluster, call, policy).catch(() => undefined);
 }

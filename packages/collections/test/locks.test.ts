@@ -91,11 +91,14 @@ describe('a lock', () => {
     expect(log.query('holderOf', ['a'])).toBeUndefined();
   });
 
-  it('accepts at most 10,000 waiting requests', () => {
+  it('accepts 10,000 waiting requests, and then 100 of each other session', () => {
     const ann = arrive();
     for (let requestId = 0; requestId <= 10_000; requestId++) acquire(ann, 'a', requestId);
     expect(() => acquire(ann, 'a', 10_001)).toThrow('10000 requests wait for a already');
-    expect(log.query('waitingFor', ['a'])).toBe(10_000);
+    const bob = arrive();
+    for (let requestId = 0; requestId < 100; requestId++) acquire(bob, 'a', requestId);
+    expect(() => acquire(bob, 'a', 100)).toThrow('10000 requests wait for a already');
+    expect(log.query('waitingFor', ['a'])).toBe(10_100);
   });
 });
 

@@ -68,7 +68,7 @@ export class ElectionsClient extends MachineClient {
   /**
    * Becomes a candidate, and the leader if there is none.
    *
-   * @throws DecoraftError `Overloaded` if 10,000 candidates wait already.
+   * @throws DecoraftError `Overloaded` if 10,000 candidates wait and this session has 100.
    * @see {@link Elections.campaign}
    */
   campaign(name: string, campaign: Campaign): Promise<CampaignResponse> {

@@ -54,7 +54,7 @@ export class LocksClient extends MachineClient {
    * @param waiter ID from {@link register}.
    * @param requestId Unique among the requests of this waiter.
    * @param shouldWait Whether to wait if the lock is taken. {@link onGranted} notifies of the grant.
-   * @throws DecoraftError `Overloaded` if 10,000 requests wait already; `InvalidArgument` unless there are 1
+   * @throws DecoraftError `Overloaded` if 10,000 requests wait and this session has 100; `InvalidArgument` unless there are 1
    *   to 100 names.
    * @see {@link Locks.acquire}
    */

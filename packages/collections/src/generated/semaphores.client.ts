@@ -51,7 +51,7 @@ export class SemaphoresClient extends MachineClient {
    * Requests permits.
    *
    * @throws DecoraftError `InvalidArgument` if a number is not an integer of at least 1, or for more permits
-   *   than the semaphore has; `Overloaded` if 10,000 requests wait already.
+   *   than the semaphore has; `Overloaded` if 10,000 requests wait and this session has 100.
    * @see {@link Semaphores.acquire}
    */
   acquire(name: string, request: PermitRequest): Promise<PermitResponse> {

@@ -1,6 +1,16 @@
 import { simulate, type WorkloadContext } from 'decoraft/testing';
 import { onTestFinished, vi } from 'vitest';
-import { CronJobs, Locks, Queues, RateLimits, ResultStore, Semaphores } from '../../src/index.js';
+import {
+  Barriers,
+  CronJobs,
+  Elections,
+  ReplicatedMap,
+  Locks,
+  Queues,
+  RateLimits,
+  ResultStore,
+  Semaphores,
+} from '../../src/index.js';
 
 /** Options of `spawn` for a process whose death is noticed soon, and whose warnings are expected. */
 export const MORTAL = { sessionTimeoutMs: 5_000, logger: { log: (): void => undefined } } as const;
@@ -17,7 +27,10 @@ export async function runScenario(steps: (context: WorkloadContext) => Promise<v
   await simulate({
     machines: {
       cron: () => new CronJobs(),
+      barriers: () => new Barriers(),
+      elections: () => new Elections(),
       locks: () => new Locks(),
+      map: () => new ReplicatedMap(),
       queues: () => new Queues(),
       limits: () => new RateLimits(),
       semaphores: () => new Semaphores(),

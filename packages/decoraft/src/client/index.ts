@@ -10,6 +10,7 @@
  * - `nodes.ts`, `connection-status.ts`, `call-tracker.ts`: finds the leader, reconnects, drains and closes.
  * - `command-executor.ts`, `command-pipeline.ts`, `session.ts`, `retry.ts`: ordered commands that are safe to
  *   retry. `pending-command.ts` is one of them, and `in-flight-window.ts` limits their number.
+ * - `session-keep-alive.ts`, `session-doubt.ts`: heartbeats, and how long they prove that a session is alive.
  * - `query-executor.ts`, `group-call.ts`, `contracts.ts`, `interceptors.ts`: queries, and what all calls
  *   share.
  * - `events.ts`, `subscription.ts`, `status-tracker.ts`, `follow-state.ts`: many subscriptions over one event

@@ -8,7 +8,7 @@
  * 1. `channel.ts`, `service.ts`, `limits.ts`: the API of clients and services.
  * 2. `frames.ts`, `values.ts`, `msgpack*.ts`: the wire format, and plain data as MessagePack.
  * 3. `connection.ts`: the transport port, implemented by `websocket-dialer.ts` and `memory-transport.ts`.
- *    `buffer-pool.ts` recycles the buffers of its large messages.
+ *    `buffer-pool.ts` recycles the buffers of its large messages, and `parts.ts` splits them for slow links.
  * 4. `open-channel.ts`, `credentials.ts`, `client-channel.ts`, `client-requests.ts`, `streams.ts`,
  *    `channel-pool.ts`: the client.
  * 5. `server/index.ts`: the server and `security/`, for Node only. Everything else also runs in browsers.

@@ -36,7 +36,10 @@ export class RawClient {
     onTestFinished(() => client.socket.terminate());
     await new Promise((resolve) => client.socket.once('open', resolve));
     if (!greet) return client;
-    client.send((sink) => writeHello(sink, defaultLimits));
+    const hello = message((sink) => writeHello(sink, defaultLimits));
+    // Like an earlier release, this client does not announce that it joins parts.
+    hello[5]! &= ~8;
+    client.socket.send(hello);
     await until(() => client.frames.length === 1, 'the hello');
     return client;
   }

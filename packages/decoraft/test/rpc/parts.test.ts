@@ -1,0 +1,87 @@
+import { ByteWriter } from '#base';
+import * as fc from 'fast-check';
+import { expect, onTestFinished, test } from 'vitest';
+import { HAS_NUMBER, PART_KIND, writeRequest } from '../../src/rpc/frames.js';
+import { methodId, serviceId } from '../../src/rpc/index.js';
+import { isPart, PartJoiner, PartSender } from '../../src/rpc/parts.js';
+import { RpcServer } from '../../src/rpc/server/index.js';
+import { RawClient } from './support/raw-client.js';
+import { unary, until } from './support/rig.js';
+
+/** A message whose first frame has a number. */
+function createMessage(bytes: number): Uint8Array {
+  const message = Uint8Array.from({ length: bytes }, (_, at) => at % 251);
+  message[4] = HAS_NUMBER;
+  return message;
+}
+
+function createSender(windowBytes = Infinity) {
+  const sent: Uint8Array[] = [];
+  const connection = {
+    bufferedBytes: 0,
+    send: (message: Uint8Array) => void (sent.push(message), (connection.bufferedBytes += message.length)),
+    close: () => undefined,
+  };
+  return { connection, sender: new PartSender(connection, windowBytes), sent };
+}
+
+test('messages arrive whole and in order, and the connection holds little more than the window', () => {
+  const size = fc.oneof(fc.integer({ min: 5, max: 150_000 }), fc.constantFrom(32_768, 32_769, 2 * 32_755));
+  const property = fc.property(fc.array(size, { maxLength: 5 }), (sizes) => {
+    const { connection, sender, sent } = createSender(50_000);
+    const messages = sizes.map(createMessage);
+    for (const message of messages) sender.send(message);
+    while (sender.queuedBytes > 0) {
+      expect(connection.bufferedBytes).toBeLessThanOrEqual(50_000 + 32_768);
+      connection.bufferedBytes = 0;
+      sender.sendQueued();
+    }
+    const joiner = new PartJoiner();
+    const received = sent.flatMap((one) => (isPart(one) ? (joiner.add(one, 150_000) ?? []) : [one]));
+    expect(received.map((one, at) => Buffer.compare(one, messages[at]!))).toEqual(sizes.map(() => 0));
+  });
+  fc.assert(property, { numRuns: 30 });
+});
+
+test('a lost part is noticed', () => {
+  const { sender, sent } = createSender();
+  sender.send(createMessage(100_000));
+  const joiner = new PartJoiner();
+  joiner.add(sent[0]!, Infinity);
+  expect(() => joiner.add(sent[2]!, Infinity)).toThrow('check for a proxy that loses messages');
+});
+
+async function serve(): Promise<string> {
+  const server = new RpcServer({ address: '127.0.0.1:0' });
+  server.register('bytes', { methods: [unary('large', () => new Uint8Array(100_000))] });
+  await server.listen();
+  onTestFinished(() => server.close({ drainMs: 1 }));
+  return server.address;
+}
+
+test.each([
+  [0xffff_ffff, 'a message of 4294967295 bytes exceeds the limit of 16777216'],
+  [1_000_000, 'the part at 0 of 1000000 must have 32755 bytes'],
+])('a part of one byte that announces %d closes the connection', async (totalBytes, reason) => {
+  const client = await RawClient.connect(await serve());
+  client.socket.send(new ByteWriter().u32(10).u8(PART_KIND).u32(totalBytes).u32(0).u8(1).finish());
+  expect(await client.ended()).toBe(`1002 ${reason}`);
+});
+
+test('a client of an earlier release receives whole messages', async () => {
+  const client = await RawClient.connect(await serve());
+  client.send((sink) =>
+    writeRequest(sink, {
+      kind: 'call',
+      requestId: 1,
+      service: serviceId('bytes'),
+      method: methodId('large'),
+      remainingMs: undefined,
+      metadata: undefined,
+      creditBytes: 0,
+      payload: new Uint8Array(),
+    }),
+  );
+  await until(() => client.frames.length === 2, 'the reply');
+  expect(client.frames[1]).toMatchObject({ kind: 'reply', payload: { length: 100_000 } });
+});
