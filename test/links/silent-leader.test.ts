@@ -1,5 +1,5 @@
 import { Lock, ValueClient } from '@decoraft/collections/client';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { startRig } from './rig.js';
 
 const SHORT = { sessionTimeoutMs: 5_000 };
@@ -81,4 +81,20 @@ test('a session that was in doubt can be confirmed again', async () => {
   expect(second.aborted).toBe(false);
   await cluster.during(client.close());
   expect(second.reason).toMatchObject({ code: 'Cancelled' });
+});
+
+test('a lock in doubt is released for its holder if the session survives an outage', async () => {
+  const { addresses, cluster, connect, from } = await startRig();
+  const lock = new Lock((await connect(SHORT)).client, 'locks', 'a');
+  const held = await cluster.during(lock.acquire());
+  // The collections use the global timers.
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  for (const id of 'abc') from(id).silence(...Object.values(addresses));
+  await cluster.until('the lock is in doubt', () => held.signal.aborted);
+  for (const id of 'abc') from(id).heal();
+  expect(await cluster.during(lock.holder())).toMatchObject({ token: held.token });
+  vi.advanceTimersByTime(10_000);
+  await cluster.during(lock.acquire());
+  expect(await held.release()).toBe(false);
 });

@@ -25,8 +25,8 @@ export interface Leadership {
    */
   readonly term: number;
   /**
-   * Aborts before another client can get the leadership, unless this process is paused: stop the work then. The
-   * reason is a `DecoraftError`: `Unavailable` if the session is in doubt (see `Cluster.confirmSession`),
+   * Aborts before another client can get the leadership, unless this process is paused: stop the work then.
+   * The reason is a `DecoraftError`: `Unavailable` if the session is in doubt (see `Cluster.confirmSession`),
    * `SessionExpired` if it has ended, `Cancelled` if the client was closed. After a doubt, the client resigns
    * within 10 s, in case the session has survived.
    */
@@ -90,9 +90,9 @@ export class LeaderElection {
   /**
    * Becomes a candidate, and waits until it leads.
    *
-   * @throws DecoraftError `DeadlineExceeded` after `waitMs`; `Overloaded` if 10,000 candidates wait and this session has 100;
-   *   `SessionExpired` if the client's session ended while waiting. After an error, this client neither leads
-   *   nor is a candidate.
+   * @throws DecoraftError `DeadlineExceeded` after `waitMs`; `Overloaded` if 10,000 candidates wait and this
+   *   session has 100; `SessionExpired` if the client's session ended while waiting. After an error, this
+   *   client neither leads nor is a candidate.
    */
   async campaign({ value = '', ...options }: CampaignOptions = {}): Promise<Leadership> {
     const elections = this.#elections;

@@ -22,9 +22,8 @@ export interface HeldLock {
   /**
    * Aborts before another client can get the lock, unless this process is paused: stop the work then. The
    * reason is a `DecoraftError`: `Unavailable` if the session is in doubt (see `Cluster.confirmSession`),
-   * `SessionExpired` if it has ended, `Cancelled` if the client was closed. After a doubt, the client releases the lock
-   * within 10 s, in case the session has survived.
-   * Releasing does not abort the signal.
+   * `SessionExpired` if it has ended, `Cancelled` if the client was closed. After a doubt, the client
+   * releases the lock within 10 s, in case the session has survived. Releasing does not abort the signal.
    */
   readonly signal: AbortSignal;
   /**
@@ -42,9 +41,9 @@ export interface HeldLock {
 /** How long to wait for a lock, and how long to hold it. */
 export interface UsingOptions extends WaitOptions {
   /**
-   * Limits the work, in milliseconds from 1 to 2,147,483,647. Then its signal aborts, the lock is released, and
-   * `using` rejects with `DeadlineExceeded`, even if the work continues. Without it, work that never ends keeps
-   * the lock for as long as the client's session lasts.
+   * Limits the work, in milliseconds from 1 to 2,147,483,647. Then its signal aborts, the lock is released,
+   * and `using` rejects with `DeadlineExceeded`, even if the work continues. Without it, work that never ends
+   * keeps the lock for as long as the client's session lasts.
    */
   readonly maxHoldMs?: number;
 }
@@ -100,10 +99,10 @@ export class Lock {
   /**
    * Waits for the lock and acquires it.
    *
-   * @throws DecoraftError `DeadlineExceeded` after `waitMs`; `Overloaded` if 10,000 requests wait and this session has 100;
-   *   `SessionExpired` if the client's session ended while waiting; `NotFound` if the nodes have no such
-   *   machine; with `waitMs: 0` also every error of a command. After an error, the lock is neither held nor
-   *   waited for.
+   * @throws DecoraftError `DeadlineExceeded` after `waitMs`; `Overloaded` if 10,000 requests wait and this
+   *   session has 100; `SessionExpired` if the client's session ended while waiting; `NotFound` if the nodes
+   *   have no such machine; with `waitMs: 0` also every error of a command. After an error, the lock is
+   *   neither held nor waited for.
    */
   async acquire(options: WaitOptions = {}): Promise<HeldLock> {
     const held = await this.#acquire(options);
@@ -122,11 +121,12 @@ export class Lock {
   }
 
   /**
-   * Acquires the lock, runs `work`, and releases the lock. `cluster.drain()` and SIGTERM wait for running work.
-   * A release that fails is retried in the background, and does not fail work that has ended under the lock.
+   * Acquires the lock, runs `work`, and releases the lock. `cluster.drain()` and SIGTERM wait for running
+   * work. A release that fails is retried in the background, and does not fail work that has ended under the
+   * lock.
    *
-   * @throws The errors of {@link acquire} and `work`. DecoraftError `SessionExpired` if the lock was lost before
-   *   its release, or may have been; `DeadlineExceeded` after `maxHoldMs`.
+   * @throws The errors of {@link acquire} and `work`. DecoraftError `SessionExpired` if the lock was lost
+   *   before its release, or may have been; `DeadlineExceeded` after `maxHoldMs`.
    */
   async using<Result>(
     work: (held: LockedWork) => Result | Promise<Result>,

@@ -88,8 +88,8 @@ export class Locks extends StateMachine {
    * @param waiter ID from {@link register}.
    * @param requestId Unique among the requests of this waiter.
    * @param shouldWait Whether to wait if the lock is taken. {@link onGranted} notifies of the grant.
-   * @throws DecoraftError `Overloaded` if 10,000 requests wait and this session has 100; `InvalidArgument` unless there are 1
-   *   to 100 names.
+   * @throws DecoraftError `Overloaded` if 10,000 requests wait and this session has 100; `InvalidArgument`
+   *   unless there are 1 to 100 names.
    */
   @cmd acquire(
     names: readonly string[],

@@ -21,8 +21,8 @@ export interface HeldPermits {
   /**
    * Aborts before another client can get the permits, unless this process is paused: stop the work then. The
    * reason is a `DecoraftError`: `Unavailable` if the session is in doubt (see `Cluster.confirmSession`),
-   * `SessionExpired` if it has ended, `Cancelled` if the client was closed. After a doubt, the client releases them
-   * within 10 s, in case the session has survived.
+   * `SessionExpired` if it has ended, `Cancelled` if the client was closed. After a doubt, the client
+   * releases them within 10 s, in case the session has survived.
    */
   readonly signal: AbortSignal;
   /**
@@ -90,8 +90,8 @@ export class Semaphore {
    * Waits for permits and acquires them.
    *
    * @throws DecoraftError `DeadlineExceeded` after `waitMs`; `InvalidArgument` for more permits than the
-   *   semaphore has; `Overloaded` if 10,000 requests wait and this session has 100; `SessionExpired` if the client's session
-   *   ended while waiting. After an error, no permits are held or waited for.
+   *   semaphore has; `Overloaded` if 10,000 requests wait and this session has 100; `SessionExpired` if the
+   *   client's session ended while waiting. After an error, no permits are held or waited for.
    */
   async acquire(options: AcquireOptions = {}): Promise<HeldPermits> {
     const held = await this.#acquire(options);

@@ -307,8 +307,8 @@ export class WaiterSessions<Notice extends WaiterNotice> {
   }
 
   /**
-   * Removes a waiter that has no subscription. While the client's session is alive, the machine would keep its
-   * locks, and grant further ones that no caller receives.
+   * Removes a waiter that has no subscription. While the client's session is alive, the machine would keep
+   * its locks, and grant further ones that no caller receives.
    */
   #unregister({ id }: WaiterSession<Notice>, reason: unknown): void {
     if (!hasCode(reason, 'SessionExpired'))
@@ -379,7 +379,7 @@ const MAX_BACKOFF_MS = 2_000;
  *
  * @throws The last error if it is permanent, the client is closed or `hasEnded` returns true.
  */
-async function retryUntilAnswered<Result>(
+export async function retryUntilAnswered<Result>(
   cluster: Cluster,
   call: () => Promise<Result>,
   { hasEnded = () => false, shouldRetry = isRetryable }: RetryPolicy = {},

@@ -2,6 +2,8 @@ import { expect, it } from 'vitest';
 import { sleep } from '../src/calls.js';
 import { Barrier, LeaderElection, Lock, ReplicatedMapClient, Semaphore } from '../src/client.js';
 import { ReplicatedMapClient as MapCalls } from '../src/generated/replicated-map.client.js';
+import { ReplicatedMap } from '../src/index.js';
+import { MachineLog } from './support/machine-log.js';
 import { runScenario, useProductionMode } from './support/scenario.js';
 
 const never = (): Promise<never> => new Promise(() => undefined);
@@ -76,6 +78,31 @@ it('the watch of a prefix ends with the signal of its subscription', () =>
       false,
       false,
     ]);
+  }));
+
+it('a session that has taken all prefix watches does not keep another from watching', () => {
+  const log = new MachineLog(() => new ReplicatedMap());
+  const [greedy, modest] = [log.open(), log.open()];
+  for (let count = 0; count < 10_000; count++) log.command(greedy, 'watch', 'a');
+  expect(log.command(modest, 'watch', 'b')).toBe(10_001);
+  expect(() => log.command(greedy, 'watch', 'a')).toThrow('too many prefix subscriptions');
+});
+
+it('a drain waits for work under a lock, which may take another one', () =>
+  runScenario(async ({ client, spawn }) => {
+    let result: Promise<unknown> | undefined;
+    const child = spawn(async (own) => {
+      result = new Lock(own, 'locks', 'a').using(async ({ signal, stopping }) => {
+        void own.drain();
+        await sleep(2_000);
+        return new Lock(own, 'locks', 'b').using(() => [stopping.aborted, signal.aborted]);
+      });
+      await result;
+    });
+    await sleep(4_000);
+    expect(await result).toEqual([true, false]);
+    expect(await new Lock(client, 'locks', ['a', 'b']).holder()).toBeUndefined();
+    child.kill();
   }));
 
 it('3,000 locks and 500 waiters of one client take turns', () => {

@@ -8,8 +8,8 @@ const CERTAIN_SHARE = 0.9;
  * Tracks until when a session is certainly alive: a lease, seen from its holder.
  *
  * The cluster expires a session no earlier than its timeout after the last heartbeat *arrived*, and a new
- * leader starts that timeout again. So the session lasts for at least its timeout after a heartbeat was *sent*,
- * if a majority has confirmed that the receiver was still the leader.
+ * leader starts that timeout again. So the session lasts for at least its timeout after a heartbeat was
+ * *sent*, if a majority has confirmed that the receiver was still the leader.
  */
 export class SessionDoubt {
   readonly session: SessionId;
