@@ -21,6 +21,11 @@ import type { RaftState } from './state.js';
 
 /** Servers do not tick together, so two turns are at least one tick apart. */
 const TURN_TICKS = 2;
+/**
+ * A server with more committed entries left to apply skips its first turn. It may be replaying its log after a
+ * restart, and could not answer any command as the leader until it has finished.
+ */
+const MAX_UNAPPLIED_ENTRIES = 64;
 
 /** Handles evidence that the process of `peer` has ended. */
 export function reportStopped(state: RaftState, peer: NodeId): void {
@@ -61,7 +66,9 @@ export function observePreVoteRequest(state: RaftState, request: PreVoteRequest)
 }
 
 function maybeTakeTurn(state: RaftState): void {
-  const { order, ticks } = state.failover!;
-  if (ticks % TURN_TICKS !== 0) return;
-  if (order[(ticks / TURN_TICKS) % order.length] === state.id) campaignOnRequest(state);
+  const { failover, id, log } = state;
+  const { order, ticks } = failover!;
+  const turn = ticks / TURN_TICKS;
+  if (!Number.isInteger(turn) || order[turn % order.length] !== id) return;
+  if (turn >= order.length || log.committed - log.applied <= MAX_UNAPPLIED_ENTRIES) campaignOnRequest(state);
 }
