@@ -22,8 +22,8 @@ import type { RaftState } from './state.js';
 /** Servers do not tick together, so two turns are at least one tick apart. */
 const TURN_TICKS = 2;
 /**
- * A server with more committed entries left to apply skips its first turn. It may be replaying its log after a
- * restart, and could not answer any command as the leader until it has finished.
+ * A server with more committed entries left to apply skips its first turn. It may be replaying its log after
+ * a restart, and could not answer any command as the leader until it has finished.
  */
 const MAX_UNAPPLIED_ENTRIES = 64;
 
