@@ -1,4 +1,5 @@
 import { Lock, ValueClient } from '@decoraft/collections/client';
+import type { Clock } from 'decoraft/internal/base';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { startRig } from './rig.js';
 
@@ -52,17 +53,27 @@ test.each(['no node', 'only a deposed leader'])(
   },
 );
 
-test('a grant that arrives after the session has expired is not handed to the caller', async () => {
+test('a grant that a paused client reads after its session has expired is not handed to the caller', async () => {
   const { addresses, cluster, connect } = await startRig();
-  const [holder, late] = [await connect(), await connect(SHORT)];
+  let isPaused = false;
+  const overdue: (() => void)[] = [];
+  const clock: Clock = {
+    now: () => cluster.clock.now(),
+    monotonicMs: () => cluster.clock.monotonicMs(),
+    after: (delayMs, run) => cluster.clock.after(delayMs, () => (isPaused ? overdue.push(run) : run())),
+  };
+  const [holder, late] = [await connect(), await connect({ ...SHORT, clock })];
   const held = await cluster.during(new Lock(holder.client, 'locks', 'a').acquire());
   const waiting = new Lock(late.client, 'locks', 'a').acquire().catch((thrown: unknown) => thrown);
   await cluster.pass(1_000);
+  isPaused = true;
   late.links.silence(...Object.values(addresses));
   await cluster.during(held.release());
-  // The grant waits on the link, unless the client has given the stream up.
   await cluster.during(new Lock(holder.client, 'locks', 'a').acquire());
   late.links.heal();
+  await cluster.pass(10);
+  isPaused = false;
+  for (const run of overdue) run();
   expect(await cluster.during(waiting)).toMatchObject({ code: 'SessionExpired' });
 });
 
