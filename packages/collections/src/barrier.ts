@@ -116,8 +116,8 @@ export class Barrier {
     if (response.kind !== 'opened') stop();
     const generation = this.#getGeneration(response);
     const removeEndListener = session.onEnd((reason) => lost.abort(reason));
+    const hasEnded = (): boolean => session.reason !== undefined;
     const withdraw = (): void => {
-      const hasEnded = (): boolean => session.reason !== undefined;
       const send = () => this.#cleanUp.withdraw(session.id, requestId);
       if (!hasEnded()) retryInBackground(this.#sessions.cluster, send, hasEnded);
     };

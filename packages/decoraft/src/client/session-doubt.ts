@@ -1,7 +1,7 @@
 import { type Clock, createDeferred, DecoraftError, type Deferred, type Timer } from '#base';
 import type { SessionId } from '#protocol';
 
-/** The rest of the session's timeout allows for clock drift, and gives a holder time to stop. */
+/** The rest of the session's timeout allows for clock drift, and for a holder to stop its work. */
 const CERTAIN_SHARE = 0.9;
 
 /**
