@@ -1,12 +1,12 @@
 import { seededRandom, sleep } from 'decoraft/internal/base';
-import { type Dialer, type RawFrame, splitFrames } from 'decoraft/internal/rpc';
+import { type Dialer, type Frame, splitFrames } from 'decoraft/internal/rpc';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { GreeterClient } from '../services/generated/greeter.client.js';
 import { Greeter } from '../services/generated/operations.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 
-type Swallows = (kind: RawFrame['kind']) => boolean;
+type Swallows = (kind: Frame['kind']) => boolean;
 
 /** Connects through a proxy that swallows the messages, in both directions, that have a selected frame. */
 async function connectThrough(swallows: Swallows) {

@@ -375,6 +375,8 @@ export class ClientChannel implements Channel, ChannelLoad {
       case 'hello':
         if (!this.#renewal) throw new MalformedBytes('a server must not send hello');
         return this.#scheduleRenewal(decodeHello(frame).expiresInMs);
+      case 'part':
+        throw new MalformedBytes('a part must be a message of its own');
       case 'call':
       case 'open':
       case 'send':

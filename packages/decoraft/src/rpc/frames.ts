@@ -36,7 +36,7 @@ import { decodeValue, encodeValue } from './values.js';
  * The client sends the items of a `gather` or `converse` only as the server grants credit. It finishes them
  * with `end` or `cancel`, even if the server has already replied; until then, the server drops further items.
  */
-export type Frame = HelloFrame | RequestFrame | PayloadFrame | CreditFrame | BareFrame;
+export type Frame = HelloFrame | RequestFrame | PayloadFrame | CreditFrame | BareFrame | PartFrame;
 
 interface HelloFrame {
   readonly kind: 'hello';
@@ -73,6 +73,13 @@ export interface PayloadFrame {
   readonly payload: Uint8Array;
 }
 
+/** Only observers see one: a connection joins the parts before it reads frames. */
+interface PartFrame {
+  readonly kind: 'part';
+  /** The size of the whole message. */
+  readonly totalBytes: number;
+}
+
 interface CreditFrame {
   readonly kind: 'credit';
   readonly requestId: number;
@@ -104,7 +111,7 @@ const KINDS = [
   'gather',
   'converse',
   'part',
-] as const satisfies readonly RawFrame['kind'][];
+] as const satisfies readonly Frame['kind'][];
 
 export const PART_KIND = KINDS.indexOf('part') + 1;
 
@@ -202,7 +209,7 @@ export function readFrames(
 
 /** An undecoded frame. */
 export interface RawFrame {
-  readonly kind: Frame['kind'] | 'part';
+  readonly kind: Frame['kind'];
   /** A view of the message, including the frame's length. */
   readonly bytes: Uint8Array;
 }
@@ -268,7 +275,8 @@ export function readFrame(reader: ByteReader, received?: FrameCounter): Frame {
     case 'hello':
       return { kind, features: requestId, body: readRest(reader, end) };
     case 'part':
-      throw new MalformedBytes('a part must be a message of its own, after the hello');
+      readRest(reader, end);
+      return { kind, totalBytes: requestId };
     default:
       return unreachable(kind);
   }

@@ -391,6 +391,8 @@ export class ServerConnection implements ConnectionEvents {
         if (!this.#identity) throw new MalformedBytes('a client must not send hello after its hello');
         this.#handleHello(decodeHello(frame));
         break;
+      case 'part':
+        throw new MalformedBytes('a part must be a message of its own');
       case 'reply':
       case 'fail':
       case 'refuse':
