@@ -45,7 +45,7 @@ class Link {
           },
           close: (code, reason) => connection.close(code, reason),
           send: (message) => {
-            if (message.length < PIECE_BYTES / 2) {
+            if (splitFrames(message)[0]?.kind !== 'part') {
               // Only Raft's messages may overtake others: they have no numbers.
               for (const { bytes, kind } of splitFrames(message)) {
                 if (kind === 'send') connection.send(bytes);

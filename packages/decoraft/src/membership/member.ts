@@ -402,8 +402,14 @@ export class HeartbeatSender {
       onResponse(response);
     } catch (thrown) {
       // Other errors need no handling: the next heartbeat is the retry, and the lease expires on its own.
-      if (hasCode(thrown, 'Cancelled')) onCancelled();
+      if (this.#isDisconnected(thrown)) onCancelled();
     }
+  }
+
+  /** A node that shuts down also responds with `Cancelled`. */
+  #isDisconnected(thrown: unknown): boolean {
+    const { status } = this.#options.cluster;
+    return hasCode(thrown, 'Cancelled') && (status === 'draining' || status === 'closed');
   }
 
   /** Returns `undefined` if the leader is unknown or unreachable, or no longer leads. */
@@ -415,7 +421,7 @@ export class HeartbeatSender {
       return await this.#createClient(cluster.node(address)).beatHere(member);
     } catch (thrown) {
       const { code } = DecoraftError.from(thrown);
-      if (code === 'Cancelled') throw thrown;
+      if (this.#isDisconnected(thrown)) throw thrown;
       if (code !== 'NotLeader') this.#unreachableSinceMs.set(address, clock.monotonicMs());
       if (this.#leader === address) this.#leader = undefined;
       return undefined;

@@ -63,6 +63,7 @@ function encode(frames: readonly Frame[]): Uint8Array {
           writePayload(sink, each.kind, each.requestId, each.payload);
           break;
         case 'hello':
+        case 'part':
           break;
         default:
           writeBare(sink, each.kind, each.requestId);

@@ -39,7 +39,7 @@ test('messages arrive whole and in order, and parts wait for the window', () => 
     }
     const joiner = new PartJoiner();
     const received = sent.flatMap((one) => (isPart(one) ? (joiner.add(one, 150_000) ?? []) : [one]));
-    expect(received.map((one, at) => Buffer.compare(one, messages[at]))).toEqual(sizes.map(() => 0));
+    expect(received.map((one, at) => Buffer.compare(one, messages.at(at)!))).toEqual(sizes.map(() => 0));
   });
   fc.assert(property, { numRuns: 30 });
 });
@@ -48,8 +48,8 @@ test('a lost part is noticed', () => {
   const { sender, sent } = createSender();
   sender.send(createMessage(100_000));
   const joiner = new PartJoiner();
-  joiner.add(sent[0], Infinity);
-  expect(() => joiner.add(sent[2], Infinity)).toThrow('check for a proxy that loses messages');
+  joiner.add(sent.at(0)!, Infinity);
+  expect(() => joiner.add(sent.at(2)!, Infinity)).toThrow('check for a proxy that loses messages');
 });
 
 async function serve(): Promise<string> {

@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { readFrames } from '#rpc';
 import { describe, expect, it, vi } from 'vitest';
 import {
   InvariantViolated,
@@ -63,7 +64,12 @@ describe('a simulated cluster', () => {
   it('makes progress with commands and events at the size limits', async () => {
     const receivers = new Set<string>();
     const onEvent = ({ detail, process }: TraceEvent): void => {
-      if (detail && detail.length > 200_000) receivers.add(process.replace(/-?\d+$/, ''));
+      if (typeof detail !== 'object') return;
+      readFrames(detail, (frame) => {
+        const bytes = frame.kind === 'part' ? frame.totalBytes : detail.length;
+        if (bytes > 200_000) receivers.add(process.replace(/-?\d+$/, ''));
+        return false;
+      });
     };
     const workload: Workload = async (context) => (context.round === 0 ? countAndRead(context) : undefined);
     for (let seed = 2; receivers.size < 2 && seed < 20; seed++) {
