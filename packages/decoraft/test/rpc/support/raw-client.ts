@@ -38,7 +38,7 @@ export class RawClient {
     if (!greet) return client;
     const hello = message((sink) => writeHello(sink, defaultLimits));
     // Like an earlier release, this client does not announce that it joins parts.
-    hello[5] &= ~8;
+    hello.set([hello.at(5)! & ~8], 5);
     client.socket.send(hello);
     await until(() => client.frames.length === 1, 'the hello');
     return client;
