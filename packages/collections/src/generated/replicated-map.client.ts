@@ -185,7 +185,7 @@ export class ReplicatedMapClient extends MachineClient {
    * match.
    *
    * @param prefix At most 1,024 characters; empty for all entries.
-   * @returns The ID of the watch. At most 10,000 watches exist at once.
+   * @returns The ID of the watch. Once 10,000 watches exist, only sessions with fewer than 100 get more.
    * @see {@link ReplicatedMap.watch}
    */
   watch(prefix: string): Promise<number> {

@@ -100,8 +100,8 @@ export interface DialOptions {
 /** The connecting side of a transport. */
 export interface Dialer {
   /**
-   * Connects to `address`. Rejects with `Unavailable` if no server answers. Its `data.isRefused` should be true
-   * if the host has responded that nothing listens on the port: followers then replace a leader at once.
+   * Connects to `address`. Rejects with `Unavailable` if no server answers. Its `data.isRefused` should be
+   * true if the host has responded that nothing listens on the port: followers then replace a leader at once.
    */
   dial(address: string, events: ConnectionEvents, options: DialOptions): Promise<Connection>;
 }
