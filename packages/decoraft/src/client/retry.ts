@@ -85,8 +85,8 @@ export function isOutOfOrder(thrown: unknown): boolean {
 }
 
 /**
- * Limit of one attempt, so that a node that hangs does not use up the whole call. Time on a slow link does not
- * count while bytes are moving.
+ * Limit of one attempt, so that a node that hangs does not use up the whole call. Time on a slow link does
+ * not count while bytes are moving.
  */
 export const ATTEMPT_TIMEOUT_MS = 3_000;
 /** Timeouts of attempts shorter than this say nothing about the cause; the previous error is more useful. */

@@ -67,8 +67,8 @@ export class EventService {
   }
 
   /**
-   * Resolves if the session will last for its timeout from the heartbeat that has arrived in `term`. A deposed
-   * leader cannot promise that: its successor does not receive the heartbeat.
+   * Resolves if the session will last for its timeout from the heartbeat that has arrived in `term`. A
+   * deposed leader cannot promise that: its successor does not receive the heartbeat.
    */
   async #confirm(node: RaftNode, session: SessionId, term: number, call: CallContext): Promise<void> {
     await node.linearize('round', call);

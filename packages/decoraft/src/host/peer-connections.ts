@@ -12,8 +12,8 @@ const STEP = methodId(GROUP_METHOD.step);
 const PEER_SERVICE = serviceId(PEER_SERVICE_NAME);
 const MESSAGES = methodId(PEER_SERVICE_METHOD.messages);
 /**
- * How many refusals after the loss of a connection are reported. More than one, because a message that the peer
- * sent before it stopped may arrive after the first.
+ * How many refusals after the loss of a connection are reported. More than one, because a message that the
+ * peer sent before it stopped may arrive after the first.
  */
 const REPORTED_REFUSALS = 3;
 
@@ -67,8 +67,9 @@ export class PeerConnections {
   }
 
   /**
-   * Sets the listener of a group for servers that have probably stopped: their connection has closed, and their
-   * port refuses a new one. Not called for a silent server, nor behind a proxy that accepts connections.
+   * Sets the listener of a group for servers that have probably stopped: their connection has closed, and
+   * their port refuses a new one. Not called for a silent server, nor behind a proxy that accepts
+   * connections.
    */
   onStopped(service: number, listener: (address: string) => void): void {
     this.#stopListeners.set(service, listener);

@@ -51,6 +51,23 @@ test('the second follower takes its turn if the log of the first is too short', 
   expect(getStatus(cluster, 'c')).toMatchObject({ role: 'leader', term: 2 });
 });
 
+test('a follower that is replaying its log skips its first turn', () => {
+  const cluster = leadByA();
+  cluster.server('a').raft.propose(Array.from({ length: 100 }, () => bytes('x')));
+  cluster.work('a');
+  cluster.deliver();
+  for (const name of 'bc') cluster.work(name);
+  cluster.deliver();
+  cluster.work('a');
+  cluster.deliver();
+  const { raft } = cluster.server('b');
+  expect(raft.status()).toMatchObject({ commit: 101, applied: 1 });
+  raft.reportStopped(nodeId('a'));
+  report(cluster, 'c');
+  pass(cluster, 'bc', 2);
+  expect(getStatus(cluster, 'c')).toMatchObject({ role: 'leader', term: 2 });
+});
+
 test('pre-votes that cross do not split the vote', () => {
   const cluster = leadByA();
   report(cluster, 'bc');
