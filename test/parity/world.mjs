@@ -100,17 +100,13 @@ export class World {
   /** Returns a client behind a proxy. After `cut()`, the node cannot tell it from a dead process. */
   async connectThroughProxy() {
     const address = await this.getAddress('node');
-    const [there, back] = [new Wire(), new Wire()];
-    const link = await Link.open({ target: toTarget(address), there, back, random: Math.random });
-    this.defer(() => link.close());
+    const proxy = await this.#openProxy(address);
     const cluster = await this.connect({
-      transport: rewired({ [address]: link.address }),
+      transport: rewired({ [address]: proxy.address }),
       sessionTimeoutMs: 5_000,
     });
-    const heal = () => [there, back].forEach((wire) => wire.set({ kind: 'pass' }));
-    this.defer(heal);
-    const cut = () => [there, back].forEach((wire) => wire.set({ kind: 'stall' }));
-    return { cluster, cut, heal, dropReplies: () => back.set({ kind: 'stall' }), reset: () => link.reset() };
+    this.defer(proxy.heal);
+    return { ...proxy, cluster };
   }
 
   /** Runs `decoraft` against the node, and returns its output. */
@@ -136,6 +132,14 @@ export class World {
     const redis = new Redis(await this.startRedis(name), { maxRetriesPerRequest: null });
     this.defer(() => redis.disconnect());
     return redis;
+  }
+
+  async connectRedisThroughProxy(name) {
+    await this.startRedis(name);
+    const proxy = await this.#openProxy(await this.getAddress(name));
+    const redis = new Redis(`redis://${proxy.address}`);
+    this.defer(() => redis.disconnect());
+    return { ...proxy, redis };
   }
 
   async connectIdempotencyStorage() {
@@ -172,6 +176,19 @@ export class World {
   #once(name, start) {
     if (!this.#started.has(name)) this.#started.set(name, start());
     return this.#started.get(name);
+  }
+
+  async #openProxy(address) {
+    const [there, back] = [new Wire(), new Wire()];
+    const link = await Link.open({ target: toTarget(address), there, back, random: Math.random });
+    this.defer(() => link.close());
+    return {
+      address: link.address,
+      cut: () => [there, back].forEach((wire) => wire.set({ kind: 'stall' })),
+      heal: () => [there, back].forEach((wire) => wire.set({ kind: 'pass' })),
+      dropReplies: () => back.set({ kind: 'stall' }),
+      reset: () => link.reset(),
+    };
   }
 
   async #spawn(program, args, readyPattern) {

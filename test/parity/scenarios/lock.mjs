@@ -1,5 +1,5 @@
 import { Lock } from '@decoraft/collections/client';
-import { outcome, sleep, until } from '../observe.mjs';
+import { Gate, sleep, until } from '../observe.mjs';
 
 export const pages = ['docs/machines/lock.md', 'docs/coming-from/redlock.md'];
 
@@ -8,7 +8,6 @@ export const setUp = {
   async theirs(world) {
     const { default: Redlock } = await import('redlock');
     const connect = () => Promise.all(['a', 'b', 'c'].map((name) => world.connectRedis(name)));
-    const clients = await connect();
     const other = new Redlock(await connect(), { retryCount: 0 });
     const isFree = (name = 'printer') =>
       other
@@ -18,7 +17,7 @@ export const setUp = {
           () => true,
           () => false,
         );
-    return { redlock: new Redlock(clients), clients, isFree };
+    return { Redlock, redlock: new Redlock(await connect()), isFree };
   },
   async ours(world) {
     const [cluster, other] = [await world.connect({ sessionTimeoutMs: 5_000 }), await world.connect()];
@@ -50,7 +49,6 @@ export const scenarios = [
   {
     rows: [
       'Automatic extension | in using | always',
-      'Time limit per lock | yes | no',
       'held.extend(5000) | automatic',
       "redlock.using(['printer'], 5000, (signal) => …) | lock.using(({ signal, token }) => …)",
     ],
@@ -72,39 +70,56 @@ export const scenarios = [
       const [using, plain] = await lock.using(() =>
         sleep(7_000).then(() => Promise.all(['printer', 'plain'].map(isFree))),
       );
-      return {
-        isFree: { using, plain, afterUsing: await isFree() },
-        limit: await outcome(() => lock.acquire({ ttlMs: 1 })),
-      };
+      return { isFree: { using, plain, afterUsing: await isFree() } };
     },
     differ: [
       { isFree: { using: false, extended: false, plain: true, afterUsing: true } },
-      { isFree: { using: false, plain: false, afterUsing: true }, limit: 'InvalidArgument' },
+      { isFree: { using: false, plain: false, afterUsing: true } },
     ],
   },
   {
-    rows: ['Abort signal | when an extension fails | when the session is known to have ended'],
-    async theirs({ clients, isFree, redlock }) {
-      let observed;
-      const work = async (signal) => {
-        for (const client of clients) client.disconnect();
-        await until(isFree);
-        observed = { abortsWhileCutOff: await until(() => signal.aborted) };
-      };
-      await redlock.using(['printer'], 2_000, work).catch(() => undefined);
-      return observed;
+    rows: ['Time limit per lock | yes | maxHoldMs of using'],
+    async theirs({ isFree, redlock }) {
+      await redlock.acquire(['printer'], 2_000);
+      return [await isFree(), await until(isFree)];
+    },
+    async ours({ isFree, lock, world }) {
+      const hanging = new Gate();
+      world.defer(hanging.open);
+      lock.using(hanging.pass, { maxHoldMs: 2_000 }).catch(() => undefined);
+      await hanging.reached();
+      return [await isFree(), await until(isFree)];
+    },
+    both: [false, true],
+  },
+  {
+    rows: ['Abort signal | when an extension fails | before the lock can pass on'],
+    // Both holders are cut off in silence. An extension that has no response does not fail.
+    async theirs({ isFree, Redlock, world }) {
+      const proxies = await Promise.all(['a', 'b', 'c'].map((name) => world.connectRedisThroughProxy(name)));
+      const gate = new Gate();
+      world.defer(gate.open);
+      new Redlock(proxies.map(({ redis }) => redis))
+        .using(['printer'], 2_000, gate.pass)
+        .catch(() => undefined);
+      const signal = await gate.reached();
+      for (const { cut } of proxies) cut();
+      const abortsBeforeFree = await until(isFree).then(() => signal.aborted);
+      for (const { heal } of proxies) heal();
+      return { abortsBeforeFree, abortsAtLast: await until(() => signal.aborted) };
     },
     async ours({ isFree, world }) {
       const { cluster, cut, heal } = await world.connectThroughProxy();
       const { signal } = await new Lock(cluster, 'locks', 'printer').acquire();
       cut();
-      await until(isFree);
-      const abortsWhileCutOff = signal.aborted;
+      const abortsBeforeFree = await until(isFree).then(() => signal.aborted);
       heal();
-      await until(() => signal.aborted);
-      return { abortsWhileCutOff };
+      return { abortsBeforeFree, abortsAtLast: await until(() => signal.aborted) };
     },
-    differ: [{ abortsWhileCutOff: true }, { abortsWhileCutOff: false }],
+    differ: [
+      { abortsBeforeFree: false, abortsAtLast: true },
+      { abortsBeforeFree: true, abortsAtLast: true },
+    ],
   },
   {
     rows: ['Fencing token | no | yes'],
