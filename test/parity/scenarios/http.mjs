@@ -131,7 +131,7 @@ export const scenarios = [
   },
   {
     rows: [
-      "Idempotency, after authentication and body parsing | app.use(idempotent(keys, { scope })) | app.addHook('preHandler', idempotent(keys, { scope }))",
+      "Idempotency, after authentication | app.use(idempotent(keys, { scope })) | app.addHook('preHandler', idempotent(keys, { scope }))",
     ],
     // The rival's core decides, in a minimal middleware for Express.
     async theirs({ serveExpress, world }) {
