@@ -10,6 +10,7 @@ import {
   type WaiterSessions,
   type WaitOptions,
 } from './waiting.js';
+import { runJob } from './worker.js';
 
 /** A lock held by this client. */
 export interface HeldLock {
@@ -187,7 +188,7 @@ export class Lock {
 }
 
 /** Runs `work` with a signal that also aborts after `maxHoldMs`. Does not wait for it any longer. */
-function limitWork<Result>(
+async function limitWork<Result>(
   { name, signal }: HeldLock,
   maxHoldMs: number | undefined,
   work: (signal: AbortSignal) => Promise<Result>,
@@ -195,17 +196,6 @@ function limitWork<Result>(
   if (maxHoldMs === undefined) return work(signal);
   const limit = new AbortController();
   const removeListener = onAbort(signal, () => limit.abort(signal.reason));
-  let timer: ReturnType<typeof setTimeout>;
-  const timedOut = new Promise<never>((_resolve, reject) => {
-    timer = setTimeout(() => {
-      const message = `lock ${name}: the work has not ended within ${maxHoldMs} ms; check its effects, or raise maxHoldMs`;
-      const error = new DecoraftError('DeadlineExceeded', message, { mayHaveHappened: true });
-      reject(error);
-      limit.abort(error);
-    }, maxHoldMs);
-  });
-  return Promise.race([timedOut, work(limit.signal)]).finally(() => {
-    clearTimeout(timer);
-    removeListener();
-  });
+  const message = `lock ${name}: the work has not ended within ${maxHoldMs} ms; check its effects, or raise maxHoldMs`;
+  return runJob(() => work(limit.signal), limit, { timeoutMs: maxHoldMs }, message).finally(removeListener);
 }

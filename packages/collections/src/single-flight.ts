@@ -87,9 +87,7 @@ export class SingleFlight {
     };
     const timer = setInterval(() => void extend(), this.leaseMs / 3);
     try {
-      return (await runJob(() => work({ attempt, token, signal: lost.signal }), lost, {
-        timeoutMs,
-      })) as Value;
+      return await runJob(() => work({ attempt, token, signal: lost.signal }), lost, { timeoutMs });
     } catch (thrown) {
       const hasTimedOut = lost.signal.aborted && thrown === lost.signal.reason;
       if (!hasTimedOut) await this.abandon(key, token);

@@ -29,20 +29,19 @@ export function checkTimeouts(options: Readonly<Record<string, number | undefine
  * Settles like `job`, or rejects at the timeout.
  *
  * @param controller Of the job's signal. Aborts at the timeout.
+ * @param message Of the error at the timeout.
  */
-export async function runJob(
-  job: () => unknown,
+export async function runJob<Result>(
+  job: () => Result | PromiseLike<Result>,
   controller: AbortController,
   { timeoutMs = DEFAULT_TIMEOUT_MS }: JobOptions,
-): Promise<unknown> {
+  message = `the job has not ended after ${timeoutMs} ms; fix it, or raise timeoutMs`,
+): Promise<Result> {
   let timer: ReturnType<typeof setTimeout> | undefined;
   try {
     return await new Promise((resolve, reject) => {
       timer = setTimeout(() => {
-        const error = new DecoraftError(
-          'DeadlineExceeded',
-          `the job has not ended after ${timeoutMs} ms; fix it, or raise timeoutMs`,
-        );
+        const error = new DecoraftError('DeadlineExceeded', message, { mayHaveHappened: true });
         reject(error);
         controller.abort(error);
       }, timeoutMs);

@@ -94,3 +94,10 @@ export * from './errors.js';
 export * from './events.js';
 export * from './values.js';
 export * as is from './option-types.js';
+export {
+  createWorkers,
+  describeUnfinished,
+  processWorkers,
+  SHUTDOWN_TIMEOUT_MS,
+  type Workers,
+} from './workers.js';

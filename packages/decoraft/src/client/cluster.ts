@@ -1,6 +1,8 @@
 import {
   type Clock,
+  createWorkers,
   DecoraftError,
+  describeUnfinished,
   emitSafely,
   EventEmitter,
   type Logger,
@@ -9,8 +11,10 @@ import {
   PendingWaits,
   type Random,
   type Resolvers,
+  SHUTDOWN_TIMEOUT_MS,
   type Timer,
   type Wait,
+  type Workers,
 } from '#base';
 import {
   type Consistency,
@@ -57,7 +61,6 @@ import {
   type Subscription,
   type Unsubscribe,
 } from './subscription.js';
-import { createWorkers, describeUnfinished, SHUTDOWN_TIMEOUT_MS, type Workers } from './workers.js';
 
 /** Events of a connection: `cluster.on('statusChanged', …)`. */
 export interface ClusterEvents {

@@ -8,7 +8,7 @@
  * - `machine-client.ts`, `service-calls.ts`: base classes of generated clients; service calls are never
  *   retried.
  * - `nodes.ts`, `connection-status.ts`, `call-tracker.ts`: finds the leader, reconnects, drains and closes.
- * - `workers.ts`: jobs that a drain waits for. `group-connections.ts`: connections to further groups.
+ * - `group-connections.ts`: connections to further groups.
  * - `command-executor.ts`, `command-pipeline.ts`, `session.ts`, `retry.ts`: ordered commands that are safe to
  *   retry. `pending-command.ts` is one of them, and `in-flight-window.ts` limits their number.
  * - `session-keep-alive.ts`, `session-doubt.ts`: heartbeats, and how long they prove that a session is alive.
@@ -18,7 +18,7 @@
  *   stream.
  * - `live-query.ts`, `live-stream.ts`: the cached result of a live query, and one stream for all of them.
  */
-export type { PendingWait } from '#base';
+export type { PendingWait, Workers } from '#base';
 export {
   type ClientCredentials,
   type Dialer,
@@ -52,4 +52,3 @@ export {
 } from './service-calls.js';
 export type { OnSessionExpired, SessionExpired } from './session.js';
 export type { Subscription, SubscriptionState, SubscriptionStatus, Unsubscribe } from './subscription.js';
-export type { Workers } from './workers.js';

@@ -1,5 +1,12 @@
-import { afterEventLoopTurn, DecoraftError, systemClock, systemRandom } from '#base';
-import { describeUnfinished, processWorkers, SHUTDOWN_TIMEOUT_MS } from '#client/workers';
+import {
+  afterEventLoopTurn,
+  DecoraftError,
+  describeUnfinished,
+  processWorkers,
+  SHUTDOWN_TIMEOUT_MS,
+  systemClock,
+  systemRandom,
+} from '#base';
 import { DEFAULT_GROUP } from '#protocol';
 import { hasAuthentication } from '#rpc/server';
 import { durableStorage, type DurableStorageOptions, memoryStorage, type Storage } from '#storage';

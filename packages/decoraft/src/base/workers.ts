@@ -1,4 +1,5 @@
-import { type Clock, systemClock, withTimeout } from '#base';
+import { withTimeout } from './async.js';
+import { type Clock, systemClock } from './ports.js';
 
 /** How long a shutdown waits for running jobs: half of the time that Kubernetes allows a pod by default. */
 export const SHUTDOWN_TIMEOUT_MS = 15_000;
