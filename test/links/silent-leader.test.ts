@@ -1,5 +1,6 @@
 import { Lock, ValueClient } from '@decoraft/collections/client';
-import { expect, test } from 'vitest';
+import type { Clock } from 'decoraft/internal/base';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { startRig } from './rig.js';
 
 const SHORT = { sessionTimeoutMs: 5_000 };
@@ -52,17 +53,27 @@ test.each(['no node', 'only a deposed leader'])(
   },
 );
 
-test('a grant that arrives after the session has expired is not handed to the caller', async () => {
+test('a grant that a paused client reads after its session has expired is not handed to the caller', async () => {
   const { addresses, cluster, connect } = await startRig();
-  const [holder, late] = [await connect(), await connect(SHORT)];
+  let isPaused = false;
+  const overdue: (() => void)[] = [];
+  const clock: Clock = {
+    now: () => cluster.clock.now(),
+    monotonicMs: () => cluster.clock.monotonicMs(),
+    after: (delayMs, run) => cluster.clock.after(delayMs, () => (isPaused ? overdue.push(run) : run())),
+  };
+  const [holder, late] = [await connect(), await connect({ ...SHORT, clock })];
   const held = await cluster.during(new Lock(holder.client, 'locks', 'a').acquire());
   const waiting = new Lock(late.client, 'locks', 'a').acquire().catch((thrown: unknown) => thrown);
   await cluster.pass(1_000);
+  isPaused = true;
   late.links.silence(...Object.values(addresses));
   await cluster.during(held.release());
-  // The grant waits on the link, unless the client has given the stream up.
   await cluster.during(new Lock(holder.client, 'locks', 'a').acquire());
   late.links.heal();
+  await cluster.pass(10);
+  isPaused = false;
+  for (const run of overdue) run();
   expect(await cluster.during(waiting)).toMatchObject({ code: 'SessionExpired' });
 });
 
@@ -81,4 +92,20 @@ test('a session that was in doubt can be confirmed again', async () => {
   expect(second.aborted).toBe(false);
   await cluster.during(client.close());
   expect(second.reason).toMatchObject({ code: 'Cancelled' });
+});
+
+test('a lock in doubt is released for its holder if the session survives an outage', async () => {
+  const { addresses, cluster, connect, from } = await startRig();
+  const lock = new Lock((await connect(SHORT)).client, 'locks', 'a');
+  const held = await cluster.during(lock.acquire());
+  // The collections use the global timers.
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  for (const id of 'abc') from(id).silence(...Object.values(addresses));
+  await cluster.until('the lock is in doubt', () => held.signal.aborted);
+  for (const id of 'abc') from(id).heal();
+  expect(await cluster.during(lock.holder())).toMatchObject({ token: held.token });
+  vi.advanceTimersByTime(10_000);
+  await cluster.during(lock.acquire());
+  expect(await held.release()).toBe(false);
 });

@@ -21,8 +21,9 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   service: ['base', 'protocol', 'rpc', 'state-machine', 'client'],
   membership: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'service'],
   sharding: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'service', 'membership'],
-  console: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service'],
-  server: [...BELOW_HOST, 'console', 'host', 'service', 'membership', 'sharding'],
+  dashboard: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service'],
+  console: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service', 'dashboard'],
+  server: [...BELOW_HOST, 'console', 'dashboard', 'host', 'service', 'membership', 'sharding'],
   testing: [...BELOW_HOST, 'client', 'host', 'service', 'membership', 'sharding', 'server'],
   entries: [
     'base',
@@ -30,12 +31,13 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'state-machine',
     'client',
     'service',
+    'dashboard',
     'membership',
     'sharding',
     'server',
     'testing',
   ],
-  cli: ['base', 'protocol', 'client', 'codegen', 'service', 'server', 'testing', 'entries'],
+  cli: ['base', 'protocol', 'client', 'codegen', 'service', 'dashboard', 'server', 'testing', 'entries'],
   // These import only the public API, like users.
   collections: ['entries'],
   react: ['entries'],
@@ -52,7 +54,6 @@ const PACKAGES: Readonly<Record<string, string>> = {
 /** The only layers that may import each library or each kind of I/O. */
 const DOORS: Readonly<Record<string, readonly string[]>> = {
   ws: ['rpc'],
-  croner: ['collections'],
   msgpackr: ['rpc'],
   // The certificate library needs it too.
   'reflect-metadata': ['state-machine', 'rpc'],
@@ -60,8 +61,10 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   react: ['react'],
   jose: ['rpc'],
   'node:tls': ['rpc'],
-  // The CLI hashes uploads, and the server compares the monitor token.
-  'node:crypto': ['rpc', 'cli', 'server'],
+  // The CLI and the HTTP middleware hash uploads, and the server compares the monitor token.
+  'node:crypto': ['rpc', 'cli', 'server', 'collections'],
+  // Fastify reports the end of a handler there.
+  'node:diagnostics_channel': ['collections'],
   eventemitter3: ['base'],
   aws4fetch: ['cli'],
   commander: ['cli'],
@@ -71,7 +74,8 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:http': ['rpc'],
   'node:net': ['rpc'],
   'node:stream': ['rpc'],
-  'node:fs': ['storage', 'codegen', 'cli'],
+  // `collections` reads uploads that a parser has written to disk.
+  'node:fs': ['storage', 'codegen', 'cli', 'collections'],
   // `rpc` reads certificate files.
   'node:fs/promises': ['rpc', 'storage', 'codegen', 'cli'],
   // CRC-32 of records and of messages between nodes.
@@ -225,8 +229,7 @@ describe('browser code', () => {
       );
       for (const [, from = ''] of loaded) {
         if (from.startsWith('.')) follow(resolve(dirname(file), from.replace(/\.js$/, '.ts')));
-        else if (!['decoraft/client', 'croner'].includes(from))
-          outside.push(`${relative(root, file)}: ${from}`);
+        else if (from !== 'decoraft/client') outside.push(`${relative(root, file)}: ${from}`);
       }
     };
     follow(join(getDirectory('collections'), 'client.ts'));

@@ -1,7 +1,7 @@
 import { type Cluster, DecoraftError, onAbort, type Unsubscribe } from 'decoraft/client';
 import { checkOptionNames, checkPositive, describeError, MAX_TIMER_MS, rethrow, warn } from './calls.js';
 import type { CronAttempt, CronPlan, CronSchedule, CronStatus, CronStep } from './cron-jobs.machine.js';
-import { getNextDueMs, type MissedRunOptions, planRun } from './cron-times.js';
+import { getNextDueMs, type MissedRunOptions, planRun, toSchedule } from './cron-times.js';
 import { CronJobsClient } from './generated/cron-jobs.client.js';
 import { truncateReason } from './queue-state.js';
 import { checkTimeouts, type JobOptions, runJob, WorkerCalls } from './worker.js';
@@ -11,7 +11,7 @@ export interface CronOptions extends MissedRunOptions, JobOptions {
    * An IANA name such as `Europe/Berlin`. `UTC` by default, because the local zone may differ between
    * processes.
    */
-  readonly timeZone?: string;
+  readonly timeZone?: string | undefined;
 }
 
 /** The argument of a job. */
@@ -67,7 +67,7 @@ export class Cron {
    * the pattern and time zone for all processes.
    *
    * @param name Identifies the job in the cluster; at most 1,024 characters.
-   * @param pattern Five fields, or six with seconds first, in the syntax of `croner`.
+   * @param pattern Five fields, or six with seconds first, in the syntax of node-cron.
    * @throws DecoraftError `InvalidArgument` for an invalid pattern or option, or a name that this connection
    *   has scheduled already.
    */
@@ -75,7 +75,7 @@ export class Cron {
   schedule(name: string, pattern: string, options: CronOptions, handler: CronHandler): CronTask;
   schedule(name: string, pattern: string, ...rest: [CronHandler] | [CronOptions, CronHandler]): CronTask {
     const [options, handler]: [CronOptions, CronHandler] = rest.length === 1 ? [{}, rest[0]] : rest;
-    const { graceMs = 1, missed = 'latest', timeZone = 'UTC' } = options;
+    const { graceMs = 1, missed = 'latest' } = options;
     const refuse = (problem: string): never => {
       throw new DecoraftError('InvalidArgument', `cron job ${name}: ${problem}`);
     };
@@ -85,7 +85,7 @@ export class Cron {
       refuse(`missed must be latest, all or skip, got ${missed}`);
     checkPositive({ graceMs });
     checkTimeouts({ timeoutMs: options.timeoutMs });
-    const schedule = { pattern, timeZone };
+    const schedule = toSchedule(pattern, options.timeZone);
     if (getNextDueMs(schedule, 0) === undefined) refuse(`the pattern '${pattern}' matches no date`);
     const { tasks } = this.#connection;
     if (tasks.has(name)) refuse('scheduled already on this connection; await stop() of that task first');

@@ -1,4 +1,7 @@
 import { cmd, DecoraftError, event, qry, StateMachine, sub } from 'decoraft';
+import { getPageLimit, takePage } from './checks.js';
+import { listByName, type Listing, type ListOptions } from './listing.js';
+import { locksDashboard } from './locks-dashboard.js';
 import {
   addWaiter,
   checkClaim,
@@ -36,6 +39,22 @@ export interface LockHolder {
   readonly sinceMs: number;
 }
 
+/** A lock that is held or awaited. */
+export interface LockSummary {
+  readonly name: string;
+  /** `undefined` while the first request waits for another of its names. */
+  readonly holder: LockHolder | undefined;
+  /** The number of waiting requests. */
+  readonly waiting: number;
+}
+
+/** A request that waits for a lock. */
+export interface LockWaiter {
+  readonly session: number;
+  /** The first 10 names of the request. */
+  readonly names: readonly string[];
+}
+
 interface LockRequest {
   readonly waiter: number;
   readonly requestId: number;
@@ -61,8 +80,13 @@ interface LockRequest {
  * which wraps the generated client.
  */
 export class Locks extends StateMachine {
+  /** Version 2 keeps places in a full line for sessions with few requests. */
+  static override readonly version: number = 2;
+
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+
+  static readonly dashboard = locksDashboard;
 
   private readonly waiters = createWaiters();
   /** Granted and waiting requests, by claim key. */
@@ -85,8 +109,8 @@ export class Locks extends StateMachine {
    * @param waiter ID from {@link register}.
    * @param requestId Unique among the requests of this waiter.
    * @param shouldWait Whether to wait if the lock is taken. {@link onGranted} notifies of the grant.
-   * @throws DecoraftError `Overloaded` if 10,000 requests wait already; `InvalidArgument` unless there are 1
-   *   to 100 names.
+   * @throws DecoraftError `Overloaded` if 10,000 requests wait and this session has 100; `InvalidArgument`
+   *   unless there are 1 to 100 names.
    */
   @cmd acquire(
     names: readonly string[],
@@ -102,7 +126,8 @@ export class Locks extends StateMachine {
     if (!known) return { kind: 'unknown-waiter' };
     const isFree = names.every((name) => !this.lines.has(name));
     if (!isFree && !shouldWait) return { kind: 'busy' };
-    for (const name of names) checkClaim(known, requestId, name, (this.lines.get(name)?.size ?? 1) - 1);
+    const claimant = { waiter: known, waiters: this.waiters, version: this.context.version };
+    for (const name of names) checkClaim(claimant, requestId, name, (this.lines.get(name)?.size ?? 1) - 1);
 
     const key = getClaimKey(waiter, requestId);
     const request: LockRequest = { waiter, requestId, session: known.session, names, holder: undefined };
@@ -134,6 +159,54 @@ export class Locks extends StateMachine {
   @qry({ consistency: 'linearizable' }) waitingFor(names: readonly string[]): number {
     const keys = new Set([...new Set(names)].flatMap((name) => Array.from(this.lines.get(name) ?? [])));
     return [...keys].filter((key) => !this.requests.get(key)?.holder).length;
+  }
+
+  /** Returns the numbers of granted and of waiting requests. Reads all requests. */
+  @qry({ roles: ['admin'] }) countRequests(): { readonly granted: number; readonly waiting: number } {
+    let granted = 0;
+    for (const { holder } of this.requests.values()) if (holder) granted += 1;
+    return { granted, waiting: this.requests.size - granted };
+  }
+
+  /**
+   * Returns a page of the locks with or without waiting requests, sorted by name. Reads the names of all locks.
+   *
+   * @throws DecoraftError `InvalidArgument` for an invalid limit.
+   */
+  @qry({ roles: ['admin'] }) listLocks(hasWaiting: boolean, options: ListOptions = {}): Listing<LockSummary> {
+    const awaited = new Set<string>();
+    for (const request of this.requests.values()) {
+      if (!request.holder) for (const name of request.names) awaited.add(name);
+    }
+    return listByName<LockSummary>(
+      {
+        names: this.lines.keys(),
+        includes: (name) => awaited.has(name) === hasWaiting,
+        summarize: (name) => this.getLock(name),
+        getTexts: ({ name }) => name,
+      },
+      options,
+    );
+  }
+
+  /** Returns the holder of a lock, and the number of waiting requests. */
+  @qry({ roles: ['admin'] }) getLock(name: string): LockSummary {
+    const holder = this.findFirst(name)?.holder;
+    return { name, holder, waiting: (this.lines.get(name)?.size ?? 0) - (holder ? 1 : 0) };
+  }
+
+  /**
+   * Returns up to `limit` waiting requests of a lock in order of arrival, after the first `skip`.
+   *
+   * @throws DecoraftError `InvalidArgument` unless `limit` is 1 to 1,000.
+   */
+  @qry({ roles: ['admin'] }) listWaiting(name: string, skip: number, limit: number): readonly LockWaiter[] {
+    const waiting = [...(this.lines.get(name) ?? [])]
+      .flatMap((key) => this.requests.get(key) ?? [])
+      .filter(({ holder }) => !holder)
+      .slice(skip, skip + getPageLimit({ limit }))
+      .map(({ names, session }) => ({ session, names: names.slice(0, 10) }));
+    return takePage(waiting, ({ names }) => names);
   }
 
   override sessionEnded(session: number, limit: number): 'more' | undefined {

@@ -49,6 +49,12 @@ export interface ItemOptions {
   readonly keepResult?: boolean;
 }
 
+/** Options of `Queues.put`. */
+export interface PutOptions extends ItemOptions {
+  /** Delay before the item becomes visible, in milliseconds; 0 by default. */
+  readonly delayMs?: number;
+}
+
 /** The state of an item. */
 export interface ItemStatus {
   readonly id: number;
@@ -328,6 +334,8 @@ export interface Pending {
 /** The counts and the activity of a queue. Times are log time, in milliseconds since 1970. */
 export interface QueueSummary extends QueueCounts {
   readonly name: string;
+  /** Whether the queue has items, receivers, settings or recent activity. */
+  readonly isKnown: boolean;
   /** Items that have used all their attempts, and are still stored. */
   readonly failed: number;
   /** Items that other queues have moved to this one after their last attempt. */

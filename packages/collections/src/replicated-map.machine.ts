@@ -1,5 +1,6 @@
 import {
   cmd,
+  createDashboard,
   DecoraftError,
   derived,
   event,
@@ -46,11 +47,19 @@ import { SortedKeys } from './sorted-keys.js';
  * invalid key, time to live or page limit, and `Overloaded` if a limit of the map is reached.
  */
 export class ReplicatedMap extends StateMachine {
-  /** Version 2 takes its timer from the reserve, so that other machines cannot starve it. */
+  /**
+   * Version 2 takes its timer from the reserve, so that other machines cannot starve it, and keeps watches
+   * for sessions with few.
+   */
   static override readonly version: number = 2;
 
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+
+  static readonly dashboard = createDashboard<ReplicatedMap>({
+    title: 'Maps',
+    housekeeping: { expire: true },
+  });
 
   private stored = new Map<string, StoredEntry>();
   /** Entries removed by `clear` whose notifications are still pending. */
@@ -243,13 +252,13 @@ export class ReplicatedMap extends StateMachine {
    * match.
    *
    * @param prefix At most 1,024 characters; empty for all entries.
-   * @returns The ID of the watch. At most 10,000 watches exist at once.
+   * @returns The ID of the watch. Once 10,000 watches exist, only sessions with fewer than 100 get more.
    */
   @cmd watch(prefix: string): number {
     const { session } = this.context;
     if (session === undefined) throw new DecoraftError('InvalidArgument', 'watch requires a client session');
     checkKey(prefix);
-    assertWatchLimit(this.watches.size);
+    assertWatchLimit(this.watches, session, this.context.version);
     this.lastWatch += 1;
     this.watches.set(this.lastWatch, { prefix, session });
     this.prefixes.added(prefix);

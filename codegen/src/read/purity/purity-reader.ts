@@ -334,7 +334,8 @@ function getCallEffect({ expression }: ts.CallExpression, own: OwnMembers): Effe
   const target = expression.expression;
   if (target.kind === ts.SyntaxKind.ThisKeyword) {
     if (name === 'schedule' || name === 'scheduleReserved' || name === 'cancel') return 'schedules';
-    return own.commands.has(name) ? 'calls-command' : undefined;
+    if (own.commands.has(name)) return 'calls-command';
+    return name === 'send' || name === 'destroy' ? 'schedules' : undefined;
   }
   if (name !== 'notify' || !ts.isCallExpression(target)) return undefined;
   const source = target.expression;

@@ -77,6 +77,11 @@ export class MachineLog {
     return this.#timeMs;
   }
 
+  /** When the next entry has work of its own. */
+  get nextDueMs(): number {
+    return this.#first.nextDueMs;
+  }
+
   /** Number of pending timers. */
   get timers(): number {
     return this.#first.timers.count;

@@ -100,3 +100,10 @@ export {
   type CreateScratchTable,
   type ScratchTable,
 } from './scratch-table.js';
+export {
+  createWorkers,
+  describeUnfinished,
+  processWorkers,
+  SHUTDOWN_TIMEOUT_MS,
+  type Workers,
+} from './workers.js';

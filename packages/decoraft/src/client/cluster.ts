@@ -1,6 +1,8 @@
 import {
   type Clock,
+  createWorkers,
   DecoraftError,
+  describeUnfinished,
   emitSafely,
   EventEmitter,
   type Logger,
@@ -9,8 +11,10 @@ import {
   PendingWaits,
   type Random,
   type Resolvers,
+  SHUTDOWN_TIMEOUT_MS,
   type Timer,
   type Wait,
+  type Workers,
 } from '#base';
 import {
   type Consistency,
@@ -57,7 +61,6 @@ import {
   type Subscription,
   type Unsubscribe,
 } from './subscription.js';
-import { createWorkers, describeUnfinished, SHUTDOWN_TIMEOUT_MS, type Workers } from './workers.js';
 
 /** Events of a connection: `cluster.on('statusChanged', …)`. */
 export interface ClusterEvents {
@@ -384,14 +387,14 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   /**
-   * Waits until this client's session is certainly alive; usually it is. For holders of anything that ends with
-   * the session. From the first call on, a majority confirms every heartbeat of the session.
+   * Waits until this client's session is certainly alive; usually it is. For holders of anything that ends
+   * with the session. From the first call on, a majority confirms every heartbeat of the session.
    *
    * @param options `timeoutMs` and `signal`.
-   * @returns A signal that aborts before the cluster can expire the session, unless this process is paused: with
-   *   `Unavailable` when nine tenths of the session's timeout have passed since the last confirmed heartbeat was
-   *   sent. The session may survive; call again for a new signal. It also aborts with `SessionExpired` if the
-   *   session ends in another way, and with `Cancelled` when this connection closes.
+   * @returns A signal that aborts before the cluster can expire the session, unless this process is paused:
+   *   with `Unavailable` when nine tenths of the session's timeout have passed since the last confirmed
+   *   heartbeat was sent. The session may survive; call again for a new signal. It also aborts with
+   *   `SessionExpired` if the session ends in another way, and with `Cancelled` when this connection closes.
    * @throws DecoraftError `SessionExpired` without a session, `Unavailable` if no leader confirms it in time.
    */
   confirmSession(options: CallOptions = {}): Promise<AbortSignal> {

@@ -42,6 +42,7 @@ export {
   type SimulationOptions,
   type SimulationReport,
   type Step,
+  type TestEntities,
   type TestMachine,
   testMachine,
   type TestMachineControls,

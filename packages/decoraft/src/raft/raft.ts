@@ -174,9 +174,9 @@ export class Raft {
   }
 
   /**
-   * Reports evidence that the process of this peer has ended. If it was the leader, an election starts without
-   * an election timeout; see `failover.ts`. A wrong report is safe. Ignored with lease reads and without
-   * pre-vote.
+   * Reports evidence that the process of this peer has ended. If it was the leader, an election starts
+   * without an election timeout; see `failover.ts`. A wrong report is safe. Ignored with lease reads and
+   * without pre-vote.
    */
   reportStopped(peer: NodeId): void {
     reportStopped(this.#state, peer);

@@ -85,6 +85,7 @@ export type {
 } from './options.js';
 export { shrink, type ShrinkOptions, simulate, SimulationFailed, type SimulationReport } from './simulate.js';
 export {
+  type TestEntities,
   type TestMachine,
   testMachine,
   type TestMachineControls,

@@ -1,9 +1,9 @@
-import { afterEventLoopTurn, type Principal, type Random } from '#base';
+import { afterEventLoopTurn, type Principal, type Random, stableHash } from '#base';
 import type { HostSettings } from '#host';
 import { defaultLimits, type RpcLimits } from '#rpc';
 import type { SecurityOptions } from '#rpc/server';
 import { assembleNode, type DecoraftNode, type JoinOptions, type RaftService } from '#server';
-import type { StateMachine } from '#state-machine';
+import { entities, getEntityOptions, type StateMachine } from '#state-machine';
 import { durableStorage } from '#storage';
 import { createNondeterminismError } from './built-in-checks.js';
 import { PROBE, ProgressProbe } from './client-monitor.js';
@@ -142,7 +142,13 @@ export class SimulatedNode {
       random: this.#random,
       onUncaught: (error) => world.fail(error),
     });
-    const machines = Object.fromEntries(Object.entries(this.build).map(([name, create]) => [name, create()]));
+    const hasSmallCache = (stableHash(this.id) + this.#lives) % 2 === 0;
+    const machines = Object.fromEntries(
+      Object.entries(this.build).map(([name, create]) => [
+        name,
+        hasSmallCache ? withSmallCache(create()) : create(),
+      ]),
+    );
     const life: Life = { number: ++this.#lives, process, machines, node: undefined };
     this.#life = life;
     world.network.switchOn(this.id, this.address);
@@ -259,4 +265,10 @@ function toSecurityOptions({ authorize, ...access }: AccessOptions): SecurityOpt
     authorize:
       authorize && ((principal, call) => call.target.startsWith('simulation-') || authorize(principal, call)),
   };
+}
+
+/** Sleep must be invisible, so every second process of a node keeps only one entity awake. */
+function withSmallCache(machine: StateMachine): StateMachine {
+  const type = machine.constructor as new () => StateMachine;
+  return getEntityOptions(machine) ? entities(type, { cacheBytes: 0 }) : machine;
 }

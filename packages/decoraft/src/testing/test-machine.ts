@@ -4,6 +4,7 @@ import {
   encodeOperationTable,
   encodeProposal,
   encodeTimestampedProposal,
+  LIST_KEYS,
   type MachineId,
   type Operation,
   type OperationId,
@@ -16,6 +17,8 @@ import { decodeValue, encodeValue } from '#rpc';
 import { AuthenticatedCaller } from '#rpc/server';
 import {
   type EventSource,
+  type Entities,
+  getEntityOptions,
   getOperations,
   type NondeterministicCommand,
   Replica,
@@ -28,6 +31,10 @@ export interface TestMachineOptions {
   readonly timeMs?: number;
   /** The first value of {@link TestMachineControls.$principal}. */
   readonly principal?: Principal;
+  /** The name under which the machine is registered, for messages to itself. That of its class by default. */
+  readonly name?: string;
+  /** Further machines by name, which receive its messages at {@link TestMachineControls.$advance}. */
+  readonly receivers?: Readonly<Record<string, StateMachine>>;
 }
 
 /**
@@ -71,7 +78,16 @@ type AnyFunction = (...args: never[]) => unknown;
  * A machine under test. Commands and queries keep their signatures. An event takes its parameters and returns
  * all values notified for them so far. Methods without a decorator do not exist at run time.
  */
-export type TestMachine<Machine extends StateMachine> = TestMachineControls & {
+export type TestMachine<Machine extends StateMachine> = TestMachineControls & TestOperations<Machine>;
+
+/** Entities under test. `get` returns the operations of one, like those of a {@link TestMachine}. */
+export interface TestEntities<Machine extends StateMachine> extends TestMachineControls {
+  get(key: string): TestOperations<Machine>;
+  /** Returns the first 1,000 keys of the existing entities, sorted. */
+  keys(): string[];
+}
+
+type TestOperations<Machine extends StateMachine> = {
   readonly [
     Name in Exclude<keyof Machine, keyof StateMachine> as Machine[Name] extends AnyFunction ? Name : never
   ]: TestOperation<Machine[Name]>;
@@ -96,7 +112,7 @@ const MAX_ENTRIES_AT_ONE_TIME = 1_000;
  * second time on a copy; after a difference, that command and all later ones throw `Internal`. Large states
  * are only compared for some commands, and states above 1 MB for none.
  *
- * @param machine A new instance of a class imported from the generated `operations.ts`.
+ * @param machine A new instance of a class imported from the generated `operations.ts`, or `entities` of it.
  * @throws DecoraftError `InvalidArgument` if a node would refuse the machine, or `timeMs` is invalid.
  * @example
  * ```ts
@@ -107,13 +123,21 @@ const MAX_ENTRIES_AT_ONE_TIME = 1_000;
  * ```
  */
 export function testMachine<Machine extends StateMachine>(
+  machine: Entities<Machine>,
+  options?: TestMachineOptions,
+): TestEntities<Machine>;
+export function testMachine<Machine extends StateMachine>(
   machine: Machine,
-  { principal, timeMs = DEFAULT_TIME_MS }: TestMachineOptions = {},
-): TestMachine<Machine> {
+  options?: TestMachineOptions,
+): TestMachine<Machine>;
+export function testMachine(
+  machine: StateMachine,
+  { timeMs = DEFAULT_TIME_MS, ...options }: TestMachineOptions = {},
+): TestMachineControls {
   if (!Number.isFinite(timeMs) || timeMs <= 0) {
     throw new DecoraftError('InvalidArgument', `testMachine: timeMs must be a number above 0, got ${timeMs}`);
   }
-  return new MachineDriver(machine, timeMs, principal) as TestMachineControls as TestMachine<Machine>;
+  return new MachineDriver(machine, timeMs, options);
 }
 
 /** Writes the entries that a leader would, and applies each at once. Defines a method per operation. */
@@ -131,9 +155,9 @@ class MachineDriver implements TestMachineControls {
   /** Never cleared, so that a test that expects another error does not hide it. */
   #defect: DecoraftError | undefined;
 
-  constructor(machine: StateMachine, timeMs: number, principal: Principal | undefined) {
+  constructor(machine: StateMachine, timeMs: number, options: TestMachineOptions) {
+    const { name = getOperations(machine).machine, principal, receivers = {} } = options;
     this.#timeMs = timeMs;
-    this.#table = getOperations(machine);
     this.#replica = new Replica(
       { encode: encodeValue, decode: decodeValue },
       {
@@ -141,19 +165,37 @@ class MachineDriver implements TestMachineControls {
         onNondeterminism: (differed) => (this.#defect ??= toNondeterminismError(differed)),
       },
     );
-    this.#replica.register(this.#table.machine, machine);
-    const { id, name, table, version } = [...this.#replica.machines.registered()][0]!;
+    this.#replica.register(name, machine);
+    for (const entry of Object.entries(receivers)) this.#replica.register(...entry);
+    const registered = [...this.#replica.machines.registered()];
+    const { id, table } = registered[0]!;
     this.#id = id;
+    this.#table = { ...table, machine: name };
     this.#recordEvents();
-    const machines = [{ machine: id, name, version, table: encodeOperationTable(table) }];
+    const machines = registered
+      .map((each) => ({
+        machine: each.id,
+        name: each.name,
+        version: each.version,
+        table: encodeOperationTable(each.table),
+      }))
+      .toSorted((left, right) => left.machine - right.machine);
     this.#apply({ kind: 'agree-machines', onlyFirst: true, machines });
     this.#principal = principal && toPrincipal(principal);
     this.$session = this.$openSession();
-    for (const operation of table.operations) {
-      Object.defineProperty(this, operation.name, {
-        value: (...args: unknown[]) => this.#call(operation, args),
-      });
-    }
+    const methods = getEntityOptions(machine)
+      ? { get: (key: string) => this.#createMethods([key]), keys: () => this.#call(LIST_KEYS, ['', '']) }
+      : this.#createMethods([]);
+    for (const [method, value] of Object.entries(methods)) Object.defineProperty(this, method, { value });
+  }
+
+  /** @param leading The key of an entity. */
+  #createMethods(leading: readonly string[]): object {
+    const bind =
+      (operation: Operation) =>
+      (...args: unknown[]) =>
+        this.#call(operation, [...leading, ...args]);
+    return Object.fromEntries(this.#table.operations.map((operation) => [operation.name, bind(operation)]));
   }
 
   get $principal(): Principal | undefined {

@@ -1,5 +1,12 @@
 import { concatBytes, stableHash } from '#base';
-import { machineId, type Operation, type OperationId, type OperationTable, type Schema } from '#protocol';
+import {
+  type MachineId,
+  machineId,
+  type Operation,
+  type OperationId,
+  type OperationTable,
+  type Schema,
+} from '#protocol';
 import type { ValueCodec } from '../../src/state-machine/index.js';
 import {
   BlockWriter,
@@ -7,7 +14,7 @@ import {
   snapshotEnd,
   partHead,
 } from '../../src/state-machine/snapshot/snapshot-stream.js';
-import { encodeHead, type ReplicaSnapshot } from '../../src/state-machine/snapshot/replica-snapshot.js';
+import { encodeHead, type ReplicaSnapshotHeader } from '../../src/state-machine/snapshot/replica-snapshot.js';
 
 /** A JSON codec for tests without a serialization library; `undefined` is encoded as no bytes. */
 export const jsonCodec: ValueCodec = {
@@ -41,8 +48,12 @@ export function call(machine: string, operation: string, ...args: unknown[]) {
   };
 }
 
+export interface Image extends ReplicaSnapshotHeader {
+  readonly parts: readonly { readonly machine: MachineId; readonly state: Uint8Array }[];
+}
+
 /** Encodes a snapshot, including invalid ones that no replica would write. */
-export function encodeImage({ parts, ...head }: ReplicaSnapshot): Uint8Array {
+export function encodeImage({ parts, ...head }: Image): Uint8Array {
   const pieces = [headBytes(encodeHead(head))];
   for (const { machine, state } of parts) {
     const blocks = new BlockWriter();

@@ -154,8 +154,8 @@ export function brokenConnection(how: 'cut' | 'half-open'): Fault {
 }
 
 /**
- * One node refuses new connections, and existing ones continue. Or a firewall also breaks those from the other
- * nodes, which then take this node for stopped.
+ * One node refuses new connections, and existing ones continue. Or a firewall also breaks those from the
+ * other nodes, which then take this node for stopped.
  */
 export const refused: Fault = (context) => {
   const node = pickNode(context);

@@ -1,0 +1,89 @@
+import { connect } from 'decoraft/client';
+import { noopLogger } from 'decoraft/internal/base';
+import { entities, type NodeOptions, startNode } from 'decoraft/server';
+import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { freePeers } from '../support/node-process.js';
+import { RoomClient } from './generated/room.client.js';
+import { Room } from './generated/operations.js';
+
+let dataDir: string;
+let peers: Record<string, string>;
+
+beforeEach(async () => {
+  dataDir = await mkdtemp(join(tmpdir(), 'decoraft-entities-'));
+  peers = await freePeers(['a']);
+  return () => rm(dataDir, { recursive: true });
+});
+
+async function start(options: Partial<NodeOptions> = {}) {
+  const machines = { rooms: entities(Room, { cacheBytes: 0 }) };
+  const node = await startNode({ id: 'a', dataDir, peers, machines, logger: noopLogger, ...options });
+  const cluster = await connect(Object.values(peers));
+  const close = (): Promise<void> => cluster.close().then(() => node.close());
+  onTestFinished(close);
+  return { node, cluster, close, rooms: RoomClient.entities(cluster, 'rooms') };
+}
+
+async function collect(keys: AsyncIterable<string>): Promise<string[]> {
+  const all = [];
+  for await (const key of keys) all.push(key);
+  return all;
+}
+
+it('entities sleep on disk, and return with their timers after a restart', async () => {
+  const first = await start();
+  const keys = Array.from({ length: 1_200 }, (_, at) => `team-${1_000 + at}`);
+  await Promise.all([...keys, 'lobby'].map((key) => first.rooms.get(key).post(`to ${key}`)));
+  await first.rooms.get('lobby').remind(600_000, 'later');
+  expect(await readdir(join(dataDir, 'scratch'))).toContain('1.mdb');
+  await first.node.raft.takeSnapshot();
+  await first.rooms.get('lobby').post('after the snapshot');
+  await first.close();
+
+  const { rooms } = await start();
+  const lobby = rooms.get('lobby').with({ consistency: 'linearizable' });
+  expect(await lobby.list()).toEqual(['to lobby', 'after the snapshot']);
+  expect(await lobby.forget()).toBe(true);
+  expect(await collect(rooms.keys({ prefix: 'team-' }))).toEqual(keys);
+  expect(await collect(rooms.keys({ prefix: 'team-219', after: 'team-2197' }))).toEqual(keys.slice(-2));
+});
+
+it('events and live queries follow one entity, from before it exists until after its end', async () => {
+  const { rooms } = await start();
+  const lobby = rooms.get('lobby');
+  expect(rooms.get('lobby')).toBe(lobby);
+  const events: string[] = [];
+  await lobby.onPosted((text) => events.push(text));
+  const live = lobby.live.list();
+  onTestFinished(live.subscribe(() => undefined));
+  await expect.poll(() => live.getSnapshot().value).toEqual([]);
+
+  for (const text of ['one', 'two']) {
+    await lobby.post(text);
+    await rooms.get('attic').post('elsewhere');
+  }
+  await expect.poll(() => live.getSnapshot().value).toEqual(['one', 'two']);
+  await lobby.close();
+  await expect.poll(() => live.getSnapshot().value).toEqual([]);
+  await expect.poll(() => events).toEqual(['one', 'two', 'closed']);
+});
+
+it('a damaged sleeping entity stops the node, and is not the result of a command', async () => {
+  const onFatal = vi.fn();
+  const { close, rooms } = await start({ onFatal });
+  for (const key of ['damaged', 'b', 'c']) await rooms.get(key).post(`the text of ${key}`);
+  const path = join(dataDir, 'scratch', '1.mdb');
+  const text = (await readFile(path, 'latin1')).replaceAll('the text of damaged', 'THE text of damaged');
+  await writeFile(path, text, { encoding: 'latin1', flag: 'r+' });
+
+  const posting = rooms.get('damaged').post('again');
+  const failure = posting.catch((thrown: unknown) => thrown);
+  await expect.poll(() => onFatal.mock.calls).toMatchObject([[{ code: 'DiskFailed' }]]);
+  await close();
+  expect(await failure).toMatchObject({ mayHaveHappened: true });
+  const restarted = (await start()).rooms.get('damaged').with({ consistency: 'linearizable' });
+  expect(await restarted.list()).toEqual(['the text of damaged', 'again']);
+});

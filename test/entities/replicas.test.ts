@@ -1,0 +1,82 @@
+import { entities } from 'decoraft/server';
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { MachineLog, Refused } from '../../packages/collections/test/support/machine-log.js';
+import { scaled } from '../support/seeds.js';
+import { Account, CentAccount, Room } from './generated/operations.js';
+
+/** Replicas take turns with a cache of one entity and one of all. */
+function createLog(type: new () => Room | Account | CentAccount, version?: number): MachineLog {
+  let count = 0;
+  return new MachineLog(() => entities(type, { cacheBytes: count++ % 2 === 0 ? 2 ** 20 : 0 }), version);
+}
+
+// The last two sort differently by code units and by code points.
+const key = fc.constantFrom('a', 'ab', 'b', '\uFEFF', '\uFFFD', '😀');
+const text = fc.constantFrom('hello', 'forbidden', 'regret');
+const step = fc.oneof(
+  fc.tuple(fc.constant('post'), key, text),
+  fc.tuple(fc.constantFrom('enter', 'forget', 'close', 'describe'), key),
+  fc.tuple(fc.constant('remind'), key, fc.nat(30), fc.constant('reminder')),
+  fc.tuple(fc.constant('tell'), key, fc.constant('machine'), key, text),
+  fc.tuple(fc.constantFrom('pass', 'end', 'join')),
+);
+
+it('replicas agree, whichever entities sleep, and open snapshots do not change', () => {
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
+      const log = createLog(Room);
+      let session = log.open();
+      for (const [name, ...args] of steps) {
+        try {
+          if (name === 'pass') log.pass(10);
+          else if (name === 'join') log.join();
+          else if (name === 'describe') log.query(name, ...args);
+          else if (name !== 'end') log.command(session, name, ...args);
+          else {
+            log.end(session);
+            session = log.open();
+          }
+        } catch (thrown) {
+          if (!(thrown instanceof Refused && thrown.code === 'CommandRejected')) throw thrown;
+        }
+      }
+      log.takeNotifications();
+      log.assertAgreement();
+    }),
+    { numRuns: scaled(60) },
+  );
+});
+
+describe('a new version', () => {
+  function fill(count: number): MachineLog {
+    const log = createLog(CentAccount, 1);
+    const session = log.open();
+    for (let at = 0; at < count; at++) log.command(session, 'deposit', `${at}`, at);
+    return log;
+  }
+
+  it('migrates an entity before its next use, and the others in steps', () => {
+    const log = fill(1_200);
+    log.activate();
+    log.join();
+    expect(log.query('getBalance', '999')).toBe(1_099);
+    log.assertAgreement();
+    let steps = 0;
+    for (; log.nextDueMs < Infinity; steps++) log.pass(20);
+    expect(steps).toBe(3);
+    log.join();
+    log.assertAgreement();
+    expect(log.query('getBalance', '7')).toBe(107);
+  });
+
+  it('reports an entity that it cannot migrate, and serves the others', () => {
+    const log = fill(2);
+    log.command(log.open(), 'deposit', 'unlucky', -87);
+    log.activate();
+    expect(() => log.pass(1)).toThrow('unlucky is unlucky');
+    expect(() => log.query('getBalance', 'unlucky')).toThrow('unlucky is unlucky');
+    expect(log.query('getBalance', '1')).toBe(101);
+    log.assertAgreement();
+  });
+});

@@ -1,0 +1,51 @@
+import { entities } from 'decoraft/server';
+import { simulate } from 'decoraft/testing';
+import { expect, it } from 'vitest';
+import { seeds } from '../support/seeds.js';
+import { AccountClient } from './generated/account.client.js';
+import { Account, CentAccount, CountingAccount } from './generated/operations.js';
+
+const KEYS = Array.from({ length: 1_000 }, (_, at) => `account-${at}`);
+
+const builds = [
+  ['one build', []],
+  ['a new field', [CountingAccount]],
+  ['a new version', [CentAccount]],
+] as const;
+
+it.each(builds.flatMap(([name, later]) => seeds(1).map((seed) => [name, seed, later] as const)))(
+  'transfers by message neither create nor lose money, with %s: seed %i',
+  async (_name, seed, later) => {
+    let balances: readonly number[] = [];
+    await simulate({
+      seed,
+      machines: { accounts: () => entities(Account) },
+      deployments: later.map((type) => ({
+        atMs: 3_000,
+        machines: { accounts: () => entities<Account | CentAccount>(type) },
+      })),
+      workload: async ({ client, random, record }) => {
+        const accounts = AccountClient.entities(client, 'accounts');
+        // Most transfers are between few accounts, so that some fail.
+        const pick = (): string => KEYS[Math.floor(random() ** 4 * KEYS.length)]!;
+        const transfer = () => accounts.get(pick()).transfer(pick(), 20).catch(ignoreOverdrawn);
+        await record('transfers', () => Promise.all(Array.from({ length: 10 }, transfer)));
+      },
+      lastRound: async ({ client, name, sleep }) => {
+        if (name !== 'client-1') return;
+        await sleep(20_000);
+        const accounts = AccountClient.entities(client, 'accounts');
+        balances = await Promise.all(KEYS.map((key) => accounts.get(key).getBalance()));
+      },
+      durationMs: 10_000,
+      healingMs: 120_000,
+      settings: { snapshotEntries: 300, snapshotTailEntries: 10, stateCheckEntries: 50 },
+    });
+    expect(balances.filter((balance) => balance !== 100).length).toBeGreaterThan(10);
+    expect(balances.reduce((sum, balance) => sum + balance)).toBe(100 * KEYS.length);
+  },
+);
+
+function ignoreOverdrawn(thrown: unknown): void {
+  if (!String(thrown).includes('overdrawn')) throw thrown;
+}
