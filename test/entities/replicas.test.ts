@@ -1,3 +1,4 @@
+import type { StateMachine } from 'decoraft';
 import { entities } from 'decoraft/server';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -6,9 +7,13 @@ import { scaled } from '../support/seeds.js';
 import { Account, CentAccount, Room } from './generated/operations.js';
 
 /** Replicas take turns with a cache of one entity and one of all. */
-function createLog(type: new () => Room | Account | CentAccount, version?: number): MachineLog {
+function createLog(type: new () => StateMachine, oldType = type): MachineLog {
   let count = 0;
-  return new MachineLog(() => entities(type, { cacheBytes: count++ % 2 === 0 ? 2 ** 20 : 0 }), version);
+  return new MachineLog(
+    () => entities(type, { cacheBytes: count++ % 2 === 0 ? 2 ** 20 : 0 }),
+    1,
+    () => entities(oldType),
+  );
 }
 
 // The last two sort differently by code units and by code points.
@@ -50,7 +55,7 @@ it('replicas agree, whichever entities sleep, and open snapshots do not change',
 
 describe('a new version', () => {
   function fill(count: number): MachineLog {
-    const log = createLog(CentAccount, 1);
+    const log = createLog(CentAccount, Account);
     const session = log.open();
     for (let at = 0; at < count; at++) log.command(session, 'deposit', `${at}`, at);
     return log;

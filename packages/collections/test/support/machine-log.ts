@@ -48,17 +48,20 @@ export class MachineLog {
   /**
    * @param make Creates the machine of a replica. Two replicas exist from the start.
    * @param version The version to start with; by default that of the class.
+   * @param makeOld Creates the machine of that version, if it has another class.
    */
-  constructor(make: () => StateMachine, version?: number) {
+  constructor(make: () => StateMachine, version?: number, makeOld = make) {
     this.#make = make;
     this.join();
     this.join();
-    this.activate(version);
+    this.activate(version, makeOld);
   }
 
   /** Switches to a version of the machine; by default to that of the class. */
-  activate(version?: number): void {
-    const machines = Array.from(this.#first.machines.registered(), (machine) => ({
+  activate(version?: number, make = this.#make): void {
+    const build = new Replica({ encode: encodeValue, decode: decodeValue });
+    build.register(NAME, make());
+    const machines = Array.from(build.machines.registered(), (machine) => ({
       machine: machine.id,
       name: machine.name,
       version: version ?? machine.version,

@@ -9,6 +9,8 @@ import {
   type Wait,
 } from '#base';
 import {
+  ACCEPTS_DELTAS,
+  applyDelta,
   type Call,
   type Consistency,
   decodeLiveUpdates,
@@ -52,6 +54,8 @@ interface Watch {
   readonly args: CallArguments;
   /** Changes with every request, so that results of earlier requests are ignored. */
   id: number;
+  /** The last value as it was encoded. The next one may be a delta to it. */
+  received?: Uint8Array;
 }
 
 /** Passes a call through the interceptors, and then to `start`. */
@@ -209,9 +213,14 @@ export class LiveStream {
     return new Promise((resolve, reject) => {
       const read = async (): Promise<void> => {
         let sending: Promise<void> | undefined;
-        const items = route.channel.stream(this.#caller.service, methodId(GROUP_METHOD.live), NO_BYTES, {
-          signal,
-        });
+        const items = route.channel.stream(
+          this.#caller.service,
+          methodId(GROUP_METHOD.live),
+          ACCEPTS_DELTAS,
+          {
+            signal,
+          },
+        );
         for await (const item of items) {
           if (sending) for (const update of decodeLiveUpdates(item)) this.#receive(update);
           else sending = this.#sendChanges(route, item, signal).then(resolve, reject);
@@ -293,13 +302,20 @@ export class LiveStream {
     }
   }
 
-  #receive({ id, response }: LiveUpdate): void {
+  #receive({ id, isDelta, response }: LiveUpdate): void {
     const watch = this.#sent.get(id);
     if (!watch) return;
     const { cluster, replies } = decodeResponse(response);
-    this.#caller.seen.note({ cluster, index: replies[0]!.index });
+    let reply = replies[0]!;
+    this.#caller.seen.note({ cluster, index: reply.index });
+    if (reply.outcome.kind === 'value') {
+      const { value } = reply.outcome;
+      // A copy, because the value is a view of the whole message.
+      watch.received = isDelta ? applyDelta(watch.received ?? NO_BYTES, value) : new Uint8Array(value);
+      reply = { ...reply, outcome: { kind: 'value', value: watch.received } };
+    }
     try {
-      watch.store.receive({ status: 'live', value: getReplyValue(replies[0]!) });
+      watch.store.receive({ status: 'live', value: getReplyValue(reply) });
       watch.args.allowAdaptations();
     } catch (thrown) {
       if (watch.args.adapt(thrown)) this.#request(watch);

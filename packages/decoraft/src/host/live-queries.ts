@@ -14,8 +14,10 @@ import {
   type Timer,
 } from '#base';
 import {
+  ACCEPTS_DELTAS,
   type Call,
   countOutcomeBytes,
+  createDelta,
   decodeQuery,
   decodeWatchRequest,
   encodeLiveUpdates,
@@ -49,6 +51,26 @@ const ITEM_BYTES = 32_768;
 /** Upper bound of the bytes that an item adds to one response. */
 const UPDATE_HEAD_BYTES = 16;
 const CODEC = { encode: encodeValue, decode: decodeValue };
+
+/** A smaller value is sent whole. */
+const MIN_DELTA_BYTES = 1_024;
+/** Upper bound of the bytes that a response adds to its value. A larger value is replaced by an error. */
+const RESPONSE_HEAD_BYTES = 2_048;
+
+/** By old and new value. Clients of the same query share both. */
+const deltas = new WeakMap<Uint8Array, WeakMap<Uint8Array, Uint8Array>>();
+
+/** Returns the change from the value that a client has, if that is much shorter than the new value. */
+function findDelta(sent: Outcome | undefined, outcome: Outcome, maxBytes: number): Outcome | undefined {
+  if (sent?.kind !== 'value' || outcome.kind !== 'value') return undefined;
+  const [old, { value }] = [sent.value, outcome];
+  if (value.length < MIN_DELTA_BYTES || Math.max(old.length, value.length) > maxBytes - RESPONSE_HEAD_BYTES)
+    return undefined;
+  const byValue = deltas.get(old) ?? new WeakMap<Uint8Array, Uint8Array>();
+  const delta = byValue.get(value) ?? createDelta(old, value);
+  deltas.set(old, byValue.set(value, delta));
+  return delta.length < value.length / 2 ? { kind: 'value', value: delta } : undefined;
+}
 
 interface LiveQuery {
   readonly id: number;
@@ -107,13 +129,15 @@ class LiveStream {
   readonly #host: GroupHost;
   readonly #budget: Budget;
   readonly #account: Account | undefined;
+  readonly #acceptsDeltas: boolean;
   readonly #queries = new Map<number, LiveQuery>();
   /** The longest outdated query first. */
   readonly #outdated = new Set<LiveQuery>();
   #wake: (() => void) | undefined;
   #error: DecoraftError | undefined;
 
-  constructor(host: GroupHost, context: CallContext, budget: Budget) {
+  constructor(host: GroupHost, context: CallContext, budget: Budget, acceptsDeltas: boolean) {
+    this.#acceptsDeltas = acceptsDeltas;
     this.#host = host;
     this.context = context;
     this.#budget = budget;
@@ -207,11 +231,12 @@ class LiveStream {
     for (const query of this.#outdated) {
       const outcome = this.#run(node, query);
       if (!query.sent || !areEqualOutcomes(query.sent, outcome)) {
-        const replies = [{ index: replica.visibleIndex, term: state.term, outcome }];
+        const delta = this.#acceptsDeltas ? findDelta(query.sent, outcome, maxBytes) : undefined;
+        const replies = [{ index: replica.visibleIndex, term: state.term, outcome: delta ?? outcome }];
         const response = encodeResponse({ cluster, leaderAddress: undefined, replies }, 'query', maxBytes);
         bytes += UPDATE_HEAD_BYTES + response.length;
         if (updates.length > 0 && bytes > Math.min(ITEM_BYTES, maxBytes)) break;
-        updates.push({ id: query.id, response });
+        updates.push({ id: query.id, response, isDelta: delta !== undefined });
       }
       query.sent = outcome;
       this.#outdated.delete(query);
@@ -271,7 +296,7 @@ export class LiveQueryService {
     this.#queries = queries;
     this.#budget = new Budget(host.ports);
     this.methods = [
-      { kind: 'stream', name: GROUP_METHOD.live, handle: (_payload, call) => this.#open(call) },
+      { kind: 'stream', name: GROUP_METHOD.live, handle: (payload, call) => this.#open(payload, call) },
       {
         kind: 'unary',
         name: GROUP_METHOD.watch,
@@ -286,10 +311,10 @@ export class LiveQueryService {
     for (const id of this.#streams.keys()) this.#end(id, error);
   }
 
-  async *#open(call: CallContext): AsyncGenerator<Uint8Array> {
+  async *#open(payload: Uint8Array, call: CallContext): AsyncGenerator<Uint8Array> {
     this.#queries.assertHasLeader(getStartedNode(this.#host));
     const id = ++this.#lastStream;
-    const stream = new LiveStream(this.#host, call, this.#budget);
+    const stream = new LiveStream(this.#host, call, this.#budget, payload[0] === ACCEPTS_DELTAS[0]);
     this.#streams.set(id, stream);
     this.#scheduleCheck();
     const end = (): void => this.#end(id, createEndedError());

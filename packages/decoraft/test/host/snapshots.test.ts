@@ -34,13 +34,18 @@ function viewAt(index: number): GroupStateView {
   return view as unknown as GroupStateView;
 }
 
-function snapshotsWith(settings: Partial<HostSettings>): SnapshotScheduler {
+function snapshotsWith(
+  settings: Partial<HostSettings>,
+  { isLeader = true, snapshotBytes = 0 } = {},
+): SnapshotScheduler {
   const snapshots = new SnapshotScheduler({
+    node: { isLeader },
     log,
     settings: { ...DEFAULT_SETTINGS, ...settings },
     logger: noopLogger,
     yieldToEventLoop: () => Promise.resolve(),
     group: {
+      snapshotBytes,
       get appliedIndex() {
         return applied as Index;
       },
@@ -97,6 +102,17 @@ describe('a snapshot is due', () => {
     await apply(snapshots, 1, 100);
     expect(log.snapshot()?.index).toBe(64);
     expect(log.firstIndex()).toBe(33);
+  });
+
+  it.each([
+    ['later for a large state', { isLeader: true }, 30],
+    ['still later on a follower, which can then share the view of a comparison', { isLeader: false }, 38],
+  ])('%s', async (_, role, entries) => {
+    const snapshots = snapshotsWith({ snapshotEntries: 10 }, { ...role, snapshotBytes: 96 * 2 ** 20 });
+    await apply(snapshots, entries - 1);
+    expect(log.snapshot()).toBeUndefined();
+    await apply(snapshots, 1);
+    expect(log.snapshot()?.index).toBe(entries);
   });
 
   it('only one at a time, whatever is applied in the meantime', async () => {

@@ -76,7 +76,8 @@ export class Entity implements TimerStore {
     const last = versions.indexOf(active);
     const first = state ? versions.findIndex(({ version }) => version >= header.version) : last;
     const chain: MachineVersion[] = [];
-    let instance = new (versions.at(-1)!.instance.constructor as new () => StateMachine)();
+    const Newest = versions.at(-1)!.instance.constructor as new () => StateMachine;
+    let instance = new Newest();
     for (let at = versions.length - 1; at >= first; at--) {
       setKey(instance, key);
       // The pending fields of an older class depend on whether this replica has ever run it.
