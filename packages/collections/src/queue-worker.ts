@@ -135,8 +135,7 @@ class QueueWorker<Item> {
     const { name } = this.#source;
     const { onFailed } = this.#options;
     try {
-      // Awaited, because the callback may be asynchronous in spite of its type.
-      if (onFailed) await Promise.resolve(onFailed(error, delivery));
+      if (onFailed) await onFailed(error, delivery);
       else
         warn(
           this.#cluster,

@@ -123,7 +123,7 @@ export interface ConsumeOptions extends JobOptions {
    * Called with errors thrown by the handler, and with items lost to other receivers. By
    * default, a warning goes to the `logger` of `connect`, or to the console if there is none.
    */
-  readonly onFailed?: (error: unknown, delivery: Delivery<unknown>) => void;
+  readonly onFailed?: (error: unknown, delivery: Delivery<unknown>) => unknown;
 }
 
 export interface EnqueueOptions extends ItemOptions {

@@ -410,9 +410,9 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
    *   longer are logged, and repeated by another process. Pending calls have their own timeouts.
    * @throws DecoraftError `InvalidArgument` for an invalid timeout.
    */
-  async drain(options: { readonly timeoutMs?: number } = {}): Promise<void> {
+  drain(options: { readonly timeoutMs?: number } = {}): Promise<void> {
     checkCallOptions(options);
-    await (this.#draining ??= this.#drain(options.timeoutMs ?? SHUTDOWN_TIMEOUT_MS));
+    return (this.#draining ??= this.#drain(options.timeoutMs ?? SHUTDOWN_TIMEOUT_MS));
   }
 
   /**
