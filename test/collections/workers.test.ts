@@ -71,6 +71,10 @@ describe('a handler that has succeeded', () => {
     ['a large result', () => 'x'.repeat(30_000)],
     ['a result above the limit of a message', () => new Uint8Array(17 * 2 ** 20)],
     ['a class instance', () => new Response()],
+    [
+      'a getter that throws',
+      () => Object.defineProperty({}, 'a', { enumerable: true, get: () => JSON.parse('') as unknown }),
+    ],
     ['a circular result', () => circular],
     ['a forwarded function', ({ forward }) => forward('next', never as never)],
   ])('does not run again because of %s', async (_name, complete) => {
@@ -113,12 +117,13 @@ describe('a job that never returns', () => {
   });
 
   it('delays a drain only until its timeout, and is named in the log', async () => {
-    const handler = vi.fn(never);
+    const handler = vi.fn<(delivery: HandledDelivery<unknown>) => unknown>(never);
     queue.consume(handler).catch(() => undefined);
     await cluster.during(queue.enqueue('Ada'));
     await cluster.until('the job runs', () => handler.mock.calls[0]);
     expect(await measure(client.drain({ timeoutMs: 2_000 }))).toBeLessThan(3_000);
     expect(warnings).toContainEqual(expect.stringContaining('without waiting for queue mail'));
+    expect(handler.mock.calls[0]?.[0].signal.aborted).toBe(true);
     const [again] = await cluster.during(new Queue(await connect(), 'queues', 'mail').receive());
     expect(again).toMatchObject({ item: 'Ada', attempts: 2 });
   });
@@ -227,4 +232,58 @@ it("a cron run's signal aborts before another process repeats the run", async ()
   const wasAborted = new Promise((resolve) => cron.schedule('job', '@yearly', () => resolve(signal.aborted)));
   expect(await cluster.during(wasAborted)).toBe(true);
   links.heal();
+});
+
+it("a handler's signal aborts before another worker gets its item at the end of its session", async () => {
+  const links = new FaultyLinks(cluster.network, cluster.clock);
+  const first = new Queue(await connect({ sessionTimeoutMs: 5_000, transport: links }), 'queues', 'mail');
+  const signals: AbortSignal[] = [];
+  first.consume(({ signal }) => signals.push(signal) && never()).catch(() => undefined);
+  await cluster.during(queue.enqueue('Ada'));
+  const signal = await cluster.until('the job runs', () => signals[0]);
+  await cluster.pass(1_000);
+
+  links.silence(...NODES.map((id) => cluster.address(id)));
+  expect(await cluster.during(queue.receive({ waitMs: 20_000 }))).toHaveLength(1);
+  expect(signal.aborted).toBe(true);
+  links.heal();
+});
+
+it('a worker that has stopped leaves no request behind', async () => {
+  const end = new AbortController();
+  const working = queue.consume(never, { concurrency: 4, signal: end.signal });
+  await cluster.pass(1_000);
+  const before = cluster.node(await cluster.leader()).appliedIndex;
+  end.abort();
+  const after = working.then(() => Math.max(...NODES.map((id) => cluster.node(id).appliedIndex)));
+  expect(await cluster.during(after)).toBeGreaterThan(before);
+  expect(await cluster.during(queue.count())).toMatchObject({ receivers: 0 });
+});
+
+it('a drain waits for workers of other groups, and for a loop that restarts its worker', async () => {
+  const gate = createDeferred<void>();
+  const job = client.group('other').workers.run('job', () => gate.promise.then(() => queue.enqueue('Ada')));
+  const draining = client.drain();
+  let restarts = 0;
+  const restart = async (): Promise<void> => {
+    while (++restarts < 100 && client.status === 'connected') await queue.consume(never);
+  };
+  const restarting = restart();
+  await cluster.pass(1_000);
+  expect(restarts).toBeLessThan(20);
+  gate.resolve();
+  await cluster.during(Promise.all([job, draining, restarting]));
+});
+
+it('failed items cannot be orphaned by another dead-letter queue', async () => {
+  await expect(cluster.during(queue.configure({ deadLetters: 'mail' }))).rejects.toThrow(
+    'its own deadLetters',
+  );
+  await expect(queue.configure({ attempts: 3 } as object)).rejects.toThrow('unknown option attempts');
+  await cluster.during(queue.enqueue('Ada'));
+  const [delivery] = await cluster.during(queue.receive());
+  await cluster.during(delivery!.reject({ isFinal: true }));
+  await expect(cluster.during(queue.configure({ deadLetters: 'other' }))).rejects.toThrow(
+    'has 1 failed items',
+  );
 });

@@ -29,12 +29,21 @@ export function rethrow(thrown: unknown): never {
   throw unwrapRejection(thrown);
 }
 
+/** Returns the text of anything that was thrown. Never throws. */
 export function describeError(thrown: unknown): string {
   try {
-    return String(thrown);
+    const text = String(thrown);
+    return text === '[object Object]' ? JSON.stringify(thrown) : text;
   } catch {
     return 'the handler threw a value without a text';
   }
+}
+
+/** Like {@link describeError}, with the cause of an error that a job has thrown. */
+export function describeFailure(thrown: unknown): string {
+  const hasCause =
+    thrown instanceof Error && !(thrown instanceof DecoraftError) && thrown.cause !== undefined;
+  return describeError(thrown) + (hasCause ? `; caused by ${describeError(thrown.cause)}` : '');
 }
 
 /**
@@ -48,10 +57,9 @@ export function describeFailedCall(thrown: unknown): string {
 
 /** Writes to the `logger` of `connect`, or to the console if there is none. */
 export function warn({ logger }: Cluster, what: string, err?: unknown): void {
-  const message = err === undefined ? what : `${what}: ${describeError(err)}`;
-  if (logger) logger.log('warn', message, { err });
+  if (logger) logger.log('warn', err === undefined ? what : `${what}: ${describeError(err)}`, { err });
   // oxlint-disable-next-line no-console -- Without a logger, the failure would be invisible.
-  else console.warn(message);
+  else console.warn(...(err === undefined ? [what] : ['%s:', what, err]));
 }
 
 /** @throws DecoraftError `InvalidArgument` unless all options are integers from 1 to `max`. */
@@ -67,6 +75,12 @@ export function checkPositive(options: Readonly<Record<string, number>>, max = 1
  * effect.
  */
 export function checkOptionNames(what: string, options: object, known: readonly string[]): void {
+  if (typeof options !== 'object' || options === null) {
+    throw new DecoraftError(
+      'InvalidArgument',
+      `${what}: the options must be an object with ${known.join(', ')}, got ${String(options)}`,
+    );
+  }
   const unknown = Object.keys(options).find((name) => !known.includes(name));
   if (unknown === undefined) return;
   throw new DecoraftError('InvalidArgument', `${what}: unknown option ${unknown}; use ${known.join(', ')}`);

@@ -1,5 +1,5 @@
 import { type Cluster, DecoraftError, onAbort, type Unsubscribe } from 'decoraft/client';
-import { checkOptionNames, checkPositive, describeError, MAX_TIMER_MS, rethrow, warn } from './calls.js';
+import { checkOptionNames, checkPositive, describeFailure, MAX_TIMER_MS, rethrow, warn } from './calls.js';
 import type { CronAttempt, CronPlan, CronSchedule, CronStatus, CronStep } from './cron-jobs.machine.js';
 import { getNextDueMs, type MissedRunOptions, planRun, toSchedule } from './cron-times.js';
 import { CronJobsClient } from './generated/cron-jobs.client.js';
@@ -29,7 +29,7 @@ export interface CronTask {
   readonly ready: Promise<void>;
   /**
    * Stops running the job in this process. Resolves when a current run has finished and is recorded. Waits at
-   * most 10 s for the cluster.
+   * most 10 s for the cluster. A job that awaits its own `stop` waits for itself, until `timeoutMs`.
    */
   stop(): Promise<void>;
 }
@@ -74,6 +74,12 @@ export class Cron {
   schedule(name: string, pattern: string, handler: CronHandler): CronTask;
   schedule(name: string, pattern: string, options: CronOptions, handler: CronHandler): CronTask;
   schedule(name: string, pattern: string, ...rest: [CronHandler] | [CronOptions, CronHandler]): CronTask {
+    if (typeof pattern === 'function') {
+      throw new DecoraftError(
+        'InvalidArgument',
+        `a cron job needs a name first: schedule('report', '${name}', handler)`,
+      );
+    }
     const [options, handler]: [CronOptions, CronHandler] = rest.length === 1 ? [{}, rest[0]] : rest;
     const { graceMs = 1, missed = 'latest' } = options;
     const refuse = (problem: string): never => {
@@ -285,7 +291,7 @@ class Task implements CronTask {
       await runJob(() => handler({ ...attempt, signal: run.signal }), run, options);
     } catch (thrown) {
       this.#warn(session.aborted ? 'was interrupted' : 'failed', thrown);
-      error = truncateReason(describeError(thrown));
+      error = truncateReason(describeFailure(thrown));
     } finally {
       clearTimeout(overdue);
       removeListener();

@@ -101,8 +101,11 @@ export class IdempotencyKeys {
       });
     if (claim.kind === 'stored') return readResult(key, claim.value) as Result;
     if (claim.kind !== 'claimed') throw new IdempotencyConflict(key, claim.kind);
-    const result = await this.#flights.hold(key, claim, work, timeoutMs);
-    return readResult(key, await this.#store(key, claim.token, result)) as Result;
+    // A shutdown must wait until the result is stored, or a retry would repeat the work.
+    return this.#flights.cluster.workers.run('work with an idempotency key', async () => {
+      const result = await this.#flights.hold(key, claim, work, timeoutMs);
+      return readResult(key, await this.#store(key, claim.token, result)) as Result;
+    });
   }
 
   /** Deletes a key, so that its work can run again. @returns Whether the key was known. */

@@ -134,6 +134,11 @@ export class Lock {
     options: UsingOptions = {},
   ): Promise<Result> {
     const what = `lock ${this.name}`;
+    if (typeof work !== 'function')
+      throw new DecoraftError(
+        'InvalidArgument',
+        `${what}: pass the work first, then the options: using(work, { maxHoldMs })`,
+      );
     const { maxHoldMs, ...waiting } = options;
     checkOptionNames(what, options, ['waitMs', 'signal', 'maxHoldMs']);
     if (maxHoldMs !== undefined) checkPositive({ maxHoldMs }, MAX_TIMER_MS);

@@ -1,7 +1,16 @@
 import { type Cluster, DecoraftError, onAbort } from 'decoraft/client';
-import { callInSession, checkOptionNames, describeError, hasCode, warn } from './calls.js';
+import {
+  callInSession,
+  checkOptionNames,
+  describeError,
+  describeFailure,
+  hasCode,
+  MAX_TIMER_MS,
+  sleep,
+  warn,
+} from './calls.js';
 import { type Data, StaleReceipt, UnrecoverableError } from './data.js';
-import type { Completion } from './queue-state.js';
+import type { Completion, QueueSettings } from './queue-state.js';
 import type { ConsumeOptions, Delivery, HandledDelivery, ReceiveOptions } from './queue.js';
 import { isRetryableOrUnknown } from './waiting.js';
 import { checkTimeouts, runJob, WorkerCalls } from './worker.js';
@@ -9,12 +18,16 @@ import { checkTimeouts, runJob, WorkerCalls } from './worker.js';
 interface ItemSource<Item> {
   readonly name: string;
   receive(options: ReceiveOptions): Promise<readonly Delivery<Item>[]>;
+  getSettings(): Promise<QueueSettings>;
+  /** Resolves when the machine has confirmed the end of all cancelled `receive` calls. */
+  whenWithdrawn(): Promise<unknown>;
 }
 
 type Handler<Item> = (delivery: HandledDelivery<Item>) => unknown;
 
 /** How long a worker waits for items in one call, in milliseconds. */
 const WAIT_MS = 20_000;
+const STOPPED_PAUSE_MS = 100;
 const MAX_CONCURRENCY = 1_000;
 const DEFAULT_VISIBILITY_MS = 30_000;
 
@@ -48,6 +61,8 @@ class QueueWorker<Item> {
   readonly #options: ConsumeOptions;
   readonly #end = new AbortController();
   readonly #calls: WorkerCalls;
+  /** Whether another receiver gets the items when the session ends. */
+  #endsWithSession = true;
 
   constructor(cluster: Cluster, source: ItemSource<Item>, handler: Handler<Item>, options: ConsumeOptions) {
     this.#cluster = cluster;
@@ -58,9 +73,15 @@ class QueueWorker<Item> {
   }
 
   async run(stopping: AbortSignal): Promise<void> {
+    // A caller that restarts its workers in a loop must not keep the other jobs of a shutdown from running.
+    if (stopping.aborted) return sleep(STOPPED_PAUSE_MS);
     const { concurrency = 1, signal } = this.#options;
     const end = (): void => this.#end.abort();
     const removeListeners = [onAbort(signal, end), onAbort(stopping, end)];
+    this.#source.getSettings().then(
+      ({ onSessionEnd }) => (this.#endsWithSession = onSessionEnd === 'redeliver'),
+      () => undefined,
+    );
     // A failing loop stops the others; they would otherwise run on unnoticed.
     const ends = await Promise.allSettled(
       Array.from({ length: concurrency }, () => this.#loop().finally(end)),
@@ -79,6 +100,8 @@ class QueueWorker<Item> {
       const deliveries = await this.#calls.limit(this.#calls.retry(receive)).catch((thrown: unknown) => {
         if (!signal.aborted) throw thrown;
       });
+      // The process may exit next. A request that outlived it would receive items until its session ends.
+      if (!deliveries) await this.#calls.limit(this.#source.whenWithdrawn());
       for (const delivery of deliveries ?? []) await this.#handle(delivery, visibilityMs);
     }
   }
@@ -92,7 +115,7 @@ class QueueWorker<Item> {
       void this.#reportFailure(error, delivery);
       const rejection = {
         delayMs: getRetryDelayMs(delivery, this.#options),
-        reason: describeError(error),
+        reason: describeFailure(error),
         isFinal: error instanceof UnrecoverableError,
       };
       await this.#confirm(() => delivery.reject(rejection)).catch(() => undefined);
@@ -101,6 +124,7 @@ class QueueWorker<Item> {
 
   async #runHandler(delivery: Delivery<Item>, visibilityMs: number): Promise<Completion | undefined> {
     const extender = new DeliveryExtender(this.#cluster, delivery, visibilityMs);
+    if (this.#endsWithSession) void extender.followSession(`queue ${this.#source.name}`);
     const forward: { queue: string; item: Data }[] = [];
     const handled: HandledDelivery<Item> = {
       ...delivery,
@@ -155,7 +179,8 @@ function isTemporary(thrown: unknown): boolean {
 
 /** The handler has succeeded. Running it again would repeat its effects, and return an equally invalid value. */
 function toCompletionError(thrown: unknown): never {
-  if (!hasCode(thrown, 'InvalidArgument')) throw thrown;
+  // Any other kind of error comes from reading the value, such as from a getter.
+  if (thrown instanceof DecoraftError && thrown.code !== 'InvalidArgument') throw thrown;
   const message = `the handler succeeded, but its result or a forwarded item cannot be stored: ${describeError(thrown)}`;
   throw new UnrecoverableError(message, { cause: thrown });
 }
@@ -197,6 +222,7 @@ class DeliveryExtender {
   #extension: ReturnType<typeof setTimeout> | undefined;
   /** Fires when the visibility timeout ends. Needs no response, so it works in an outage too. */
   #expiry: ReturnType<typeof setTimeout> | undefined;
+  #removeListener: (() => void) | undefined;
   #isEnded = false;
 
   constructor(cluster: Cluster, delivery: Delivery<unknown>, visibilityMs: number) {
@@ -207,8 +233,26 @@ class DeliveryExtender {
     this.#scheduleExtension(visibilityMs / 3);
   }
 
+  /** Also counts the item as lost when the session is in doubt or has ended. */
+  async followSession(what: string): Promise<void> {
+    const { id, receipt } = this.#delivery;
+    const session = await this.#cluster
+      .confirmSession({ timeoutMs: MAX_TIMER_MS })
+      .catch((thrown: unknown) => AbortSignal.abort(thrown));
+    if (this.#isEnded) return;
+    this.#removeListener = onAbort(session, () => {
+      if (hasCode(session.reason, 'Cancelled'))
+        warn(
+          this.#cluster,
+          `${what}: the connection has closed during item ${id}; that counts as a failed attempt`,
+        );
+      this.#lose(new StaleReceipt(receipt, session.reason));
+    });
+  }
+
   end(): void {
     this.#isEnded = true;
+    this.#removeListener?.();
     clearTimeout(this.#extension);
     clearTimeout(this.#expiry);
   }

@@ -4,6 +4,7 @@ import { type Data, StaleReceipt } from './data.js';
 import { QueuesClient } from './generated/queues.client.js';
 import {
   type Completion,
+  createQueueState,
   type Delivered,
   type Enqueued,
   type Failure,
@@ -158,6 +159,8 @@ export class Queue<Item = Data> {
   readonly name: string;
   readonly #queues: QueuesClient;
   readonly #sessions: WaiterSessions<QueueDeliveryNotice>;
+  /** The withdrawal of the latest cancelled `receive`. Commands run in order, so earlier ones end before it. */
+  #withdrawal: Promise<unknown> = Promise.resolve();
 
   /**
    * @param cluster From `connect`.
@@ -166,6 +169,12 @@ export class Queue<Item = Data> {
    * @param options Defaults for every call made through this object.
    */
   constructor(cluster: Cluster, machine: string, name: string, options?: CallOptions) {
+    if (typeof name !== 'string') {
+      throw new DecoraftError(
+        'InvalidArgument',
+        `a queue needs the name of its machine and its own: new Queue(cluster, 'queues', 'mail')`,
+      );
+    }
     this.name = name;
     this.#queues = new QueuesClient(cluster, machine, options);
     this.#sessions = getWaiterSessions(cluster, machine, QueuesClient, 'onDelivered');
@@ -313,7 +322,7 @@ export class Queue<Item = Data> {
           resource,
           send: ({ id: waiter }, requestId, call) =>
             queues.with(call).receive(this.name, { waiter, requestId, max, visibilityMs, shouldWait }),
-          withdraw: ({ id }, requestId) => queues.withdraw(this.name, id, requestId),
+          withdraw: ({ id }, requestId) => (this.#withdrawal = queues.withdraw(this.name, id, requestId)),
         },
         { waitMs, ...(signal && { signal }) },
       );
@@ -367,7 +376,13 @@ export class Queue<Item = Data> {
     handler: (delivery: HandledDelivery<Item>) => unknown,
     options: ConsumeOptions = {},
   ): Promise<void> {
-    return consume(this.#sessions.cluster, this, handler, options);
+    const source = {
+      name: this.name,
+      receive: (receiving: ReceiveOptions) => this.receive(receiving),
+      getSettings: () => this.#queues.getSettings(this.name),
+      whenWithdrawn: () => this.#withdrawal.catch(() => undefined),
+    };
+    return consume(this.#sessions.cluster, source, handler, options);
   }
 
   /** Yields the items that have used all their attempts, the earliest failure first. Reads them in pages. */
@@ -398,7 +413,8 @@ export class Queue<Item = Data> {
   }
 
   /** Changes settings of the queue for all clients. Omitted settings stay as they are. */
-  configure(settings: Partial<QueueSettings>): Promise<void> {
+  async configure(settings: Partial<QueueSettings>): Promise<void> {
+    checkOptionNames(`queue ${this.name}`, settings, Object.keys(createQueueState(this.name).settings));
     return this.#queues.configure(this.name, settings).catch(rethrow);
   }
 

@@ -76,12 +76,13 @@ export class Queues extends QueueTransitions {
   /**
    * Changes settings of a queue. Omitted settings stay as they are.
    *
-   * @throws DecoraftError `InvalidArgument` for numbers that are not integers of at least 0.
+   * @throws DecoraftError `InvalidArgument` for numbers that are not integers of at least 0, and for `deadLetters` if it names the queue itself, or changes while the queue has failed items.
    */
   @cmd configure(name: string, settings: Partial<QueueSettings>): void {
     const queue = this.findOrCreateQueue(name);
     const named = Object.entries(settings).filter(([, value]) => value !== undefined);
     for (const [key, value] of named) if (typeof value === 'number') checkInteger(key, value);
+    if (this.context.version >= 2) this.checkDeadLetters(name, settings.deadLetters);
     const { rateWindowMs } = queue.settings;
     queue.settings = { ...queue.settings, ...Object.fromEntries(named) };
     if (
@@ -464,6 +465,21 @@ export class Queues extends QueueTransitions {
         ...(error !== undefined && { error }),
       };
     }
+  }
+
+  private checkDeadLetters(name: string, deadLetters: string | undefined): void {
+    if (deadLetters === undefined || deadLetters === getDeadName(this.queues, name)) return;
+    if (deadLetters === name)
+      throw new DecoraftError(
+        'InvalidArgument',
+        `queue ${name} cannot be its own deadLetters; set maxAttempts to 0 instead`,
+      );
+    const { failed } = this.index.getFailedCounts(name);
+    if (failed === 0) return;
+    throw new DecoraftError(
+      'InvalidArgument',
+      `queue ${name} has ${failed} failed items; retry or remove them before you change deadLetters`,
+    );
   }
 
   /** Removes dead letters of a queue, and returns them in the order of their failure. */

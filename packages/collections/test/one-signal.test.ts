@@ -87,7 +87,17 @@ describe('one abort signal for many waits adds one listener', () => {
     const cluster = { workers: { run } } as Cluster;
     const options = { signal, concurrency: MANY };
     const loops = Array.from({ length: MANY }, () =>
-      consume(cluster, { name: 'mail', receive }, () => undefined, options),
+      consume(
+        cluster,
+        {
+          name: 'mail',
+          receive,
+          getSettings: () => new Promise(() => undefined),
+          whenWithdrawn: () => Promise.resolve(),
+        },
+        () => undefined,
+        options,
+      ),
     );
     await expect.poll(() => sent).toBe(MANY * MANY);
     expect([maxListeners, listenerCount(signal)]).toEqual([1, 1]);

@@ -45,7 +45,8 @@ const NEXT_STEPS: NextSteps = {
   Indeterminate: 'The command may have run. Check with `decoraft get` before you repeat it.',
   CommandRejected: 'The method threw this error. Check its arguments and the state.',
   Unimplemented: 'Check --group. `get`, `call` and `watch` also need nodes without `reflection: false`.',
-  Unauthenticated: "Set DECORAFT_SECRET to the cluster's secret, or DECORAFT_TOKEN to a token.",
+  Unauthenticated:
+    "Set DECORAFT_SECRET to the cluster's secret, or DECORAFT_TOKEN to a token. For a node without a secret, remove both, also from .env.",
   PermissionDenied: 'Set DECORAFT_SECRET, or DECORAFT_TOKEN to a token with the required role.',
   NotMember: 'Pass the address of a current member.',
   SessionExpired: 'The connection was lost for too long. Run the command again.',

@@ -47,7 +47,7 @@ export class QueuesClient extends MachineClient {
   /**
    * Changes settings of a queue. Omitted settings stay as they are.
    *
-   * @throws DecoraftError `InvalidArgument` for numbers that are not integers of at least 0.
+   * @throws DecoraftError `InvalidArgument` for numbers that are not integers of at least 0, and for `deadLetters` if it names the queue itself, or changes while the queue has failed items.
    * @see {@link Queues.configure}
    */
   configure(

@@ -1,4 +1,5 @@
-import { checkPositive } from '../calls.js';
+import { DecoraftError } from 'decoraft/client';
+import { checkOptionNames, checkPositive } from '../calls.js';
 import type { RateLimiter, RateLimitResult } from '../rate-limiter.js';
 import { isRetryableOrUnknown } from '../waiting.js';
 import { createProblem, type Exchange, type HttpRequest, type RawResponse, toHttpError } from './exchange.js';
@@ -28,6 +29,12 @@ export function createRateLimit<Request extends HttpRequest>(
   limiter: RateLimiter,
   options: RateLimitOptions<Request>,
 ): (exchange: Exchange<Request>) => Promise<void> {
+  if (typeof limiter?.consume !== 'function')
+    throw new DecoraftError(
+      'InvalidArgument',
+      'rateLimit takes a RateLimiter first; that has the limit and windowMs',
+    );
+  checkOptionNames('rateLimit', options, ['key', 'ipv6Subnet', 'failOpen']);
   const { failOpen = false, ipv6Subnet = 56, key: getKey = ({ ip }) => getNetwork(ip, ipv6Subnet) } = options;
   checkPositive({ ipv6Subnet }, 128);
   return async ({ next, raw, request, respond }) => {

@@ -15,7 +15,8 @@ interface Worker {
  */
 export class Workers {
   readonly #clock: Clock;
-  readonly #parent: Workers | undefined;
+  /** This registry, and those that contain it. */
+  readonly #owners: readonly Workers[];
   readonly #running = new Set<Worker>();
   /** One function for each call of {@link stop} that is waiting. */
   readonly #onIdle = new Set<() => void>();
@@ -23,7 +24,7 @@ export class Workers {
   /** @internal */
   constructor(clock: Clock, parent?: Workers) {
     this.#clock = clock;
-    this.#parent = parent;
+    this.#owners = [this, ...(parent ? parent.#owners : [])];
   }
 
   /** Whether no worker is running. */
@@ -40,12 +41,11 @@ export class Workers {
    */
   async run<Result>(what: string, work: (stopping: AbortSignal) => Promise<Result>): Promise<Result> {
     const worker = { what, stopping: new AbortController() };
-    const owners = this.#parent ? [this, this.#parent] : [this];
-    for (const owner of owners) owner.#add(worker);
+    for (const owner of this.#owners) owner.#add(worker);
     try {
       return await work(worker.stopping.signal);
     } finally {
-      for (const owner of owners) owner.#delete(worker);
+      for (const owner of this.#owners) owner.#delete(worker);
     }
   }
 
@@ -80,8 +80,8 @@ export class Workers {
 export const processWorkers = new Workers(systemClock);
 
 /** Returns the workers of a new connection. A simulated connection does not belong to this process. */
-export function createWorkers(clock: Clock): Workers {
-  return new Workers(clock, clock === systemClock ? processWorkers : undefined);
+export function createWorkers(clock: Clock, parent?: Workers): Workers {
+  return new Workers(clock, parent ?? (clock === systemClock ? processWorkers : undefined));
 }
 
 /** Returns the warning for the result of {@link Workers.stop}. @param option The option that sets the limit. */

@@ -134,6 +134,8 @@ export interface ClusterParts {
   readonly keepsStandbys: boolean;
   /** Replaces closing the pool: connections from {@link Cluster.group} share the pool of the first one. */
   readonly onClosed?: () => void;
+  /** Of the first connection, whose drain must wait for jobs of all groups before it refuses calls. */
+  readonly parentWorkers?: Workers;
 }
 
 /**
@@ -184,13 +186,15 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       readToken,
     } = parts;
     this.#closePool = parts.onClosed ?? (() => pool.close());
-    this.#groups = new GroupConnections((name) => openGroup(parts, name, () => this.#groups.remove(name)));
+    this.#groups = new GroupConnections((name) =>
+      openGroup({ ...parts, parentWorkers: this.workers }, name, () => this.#groups.remove(name)),
+    );
     const service = serviceId(groupServiceName(group));
     const ports = { clock, random, closed: this.#closing.signal };
     this.groupName = group;
     this.#keepsStandbys = parts.keepsStandbys;
     this.logger = logger === noopLogger ? undefined : logger;
-    this.workers = createWorkers(clock);
+    this.workers = createWorkers(clock, parts.parentWorkers);
     this.#interceptors = interceptors;
     this.#calls = new CallTracker(clock);
     this.#waits = new PendingWaits(clock, logger);
@@ -429,7 +433,6 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   async #drain(timeoutMs: number): Promise<void> {
-    // Jobs of this group may call other groups.
     if (!this.workers.isIdle && !this.#closed) {
       const unfinished = await this.workers.stop(timeoutMs);
       if (unfinished.length > 0)

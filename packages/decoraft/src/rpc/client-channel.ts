@@ -364,7 +364,7 @@ export class ClientChannel implements Channel, ChannelLoad {
         return this.#expect(frame.kind, this.#requests.get(frame.requestId)?.grant(frame.bytes));
       case 'fail':
       case 'refuse':
-        return this.#reject(frame.requestId, decodeError(frame));
+        return this.#reject(frame.requestId, this.#toCallError(frame.requestId, decodeError(frame)));
       case 'ping':
         return writeBare(this.#batcher, 'pong');
       case 'pong':
@@ -437,6 +437,13 @@ export class ClientChannel implements Channel, ChannelLoad {
       );
     }
     return nextDeadlineMs;
+  }
+
+  /** A handler whose deadline has passed takes the caller to have left. With an extension, it still waits. */
+  #toCallError(requestId: number, error: DecoraftError): DecoraftError {
+    if (error.code !== 'Cancelled' || !this.#requests.get(requestId)?.extension) return error;
+    const options = { cause: error, mayHaveHappened: true };
+    return new DecoraftError('DeadlineExceeded', 'no result before the deadline', options);
   }
 
   /** The ping ends the silence as soon as the connection works. */
