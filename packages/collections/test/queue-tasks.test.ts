@@ -94,10 +94,11 @@ describe('the listings of a queue', () => {
       { id: ready, state: 'ready' },
     ]);
     const total = { enqueued: 5, completed: 1, failed: 1 };
-    expect(log.query('listQueues', {})).toMatchObject([
-      { name: 'q', ready: 1, delayed: 1, delivered: 1, failed: 1, activity: { total, minutes: [total] } },
-      { name: 'q.dead', ready: 1, deadLetters: 1 },
-    ]);
+    const activity = { total, minutes: [total] };
+    expect(log.query('listQueues', {})).toMatchObject({
+      summaries: [{ name: 'q', ready: 1, delayed: 1, delivered: 1, failed: 1, activity }],
+    });
+    expect(summarize('q.dead')).toMatchObject({ ready: 1, deadLetters: 1 });
     expect(call('remove', 'q', failed)).toBe(false);
     expect(call('retryFailed', 'q', [failed, failed, ready])).toBe(1);
     expect(summarize('q').failed).toBe(0);
