@@ -10,7 +10,7 @@ const cli = fileURLToPath(new URL('packages/cli/dist/main.js', root));
 const sourcesByDirectory = {
   // Not the root: the generator would delete codegen's expected files, whose sources it cannot find.
   packages: ['*/src'],
-  test: ['.', '../bench/rpc', '../examples/*/src'],
+  test: ['.', '../bench/rpc', '../bench/state', '../examples/*/src'],
 };
 
 for (const [directory, sources] of Object.entries(sourcesByDirectory)) {

@@ -21,7 +21,6 @@ it.each(builds.flatMap(([name, later]) => seeds(1).map((seed) => [name, seed, la
       seed,
       machines: { accounts: () => entities(Account) },
       deployments: later.map((type) => ({
-        atMs: 3_000,
         machines: { accounts: () => entities<Account | CentAccount>(type) },
       })),
       workload: async ({ client, random, record }) => {

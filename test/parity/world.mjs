@@ -9,7 +9,7 @@ import * as collections from '@decoraft/collections';
 import { RedisStorageAdapter } from '@node-idempotency/storage-adapter-redis';
 import { connect } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
-import { startNode } from 'decoraft/server';
+import { entities, startNode } from 'decoraft/server';
 import { Redis } from 'ioredis';
 import { Link } from '../blackbox/network/link.js';
 import { Wire } from '../blackbox/network/wire.js';

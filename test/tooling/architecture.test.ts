@@ -54,6 +54,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
 /** The only layers that may import each library or each kind of I/O. */
 const DOORS: Readonly<Record<string, readonly string[]>> = {
   ws: ['rpc'],
+  lmdb: ['storage'],
   msgpackr: ['rpc'],
   // The certificate library needs it too.
   'reflect-metadata': ['state-machine', 'rpc'],

@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import { cmd, StateMachine } from 'decoraft';
 import { startNode } from 'decoraft/server';
 import { TallyClient } from '../generated/tally.client.js';
-import { createRecorder, outcome, sleep, until } from '../observe.mjs';
+import { createRecorder, sleep, until } from '../observe.mjs';
 
 export const pages = ['docs/coming-from/durable-objects.md'];
 
@@ -43,20 +43,18 @@ export const scenarios = [
   },
   {
     rows: [
-      'An object for each ID, created on demand. | Machines are registered by name. Keep entities in a Map, and shard if necessary.',
+      'An object for each ID, created on demand. | An entity for each key, created by its first command.',
     ],
     theirs: async ({ call }) => ({
       counts: [await call('a/add'), await call('a/add')],
       newName: await call('b/add'),
     }),
-    ours: async ({ cluster, tally }) => ({
-      counts: [await tally.add('a'), await tally.add('a')],
-      newName: await outcome(() => new TallyClient(cluster, 'b').add('a')),
-    }),
-    differ: [
-      { counts: [1, 2], newName: 1 },
-      { counts: [1, 2], newName: 'NotFound' },
-    ],
+    async ours({ cluster }) {
+      const tallies = TallyClient.entities(cluster, 'tallies');
+      const add = (key) => tallies.get(key).add('count');
+      return { counts: [await add('a'), await add('a')], newName: await add('b') };
+    },
+    both: { counts: [1, 2], newName: 1 },
   },
   {
     rows: [

@@ -140,7 +140,7 @@ const SETTINGS = is.options<HostSettings>({
   snapshotEntries: is.withDefault(is.integer(1), 100_000),
   snapshotBytes: is.withDefault(is.integer(1), 256 * MEBIBYTE),
   snapshotTailEntries: is.withDefault(is.integer(0), 10_000),
-  maxSnapshotBytes: is.withDefault(is.integer(1), 1024 * MEBIBYTE),
+  maxSnapshotBytes: is.withDefault(is.integer(1), 16_384 * MEBIBYTE),
   stateCheckEntries: is.withDefault(is.integer(0), 100_000),
   onDivergence: is.withDefault(is.oneOf('report', 'stop-minority'), 'report'),
   promotionLagEntries: is.withDefault(is.integer(0), 1_000),

@@ -1,0 +1,87 @@
+/**
+ * Fills three nodes with entities of 1 kB under a heap of 256 MB, and measures commands, a snapshot, a restart,
+ * a new node and a new version: `npx tsx bench/state/entities.ts [ENTITIES]`. A million need 20 GB of disk.
+ */
+import { writeFile } from 'node:fs/promises';
+import { freePeers, type NodeProcess } from '../../test/support/node-process.js';
+import { rounded } from '../support/rounded.js';
+import { CustomersClient } from './generated/customers.client.js';
+import { NoteClient } from './generated/note.client.js';
+import { callEach, createCustomer, probeDuring, Rig, waitFor } from './rig.js';
+import type { NodeStatus } from './node.js';
+
+const IN_FLIGHT = 512;
+const COMMANDS = 40_000;
+/** Fits in the default cache. */
+const FIRST_SIZE = 10_000;
+const TEXT = 'A line of a note, 32 characters\n'.repeat(31);
+
+const total = Number(process.argv[2] ?? 1_000_000);
+await using rig = await Rig.start(['--max-old-space-size=256']);
+await using other = await rig.connect();
+const notes = NoteClient.entities(rig.cluster, 'notes', { timeoutMs: 120_000 });
+const probed = NoteClient.entities(other, 'notes');
+const probe = (): Promise<void> => probed.get(`note-${Math.floor(Math.random() * total)}`).view();
+const show = (step: string, figures: object): void => console.log(step, JSON.stringify(rounded(figures)));
+
+/** Commands on random keys. The processor time of all nodes depends less on a shared computer than the rate. */
+async function measureCommands(size: number, call: (at: number) => Promise<unknown>) {
+  const run = () => callEach(0, COMMANDS, IN_FLIGHT, () => call(Math.floor(Math.random() * size)));
+  const getCpuMs = async () => (await rig.getStatuses()).reduce((sum, { cpuMs }) => sum + cpuMs, 0);
+  await run();
+  // An automatic snapshot would count as the cost of commands.
+  for (let round = 0; round < 2; round++)
+    await Promise.all(rig.nodes.map((node) => rig.call(node, 'takeSnapshot')));
+  const [cpuMs, startMs] = [await getCpuMs(), performance.now()];
+  await run();
+  const perSecond = (1_000 * COMMANDS) / (performance.now() - startMs);
+  return { size, perSecond, cpuMicroseconds: (1_000 * ((await getCpuMs()) - cpuMs)) / COMMANDS / 3 };
+}
+
+async function catchUp(node: NodeProcess): Promise<void> {
+  const { commitIndex } = await rig.cluster.info();
+  await waitFor(async () => ((await rig.call(node, 'status')) as NodeStatus).appliedIndex >= commitIndex);
+}
+
+async function isMigrated({ address }: NodeProcess): Promise<boolean> {
+  const metrics = await (await fetch(`http://${address}/metrics`)).text();
+  return /machine_version\{.*"notes"\} 2/.test(metrics) && /entities_migrating\{.*\} 0/.test(metrics);
+}
+
+const customers = new CustomersClient(rig.cluster, 'customers');
+await customers.put(Array.from({ length: FIRST_SIZE }, (_, at) => createCustomer(at)));
+show('one machine', await measureCommands(FIRST_SIZE, (at) => customers.credit(`customer-${at}`)));
+
+for (
+  let [filled, size] = [0, FIRST_SIZE];
+  filled < total;
+  [filled, size] = [size, Math.min(total, 10 * size)]
+) {
+  const startMs = performance.now();
+  await callEach(filled, size, IN_FLIGHT, (at) => notes.get(`note-${at}`).write(TEXT));
+  const fillSeconds = (performance.now() - startMs) / 1_000;
+  show('entities', { ...(await measureCommands(size, (at) => notes.get(`note-${at}`).view())), fillSeconds });
+}
+
+const follower = rig.nodes[(await rig.getStatuses()).findIndex(({ isLeader }) => !isLeader)]!;
+show('snapshot', await probeDuring(probe, () => probe().then(() => rig.call(follower, 'takeSnapshot'))));
+
+await follower.kill();
+follower.start();
+show('restart', await probeDuring(probe, () => catchUp(follower)));
+
+const upgrade = async (): Promise<void> => {
+  for (const node of rig.nodes) {
+    await writeFile(`${node.dataDir}.upgraded`, '');
+    await node.kill('SIGTERM');
+    node.start();
+    await catchUp(node);
+  }
+  await waitFor(() => isMigrated(follower));
+};
+show('new version', await probeDuring(probe, upgrade));
+
+await writeFile(`${follower.dataDir.slice(0, -1)}d.upgraded`, '');
+const joined = rig.add('d', await freePeers(['d']), { join: [follower.address] });
+show('empty node', await probeDuring(probe, () => catchUp(joined)));
+show('heaps', Object.fromEntries((await rig.getStatuses()).map(({ heapMB }, at) => [`heapMB${at}`, heapMB])));

@@ -1,0 +1,48 @@
+/** Node process of the benchmarks in this folder. The file `DIRECTORY.upgraded` selects the second version. */
+import { Queues, RateLimits, ReplicatedMap, ReplicatedSet, ResultStore } from '@decoraft/collections';
+import { createFunctionService, entities, startNode } from 'decoraft/server';
+import { existsSync } from 'node:fs';
+import { getHeapStatistics } from 'node:v8';
+import { Customers, LinedNote, Note } from './generated/operations.js';
+
+process.env['NODE_ENV'] ??= 'production';
+process.env['DECORAFT_INSECURE'] ??= 'true';
+const [id = '', dataDir = '', peers = '', more = '{}'] = process.argv.slice(2);
+
+export interface NodeStatus {
+  readonly term: number;
+  readonly isLeader: boolean;
+  readonly appliedIndex: number;
+  readonly snapshotIndex: number;
+  readonly heapMB: number;
+  readonly cpuMs: number;
+}
+
+const node = await startNode({
+  id,
+  dataDir,
+  peers: JSON.parse(peers) as Record<string, string>,
+  machines: {
+    customers: new Customers(),
+    map: new ReplicatedMap(),
+    set: new ReplicatedSet(),
+    queues: new Queues(),
+    store: new ResultStore(),
+    limits: new RateLimits(),
+    notes: existsSync(`${dataDir}.upgraded`) ? entities(LinedNote) : entities(Note),
+  },
+  services: {
+    bench: createFunctionService({
+      takeSnapshot: (): Promise<number> => node.raft.takeSnapshot(),
+      status: (): NodeStatus => ({
+        term: node.raft.status?.term ?? 0,
+        isLeader: node.raft.isLeader,
+        appliedIndex: node.raft.appliedIndex,
+        snapshotIndex: node.raft.log?.snapshot()?.index ?? 0,
+        heapMB: getHeapStatistics().used_heap_size / 1e6,
+        cpuMs: (process.cpuUsage().user + process.cpuUsage().system) / 1_000,
+      }),
+    }),
+  },
+  ...(JSON.parse(more) as object),
+});

@@ -1,0 +1,67 @@
+import { cmd, qry, StateMachine } from 'decoraft';
+
+export interface Customer {
+  id: string;
+  email: string;
+  balance: number;
+  address: { street: string; city: string; zip: string };
+}
+
+/** All records in one machine. */
+export class Customers extends StateMachine {
+  private byId = new Map<string, Customer>();
+
+  @cmd put(customers: Customer[]): void {
+    for (const customer of customers) this.byId.set(customer.id, customer);
+  }
+
+  @cmd credit(id: string): void {
+    const customer = this.byId.get(id);
+    if (customer) customer.balance += 1;
+  }
+}
+
+/** One record per entity. */
+export class Note extends StateMachine {
+  private text = '';
+  private views = 0;
+
+  @cmd write(text: string): void {
+    this.text = text;
+  }
+
+  @cmd view(): void {
+    this.views += 1;
+  }
+
+  @qry getLength(): number {
+    return this.text.length;
+  }
+}
+
+export class LinedNote extends StateMachine {
+  static override readonly version = 2;
+
+  private lines: string[] = [];
+  private views = 0;
+
+  override previous(): StateMachine {
+    return new Note();
+  }
+
+  override migrate(_from: number, { text, views }: { text: string; views: number }): object {
+    return { lines: text.split('\n'), views };
+  }
+
+  @cmd write(text: string): void {
+    this.lines = text.split('\n');
+  }
+
+  @cmd view(): void {
+    this.views += 1;
+  }
+
+  @qry getLength(): number {
+    return this.lines.join('\n').length;
+  }
+}
