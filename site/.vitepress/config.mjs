@@ -22,6 +22,7 @@ const FIRST_PAGES = [
   'install',
   'nightly-job',
   'three-nodes',
+  'model-your-data',
   'collections',
   'clients',
 ];

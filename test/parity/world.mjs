@@ -76,7 +76,10 @@ export class World {
       id: 'a',
       peers: { a: await this.getAddress('node') },
       dataDir: join(this.directory, 'node'),
-      machines: Object.fromEntries(Object.entries(classes).map(([name, Machine]) => [name, new Machine()])),
+      machines: {
+        ...Object.fromEntries(Object.entries(classes).map(([name, Machine]) => [name, new Machine()])),
+        tallies: entities(Tally),
+      },
       segmentBytes: 262_144,
       handleSignals: false,
       logger: noopLogger,
