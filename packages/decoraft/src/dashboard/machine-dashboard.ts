@@ -38,7 +38,8 @@ const instances = new WeakMap<RegisteredMachine, MachineDashboard>();
 export function listDashboards(group: DashboardGroup): readonly MachineDashboard[] {
   return [...group.replica.machines.registered()].flatMap((machine) => {
     const definition = findDashboard(machine.instance);
-    if (!definition?.page && !definition?.survey) return [];
+    // The queries of a dashboard have no key.
+    if (machine.entityOptions || (!definition?.page && !definition?.survey)) return [];
     const dashboard = instances.get(machine) ?? new MachineDashboard(group, machine, definition);
     instances.set(machine, dashboard);
     return dashboard;

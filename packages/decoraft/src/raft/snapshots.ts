@@ -14,7 +14,7 @@ export function sendSnapshot(state: RaftState, to: NodeId, progress: Progress): 
   if (!snapshot || obstacle !== undefined) {
     // Retried after the next heartbeat response.
     progress.pause();
-    if (obstacle !== undefined) state.logger.log('warn', `cannot send a snapshot: ${obstacle}`, { to });
+    if (obstacle !== undefined) state.logger.log('debug', `cannot send a snapshot: ${obstacle}`, { to });
     return;
   }
   const { index, term } = snapshot;
