@@ -3,7 +3,7 @@
  * it.
  */
 import { type Cluster, connect } from 'decoraft/client';
-import { type DecoraftNode, startNode } from 'decoraft/server';
+import { type DecoraftNode, entities, startNode } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ChatRoom } from '../../examples/chat/src/chat-room.machine.js';
 import { ChatRoomClient } from '../../examples/chat/src/generated/chat-room.client.js';
@@ -19,7 +19,7 @@ beforeEach(async () => {
     id: 'a',
     dataDir: ':memory:',
     peers: await freePeers(['a']),
-    machines: { chat: new ChatRoom() },
+    machines: { rooms: entities(ChatRoom) },
     logger: { log: () => undefined },
   });
 });
@@ -29,54 +29,74 @@ afterEach(async () => {
   await node.close();
 });
 
-/** A client that has not joined a room. */
-async function person(): Promise<{ readonly chat: ChatRoomClient; readonly cluster: Cluster }> {
+/** A client that has not joined a room. `chat` is the lobby. */
+async function person() {
   const cluster = await connect([node.address]);
   clusters.push(cluster);
-  return { cluster, chat: new ChatRoomClient(cluster, 'chat').with({ timeoutMs: 60_000 }) };
+  const rooms = ChatRoomClient.entities(cluster, 'rooms', { timeoutMs: 60_000 });
+  const listRooms = async (): Promise<readonly string[]> => {
+    const keys: string[] = [];
+    for await (const key of rooms.keys()) keys.push(key);
+    return keys;
+  };
+  return { cluster, rooms, listRooms, chat: rooms.get('lobby') };
 }
 
 describe('a chat room', () => {
   it('returns its history in pages, each from oldest to newest', async () => {
-    const { chat } = await person();
-    await chat.join('lobby', 'Ada');
-    for (let number = 1; number <= 7; number++) expect(await chat.say('lobby', `${number}`)).toBe(number);
+    const { chat, listRooms, rooms } = await person();
+    await chat.join('Ada');
+    for (let number = 1; number <= 7; number++) expect(await chat.say(`${number}`)).toBe(number);
     const ids = async (count: number, before?: number): Promise<readonly number[]> =>
-      (await chat.history('lobby', count, before)).map(({ id }) => id);
+      (await chat.history(count, before)).map(({ id }) => id);
     expect(await ids(3)).toEqual([5, 6, 7]);
     expect(await ids(3, 5)).toEqual([2, 3, 4]);
     expect(await ids(3, 2)).toEqual([1]);
     expect(await ids(3, 1)).toEqual([]);
-    expect(await chat.history('elsewhere', 3)).toEqual([]);
-    expect(await chat.history('lobby', 1)).toMatchObject([{ id: 7, author: 'Ada', text: '7' }]);
-    expect(await chat.rooms()).toEqual(['lobby']);
+    expect(await rooms.get('elsewhere').history(3)).toEqual([]);
+    expect(await chat.history(1)).toMatchObject([{ id: 7, author: 'Ada', text: '7' }]);
+    expect(await listRooms()).toEqual(['lobby']);
   });
 
   it('lists present members, without those that left or whose session ended', async () => {
     const [ada, bob, eve] = [await person(), await person(), await person()];
     const notifications: (readonly string[])[] = [];
-    await ada.chat.onPresence('lobby', (names) => notifications.push(names));
-    await ada.chat.join('lobby', 'Ada');
-    await bob.chat.join('lobby', 'Bob');
-    expect(await eve.chat.join('lobby', 'Eve')).toEqual(['Ada', 'Bob', 'Eve']);
-    expect(await bob.chat.leave('lobby')).toBe(true);
-    expect(await bob.chat.leave('lobby')).toBe(false);
+    await ada.chat.onPresence((names) => notifications.push(names));
+    await ada.chat.join('Ada');
+    await bob.chat.join('Bob');
+    expect(await eve.chat.join('Eve')).toEqual(['Ada', 'Bob', 'Eve']);
+    expect(await bob.chat.leave()).toBe(true);
+    expect(await bob.chat.leave()).toBe(false);
     await eve.cluster.close();
     await until('the events arrive', () => notifications.length === 5);
     expect(notifications).toEqual([['Ada'], ['Ada', 'Bob'], ['Ada', 'Bob', 'Eve'], ['Ada', 'Eve'], ['Ada']]);
-    expect(await ada.chat.present('lobby')).toEqual(['Ada']);
+    expect(await ada.chat.present()).toEqual(['Ada']);
+  });
+
+  it('is removed when the last member leaves, unless it has messages', async () => {
+    const [ada, bob] = [await person(), await person()];
+    const notifications: (readonly string[])[] = [];
+    await ada.chat.onPresence((names) => notifications.push(names));
+    await bob.chat.join('Bob');
+    await bob.rooms.get('kitchen').join('Bob');
+    await bob.rooms.get('kitchen').say('hello');
+    expect(await bob.rooms.get('elsewhere').leave()).toBe(false);
+    expect(await ada.listRooms()).toEqual(['kitchen', 'lobby']);
+    await bob.cluster.close();
+    await expect.poll(ada.listRooms).toEqual(['kitchen']);
+    await ada.chat.join('Ada');
+    await expect.poll(() => notifications).toEqual([['Bob'], [], ['Ada']]);
   });
 
   it('accepts messages only from members, and rejects empty and too long ones', async () => {
-    const { chat } = await person();
-    await expect(chat.say('lobby', 'hello')).rejects.toThrow('CommandRejected: join lobby');
-    await chat.join('lobby', 'Ada');
+    const { chat, rooms } = await person();
+    await expect(chat.say('hello')).rejects.toThrow('CommandRejected: join lobby');
+    await chat.join('Ada');
     for (const text of ['', '  ', 'x'.repeat(2_001)]) {
-      await expect(chat.say('lobby', text)).rejects.toThrow(
-        `text must have 1 to 2000 characters, got ${text.length}`,
-      );
+      await expect(chat.say(text)).rejects.toThrow(`text must have 1 to 2000 characters, got ${text.length}`);
     }
-    await expect(chat.join('lobby', '')).rejects.toThrow('name must have 1 to 40 characters, got 0');
-    expect(await chat.history('lobby', 10)).toEqual([]);
+    await expect(chat.join('')).rejects.toThrow('name must have 1 to 40 characters, got 0');
+    await expect(rooms.get('x'.repeat(41)).join('Ada')).rejects.toThrow('room must have 1 to 40 characters');
+    expect(await chat.history(10)).toEqual([]);
   });
 });

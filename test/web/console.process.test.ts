@@ -2,12 +2,12 @@ import { CronJobs, Locks, Queues } from '@decoraft/collections';
 import { Cron, Lock, Queue } from '@decoraft/collections/client';
 import { noopLogger } from 'decoraft/internal/base';
 import { connect } from 'decoraft/client';
-import { createSecret, createToken, type NodeOptions, startNode } from 'decoraft/server';
+import { createSecret, createToken, entities, type NodeOptions, startNode } from 'decoraft/server';
 import { get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { afterEach, describe, expect, it } from 'vitest';
-import { BoardsClient } from '../../examples/board/src/generated/boards.client.js';
-import { Boards } from '../../examples/board/src/generated/operations.js';
+import { BoardClient } from '../../examples/board/src/generated/board.client.js';
+import { Board } from '../../examples/board/src/generated/operations.js';
 import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
 import { KeyValue } from '../../examples/key-value/src/generated/operations.js';
 import { freePeers } from '../support/node-process.js';
@@ -33,7 +33,7 @@ const WEBSOCKET = {
 afterEach(closeAll);
 
 async function start(options: Partial<NodeOptions> = {}) {
-  const machines = { users: new KeyValue(), leases: new Leases(), boards: new Boards() };
+  const machines = { users: new KeyValue(), leases: new Leases(), boards: entities(Board) };
   const peers = await freePeers(['a']);
   return later(
     await startNode({ id: 'a', dataDir: ':memory:', peers, machines, logger: noopLogger, ...options }),
@@ -229,7 +229,7 @@ describe('the console in Chromium', () => {
     await fill('[name=field-1-2]', '"Done"');
     await click('form button');
     await expect
-      .poll(() => new BoardsClient(cluster, 'boards').get('sprint'))
+      .poll(() => BoardClient.entities(cluster, 'boards').get('sprint').list())
       .toEqual([{ id: '7', title: 'Ship it', column: 'Done' }]);
     await fill('main select', 'users.get');
     await see('Follow query');

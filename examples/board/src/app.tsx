@@ -1,28 +1,27 @@
 import { useCommand, useConnection, useLive } from '@decoraft/react';
 import type { Cluster } from 'decoraft/client';
 import { type DragEvent, type KeyboardEvent, type ReactNode, useEffect, useRef } from 'react';
-import type { Visitor } from './boards.machine.js';
+import type { Visitor } from './board.machine.js';
 import { type Card, type Column, COLUMNS, moveCard } from './cards.js';
-import type { BoardsClient } from './generated/boards.client.js';
+import type { BoardClient } from './generated/board.client.js';
 
 interface Props {
   readonly cluster: Cluster;
-  readonly boards: BoardsClient;
-  readonly board: string;
+  readonly board: BoardClient;
+  readonly title: string;
   readonly visitor: Visitor;
 }
 
-export function App({ board, boards, cluster, visitor }: Props): ReactNode {
-  const cards = useLive(boards.get, board);
-  const add = useCommand(boards.add, {
-    optimistic: (update, name, card) => update(boards.live.get(name), (all) => [...all, card]),
+export function App({ board, cluster, title, visitor }: Props): ReactNode {
+  const cards = useLive(board.list);
+  const add = useCommand(board.add, {
+    optimistic: (update, card) => update(board.live.list(), (all) => [...all, card]),
   });
-  const move = useCommand(boards.move, {
-    optimistic: (update, name, ...target) => update(boards.live.get(name), (all) => moveCard(all, ...target)),
+  const move = useCommand(board.move, {
+    optimistic: (update, ...target) => update(board.live.list(), (all) => moveCard(all, ...target)),
   });
-  const remove = useCommand(boards.remove, {
-    optimistic: (update, name, id) =>
-      update(boards.live.get(name), (all) => all.filter((card) => card.id !== id)),
+  const remove = useCommand(board.remove, {
+    optimistic: (update, id) => update(board.live.list(), (all) => all.filter((card) => card.id !== id)),
   });
   const isOffline = useConnection(cluster) !== 'connected' || cards.status === 'stale';
   const isSaving = add.isPending || move.isPending || remove.isPending;
@@ -33,7 +32,7 @@ export function App({ board, boards, cluster, visitor }: Props): ReactNode {
   function handleDrop(event: DragEvent, column: Column, before?: string): void {
     event.preventDefault();
     event.stopPropagation();
-    void move.run(board, event.dataTransfer.getData('text/plain'), column, before);
+    void move.run(event.dataTransfer.getData('text/plain'), column, before);
   }
 
   function handleKey({ key }: KeyboardEvent, card: Card): void {
@@ -41,7 +40,7 @@ export function App({ board, boards, cluster, visitor }: Props): ReactNode {
     const column = step && COLUMNS[COLUMNS.indexOf(card.column) + step];
     if (!column) return;
     movedByKey.current = card.id;
-    void move.run(board, card.id, column);
+    void move.run(card.id, column);
   }
 
   function restoreFocus(element: HTMLElement | null, card: Card): void {
@@ -51,14 +50,14 @@ export function App({ board, boards, cluster, visitor }: Props): ReactNode {
   }
 
   function handleAdd(form: FormData, column: Column): void {
-    void add.run(board, { id: crypto.randomUUID(), title: form.get('title') as string, column });
+    void add.run({ id: crypto.randomUUID(), title: form.get('title') as string, column });
   }
 
   return (
     <>
       <header>
-        <h1>{board}</h1>
-        <Presence board={board} boards={boards} visitor={visitor} />
+        <h1>{title}</h1>
+        <Presence board={board} visitor={visitor} />
         <p role="status" data-offline={isOffline}>
           {isOffline ? 'Offline' : isSaving ? 'Saving…' : 'Live'}
         </p>
@@ -85,10 +84,7 @@ export function App({ board, boards, cluster, visitor }: Props): ReactNode {
                     onKeyDown={(event) => handleKey(event, card)}
                   >
                     <span>{card.title}</span>
-                    <button
-                      aria-label={`Remove ${card.title}`}
-                      onClick={() => void remove.run(board, card.id)}
-                    >
+                    <button aria-label={`Remove ${card.title}`} onClick={() => void remove.run(card.id)}>
                       ×
                     </button>
                   </li>
@@ -111,15 +107,15 @@ export function App({ board, boards, cluster, visitor }: Props): ReactNode {
   );
 }
 
-function Presence({ board, boards, visitor }: Omit<Props, 'cluster'>): ReactNode {
-  const { status, value: visitors = [] } = useLive(boards.present, board);
-  const { error, run: join } = useCommand(boards.join);
+function Presence({ board, visitor }: Pick<Props, 'board' | 'visitor'>): ReactNode {
+  const { status, value: visitors = [] } = useLive(board.present);
+  const { error, run: join } = useCommand(board.join);
   // Also true after the session has expired, for example while a laptop slept. The first join then fails.
   const isMissing = status === 'live' && !visitors.some(({ id }) => id === visitor.id);
   const hasExpired = error?.code === 'SessionExpired';
   useEffect(() => {
-    if (isMissing) void join(board, visitor);
-  }, [board, hasExpired, isMissing, join, visitor]);
+    if (isMissing) void join(visitor);
+  }, [hasExpired, isMissing, join, visitor]);
   return (
     <ul aria-label="Present">
       {visitors.map(({ id, name }) => (

@@ -1,10 +1,10 @@
-import type { NodeOptions } from 'decoraft/server';
-import { Boards } from './generated/operations.js';
+import { entities, type NodeOptions } from 'decoraft/server';
+import { Board } from './generated/operations.js';
 import { peers } from './peers.js';
 
 /** The nodes that Vite runs in development. They keep their state in `data/`. */
 export default Object.keys(peers).map((id): NodeOptions => ({
   id,
   peers,
-  machines: { boards: new Boards() },
+  machines: { boards: entities(Board) },
 }));

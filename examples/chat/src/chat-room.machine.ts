@@ -13,86 +13,72 @@ const MAX_NAME_LENGTH = 40;
 const MAX_TEXT_LENGTH = 2_000;
 /** Maximum number of messages in one page of the history. */
 const MAX_PAGE = 100;
-/** Maximum number of messages per room. Older ones are deleted. */
-const MAX_MESSAGES = 10_000;
+/** Maximum number of messages per room. Older ones are deleted, because an entity should stay below 1 MB. */
+const MAX_MESSAGES = 400;
 
-/** Chat rooms with their messages and the people who are present. */
+/** One chat room with its messages and the people who are present. Its key is the name of the room. */
 export class ChatRoom extends StateMachine {
   /** With authentication, every user may call it. */
   static override readonly roles = ['*'];
 
-  private readonly messages = new Map<string, Message[]>();
-  /** Names in each room by client session. People leave when their session ends. */
-  private readonly people = new Map<string, Map<SessionId, string>>();
+  private readonly messages: Message[] = [];
+  /** Names by client session. People leave when their session ends. */
+  private readonly people = new Map<SessionId, string>();
 
-  @sub onMessage = event<(room: string) => Message>();
+  @sub onMessage = event<() => Message>();
 
   /** Notifies of the names of everyone in the room, whenever they change. */
-  @sub onPresence = event<(room: string) => readonly string[]>();
+  @sub onPresence = event<() => readonly string[]>();
 
-  /** Joins a room, or changes the name there. Returns the names of everyone present. */
-  @cmd join(room: string, name: string): readonly string[] {
-    checkText('room', room, MAX_NAME_LENGTH);
+  /** Joins the room, or changes the name there. Returns the names of everyone present. */
+  @cmd join(name: string): readonly string[] {
+    checkText('room', this.key, MAX_NAME_LENGTH);
     checkText('name', name, MAX_NAME_LENGTH);
-    const inRoom = this.people.get(room) ?? new Map<SessionId, string>();
-    this.people.set(room, inRoom.set(this.client(), name));
-    return this.notifyPresence(room);
+    this.people.set(this.client(), name);
+    this.onPresence().notify(this.present());
+    return this.present();
   }
 
   /** Returns whether the client was in the room. */
-  @cmd leave(room: string): boolean {
-    return this.remove(room, this.client());
+  @cmd leave(): boolean {
+    return this.remove(this.client());
   }
 
-  /** Sends a message to a room that the client has joined. Returns the message's ID. */
-  @cmd say(room: string, text: string): number {
+  /** Sends a message. The client must have joined the room. Returns the message's ID. */
+  @cmd say(text: string): number {
     checkText('text', text, MAX_TEXT_LENGTH);
-    const author = this.people.get(room)?.get(this.client());
+    const author = this.people.get(this.client());
     if (author === undefined)
-      throw new DecoraftError('CommandRejected', `join ${room} before you send messages`);
-    const messages = this.messages.get(room) ?? [];
-    const message = { id: (messages.at(-1)?.id ?? 0) + 1, author, text, time: this.context.time };
-    messages.push(message);
-    if (messages.length > MAX_MESSAGES) messages.shift();
-    this.messages.set(room, messages);
-    this.onMessage(room).notify(message);
+      throw new DecoraftError('CommandRejected', `join ${this.key} before you send messages`);
+    const message = { id: (this.messages.at(-1)?.id ?? 0) + 1, author, text, time: this.context.time };
+    this.messages.push(message);
+    if (this.messages.length > MAX_MESSAGES) this.messages.shift();
+    this.onMessage().notify(message);
     return message.id;
   }
 
   /** Returns the latest messages, or the latest ones before `before`, in ascending order. */
-  @qry history(room: string, count: number, before?: number): readonly Message[] {
-    const messages = this.messages.get(room) ?? [];
+  @qry history(count: number, before?: number): readonly Message[] {
     // IDs are consecutive.
-    const end = before === undefined ? messages.length : before - (messages[0]?.id ?? 1);
+    const end = before === undefined ? this.messages.length : before - (this.messages[0]?.id ?? 1);
     const first = end - Math.min(count, MAX_PAGE);
-    return messages.slice(Math.max(0, first), Math.max(0, end));
+    return this.messages.slice(Math.max(0, first), Math.max(0, end));
   }
 
-  @qry present(room: string): readonly string[] {
-    return [...(this.people.get(room)?.values() ?? [])].toSorted();
-  }
-
-  @qry rooms(): readonly string[] {
-    return [...this.messages.keys()].toSorted();
+  @qry present(): readonly string[] {
+    return [...this.people.values()].toSorted();
   }
 
   /** Called when a page was closed, or was disconnected for too long. */
   override sessionEnded(session: SessionId): void {
-    for (const room of this.people.keys()) this.remove(room, session);
+    this.remove(session);
   }
 
-  private remove(room: string, session: SessionId): boolean {
-    const inRoom = this.people.get(room);
-    if (!inRoom?.delete(session)) return false;
-    if (inRoom.size === 0) this.people.delete(room);
-    this.notifyPresence(room);
-    return true;
-  }
-
-  private notifyPresence(room: string): readonly string[] {
-    const names = this.present(room);
-    this.onPresence(room).notify(names);
-    return names;
+  private remove(session: SessionId): boolean {
+    const wasPresent = this.people.delete(session);
+    if (wasPresent) this.onPresence().notify(this.present());
+    if (this.people.size === 0 && this.messages.length === 0) this.destroy();
+    return wasPresent;
   }
 
   /** Returns the session of the calling client. Every command of a client has one. */

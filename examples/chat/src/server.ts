@@ -3,7 +3,7 @@
  * `node dist/server.js ID DATA_DIR PEERS_AS_JSON {"pagePorts":{"a":8080,…},"directory":…}`
  */
 import { fileURLToPath } from 'node:url';
-import { startNode } from 'decoraft/server';
+import { entities, startNode } from 'decoraft/server';
 import { ChatRoom } from './generated/operations.js';
 import { startPageServer } from './page-server.js';
 
@@ -24,7 +24,7 @@ const node = await startNode({
   id,
   dataDir,
   peers,
-  machines: { chat: new ChatRoom() },
+  machines: { rooms: entities(ChatRoom) },
   // The page of any server may connect to all of them.
   origins: Object.values(pagePorts).flatMap((port) => [
     `http://127.0.0.1:${port}`,

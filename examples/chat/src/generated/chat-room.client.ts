@@ -5,85 +5,78 @@ import type { ChatRoom, Message } from '../chat-room.machine.js';
 import { TABLE } from './chat-room.table.js';
 
 /**
- * Chat rooms with their messages and the people who are present.
+ * One chat room with its messages and the people who are present. Its key is the name of the room.
  * @see {@link ChatRoom}
  */
 export class ChatRoomClient extends MachineClient {
   protected static override readonly table: string = TABLE;
 
   /** @see {@link ChatRoom.onMessage} */
-  onMessage(room: string): Subscription<Message>;
+  onMessage(): Subscription<Message>;
   /** @see {@link ChatRoom.onMessage} */
-  onMessage(room: string, listener: (value: Message) => void): Promise<Unsubscribe>;
-  onMessage(room: string, listener?: (value: Message) => void): Subscription<Message> | Promise<Unsubscribe> {
-    return this.subscribe('onMessage', [room], listener);
+  onMessage(listener: (value: Message) => void): Promise<Unsubscribe>;
+  onMessage(listener?: (value: Message) => void): Subscription<Message> | Promise<Unsubscribe> {
+    return this.subscribe('onMessage', [], listener);
   }
 
   /**
    * Notifies of the names of everyone in the room, whenever they change.
    * @see {@link ChatRoom.onPresence}
    */
-  onPresence(room: string): Subscription<readonly string[]>;
+  onPresence(): Subscription<readonly string[]>;
   /**
    * Notifies of the names of everyone in the room, whenever they change.
    * @see {@link ChatRoom.onPresence}
    */
-  onPresence(room: string, listener: (value: readonly string[]) => void): Promise<Unsubscribe>;
-  onPresence(
-    room: string,
-    listener?: (value: readonly string[]) => void,
-  ): Subscription<readonly string[]> | Promise<Unsubscribe> {
-    return this.subscribe('onPresence', [room], listener);
+  onPresence(listener: (value: readonly string[]) => void): Promise<Unsubscribe>;
+  onPresence(listener?: (value: readonly string[]) => void):
+    | Subscription<readonly string[]>
+    | Promise<Unsubscribe> {
+    return this.subscribe('onPresence', [], listener);
   }
 
   /**
-   * Joins a room, or changes the name there. Returns the names of everyone present.
+   * Joins the room, or changes the name there. Returns the names of everyone present.
    * @see {@link ChatRoom.join}
    */
-  join(room: string, name: string): Promise<readonly string[]> {
-    return this.command('join', [room, name]);
+  join(name: string): Promise<readonly string[]> {
+    return this.command('join', [name]);
   }
 
   /**
    * Returns whether the client was in the room.
    * @see {@link ChatRoom.leave}
    */
-  leave(room: string): Promise<boolean> {
-    return this.command('leave', [room]);
+  leave(): Promise<boolean> {
+    return this.command('leave', []);
   }
 
   /**
-   * Sends a message to a room that the client has joined. Returns the message's ID.
+   * Sends a message. The client must have joined the room. Returns the message's ID.
    * @see {@link ChatRoom.say}
    */
-  say(room: string, text: string): Promise<number> {
-    return this.command('say', [room, text]);
+  say(text: string): Promise<number> {
+    return this.command('say', [text]);
   }
 
   /**
    * Returns the latest messages, or the latest ones before `before`, in ascending order.
    * @see {@link ChatRoom.history}
    */
-  history(room: string, count: number, before?: number): Promise<readonly Message[]> {
-    return this.query('history', [room, count, before]);
+  history(count: number, before?: number): Promise<readonly Message[]> {
+    return this.query('history', [count, before]);
   }
 
   /** @see {@link ChatRoom.present} */
-  present(room: string): Promise<readonly string[]> {
-    return this.query('present', [room]);
-  }
-
-  /** @see {@link ChatRoom.rooms} */
-  rooms(): Promise<readonly string[]> {
-    return this.query('rooms', []);
+  present(): Promise<readonly string[]> {
+    return this.query('present', []);
   }
 
   /** The queries as live queries: the current value, then each change. */
-  get live(): LiveQueries<ChatRoomClient, 'history' | 'present' | 'rooms'> {
+  get live(): LiveQueries<ChatRoomClient, 'history' | 'present'> {
     return this.liveQueries({
       history: 'session',
       present: 'session',
-      rooms: 'session',
     });
   }
 }

@@ -4,13 +4,12 @@
 /** The operations of `ChatRoom` and their types, for its client and for nodes. */
 export const TABLE = `
 machine ChatRoom
-sub onMessage(room: string): Message
-sub onPresence(room: string): string[]
-cmd join(room: string, name: string): string[]
-cmd leave(room: string): boolean
-cmd say(room: string, text: string): number
-qry history(room: string, count: number, before?: number): Message[]
-qry present(room: string): string[]
-qry rooms(): string[]
+sub onMessage(): Message
+sub onPresence(): string[]
+cmd join(name: string): string[]
+cmd leave(): boolean
+cmd say(text: string): number
+qry history(count: number, before?: number): Message[]
+qry present(): string[]
 type Message = { id: number; author: string; text: string; time: number }
 `;

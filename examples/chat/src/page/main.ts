@@ -13,7 +13,7 @@ const view = new View(room);
 const addresses = (await (await fetch('/cluster.json')).json()) as readonly string[];
 // A closed page stays in the list of those present until its session ends.
 const cluster = await connect(addresses, { sessionTimeoutMs: 15_000 });
-const chat = new ChatRoomClient(cluster, 'chat').with({ timeoutMs: TIMEOUT_MS });
+const chat = ChatRoomClient.entities(cluster, 'rooms', { timeoutMs: TIMEOUT_MS }).get(room);
 
 showConnection(cluster);
 view.showStatus('connected', true);
@@ -41,15 +41,15 @@ async function attempt(work: () => Promise<void>): Promise<void> {
 
 /** Subscribes before loading the history, so that no message is missed. Messages received twice are shown once. */
 async function open(name: string): Promise<void> {
-  const messages = chat.onMessage(room);
+  const messages = chat.onMessage();
   messages.onStatusChanged(({ kind }) => {
     if (kind === 'resuming') view.showStatus('reconnecting', false);
     if (kind === 'live') view.showStatus('connected', true);
   });
   void follow(messages);
-  await Promise.all([messages.ready, chat.onPresence(room, (names) => view.showPresent(names))]);
-  view.showPresent(await chat.join(room, name));
-  for (const message of await chat.history(room, PAGE)) view.showMessage(message);
+  await Promise.all([messages.ready, chat.onPresence((names) => view.showPresent(names))]);
+  view.showPresent(await chat.join(name));
+  for (const message of await chat.history(PAGE)) view.showMessage(message);
 }
 
 /** Shows new messages until the subscription ends. */
@@ -73,7 +73,7 @@ async function reopen(name: string): Promise<void> {
 async function say(text: string): Promise<void> {
   const ended = view.showUnsent(text);
   try {
-    await chat.say(room, text);
+    await chat.say(text);
     ended(undefined);
   } catch (error) {
     ended(DecoraftError.from(error).code === 'Indeterminate' ? 'may have been sent' : 'not sent');
@@ -81,7 +81,7 @@ async function say(text: string): Promise<void> {
 }
 
 async function older(): Promise<void> {
-  for (const message of await chat.history(room, PAGE, view.oldestId)) view.showMessage(message);
+  for (const message of await chat.history(PAGE, view.oldestId)) view.showMessage(message);
 }
 
 function showConnection(connection: Cluster): void {
