@@ -6,8 +6,8 @@ import { createSecret, createToken, type NodeOptions, startNode } from 'decoraft
 import { get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { afterEach, describe, expect, it } from 'vitest';
-import { BoardsClient } from '../../examples/board/src/generated/boards.client.js';
-import { Boards } from '../../examples/board/src/generated/operations.js';
+import { BoardClient } from '../../examples/board/src/generated/board.client.js';
+import { Board } from '../../examples/board/src/generated/operations.js';
 import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
 import { KeyValue } from '../../examples/key-value/src/generated/operations.js';
 import { freePeers } from '../support/node-process.js';
@@ -33,7 +33,7 @@ const WEBSOCKET = {
 afterEach(closeAll);
 
 async function start(options: Partial<NodeOptions> = {}) {
-  const machines = { users: new KeyValue(), leases: new Leases(), boards: new Boards() };
+  const machines = { users: new KeyValue(), leases: new Leases(), boards: new Board() };
   const peers = await freePeers(['a']);
   return later(
     await startNode({ id: 'a', dataDir: ':memory:', peers, machines, logger: noopLogger, ...options }),
@@ -221,15 +221,14 @@ describe('the console in Chromium', () => {
     await press('4');
     await fill('main select', 'boards.add');
     await see('column');
-    await fill('[name=field-0]', 'sprint');
-    await fill('[name=field-1-0]', '7');
-    await fill('[name=field-1-1]', 'Ship it');
+    await fill('[name=field-0-0]', '7');
+    await fill('[name=field-0-1]', 'Ship it');
     await press('Enter');
     await see(/failed .*column/);
-    await fill('[name=field-1-2]', '"Done"');
+    await fill('[name=field-0-2]', '"Done"');
     await click('form button');
     await expect
-      .poll(() => new BoardsClient(cluster, 'boards').get('sprint'))
+      .poll(() => new BoardClient(cluster, 'boards').list())
       .toEqual([{ id: '7', title: 'Ship it', column: 'Done' }]);
     await fill('main select', 'users.get');
     await see('Follow query');
