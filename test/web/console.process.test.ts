@@ -2,7 +2,7 @@ import { CronJobs, Locks, Queues } from '@decoraft/collections';
 import { Cron, Lock, Queue } from '@decoraft/collections/client';
 import { noopLogger } from 'decoraft/internal/base';
 import { connect } from 'decoraft/client';
-import { createSecret, createToken, type NodeOptions, startNode } from 'decoraft/server';
+import { createSecret, createToken, entities, type NodeOptions, startNode } from 'decoraft/server';
 import { get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -33,7 +33,7 @@ const WEBSOCKET = {
 afterEach(closeAll);
 
 async function start(options: Partial<NodeOptions> = {}) {
-  const machines = { users: new KeyValue(), leases: new Leases(), boards: new Board() };
+  const machines = { users: new KeyValue(), leases: new Leases(), boards: entities(Board) };
   const peers = await freePeers(['a']);
   return later(
     await startNode({ id: 'a', dataDir: ':memory:', peers, machines, logger: noopLogger, ...options }),
@@ -221,14 +221,15 @@ describe('the console in Chromium', () => {
     await press('4');
     await fill('main select', 'boards.add');
     await see('column');
-    await fill('[name=field-0-0]', '7');
-    await fill('[name=field-0-1]', 'Ship it');
+    await fill('[name=field-0]', 'sprint');
+    await fill('[name=field-1-0]', '7');
+    await fill('[name=field-1-1]', 'Ship it');
     await press('Enter');
     await see(/failed .*column/);
-    await fill('[name=field-0-2]', '"Done"');
+    await fill('[name=field-1-2]', '"Done"');
     await click('form button');
     await expect
-      .poll(() => new BoardClient(cluster, 'boards').list())
+      .poll(() => BoardClient.entities(cluster, 'boards').get('sprint').list())
       .toEqual([{ id: '7', title: 'Ship it', column: 'Done' }]);
     await fill('main select', 'users.get');
     await see('Follow query');
