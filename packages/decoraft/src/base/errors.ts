@@ -51,6 +51,14 @@ export interface DecoraftErrorOptions {
   readonly mayHaveHappened?: boolean;
 }
 
+/** One reason why an argument is invalid. Plain JSON. */
+export interface ArgumentIssue {
+  /** The name of the parameter, then the properties and indexes within it: `['user', 'emails', 0]`. */
+  readonly path: readonly (string | number)[];
+  /** The message of the schema, or the expected type. */
+  readonly message: string;
+}
+
 /** The error of every failed call, in all layers: compare `code`, follow `nextStep`, read `message`. */
 export class DecoraftError extends Error {
   override name = 'DecoraftError';
@@ -88,6 +96,16 @@ export class DecoraftError extends Error {
   get leaderAddress(): string | undefined {
     const address = getDetail(this, 'leaderAddress');
     return typeof address === 'string' && address !== '' ? address : undefined;
+  }
+
+  /**
+   * For `InvalidArgument`: the issues that the `input` schemas of the method have found, or the first value that
+   * does not have its declared type. At most 100, with 8,192 characters in all. Also in `data.issues`.
+   * `undefined` for all other failures.
+   */
+  get issues(): readonly ArgumentIssue[] | undefined {
+    const issues = getDetail(this, 'issues');
+    return this.code === 'InvalidArgument' && Array.isArray(issues) ? issues : undefined;
   }
 
   /** Returns a DecoraftError unchanged, and converts any other thrown value to `Internal`. */

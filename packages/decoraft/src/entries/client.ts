@@ -4,6 +4,7 @@
 export * from '#client';
 export * from '#service/client';
 export {
+  type ArgumentIssue,
   DecoraftError,
   type ErrorCode,
   NEXT_STEP,

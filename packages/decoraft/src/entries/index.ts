@@ -7,6 +7,7 @@
 export {
   type ContextVariable,
   contextVariable,
+  type ArgumentIssue,
   captureContext,
   CALL_METADATA,
   type ClockRelation,
@@ -38,7 +39,7 @@ export {
   type DashboardTab,
   type DashboardTone,
 } from '#dashboard';
-export { canonicalKey, type SessionId, type TimerId, type Unchecked } from '#protocol';
+export { canonicalKey, type InputSchema, type SessionId, type TimerId, type Unchecked } from '#protocol';
 export { defineService, rpc, type RpcOptions, RpcService } from '#service';
 export {
   cmd,

@@ -198,6 +198,8 @@ export class CommandService {
     { caller }: CallContext,
     payload = encodeProposal(proposal),
   ): Promise<Applied> {
+    // The output of a schema may be larger than its input.
+    checkRequestBytes(payload.length, this.#options.maxMessageBytes);
     const append = (): Promise<Applied> => node.proposeStamped(payload, caller);
     if (!('origin' in proposal)) return append();
     const { origin } = proposal;

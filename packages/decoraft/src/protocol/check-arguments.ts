@@ -1,7 +1,7 @@
 /**
  * Checks arguments against their declared types, and explains where they differ. `match-schema.ts` compares.
  */
-import { DecoraftError } from '#base';
+import { DecoraftError, toWellFormed } from '#base';
 import { type Mismatch, SchemaMatcher } from './match-schema.js';
 import { isPlainObject, type NamedTypes, type Operation, type Schema } from './schema.js';
 import { describeExpectedType, describeSchema } from './schema-text.js';
@@ -74,14 +74,20 @@ export function matchesSchema(schema: Schema, types: NamedTypes, value: unknown)
  */
 function createMismatchError(where: string, outermost: Mismatch, name = ''): DecoraftError {
   let path = name;
+  const keys: (string | number)[] = [name];
   let mismatch = outermost;
   for (let next: Mismatch | undefined = outermost; next; next = next.part?.mismatch ?? findIntended(next)) {
     mismatch = next;
-    if (next.part) path += describeStep(next.schema, next.part.step);
+    if (!next.part) continue;
+    const { step } = next.part;
+    path += describeStep(next.schema, step);
+    if (typeof step === 'string') keys.push(toWellFormed(step.slice(0, MAX_DESCRIPTION_LENGTH)));
+    else keys.push(next.schema.kind === 'map' ? step >> 1 : step);
   }
   const place = path === '' ? where : `${where} (${path})`;
-  const message = `${place} must be ${describeExpected(mismatch)}, got ${describeValue(mismatch.value)}`;
-  return new DecoraftError('InvalidArgument', message);
+  const message = `must be ${describeExpected(mismatch)}, got ${describeValue(mismatch.value)}`;
+  const data = name === '' ? undefined : { issues: [{ path: keys, message }] };
+  return new DecoraftError('InvalidArgument', `${place} ${message}`, { data });
 }
 
 /**

@@ -138,3 +138,11 @@ export * from './live-queries.js';
 export { parseValue, toJson } from './json-values.js';
 export { checkEntityKey, LIST_KEYS, MAX_LISTED_KEYS, toEntityTable } from './entities.js';
 export { applyDelta, createDelta } from './delta.js';
+export {
+  getInputParameters,
+  type InputParameter,
+  type InputSchema,
+  type InputSchemas,
+  parseInput,
+  toInputSchemas,
+} from './input-schemas.js';

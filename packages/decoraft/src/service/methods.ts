@@ -6,29 +6,58 @@ import {
   limitNumericKeys,
   unreachable,
 } from '#base';
-import { checkValue, readCall, type ServiceMethod, type ServiceTable } from '#protocol';
+import {
+  checkValue,
+  getInputParameters,
+  type InputParameter,
+  parseInput,
+  readCall,
+  type ServiceMethod,
+  type ServiceTable,
+} from '#protocol';
 import { type CallContext, decodeValue, encodeValue, type Method } from '#rpc';
-import { getRoles } from '#state-machine';
+import { getInputSchemas, getRoles } from '#state-machine';
 import type { RpcService } from './rpc-service.js';
 
 /**
- * Decodes and checks the arguments of a call. Inserts the caller's stream, if any, at its position.
+ * Decodes and checks the arguments of a call. Leaves the position of the caller's stream, if any, undefined.
  *
  * @throws DecoraftError `InvalidArgument` for malformed bytes; DecoraftError `SchemaMismatch` if the client
  *   was generated from an incompatible version, `InvalidArgument` with the name of an invalid parameter.
  */
-function decodeArguments(
-  procedure: Procedure,
-  payload: Uint8Array,
-  items?: AsyncIterable<unknown>,
-): readonly unknown[] {
-  const { method, table, where } = procedure;
+function decodeArguments(procedure: Procedure, payload: Uint8Array): readonly unknown[] {
+  const { input, method, table, where } = procedure;
   const args = readCall({ operation: method, types: table.types, where }, payload, { decode: decodeValue });
-  const { source } = method;
+  const all = insertStream(method, args, undefined);
+  return input ? parseInput(input.values, all, where) : all;
+}
+
+/** Pads omitted optional arguments before the stream. */
+function insertStream<Item>({ source }: ServiceMethod, args: readonly Item[], stream: Item): readonly Item[] {
   if (!source) return args;
-  // Pads omitted optional arguments before the stream.
-  const before = Array.from({ length: source.at }, (_, at) => args[at]);
-  return [...before, items, ...args.slice(source.at)];
+  return [...Array.from({ length: source.at }, (_, at) => args[at]!), stream, ...args.slice(source.at)];
+}
+
+/** The `input` schemas of a method. */
+interface Input {
+  readonly values: readonly InputParameter[];
+  /** The schema of the caller's stream, if any, for one item at position 0. */
+  readonly items: readonly InputParameter[];
+  /** The arguments that `authorize` has accepted, by payload, so that the schemas run once for each call. */
+  readonly authorized: WeakMap<Uint8Array, readonly unknown[]>;
+}
+
+function readInput(service: RpcService, method: ServiceMethod, where: string): Input | undefined {
+  const schemas = getInputSchemas(service, method.name);
+  if (!schemas) return undefined;
+  const { source } = method;
+  const parameters = insertStream<{ readonly name: string }>(method, method.parameters, source!);
+  const all = getInputParameters({ ...method, parameters }, schemas, where);
+  return {
+    values: all.filter(({ at }) => at !== source?.at),
+    items: all.filter(({ at }) => at === source?.at).map((parameter) => ({ ...parameter, at: 0 })),
+    authorized: new WeakMap(),
+  };
 }
 
 /**
@@ -36,7 +65,7 @@ function decodeArguments(
  * one is invalid.
  */
 async function* readItems(
-  { method, table, where }: Procedure,
+  { input, method, table, where }: Procedure,
   payloads: AsyncIterable<Uint8Array>,
   call: CallContext,
 ): AsyncGenerator<unknown, void> {
@@ -45,7 +74,10 @@ async function* readItems(
   for await (const payload of payloads) {
     count += 1;
     const place = `${where}: item ${count} of ${name}`;
-    yield withinQuotas(call, () => checkValue(item, table.types, decodeValue(payload), place));
+    yield withinQuotas(call, () => {
+      const value = checkValue(item, table.types, decodeValue(payload), place);
+      return input ? parseInput(input.items, [value], place)[0] : value;
+    });
   }
 }
 
@@ -150,6 +182,7 @@ interface Procedure {
   readonly where: string;
   /** Codes of the errors that the method declares. */
   readonly codes: readonly unknown[];
+  readonly input: Input | undefined;
 }
 
 /** The error codes declared with `@throws`, by method. */
@@ -182,32 +215,34 @@ export function createMethods(
   errors: ErrorCodes,
 ): readonly Method[] {
   const codes = new Map(Object.entries(errors));
-  return table.methods.map((method) =>
-    createMethod({
-      service,
-      table,
-      method,
-      where: `${table.service}.${method.name}`,
-      codes: codes.get(method.name) ?? [],
-    }),
-  );
+  return table.methods.map((method) => {
+    const where = `${table.service}.${method.name}`;
+    const input = readInput(service, method, where);
+    return createMethod({ service, table, method, where, codes: codes.get(method.name) ?? [], input });
+  });
 }
 
 function createMethod(procedure: Procedure): Method {
-  const { method, table } = procedure;
-  const { id, kind, name } = method;
+  const { input, method, table } = procedure;
+  const { id, kind, name, source } = method;
   const description: ProcedureDescription = { table, method };
   const common = {
     id,
     name,
     description,
     access: getRoles(procedure.service, name),
-    readArguments: (payload: Uint8Array) => decodeArguments(procedure, payload),
+    readArguments(payload: Uint8Array) {
+      const args = decodeArguments(procedure, payload);
+      input?.authorized.set(payload, args);
+      return args;
+    },
   };
-  const read = (call: CallContext, payload: Uint8Array, payloads?: AsyncIterable<Uint8Array>) =>
-    withinQuotas(call, () =>
-      decodeArguments(procedure, payload, payloads && readItems(procedure, payloads, call)),
-    );
+  const read = (call: CallContext, payload: Uint8Array, payloads?: AsyncIterable<Uint8Array>) => {
+    const args =
+      input?.authorized.get(payload) ?? withinQuotas(call, () => decodeArguments(procedure, payload));
+    input?.authorized.delete(payload);
+    return source && payloads ? args.with(source.at, readItems(procedure, payloads, call)) : args;
+  };
   switch (kind) {
     case 'unary':
       return { ...common, kind, handle: (payload, call) => toReply(procedure, read(call, payload), call) };

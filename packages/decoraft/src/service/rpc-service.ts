@@ -3,6 +3,7 @@ import { parseTable, type ServiceTable } from '#protocol';
 import type { CallContext, Method, Service } from '#rpc';
 import {
   getMemberTags,
+  type InputOptions,
   memberDecorator,
   type MemberTag,
   type MethodTag,
@@ -146,7 +147,7 @@ export abstract class RpcService implements Service {
 }
 
 /** Options of `@rpc`. */
-export type RpcOptions = RoleOptions;
+export interface RpcOptions extends RoleOptions, InputOptions {}
 
 /**
  * Marks a method that clients can call. It runs once per call, on the node that receives the call. It may be

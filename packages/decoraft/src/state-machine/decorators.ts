@@ -1,6 +1,12 @@
 import { toRoles } from '#base';
 import 'reflect-metadata';
-import type { Consistency, OperationKind } from '#protocol';
+import {
+  type Consistency,
+  type InputSchema,
+  type InputSchemas,
+  type OperationKind,
+  toInputSchemas,
+} from '#protocol';
 
 export interface RoleOptions {
   /**
@@ -10,6 +16,22 @@ export interface RoleOptions {
    * Timers and calls within the class are not checked, and a node without authentication checks nothing.
    */
   readonly roles?: readonly string[];
+}
+
+export interface InputOptions {
+  /**
+   * A [Standard Schema](https://standardschema.dev) for the first argument, such as one of Zod, Valibot or
+   * ArkType, or an array with one for each parameter; `undefined` skips a parameter. The schema of a rest
+   * parameter receives an array, that of a stream each item. An override inherits the option.
+   *
+   * The node that admits a call runs the schemas after it has checked roles and types. The method, `authorize`
+   * and the log receive their output, which must have the type of the parameter. Replicas, timers, `this.send`
+   * and calls within the class do not run them.
+   *
+   * Issues fail the call with `InvalidArgument` and `error.issues`. A schema that throws or returns a promise
+   * fails it with `InvalidArgument` alone.
+   */
+  readonly input?: InputSchema | readonly (InputSchema | undefined)[];
 }
 
 /**
@@ -30,7 +52,7 @@ export interface OperationOptions extends RoleOptions {
   readonly retired?: boolean;
 }
 
-export interface QueryOptions extends OperationOptions {
+export interface QueryOptions extends OperationOptions, InputOptions {
   /**
    * The minimum consistency of the query. A call may request a stronger level, never a weaker one.
    *
@@ -44,7 +66,7 @@ export interface QueryOptions extends OperationOptions {
   readonly consistency?: Consistency;
 }
 
-export type CommandOptions = OperationOptions;
+export interface CommandOptions extends OperationOptions, InputOptions {}
 
 export type SubscriptionOptions = OperationOptions;
 
@@ -61,6 +83,7 @@ export type TagKind = OperationKind | 'derived' | 'rpc';
 export interface MemberTag extends OperationOptions {
   readonly kind: TagKind;
   readonly member: string;
+  readonly input?: InputSchemas;
 }
 
 /**
@@ -144,14 +167,15 @@ const METADATA: symbol = ((Symbol as { metadata?: symbol }).metadata ??= Symbol.
 const TAGS = 'decoraft:tags';
 
 /**
- * Picks the roles, and the options needed to detect an outdated operation table.
+ * Picks the roles, the schemas, and the options needed to detect an outdated operation table.
  */
-function toOptions(options: unknown): OperationOptions {
+function toOptions(options: unknown): Omit<MemberTag, 'kind' | 'member'> {
   const given = Object(options) as Readonly<Record<string, unknown>>;
   const { was, retired } = given;
   return {
     // Rejects `undefined` too: a missing constant must not open a method to all callers.
     ...('roles' in given ? { roles: toRoles(given['roles'], 'the option roles') } : {}),
+    ...('input' in given ? { input: toInputSchemas(given['input']) } : {}),
     ...(typeof was === 'string' ? { was } : {}),
     ...(typeof retired === 'boolean' ? { retired } : {}),
   };
@@ -207,6 +231,13 @@ export function getRoles(instance: object, member: string): readonly string[] | 
     .find((each) => each.member === member && each.roles);
   const { name, roles } = instance.constructor as { readonly name: string; readonly roles?: unknown };
   return tag?.roles ?? (roles === undefined ? undefined : toRoles(roles, `${name}.roles`));
+}
+
+/** Returns the schemas that a member, or the member that it overrides, declares for its arguments. */
+export function getInputSchemas(instance: object, member: string): InputSchemas | undefined {
+  return getMemberTags(instance)
+    .flat()
+    .find((each) => each.member === member && each.input)?.input;
 }
 
 function ownMetadata(prototype: object): object | undefined {

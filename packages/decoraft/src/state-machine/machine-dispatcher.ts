@@ -380,22 +380,30 @@ export class MachineDispatcher {
   /**
    * Authorises and validates a new call before it is logged.
    *
-   * @returns The call to log: `call` itself, unless its arguments have undeclared properties.
+   * @param isApplied See `BoundOperation.parse`.
+   * @returns The call to log: `call` itself, unless its arguments have schemas or undeclared properties.
    * @throws DecoraftError `NotFound`, `Unimplemented`, `SchemaMismatch` or `InvalidArgument`; errors of
    *   `checkAccess`.
    */
-  check<Checked extends Call>(kind: 'cmd' | 'sub', call: Checked, checkAccess?: CheckAccess): Checked {
+  check<Checked extends Call>(
+    kind: 'cmd' | 'sub',
+    call: Checked,
+    checkAccess?: CheckAccess,
+    isApplied = false,
+  ): Checked {
     try {
-      const bound = this.#admit(kind, call, checkAccess);
+      const bound = this.#admit(kind, call, checkAccess, isApplied);
       if (kind === 'sub') checkSubscriptionBytes(bound.where, call.args.length);
-      const args = bound.check(call.args);
-      if (args === call.args) return call;
+      const declared = bound.check(call.args);
       // A property that this build declares must not be dropped because the group has not used it yet.
-      if (this.findFirstUse(call) === undefined) return { ...call, args };
-      throw new DecoraftError(
-        'SchemaMismatch',
-        `${bound.where}: the call needs the new build of the machine`,
-      );
+      if (declared !== call.args && this.findFirstUse(call) !== undefined)
+        throw new DecoraftError(
+          'SchemaMismatch',
+          `${bound.where}: the call needs the new build of the machine`,
+        );
+      const parsed = bound.parse(call.args, isApplied);
+      const args = parsed === call.args ? declared : parsed;
+      return args === call.args ? call : { ...call, args };
     } catch (thrown) {
       throw addNextContract(thrown, this.#machines.get(call.machine)?.newest, call);
     }
@@ -442,7 +450,7 @@ export class MachineDispatcher {
    */
   query(call: Call, checkAccess?: CheckAccess): Uint8Array {
     const bound = this.#admit('qry', call, checkAccess);
-    const all = bound.readNew(call.args);
+    const all = bound.readNew(bound.parse(call.args));
     const { entities, observer, operation } = bound;
     if (entities && operation === LIST_KEYS)
       return this.#codec.encode(entities.listKeys(...(all as [string, string])));
@@ -462,20 +470,21 @@ export class MachineDispatcher {
     if (this.#builtIn.has(call.machine) || call.operation === LIST_KEYS.id)
       return { outcome: { kind: 'value', value: this.query(call, checkAccess).slice() } };
     const bound = this.#admit('qry', call, checkAccess);
-    bound.check(call.args);
+    const args = bound.parse(call.args);
+    bound.check(args);
     const { entities, operation } = bound;
     const machine = entities
-      ? entities.wake(entities.load(bound.read(call.args)[0]), bound.machine)
+      ? entities.wake(entities.load(bound.read(args)[0]), bound.machine)
       : bound.machine;
     const query = (self: RegisteredMachine): Uint8Array => {
       try {
-        return bound.run(self, call.args);
+        return bound.run(self, args);
       } catch (thrown) {
         // The data of the error counts as read.
         throw detachError(this.#codec, thrown);
       }
     };
-    return this.#live.watch(machine, call, onChange, (reads) => {
+    return this.#live.watch(machine, { ...call, args }, onChange, (reads) => {
       try {
         // A copy, because the codec's buffer is much larger than one result.
         return {
@@ -492,9 +501,15 @@ export class MachineDispatcher {
    * Finds the operation of a new call. Refuses it, before its arguments are read, if it is not allowed or
    * retired.
    */
-  #admit(kind: OperationKind, call: Call, checkAccess: CheckAccess | undefined): BoundOperation {
+  #admit(
+    kind: OperationKind,
+    call: Call,
+    checkAccess: CheckAccess | undefined,
+    isApplied = false,
+  ): BoundOperation {
     const bound = this.resolve(kind, call);
-    if (checkAccess) this.#authorize(call, checkAccess, () => bound.readNew(call.args));
+    if (checkAccess)
+      this.#authorize(call, checkAccess, () => bound.readNew(bound.parse(call.args, isApplied)));
     assertNotRetired(bound.machine, bound.operation);
     assertNotRetired(bound.machine, bound.own);
     return bound;

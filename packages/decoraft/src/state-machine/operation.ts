@@ -1,9 +1,14 @@
-import { DecoraftError, forbidContext, getErrorMessage, isThenable } from '#base';
+import { DecoraftError, forbidContext, getErrorMessage, getErrorMessageWithoutCode, isThenable } from '#base';
 import {
+  type ArgumentsEncoder,
   type Call,
   type CallTarget,
+  checkArguments,
+  createArgumentsEncoder,
+  type InputParameter,
   type Operation,
   type OperationKind,
+  parseInput,
   prependContractHash,
   readCall,
   readContractHash,
@@ -45,6 +50,13 @@ export interface BoundOperationOptions {
   readonly observer: CommandObserver | undefined;
 }
 
+interface Input {
+  readonly parameters: readonly InputParameter[];
+  readonly encode: ArgumentsEncoder | undefined;
+  /** The output or the error, by the arguments of each pending request. */
+  readonly results: WeakMap<Uint8Array, Uint8Array | DecoraftError>;
+}
+
 /**
  * An operation of a registered machine, with everything that is the same for all its calls. Valid until the
  * group activates another table or restores a snapshot.
@@ -63,6 +75,8 @@ export class BoundOperation implements CommandMethod, CallTarget {
   readonly own: Operation;
   readonly #readOptions: Parameters<typeof readCall>[2];
   readonly #codec: ValueCodec;
+  /** Set if the method has `input` schemas. */
+  readonly #input: Input | undefined;
 
   constructor({ activated, codec, entities, machine, observer, operation }: BoundOperationOptions) {
     this.entities = entities;
@@ -82,6 +96,57 @@ export class BoundOperation implements CommandMethod, CallTarget {
       ignoresContract: isLogged && !activated,
     };
     this.#codec = codec;
+    // The group may not have activated the latest parameters of this build yet.
+    const parameters = machine.inputs
+      .get(operation.id)
+      ?.filter(({ at, isRest }) => (isRest ? operation.rest : at < operation.parameters.length));
+    this.#input = parameters && {
+      parameters,
+      encode: createArgumentsEncoder(operation, this.types),
+      results: new WeakMap(),
+    };
+  }
+
+  /**
+   * Runs the `input` schemas on the arguments of a new call, and returns their encoded output; without schemas,
+   * `args` itself. Runs them only once for each request, however often it is checked.
+   *
+   * @param isApplied Whether the call repeats a command that has run. Its caller must receive the first reply,
+   *   whatever the schemas decide now.
+   * @throws DecoraftError Like {@link readNew} and `parseInput`.
+   */
+  parse(args: Uint8Array, isApplied = false): Uint8Array {
+    const input = this.#input;
+    if (!input) return args;
+    let result = input.results.get(args);
+    if (!result) {
+      try {
+        result = this.#encodeOutput(
+          input,
+          parseInput(input.parameters, this.readNew(args), this.where),
+          args,
+        );
+      } catch (thrown) {
+        result = DecoraftError.from(thrown);
+      }
+      input.results.set(args, result);
+    }
+    if (result instanceof Uint8Array) return result;
+    if (isApplied) return args;
+    throw result;
+  }
+
+  /** Checks that every replica can decode the output, and keeps the contract of the caller. */
+  #encodeOutput({ encode }: Input, output: readonly unknown[], args: Uint8Array): Uint8Array {
+    try {
+      const declared = checkArguments(this.operation, this.types, output, this.where);
+      const encoded = encode?.(declared) ?? this.#codec.encode(declared);
+      const hash = readContractHash(args);
+      return this.check(hash === undefined ? encoded : prependContractHash(hash, encoded));
+    } catch (cause) {
+      const message = `${getErrorMessageWithoutCode(cause)}, in the output of the input schema; make the schema return the type of the parameter`;
+      throw new DecoraftError('InvalidArgument', message, { cause });
+    }
   }
 
   /**

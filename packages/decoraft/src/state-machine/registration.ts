@@ -1,5 +1,7 @@
 import { DecoraftError } from '#base';
 import {
+  getInputParameters,
+  type InputParameter,
   isReservedMachine,
   LIST_KEYS,
   type MachineId,
@@ -129,6 +131,8 @@ export interface RegisteredMachine {
   readonly isTransactional: boolean;
   /** The declared roles by operation ID. Local to this build, because applying an entry never checks them. */
   readonly roles: ReadonlyMap<number, readonly string[] | undefined>;
+  /** The parameters with an `input` schema, by operation ID. Local to this build, like the roles. */
+  readonly inputs: ReadonlyMap<number, readonly InputParameter[]>;
 }
 
 /**
@@ -192,6 +196,14 @@ export function validateMachine(
         operation === LIST_KEYS ? ['backend'] : getRoles(instance, operation.name),
       ]),
     ),
+    inputs: new Map(
+      table.operations.flatMap((operation) => {
+        const { id, name: member } = operation;
+        const schemas = tags.get(member)?.input;
+        const first = entityOptions ? 1 : 0;
+        return schemas ? [[id, getInputParameters(operation, schemas, `${className}.${member}`, first)]] : [];
+      }),
+    ),
   };
 }
 
@@ -230,7 +242,7 @@ function mergeTags(
   return unique;
 }
 
-function checkMember(className: string, { kind, member }: MemberTag, instance: StateMachine): void {
+function checkMember(className: string, { input, kind, member }: MemberTag, instance: StateMachine): void {
   const value = (instance as unknown as Record<string, unknown>)[member];
   if (kind === 'rpc') {
     throw mistake(
@@ -243,6 +255,7 @@ function checkMember(className: string, { kind, member }: MemberTag, instance: S
     if (!isEvent(value)) {
       throw mistake(className, member, 'is decorated with @sub but is not an event; assign event<…>()');
     }
+    if (input) throw mistake(className, member, 'is an event, which has no option input; remove it');
     return;
   }
   if (kind === 'derived') {

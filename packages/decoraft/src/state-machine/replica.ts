@@ -391,7 +391,7 @@ export class Replica {
    * Authorises and validates the calls of a proposal before it is logged.
    *
    * @param onRejected Receives the error of each invalid call. By default, the first one is thrown.
-   * @returns The proposal to log: `proposal` itself, unless arguments have undeclared properties.
+   * @returns The proposal to log: `proposal` itself, unless arguments have schemas or undeclared properties.
    * @throws DecoraftError Like `MachineDispatcher.check`.
    */
   check(
@@ -399,9 +399,9 @@ export class Replica {
     checkAccess?: CheckAccess,
     onRejected?: (call: Call, thrown: unknown) => void,
   ): Proposal {
-    const check = <Checked extends Call>(kind: 'cmd' | 'sub', call: Checked): Checked => {
+    const check = <Checked extends Call>(kind: 'cmd' | 'sub', call: Checked, isApplied = false): Checked => {
       try {
-        return this.machines.check(kind, call, checkAccess);
+        return this.machines.check(kind, call, checkAccess, isApplied);
       } catch (thrown) {
         if (!onRejected) throw thrown;
         onRejected(call, thrown);
@@ -410,8 +410,10 @@ export class Replica {
     };
     if (proposal.kind === 'subscribe') return check('sub', proposal);
     if (proposal.kind !== 'command') return proposal;
-    checkSequence(proposal.origin.sequence + (proposal.calls.length - 1));
-    const calls = proposal.calls.map((call) => check('cmd', call));
+    const { sequence, session } = proposal.origin;
+    checkSequence(sequence + (proposal.calls.length - 1));
+    const lastApplied = this.sessions.get(session)?.lastApplied ?? -1;
+    const calls = proposal.calls.map((call, at) => check('cmd', call, sequence + at <= lastApplied));
     return calls.every((call, at) => call === proposal.calls[at]) ? proposal : { ...proposal, calls };
   }
 

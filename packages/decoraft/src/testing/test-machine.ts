@@ -106,7 +106,7 @@ const MAX_ENTRIES_AT_ONE_TIME = 1_000;
 
 /**
  * Runs a machine synchronously, without a cluster, on the code that applies a node's log. Arguments are
- * checked, values are copied, and errors are those that a client receives, so generated error guards work.
+ * checked and pass their `input` schemas, values are copied, and errors are those that a client receives, so generated error guards work.
  *
  * The development checks of a node are always on. A query that changes the state throws. Commands run a
  * second time on a copy; after a difference, that command and all later ones throw `Internal`. Large states
@@ -278,8 +278,8 @@ class MachineDriver implements TestMachineControls {
 
   #apply(proposal: Proposal): unknown {
     const replica = this.#replica;
-    replica.check(proposal, this.#checkAccess);
-    const data = encodeTimestampedProposal(this.#timeMs, encodeProposal(proposal), this.#principal);
+    const checked = replica.check(proposal, this.#checkAccess);
+    const data = encodeTimestampedProposal(this.#timeMs, encodeProposal(checked), this.#principal);
     const { effects = [], outcome } = replica.apply({ index: replica.appliedIndex + 1, term: 1, data });
     if (this.#defect) throw this.#defect;
     // A node only logs the errors of timers and hooks.
