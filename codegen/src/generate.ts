@@ -85,7 +85,9 @@ function generateFrom(opened: readonly OpenProject[], options: GenerateOptions):
   // The lock is only compared with classes that have no errors.
   const hasNoErrors = sortProblems(findings).every(({ severity }) => severity === 'warning');
   const lock = hasNoErrors && lockPath !== undefined ? planLock(lockPath, classes, sources) : undefined;
-  const { problems, warnings } = splitBySeverity([...findings, ...(lock?.findings ?? [])]);
+  const conflicts =
+    lock?.findings.filter(({ code }) => !options.resetsLock || code !== 'field-changed') ?? [];
+  const { problems, warnings } = splitBySeverity([...findings, ...conflicts]);
   const found = {
     problems,
     warnings,

@@ -90,6 +90,11 @@ export interface GenerateOptions {
    * generated files. Default: no lock.
    */
   readonly lockPath?: string;
+  /**
+   * Whether the lock accepts types of fields that stored data does not fit, instead of reporting
+   * `field-changed`. Nodes still refuse such data. Default: false.
+   */
+  readonly resetsLock?: boolean;
 }
 
 export interface GeneratedFile {

@@ -51,8 +51,8 @@ export type TypeModel =
       readonly member: string;
       readonly value: string | number;
     }
-  /** `string & { … }`: differs from its primitive only at compile time. */
-  | { readonly kind: 'brand'; readonly primitive: TypeModel }
+  /** `string & { … }`: differs from `type` only at compile time. */
+  | { readonly kind: 'brand'; readonly type: TypeModel }
   /** Marked `Unchecked` by the user; `type` is `undefined` for plain `Unchecked`. */
   | { readonly kind: 'unchecked'; readonly type: TypeModel | undefined }
   /** A type that cannot be sent; `text` is the compiler's name for it. */
@@ -71,6 +71,8 @@ interface TupleRestModel {
 
 export interface PropertyModel {
   readonly name: string;
+  /** Identifies its declaration, if it has one. Not part of the type. */
+  readonly declaredAt?: string | undefined;
   readonly type: TypeModel;
   readonly isOptional: boolean;
   readonly isReadonly: boolean;
@@ -154,7 +156,7 @@ export function getTypeName(type: TypeModel, definitions: Definitions): string {
     case 'unchecked':
       return type.type ? name(type.type) : 'unknown';
     case 'brand':
-      return name(type.primitive);
+      return name(type.type);
     default:
       return unreachable(type);
   }
@@ -164,6 +166,8 @@ export function getTypeName(type: TypeModel, definitions: Definitions): string {
 export interface TypePart {
   readonly type: TypeModel;
   readonly step: string;
+  /** See `PropertyModel.declaredAt`. */
+  readonly declaredAt?: string | undefined;
 }
 
 /** Returns the types nested directly in a type. Does not resolve named types. */
@@ -184,11 +188,16 @@ export function getTypeParts(type: TypeModel): readonly TypePart[] {
         { type: type.value, step: ' (value)' },
       ];
     case 'object':
-      return type.properties.map((property) => ({ type: property.type, step: `.${property.name}` }));
+      return type.properties.map(({ declaredAt, name, type: part }) => ({
+        type: part,
+        step: `.${name}`,
+        declaredAt,
+      }));
     case 'union':
       return type.options.map((option) => ({ type: option, step: '' }));
     case 'named':
       return type.typeArguments.map((argument) => ({ type: argument, step: ' (type argument)' }));
+    case 'brand':
     case 'unchecked':
       return type.type ? [{ type: type.type, step: '' }] : [];
     case 'primitive':
@@ -197,12 +206,46 @@ export function getTypeParts(type: TypeModel): readonly TypePart[] {
     case 'literal':
     case 'template':
     case 'enum-member':
-    case 'brand':
     case 'unsupported':
       return [];
     default:
       return unreachable(type);
   }
+}
+
+/** Whether a type has a part that cannot be sent. Does not resolve named types. */
+export function hasFault(type: TypeModel): boolean {
+  return type.kind === 'unsupported' || getTypeParts(type).some((part) => hasFault(part.type));
+}
+
+/** A part of a type that a client can only import by name. */
+export interface UnwritablePart {
+  readonly steps: string;
+  /** `undefined` for a brand without a name. */
+  readonly named: { readonly key: string; readonly name: string; readonly obstacle: string } | undefined;
+}
+
+/**
+ * Returns the parts of a type that keep a client from writing it. A client writes an importable name, whatever
+ * that contains, and the structure of any other name.
+ */
+export function findUnwritableParts(
+  type: TypeModel,
+  definitions: Definitions,
+  steps = '',
+): readonly UnwritablePart[] {
+  if (type.kind === 'brand') return [{ steps, named: undefined }];
+  if (type.kind === 'named' || type.kind === 'enum-member') {
+    const key = type.definition;
+    const definition = definitions.get(key);
+    if (definition?.origin.kind === 'not-exported') {
+      const obstacle = getInlineObstacle(key, definition, definitions);
+      return obstacle
+        ? [{ steps, named: { key, name: definition.name, obstacle } }]
+        : findUnwritableParts(definition.structure, definitions, steps);
+    }
+  }
+  return getTypeParts(type).flatMap((part) => findUnwritableParts(part.type, definitions, steps + part.step));
 }
 
 /** Returns why a type cannot be written inline and must be imported by name; `undefined` if it can. */
@@ -254,5 +297,8 @@ export function withoutUndefined(type: TypeModel): TypeModel {
 
 /** Returns equal text for equal models. */
 export function getTypeKey(type: TypeModel): string {
-  return JSON.stringify(type, (_key, value: unknown) => (typeof value === 'bigint' ? `${value}n` : value));
+  return JSON.stringify(type, (key, value: unknown) => {
+    if (key === 'declaredAt') return undefined;
+    return typeof value === 'bigint' ? `${value}n` : value;
+  });
 }

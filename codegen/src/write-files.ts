@@ -14,9 +14,10 @@ import {
 import { readHeader } from './emit/source-text.js';
 import { emitOperations, emitOperationsIndex, emitTable } from './emit/operations.js';
 import { emitServiceClient } from './emit/service-client.js';
+import { createStateTypes } from './lock/state-types.js';
 import type { NamedClass } from './model.js';
 import type { GeneratedFile, GenerateResult } from './project.js';
-import { type Definition, getInlineObstacle } from './type-model.js';
+import { type Definition, findUnwritableParts, getInlineObstacle } from './type-model.js';
 
 /**
  * Adds index files to the generated files, and finds orphans.
@@ -53,7 +54,10 @@ export function emitClass(
   return [
     { path: client, text },
     { path: table, text: emitTable(model, table) },
-    { path: operations, text: emitOperations(model, operations) },
+    {
+      path: operations,
+      text: emitOperations(model, operations, model.kind === 'machine' ? createStateTypes(model) : undefined),
+    },
   ];
 }
 
@@ -69,7 +73,9 @@ export function forOtherPackage(model: NamedClass): NamedClass {
     if ((origin.kind !== 'file' && origin.kind !== 'package') || origin.path === undefined)
       return [key, definition];
     const { exportedName, path } = origin;
-    const isInline = getInlineObstacle(key, definition, definitions) === undefined;
+    const isInline =
+      getInlineObstacle(key, definition, definitions) === undefined &&
+      findUnwritableParts(definition.structure, definitions).length === 0;
     return [
       key,
       { ...definition, origin: isInline ? { kind: 'not-exported' } : { kind: 'file', path, exportedName } },

@@ -4,5 +4,10 @@ import { defineOperations } from 'decoraft';
 import { LinedNote as Source } from '../records.machine.js';
 import { TABLE } from './lined-note.table.js';
 
-export const LinedNote: typeof Source = defineOperations(Source, TABLE);
+export const LinedNote: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    lines: 'string[]',
+    views: 'number',
+  },
+});
 export type LinedNote = Source;

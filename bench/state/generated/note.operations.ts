@@ -4,5 +4,10 @@ import { defineOperations } from 'decoraft';
 import { Note as Source } from '../records.machine.js';
 import { TABLE } from './note.table.js';
 
-export const Note: typeof Source = defineOperations(Source, TABLE);
+export const Note: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    text: 'string',
+    views: 'number',
+  },
+});
 export type Note = Source;

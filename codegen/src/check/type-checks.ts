@@ -1,12 +1,6 @@
 import type { ClassModel, MemberModel } from '../model.js';
 import type { Finding, Position, ProblemCode } from '../problem.js';
-import {
-  type Definition,
-  getTypeParts,
-  type TypeFault,
-  type TypeModel,
-  getInlineObstacle,
-} from '../type-model.js';
+import { findUnwritableParts, getTypeParts, type TypeFault, type TypeModel } from '../type-model.js';
 
 interface FaultMessage {
   readonly code: ProblemCode;
@@ -52,8 +46,10 @@ const TYPE_FAULTS: Readonly<Record<TypeFault, FaultMessage>> = {
   },
   class: {
     code: 'type-class',
-    describe: (text) => `is an instance of class ${text}: it would arrive without its methods`,
-    remedy: 'Send plain data, described by an interface, and create the instance where it is used.',
+    describe: (text) =>
+      `is an instance of class ${text.replace(/<.{40,}/, '<…>')}: it would arrive without its methods`,
+    remedy:
+      'Send plain data, described by an interface, and create the instance where it is used. For a schema, write the type that it infers: `z.infer<typeof schema>`.',
   },
   promise: {
     code: 'type-promise',
@@ -101,17 +97,25 @@ interface TypePath {
   readonly start: string;
   /** The path from there: `.tags[]`. */
   readonly steps: string;
+  /** Identifies the declaration of the last property of the path. */
+  readonly declaredAt?: string | undefined;
 }
 
+/** A type with more faults, such as a query of an ORM, needs to be replaced as a whole. */
+const MAX_FAULTS_PER_TYPE = 3;
+
 /**
- * Finds types that cannot be sent, in one class. Reports problems within a named type only where it is first
- * used.
+ * Finds types that cannot be sent, in one class. Reports each cause once, where it is first used: a named
+ * type, a property, which may be part of many inferred types, or a class in many properties.
  */
 export class TypeChecks {
   readonly #model: ClassModel;
   readonly #visited = new Set<string>();
+  readonly #causes = new Set<string>();
   readonly #problems: Finding[] = [];
   #faults = 0;
+  /** How many more faults of the current parameter or result are reported. */
+  #allowed = 0;
 
   constructor(model: ClassModel) {
     this.#model = model;
@@ -124,61 +128,73 @@ export class TypeChecks {
   check(member: MemberModel): void {
     const subject = `${this.#model.name ?? ''}.${member.name}`;
     for (const { type, position, name } of member.parameters) {
-      this.#check(type, { subject, position, start: `parameter ${name}`, steps: '' });
+      this.#checkWhole(type, { subject, position, start: `parameter ${name}`, steps: '' });
     }
     const start = member.form === 'method' ? 'the result' : 'the value';
-    this.#check(member.result, { subject, position: member.resultPosition, start, steps: '' });
+    this.#checkWhole(member.result, { subject, position: member.resultPosition, start, steps: '' });
     for (const { code, data, position } of member.errors) {
-      if (data) this.#check(data, { subject, position, start: `the data of error ${code}`, steps: '' });
+      if (data) this.#checkWhole(data, { subject, position, start: `the data of error ${code}`, steps: '' });
+    }
+  }
+
+  #checkWhole(type: TypeModel, place: TypePath): void {
+    const found = this.#faults;
+    this.#allowed = MAX_FAULTS_PER_TYPE;
+    this.#check(type, place);
+    if (this.#faults > found) return;
+    // One exported name for the whole type replaces all its brands.
+    const parts = findUnwritableParts(type, this.#model.definitions);
+    const brand = parts.find(({ named }) => !named);
+    if (brand) this.#reportUnnamedBrand({ ...place, steps: brand.steps });
+    for (const { named, steps } of parts) {
+      if (!named || !this.#isFirst(named.key)) continue;
+      this.#report(place, {
+        code: 'type-not-exported',
+        message: `${place.start}${steps} uses ${named.name}, which is ${named.obstacle} and not exported, so the client cannot import it`,
+        remedy: `Export it where it is declared. If it is inferred or comes from a package, export a name for the whole type: \`export type User = z.infer<typeof user>\`.`,
+      });
     }
   }
 
   #check(type: TypeModel, place: TypePath): void {
     if (type.kind === 'unchecked') this.#warn(place);
     if (type.kind === 'unsupported') return this.#reportFault(type, place);
-    if (type.kind === 'brand') return this.#reportUnnamedBrand(place);
-    if (type.kind === 'enum-member') return this.#checkNamed(type.definition, place);
     if (type.kind === 'named') {
       const found = this.#faults;
-      this.#checkNamed(type.definition, place);
-      // Problems of type arguments were usually reported within the named type.
-      if (this.#faults > found) return;
+      const definition = this.#model.definitions.get(type.definition);
+      if (definition && !this.#visited.has(type.definition)) {
+        this.#visited.add(type.definition);
+        this.#check(definition.structure, place);
+      }
+      // Problems of type arguments were usually reported within the named type, and a client only writes those
+      // of a name that it imports.
+      if (this.#faults > found || definition?.origin.kind === 'not-exported') return;
     }
-    for (const part of getTypeParts(type))
-      this.#check(part.type, { ...place, steps: place.steps + part.step });
+    for (const { declaredAt = place.declaredAt, step, type: part } of getTypeParts(type))
+      this.#check(part, { ...place, declaredAt, steps: place.steps + step });
   }
 
-  #checkNamed(key: string, place: TypePath): void {
-    const definition = this.#model.definitions.get(key);
-    if (!definition || this.#visited.has(key)) return;
-    this.#visited.add(key);
-    if (definition.origin.kind === 'not-exported') this.#checkUnexported(key, definition, place);
-    if (definition.structure.kind !== 'brand') this.#check(definition.structure, place);
-  }
-
-  /** Types that are not exported are written inline in the client, except for some. */
-  #checkUnexported(key: string, definition: Definition, place: TypePath): void {
-    const obstacle = getInlineObstacle(key, definition, this.#model.definitions);
-    if (!obstacle) return;
-    this.#report(place, {
-      code: 'type-not-exported',
-      message: `${place.start}${place.steps} uses ${definition.name}, which is ${obstacle} and not exported, so the client cannot import it`,
-      remedy: `Export it where it is declared. If it comes from a package, import it by name in the file of the class.`,
-    });
+  #isFirst(cause: string): boolean {
+    return this.#causes.size < this.#causes.add(cause).size;
   }
 
   #reportUnnamedBrand(place: TypePath): void {
     this.#report(place, {
       code: 'type-unnamed-brand',
-      message: `${place.start}${place.steps} is a branded primitive without a name`,
-      remedy: 'Give it a name and export it: `export type UserId = string & { readonly __brand: "UserId" }`.',
+      message: `${place.start}${place.steps} is a branded type without a name`,
+      remedy:
+        'Export a name for it, or for the whole type: `export type UserId = string & { readonly __brand: "UserId" }`, `export type User = z.infer<typeof user>`.',
     });
   }
 
   #reportFault({ fault, text }: TypeModel & { readonly kind: 'unsupported' }, place: TypePath): void {
-    const { code, describe, remedy } = TYPE_FAULTS[fault];
+    this.#faults++;
     // The path within an endless type is not helpful.
-    const steps = fault === 'too-deep' ? '' : place.steps;
+    const { declaredAt, steps } = fault === 'too-deep' ? { steps: '' } : place;
+    const causes = declaredAt === undefined ? [] : [declaredAt, ...(fault === 'class' ? [text] : [])];
+    const isKnown = causes.map((cause) => this.#isFirst(cause)).includes(false);
+    if (isKnown || this.#allowed-- <= 0) return;
+    const { code, describe, remedy } = TYPE_FAULTS[fault];
     this.#report(place, { code, message: `${place.start}${steps} ${describe(text)}`, remedy });
   }
 
@@ -193,7 +209,6 @@ export class TypeChecks {
   }
 
   #report({ subject, position }: TypePath, message: Pick<Finding, 'code' | 'message' | 'remedy'>): void {
-    this.#faults++;
     this.#problems.push({ subject, position, ...message });
   }
 }

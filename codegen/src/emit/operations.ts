@@ -7,6 +7,7 @@ import {
   type Schema,
   type ServiceMethod,
   type ServiceTable,
+  type StateTypes,
 } from 'decoraft/internal/protocol';
 import { dirname } from 'node:path/posix';
 import {
@@ -155,7 +156,7 @@ export class Schemas {
       case 'unchecked':
         return { kind: 'unknown' };
       case 'brand':
-        return this.of(type.primitive);
+        return this.of(type.type);
       case 'unsupported':
         return this.#ofUnsupported(type);
       default:
@@ -242,8 +243,9 @@ function wrap(statement: string): readonly string[] {
  * this file cannot forget the table.
  *
  * @param path The file to write, absolute.
+ * @param state The types of a machine's fields. They are not in its table, which clients load.
  */
-export function emitOperations(model: NamedClass, path: string): string {
+export function emitOperations(model: NamedClass, path: string, state: StateTypes | undefined): string {
   const { name, exportedName = name, kind, runtime, sourcePath } = model;
   const imports = new Imports([name]);
   const define =
@@ -256,13 +258,22 @@ export function emitOperations(model: NamedClass, path: string): string {
   // A machine sends every error to its caller, a service only the declared ones.
   const declaring = kind === 'service' ? model.members.filter(({ errors }) => errors.length > 0) : [];
   const codes = declaring.length > 0 ? `, ${emitErrorCodes(declaring)}` : '';
+  const start = `export const ${name}: typeof ${source} = ${define}(${source}, ${table}`;
   return wrapLines([
     ...header(relativePath(path, sourcePath)),
     ...imports.emit(),
     '',
-    `export const ${name}: typeof ${source} = ${define}(${source}, ${table}${codes});`,
+    ...(state ? [`${start}, {`, ...emitStateTypes(state), '});'] : [`${start}${codes});`]),
     `export type ${name} = ${source};`,
     '',
+  ]);
+}
+
+function emitStateTypes(state: StateTypes): readonly string[] {
+  return Object.entries(state).flatMap(([key, types]: [string, StateTypes['fields']]) => [
+    `  ${key}: {`,
+    ...Object.entries(types).map(([name, type]) => `    ${propertyName(name)}: ${quote(type)},`),
+    '  },',
   ]);
 }
 

@@ -81,15 +81,17 @@ class ClassReference {
   /** Definitions of the named types in signatures, and of the types that they refer to. */
   #typeBlocks(): readonly string[] {
     const found = new Map<string, string>();
+    const followed = new Set<string>();
     const follow = (type: TypeModel): void => {
       const key = type.kind === 'named' || type.kind === 'enum-member' ? type.definition : undefined;
       const definition = key === undefined ? undefined : this.#model.definitions.get(key);
-      if (type.kind === 'named' && definition && definition.origin.kind !== 'not-exported') {
+      if (type.kind === 'named' && definition && this.#types.isWrittenByName(type.definition)) {
+        if (followed.has(type.definition)) return;
+        followed.add(type.definition);
         const text = this.#types.emit(type);
-        if (found.has(text)) return;
-        const { structure } = definition;
-        const shown = this.#types.emit(structure.kind === 'brand' ? structure.primitive : structure);
-        found.set(text, codeBlock(`type ${text} = ${shown}`));
+        const shown = this.#types.emit(definition.structure);
+        // An inferred type and the recursion within it have the same name.
+        if (shown !== text) found.set(text, codeBlock(`type ${text} = ${shown}`));
       }
       if (definition) follow(definition.structure);
       for (const part of getTypeParts(type)) follow(part.type);

@@ -1,6 +1,12 @@
 import { InvariantViolation, unreachable } from 'decoraft/internal/base';
 import type { ParameterModel } from '../model.js';
-import type { Definition, Definitions, PropertyModel, TypeModel } from '../type-model.js';
+import {
+  type Definition,
+  type Definitions,
+  getInlineObstacle,
+  type PropertyModel,
+  type TypeModel,
+} from '../type-model.js';
 import { getImportSpecifier, type Imports } from './imports.js';
 import { emitLiteral, propertyName } from './source-text.js';
 
@@ -43,6 +49,7 @@ export class TypeText {
       case 'set':
         return this.emitReference(type.isReadonly ? 'ReadonlySet' : 'Set', [type.element]);
       case 'object':
+        if (type.properties.length === 0) return 'Record<string, never>';
         return `{ ${type.properties.map((property) => this.emitProperty(property)).join('; ')} }`;
       case 'named':
         return this.emitReference(this.#getName(type.definition), type.typeArguments);
@@ -51,6 +58,7 @@ export class TypeText {
       case 'unchecked':
         return 'unknown';
       case 'brand':
+        return this.emit(type.type);
       case 'unsupported':
         throw new InvariantViolation(
           `a ${type.kind} type cannot be emitted: the checks should have rejected it`,
@@ -103,9 +111,17 @@ export class TypeText {
   /** The type as it is written: a name that cannot be imported is replaced by its definition. */
   #visible(type: TypeModel): TypeModel {
     if (type.kind === 'unchecked' && type.type) return this.#visible(type.type);
-    if (type.kind !== 'named') return type;
-    const definition = this.#definitions.get(type.definition);
-    return definition?.origin.kind === 'not-exported' ? this.#visible(definition.structure) : type;
+    if (type.kind !== 'named' || this.isWrittenByName(type.definition)) return type;
+    return this.#visible(this.#definitions.get(type.definition)!.structure);
+  }
+
+  /** A reference also names types that cannot be imported. The checks keep these out of clients. */
+  isWrittenByName(key: string): boolean {
+    const definition = this.#definitions.get(key);
+    return (
+      definition?.origin.kind !== 'not-exported' ||
+      getInlineObstacle(key, definition, this.#definitions) !== undefined
+    );
   }
 
   #getName(key: string): string {

@@ -82,7 +82,7 @@ export interface CurrentClass extends LockedClass {
   /** Fields decorated with @derived. */
   readonly derived: ReadonlySet<string>;
   readonly position: Position;
-  /** Positions of its operations, by name. */
+  /** Positions of its operations and fields, by name. */
   readonly positions: ReadonlyMap<string, Position>;
 }
 

@@ -1,33 +1,26 @@
 import { getErrorMessage, stableHash } from 'decoraft/internal/base';
-import { type Schema, schemaText } from 'decoraft/internal/protocol';
+import { describeMigration, findFieldChanges, schemaText } from 'decoraft/internal/protocol';
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, dirname, relative, resolve } from 'node:path/posix';
 import { createOperation, createServiceMethod, Schemas } from '../emit/operations.js';
-import {
-  type ClassModel,
-  getFirstName,
-  isRetired,
-  type MemberModel,
-  type NamedClass,
-  type NamedMachine,
-} from '../model.js';
+import { type ClassModel, getFirstName, isRetired, type MemberModel, type NamedClass } from '../model.js';
 import type { Finding } from '../problem.js';
 import type { GeneratedFile } from '../project.js';
-import type { TypeModel } from '../type-model.js';
 import { lockText, readLock } from './lock-text.js';
 import {
   type CurrentClass,
+  findClassForVersion,
   getReferencedTypes,
   isSameOperation,
   type Lock,
   type LockedClass,
-  type LockedField,
   type LockedOperation,
   matchClasses,
   NO_LOCK,
   type SupersededEntry,
   withOpaqueTypes,
 } from './lock.js';
+import { createOpaqueSchema, getFields, toStateTypes } from './state-types.js';
 
 export interface LockPlan {
   readonly files: readonly GeneratedFile[];
@@ -111,7 +104,9 @@ function toCurrentClass(model: NamedClass, source: string): CurrentClass {
     declared: new Set(state?.fields.filter(({ isDeclared }) => isDeclared).map(({ name }) => name)),
     derived: new Set(state?.fields.filter(({ isDerived }) => isDerived).map(({ name }) => name)),
     position: model.position,
-    positions: new Map(model.members.map(({ name, position }) => [name, position])),
+    positions: new Map(
+      [...model.members, ...(state?.fields ?? [])].map(({ name, position }) => [name, position]),
+    ),
   };
 }
 
@@ -122,23 +117,6 @@ function toLockedOperation(kind: NamedClass['kind'], member: MemberModel, schema
   };
   const first = kind === 'service' ? member.name : getFirstName(member);
   return { ...operation, isRetired: isRetired(member), names: first === member.name ? [] : [first] };
-}
-
-function getFields({ state }: NamedMachine, schemas: Schemas): readonly LockedField[] {
-  if (state.hooks.has('snapshot')) return [];
-  return state.fields.flatMap(({ name, type }) => (type ? [{ name, schema: schemas.of(type) }] : []));
-}
-
-/**
- * Types that snapshots can contain but clients cannot send are stored by the compiler's name, without import
- * paths.
- */
-function createOpaqueSchema({ fault, text }: TypeModel & { readonly kind: 'unsupported' }): Schema {
-  if (fault === 'any' || fault === 'unknown') return { kind: 'unknown' };
-  if (fault === 'never') return { kind: 'union', options: [] };
-  // Only some compiler versions print the buffer type of a typed array.
-  const name = text.replaceAll(/import\([^)]*\)\./g, '').replace(/^(\w+Array|ArrayBuffer)<.*>$/, '$1');
-  return { kind: 'reference', name };
 }
 
 interface LockUpdate {
@@ -165,7 +143,8 @@ function updateLock(
   const findings: Finding[] = [];
   const classes = pairs.flatMap(({ before, now: current }) => {
     if (!current) return [];
-    findings.push(...(before ? checkAgainstLock(before, current) : []));
+    findings.push(...(before ? checkAgainstLock(before, current) : []), ...checkMigration(current, now));
+    findings.push(...(before ? checkFields(before, findClassForVersion(current, before.version, now)) : []));
     return [updateClass(before, current)];
   });
   return { lock: { classes: [...unread, ...classes] }, findings };
@@ -230,6 +209,43 @@ function checkAgainstLock(before: LockedClass, current: CurrentClass): readonly 
       ...checkReusedId(operation, before, current),
     ]),
   ];
+}
+
+/** @param current The class that runs the version of the lock now, if this run has read it. */
+function checkFields(before: LockedClass, current: CurrentClass | undefined): readonly Finding[] {
+  if (!current || current.version < before.version) return [];
+  return reportFieldChanges(before, current, false).map((finding) => ({
+    ...finding,
+    remedy: `${finding.remedy}\n    If no data needs to be kept, as in development: run \`npx decoraft generate --reset-lock\`, and delete the data directories.`,
+  }));
+}
+
+/** Without `migrate()`, the fields of the previous class are copied. */
+function checkMigration(current: CurrentClass, all: readonly CurrentClass[]): readonly Finding[] {
+  const previous = all.find(({ kind, name }) => kind === 'machine' && name === current.previous);
+  if (!previous || current.migrates) return [];
+  return reportFieldChanges(previous, current, true).map((finding) => ({
+    ...finding,
+    code: 'migrate-missing',
+  }));
+}
+
+function reportFieldChanges(
+  before: LockedClass,
+  current: CurrentClass,
+  hasPrevious: boolean,
+): readonly Finding[] {
+  const changes = findFieldChanges(
+    toStateTypes(before.state.fields, before.types),
+    toStateTypes(current.state.fields, current.types),
+  );
+  return changes.map(({ field, message }) => ({
+    code: 'field-changed',
+    position: current.positions.get(field) ?? current.position,
+    subject: `${current.name}.${field}`,
+    message: `the stored data of version ${before.version} does not fit the new type: ${message}`,
+    remedy: `Make the type accept the old values too; or ${describeMigration(current.name, before.version, changes, hasPrevious)}`,
+  }));
 }
 
 function checkVersion(before: LockedClass, { name, position, version }: CurrentClass): readonly Finding[] {

@@ -38,7 +38,7 @@ import {
 } from './class-chain.js';
 import type { DecoraftImports } from './decoraft-imports.js';
 import type { Locate } from './positions.js';
-import { isClassSymbol, type Library } from './type-names.js';
+import { getElementType, getUnbranded, hasSymbolKey, isClassSymbol, type Library } from './type-names.js';
 import type { TypeContext } from './type-reader.js';
 
 export const NO_STATE: StateModel = {
@@ -231,7 +231,7 @@ interface FieldTypePath {
  *
  * @param from The node from which property types are resolved.
  */
-function findStateFault(type: Type, from: Node, library: Library): StateFaultModel | undefined {
+export function findStateFault(type: Type, from: Node, library: Library): StateFaultModel | undefined {
   const seen = new Set<ts.Type>();
   const pending: FieldTypePath[] = [{ type, steps: '', depth: 0 }];
   for (const place of pending) {
@@ -246,7 +246,7 @@ function findStateFault(type: Type, from: Node, library: Library): StateFaultMod
 
 function getStateFault(type: Type, library: Library): StateFaultModel['fault'] | undefined {
   if ((type.getFlags() & ts.TypeFlags.ESSymbolLike) !== 0) return 'symbol';
-  if (!type.isObject() || type.isArray() || type.isReadonlyArray() || type.isTuple()) return undefined;
+  if (!type.isObject() || getElementType(type) || type.isTuple()) return undefined;
   const symbol = type.getSymbol();
   const libraryType = symbol && library.findType(symbol);
   if (libraryType === 'promise' || libraryType === 'function') return libraryType;
@@ -254,9 +254,7 @@ function getStateFault(type: Type, library: Library): StateFaultModel['fault'] |
   if (libraryType !== undefined) return undefined;
   if (symbol && isClassSymbol(symbol)) return 'class';
   if (type.getCallSignatures().length + type.getConstructSignatures().length > 0) return 'function';
-  return type.getProperties().some((property) => property.getEscapedName().startsWith('__@'))
-    ? 'symbol'
-    : undefined;
+  return type.getProperties().some(hasSymbolKey) ? 'symbol' : undefined;
 }
 
 /** Whether a library type is a buffer, or describes a plain object instead of an instance. */
@@ -264,7 +262,7 @@ function isPlainData(type: Type, symbol: TypeScriptSymbol): boolean {
   if (BUFFER_TYPES.has(symbol.getName())) return true;
   const isConstructed = (symbol.getFlags() & (ts.SymbolFlags.Variable | ts.SymbolFlags.Class)) !== 0;
   // Iterable types have a symbol as a key.
-  const isSymbolic = type.getProperties().some((property) => property.getEscapedName().startsWith('__@'));
+  const isSymbolic = type.getProperties().some(hasSymbolKey);
   return !isConstructed && !isSymbolic;
 }
 
@@ -277,12 +275,11 @@ function getParts(place: FieldTypePath, from: Node, library: Library): readonly 
   });
   if (type.isUnion()) return type.getUnionTypes().map((option) => part(option, ''));
   if (type.isIntersection()) {
-    // A branded primitive is stored as a primitive, whatever properties its type declares.
-    if (type.getIntersectionTypes().some((one) => !one.isObject())) return [];
-    return getProperties(type, from, part);
+    const unbranded = getUnbranded(type);
+    return unbranded ? [part(unbranded, '')] : getProperties(type, from, part);
   }
   if (!type.isObject()) return [];
-  const element = type.getArrayElementType();
+  const element = getElementType(type);
   if (element) return [part(element, '[]')];
   if (type.isTuple()) return type.getTupleElements().map((one, at) => part(one, `[${at}]`));
   const symbol = type.getSymbol();

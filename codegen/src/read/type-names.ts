@@ -229,10 +229,10 @@ export function argumentNodes(node: TypeNode | undefined): readonly TypeNode[] {
 /** Returns the element types of a written tuple; for a rest element, its array type. */
 export function tupleElementNodes(node: TypeNode | undefined): readonly (TypeNode | undefined)[] {
   if (Node.isTypeOperatorTypeNode(node)) return tupleElementNodes(withoutParentheses(node.getTypeNode()));
-  return Node.isTupleTypeNode(node) ? node.getElements().map(getElementType) : [];
+  return Node.isTupleTypeNode(node) ? node.getElements().map(getElementNode) : [];
 }
 
-function getElementType(element: TypeNode): TypeNode | undefined {
+function getElementNode(element: TypeNode): TypeNode | undefined {
   if (Node.isNamedTupleMember(element)) return element.getTypeNode();
   if (element.isKind(ts.SyntaxKind.OptionalType) || element.isKind(ts.SyntaxKind.RestType)) {
     return element.getFirstChild((child): child is TypeNode => Node.isTypeNode(child));
@@ -286,6 +286,34 @@ function nameOfDeclaration(type: Type, library: Library): TypeName | undefined {
   const isDeclared = (symbol.getFlags() & (ts.SymbolFlags.Interface | ts.SymbolFlags.Enum)) !== 0;
   if (!isDeclared || isClassSymbol(symbol)) return undefined;
   return { symbol, typeArguments: toArguments(type.getTypeArguments()) };
+}
+
+/**
+ * Returns the element type of an array. Libraries declare JSON with `interface Items extends Array<Item> {}`,
+ * which counts as an array unless it adds a property.
+ */
+export function getElementType(type: Type): Type | undefined {
+  if (type.isArray()) return type.getArrayElementType();
+  const base = type.isInterface() ? type.getBaseTypes().find((each) => each.isArray()) : undefined;
+  return base?.getProperties().length === type.getProperties().length
+    ? base.getArrayElementType()
+    : undefined;
+}
+
+/**
+ * Returns the part of an intersection that exists at run time: a primitive, or the only part that is not a
+ * brand. Schema libraries brand objects and arrays with a symbol as a key. `undefined` for other intersections.
+ */
+export function getUnbranded(type: Type): Type | undefined {
+  const parts = type.getIntersectionTypes();
+  const real = parts.filter(
+    (part) => part.getProperties().length === 0 || !part.getProperties().every(hasSymbolKey),
+  );
+  return parts.find((part) => !part.isObject()) ?? (real.length === 1 ? real[0] : undefined);
+}
+
+export function hasSymbolKey(property: TypeScriptSymbol): boolean {
+  return property.getEscapedName().startsWith('__@');
 }
 
 export function isClassSymbol(symbol: TypeScriptSymbol): boolean {

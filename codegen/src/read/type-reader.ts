@@ -14,6 +14,8 @@ import {
   type Definitions,
   getTypeKey,
   getTypeName,
+  hasFault,
+  type Origin,
   type PropertyModel,
   type TupleElementModel,
   type TypeFault,
@@ -21,11 +23,15 @@ import {
   withoutUndefined,
 } from '../type-model.js';
 import type { DecoraftImports } from './decoraft-imports.js';
+import { findStateFault } from './state-reader.js';
 import {
   aliasedNode,
   argumentNodes,
   elementNode,
   findName,
+  getElementType,
+  getUnbranded,
+  hasSymbolKey,
   isClassSymbol,
   type Library,
   type LibraryType,
@@ -56,6 +62,9 @@ const DEPTH_LIMIT = 64;
 
 const DEFINITIONS_LIMIT = 1_000;
 
+/** The same for types without a name, which no definition counts: the parts of one parameter or field. */
+const PARTS_LIMIT = 50_000;
+
 /** Reads the types of one class into plain models, and collects their named types. */
 export class TypeReader implements TypeContext {
   readonly library: Library;
@@ -63,7 +72,12 @@ export class TypeReader implements TypeContext {
   readonly #machine: ClassDeclaration;
   readonly #definitions = new Map<string, Definition>();
   readonly #imports: DecoraftImports;
+  /** The definitions of recursive types without a name, such as those that Zod infers from a getter. */
+  readonly #cycles = new Map<ts.Type, string>();
+  /** The innermost named type, and the objects within it that are being read. */
+  #scope = { name: 'Inferred', open: new Set<ts.Type>() };
   #depth = 0;
+  #parts = 0;
 
   constructor(machine: ClassDeclaration, library: Library, origins: Origins, imports: DecoraftImports) {
     this.#machine = machine;
@@ -81,7 +95,12 @@ export class TypeReader implements TypeContext {
   }
 
   read(type: Type, node: TypeNode | undefined): TypeModel {
-    if (this.#depth >= DEPTH_LIMIT || this.#definitions.size >= DEFINITIONS_LIMIT) {
+    this.#parts = this.#depth === 0 ? 0 : this.#parts + 1;
+    if (
+      this.#depth >= DEPTH_LIMIT ||
+      this.#parts >= PARTS_LIMIT ||
+      this.#definitions.size >= DEFINITIONS_LIMIT
+    ) {
       return createUnsupported('too-deep', type);
     }
     this.#depth++;
@@ -90,10 +109,50 @@ export class TypeReader implements TypeContext {
       const marked = findUnchecked(written, this.#imports);
       if (marked) return this.#readUnchecked(marked);
       const name = isAnyUnknownOrNever(type) ? undefined : findName(type, written, this.library);
-      return name ? this.readNamed(name, type, written) : this.#readStructure(type, written);
+      return name && this.#isUsable(name, written)
+        ? this.readNamed(name, type, written)
+        : this.#readUnnamed(type, written);
     } finally {
       this.#depth--;
     }
+  }
+
+  /**
+   * Whether a name describes data. In `z.infer<typeof schema>`, the type argument is a program, and only the
+   * resolved type is sent. The generic aliases that a library uses to compute it, such as `Simplify<…>`, would
+   * only make tables and messages longer.
+   */
+  #isUsable({ symbol, typeArguments }: TypeName, written: TypeNode | undefined): boolean {
+    if (typeArguments.length === 0) return true;
+    const isComputed = symbol
+      .getDeclarations()
+      .some((node) => Node.isTypeAliasDeclaration(node) && node.getSourceFile().isInNodeModules());
+    if (isComputed && this.#findOrigin(symbol, written).kind === 'not-exported') return false;
+    return typeArguments.every(({ type }) => !findStateFault(type, this.#machine, this.library));
+  }
+
+  #findOrigin(symbol: TypeScriptSymbol, written: TypeNode | undefined): Origin {
+    const machineFile = this.#machine.getSourceFile();
+    return this.#origins.find(symbol, written ? [written.getSourceFile(), machineFile] : [machineFile]);
+  }
+
+  /** Reads a structure. If it contains itself, it needs a definition. */
+  #readUnnamed(type: Type, written: TypeNode | undefined): TypeModel {
+    const { compilerType } = type;
+    if (!type.isIntersection() && (!type.isObject() || type.isArray()))
+      return this.#readStructure(type, written);
+    const { name, open } = this.#scope;
+    if (open.has(compilerType) && !this.#cycles.has(compilerType))
+      this.#cycles.set(compilerType, `cycle ${this.#cycles.size}`);
+    if (!this.#cycles.has(compilerType)) {
+      open.add(compilerType);
+      const structure = this.#readStructure(type, written);
+      open.delete(compilerType);
+      const key = this.#cycles.get(compilerType);
+      if (key === undefined) return structure;
+      this.#definitions.set(key, { name, origin: { kind: 'not-exported' }, isEnum: false, structure });
+    }
+    return { kind: 'named', definition: this.#cycles.get(compilerType)!, typeArguments: [] };
   }
 
   #readUnchecked(marked: TypeReferenceNode): TypeModel {
@@ -107,16 +166,21 @@ export class TypeReader implements TypeContext {
     const models = typeArguments.map((argument) => this.read(argument.type, argument.node));
     const definition = getKey(symbol, models);
     if (!this.#definitions.has(definition)) {
-      const machineFile = this.#machine.getSourceFile();
-      const users = written ? [written.getSourceFile(), machineFile] : [machineFile];
+      // A client cannot write the `{}` of `Prisma.UserGetPayload<{}>`, but it can write the result.
+      const origin: Origin = models.some(hasFault)
+        ? { kind: 'not-exported' }
+        : this.#findOrigin(symbol, written);
       const described = {
         name: getDeclaredName(symbol),
-        origin: this.#origins.find(symbol, users),
+        origin,
         isEnum: symbol.hasFlags(ts.SymbolFlags.RegularEnum) || symbol.hasFlags(ts.SymbolFlags.ConstEnum),
       };
       // Registered before its structure is read, because the type may refer to itself.
       this.#definitions.set(definition, { ...described, structure: createUnsupported('too-deep', type) });
+      const outer = this.#scope;
+      this.#scope = { name: described.name, open: new Set() };
       const structure = described.isEnum ? readEnum(symbol) : this.#readAliased(symbol, type);
+      this.#scope = outer;
       this.#definitions.set(definition, { ...described, structure });
     }
     return { kind: 'named', definition, typeArguments: models };
@@ -137,7 +201,7 @@ export class TypeReader implements TypeContext {
     if (type.isEnumLiteral() && !type.isUnion()) return readEnumMember(this, type);
     if (type.isUnion()) return readUnion(this, type, written);
     if (type.isIntersection()) return readIntersection(this, type);
-    const element = type.getArrayElementType();
+    const element = getElementType(type);
     if (element) return this.#readArray(element, type, written);
     if (type.isTuple()) return readTuple(this, type, written);
     if (type.isObject()) return readObject(this, type, written);
@@ -192,9 +256,12 @@ function isUnresolved(type: Type): boolean {
 /** Unique for each declaration and list of type arguments. Used in memory only. */
 function getKey(symbol: TypeScriptSymbol, typeArguments: readonly TypeModel[]): string {
   const [declaration] = symbol.getDeclarations();
-  const place = declaration ? `${declaration.getSourceFile().getFilePath()}:${declaration.getStart()}` : '';
-  const key = `${symbol.getName()}@${place}`;
+  const key = `${symbol.getName()}@${declaration ? getPlace(declaration) : ''}`;
   return typeArguments.length === 0 ? key : `${key}<${typeArguments.map(getTypeKey).join()}>`;
+}
+
+function getPlace(node: Node): string {
+  return `${node.getSourceFile().getFilePath()}:${node.getStart()}`;
 }
 
 /** Returns the declared name: the symbol of a default export is named `default`. */
@@ -307,17 +374,34 @@ function readProperties(context: TypeContext, type: Type, written?: TypeNode): T
   }
   if (type.isInterface() && extendsLibrary(context, type)) return createUnsupported('library', type);
   const properties = getProperties(type);
+  if (isInstanceFromPackage(context, properties)) return createUnsupported('class', type);
   const index = type.getStringIndexType() ?? type.getNumberIndexType();
+  // The type of `z.object({})`.
+  if (index?.isNever() && properties.length === 0) return { kind: 'object', properties: [] };
   if (index) {
     return properties.length === 0
       ? { kind: 'record', value: context.read(index, indexNode(written)) }
       : createUnsupported('mixed-index', type);
   }
   if (properties.length === 0) return createUnsupported('empty-object', type);
-  if (properties.some((property) => property.getEscapedName().startsWith('__@'))) {
+  if (properties.some(hasSymbolKey)) {
     return createUnsupported('symbol', type);
   }
   return { kind: 'object', properties: properties.map((property) => readProperty(context, property)) };
+}
+
+/**
+ * Whether a package declares methods for an object, as for `Decimal` or a schema. That is one problem, and the
+ * user cannot change its properties.
+ */
+function isInstanceFromPackage(context: TypeContext, properties: readonly TypeScriptSymbol[]): boolean {
+  return properties.some(
+    (property) =>
+      property
+        .getDeclarations()
+        .some((node) => Node.isTypeElement(node) && node.getSourceFile().isInNodeModules()) &&
+      context.getType(property).getCallSignatures().length > 0,
+  );
 }
 
 /** Returns the node of the value type `X` in `Record<string, X>` or `{ [key: string]: X }`. */
@@ -347,7 +431,10 @@ function getStart(property: TypeScriptSymbol): number {
 function extendsLibrary(context: TypeContext, type: Type): boolean {
   return type.getBaseTypes().some((base) => {
     const symbol = base.getSymbol();
-    return symbol !== undefined && (context.library.has(symbol) || extendsLibrary(context, base));
+    return (
+      symbol !== undefined &&
+      (context.library.findType(symbol) !== undefined || extendsLibrary(context, base))
+    );
   });
 }
 
@@ -361,6 +448,7 @@ function readProperty(context: TypeContext, property: TypeScriptSymbol): Propert
       : undefined;
   return {
     name: property.getName(),
+    declaredAt: declaration && getPlace(declaration),
     type: isOptional ? readOptional(context, type, node) : context.read(type, node),
     isOptional,
     isReadonly: isReadonlyProperty(property),
@@ -380,16 +468,14 @@ function isReadonlyProperty(property: TypeScriptSymbol): boolean {
 }
 
 /**
- * Reads an intersection. Objects are merged. A primitive with an object is a brand, of which only the
- * primitive exists at run time.
+ * Reads an intersection. Objects are merged. Of a branded type, only the part without the brand exists at run
+ * time.
  */
 function readIntersection(context: TypeContext, type: Type): TypeModel {
-  const primitive = type.getIntersectionTypes().find((part) => !part.isObject());
-  if (!primitive) return readProperties(context, type);
-  const model = context.read(primitive, undefined);
-  return model.kind === 'unsupported'
-    ? createUnsupported(model.fault, type)
-    : { kind: 'brand', primitive: model };
+  const unbranded = getUnbranded(type);
+  if (!unbranded) return readProperties(context, type);
+  const model = context.read(unbranded, undefined);
+  return model.kind === 'unsupported' ? createUnsupported(model.fault, type) : { kind: 'brand', type: model };
 }
 
 /** Reads a tuple. Elements after a rest element are not supported: their positions vary. */

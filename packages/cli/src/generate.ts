@@ -23,6 +23,7 @@ interface GenerateFlags {
   readonly watch?: true;
   readonly links: boolean;
   readonly lock: boolean;
+  readonly resetLock?: true;
   readonly tsconfig?: string;
 }
 
@@ -53,17 +54,24 @@ export const generateCommand: CliCommand<GenerateFlags> = {
         '--no-lock',
         'Do not update decoraft.lock.json, which records the ids and types of all classes.',
       )
+      .addOption(
+        new Option(
+          '--reset-lock',
+          'Accept types of fields that stored data does not fit. Nodes refuse such data: delete it.',
+        ).conflicts(['check', 'watch']),
+      )
       .addOption(createTsconfigOption(terminal)),
   run,
 };
 
 async function run(patterns: readonly string[], flags: GenerateFlags, terminal: Terminal): Promise<ExitCode> {
   const { cwd } = terminal;
-  const { links, lock, out, tsconfig } = flags;
+  const { links, lock, out, resetLock = false, tsconfig } = flags;
   const options = {
     cwd,
     patterns,
     hasLinks: links,
+    resetsLock: resetLock,
     ...(lock && { lockPath: findLockPath(cwd) }),
     ...(out !== undefined && { outDirectory: out }),
     ...(tsconfig !== undefined && { tsconfig }),

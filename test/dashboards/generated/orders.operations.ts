@@ -4,5 +4,12 @@ import { defineOperations } from 'decoraft';
 import { Orders as Source } from '../orders.machine.js';
 import { TABLE } from './orders.table.js';
 
-export const Orders: typeof Source = defineOperations(Source, TABLE);
+export const Orders: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    open: 'Map<string, Order>',
+  },
+  types: {
+    Order: '{ id: string; placedAtMs: number }',
+  },
+});
 export type Orders = Source;

@@ -4,5 +4,9 @@ import { defineOperations } from 'decoraft';
 import { Account as Source } from '../account.machine.js';
 import { TABLE } from './account.table.js';
 
-export const Account: typeof Source = defineOperations(Source, TABLE);
+export const Account: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    balance: 'number',
+  },
+});
 export type Account = Source;

@@ -4,5 +4,11 @@ import { defineOperations } from 'decoraft';
 import { Room as Source } from '../room.machine.js';
 import { TABLE } from './room.table.js';
 
-export const Room: typeof Source = defineOperations(Source, TABLE);
+export const Room: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    messages: 'string[]',
+    present: 'Set<number>',
+    reminder: 'number | undefined',
+  },
+});
 export type Room = Source;

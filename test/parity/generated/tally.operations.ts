@@ -4,5 +4,9 @@ import { defineOperations } from 'decoraft';
 import { Tally as Source } from '../tally.machine.js';
 import { TABLE } from './tally.table.js';
 
-export const Tally: typeof Source = defineOperations(Source, TABLE);
+export const Tally: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    counts: 'Map<string, number>',
+  },
+});
 export type Tally = Source;

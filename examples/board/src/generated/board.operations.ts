@@ -4,5 +4,15 @@ import { defineOperations } from 'decoraft';
 import { Board as Source } from '../board.machine.js';
 import { TABLE } from './board.table.js';
 
-export const Board: typeof Source = defineOperations(Source, TABLE);
+export const Board: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    cards: 'Card[]',
+    visitors: 'Map<number, Visitor>',
+  },
+  types: {
+    Card: '{ id: string; title: string; column: Column }',
+    Column: "'Doing' | 'Done' | 'To do'",
+    Visitor: '{ id: string; name: string }',
+  },
+});
 export type Board = Source;

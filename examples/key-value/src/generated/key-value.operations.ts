@@ -4,5 +4,9 @@ import { defineOperations } from 'decoraft';
 import { KeyValue as Source } from '../key-value.machine.js';
 import { TABLE } from './key-value.table.js';
 
-export const KeyValue: typeof Source = defineOperations(Source, TABLE);
+export const KeyValue: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    entries: 'Map<string, string>',
+  },
+});
 export type KeyValue = Source;

@@ -4,5 +4,13 @@ import { defineOperations } from 'decoraft';
 import { Leases as Source } from '../leases.machine.js';
 import { TABLE } from './leases.table.js';
 
-export const Leases: typeof Source = defineOperations(Source, TABLE);
+export const Leases: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    held: 'Map<string, Held>',
+    lastFence: 'number',
+  },
+  types: {
+    Held: '{ timer: number; holder: string; fence: number }',
+  },
+});
 export type Leases = Source;

@@ -4,5 +4,18 @@ import { defineOperations } from 'decoraft';
 import { Barriers as Source } from '../barriers.machine.js';
 import { TABLE } from './barriers.table.js';
 
-export const Barriers: typeof Source = defineOperations(Source, TABLE);
+export const Barriers: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    waiters: 'Waiters',
+    barriers: 'Map<string, NamedBarrier>',
+    lastGeneration: 'number',
+  },
+  types: {
+    NamedBarrier: '{ generation: number; parties: number; waiting: Map<string, Party>; opened: Map<number, OpenGeneration> }',
+    OpenGeneration: '{ inside: Map<string, Party>; leaving: Party[] }',
+    Party: '{ waiter: number; requestId: number; isStaying: boolean }',
+    Waiter: '{ session: number; requests: Map<number, string> }',
+    Waiters: '{ lastId: number; byId: Map<number, Waiter>; bySession: Map<number, Set<number>> }',
+  },
+});
 export type Barriers = Source;

@@ -4,5 +4,9 @@ import { defineOperations } from 'decoraft';
 import { Counter as Source } from '../counter.machine.js';
 import { TABLE } from './counter.table.js';
 
-export const Counter: typeof Source = defineOperations(Source, TABLE);
+export const Counter: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    count: 'number',
+  },
+});
 export type Counter = Source;

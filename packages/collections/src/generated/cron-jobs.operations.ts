@@ -4,5 +4,18 @@ import { defineOperations } from 'decoraft';
 import { CronJobs as Source } from '../cron-jobs.machine.js';
 import { TABLE } from './cron-jobs.table.js';
 
-export const CronJobs: typeof Source = defineOperations(Source, TABLE);
+export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    jobs: 'Map<string, Job>',
+    lastToken: 'number',
+    totals: 'Map<string, CronTotals>',
+  },
+  types: {
+    CronAttempt: '{ dueMs: number; attempt: number; token: number; startedAtMs: number }',
+    CronRecord: "{ dueMs: number; attempt: number; startedAtMs: number; endedAtMs: number; outcome: 'succeeded' | 'failed' | 'interrupted' | 'skipped'; error?: string }",
+    CronSchedule: '{ pattern: string; timeZone: string }',
+    CronTotals: '{ succeeded: number; failed: number; interrupted: number; skipped: number }',
+    Job: '{ schedule: CronSchedule; nextDueMs: number | undefined; lastDueMs: number; triggeredAtMs: number | undefined; isPaused: boolean; running: CronAttempt | undefined; owner: number | undefined; history: CronRecord[] }',
+  },
+});
 export type CronJobs = Source;

@@ -4,5 +4,17 @@ import { defineOperations } from 'decoraft';
 import { Elections as Source } from '../elections.machine.js';
 import { TABLE } from './elections.table.js';
 
-export const Elections: typeof Source = defineOperations(Source, TABLE);
+export const Elections: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    queues: 'PermitQueues',
+  },
+  types: {
+    PermitClaim: '{ waiter: number; requestId: number; permits: number; value?: string }',
+    PermitHolder: '{ token: number; sinceMs: number; waiter: number; requestId: number; permits: number; value?: string }',
+    PermitQueue: '{ permits: number; used: number; holders: Map<string, PermitHolder>; waiting: Map<string, PermitClaim> }',
+    PermitQueues: '{ lastToken: number; waiters: Waiters; byName: Map<string, PermitQueue> }',
+    Waiter: '{ session: number; requests: Map<number, string> }',
+    Waiters: '{ lastId: number; byId: Map<number, Waiter>; bySession: Map<number, Set<number>> }',
+  },
+});
 export type Elections = Source;

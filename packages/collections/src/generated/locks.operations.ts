@@ -4,5 +4,18 @@ import { defineOperations } from 'decoraft';
 import { Locks as Source } from '../locks.machine.js';
 import { TABLE } from './locks.table.js';
 
-export const Locks: typeof Source = defineOperations(Source, TABLE);
+export const Locks: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    waiters: 'Waiters',
+    requests: 'Map<string, LockRequest>',
+    lines: 'Map<string, Set<string>>',
+    lastToken: 'number',
+  },
+  types: {
+    LockHolder: '{ token: number; session: number; sinceMs: number }',
+    LockRequest: '{ waiter: number; requestId: number; session: number; names: string[]; holder: LockHolder | undefined }',
+    Waiter: '{ session: number; requests: Map<number, string> }',
+    Waiters: '{ lastId: number; byId: Map<number, Waiter>; bySession: Map<number, Set<number>> }',
+  },
+});
 export type Locks = Source;

@@ -4,5 +4,35 @@ import { defineOperations } from 'decoraft';
 import { Queues as Source } from '../queues.machine.js';
 import { TABLE } from './queues.table.js';
 
-export const Queues: typeof Source = defineOperations(Source, TABLE);
+export const Queues: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    waiters: 'Waiters',
+    queues: 'Map<string, QueueState>',
+    receipts: 'Map<number, Map<number, string>>',
+    lastItem: 'number',
+    lastReceipt: 'number',
+    tasks: "Map<number, { kind: 'endDelay'; queue: string; id: number; dueMs: number } | { kind: 'endRateWindow'; queue: string; dueMs: number } | { kind: 'enqueueRepeated'; queue: string; key: string; dueMs: number } | { kind: 'expire'; queue: string; receipt: number; dueMs: number }>",
+    lastTask: 'number',
+    taskTimer: '{ dueMs: number; timer: number } | undefined',
+    activity: 'Map<string, Activity>',
+  },
+  types: {
+    Activity: '{ total: Throughput; minutes: { enqueued: number; completed: number; failed: number; startMs: number }[] }',
+    Data: 'null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data | undefined> | Map<Data, Data> | Set<Data>',
+    DeduplicationExpiry: '{ id: string; untilMs: number }',
+    Failure: '{ reason: string; attempts: number; failedAtMs: number }',
+    'Fifo<DeduplicationExpiry>': '{ first: number; next: number; values: Map<number, DeduplicationExpiry> }',
+    'Fifo<number>': '{ first: number; next: number; values: Map<number, number> }',
+    InFlightItem: '{ item: number; waiter: number; requestId: number; timer: number }',
+    ItemOptions: '{ priority?: number; maxAttempts?: number; keepResult?: boolean }',
+    QueueItem: '{ id: number; body: Data; enqueuedAtMs: number; attempts: number; from?: string; options?: ItemOptions | undefined; progress?: Data; error?: string; readyAtMs?: number; failure?: Failure }',
+    QueueSettings: "{ maxItems: number; maxAttempts: number; deadLetters: string; deduplicationMs: number; onSessionEnd: 'redeliver' | 'wait'; isPaused: boolean; maxInFlight: number; rateLimit: number; rateWindowMs: number; maxResults: number }",
+    QueueState: '{ settings: QueueSettings; items: Map<number, QueueItem>; ready: `Fifo<number>`; prioritized: Map<number, `Fifo<number>`>; results: Map<number, Data | undefined>; repetitions: Map<string, Repetition>; rateWindow: { count: number; timer: number } | undefined; delayed: Map<number, number>; inFlight: Map<number, InFlightItem>; receivers: Map<string, Receiver>; known: Map<string, number>; deduplicationExpiries: `Fifo<DeduplicationExpiry>` }',
+    Receiver: '{ waiter: number; requestId: number; max: number; visibilityMs: number }',
+    Repetition: '{ body: Data; everyMs: number; startMs: number; timer: number; lastItem: number }',
+    Throughput: '{ enqueued: number; completed: number; failed: number }',
+    Waiter: '{ session: number; requests: Map<number, string> }',
+    Waiters: '{ lastId: number; byId: Map<number, Waiter>; bySession: Map<number, Set<number>> }',
+  },
+});
 export type Queues = Source;

@@ -4,5 +4,12 @@ import { defineOperations } from 'decoraft';
 import { RateLimits as Source } from '../rate-limits.machine.js';
 import { TABLE } from './rate-limits.table.js';
 
-export const RateLimits: typeof Source = defineOperations(Source, TABLE);
+export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    usages: 'Map<string, Usage>',
+  },
+  types: {
+    Usage: '{ slots: { freeAtMs: number; count: number }[]; debt: number | bigint; updatedAtMs: number; blockedUntilMs: number; expiresAtMs: number }',
+  },
+});
 export type RateLimits = Source;

@@ -4,5 +4,22 @@ import { defineOperations } from 'decoraft';
 import { ReplicatedMap as Source } from '../replicated-map.machine.js';
 import { TABLE } from './replicated-map.table.js';
 
-export const ReplicatedMap: typeof Source = defineOperations(Source, TABLE);
+export const ReplicatedMap: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    stored: 'Map<string, StoredEntry>',
+    cleared: 'Map<string, StoredEntry>',
+    nowMs: 'number',
+    pausedUntilMs: 'number',
+    expiryTimer: '{ dueMs: number; timer: number } | undefined',
+    version: 'number',
+    watches: 'Map<number, PrefixWatch>',
+    lastWatch: 'number',
+  },
+  types: {
+    Data: 'null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data | undefined> | Map<Data, Data> | Set<Data>',
+    PrefixWatch: '{ prefix: string; session: number }',
+    StoredEntry: '{ value: Data; version: number; expiry: StoredExpiry | undefined; owner: number | undefined }',
+    StoredExpiry: '{ ttlMs: number; expiresAtMs: number }',
+  },
+});
 export type ReplicatedMap = Source;

@@ -4,5 +4,13 @@ import { defineOperations } from 'decoraft';
 import { ReplicatedSet as Source } from '../replicated-set.machine.js';
 import { TABLE } from './replicated-set.table.js';
 
-export const ReplicatedSet: typeof Source = defineOperations(Source, TABLE);
+export const ReplicatedSet: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    byKey: 'Map<string, Data>',
+    cleared: 'Map<string, Data>',
+  },
+  types: {
+    Data: 'null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data | undefined> | Map<Data, Data> | Set<Data>',
+  },
+});
 export type ReplicatedSet = Source;

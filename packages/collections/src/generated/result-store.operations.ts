@@ -4,5 +4,18 @@ import { defineOperations } from 'decoraft';
 import { ResultStore as Source } from '../result-store.machine.js';
 import { TABLE } from './result-store.table.js';
 
-export const ResultStore: typeof Source = defineOperations(Source, TABLE);
+export const ResultStore: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    entries: 'Map<string, StoredEntry>',
+    bytes: 'number',
+    mayEvict: 'boolean',
+    lastToken: 'number',
+    nowMs: 'number',
+    expiryTimer: '{ dueMs: number; timer: number } | undefined',
+  },
+  types: {
+    Data: 'null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data | undefined> | Map<Data, Data> | Set<Data>',
+    StoredEntry: '{ expiresAtMs: number; bytes: number; fingerprint: string; token: number; lease?: { untilMs: number; attempt: number }; value?: Data | undefined }',
+  },
+});
 export type ResultStore = Source;

@@ -4,5 +4,17 @@ import { defineOperations } from 'decoraft';
 import { Semaphores as Source } from '../semaphores.machine.js';
 import { TABLE } from './semaphores.table.js';
 
-export const Semaphores: typeof Source = defineOperations(Source, TABLE);
+export const Semaphores: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    queues: 'PermitQueues',
+  },
+  types: {
+    PermitClaim: '{ waiter: number; requestId: number; permits: number; value?: string }',
+    PermitHolder: '{ token: number; sinceMs: number; waiter: number; requestId: number; permits: number; value?: string }',
+    PermitQueue: '{ permits: number; used: number; holders: Map<string, PermitHolder>; waiting: Map<string, PermitClaim> }',
+    PermitQueues: '{ lastToken: number; waiters: Waiters; byName: Map<string, PermitQueue> }',
+    Waiter: '{ session: number; requests: Map<number, string> }',
+    Waiters: '{ lastId: number; byId: Map<number, Waiter>; bySession: Map<number, Set<number>> }',
+  },
+});
 export type Semaphores = Source;

@@ -4,5 +4,13 @@ import { defineOperations } from 'decoraft';
 import { Value as Source } from '../value.machine.js';
 import { TABLE } from './value.table.js';
 
-export const Value: typeof Source = defineOperations(Source, TABLE);
+export const Value: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    value: 'Data | undefined',
+    version: 'number',
+  },
+  types: {
+    Data: 'null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data | undefined> | Map<Data, Data> | Set<Data>',
+  },
+});
 export type Value = Source;

@@ -146,3 +146,4 @@ export {
   parseInput,
   toInputSchemas,
 } from './input-schemas.js';
+export { describeMigration, type FieldChange, findFieldChanges, isSameState } from './state-types.js';

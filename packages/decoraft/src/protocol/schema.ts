@@ -69,6 +69,15 @@ export interface OperationTable {
    * machine has its own `snapshot()`.
    */
   readonly fields?: readonly string[];
+  /** The types of these fields. Absent in tables that earlier releases have generated or logged. */
+  readonly state?: StateTypes;
+}
+
+/** The types of a machine's fields, as text in the notation of lock files. */
+export interface StateTypes {
+  readonly fields: Readonly<Record<string, string>>;
+  /** The named types that the fields refer to. Any other name is a type without a schema: `Float64Array`. */
+  readonly types?: Readonly<Record<string, string>>;
 }
 
 /** Whether the caller and the method send a single value or a stream. */

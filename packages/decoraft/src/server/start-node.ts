@@ -2,6 +2,8 @@ import {
   afterEventLoopTurn,
   DecoraftError,
   describeUnfinished,
+  getErrorMessageWithoutCode,
+  hasCode,
   processWorkers,
   SHUTDOWN_TIMEOUT_MS,
   systemClock,
@@ -28,7 +30,8 @@ const IN_MEMORY = ':memory:';
  * `DECORAFT_ADVERTISE`, `DECORAFT_SECRET` and `DECORAFT_INSECURE`. With `NODE_ENV=production`, the node needs
  * authentication or `insecure: true`.
  *
- * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`, `Unavailable` if the port is in use.
+ * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`, `Unavailable` if the port is in use,
+ *   `SchemaMismatch` if the stored data does not fit the machines.
  */
 export async function startNode(options: NodeOptions): Promise<DecoraftNode> {
   checkNodeOptions(options);
@@ -82,10 +85,21 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
       storage: (group, log) => storageAt(getDirectory(dataDir, group), { ...log, logger }),
       soon: afterEventLoopTurn,
     },
-  );
+  ).catch((thrown: unknown) => {
+    throw offerReset(thrown, dataDir);
+  });
   if (mode)
     addConsole(node, { origins: options.origins ?? [], secret: mode === 'open' ? secret : undefined });
   return node;
+}
+
+/** In development, stored data that does not fit the code is often not worth a migration. */
+function offerReset(thrown: unknown, dataDir: string): unknown {
+  if (!hasCode(thrown, 'SchemaMismatch') || dataDir === IN_MEMORY || process.env['NODE_ENV'] === 'production')
+    return thrown;
+  const reset = `In development, you can start over without the data: stop all nodes, and delete ${dataDir} and the data directories of the other nodes.`;
+  const { data } = thrown as DecoraftError;
+  return new DecoraftError('SchemaMismatch', `${getErrorMessageWithoutCode(thrown)}\n    ${reset}`, { data });
 }
 
 function storageAt(dataDir: string, options: DurableStorageOptions): Storage {

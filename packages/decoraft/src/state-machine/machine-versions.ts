@@ -3,13 +3,16 @@ import {
   argumentsText,
   decodeOperationTable,
   describeDifference,
+  describeMigration,
   describeOperation,
   findArgumentDifferences,
+  findFieldChanges,
   getCalls,
   type MachineDefinition,
   type MachineId,
   type Operation,
   type Proposal,
+  type StateTypes,
   type UpgradeMachinesProposal,
 } from '#protocol';
 import { type MachineUpgraded, type MigrationFailed } from './entry-result.js';
@@ -39,13 +42,14 @@ export interface ActivatedOperations extends CallTable {
   readonly activated: MachineDefinition;
   /** See `OperationTable.fields`. */
   readonly fields: readonly string[] | undefined;
+  readonly state: StateTypes | undefined;
 }
 
 /** @throws DecoraftError `SchemaMismatch` if this build cannot read the table. */
 export function toActivatedOperations(activated: MachineDefinition): ActivatedOperations {
   const table = decodeOperationTable(activated.table, activated.name);
-  const { fields, types } = table;
-  return { activated, name: activated.name, operations: indexOperations(table), types, fields };
+  const { fields, state, types } = table;
+  return { activated, name: activated.name, operations: indexOperations(table), types, fields, state };
 }
 
 /**
@@ -113,6 +117,7 @@ export function loadMachineVersions(
     const oldest = before ? getClassVersions(before).version + 1 : getClassVersions(instance).oldest;
     return { ...machine, oldest };
   });
+  for (const [at, after] of versions.slice(1).entries()) assertCanCopyFields(versions[at]!, after);
   if (versions.length > 1)
     for (const runnable of versions) checkVersion(runnable, runnable.instance === newest);
   return versions as [MachineVersion, ...MachineVersion[]];
@@ -141,6 +146,18 @@ function checkVersion(runnable: MachineVersion, isNewest: boolean): void {
       'restore() is asynchronous: the state of the previous version cannot be taken over',
     );
   }
+}
+
+/** Without `migrate()`, the fields of the previous class are copied. */
+function assertCanCopyFields(before: MachineVersion, { instance, table }: MachineVersion): void {
+  if (instance.migrate || !before.table.state || !table.state) return;
+  const changes = findFieldChanges(before.table.state, table.state);
+  if (changes.length === 0) return;
+  const migration = describeMigration(instance.constructor.name, before.version, changes, true);
+  throw mistake(
+    instance,
+    `${changes[0]!.message}, so the state of version ${before.version} needs a migration; ${migration}`,
+  );
 }
 
 /** Returns the class that serves a version, if any. */
@@ -262,6 +279,7 @@ export function selectRunnableVersion<Item extends MachineVersion>(
     const remedy = `keep the field, or raise the version of ${own} and return the old class from previous()`;
     throw mismatch(`${found} with the field ${gone}, which ${own} does not have in this build; ${remedy}`);
   }
+  assertFieldsFit(runnable, table);
   for (const operation of table.operations.values()) {
     const lack = findMissingMember(runnable, table, operation);
     if (lack === undefined) continue;
@@ -269,6 +287,21 @@ export function selectRunnableVersion<Item extends MachineVersion>(
     throw mismatch(`${found} with @${operation.kind} ${describeOperation(operation)}, ${lack}; ${remedy}`);
   }
   return runnable;
+}
+
+/** The error has `data.fields`, the names of the changed fields. */
+function assertFieldsFit(
+  { instance, table }: MachineVersion,
+  { activated, state }: ActivatedOperations,
+): void {
+  const changes = state && table.state ? findFieldChanges(state, table.state) : [];
+  if (changes.length === 0) return;
+  const { name } = instance.constructor;
+  const message =
+    `the stored data of machine ${activated.name} at version ${activated.version} does not fit ${name} in this build: ` +
+    `${changes.map((change) => change.message).join('; ')}. Start the previous build; or make the type accept ` +
+    `the old values too; or ${describeMigration(name, activated.version, changes)}`;
+  throw new DecoraftError('SchemaMismatch', message, { data: { fields: changes.map(({ field }) => field) } });
 }
 
 /** Describes why a class cannot run a logged operation; `undefined` if it can. Queries are never logged. */

@@ -11,6 +11,7 @@ import {
   type OperationTable,
   parseTable,
   type Schema,
+  type StateTypes,
   toEntityTable,
 } from '#protocol';
 import { getMemberTags, getRoles, type MemberTag } from './decorators.js';
@@ -37,15 +38,16 @@ const tables = new WeakMap<object, OperationTable>();
  * Registers the generated table of a machine class. Called by generated `operations.ts` files, not by users.
  *
  * @param table The table, or its generated text.
- * @param _options Ignored. Files from earlier versions of the generator pass it.
+ * @param state The types of its fields. Files from earlier versions of the generator pass `atomic`, or nothing.
  * @returns The class.
  */
 export function defineOperations<Class extends MachineClass>(
   machine: Class,
   table: OperationTable | string,
-  _options?: { readonly atomic?: readonly string[] },
+  state?: StateTypes | { readonly atomic?: readonly string[] },
 ): Class {
-  tables.set(machine, typeof table === 'string' ? (parseTable(table) as OperationTable) : table);
+  const parsed = typeof table === 'string' ? (parseTable(table) as OperationTable) : table;
+  tables.set(machine, state && 'fields' in state ? { ...parsed, state } : parsed);
   return machine;
 }
 

@@ -12,6 +12,7 @@ import {
   findArgumentDifferences,
   findResultDifferences,
   getContractHash,
+  isSameState,
   type Operation,
 } from '#protocol';
 import type { ValueCodec } from './machine.js';
@@ -21,17 +22,29 @@ import type { CallTable, RegisteredMachine } from './registration.js';
 
 /**
  * Whether the activation of a class can wait for a call that needs it. A new field cannot: any command may
- * write to it, and that write would be lost. Another type of result cannot either: clients must compare their
- * contracts with it.
+ * write to it, and that write would be lost. Nor can another type of a field, which later builds must accept,
+ * or another type of result: clients must compare their contracts with it.
  */
 export function canWaitForUse(activated: ActivatedOperations, own: RegisteredMachine): boolean {
   if (activated.activated.version !== own.version || activated.fields?.join() !== own.table.fields?.join())
+    return false;
+  const { state } = own.table;
+  // An earlier release has recorded no types. Add them now, unless that would activate an addition too.
+  if (state && (activated.state ? !isSameState(activated.state, state) : !hasAdditions(activated, own)))
     return false;
   return [...activated.operations.values()].every((before) => {
     const operation = own.operations.get(before.id);
     if (!operation || before.kind === 'qry') return true;
     const older = { operation: before, types: activated.types };
     return findResultDifferences({ operation, types: own.types }, older).length === 0;
+  });
+}
+
+function hasAdditions(activated: CallTable, own: CallTable): boolean {
+  return [...own.operations.values()].some((operation) => {
+    const before = activated.operations.get(operation.id);
+    if (operation.kind === 'qry') return false;
+    return !before || getContractHash(before, activated.types) !== getContractHash(operation, own.types);
   });
 }
 

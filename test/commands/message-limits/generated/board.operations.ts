@@ -4,5 +4,9 @@ import { defineOperations } from 'decoraft';
 import { Board as Source } from '../board.machine.js';
 import { TABLE } from './board.table.js';
 
-export const Board: typeof Source = defineOperations(Source, TABLE);
+export const Board: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    text: 'string',
+  },
+});
 export type Board = Source;

@@ -4,5 +4,10 @@ import { defineOperations } from 'decoraft';
 import { Ledger as Source } from '../ledger.machine.js';
 import { TABLE } from './ledger.table.js';
 
-export const Ledger: typeof Source = defineOperations(Source, TABLE);
+export const Ledger: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    totals: 'Map<string, number>',
+    times: 'Map<string, number>',
+  },
+});
 export type Ledger = Source;

@@ -4,5 +4,15 @@ import { defineOperations } from '#state-machine';
 import { MemberRegistry as Source } from '../member-registry.machine.js';
 import { TABLE } from './member-registry.table.js';
 
-export const MemberRegistry: typeof Source = defineOperations(Source, TABLE);
+export const MemberRegistry: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    state: 'MembershipState',
+    lastIncarnation: 'number',
+  },
+  types: {
+    GroupRecord: '{ name: string; members: string[]; leader?: string; createdVersion: number }',
+    MemberRecord: '{ id: string; address: string; metadata: Record<string, string>; isOnline: boolean; groups: string[]; incarnation: number; timeoutMs: number; joinedVersion: number; onlineVersion: number; sinceMs: number }',
+    MembershipState: '{ version: number; members: Map<string, MemberRecord>; groups: Map<string, GroupRecord> }',
+  },
+});
 export type MemberRegistry = Source;

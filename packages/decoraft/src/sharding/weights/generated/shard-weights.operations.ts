@@ -4,5 +4,10 @@ import { defineOperations } from '#state-machine';
 import { ShardWeights as Source } from '../shard-weights.machine.js';
 import { TABLE } from './shard-weights.table.js';
 
-export const ShardWeights: typeof Source = defineOperations(Source, TABLE);
+export const ShardWeights: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    weights: 'Map<string, number>',
+    version: 'number',
+  },
+});
 export type ShardWeights = Source;

@@ -1,0 +1,41 @@
+/** The types of a machine's fields, for the lock and for nodes. */
+import type { Schema, StateTypes } from 'decoraft/internal/protocol';
+import { Schemas } from '../emit/operations.js';
+import type { NamedMachine } from '../model.js';
+import type { TypeModel } from '../type-model.js';
+import { typeText } from './lock-text.js';
+import { getReferencedTypes, type LockedClass, type LockedField } from './lock.js';
+
+/** Returns `undefined` if the class has its own `snapshot()`, or no fields. */
+export function createStateTypes(model: NamedMachine): StateTypes | undefined {
+  const schemas = new Schemas(model.state.definitions, createOpaqueSchema);
+  const fields = getFields(model, schemas);
+  return fields.length > 0 ? toStateTypes(fields, schemas.types()) : undefined;
+}
+
+export function toStateTypes(fields: readonly LockedField[], types: LockedClass['types']): StateTypes {
+  const named = Object.entries(getReferencedTypes([], fields, types));
+  return {
+    fields: Object.fromEntries(fields.map(({ name, schema }) => [name, typeText(schema)])),
+    ...(named.length > 0 && {
+      types: Object.fromEntries(named.map(([name, schema]) => [name, typeText(schema)])),
+    }),
+  };
+}
+
+export function getFields({ state }: NamedMachine, schemas: Schemas): readonly LockedField[] {
+  if (state.hooks.has('snapshot')) return [];
+  return state.fields.flatMap(({ name, type }) => (type ? [{ name, schema: schemas.of(type) }] : []));
+}
+
+/**
+ * Types that snapshots can contain but clients cannot send are stored by the compiler's name, without import
+ * paths.
+ */
+export function createOpaqueSchema({ fault, text }: TypeModel & { readonly kind: 'unsupported' }): Schema {
+  if (fault === 'any' || fault === 'unknown') return { kind: 'unknown' };
+  if (fault === 'never') return { kind: 'union', options: [] };
+  // Only some compiler versions print the buffer type of a typed array.
+  const name = text.replaceAll(/import\([^)]*\)\./g, '').replace(/^(\w+Array|ArrayBuffer)<.*>$/, '$1');
+  return { kind: 'reference', name };
+}

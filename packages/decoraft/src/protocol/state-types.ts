@@ -1,0 +1,103 @@
+/**
+ * The types of a machine's fields. A group records them with its operation table, so that a later build can
+ * tell whether the stored state fits its code, whether that state is in a snapshot or only in the log.
+ */
+import { IDENTIFIER } from '#base';
+import { describeDifference, findSchemaDifferences } from './compatibility.js';
+import type { NamedTypes, Schema, StateTypes } from './schema.js';
+import { schemaText } from './schema-text.js';
+import { parseSchema } from './table-text.js';
+
+/** A field whose stored values may not have its new type. */
+export interface FieldChange {
+  readonly field: string;
+  /** The type that the stored values have. */
+  readonly before: string;
+  /** Names the field and the first difference: `visits: a number before, an array now`. */
+  readonly message: string;
+}
+
+const NEVER: Schema = { kind: 'union', options: [] };
+const UNKNOWN: Schema = { kind: 'unknown' };
+
+/**
+ * Finds the fields of both sides whose older values may not have the newer type. Types without a schema are
+ * not compared: their names depend on the compiler.
+ */
+export function findFieldChanges(older: StateTypes, newer: StateTypes): readonly FieldChange[] {
+  if (JSON.stringify(older) === JSON.stringify(newer)) return [];
+  const [olderTypes, newerTypes] = [parseTypes(older, NEVER), parseTypes(newer, UNKNOWN)];
+  return Object.entries(older.fields).flatMap(([field, before]) => {
+    if (!Object.hasOwn(newer.fields, field)) return [];
+    const [difference] = findSchemaDifferences(
+      { schema: parseSchema(before), types: olderTypes },
+      { schema: parseSchema(newer.fields[field]!), types: newerTypes },
+    );
+    if (!difference) return [];
+    return [{ field, before, message: describeDifference({ ...difference, path: field + difference.path }) }];
+  });
+}
+
+/** Whether both sides have the same fields with the same types, whatever their names and order. */
+export function isSameState(left: StateTypes, right: StateTypes): boolean {
+  return getStateText(left) === getStateText(right);
+}
+
+const stateTexts = new WeakMap<StateTypes, string>();
+
+function getStateText(state: StateTypes): string {
+  let text = stateTexts.get(state);
+  if (text === undefined) {
+    const properties = Object.entries(state.fields).map(([name, type]) => ({
+      name,
+      schema: parseSchema(type),
+      optional: false,
+    }));
+    stateTexts.set(state, (text = schemaText({ kind: 'object', properties }, parseTypes(state, UNKNOWN))));
+  }
+  return text;
+}
+
+/** @param opaque Stands for each type without a schema. */
+function parseTypes({ fields, types = {} }: StateTypes, opaque: Schema): NamedTypes {
+  const named = new Map(Object.entries(types).map(([name, type]) => [name, parseSchema(type)]));
+  const pending: object[] = [...named.values(), ...Object.values(fields).map(parseSchema)];
+  for (const part of pending) {
+    const { kind, name = '' } = part as { readonly kind?: string; readonly name?: string };
+    if (kind === 'reference' && !named.has(name)) named.set(name, opaque);
+    for (const inner of Object.values(part)) if (typeof inner === 'object') pending.push(inner as object);
+  }
+  return Object.fromEntries(named);
+}
+
+/**
+ * Returns the members that convert the state of a class, as indented lines of code.
+ *
+ * @param version The version of the stored state.
+ * @param hasPrevious Whether only `migrate()` is missing.
+ */
+export function describeMigration(
+  name: string,
+  version: number,
+  changes: readonly FieldChange[],
+  hasPrevious = false,
+): string {
+  const keys = changes.map(({ field }) => (IDENTIFIER.test(field) ? field : JSON.stringify(field)));
+  const before = changes.map((change, at) => `${keys[at]}: ${change.before}`).join('; ');
+  const converted = keys.map(
+    (key) => `${key}: convert(state${IDENTIFIER.test(key) ? `.${key}` : `[${key}]`})`,
+  );
+  const previous = [
+    `static override readonly version = ${version + 1};`,
+    `override previous() { return new ${name}${version}(); }`,
+  ];
+  return [
+    hasPrevious
+      ? `add to ${name}:`
+      : `keep a copy of the old class and its types as ${name}${version}, and add to ${name}:`,
+    ...(hasPrevious ? [] : previous),
+    `override migrate(_from: number, state: { ${before} }) {`,
+    `  return { ...state, ${converted.join(', ')} };`,
+    '}',
+  ].join('\n      ');
+}
