@@ -45,7 +45,7 @@ async function catchUp(node: NodeProcess): Promise<void> {
 
 async function isMigrated({ address }: NodeProcess): Promise<boolean> {
   const metrics = await (await fetch(`http://${address}/metrics`)).text();
-  return /machine_version\{.*"notes"\} 2/.test(metrics) && /entities_migrating\{.*\} 0/.test(metrics);
+  return /machine_version\{.*"notes"\} 2/.test(metrics) && /entities_outdated\{.*\} 0/.test(metrics);
 }
 
 const customers = new CustomersClient(rig.cluster, 'customers');

@@ -15,6 +15,14 @@ export class Customers extends StateMachine {
     for (const customer of customers) this.byId.set(customer.id, customer);
   }
 
+  @cmd remove(ids: string[]): void {
+    for (const id of ids) this.byId.delete(id);
+  }
+
+  @qry count(): number {
+    return this.byId.size;
+  }
+
   @cmd credit(id: string): void {
     const customer = this.byId.get(id);
     if (customer) customer.balance += 1;

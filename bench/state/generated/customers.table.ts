@@ -5,6 +5,8 @@
 export const TABLE = `
 machine Customers
 cmd put(customers: Customer[]): void
+cmd remove(ids: string[]): void
+qry count(): number
 cmd credit(id: string): void
 type Customer = { id: string; email: string; balance: number; address: { street: string; city: string;
   zip: string } }

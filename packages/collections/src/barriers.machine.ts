@@ -81,6 +81,7 @@ interface NamedBarrier {
 export class Barriers extends StateMachine {
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+  static override readonly commandsThatAddData: readonly string[] = [];
 
   private readonly waiters = createWaiters();
   private readonly barriers = new Map<string, NamedBarrier>();

@@ -120,6 +120,7 @@ export class CronJobs extends StateMachine {
 
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+  static override readonly commandsThatAddData: readonly string[] = ['define'];
 
   static readonly dashboard = cronDashboard;
 

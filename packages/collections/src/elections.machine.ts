@@ -73,6 +73,7 @@ export class Elections extends StateMachine {
 
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+  static override readonly commandsThatAddData: readonly string[] = [];
 
   private readonly queues = createPermitQueues();
 

@@ -85,6 +85,7 @@ export class Locks extends StateMachine {
 
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+  static override readonly commandsThatAddData: readonly string[] = [];
 
   static readonly dashboard = locksDashboard;
 

@@ -67,6 +67,7 @@ export class Queues extends QueueTransitions {
 
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+  static override readonly commandsThatAddData: readonly string[] = ['enqueue', 'put', 'repeat'];
 
   static readonly dashboard = queuesDashboard;
 

@@ -58,6 +58,7 @@ export class RateLimits extends StateMachine {
 
   /** Every command checks its conditions before its first visible change. */
   static override readonly transactional: boolean = false;
+  static override readonly commandsThatAddData: readonly string[] = [];
 
   private readonly usages = new Map<string, Usage>();
   @derived private readonly expiries = new ExpiryIndex();

@@ -2,8 +2,10 @@ import {
   cmd,
   createDashboard,
   DecoraftError,
+  dependOnKey,
   derived,
   event,
+  invalidateKey,
   qry,
   type SessionId,
   StateMachine,
@@ -55,6 +57,7 @@ export class ReplicatedMap extends StateMachine {
 
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+  static override readonly commandsThatAddData: readonly string[] = ['set', 'compareAndSet', 'setIfVersion'];
 
   static readonly dashboard = createDashboard<ReplicatedMap>({
     title: 'Maps',
@@ -116,17 +119,20 @@ export class ReplicatedMap extends StateMachine {
 
   /** @returns The value; `undefined` if there is no entry. */
   @qry get(key: string): Data | undefined {
+    dependOnKey(key);
     return this.find(key)?.value;
   }
 
   /** @returns The value with its version and expiry; `undefined` if there is no entry. */
   @qry getEntry(key: string): MapEntry | undefined {
+    dependOnKey(key);
     const entry = this.find(key);
     return entry && describeEntry(key, entry);
   }
 
   /** @returns Whether there is an entry. */
   @qry has(key: string): boolean {
+    dependOnKey(key);
     return this.find(key) !== undefined;
   }
 
@@ -239,6 +245,7 @@ export class ReplicatedMap extends StateMachine {
     if (this.cleared.size === 0) this.cleared = this.stored;
     else for (const [key, entry] of this.stored) this.cleared.set(key, entry);
     this.stored = new Map();
+    invalidateKey();
     this.sorted.reset([]);
     this.expiries.reset([]);
     this.owned.clear();
@@ -281,6 +288,8 @@ export class ReplicatedMap extends StateMachine {
     this.expiryTimer = undefined;
     this.nowMs = time;
     this.removeBatch();
+    // Entries that the batch has left are invisible too.
+    if (getFirst(this.expiries.through(time), 1).length > 0) invalidateKey();
     this.ensureTimer(this.expiries.after(time));
   }
 
@@ -315,6 +324,7 @@ export class ReplicatedMap extends StateMachine {
   private store(key: string, entry: StoredEntry): void {
     const before = this.stored.get(key);
     this.stored.set(key, entry);
+    invalidateKey(key);
     if (!before) this.sorted.add(key);
     if (before?.expiry) this.expiries.delete(key, before.expiry.expiresAtMs);
     if (entry.expiry) this.expiries.add(key, entry.expiry.expiresAtMs);
@@ -370,6 +380,7 @@ export class ReplicatedMap extends StateMachine {
     if (!entry) return false;
     if (entry.expiry) this.expiries.delete(key, entry.expiry.expiresAtMs);
     this.stored.delete(key);
+    invalidateKey(key);
     this.sorted.delete(key);
     this.removeFromOwner(entry.owner, key);
     this.notifyRemoved(key, reason);

@@ -5,6 +5,9 @@ import { ReplicatedMapClient as Calls } from './generated/replicated-map.client.
 import { withoutSignal } from './holding.js';
 import type { KeyPage, MapChange, MapEntry, MapPage, SetOptions } from './map-index.js';
 import { isRetryableOrUnknown, retryInBackground } from './waiting.js';
+import { adoptQueries, type LiveQueries } from './typed-queries.js';
+
+const QUERIES = ['get', 'getEntry', 'has', 'size', 'entriesPage', 'keysPage'] as const;
 
 /** Starts and ends the watch of a prefix. */
 interface PrefixWatcher {
@@ -141,6 +144,20 @@ export type ChangeOf<Value> =
  * ```
  */
 export class ReplicatedMapClient<Value = Data> {
+  /** @returns The value; `undefined` if there is no entry. */
+  declare readonly get: (key: string) => Promise<Value | undefined>;
+  /** @returns The value with its version and expiry; `undefined` if there is no entry. */
+  declare readonly getEntry: (key: string) => Promise<EntryOf<Value> | undefined>;
+  /** @returns Whether there is an entry. */
+  declare readonly has: (key: string) => Promise<boolean>;
+  /** @returns The number of entries. */
+  declare readonly size: () => Promise<number>;
+  /** @returns One page of {@link entries}, and where the next one starts. */
+  declare readonly entriesPage: (options?: PageOptions) => Promise<PageOf<Value>>;
+  /** @returns One page of {@link keys}, and where the next one starts. */
+  declare readonly keysPage: (options?: PageOptions) => Promise<KeyPage>;
+  /** The queries as live queries. `get`, `getEntry` and `has` only run again when their key changes. */
+  declare readonly live: LiveQueries<ReplicatedMapClient<Value>, (typeof QUERIES)[number]>;
   readonly #arguments: readonly [cluster: Cluster, name: string, options: CallOptions | undefined];
   readonly #calls: Calls;
 
@@ -152,32 +169,13 @@ export class ReplicatedMapClient<Value = Data> {
   constructor(cluster: Cluster, name: string, options?: CallOptions) {
     this.#arguments = [cluster, name, options];
     this.#calls = new Calls(cluster, name, options);
+    adoptQueries(this, this.#calls, QUERIES);
   }
 
   /** Returns a client with additional options for its calls. */
   with(options: CallOptions): ReplicatedMapClient<Value> {
     const [cluster, name, before] = this.#arguments;
     return new ReplicatedMapClient(cluster, name, { ...before, ...options });
-  }
-
-  /** @returns The value; `undefined` if there is no entry. */
-  get(key: string): Promise<Value | undefined> {
-    return this.#calls.get(key) as Promise<Value | undefined>;
-  }
-
-  /** @returns The value with its version and expiry; `undefined` if there is no entry. */
-  getEntry(key: string): Promise<EntryOf<Value> | undefined> {
-    return this.#calls.getEntry(key) as Promise<EntryOf<Value> | undefined>;
-  }
-
-  /** @returns Whether there is an entry. */
-  has(key: string): Promise<boolean> {
-    return this.#calls.has(key);
-  }
-
-  /** @returns The number of entries. */
-  size(): Promise<number> {
-    return this.#calls.size();
   }
 
   /**
@@ -206,16 +204,6 @@ export class ReplicatedMapClient<Value = Data> {
       if (next === undefined) return;
       after = { after: next };
     }
-  }
-
-  /** @returns One page of {@link entries}, and where the next one starts. */
-  entriesPage(options: PageOptions = {}): Promise<PageOf<Value>> {
-    return this.#calls.entriesPage(options) as Promise<PageOf<Value>>;
-  }
-
-  /** @returns One page of {@link keys}, and where the next one starts. */
-  keysPage(options: PageOptions = {}): Promise<KeyPage> {
-    return this.#calls.keysPage(options);
   }
 
   /**

@@ -3,7 +3,9 @@ import {
   cmd,
   createDashboard,
   DecoraftError,
+  dependOnKey,
   derived,
+  invalidateKey,
   event,
   qry,
   StateMachine,
@@ -48,6 +50,7 @@ export class ReplicatedSet extends StateMachine {
 
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+  static override readonly commandsThatAddData: readonly string[] = ['add'];
 
   static readonly dashboard = createDashboard<ReplicatedSet>({
     title: 'Sets',
@@ -76,7 +79,9 @@ export class ReplicatedSet extends StateMachine {
 
   /** @returns Whether the set contains the value. */
   @qry has(value: Data): boolean {
-    return this.byKey.has(canonicalKey(value));
+    const key = canonicalKey(value);
+    dependOnKey(key);
+    return this.byKey.has(key);
   }
 
   /** @returns The number of values. */
@@ -111,6 +116,7 @@ export class ReplicatedSet extends StateMachine {
     }
     this.notifyCleared(key);
     this.byKey.set(key, value);
+    invalidateKey(key);
     this.sorted.add(key);
     this.onAdded().notify(value);
     return true;
@@ -135,6 +141,7 @@ export class ReplicatedSet extends StateMachine {
     if (isPending) for (const [key, value] of this.byKey) this.cleared.set(key, value);
     else this.cleared = this.byKey;
     this.byKey = new Map();
+    invalidateKey();
     this.sorted.reset([]);
     if (!isPending) this.notifyBatch();
     return size;
@@ -170,6 +177,7 @@ export class ReplicatedSet extends StateMachine {
     const value = this.byKey.get(key);
     if (value === undefined) return false;
     this.byKey.delete(key);
+    invalidateKey(key);
     this.sorted.delete(key);
     this.onRemoved().notify(value);
     return true;

@@ -2,6 +2,9 @@ import type { CallOptions, Cluster, Subscription, Unsubscribe } from 'decoraft/c
 import type { Data } from './data.js';
 import { ReplicatedSetClient as Calls } from './generated/replicated-set.client.js';
 import type { ValuePage, ValuePageOptions } from './replicated-set.machine.js';
+import { adoptQueries, type LiveQueries } from './typed-queries.js';
+
+const QUERIES = ['has', 'size', 'valuesPage'] as const;
 
 /** A {@link ValuePage} with typed values. */
 export type ValuesOf<Value> = Omit<ValuePage, 'values'> & { readonly values: readonly Value[] };
@@ -19,6 +22,14 @@ export type ValuesOf<Value> = Omit<ValuePage, 'values'> & { readonly values: rea
  * ```
  */
 export class ReplicatedSetClient<Value = Data> {
+  /** @returns Whether the set contains the value. */
+  declare readonly has: (value: Value) => Promise<boolean>;
+  /** @returns The number of values. */
+  declare readonly size: () => Promise<number>;
+  /** @returns One page of {@link values}, and whether there are more. */
+  declare readonly valuesPage: (options?: ValuePageOptions) => Promise<ValuesOf<Value>>;
+  /** The queries as live queries. `has` only runs again when its value is added or removed. */
+  declare readonly live: LiveQueries<ReplicatedSetClient<Value>, (typeof QUERIES)[number]>;
   readonly #arguments: readonly [cluster: Cluster, name: string, options: CallOptions | undefined];
   readonly #calls: Calls;
 
@@ -30,22 +41,13 @@ export class ReplicatedSetClient<Value = Data> {
   constructor(cluster: Cluster, name: string, options?: CallOptions) {
     this.#arguments = [cluster, name, options];
     this.#calls = new Calls(cluster, name, options);
+    adoptQueries(this, this.#calls, QUERIES);
   }
 
   /** Returns a client with additional options for its calls. */
   with(options: CallOptions): ReplicatedSetClient<Value> {
     const [cluster, name, before] = this.#arguments;
     return new ReplicatedSetClient(cluster, name, { ...before, ...options });
-  }
-
-  /** @returns Whether the set contains the value. */
-  has(value: Value): Promise<boolean> {
-    return this.#calls.has(value as Data);
-  }
-
-  /** @returns The number of values. */
-  size(): Promise<number> {
-    return this.#calls.size();
   }
 
   /**
@@ -62,11 +64,6 @@ export class ReplicatedSetClient<Value = Data> {
       if (!hasMore) return;
       after = { after: values.at(-1) as Data };
     }
-  }
-
-  /** @returns One page of {@link values}, and whether there are more. */
-  valuesPage(options: ValuePageOptions = {}): Promise<ValuesOf<Value>> {
-    return this.#calls.valuesPage(options) as Promise<ValuesOf<Value>>;
   }
 
   /** @returns Whether the value was added; `false` if it was present. */

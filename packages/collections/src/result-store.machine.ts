@@ -53,6 +53,7 @@ export class ResultStore extends StateMachine {
 
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+  static override readonly commandsThatAddData: readonly string[] = ['set', 'claim'];
 
   static readonly dashboard = createDashboard<ResultStore>({
     title: 'Results',

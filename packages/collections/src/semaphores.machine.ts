@@ -67,6 +67,7 @@ export class Semaphores extends StateMachine {
 
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+  static override readonly commandsThatAddData: readonly string[] = [];
 
   private readonly queues = createPermitQueues();
 

@@ -19,6 +19,7 @@ export interface VersionedValue {
 export class Value extends StateMachine {
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+  static override readonly commandsThatAddData: readonly string[] = ['set', 'compareAndSet', 'setIfVersion'];
 
   private value: Data | undefined = undefined;
   private version = 0;

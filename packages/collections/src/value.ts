@@ -1,6 +1,9 @@
 import type { CallOptions, Cluster, Subscription, Unsubscribe } from 'decoraft/client';
 import type { Data } from './data.js';
 import { ValueClient as Calls } from './generated/value.client.js';
+import { adoptQueries, type LiveQueries } from './typed-queries.js';
+
+const QUERIES = ['get', 'getVersioned'] as const;
 
 /** The value of a `Value` machine with its version. */
 export interface ValueState<Content> {
@@ -23,6 +26,12 @@ export interface ValueState<Content> {
  * ```
  */
 export class ValueClient<Content = Data> {
+  /** @returns The value; `undefined` if none is set. */
+  declare readonly get: () => Promise<Content | undefined>;
+  /** @returns The value and its version, read atomically. */
+  declare readonly getVersioned: () => Promise<ValueState<Content>>;
+  /** The queries as live queries. */
+  declare readonly live: LiveQueries<ValueClient<Content>, (typeof QUERIES)[number]>;
   readonly #arguments: readonly [cluster: Cluster, name: string, options: CallOptions | undefined];
   readonly #calls: Calls;
 
@@ -34,22 +43,13 @@ export class ValueClient<Content = Data> {
   constructor(cluster: Cluster, name: string, options?: CallOptions) {
     this.#arguments = [cluster, name, options];
     this.#calls = new Calls(cluster, name, options);
+    adoptQueries(this, this.#calls, QUERIES);
   }
 
   /** Returns a client with additional options for its calls. */
   with(options: CallOptions): ValueClient<Content> {
     const [cluster, name, before] = this.#arguments;
     return new ValueClient(cluster, name, { ...before, ...options });
-  }
-
-  /** @returns The value; `undefined` if none is set. */
-  get(): Promise<Content | undefined> {
-    return this.#calls.get() as Promise<Content | undefined>;
-  }
-
-  /** @returns The value and its version, read atomically. */
-  getVersioned(): Promise<ValueState<Content>> {
-    return this.#calls.getVersioned() as Promise<ValueState<Content>>;
   }
 
   /** @returns The previous value; `undefined` if none was set. */

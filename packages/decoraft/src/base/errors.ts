@@ -32,6 +32,7 @@ export const NEXT_STEP = {
   Corrupted: 'call an operator',
   DiskFailed: 'call an operator',
   DiskFull: 'call an operator',
+  NoSpace: 'call an operator',
   ClusterMismatch: 'call an operator',
   Internal: 'call an operator',
 } as const satisfies Record<string, NextStep>;

@@ -36,6 +36,7 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   memberDisk: 'node',
   memberStatus: 'node',
   checkMembership: 'node',
+  noSpace: 'node',
 };
 
 const ACCESS_BY_NAME: ReadonlyMap<string, Access> = new Map(

@@ -35,6 +35,7 @@ import type { MachineUpgradeCoordinator } from './machine-versions.js';
 import type { RaftNode } from './raft-node.js';
 import type { SessionQuotas } from './session-quotas.js';
 import { getElectionTimeoutMs, type HostSettings } from './settings.js';
+import type { SpaceQuota } from './space-quota.js';
 
 /** Proposals that only the leader itself may make. */
 const LEADER_ONLY: ReadonlySet<Proposal['kind']> = new Set([
@@ -56,12 +57,13 @@ export interface CommandServiceOptions {
   readonly forwarder: LeaderForwarder;
   readonly upgrades: MachineUpgradeCoordinator;
   readonly quotas: SessionQuotas;
+  readonly space: Pick<SpaceQuota, 'count' | 'findRefusal'>;
   readonly duties: Pick<LeaderDuties, 'isDiskFull' | 'touch'>;
 }
 
 /**
  * Takes the proposals of clients to the log. A follower forwards them. The leader checks permission, then
- * arguments, then the quotas of a user, and appends what has passed.
+ * arguments, then space and the quotas of a user, and appends what has passed.
  */
 export class CommandService {
   readonly #options: CommandServiceOptions;
@@ -108,6 +110,7 @@ export class CommandService {
     }
     assertOwnSession(node.replica, getSession(proposal), call);
     if (call.caller?.account) checkBatchBytes(getCalls(proposal));
+    this.#options.space.count(node, payload.length);
     const { checked, rejections } = this.#check(node, proposal, call);
     if (rejections) return this.#proposeValidPart(node, proposal, rejections, call);
     const applying = this.#append(node, checked, call, checked === proposal ? payload : undefined);
@@ -144,12 +147,27 @@ export class CommandService {
   }
 
   /** Authorises and validates every call. `rejections` is `undefined` if all are valid. */
-  #check({ replica }: RaftNode, proposal: Proposal, context: CallContext) {
+  #check(node: RaftNode, proposal: Proposal, context: CallContext) {
     let rejections: Map<Call, unknown> | undefined;
     const checkAccess = createNewCallCheck(context, this.#host.group);
-    const checked = measure(context, () =>
-      replica.check(proposal, checkAccess, (call, thrown) => (rejections ??= new Map()).set(call, thrown)),
-    );
+    const reject = (call: Call, thrown: unknown): void => void (rejections ??= new Map()).set(call, thrown);
+    const checked = measure(context, () => node.replica.check(proposal, checkAccess, reject));
+    const refuse = this.#options.space.findRefusal(node);
+    if (refuse && proposal.kind === 'command') {
+      const { origin } = proposal;
+      const logged = this.#sequencer.getLast(
+        origin,
+        node.replica.sessions.get(origin.session)?.lastApplied ?? 0,
+      );
+      // A repeated command must receive its first reply.
+      for (const call of proposal.calls.slice(Math.max(0, logged + 1 - origin.sequence))) {
+        if (rejections?.has(call)) continue;
+        const growth = measure(context, () =>
+          node.replica.findGrowth(call, origin.session, context.caller?.principal),
+        );
+        if (growth !== undefined) reject(call, refuse(growth));
+      }
+    }
     return { checked, rejections };
   }
 
@@ -223,6 +241,11 @@ export class SessionSequencer {
     this.#appended.clear();
   }
 
+  /** Returns the last sequence number of a session that has been appended or cancelled. */
+  getLast({ acknowledged, session }: RequestId, lastApplied: number): number {
+    return Math.max(lastApplied, acknowledged, this.#appended.get(session) ?? 0);
+  }
+
   /**
    * Appends a batch if the command before it has been appended.
    *
@@ -237,8 +260,8 @@ export class SessionSequencer {
     append: () => Promise<Result>,
     count = 1,
   ): Promise<Result> {
-    const { acknowledged, sequence, session } = origin;
-    const last = Math.max(lastApplied, acknowledged, this.#appended.get(session) ?? 0);
+    const { sequence, session } = origin;
+    const last = this.getLast(origin, lastApplied);
     if (sequence > last + 1) {
       throw createOutOfOrderError(`command ${sequence} of session ${session} arrived before ${last + 1}`);
     }

@@ -17,6 +17,7 @@ import { RaftMessageService } from './raft-message-service.js';
 import { handleMemberStatus, isNotified, RemovalCheck } from './removal.js';
 import { SessionQuotas } from './session-quotas.js';
 import type { HostSettings } from './settings.js';
+import { SpaceQuota, type SpaceUsage } from './space-quota.js';
 import { handleSupportedVersions } from './supported-versions.js';
 
 export interface GroupServiceOptions extends Omit<LeaderDutiesOptions, 'quotas'> {
@@ -43,6 +44,7 @@ export class GroupService implements Service {
   readonly #upgrades: MachineUpgradeCoordinator;
   readonly #forwarder: LeaderForwarder;
   readonly #removal: RemovalCheck;
+  readonly #space: SpaceQuota;
   readonly #admission: AdmissionControllers;
 
   constructor(options: GroupServiceOptions) {
@@ -52,10 +54,11 @@ export class GroupService implements Service {
     const duties = (this.duties = new LeaderDuties({ ...options, quotas }));
     const forwarder = (this.#forwarder = new LeaderForwarder(service, ports.channels));
     const upgrades = (this.#upgrades = new MachineUpgradeCoordinator({ service, settings, ports }));
+    const space = (this.#space = new SpaceQuota({ service, settings, ports }));
     const { proposals, reads } = (this.#admission = createAdmissionControllers(settings, ports.clock));
     this.#host = host;
     this.messages = new RaftMessageService(host);
-    this.#commands = new CommandService({ ...options, forwarder, upgrades, quotas, duties });
+    this.#commands = new CommandService({ ...options, forwarder, upgrades, quotas, space, duties });
     this.#queries = new QueryService(host, settings);
     this.#live = new LiveQueryService(host, this.#queries, this.#admission);
     this.#removal = new RemovalCheck(host, service);
@@ -105,6 +108,11 @@ export class GroupService implements Service {
           if (node && isNotified(node, payload)) this.#removal.handleNotification(node);
         },
       },
+      {
+        kind: 'unary',
+        name: GROUP_METHOD.noSpace,
+        handle: (payload) => space.receive(getStartedNode(host), payload),
+      },
       { kind: 'unary', name: GROUP_METHOD.endSessions, handle: (payload) => duties.endSessions(payload) },
       { kind: 'unary', name: GROUP_METHOD.info, handle: () => encodeValue(this.#info()) },
       ...this.#live.methods,
@@ -115,6 +123,10 @@ export class GroupService implements Service {
   /** Queries answered by this node since its start. */
   get readCounts(): ReadCounts {
     return this.#queries.counts;
+  }
+
+  get spaceUsages(): readonly SpaceUsage[] {
+    return this.#space.usages;
   }
 
   get pendingUpgrades(): readonly PendingUpgrade[] {
@@ -160,6 +172,7 @@ export class GroupService implements Service {
     const node = this.#host.servingNode;
     if (!node) return;
     this.duties.maintain();
+    this.#space.maintain(node);
     this.#upgrades.maintain(node);
     this.#forwarder.endOutdatedStreams(node);
     node.locator.maintain();
@@ -177,6 +190,7 @@ export class GroupService implements Service {
       admission: this.#admission,
       isDiskFull: this.duties.isDiskFull,
       versions,
+      usages: this.#space.usages,
     });
   }
 

@@ -4,12 +4,14 @@ import type { AdmissionControllers } from './admission-controller.js';
 import type { PendingUpgrade } from './machine-versions.js';
 import type { Channels } from './ports.js';
 import type { RaftNode } from './raft-node.js';
+import type { SpaceUsage } from './space-quota.js';
 
 export interface GroupWaitsOptions {
   readonly node: RaftNode;
   readonly channels: Channels;
   readonly admission: AdmissionControllers;
   readonly isDiskFull: boolean;
+  readonly usages: readonly SpaceUsage[];
   /** Machine versions that the group cannot switch to yet. */
   readonly versions: readonly PendingUpgrade[];
 }
@@ -19,6 +21,8 @@ export function groupWaits(options: GroupWaitsOptions): readonly Wait[] {
   const { isDiskFull, node } = options;
   const waits: Wait[] = [];
   if (isDiskFull) waits.push({ what: 'free disk space', details: 'commands fail until there is free space' });
+  for (const { description } of options.usages.filter(({ isFull }) => isFull))
+    waits.push({ what: 'space for more data', details: description });
   if (node.state.leader === NO_NODE) waits.push({ what: 'a leader', details: describeVoters(options) });
   if (node.isLeader) waits.push(...membershipWaits(options));
   return [...waits, ...node.locator.waits, ...versionWaits(options), ...callWaits(options)];

@@ -66,7 +66,7 @@ export type { NodeState } from './node-view.js';
 export { LocalEventObservers, type Observed, type ObservedEvent, type SkippedEvents } from './observers.js';
 export { PeerConnections } from './peer-connections.js';
 export { logRejection } from './peers.js';
-export type { Channels, HostPorts } from './ports.js';
+export type { Channels, HeapGauge, HostPorts } from './ports.js';
 export type { ReadCounts } from './query-service.js';
 export { QuiescenceCoordinator } from './quiescence.js';
 export {
@@ -82,3 +82,4 @@ export {
 export { RaftNode } from './raft-node.js';
 export { DEFAULT_SETTINGS, type HostSettings, resolveSettings } from './settings.js';
 export { SharedTicker } from './ticker.js';
+export type { SpaceUsage } from './space-quota.js';

@@ -41,6 +41,7 @@ import { getRaftOptions, getReadsOptions, type RaftNodeOptions } from './node-op
 import type { NodeState, NodeView } from './node-view.js';
 import { PeerMessenger } from './peers.js';
 import { PendingProposals } from './pending-proposals.js';
+import type { SpaceGauge } from './ports.js';
 import { Quiescence } from './quiescence.js';
 import type { AddressedMessage } from './raft-messages.js';
 import { ReadyLoop } from './ready-loop.js';
@@ -303,6 +304,12 @@ export class RaftNode implements NodeView {
   get replayLength(): number {
     return this.#snapshots.replayLength;
   }
+
+  /** The size that a snapshot would have. */
+  readonly snapshotGauge: SpaceGauge = {
+    read: () => ({ measuredBytes: this.#group.snapshotBytes, maxBytes: this.#snapshots.maxBytes }),
+    measure: () => this.takeSnapshot(),
+  };
 
   /** Takes a snapshot now. @returns Its index; 0 if nothing has been applied yet. */
   async takeSnapshot(): Promise<number> {

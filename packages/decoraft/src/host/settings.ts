@@ -65,8 +65,8 @@ export interface HostSettings {
    */
   readonly snapshotEntries: number;
   /**
-   * Bytes of applied entries after which a node takes a snapshot, or the size of the last snapshot if that is more. The log tail kept after it is at most about
-   * half of this.
+   * Bytes of applied entries after which a node takes a snapshot, or the size of the last snapshot if that is
+   * more. The log tail kept after it is at most about half of this.
    */
   readonly snapshotBytes: number;
   /**
@@ -76,8 +76,16 @@ export interface HostSettings {
    * @internal
    */
   readonly snapshotTailEntries: number;
-  /** Maximum size in bytes of a snapshot accepted from the leader. */
+  /**
+   * Maximum size in bytes of a snapshot accepted from the leader. Above 80% of it, commands that add data fail
+   * with `NoSpace`.
+   */
   readonly maxSnapshotBytes: number;
+  /**
+   * The part of the heap limit above which commands that add data fail with `NoSpace`. Snapshots need the rest.
+   * Everything in the process counts, except garbage. 1 disables the check.
+   */
+  readonly maxHeapFraction: number;
   /**
    * Entries between comparisons of the servers' states through the log; 0 disables them. The leader also
    * starts one before its own snapshots, which costs it nothing extra.
@@ -141,6 +149,7 @@ const SETTINGS = is.options<HostSettings>({
   snapshotBytes: is.withDefault(is.integer(1), 256 * MEBIBYTE),
   snapshotTailEntries: is.withDefault(is.integer(0), 10_000),
   maxSnapshotBytes: is.withDefault(is.integer(1), 16_384 * MEBIBYTE),
+  maxHeapFraction: is.withDefault(is.number(0.01, 1), 0.6),
   stateCheckEntries: is.withDefault(is.integer(0), 100_000),
   onDivergence: is.withDefault(is.oneOf('report', 'stop-minority'), 'report'),
   promotionLagEntries: is.withDefault(is.integer(0), 1_000),

@@ -168,9 +168,13 @@ export class SnapshotScheduler {
   }
 
   /** An estimate: the state may have grown by the size of the entries since the last snapshot. */
-  get #isLarge(): boolean {
+  get maxBytes(): number {
     const { group, log } = this.#options;
-    return group.snapshotBytes + this.#bytes.since(log.snapshot()?.index ?? 0) >= LARGE_BYTES;
+    return group.snapshotBytes + this.#bytes.since(log.snapshot()?.index ?? 0);
+  }
+
+  get #isLarge(): boolean {
+    return this.maxBytes >= LARGE_BYTES;
   }
 
   /** The log must be large relative to the last snapshot, so that the cost per command is constant (thesis §5.1.2). */

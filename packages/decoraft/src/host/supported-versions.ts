@@ -53,20 +53,23 @@ export function getLocalSupportedVersions(
 }
 
 /**
- * Returns the versions that the group should switch to now: those that a call needs, and those that cannot
- * wait.
+ * Returns the versions that the group should switch to now: none until a call needs one or one cannot wait, and
+ * then all. The first activation already keeps the previous build from starting, and a new version may send
+ * messages to the additions of other machines.
  */
 export function getDueVersions(
   replica: Replica,
   used: ReadonlySet<MachineId>,
 ): readonly LocalSupportedVersion[] {
   const { machines } = replica;
-  const due = [...machines.runnable()].filter((own) => {
+  const others = [...machines.runnable()].filter((own) => {
     const activated = machines.activations.of(own.id)?.activated;
-    if (activated?.version === own.version && activated.table === getTableText(own.table).text) return false;
-    return used.has(own.id) || !machines.canWaitForUse(own);
+    if (!activated) return true;
+    if (activated.version !== own.version) return own.version > activated.version;
+    return activated.table !== getTableText(own.table).text;
   });
-  return getLocalSupportedVersions(replica, due);
+  const isDue = others.some((own) => used.has(own.id) || !machines.canWaitForUse(own));
+  return getLocalSupportedVersions(replica, isDue ? others : []);
 }
 
 export const hashOperationTable = (text: string): string => hash128(new TextEncoder().encode(text));

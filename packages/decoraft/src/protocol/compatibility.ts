@@ -10,6 +10,7 @@ import {
   type ServiceMethodKind,
   type SourceSchema,
 } from './schema.js';
+import { takesEntityKey } from './entities.js';
 import { argumentsSchema, describeExpectedType, describeSchema } from './schema-text.js';
 
 type ObjectShape = ConcreteSchema & { readonly kind: 'object' };
@@ -499,6 +500,11 @@ export function findArgumentDifferences(
   newer: TypedOperation<Pick<Operation, 'parameters' | 'rest'>>,
   sides?: ComparisonLabels,
 ): readonly SchemaDifference[] {
+  if (takesEntityKey(older.operation) !== takesEntityKey(newer.operation)) {
+    const message =
+      'one side has entities, the other a single machine; `entities(Class)` needs `Client.entities(…)`, and a name of its own';
+    return [{ path: '', message }];
+  }
   const found = findSchemaDifferences(
     { schema: argumentsSchema(older.operation), types: older.types },
     { schema: argumentsSchema(newer.operation), types: newer.types },

@@ -1,4 +1,5 @@
 import { ByteWriter, DecoraftError, stableHash } from '#base';
+import { takesEntityKey } from './entities.js';
 import { checkArguments } from './check-arguments.js';
 import {
   type CallSignature,
@@ -79,7 +80,9 @@ export type CallAdapter = (args: readonly unknown[]) => readonly unknown[] | und
 export function createCallAdapter(caller: TypedOperation, node: TypedOperation): CallAdapter {
   const { operation, types } = node;
   const { kind, parameters } = operation;
-  if (findCallDifferences(caller, node).length > findArgumentDifferences(caller, node).length)
+  // A single machine's first argument could pass as the key of an entity.
+  const isSameKind = takesEntityKey(caller.operation) === takesEntityKey(operation);
+  if (!isSameKind || findCallDifferences(caller, node).length > findArgumentDifferences(caller, node).length)
     return () => undefined;
   // The node would drop a new optional property. Only readers can do without it.
   const needsAllProperties =

@@ -6,6 +6,8 @@ import { DecoraftError, isWellFormed } from '#base';
 import { operationId } from './ids.js';
 import type { Operation, OperationTable, ParameterSchema } from './schema.js';
 
+/** The name of the parameter that holds the key. */
+const KEY = '$key';
 const MAX_KEY_LENGTH = 256;
 /** The maximum number of keys in one result of {@link LIST_KEYS}. */
 export const MAX_LISTED_KEYS = 1_000;
@@ -23,12 +25,17 @@ export const LIST_KEYS: Operation = {
 
 /** Returns the operations of all entities of a class. */
 export function toEntityTable(table: OperationTable): OperationTable {
-  const key = createText('entity');
+  const key = createText(KEY);
   const operations = table.operations.map((operation) => ({
     ...operation,
     parameters: [key, ...operation.parameters],
   }));
   return { ...table, operations: [...operations, LIST_KEYS] };
+}
+
+/** Whether the first argument of an operation is the key of an entity. */
+export function takesEntityKey({ parameters }: Pick<Operation, 'parameters'>): boolean {
+  return parameters[0]?.name === KEY;
 }
 
 /** @throws DecoraftError `InvalidArgument` unless `key` is a string of 1 to 256 characters. */

@@ -133,6 +133,8 @@ export const GROUP_METHOD = {
   memberStatus: 'member-status',
   /** One-way, between servers: the receiver may have been removed, and should call {@link memberStatus}. */
   checkMembership: 'check-membership',
+  /** Unary, to the leader: the sender has no space for more data. Repeated for as long as that is true. */
+  noSpace: 'no-space',
   /** Unary, from the leader: a chunk of a snapshot. */
   installSnapshot: 'install-snapshot',
 } as const;

@@ -136,5 +136,5 @@ export {
 } from './table-text.js';
 export * from './live-queries.js';
 export { parseValue, toJson } from './json-values.js';
-export { checkEntityKey, LIST_KEYS, MAX_LISTED_KEYS, toEntityTable } from './entities.js';
+export { checkEntityKey, LIST_KEYS, MAX_LISTED_KEYS, takesEntityKey, toEntityTable } from './entities.js';
 export { applyDelta, createDelta } from './delta.js';

@@ -1,5 +1,5 @@
 import type { RpcServer } from '#rpc/server';
-import { getOperations, getRoles } from '#state-machine';
+import { getHostedOperations, getRoles } from '#state-machine';
 import type { RaftService } from './raft-service.js';
 
 /**
@@ -15,7 +15,9 @@ export function* checkRoles(
   const services = new Map(server.services().map(({ methods, name }) => [name, methods]));
   const listMethods = (target: string): readonly string[] | undefined => {
     const machine = machines.get(target);
-    return (machine ? getOperations(machine).operations : services.get(target))?.map(({ name }) => name);
+    return (machine ? getHostedOperations(machine).operations : services.get(target))?.map(
+      ({ name }) => name,
+    );
   };
   const findProblem = (key: string): string | undefined => {
     const machine = machines.get(key);

@@ -37,6 +37,7 @@ import {
   RaftNode,
   type ReadCounts,
   resolveSettings,
+  type SpaceUsage,
 } from '#host';
 import {
   checkGroupLimits,
@@ -58,6 +59,7 @@ import { BackupService } from './backup.js';
 import { ClusterBootstrap } from './cluster-bootstrap.js';
 import type { StartupContext } from './join-cluster.js';
 import type { RaftServiceOptions } from './options.js';
+import { processHeap } from './process-heap.js';
 import type { RaftEvents } from './raft-events.js';
 import { GroupPeerLinks } from './server-links.js';
 import { stderrLogger } from './stderr-logger.js';
@@ -164,6 +166,7 @@ export class GroupLifecycle implements GroupHost {
       clock,
       random,
       logger: ownLogger,
+      heap: processHeap,
       waits: new PendingWaits(clock, ownLogger),
       channels: this.#links,
       soon,
@@ -249,6 +252,10 @@ export class GroupLifecycle implements GroupHost {
 
   get isDiskFull(): boolean {
     return this.#service.duties.isDiskFull;
+  }
+
+  get spaceUsages(): readonly SpaceUsage[] {
+    return this.#service.spaceUsages;
   }
 
   get pendingUpgrades(): readonly PendingUpgrade[] {

@@ -1,5 +1,13 @@
 import { DecoraftError, type ErrorCode, getErrorMessageWithoutCode, NO_BYTES } from '#base';
-import type { Outcome, Reply, SessionId, SubscriptionId, TimerId } from '#protocol';
+import {
+  decodeTimestampedProposal,
+  type Outcome,
+  type Reply,
+  type SessionId,
+  type SubscriptionId,
+  type TimerId,
+  type TimestampedProposal,
+} from '#protocol';
 import type { ValueCodec } from './machine.js';
 
 /** A change that concerns event delivery. The same on every replica. */
@@ -195,5 +203,18 @@ function encodeData(codec: ValueCodec, data: unknown): Uint8Array {
     return codec.encode(data);
   } catch {
     return NO_BYTES;
+  }
+}
+
+/**
+ * Decodes an entry, except for the arguments of a call. A leader decodes every proposal before it logs it, so
+ * a failure means that a newer release wrote the entry. Other replicas apply it, so it must not be skipped.
+ */
+export function decodeEntry({ data, index }: LogEntry): TimestampedProposal {
+  try {
+    return decodeTimestampedProposal(data);
+  } catch (cause) {
+    const message = `cannot read log entry ${index}: ${getErrorMessageWithoutCode(cause)}; start this node with the newest version of Decoraft that any member has run`;
+    throw new DecoraftError('SchemaMismatch', message, { cause });
   }
 }

@@ -61,10 +61,16 @@ export {
   type EventValue,
   type Notifier,
 } from './event.js';
-export { areEqualOutcomes, type WatchedResult } from './live-queries.js';
+export { areEqualOutcomes, dependOnKey, invalidateKey, type WatchedResult } from './live-queries.js';
 export { type CommandContext, StateMachine, type ValueCodec } from './machine.js';
 export { type CommandObserver, decodeCall } from './operation.js';
-export { type CallTable, defineOperations, getOperations, type RegisteredMachine } from './registration.js';
+export {
+  type CallTable,
+  defineOperations,
+  getHostedOperations,
+  getOperations,
+  type RegisteredMachine,
+} from './registration.js';
 export { Replica } from './replica.js';
 export type { ReplicaOptions } from './replica-options.js';
 export type { CommandPosition } from './run-command.js';

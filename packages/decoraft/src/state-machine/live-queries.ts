@@ -4,7 +4,8 @@
  *
  * The proxies of the undo log report the reads of a query and the writes of a command, as pairs of an object
  * and a key. Objects count by identity, so the path to them does not matter. If the undo log cannot run, a
- * query counts as reading the whole machine, and a command as writing all of it.
+ * query counts as reading the whole machine, and a command as writing all of it, unless they name
+ * their keys.
  */
 import { areEqualBytes } from '#base';
 import type { Call, MachineId, Outcome } from '#protocol';
@@ -17,8 +18,41 @@ import { UndoLog } from './undo-log.js';
 const MAX_READS = 10_000;
 /** Stands for the whole state of a machine. Every command writes it. */
 const WHOLE_MACHINE = {};
-/** Stands for all entities of a machine. Their objects change with each sleep, so only their keys count. */
-const ENTITIES = {};
+/** Stands for the keys of entities, whose objects change with each sleep, and for those of {@link dependOnKey}. */
+const KEYS = {};
+
+/** Set while a query or command runs whose reads or writes the undo log cannot see. */
+let keyObserver: Pick<AccessObserver, 'read' | 'write'> | undefined;
+
+/**
+ * Declares that the result of the running query only changes when a command calls {@link invalidateKey} with
+ * this key. Only needed in a machine that is not `transactional`, or has `#` fields: every command makes all its
+ * other live queries run again. Has no effect elsewhere.
+ */
+export function dependOnKey(key: string): void {
+  keyObserver?.read(KEYS, key);
+}
+
+/**
+ * Makes the live queries run again that have called {@link dependOnKey} in the machine of the running command.
+ *
+ * @param key By default, all keys.
+ */
+export function invalidateKey(key?: string): void {
+  keyObserver?.write(KEYS, key ?? ALL_KEYS);
+}
+
+function observeKeys<Result>(observer: typeof keyObserver, work: () => Result): Result {
+  keyObserver = observer;
+  try {
+    return work();
+  } finally {
+    keyObserver = undefined;
+  }
+}
+
+const usesUndoLog = ({ hasPrivateFields, isTransactional }: RegisteredMachine): boolean =>
+  isTransactional && !hasPrivateFields;
 
 /** The result of a query, until a command may have changed it. Shared by equal calls. */
 export interface WatchedResult {
@@ -47,18 +81,23 @@ export class ReadSet implements AccessObserver {
   /** Runs a query, and runs it again without proxies if they have failed. */
   run<Result>(machine: RegisteredMachine, query: (self: RegisteredMachine) => Result): Result {
     if (machine.key !== undefined) {
-      this.read(ENTITIES, machine.key);
+      this.read(KEYS, machine.key);
       return query(machine);
     }
-    if (machine.isTransactional && !machine.hasPrivateFields) {
-      const log = (this.#log = new UndoLog(machine.instance, this));
+    if (!usesUndoLog(machine)) {
       try {
-        return log.run(() => query(this.#observeFields(machine, log)));
-      } catch (thrown) {
-        if (!log.isAborted) throw thrown;
+        return observeKeys(this, () => query(machine));
       } finally {
-        this.#log = undefined;
+        if (this.keys.size === 0) this.read(WHOLE_MACHINE, ALL_KEYS);
       }
+    }
+    const log = (this.#log = new UndoLog(machine.instance, this));
+    try {
+      return log.run(() => query(this.#observeFields(machine, log)));
+    } catch (thrown) {
+      if (!log.isAborted) throw thrown;
+    } finally {
+      this.#log = undefined;
     }
     this.keys.clear();
     this.read(WHOLE_MACHINE, ALL_KEYS);
@@ -179,14 +218,15 @@ class MachineResults {
     this.#fields ??= { ...instance };
   }
 
-  runCommand<Result>(instance: object, command: (writes: WriteSet) => Result): Result {
+  runCommand<Result>(machine: RegisteredMachine, command: (writes: WriteSet) => Result): Result {
+    const { instance } = machine;
     const writes = new WriteSet();
     // Queries may have assigned fields since the last command.
     this.#compareFields(instance);
     try {
-      return command(writes);
+      return usesUndoLog(machine) ? command(writes) : observeKeys(writes, () => command(writes));
     } finally {
-      if (!writes.isComplete) this.invalidateAll();
+      if (usesUndoLog(machine) && !writes.isComplete) this.invalidateAll();
       this.#compareFields(instance);
       this.#invalidateReaders(WHOLE_MACHINE, ALL_KEYS);
       for (const [target, key] of writes.finish()) this.#invalidateReaders(target, key);
@@ -194,7 +234,7 @@ class MachineResults {
   }
 
   invalidateEntity(key: string): void {
-    this.#invalidateReaders(ENTITIES, key);
+    this.#invalidateReaders(KEYS, key);
   }
 
   invalidateAll(): void {

@@ -161,6 +161,7 @@ export class MachineDispatcher {
         ...entityOptions,
         machine,
         createTable: this.scratch.createTable,
+        onFatal: this.scratch.fail,
         getVersion: () => this.activations.of(machine.id)?.activated.version ?? 1,
         connect: (runnable, entity) => this.#toRunnable(runnable, entity),
         onLarge: this.#options.onLargeEntity,
@@ -197,7 +198,7 @@ export class MachineDispatcher {
       return machine.active;
     throw new DecoraftError(
       'NotFound',
-      `send: the group runs no machine ${name}; check the name; a new machine runs from the first command that a client sends to it`,
+      `send: the group runs no machine ${name}; check the name; if the machine is new, raise the version of the sender`,
     );
   }
 
@@ -446,7 +447,7 @@ export class MachineDispatcher {
     const { entities, observer, operation } = bound;
     if (entities && operation === LIST_KEYS)
       return this.#codec.encode(entities.listKeys(...(all as [string, string])));
-    const machine = entities ? entities.wake(entities.load(all[0]), bound.machine) : bound.machine;
+    const machine = entities ? entities.wakeLocally(entities.load(all[0]), bound.machine) : bound.machine;
     let result: Uint8Array | undefined;
     observer?.started();
     try {
@@ -465,7 +466,7 @@ export class MachineDispatcher {
     bound.check(call.args);
     const { entities, operation } = bound;
     const machine = entities
-      ? entities.wake(entities.load(bound.read(call.args)[0]), bound.machine)
+      ? entities.wakeLocally(entities.load(bound.read(call.args)[0]), bound.machine)
       : bound.machine;
     const query = (self: RegisteredMachine): Uint8Array => {
       try {

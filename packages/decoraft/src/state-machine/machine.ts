@@ -157,6 +157,13 @@ export abstract class StateMachine {
   static readonly transactional: boolean = true;
 
   /**
+   * The commands that a full node refuses with `NoSpace`. By default, the leader finds out whether a call adds
+   * data by running it and rolling it back. That is impossible for a class that is not {@link transactional} or
+   * has `#` fields: without this list, all of its commands are refused. Not inherited by subclasses.
+   */
+  static readonly commandsThatAddData: readonly string[] | undefined = undefined;
+
+  /**
    * Returns a new instance of the old class, as it was before this {@link version}. Keep the old class and
    * its operation table in the code as long as a log or snapshot may be at its version. It runs all commands
    * until the group activates the new version. The old class may have a `previous` itself.

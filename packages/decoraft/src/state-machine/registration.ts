@@ -12,7 +12,7 @@ import {
   toEntityTable,
 } from '#protocol';
 import { getMemberTags, getRoles, type MemberTag } from './decorators.js';
-import type { EntityOptions } from './entities/entities.js';
+import { type EntityOptions, getEntityOptions } from './entities/entities.js';
 import { isEvent } from './event.js';
 import type { StateMachine } from './machine.js';
 import { Checkpoint } from './object-graph.js';
@@ -125,6 +125,8 @@ export interface RegisteredMachine {
   /** Whether `snapshot()` and `restore()` are synchronous. */
   readonly hasSynchronousHooks: boolean;
   readonly hasPrivateFields: boolean;
+  /** See `StateMachine.commandsThatAddData`. */
+  readonly commandsThatAddData: readonly string[] | undefined;
   /** See `StateMachine.transactional`. */
   readonly isTransactional: boolean;
   /** The declared roles by operation ID. Local to this build, because applying an entry never checks them. */
@@ -186,6 +188,7 @@ export function validateMachine(
     hasSynchronousHooks,
     isTransactional,
     hasPrivateFields,
+    commandsThatAddData: readCommandsThatAddData(instance, tags),
     roles: new Map(
       table.operations.map((operation) => [
         operation.id,
@@ -193,6 +196,28 @@ export function validateMachine(
       ]),
     ),
   };
+}
+
+/** Returns the operations of a machine as clients call them: those of entities take a key. */
+export function getHostedOperations(machine: StateMachine): OperationTable {
+  const table = getOperations(machine);
+  return getEntityOptions(machine) ? toEntityTable(table) : table;
+}
+
+function readCommandsThatAddData(
+  { constructor }: StateMachine,
+  tags: ReadonlyMap<string, MemberTag>,
+): readonly string[] | undefined {
+  const names = Object.getOwnPropertyDescriptor(constructor, 'commandsThatAddData')?.value as
+    | string[]
+    | undefined;
+  const unknown = names?.find((name) => tags.get(name)?.kind !== 'cmd');
+  if (unknown === undefined) return names;
+  throw mistake(
+    constructor.name,
+    'commandsThatAddData',
+    `lists ${unknown}, which is not a @cmd of the class`,
+  );
 }
 
 function checkEntityClass(instance: StateMachine, hasSynchronousHooks: boolean): void {

@@ -4,7 +4,6 @@ import {
   concatBytes,
   createMemoryTable,
   DecoraftError,
-  getErrorMessageWithoutCode,
   hash128,
   type Principal,
   unreachable,
@@ -12,7 +11,6 @@ import {
 import {
   type Call,
   type CommandProposal,
-  decodeTimestampedProposal,
   getSession,
   type MachineHash,
   type OperationId,
@@ -22,11 +20,17 @@ import {
   type SessionId,
   type SubscribeProposal,
   type SubscriptionId,
-  type TimestampedProposal,
   type UpgradeMachinesProposal,
 } from '#protocol';
 import { DivergenceCheckView, DivergenceDetector } from './divergence.js';
-import { type Applied, ApplyEffects, EMPTY_OUTCOME, type LogEntry, toErrorOutcome } from './entry-result.js';
+import {
+  type Applied,
+  ApplyEffects,
+  decodeEntry,
+  EMPTY_OUTCOME,
+  type LogEntry,
+  toErrorOutcome,
+} from './entry-result.js';
 import type { WatchedResult } from './live-queries.js';
 import type { StateMachine, ValueCodec } from './machine.js';
 import { MachineDispatcher } from './machine-dispatcher.js';
@@ -415,6 +419,11 @@ export class Replica {
     return calls.every((call, at) => call === proposal.calls[at]) ? proposal : { ...proposal, calls };
   }
 
+  /** See {@link CommandRunner.findGrowth}. */
+  findGrowth(...trial: Parameters<CommandRunner['findGrowth']>): string | undefined {
+    return this.#commands.findGrowth(...trial);
+  }
+
   #assertNext(index: number): void {
     assertInvariant(
       index === this.#applied + 1,
@@ -580,18 +589,5 @@ export class Replica {
       this.sessions.removeEnded();
       left -= WORK_PER_SESSION;
     }
-  }
-}
-
-/**
- * Decodes an entry, except for the arguments of a call. A leader decodes every proposal before it logs it, so
- * a failure means that a newer release wrote the entry. Other replicas apply it, so it must not be skipped.
- */
-function decodeEntry({ data, index }: LogEntry): TimestampedProposal {
-  try {
-    return decodeTimestampedProposal(data);
-  } catch (cause) {
-    const message = `cannot read log entry ${index}: ${getErrorMessageWithoutCode(cause)}; start this node with the newest version of Decoraft that any member has run`;
-    throw new DecoraftError('SchemaMismatch', message, { cause });
   }
 }

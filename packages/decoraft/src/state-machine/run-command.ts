@@ -9,6 +9,7 @@ import {
 import { type ApplyEffects, detachError, type LogEntry, toErrorOutcome } from './entry-result.js';
 import type { EntityStore } from './entities/entity-store.js';
 import { bindEvent } from './event.js';
+import { GrowthObserver } from './growth.js';
 import { type CommandContext, type Running, setRunning, type ValueCodec } from './machine.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
 import type { ActivatedVersions, RunnableVersion } from './machine-versions.js';
@@ -17,8 +18,8 @@ import type { RegisteredMachine } from './registration.js';
 import type { Session } from './sessions.js';
 import { subscriptionKey, type Subscriptions } from './subscriptions.js';
 import type { Timer, Timers } from './timers.js';
-import { type ChangeObservers, runTransaction } from './transaction.js';
-import { ABORTED, type UndoLog } from './undo-log.js';
+import { type ChangeObservers, combineObservers, runTransaction } from './transaction.js';
+import { ABORTED, UndoLog } from './undo-log.js';
 
 /** The position and identity of a running command. */
 export interface CommandPosition {
@@ -47,6 +48,8 @@ export interface Notification {
 
 /** Keeps the seeds of one batch far from those of nearby entries: 2³² divided by the golden ratio. */
 const SEED_STRIDE = 0x9e3779b9;
+/** Ends a trial run, so that it is rolled back. */
+const TRIAL_ENDED = new Error('the trial run has ended');
 
 export interface CommandRunnerOptions {
   readonly codec: ValueCodec;
@@ -121,6 +124,64 @@ export class CommandRunner {
     }
     onCommand?.(call, position, outcome);
     return outcome;
+  }
+
+  /**
+   * Finds out whether a valid command would add data now. Changes nothing, and reports nothing to listeners.
+   *
+   * @returns The reason; `undefined` if the command adds no data.
+   */
+  findGrowth(call: Call, session: SessionId, principal: Principal | undefined): string | undefined {
+    const bound = this.#options.machines.resolve('cmd', call);
+    const { entities, machine, own, where } = bound;
+    const declared = machine.commandsThatAddData;
+    let addsData = declared?.includes(own.name);
+    if (!declared && machine.isTransactional && !machine.hasPrivateFields) {
+      const position = {
+        ...this.#entry,
+        ordinal: 0,
+        ordinals: { next: 0 },
+        seed: undefined,
+        session,
+        principal,
+      };
+      addsData = this.#tryOut(bound, call.args, position, entities);
+    }
+    if (addsData === undefined) return `${where} may add data (its class can list its commandsThatAddData)`;
+    return addsData ? `${where} adds data` : undefined;
+  }
+
+  /** Returns `undefined` if the undo log cannot record the command. A command that throws adds nothing. */
+  #tryOut(
+    bound: BoundOperation,
+    args: Uint8Array,
+    position: CommandPosition,
+    store: EntityStore | undefined,
+  ): boolean | undefined {
+    let { machine } = bound;
+    let log: UndoLog | undefined;
+    let addsData = false;
+    try {
+      const entity = store?.load(bound.read(args)[0]);
+      if (store && entity) machine = store.wakeLocally(entity, machine);
+      const { views } = this.#options.machines.prepareChange(machine);
+      const growth = new GrowthObserver(machine.instance);
+      const trial = (log = new UndoLog(machine.instance, views ? combineObservers(growth, views) : growth));
+      trial.run(() => {
+        const { isDestroyed } = this.#attempt(
+          bound,
+          args,
+          { machine, timers: machine.timers, position },
+          trial,
+        );
+        const isNew = entity?.exists === false;
+        addsData = !isDestroyed && (isNew || growth.hasGrown(trial, machine.timers.requestedArguments));
+        throw TRIAL_ENDED;
+      });
+    } catch {
+      machine.timers.discard();
+    }
+    return log?.isAborted ? undefined : addsData;
   }
 
   /**
@@ -267,12 +328,14 @@ export class CommandRunner {
   /** Runs a command, updates the live queries that it affects, and publishes its events. */
   #execute(method: CommandMethod, args: Uint8Array, position: CommandPosition): CommandExecution {
     const { effects, machines, subscriptions } = this.#options;
-    const { instance, key: entity } = method.machine;
+    const { key: entity } = method.machine;
     const { views, watched } = machines.prepareChange(method.machine);
     if (entity !== undefined) watched?.invalidateEntity(entity);
     const execution =
       watched && entity === undefined
-        ? watched.runCommand(instance, (writes) => this.#transact(method, args, position, { views, writes }))
+        ? watched.runCommand(method.machine, (writes) =>
+            this.#transact(method, args, position, { views, writes }),
+          )
         : this.#transact(method, args, position, { views });
     for (const { key, ordinal, value } of execution.notifications) {
       effects.addNotices(subscriptions.publish(key, { index: position.index, ordinal }, value));

@@ -66,6 +66,13 @@ export class MachineTimerScheduler implements TimerScheduler {
     return true;
   }
 
+  /** The arguments of the timers and messages that the running command has requested. */
+  get requestedArguments(): readonly Uint8Array[] {
+    return [...this.#requests, ...this.#messages].flatMap((request) =>
+      typeof request === 'object' ? [request.args] : [],
+    );
+  }
+
   commit(principal: Principal | undefined): void {
     for (const request of this.#requests) {
       if (typeof request === 'object') this.#own.add(principal ? { ...request, principal } : request);
@@ -104,7 +111,7 @@ export class MachineTimerScheduler implements TimerScheduler {
     const operation =
       table.operations.get(id) ??
       refuse(
-        `the group has not agreed on ${name}.${method}; raise the version of the machine, because an existing command now starts another timer`,
+        `the group has not agreed on ${name}.${method}; raise the version of ${this.#machine.name}, because an existing command now calls it`,
       );
     const where = `${name}.${operation.name}`;
     const all = key === undefined ? args : [key, ...args];

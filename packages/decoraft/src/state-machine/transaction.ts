@@ -37,7 +37,10 @@ export function runTransaction<Result>(
   { views, writes }: ChangeObservers = {},
 ): Result {
   if (!machine.hasPrivateFields) {
-    const log = new UndoLog(machine.instance, writes && views ? combine(writes, views) : (writes ?? views));
+    const log = new UndoLog(
+      machine.instance,
+      writes && views ? combineObservers(writes, views) : (writes ?? views),
+    );
     try {
       return log.run(() => attempt(log));
     } catch (thrown) {
@@ -81,7 +84,8 @@ function saveHiddenState(machine: RegisteredMachine): (() => void) | undefined {
   };
 }
 
-function combine(...observers: readonly AccessObserver[]): AccessObserver {
+/** Passes the changes of a command to several observers. */
+export function combineObservers(...observers: readonly AccessObserver[]): AccessObserver {
   return {
     read() {},
     write: (target, key) => observers.forEach((observer) => observer.write(target, key)),

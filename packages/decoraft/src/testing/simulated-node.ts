@@ -231,7 +231,8 @@ export class SimulatedNode {
           peers,
           machines: { ...machines, [PROBE]: new ProgressProbe() },
           membership,
-          settings,
+          // The real heap must not influence a run.
+          settings: { ...settings, maxHeapFraction: 1 },
           limits: this.#limits,
           listen: address,
           onFatal: ended,

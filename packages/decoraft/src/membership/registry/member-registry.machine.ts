@@ -33,6 +33,7 @@ export class MemberRegistry extends StateMachine {
 
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
+  static override readonly commandsThatAddData: readonly string[] = ['createGroup'];
 
   private readonly state = createState();
   /** Joins of one batch share a log index, but not an incarnation. */

@@ -51,6 +51,7 @@ export async function writeGroupMetrics(out: MetricsWriter, group: GroupLifecycl
     writeDisk(out, group),
   ]);
   writeConsensus(out, group);
+  writeSpace(out, group);
   writeMachines(out, group);
   writeClients(out, group);
 }
@@ -66,6 +67,15 @@ function writeConsensus(out: MetricsWriter, { meters, node, replica }: GroupLife
   out.counter('decoraft_proposals_failed_total', 'Refused or abandoned entries.', meters.failedProposals);
   out.histogram('decoraft_commit_duration_seconds', 'From proposing to applying.', meters.commitDuration);
   out.gauge('decoraft_diverged', 'Whether replicas have differed since the start.', meters.hasDiverged);
+}
+
+function writeSpace(out: MetricsWriter, { spaceUsages }: GroupLifecycle): void {
+  for (const { isFull, quotaBytes, resource, usedBytes } of spaceUsages) {
+    const own = out.with({ resource });
+    own.gauge('decoraft_space_used_bytes', 'Last measured size of the heap or snapshot.', usedBytes);
+    own.gauge('decoraft_space_quota_bytes', 'Size above which commands cannot add data.', quotaBytes);
+    own.gauge('decoraft_space_full', 'Whether this node has exceeded the quota.', isFull);
+  }
 }
 
 /** Calls every other member: Raft itself has no messages between followers, or in a quiescent group. */
@@ -132,14 +142,14 @@ function writeMachines(out: MetricsWriter, { meters, node, pendingUpgrades, repl
     const own = out.with({ machine: machine.name });
     own.gauge('decoraft_entities', 'Existing entities.', status.count);
     own.gauge('decoraft_entities_awake', 'Entities in the heap.', status.awake);
-    own.gauge(
-      'decoraft_entities_migrating',
-      'Whether entities are being migrated to the active version.',
-      status.isMigrating,
-    );
+    own.gauge('decoraft_entities_outdated', 'Entities that still have an older version.', status.outdated);
   }
   out.gauge('decoraft_upgrades_held', 'Whether upgrades are held.', machines.activations.isHeld);
-  const overdueMs = Math.max(0, (node?.logClock.now() ?? 0) - timers.nextDueMs);
+  const dueMs = Math.min(
+    timers.nextDueMs,
+    ...Array.from(machines.entities.values(), (store) => store.nextDueMs),
+  );
+  const overdueMs = Math.max(0, (node?.logClock.now() ?? 0) - dueMs);
   out.gauge('decoraft_timers', 'Scheduled timers.', timers.count);
   out.gauge('decoraft_timer_delay_seconds', 'Time for which the next timer is overdue.', overdueMs / 1_000);
 }

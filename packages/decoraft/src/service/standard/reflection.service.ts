@@ -2,7 +2,7 @@ import { DecoraftError } from '#base';
 import { machineId } from '#protocol';
 import type { MethodDescription, ServiceDescription } from '#rpc/server';
 import { rpc, RpcService } from '#service';
-import { getOperations, type StateMachine } from '#state-machine';
+import { getHostedOperations, type StateMachine } from '#state-machine';
 import type { ProcedureDescription } from '../methods.js';
 import type {
   Reflected,
@@ -107,6 +107,6 @@ function findProcedure({ description }: MethodDescription): ProcedureDescription
 }
 
 function reflectMachine({ group, machine, name }: HostedMachine): ReflectedMachine {
-  const { machine: className, operations, types } = getOperations(machine);
+  const { machine: className, operations, types } = getHostedOperations(machine);
   return { kind: 'machine', name, id: machineId(name), group, className, operations, types };
 }

@@ -33,7 +33,9 @@ export class EntityCache {
   }
 
   delete(entity: Entity): void {
-    if (this.#entities.delete(entity.key)) this.#bytes -= entity.bytes + OVERHEAD_BYTES;
+    this.#remove(entity);
+    // An iterator that never advances retains all earlier hash tables of its Map, with their entities.
+    this.#advance();
   }
 
   resize(entity: Entity, bytes: number): void {
@@ -52,9 +54,13 @@ export class EntityCache {
       const entity = this.#advance();
       if (!entity) return;
       if (entity.isUsed) entity.isUsed = false;
-      else if (trySave(entity)) this.delete(entity);
+      else if (trySave(entity)) this.#remove(entity);
       else return;
     }
+  }
+
+  #remove(entity: Entity): void {
+    if (this.#entities.delete(entity.key)) this.#bytes -= entity.bytes + OVERHEAD_BYTES;
   }
 
   #advance(): Entity | undefined {

@@ -98,9 +98,9 @@ export class EntityView {
 /** Writes the entities of a snapshot to new rows while it arrives. */
 export class RestoredEntities {
   readonly rows: EntityRows;
-  count = 0;
+  /** The number of entities by the version of their records. */
+  readonly counts = new Map<number, number>();
   #head: EntitiesHead | undefined;
-  #oldestVersion = Infinity;
 
   constructor(createTable: CreateScratchTable) {
     this.rows = new EntityRows(createTable);
@@ -123,8 +123,7 @@ export class RestoredEntities {
       const { header } = decodeRecord(record);
       this.rows.set(key, record);
       this.rows.updateIndexes(key, NOT_INDEXED, header);
-      this.#oldestVersion = Math.min(this.#oldestVersion, header.version);
-      this.count += 1;
+      this.counts.set(header.version, (this.counts.get(header.version) ?? 0) + 1);
     }
   }
 
@@ -134,8 +133,9 @@ export class RestoredEntities {
       const message = `the snapshot contains a single machine ${name}, but this build hosts entities under that name; give them another name`;
       throw new DecoraftError('SchemaMismatch', message);
     }
-    if (this.#oldestVersion >= oldest) return;
-    const message = `machine ${name} has entities at version ${this.#oldestVersion}, but this build only supports ${instance.constructor.name} from version ${oldest} on; keep the old class until all entities are migrated`;
+    const version = Math.min(...this.counts.keys());
+    if (version >= oldest) return;
+    const message = `machine ${name} has entities at version ${version}, but this build only supports ${instance.constructor.name} from version ${oldest} on; keep the old class until all entities are migrated`;
     throw new DecoraftError('SchemaMismatch', message);
   }
 }

@@ -10,9 +10,14 @@
  *
  * Calls, events and live queries are those of a single machine, with the key as the first argument.
  */
-import { type CreateScratchTable, DecoraftError, NO_BYTES } from '#base';
+import { type CreateScratchTable, DecoraftError, getErrorMessageWithoutCode, NO_BYTES } from '#base';
 import { checkEntityKey, MAX_LISTED_KEYS, type SessionId } from '#protocol';
-import type { RunnableVersion, VersionedMachine } from '../machine-versions.js';
+import {
+  type MachineVersion,
+  migrateState,
+  type RunnableVersion,
+  type VersionedMachine,
+} from '../machine-versions.js';
 import { PartDecoder } from '../snapshot/part-decoder.js';
 import { type MachineStateSource, StreamSource } from '../snapshot/state-source.js';
 import type { Timer } from '../timers.js';
@@ -38,10 +43,12 @@ export interface EntityStoreOptions {
   readonly machine: VersionedMachine;
   readonly cacheBytes: number;
   readonly createTable: CreateScratchTable;
+  /** Must stop the node after the current entry. */
+  readonly onFatal: (failure: DecoraftError) => void;
   /** Returns the version that the group has activated. */
   readonly getVersion: () => number;
   /** Connects the events and timers of a new instance. */
-  readonly connect: (machine: RunnableVersion, entity: Entity) => RunnableVersion;
+  readonly connect: (machine: MachineVersion, entity: Entity) => RunnableVersion;
   /** Called for the first such entity, and for each that is twice as large as the last. */
   readonly onLarge: ((entity: LargeEntity) => void) | undefined;
 }
@@ -60,7 +67,8 @@ export class EntityStore {
   readonly #options: EntityStoreOptions;
   #rows: EntityRows;
   #cache: EntityCache;
-  #count = 0;
+  /** The number of entities by the version of their records. */
+  #counts = new Map<number, number>();
   #migration: Migration | undefined;
   readonly #views = new Set<EntityView>();
   /** Of a snapshot that is being read. */
@@ -77,9 +85,11 @@ export class EntityStore {
     return this.#options.machine.active;
   }
 
-  /** The number of entities, of those in the heap, and whether some still have an older version. */
-  get status(): { readonly count: number; readonly awake: number; readonly isMigrating: boolean } {
-    return { count: this.#count, awake: this.#cache.size, isMigrating: this.#migration !== undefined };
+  /** The number of entities, of those in the heap, and of those that still have an older version. */
+  get status(): { readonly count: number; readonly awake: number; readonly outdated: number } {
+    const count = [...this.#counts.values()].reduce((sum, each) => sum + each, 0);
+    const outdated = count - (this.#counts.get(this.#options.getVersion()) ?? 0);
+    return { count, awake: this.#cache.size, outdated };
   }
 
   /** No timer and no step of a migration is due before this log time. */
@@ -106,17 +116,33 @@ export class EntityStore {
   }
 
   /**
-   * Returns the entity as a machine that can run calls.
+   * Returns the entity as a machine that can run a command. Migrates its fields if necessary.
+   *
+   * @throws DecoraftError If `migrate` throws, which happens on every replica. Also if the hooks of an existing
+   *   entity throw, which stops the node: where the entity has stayed awake, the command succeeds.
+   */
+  wake(entity: Entity): RunnableVersion {
+    if (entity.machine) return entity.machine;
+    let chain: readonly MachineVersion[];
+    try {
+      chain = entity.instantiate(this.#options.machine.versions, this.machine);
+    } catch (cause) {
+      const message = `cannot wake the entity ${JSON.stringify(entity.key)}: ${getErrorMessageWithoutCode(cause)}; make the hook accept this state, then restart the node`;
+      if (entity.exists) this.#options.onFatal(new DecoraftError('Internal', message, { cause }));
+      throw cause;
+    }
+    return this.#connect(entity, chain);
+  }
+
+  /**
+   * Like {@link wake}, for work outside of the log, whose failure only affects its caller.
    *
    * @param active The class to run. A machine that the group has not activated yet runs queries on its newest.
-   * @throws DecoraftError See {@link Entity.instantiate}.
    */
-  wake(entity: Entity, active = this.machine): RunnableVersion {
-    const { connect, machine } = this.#options;
-    return (entity.machine ??= connect(
-      { ...active, key: entity.key, instance: entity.instantiate(machine.versions, active) },
-      entity,
-    ));
+  wakeLocally(entity: Entity, active: MachineVersion): RunnableVersion {
+    return (
+      entity.machine ?? this.#connect(entity, entity.instantiate(this.#options.machine.versions, active))
+    );
   }
 
   /** Must be called before an entity or its header may change. */
@@ -128,9 +154,13 @@ export class EntityStore {
   commit(entity: Entity, { addedBytes, isDestroyed, session }: EntityChange): void {
     if (isDestroyed) return this.#destroy(entity);
     const { header } = entity;
+    const version = this.#options.getVersion();
+    if (header.version !== version) {
+      if (entity.exists) this.#count(header.version, -1);
+      this.#count((header.version = version), 1);
+    }
     if (!entity.exists) this.#create(entity);
     entity.state = undefined;
-    header.version = this.#options.getVersion();
     if (session !== undefined && !header.sessions.includes(session))
       header.sessions = [...header.sessions, session];
     this.#cache.resize(entity, entity.bytes + addedBytes);
@@ -149,6 +179,7 @@ export class EntityStore {
     const { id: machine } = this.machine;
     let left = limit;
     for (const key of this.#rows.listDue(timeMs, limit)) {
+      if (left === 0) break;
       const due = this.load(key).header.timers.filter(({ dueMs }) => dueMs <= timeMs);
       for (const timer of due.toSorted((one, other) => one.dueMs - other.dueMs).slice(0, left)) {
         left -= 1;
@@ -184,7 +215,7 @@ export class EntityStore {
 
   /** Migrates all entities at later entries, so that the old class can be removed one day. */
   beginMigration(): void {
-    if (this.#count > 0) this.#migration = { after: '', dueMs: 0 };
+    if (this.status.count > 0) this.#migration = { after: '', dueMs: 0 };
   }
 
   /** Does the next step of a migration, if it is due. An entity whose migration throws stays as it is. */
@@ -248,7 +279,7 @@ export class EntityStore {
     if (restored) this.#restored = undefined;
     this.close();
     this.#rows = restored?.rows ?? new EntityRows(this.#options.createTable);
-    this.#count = restored?.count ?? 0;
+    this.#counts = restored?.counts ?? new Map();
     this.#migration = restored?.migration;
   }
 
@@ -262,11 +293,15 @@ export class EntityStore {
     this.#cache = new EntityCache(this.#options.cacheBytes);
   }
 
+  #connect(entity: Entity, chain: readonly MachineVersion[]): RunnableVersion {
+    migrateState(chain);
+    return (entity.machine = this.#options.connect({ ...chain.at(-1)!, key: entity.key }, entity));
+  }
+
   #create(entity: Entity): void {
     // An empty row lists the key. The entity is in the cache until it has a record.
     this.#rows.set(entity.key, NO_BYTES);
     entity.exists = true;
-    this.#count += 1;
     this.#cache.add(entity);
   }
 
@@ -275,7 +310,11 @@ export class EntityStore {
     this.#rows.updateIndexes(entity.key, entity.indexed, NOT_INDEXED);
     this.#rows.delete(entity.key);
     this.#cache.delete(entity);
-    this.#count -= 1;
+    this.#count(entity.header.version, -1);
+  }
+
+  #count(version: number, change: number): void {
+    this.#counts.set(version, (this.#counts.get(version) ?? 0) + change);
   }
 
   #takeTimer(entity: Entity, id: Timer['id']): boolean {

@@ -1,6 +1,6 @@
 import { assertInvariant, DecoraftError } from '#base';
 import type { MachineId, TimerId } from '#protocol';
-import { type MachineVersion, migrateState, type RunnableVersion } from '../machine-versions.js';
+import { type MachineVersion, type RunnableVersion } from '../machine-versions.js';
 import { setKey, type StateMachine } from '../machine.js';
 import {
   callRestoredHook,
@@ -66,12 +66,12 @@ export class Entity implements TimerStore {
   }
 
   /**
-   * Creates the instance of the class `active`, with the fields of the record. Migrates them if necessary.
+   * Creates an instance of each class from that of the record to `active`. The first has the record's fields.
    *
    * @param versions All classes of the machine, the oldest first.
-   * @throws DecoraftError If `migrate`, `restore` or `restored` throws, which happens on every replica.
+   * @throws DecoraftError `Internal` if `restore` or `restored` throws.
    */
-  instantiate(versions: readonly MachineVersion[], active: MachineVersion): StateMachine {
+  instantiate(versions: readonly MachineVersion[], active: MachineVersion): readonly MachineVersion[] {
     const { header, key, state } = this;
     const last = versions.indexOf(active);
     const first = state ? versions.findIndex(({ version }) => version >= header.version) : last;
@@ -86,8 +86,9 @@ export class Entity implements TimerStore {
       if (at > first) instance = instance.previous!();
     }
     if (state) this.#restore(chain[0]!, state);
-    migrateState(chain);
-    return chain.at(-1)!.instance;
+    // Also for a new entity, which must not differ from one that has slept.
+    callRestoredHook(chain[0]!);
+    return chain;
   }
 
   assertBelowLimit(uncommitted: number): void {
@@ -130,6 +131,5 @@ export class Entity implements TimerStore {
       }
     }
     void restoreMachineState(machine, part);
-    callRestoredHook(machine);
   }
 }

@@ -1,7 +1,7 @@
 import { type CreateScratchTable, DecoraftError, type ScratchTable } from '#base';
 
 /**
- * Remembers the first failure of any scratch table. The failure is local to this node, so it must stop the
+ * Remembers the first failure to store or wake an entity. The failure is local to this node, so it must stop the
  * node, even if a command's outcome has swallowed the error.
  */
 export class ScratchGuard {
@@ -23,6 +23,9 @@ export class ScratchGuard {
       close: () => table.close(),
     };
   };
+
+  /** Records a failure that other replicas may not have. */
+  readonly fail = (failure: DecoraftError): void => void (this.#failure ??= failure);
 
   /** @throws DecoraftError The first failure. */
   assertHealthy(): void {

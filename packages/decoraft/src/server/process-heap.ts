@@ -1,0 +1,47 @@
+import type { HeapGauge } from '#host';
+import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
+import { measureMemory } from 'node:vm';
+import { resourceLimits } from 'node:worker_threads';
+
+const MEBIBYTE = 2 ** 20;
+
+/** Reads the old generation, where all state ends up. It only shrinks in a full garbage collection. */
+class ProcessHeap implements HeapGauge {
+  #lastBytes = 0;
+  #collectedBytes = 0;
+  #collecting: Promise<void> | undefined;
+
+  /** V8 only reports a limit that includes the young generation, which may be larger than a small old one. */
+  get limitBytes(): number {
+    const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
+    const flag = [...flags.matchAll(/--max[-_]old[-_]space[-_]size[= ](\d+)/g)].at(-1)?.[1];
+    const mebibytes = Number(flag) || resourceLimits?.maxOldGenerationSizeMb || Infinity;
+    return Math.min(mebibytes * MEBIBYTE, getHeapStatistics().heap_size_limit);
+  }
+
+  read(): ReturnType<HeapGauge['read']> {
+    const bytes = getHeapSpaceStatistics()
+      .filter(({ space_name: name }) => !name.startsWith('new_'))
+      .reduce((sum, space) => sum + space.space_used_size, 0);
+    if (bytes < this.#lastBytes) this.#collectedBytes = bytes;
+    this.#lastBytes = bytes;
+    return { measuredBytes: this.#collectedBytes, maxBytes: bytes };
+  }
+
+  /** All groups of the process share one collection. */
+  measure(): Promise<void> {
+    return (this.#collecting ??= this.#collect().finally(() => (this.#collecting = undefined)));
+  }
+
+  /** An idle process collects no garbage by itself. Unlike `gc()`, this starts an incremental collection. */
+  async #collect(): Promise<void> {
+    await measureMemory({ execution: 'eager' });
+    this.#collectedBytes = this.read().maxBytes;
+  }
+}
+
+/** The heap of this process. Bun and Deno cannot measure theirs, so it counts as empty there. */
+export const processHeap: HeapGauge =
+  'bun' in process.versions || 'deno' in process.versions
+    ? { limitBytes: Infinity, read: () => ({ measuredBytes: 0, maxBytes: 0 }), measure: async () => {} }
+    : new ProcessHeap();
