@@ -74,7 +74,7 @@ function addPackages(directory, isReact) {
       const findSection = (name) => SECTIONS.find((section) => manifest[section]?.[name]);
       const names = ['decoraft', '@decoraft/collections', '@decoraft/cli', '@decoraft/codegen'];
       if (isReact || findSection('@decoraft/react')) names.push('@decoraft/react');
-      for (const tarball of pack(names, scratch)) {
+      for (const tarball of getTarballs(names, scratch)) {
         const { name } = tarball;
         const isTool = name === '@decoraft/cli' || name === '@decoraft/codegen';
         const section = (manifest[findSection(name) ?? (isTool ? 'devDependencies' : 'dependencies')] ??= {});
@@ -88,6 +88,12 @@ function addPackages(directory, isReact) {
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }
+}
+
+/** `npm run stacks` packs once for all its projects, and names the list of tarballs in this variable. */
+function getTarballs(names, scratch) {
+  const list = process.env.DECORAFT_TARBALLS;
+  return list ? readJson(list).filter(({ name }) => names.includes(name)) : pack(names, scratch);
 }
 
 /** Copies a tarball into the project in place of the `previous` one. Returns its specifier. */

@@ -19,6 +19,7 @@ const scripts = {
   soak: ['node scripts/soak.mjs'],
   'soak:jobs': ['node --import tsx test/soak-jobs/main.ts'],
   parity: ['npx tsx --tsconfig test/tsconfig.json --test-reporter=spec test/parity/main.mjs'],
+  stacks: ['node --import tsx --test-reporter=spec test/stacks/main.mjs'],
   crash: ['node scripts/crash.mjs'],
   blackbox: ['node scripts/blackbox.mjs'],
   release: ['node scripts/release.mjs'],
