@@ -10,8 +10,8 @@ import { publint } from 'publint';
 import { formatMessage } from 'publint/utils';
 import { packAll } from '../test/tooling/packages.js';
 
-/** All packages are ES modules. */
-const UNSUPPORTED_RESOLUTIONS = new Set(['node10', 'node16-cjs']);
+/** All packages are ES modules. Every supported Node.js can `require` them, which attw does not assume. */
+const HARMLESS = 'CJSResolvesToESM';
 
 const scratch = mkdtempSync(join(tmpdir(), 'decoraft-pack-'));
 for (const path of await packAll(scratch)) {
@@ -30,7 +30,5 @@ async function findManifestProblems({ buffer }) {
 
 async function findTypeProblems(tarball) {
   const { problems = [] } = await checkPackage(createPackageFromTarballData(tarball));
-  return problems
-    .filter(({ resolutionKind }) => !UNSUPPORTED_RESOLUTIONS.has(resolutionKind))
-    .map((problem) => JSON.stringify(problem));
+  return problems.filter(({ kind }) => kind !== HARMLESS).map((problem) => JSON.stringify(problem));
 }

@@ -41,7 +41,7 @@ function create(directory, isReact) {
     `\nDecoraft is installed from ${relative(cwd, join(directory, 'vendor'))}. Commit that folder.`,
   );
   if (readJson(join(directory, 'package.json')).type !== 'module')
-    console.log('The examples need ES modules: add "type": "module" to your package.json.');
+    console.log('Most examples need "type": "module" in your package.json; those in docs/stacks/ say so.');
   if (nextSteps) console.log(`\nNext:${nextSteps.replace(/\n {2}npm run create .*/, '')}`);
 }
 

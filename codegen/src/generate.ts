@@ -2,6 +2,7 @@ import { compareText } from 'decoraft/internal/base';
 import { dirname, resolve } from 'node:path/posix';
 import type { SourceFile } from 'ts-morph';
 import { checkClasses } from './check/class-checks.js';
+import type { ImportExtension } from './emit/imports.js';
 import { emitReference } from './emit/reference.js';
 import type { CurrentClass } from './lock/lock.js';
 import { currentClasses, planLock } from './lock/update.js';
@@ -15,6 +16,7 @@ import {
   type GenerateOptions,
   type GenerateResult,
   groupByConfiguration,
+  readImportExtensions,
   type ReferenceResult,
   sharesAliases,
   UserProject,
@@ -94,18 +96,23 @@ function generateFrom(opened: readonly OpenProject[], options: GenerateOptions):
   };
   if (problems.length > 0) return { ...found, files: [], orphans: [] };
   const { hasLinks = true } = options;
+  const getImportExtension = readImportExtensions(options);
   const files = reads.flatMap((read) =>
-    read.classes.filter(isNamed).flatMap((model) =>
-      read.cache.getFiles(model, () => {
-        const directory = getDirectory(model);
+    read.classes.filter(isNamed).flatMap((model) => {
+      const directory = getDirectory(model);
+      const importExtension = getImportExtension(directory);
+      return read.cache.getFiles(model, importExtension, () => {
         const hasSameAliases = sharesAliases(model.sourcePath, directory);
-        return emitClass(hasSameAliases ? model : forOtherPackage(model), directory, { hasLinks });
-      }),
-    ),
+        return emitClass(hasSameAliases ? model : forOtherPackage(model), directory, {
+          hasLinks,
+          importExtension,
+        });
+      });
+    }),
   );
   const directories = new Set(classes.map(getDirectory));
   const existing = readGeneratedFiles(findGeneratedPaths(options, directories));
-  const planned = planFiles(files, directories, { existing, sources });
+  const planned = planFiles(files, directories, { existing, sources }, getImportExtension);
   return { ...found, ...planned, files: [...planned.files, ...(lock?.files ?? [])].toSorted(byPath) };
 }
 
@@ -248,7 +255,10 @@ interface CachedClasses {
  */
 export class GeneratorCache {
   readonly #classes = new Map<string, CachedClasses>();
-  readonly #emitted = new WeakMap<ClassModel, readonly GeneratedFile[]>();
+  readonly #emitted = new WeakMap<
+    ClassModel,
+    { importExtension: ImportExtension; files: readonly GeneratedFile[] }
+  >();
 
   startRun(sources: readonly SourceFile[], inputs: readonly SourceFile[]): RunCache {
     const userFiles = new Set(inputs);
@@ -281,13 +291,15 @@ export class GeneratorCache {
     return classes;
   }
 
-  /** Returns the generated files of a class; calls `emit` only once for each. */
+  /** Returns the generated files of a class; calls `emit` again only for another extension. */
   getFiles(
     model: NamedClass,
+    importExtension: ImportExtension,
     emit: (model: NamedClass) => readonly GeneratedFile[],
   ): readonly GeneratedFile[] {
-    const files = this.#emitted.get(model) ?? emit(model);
-    this.#emitted.set(model, files);
+    const known = this.#emitted.get(model);
+    const files = known?.importExtension === importExtension ? known.files : emit(model);
+    this.#emitted.set(model, { importExtension, files });
     return files;
   }
 }

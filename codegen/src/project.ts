@@ -2,7 +2,7 @@ import { compareText } from 'decoraft/internal/base';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path/posix';
 import { Project, type ProjectOptions, type SourceFile, ts } from 'ts-morph';
-import { INDEX_FILE_NAMES } from './emit/imports.js';
+import { type ImportExtension, INDEX_FILE_NAMES } from './emit/imports.js';
 import { GENERATED_MARK } from './emit/source-text.js';
 import type { Problem } from './problem.js';
 
@@ -162,8 +162,46 @@ export function groupByConfiguration(
   return [...groups.values()];
 }
 
+/**
+ * Returns a function that chooses the ending of relative imports for an output directory, by the
+ * `tsconfig.json` of that directory, which may differ from that of the sources.
+ */
+export function readImportExtensions({
+  cwd,
+  tsconfig,
+}: GenerateOptions): (directory: string) => ImportExtension {
+  const configurations = new Configurations(cwd);
+  return (directory) => {
+    const file = `${directory}/operations.ts`;
+    // The files may not exist yet, and the next run must choose the same.
+    const isInside = ({ directories }: Configuration): boolean =>
+      directories.some((included) => file.startsWith(`${included}/`));
+    const path = tsconfig === undefined ? configurations.find(file, isInside) : resolve(cwd, tsconfig);
+    const deno = findNearest(file, 'deno.json') ?? findNearest(file, 'deno.jsonc');
+    if (deno !== undefined && (path === undefined || dirname(deno).length > dirname(path).length))
+      return 'ts';
+    return path === undefined ? 'js' : chooseImportExtension(configurations.read(path).options, file);
+  };
+}
+
+function chooseImportExtension(options: ts.CompilerOptions, file: string): ImportExtension {
+  if (options.allowImportingTsExtensions || options.rewriteRelativeImportExtensions) return 'ts';
+  const { emitDeclarationOnly, module = ts.ModuleKind.ESNext, noEmit, outDir } = options;
+  const isForNode = module >= ts.ModuleKind.Node16 && module <= ts.ModuleKind.NodeNext;
+  const isEmitted =
+    outDir !== undefined && !noEmit && !emitDeclarationOnly && module !== ts.ModuleKind.CommonJS;
+  // Only the ES modules of Node.js need `.js`. Turbopack, webpack and Jest do not find `a.ts` for `a.js`.
+  const isCommonJs =
+    findNearest(file, 'package.json') !== undefined &&
+    ts.getImpliedNodeFormatForFile(file, undefined, ts.sys, DEFAULT_OPTIONS) === ts.ModuleKind.CommonJS;
+  return !isCommonJs && (isForNode || isEmitted) ? 'js' : 'none';
+}
+
 interface Configuration {
   readonly key: string;
+  readonly options: ts.CompilerOptions;
+  /** The directories that `include` searches. */
+  readonly directories: readonly string[];
   readonly files: ReadonlySet<string>;
   /** Paths of referenced configurations. */
   readonly references: readonly string[];
@@ -178,12 +216,12 @@ class Configurations {
     this.#cwd = cwd;
   }
 
-  find(source: string): string | undefined {
+  find(source: string, includes = ({ files }: Configuration) => files.has(source)): string | undefined {
     const above = directoriesAbove(source)
       .map((directory) => `${directory}/tsconfig.json`)
       .filter((path) => existsSync(path));
     for (const path of above) {
-      const including = [path, ...this.read(path).references].find((one) => this.read(one).files.has(source));
+      const including = [path, ...this.read(path).references].find((one) => includes(this.read(one)));
       if (including !== undefined) return including;
     }
     return above.find((path) => path.startsWith(`${this.#cwd}/`));
@@ -197,6 +235,8 @@ class Configurations {
     const parsed = ts.parseJsonSourceFileConfigFileContent(text, ts.sys, dirname(path), undefined, path);
     const read = {
       key: getKey(path, parsed),
+      options: parsed.options,
+      directories: Object.keys(parsed.wildcardDirectories ?? {}),
       files: new Set(parsed.fileNames),
       references: (parsed.projectReferences ?? []).map((reference) =>
         ts.resolveProjectReferencePath(reference),
@@ -218,11 +258,7 @@ export function sharesAliases(source: string, directory: string): boolean {
 }
 
 function getAliases(file: string): string {
-  const nearest = (name: string): string | undefined =>
-    directoriesAbove(file)
-      .map((directory) => `${directory}/${name}`)
-      .find((path) => existsSync(path));
-  const [tsconfig, manifest] = [nearest('tsconfig.json'), nearest('package.json')];
+  const [tsconfig, manifest] = [findNearest(file, 'tsconfig.json'), findNearest(file, 'package.json')];
   const paths = tsconfig === undefined ? [] : getPaths(tsconfig);
   const hasImports = manifest !== undefined && readFileSync(manifest, 'utf8').includes('"imports"');
   return [...paths, ...(hasImports ? [manifest] : [])].join('\n');
@@ -262,6 +298,12 @@ function getKey(path: string, { options, errors }: ts.ParsedCommandLine): string
   // Without `types`, the compiler includes `@types` of the directories above, so the location matters.
   const location = options.types === undefined || errors.length > 0 ? path : '';
   return JSON.stringify([location, errors.map(({ messageText }) => messageText), read]);
+}
+
+function findNearest(file: string, name: string): string | undefined {
+  return directoriesAbove(file)
+    .map((directory) => `${directory}/${name}`)
+    .find((path) => existsSync(path));
 }
 
 function directoriesAbove(path: string): readonly string[] {

@@ -6,6 +6,7 @@ import { emitClient } from './emit/client.js';
 import type { ClientOptions } from './emit/documentation.js';
 import {
   clientFileName,
+  type ImportExtension,
   INDEX_FILE_NAMES,
   indexFileName,
   operationsFileName,
@@ -28,11 +29,12 @@ export function planFiles(
   files: readonly GeneratedFile[],
   directories: ReadonlySet<string>,
   disk: Disk,
+  getImportExtension: (directory: string) => ImportExtension,
 ): Pick<GenerateResult, 'files' | 'orphans'> {
   const run: Run = { planned: new Set(files.map(({ path }) => path)), directories, sources: disk.sources };
   const orphans = disk.existing.filter((file) => isOrphan(file, run));
   const kept = disk.existing.filter((file) => !orphans.includes(file));
-  const indexes = planIndexes(run, kept, orphans);
+  const indexes = planIndexes(run, kept, orphans, getImportExtension);
   return {
     files: [...files, ...indexes.files].toSorted((left, right) => compareText(left.path, right.path)),
     orphans: [...orphans.map(({ path }) => path), ...indexes.orphans].toSorted(compareText),
@@ -43,17 +45,17 @@ export function planFiles(
 export function emitClass(
   model: NamedClass,
   directory: string,
-  options: ClientOptions,
+  { importExtension, ...options }: ClientOptions & { readonly importExtension: ImportExtension },
 ): readonly GeneratedFile[] {
-  const client = `${directory}/${clientFileName(model)}`;
+  const client = { path: `${directory}/${clientFileName(model)}`, importExtension };
   const table = `${directory}/${tableFileName(model)}`;
-  const operations = `${directory}/${operationsFileName(model)}`;
+  const operations = { path: `${directory}/${operationsFileName(model)}`, importExtension };
   const text =
     model.kind === 'service' ? emitServiceClient(model, client, options) : emitClient(model, client, options);
   return [
-    { path: client, text },
+    { path: client.path, text },
     { path: table, text: emitTable(model, table) },
-    { path: operations, text: emitOperations(model, operations) },
+    { path: operations.path, text: emitOperations(model, operations) },
   ];
 }
 
@@ -86,6 +88,7 @@ function planIndexes(
   { planned, directories }: Run,
   kept: readonly ExistingFile[],
   orphans: readonly ExistingFile[],
+  getImportExtension: (directory: string) => ImportExtension,
 ): { readonly files: readonly GeneratedFile[]; readonly orphans: readonly string[] } {
   const registrations = new Set([
     ...planned,
@@ -98,7 +101,8 @@ function planIndexes(
       .filter((path) => /\.operations\.[cm]?ts$/.test(path) && isIn(directory, path))
       .map((path) => basename(path));
     const path = `${directory}/${indexFileName(names)}`;
-    if (names.length > 0) files.push({ path, text: emitOperationsIndex(names) });
+    const importExtension = getImportExtension(directory);
+    if (names.length > 0) files.push({ path, text: emitOperationsIndex(names, { path, importExtension }) });
     const indexes = kept.filter((file) => file.kind === 'index' && file.directory === directory);
     obsolete.push(
       ...indexes.map((file) => file.path).filter((other) => names.length === 0 || other !== path),

@@ -33,7 +33,7 @@ describe('names', () => {
     ['/a/g/x.ts', '/a/b.d.mts', '../b.mjs'],
     ['/a/g/x.ts', '/a/key.machine.ts', '../key.machine.js'],
   ])('from %s the module %s is %s', (from, to, specifier) =>
-    expect(getImportSpecifier(from, to)).toBe(specifier),
+    expect(getImportSpecifier({ path: from, importExtension: 'js' }, to)).toBe(specifier),
   );
 });
 

@@ -1,5 +1,4 @@
 import { InvariantViolation, unreachable } from 'decoraft/internal/base';
-import { dirname } from 'node:path/posix';
 import {
   type ErrorModel,
   isRetired,
@@ -15,7 +14,7 @@ import {
   emitDocumentation,
   SourceLinks,
 } from './documentation.js';
-import { getImportSpecifier, Imports, relativePath, tableFileName } from './imports.js';
+import { Imports, type OutputFile, relativePath, tableFileName } from './imports.js';
 import { emitErrorCodes, TABLE_NAME } from './operations.js';
 import { header, indent, propertyName, quote, wrapLines } from './source-text.js';
 import { TypeText } from './type-text.js';
@@ -81,35 +80,33 @@ interface Runtime {
 
 /**
  * Emits the client class of a machine.
- *
- * @param path The file to write, absolute.
  */
-export function emitClient(machine: NamedMachine, path: string, { hasLinks }: ClientOptions): string {
+export function emitClient(machine: NamedMachine, file: OutputFile, { hasLinks }: ClientOptions): string {
   const className = `${machine.name}Client`;
   const members = machine.members.filter((member) => !isRetired(member));
   const errors = getErrorNames(machine.name, members);
-  const imports = new Imports([className, ...(errors ? [errors.errors, errors.guard] : [])]);
+  const imports = new Imports(file, [className, ...(errors ? [errors.errors, errors.guard] : [])]);
   const { client } = machine.runtime;
   const runtime: Runtime = {
     subscription: () => imports.type(client, 'Subscription'),
     unsubscribe: () => imports.type(client, 'Unsubscribe'),
   };
   // Names of the runtime are imported first, so that clashing names of the user get the alias.
-  const head = emitClassHead(machine, path, { className, base: 'MachineClient', imports });
+  const head = emitClassHead(machine, { className, base: 'MachineClient', imports });
   if (members.some((member) => getKind(member) === 'sub')) {
     runtime.subscription();
     runtime.unsubscribe();
   }
   const live = emitLive(className, members, () => imports.type(client, 'LiveQueries'));
-  const types = new TypeText(machine.definitions, imports, path);
-  const links = hasLinks ? new SourceLinks(machine, imports, path) : undefined;
+  const types = new TypeText(machine.definitions, imports);
+  const links = hasLinks ? new SourceLinks(machine, imports) : undefined;
   const methods = members.flatMap((member) => [
     '',
     ...emitMember({ member, types, runtime, link: links?.toMember(member.name) }),
   ]);
   const declared = errors ? emitErrors(errors, members, { imports, types, client }) : [];
   return wrapLines([
-    ...header(relativePath(path, machine.sourcePath)),
+    ...header(relativePath(file.path, machine.sourcePath)),
     ...imports.emit(),
     '',
     ...emitClassDocumentation(machine, links),
@@ -147,7 +144,6 @@ function emitLive(
 /** Emits the first lines of a client's class: its base, and the table that it shares with the nodes. */
 export function emitClassHead(
   model: NamedClass,
-  path: string,
   {
     base,
     className,
@@ -155,10 +151,7 @@ export function emitClassHead(
   }: { readonly base: string; readonly className: string; readonly imports: Imports },
 ): readonly string[] {
   const parent = imports.value(model.runtime.client, base);
-  const table = imports.value(
-    getImportSpecifier(path, `${dirname(path)}/${tableFileName(model)}`),
-    TABLE_NAME,
-  );
+  const table = imports.value(imports.getSpecifier(tableFileName(model)), TABLE_NAME);
   const field = `protected static override readonly table: string = ${table};`;
   return [`export class ${className} extends ${parent} {`, ...indent([field])];
 }

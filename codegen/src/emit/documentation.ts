@@ -1,6 +1,6 @@
 import { IDENTIFIER } from 'decoraft/internal/base';
 import type { NamedClass } from '../model.js';
-import { getImportSpecifier, type Imports } from './imports.js';
+import type { Imports } from './imports.js';
 
 /**
  * Emits the user's JSDoc comment with new indentation. Every line after the first starts with an asterisk.
@@ -100,13 +100,10 @@ export interface ClientOptions {
 export class SourceLinks {
   readonly #model: NamedClass;
   readonly #imports: Imports;
-  readonly #path: string;
 
-  /** @param path The file that is written, absolute. */
-  constructor(model: NamedClass, imports: Imports, path: string) {
+  constructor(model: NamedClass, imports: Imports) {
     this.#model = model;
     this.#imports = imports;
-    this.#path = path;
   }
 
   toClass(): string {
@@ -120,7 +117,7 @@ export class SourceLinks {
 
   #className(): string {
     const { name, exportedName = name, sourcePath } = this.#model;
-    return this.#imports.type(getImportSpecifier(this.#path, sourcePath), exportedName, name);
+    return this.#imports.type(this.#imports.getSpecifier(sourcePath), exportedName, name);
   }
 }
 

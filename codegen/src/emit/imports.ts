@@ -20,14 +20,31 @@ const GLOBALS = [
   'Uint8Array',
 ];
 
+/** The ending of relative imports: that of the compiled file, that of the source, or none. */
+export type ImportExtension = 'js' | 'ts' | 'none';
+
+/** A file to write. */
+export interface OutputFile {
+  /** Absolute. */
+  readonly path: string;
+  readonly importExtension: ImportExtension;
+}
+
 /** Collects the imports of a file while its text is emitted, and gives each one a unique local name. */
 export class Imports {
   readonly #modules = new Map<string, Map<string, Imported>>();
   readonly #taken: Set<string>;
+  readonly #file: OutputFile;
 
   /** @param declared Names that the file declares. */
-  constructor(declared: readonly string[]) {
+  constructor(file: OutputFile, declared: readonly string[]) {
+    this.#file = file;
     this.#taken = new Set([...GLOBALS, ...declared]);
+  }
+
+  /** Returns the specifier of another file, given its absolute path, or its name in this directory. */
+  getSpecifier(path: string): string {
+    return getImportSpecifier(this.#file, path);
   }
 
   /**
@@ -100,11 +117,14 @@ export function relativePath(fromFile: string, toFile: string): string {
   return path.startsWith('.') ? path : `./${path}`;
 }
 
-/** The specifier by which an ES module imports another: the path of the compiled file. */
-export function getImportSpecifier(fromFile: string, toFile: string): string {
-  return relativePath(fromFile, toFile)
-    .replace(/\.d\.([cm]?)ts$/, '.$1js')
-    .replace(/\.([cm]?)tsx?$/, '.$1js');
+/** The specifier by which a file imports another. `target` is an absolute path, or the name of a sibling. */
+export function getImportSpecifier({ importExtension, path }: OutputFile, target: string): string {
+  const source = target.includes('/') ? relativePath(path, target) : `./${target}`;
+  const [ending = '', declaration, kind = ''] = /(\.d)?\.([cm]?)tsx?$/.exec(source) ?? [];
+  if (ending === '' || (importExtension === 'ts' && !declaration)) return source;
+  // No tool tries `.mts` or `.cts` for a path without an extension.
+  const isOmitted = importExtension === 'none' && kind === '' && !path.endsWith('.mts');
+  return source.slice(0, -ending.length) + (isOmitted ? '' : `.${kind}js`);
 }
 
 /** `KeyValue` → `key-value`, `HTTPServer2` → `http-server2`. */

@@ -8,7 +8,6 @@ import {
   type ServiceMethod,
   type ServiceTable,
 } from 'decoraft/internal/protocol';
-import { dirname } from 'node:path/posix';
 import {
   getOperationId,
   isRetired,
@@ -19,7 +18,7 @@ import {
   type ParameterModel,
 } from '../model.js';
 import { type Definitions, getTypeName, type TypeModel } from '../type-model.js';
-import { getImportSpecifier, Imports, relativePath, tableFileName } from './imports.js';
+import { getImportSpecifier, Imports, type OutputFile, relativePath, tableFileName } from './imports.js';
 import { emitLiteral, header, propertyName, quote, WIDTH, wrapLines } from './source-text.js';
 
 /** Creates the table against which nodes check calls to a machine. */
@@ -240,24 +239,21 @@ function wrap(statement: string): readonly string[] {
 /**
  * Emits the file that assigns a table to its class and exports the class. Code that imports the class from
  * this file cannot forget the table.
- *
- * @param path The file to write, absolute.
  */
-export function emitOperations(model: NamedClass, path: string): string {
+export function emitOperations(model: NamedClass, file: OutputFile): string {
   const { name, exportedName = name, kind, runtime, sourcePath } = model;
-  const imports = new Imports([name]);
+  const imports = new Imports(file, [name]);
   const define =
     kind === 'service'
       ? imports.value(runtime.service, 'defineService')
       : imports.value(runtime.machine, 'defineOperations');
-  const source = imports.value(getImportSpecifier(path, sourcePath), exportedName, 'Source');
-  const tableFile = `${dirname(path)}/${tableFileName(model)}`;
-  const table = imports.value(getImportSpecifier(path, tableFile), TABLE_NAME);
+  const source = imports.value(imports.getSpecifier(sourcePath), exportedName, 'Source');
+  const table = imports.value(imports.getSpecifier(tableFileName(model)), TABLE_NAME);
   // A machine sends every error to its caller, a service only the declared ones.
   const declaring = kind === 'service' ? model.members.filter(({ errors }) => errors.length > 0) : [];
   const codes = declaring.length > 0 ? `, ${emitErrorCodes(declaring)}` : '';
   return wrapLines([
-    ...header(relativePath(path, sourcePath)),
+    ...header(relativePath(file.path, sourcePath)),
     ...imports.emit(),
     '',
     `export const ${name}: typeof ${source} = ${define}(${source}, ${table}${codes});`,
@@ -271,10 +267,10 @@ export function emitOperations(model: NamedClass, path: string): string {
  *
  * @param fileNames The files of {@link emitOperations} in the same directory.
  */
-export function emitOperationsIndex(fileNames: readonly string[]): string {
+export function emitOperationsIndex(fileNames: readonly string[], file: OutputFile): string {
   const lines = fileNames
     .toSorted(compareText)
-    .map((name) => `export * from ${quote(`./${name.replace(/\.([cm]?)ts$/, '.$1js')}`)};`);
+    .map((name) => `export * from ${quote(getImportSpecifier(file, name))};`);
   return wrapLines([...header('./*.operations.ts'), ...lines, '']);
 }
 

@@ -43,7 +43,7 @@ class ClassReference {
   constructor(model: NamedClass, path: string) {
     this.#model = model;
     this.#path = path;
-    this.#types = new TypeText(model.definitions, new Imports([]), path);
+    this.#types = new TypeText(model.definitions, new Imports({ path, importExtension: 'js' }, []));
   }
 
   blocks(): readonly string[] {

@@ -7,23 +7,25 @@ import {
   emitDocumentation,
   SourceLinks,
 } from './documentation.js';
-import { Imports, relativePath } from './imports.js';
+import { Imports, type OutputFile, relativePath } from './imports.js';
 import { getMethodKind } from './operations.js';
 import { header, indent, propertyName, wrapLines } from './source-text.js';
 import { TypeText } from './type-text.js';
 
 /**
  * Emits the client class of a service.
- *
- * @param path The file to write, absolute.
  */
-export function emitServiceClient(service: NamedService, path: string, { hasLinks }: ClientOptions): string {
+export function emitServiceClient(
+  service: NamedService,
+  file: OutputFile,
+  { hasLinks }: ClientOptions,
+): string {
   const className = `${service.name}Client`;
   const errors = getErrorNames(service.name, service.members);
-  const imports = new Imports([className, ...(errors ? [errors.errors, errors.guard] : [])]);
-  const head = emitClassHead(service, path, { className, base: 'ServiceClient', imports });
-  const types = new TypeText(service.definitions, imports, path);
-  const links = hasLinks ? new SourceLinks(service, imports, path) : undefined;
+  const imports = new Imports(file, [className, ...(errors ? [errors.errors, errors.guard] : [])]);
+  const head = emitClassHead(service, { className, base: 'ServiceClient', imports });
+  const types = new TypeText(service.definitions, imports);
+  const links = hasLinks ? new SourceLinks(service, imports) : undefined;
   const methods = service.members.flatMap((member) => [
     '',
     ...emitDocumentation(member.documentation, links?.toMember(member.name)),
@@ -32,7 +34,7 @@ export function emitServiceClient(service: NamedService, path: string, { hasLink
   const { client } = service.runtime;
   const declared = errors ? emitErrors(errors, service.members, { imports, types, client }) : [];
   return wrapLines([
-    ...header(relativePath(path, service.sourcePath)),
+    ...header(relativePath(file.path, service.sourcePath)),
     ...imports.emit(),
     '',
     ...emitClassDocumentation(service, links),

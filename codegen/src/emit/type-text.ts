@@ -1,20 +1,17 @@
 import { InvariantViolation, unreachable } from 'decoraft/internal/base';
 import type { ParameterModel } from '../model.js';
 import type { Definition, Definitions, PropertyModel, TypeModel } from '../type-model.js';
-import { getImportSpecifier, type Imports } from './imports.js';
+import type { Imports } from './imports.js';
 import { emitLiteral, propertyName } from './source-text.js';
 
 /** Emits types for one file: by name if the name can be imported, otherwise in full. */
 export class TypeText {
   readonly #definitions: Definitions;
   readonly #imports: Imports;
-  readonly #path: string;
 
-  /** @param path The file to write, absolute. */
-  constructor(definitions: Definitions, imports: Imports, path: string) {
+  constructor(definitions: Definitions, imports: Imports) {
     this.#definitions = definitions;
     this.#imports = imports;
-    this.#path = path;
   }
 
   emit(model: TypeModel): string {
@@ -116,7 +113,7 @@ export class TypeText {
   #import({ name, origin }: Definition): string {
     switch (origin.kind) {
       case 'file':
-        return this.#imports.type(getImportSpecifier(this.#path, origin.path), origin.exportedName, name);
+        return this.#imports.type(this.#imports.getSpecifier(origin.path), origin.exportedName, name);
       case 'package':
         return this.#imports.type(origin.specifier, origin.exportedName, name);
       case 'global':

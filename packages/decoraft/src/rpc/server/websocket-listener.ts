@@ -6,6 +6,7 @@ import {
   systemClock,
   ThrottledLogger,
 } from '#base';
+import cluster from 'node:cluster';
 import {
   createServer,
   type IncomingMessage,
@@ -166,6 +167,14 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
 
 /** Inserts TLS before the HTTP parser. The server's limits and timeouts then apply to both protocols. */
 function addTls(server: Server, tls: ServerTls): void {
+  // Bun parses HTTP natively, before any listener: the port would stay unencrypted.
+  if (process.versions['bun']) {
+    throw new DecoraftError(
+      'Unimplemented',
+      'a node with a secret or `tls` does not run on Bun, whose HTTP server cannot share its port with TLS; ' +
+        'start the node with Node.js, and use Bun for its clients',
+    );
+  }
   const parsers = server.listeners('connection');
   server.removeAllListeners('connection').on('connection', (socket: Socket) =>
     tls.accept(socket, (ready) => {
@@ -303,15 +312,22 @@ function getRemoteAddress({ socket }: Pick<IncomingMessage, 'socket'>): string {
   return formatAddress({ host: socket.remoteAddress ?? 'unknown', port: socket.remotePort ?? 0 });
 }
 
+const WORKERS_SHARE_PORT =
+  'the port is in use (EADDRINUSE), and this process is a worker of pm2 or node:cluster; workers cannot all be ' +
+  'one node, so call startNode in a process of its own or in the primary, and only connect in the workers';
+
 async function listenOn(server: Server, host: string, port: number): Promise<void> {
   const listening = createDeferred<void>();
   server.once('error', listening.reject);
-  server.listen({ host, port, backlog: BACKLOG }, listening.resolve);
+  // Workers of `node:cluster` would otherwise share the port, and each would answer as the same node.
+  server.listen({ host, port, backlog: BACKLOG, exclusive: true }, listening.resolve);
   try {
     await listening.promise;
   } catch (cause) {
     const address = formatAddress({ host, port });
-    throw new DecoraftError('Unavailable', `cannot listen on ${address}: ${getErrorMessage(cause)}`, {
+    const isShared = cluster.isWorker && (cause as NodeJS.ErrnoException).code === 'EADDRINUSE';
+    const problem = isShared ? WORKERS_SHARE_PORT : getErrorMessage(cause);
+    throw new DecoraftError('Unavailable', `cannot listen on ${address}: ${problem}`, {
       cause,
     });
   }
