@@ -205,6 +205,17 @@ export interface MemberModel {
   readonly resultPosition: Position;
   /** Errors declared with `@throws`, in the order of the comment. */
   readonly errors: readonly ErrorModel[];
+  /** The `input` schemas in its own decorator that declare their types. */
+  readonly inputs: readonly InputModel[];
+}
+
+export interface InputModel {
+  /** The position of its parameter. */
+  readonly at: number;
+  readonly position: Position;
+  readonly input: TypeModel;
+  readonly output: TypeModel;
+  readonly definitions: Definitions;
 }
 
 export interface ErrorModel {

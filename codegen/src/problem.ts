@@ -44,6 +44,7 @@ export const PROBLEM_CODES = [
   'event-parameter',
   'parameter-destructured',
   'stream-parameter',
+  'input-mismatch',
   'query-changes-state',
   'impure-clock',
   'impure-random',
@@ -111,6 +112,7 @@ export type ProblemCode = (typeof PROBLEM_CODES)[number];
 /** Codes that do not prevent generation. */
 const WARNINGS: ReadonlySet<ProblemCode> = new Set<ProblemCode>([
   'allow-unused',
+  'input-mismatch',
   'previous-not-read',
   'type-unchecked',
 ]);

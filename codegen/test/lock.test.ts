@@ -216,12 +216,15 @@ describe('generating', () => {
   test('keeps operations and fields that a raised version replaces', () => {
     const workspace = new Workspace({ 'a.machine.ts': store(`a = 1; ${PUT} @cmd drop(): void {}`) });
     generateLockLines(workspace);
-    workspace.write('a.machine.ts', store(`a = ''; @cmd put(key: number): void {} @cmd drop(): void {}`, 2));
+    workspace.write(
+      'a.machine.ts',
+      store(`a?: number; @cmd put(key: number): void {} @cmd drop(): void {}`, 2),
+    );
     const raised = [
       '"version": 2',
       '{ "id": 2071827952, "kind": "cmd", "signature": "put(key: number): void" }',
       '{ "id": 3238671391, "kind": "cmd", "signature": "drop(): void" }',
-      '"a": "string"',
+      '"a": "number | undefined"',
       '"until": 1',
       '{ "id": 2071827952, "kind": "cmd", "signature": "put(key: string): void" }',
       '"a": "number"',
@@ -231,7 +234,7 @@ describe('generating', () => {
       raised.map((line) => line.replace(/"id": \d+/, '"id"')),
     );
     expect(generateLockLines(workspace)).toEqual(found);
-    workspace.write('a.machine.ts', store(`a = ''; @cmd drop(): void {}`, 2));
+    workspace.write('a.machine.ts', store(`a?: number; @cmd drop(): void {}`, 2));
     expect(generateLockLines(workspace).at(-1)).toBe('"a": "number"');
     workspace.write('a.machine.ts', store(PUT));
     expect(generateLockLines(workspace)).toEqual([
@@ -327,3 +330,44 @@ describe('the path of the lock', () => {
     expect(workspace.short(findLockPath(workspace.path(cwd)))).toBe(place);
   });
 });
+
+describe('a field with another type', () => {
+  const lockPath = (workspace: Workspace): string => workspace.path('decoraft.lock.json');
+
+  test('is refused with its migration, until the lock is reset', () => {
+    const workspace = new Workspace({ 'a.machine.ts': store(`a = 0; ${PUT}`) });
+    generateLockLines(workspace);
+    workspace.write('a.machine.ts', store(`a: number[] = []; ${PUT}`));
+    const { files, problems } = generate(workspace, { lockPath: lockPath(workspace) });
+    expect(files).toEqual([]);
+    expect(problems).toMatchObject([{ code: 'field-changed', subject: 'Store.a' }]);
+    expect(problems[0]?.remedy).toMatch(
+      /version = 2;[^]*new Store1\(\)[^]*state: { a: number }[^]*--reset-lock/,
+    );
+    writeFiles(generate(workspace, { lockPath: lockPath(workspace), resetsLock: true }));
+    expect(generateLockLines(workspace)).toContain('"a": "number[]"');
+  });
+
+  test('is accepted if it is wider, or migrated by a new version', () => {
+    const workspace = new Workspace({ 'a.machine.ts': store(`a: { n: number }[] = []; ${PUT}`) });
+    const change = (text: string): string | undefined => {
+      workspace.write('a.machine.ts', text);
+      return generateLockLines(workspace)[0];
+    };
+    generateLockLines(workspace);
+    const wider = `a: { n: number | null; note?: string }[] = []; b = new Float64Array(1); ${PUT}`;
+    expect(change(store(wider))).toBe('"version": 1');
+    const dated = `a: { n: number | null; time: number }[] = []; ${PUT}`;
+    expect(change(store(dated))).toMatch(/^field-changed Store.a .*a\[].time: absent before, required now$/);
+    expect(change(store(dated, 2))).toMatch(/^field-changed Store.a/);
+    const next = `${dated} override previous() { return new Store1(); }`;
+    const migrated = store(`${next} override migrate() { return {}; }`, 2);
+    expect(change(store(next, 2) + createFirst(wider))).toMatch(/^migrate-missing Store.a/);
+    expect(change(migrated + createFirst(dated))).toMatch(/^field-changed Store1.a/);
+    expect(change(migrated + createFirst(wider))).toBe('"version": 2');
+  });
+});
+
+function createFirst(body: string): string {
+  return `export class Store1 extends StateMachine { ${body} }\n`;
+}

@@ -11,6 +11,7 @@ import type {
   ScheduleModel,
 } from '../model.js';
 import type { Finding, Position } from '../problem.js';
+import { checkInputs } from './input-checks.js';
 
 const CLIENT_MEMBERS: ReadonlySet<string> = new Set([
   'constructor',
@@ -84,7 +85,8 @@ function getServiceReason(name: string): string | undefined {
 type MemberProblem = Pick<Finding, 'code' | 'message' | 'remedy'> & { readonly position?: Position };
 
 /** Checks everything about a member except its types. */
-export function checkMember({ kind, name = '' }: ClassModel, member: MemberModel): readonly Finding[] {
+export function checkMember(model: ClassModel, member: MemberModel): readonly Finding[] {
+  const { kind, name = '' } = model;
   const subject = `${name}.${member.name}`;
   const problems = [
     ...checkDecorators(kind, member),
@@ -93,7 +95,12 @@ export function checkMember({ kind, name = '' }: ClassModel, member: MemberModel
     ...checkName(kind, member),
     ...checkParameters(member),
   ];
-  return problems.map((problem) => ({ subject, ...problem, position: problem.position ?? member.position }));
+  const findings = problems.map((problem) => ({
+    subject,
+    ...problem,
+    position: problem.position ?? member.position,
+  }));
+  return [...findings, ...checkInputs(model, member)];
 }
 
 /** Whether checking the types of a member makes sense, given its other problems. */

@@ -68,7 +68,8 @@ export class ClassReader {
   #readClass(declaration: ClassDeclaration, chain: ClassChain): ClassModel {
     const publicMembers = getPublicMembers(chain, this.#members);
     const kind = getKind(chain, publicMembers);
-    const types = new TypeReader(declaration, this.#library, this.#origins, this.#imports);
+    const createReader = () => new TypeReader(declaration, this.#library, this.#origins, this.#imports);
+    const types = createReader();
     const symbol = declaration.getSymbol();
     const model = {
       name: declaration.getName(),
@@ -80,15 +81,13 @@ export class ClassReader {
       extendsBase: chain.base !== undefined,
       baseFault: readBaseFault(declaration, chain, this.#locate),
       documentation: declaration.getJsDocs().at(-1)?.getText(),
-      members: publicMembers.map((member) => this.#members.read(member, { kind, declaration }, types)),
+      members: publicMembers.map((member) =>
+        this.#members.read(member, { kind, declaration, createReader }, types),
+      ),
       definitions: types.definitions,
     };
     if (kind === 'service') return { kind, ...model, derived: this.#state.readDerived(chain) };
-    const state = this.#state.read(
-      declaration,
-      chain,
-      new TypeReader(declaration, this.#library, this.#origins, this.#imports),
-    );
+    const state = this.#state.read(declaration, chain, createReader());
     const derived = new Set(state.fields.filter(({ isDerived }) => isDerived).map((field) => field.name));
     return {
       kind,

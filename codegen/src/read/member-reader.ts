@@ -2,6 +2,7 @@ import {
   type CallExpression,
   type ClassDeclaration,
   type ClassMemberTypes,
+  type Decorator,
   type JSDoc,
   type MethodDeclaration,
   Node,
@@ -31,6 +32,7 @@ import {
   readDecoratorOptions,
 } from './class-chain.js';
 import type { DecoraftImports } from './decoraft-imports.js';
+import { readInputs } from './input-reader.js';
 import type { Locate } from './positions.js';
 import { argumentNodes, type Library, writtenAs } from './type-names.js';
 import { readOptional, type TypeContext } from './type-reader.js';
@@ -40,6 +42,7 @@ const DECORATORS: ReadonlySet<string> = new Set<DecoratorName>(['cmd', 'qry', 's
 interface Owner {
   readonly kind: ClassModel['kind'];
   readonly declaration: ClassDeclaration;
+  readonly createReader: () => TypeContext;
 }
 
 /** Reads members of decorated classes. */
@@ -56,12 +59,16 @@ export class MemberReader implements PublicMemberReader {
   getDecorators(node: ClassMemberTypes): readonly DecoratorModel[] {
     const decorators = Node.isDecoratable(node) ? node.getDecorators() : [];
     return decorators.flatMap((decorator) => {
-      const options = decorator.getCallExpression();
-      const name = this.#imports.findName(options?.getExpression() ?? decorator.getExpression());
-      if (name === undefined || !DECORATORS.has(name)) return [];
-      const position = this.#locate(decorator);
-      return [{ name: name as DecoratorName, position, ...readDecoratorOptions(decorator) }];
+      const name = this.#findDecoratorName(decorator);
+      return name ? [{ name, position: this.#locate(decorator), ...readDecoratorOptions(decorator) }] : [];
     });
+  }
+
+  #findDecoratorName(decorator: Decorator): DecoratorName | undefined {
+    const name = this.#imports.findName(
+      decorator.getCallExpression()?.getExpression() ?? decorator.getExpression(),
+    );
+    return name !== undefined && DECORATORS.has(name) ? (name as DecoratorName) : undefined;
   }
 
   /** Whether a field is initialised with `event<…>()`. */
@@ -84,6 +91,9 @@ export class MemberReader implements PublicMemberReader {
       ...(signature ?? NO_SIGNATURE),
       resultPosition: this.#locate(getResultNode(node) ?? node),
       errors: call ? [] : readErrors(comment, types, this.#locate),
+      inputs: (Node.isMethodDeclaration(node) ? node.getDecorators() : [])
+        .filter((decorator) => this.#findDecoratorName(decorator))
+        .flatMap((decorator) => readInputs(decorator, owner.createReader, this.#locate)),
     };
   }
 

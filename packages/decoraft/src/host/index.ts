@@ -83,3 +83,4 @@ export { RaftNode } from './raft-node.js';
 export { DEFAULT_SETTINGS, type HostSettings, resolveSettings } from './settings.js';
 export { SharedTicker } from './ticker.js';
 export type { SpaceUsage } from './space-quota.js';
+export { assertCanReplay } from './replay-check.js';

@@ -146,4 +146,10 @@ export {
   parseInput,
   toInputSchemas,
 } from './input-schemas.js';
-export { describeMigration, type FieldChange, findFieldChanges, isSameState } from './state-types.js';
+export {
+  describeMigration,
+  type FieldChange,
+  findFieldChanges,
+  findStaleField,
+  isSameState,
+} from './state-types.js';

@@ -4,7 +4,14 @@
  */
 import { IDENTIFIER } from '#base';
 import { describeDifference, findSchemaDifferences } from './compatibility.js';
-import type { NamedTypes, Schema, StateTypes } from './schema.js';
+import {
+  getLiteralKind,
+  getUnionOptions,
+  isPlainObject,
+  type NamedTypes,
+  type Schema,
+  type StateTypes,
+} from './schema.js';
 import { schemaText } from './schema-text.js';
 import { parseSchema } from './table-text.js';
 
@@ -36,6 +43,34 @@ export function findFieldChanges(older: StateTypes, newer: StateTypes): readonly
     if (!difference) return [];
     return [{ field, before, message: describeDifference({ ...difference, path: field + difference.path }) }];
   });
+}
+
+/**
+ * Finds a field whose initial value shows that its type was edited after the types were generated. Compares only
+ * the kind of value: a nested one may have been cast.
+ */
+export function findStaleField(state: StateTypes, instance: object): string | undefined {
+  const types = parseTypes(state, UNKNOWN);
+  return Object.entries(state.fields).find(([field, type]) => {
+    const kinds = getKinds(Reflect.get(instance, field));
+    return (
+      kinds.length > 0 &&
+      !getUnionOptions(parseSchema(type), types).some(
+        (option) =>
+          option.kind === 'unknown' ||
+          kinds.includes(option.kind === 'literal' ? getLiteralKind(option) : option.kind),
+      )
+    );
+  })?.[0];
+}
+
+/** Returns nothing for values that may be placeholders, or whose class a type need not name. */
+function getKinds(value: unknown): readonly string[] {
+  if (Array.isArray(value)) return ['array', 'tuple'];
+  if (value instanceof Map) return ['map'];
+  if (value instanceof Set) return ['set'];
+  if (isPlainObject(value)) return ['object', 'record'];
+  return typeof value === 'object' || value === undefined ? [] : [typeof value];
 }
 
 /** Whether both sides have the same fields with the same types, whatever their names and order. */

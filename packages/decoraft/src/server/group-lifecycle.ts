@@ -25,6 +25,7 @@ import {
   type GroupHost,
   GroupMeters,
   GroupService,
+  assertCanReplay,
   GroupState,
   type HostPorts,
   type HostSettings,
@@ -422,6 +423,7 @@ export class GroupLifecycle implements GroupHost {
     this.#group = group;
     await group.restoreNewest(log, () => new Promise((resolve) => this.ports.soon(resolve)));
     if (this.#phase !== 'starting') return;
+    assertCanReplay(log, this.replica);
     this.#node = new RaftNode({
       id: nodeId(toMemberId(id, log.owner.generation)),
       disk: log.diskId,

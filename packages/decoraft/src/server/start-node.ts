@@ -64,7 +64,8 @@ async function withSignals(starting: Promise<DecoraftNode>, options: NodeOptions
 }
 
 async function assembleWithSystem(options: NodeOptions & Placement): Promise<DecoraftNode> {
-  const { dataDir, logger = stderrLogger(), onFatal = throwUncaught, ...description } = options;
+  const { dataDir, logger = stderrLogger(), ...description } = options;
+  const { onFatal = (error) => throwUncaught(offerReset(error, dataDir)) } = options;
   const { secret = options.tls?.ca === undefined ? process.env['DECORAFT_SECRET'] : undefined } = options;
   const { monitorToken = process.env['DECORAFT_MONITOR_TOKEN']?.trim() || undefined } = options;
   const { insecure = process.env['DECORAFT_INSECURE']?.trim() === 'true' } = options;

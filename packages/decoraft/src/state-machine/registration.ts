@@ -1,5 +1,6 @@
 import { DecoraftError } from '#base';
 import {
+  findStaleField,
   getInputParameters,
   type InputParameter,
   isReservedMachine,
@@ -180,6 +181,11 @@ export function validateMachine(
     throw mistake(className, 'snapshot()', message);
   }
   if (entityOptions) checkEntityClass(instance, hasSynchronousHooks);
+  const stale = table.state && findStaleField(table.state, instance);
+  if (stale !== undefined) {
+    const message = `does not have its generated type ${table.state?.fields[stale]}; run \`decoraft generate\``;
+    throw mistake(className, stale, message);
+  }
   const operations = indexOperations(table);
   const { version } = getClassVersions(instance);
   return {

@@ -22,16 +22,16 @@ import type { CallTable, RegisteredMachine } from './registration.js';
 
 /**
  * Whether the activation of a class can wait for a call that needs it. A new field cannot: any command may
- * write to it, and that write would be lost. Nor can another type of a field, which later builds must accept,
- * or another type of result: clients must compare their contracts with it.
+ * write to it, and that write would be lost. Another type of result cannot either: clients must compare their
+ * contracts with it. The types of fields are recorded with the first use of an addition, which may store the new
+ * values, and at once if there is no addition.
  */
 export function canWaitForUse(activated: ActivatedOperations, own: RegisteredMachine): boolean {
   if (activated.activated.version !== own.version || activated.fields?.join() !== own.table.fields?.join())
     return false;
   const { state } = own.table;
-  // An earlier release has recorded no types. Add them now, unless that would activate an addition too.
-  if (state && (activated.state ? !isSameState(activated.state, state) : !hasAdditions(activated, own)))
-    return false;
+  const isRecorded = !state || (activated.state !== undefined && isSameState(activated.state, state));
+  if (!isRecorded && !hasAdditions(activated, own)) return false;
   return [...activated.operations.values()].every((before) => {
     const operation = own.operations.get(before.id);
     if (!operation || before.kind === 'qry') return true;

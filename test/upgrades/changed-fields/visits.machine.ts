@@ -1,0 +1,44 @@
+import { cmd, qry, StateMachine } from 'decoraft';
+
+/** Builds of one machine. */
+abstract class Visits<Visit> extends StateMachine {
+  protected readonly visits = new Map<string, Visit>();
+
+  @cmd add(page: string): number {
+    return this.visits.set(page, { count: 1 } as Visit).size;
+  }
+
+  @qry show(): string {
+    return JSON.stringify([...this.visits]);
+  }
+}
+
+export class First extends Visits<{ count: number }> {}
+
+export class Listed extends Visits<{ count: number[] }> {}
+
+export class Dated extends Visits<{ count: number; time: number }> {}
+
+export class Wider extends Visits<{ count: number | string; note?: string }> {
+  protected readonly total = 0;
+}
+
+export class OnlyWider extends Visits<{ count: number | string }> {}
+
+export class WiderWithCommand extends OnlyWider {
+  @cmd name(page: string): void {
+    this.visits.set(page, { count: 'many' });
+  }
+}
+
+export class Migrated extends Visits<{ count: number[] }> {
+  static override readonly version = 2;
+
+  override previous(): StateMachine {
+    return new First();
+  }
+
+  override migrate(_from: number, state: { visits: Map<string, { count: number }> }): unknown {
+    return { visits: new Map(Array.from(state.visits, ([page, { count }]) => [page, { count: [count] }])) };
+  }
+}
