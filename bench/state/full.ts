@@ -3,6 +3,7 @@
  * again: `npx tsx bench/state/full.ts [HEAP_MB] [EMAIL_LENGTH]`.
  */
 import { DecoraftError } from 'decoraft';
+import { setTimeout as pause } from 'node:timers/promises';
 import { rounded } from '../support/rounded.js';
 import { CustomersClient } from './generated/customers.client.js';
 import { callEach, createCustomer, Rig, waitFor } from './rig.js';
@@ -19,12 +20,21 @@ const createBatch = (at: number) =>
     return { ...customer, email: customer.email.padEnd(emailLength) };
   });
 
+function assertRunning(): void {
+  const crashed = rig.nodes.find(({ isRunning }) => !isRunning);
+  if (crashed) throw new Error(`${crashed.id} has crashed:\n${crashed.output}`);
+}
+
 async function show(step: string, work: () => Promise<unknown>): Promise<void> {
   const startMs = performance.now();
-  await work();
+  await work().catch(async (thrown: unknown) => {
+    // The end of a process is noticed after that of its connections.
+    await pause(2_000);
+    assertRunning();
+    throw thrown;
+  });
+  assertRunning();
   const seconds = (performance.now() - startMs) / 1_000;
-  const crashed = rig.nodes.filter(({ isRunning }) => !isRunning);
-  if (crashed[0]) throw new Error(`${crashed[0].id} has crashed:\n${crashed[0].output}`);
   const heaps = (await rig.getStatuses()).map(({ heapMB: used }) => Math.round(used)).join(' ');
   console.log(step, JSON.stringify(rounded({ seconds, records: await customers.count(), heaps })));
 }

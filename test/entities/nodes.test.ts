@@ -87,3 +87,21 @@ it('a damaged sleeping entity stops the node, and is not the result of a command
   const restarted = (await start()).rooms.get('damaged').with({ consistency: 'linearizable' });
   expect(await restarted.list()).toEqual(['the text of damaged', 'again']);
 });
+
+it('a hook that throws while an entity wakes fails a query, and stops the node for a command', async () => {
+  const onFatal = vi.fn();
+  const { rooms } = await start({ onFatal });
+  for (const key of ['ill', 'b', 'c']) await rooms.get(key).post('poison');
+  await expect(rooms.get('ill').list()).rejects.toThrow('poisoned');
+  expect(onFatal).not.toHaveBeenCalled();
+  rooms
+    .get('ill')
+    .post('again')
+    .catch(() => undefined);
+  await expect.poll(() => String(onFatal.mock.calls)).toMatch(/cannot wake the entity "ill": .*poisoned/);
+});
+
+it('the client of a single machine cannot pass its first argument as a key', async () => {
+  const { cluster } = await start();
+  await expect(new RoomClient(cluster, 'rooms').post('lobby')).rejects.toThrow('Client.entities(…)');
+});

@@ -9,11 +9,14 @@ export class Room extends StateMachine {
   private present = new Set<SessionId>();
   private reminder: TimerId | undefined;
   @derived private letters = 0;
+  @derived private title = '';
 
   @sub onPosted = event<() => string>();
 
   override restored(): void {
+    if (this.messages.includes('poison')) throw new Error('poisoned');
     this.letters = this.messages.join('').length;
+    this.title = this.key;
   }
 
   override sessionEnded(session: SessionId): void {
@@ -60,6 +63,6 @@ export class Room extends StateMachine {
   }
 
   @qry describe(): string {
-    return `${this.key} has ${this.letters} letters`;
+    return `${this.title} has ${this.letters} letters`;
   }
 }

@@ -208,6 +208,19 @@ it('a disk that fills up fires its alert', async (context) => {
   (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftDiskSpaceLow']);
 });
 
+it('a state that grows fires a warning, then the alert of a full node', async (context) => {
+  const world = await startMonitored(
+    { maxSnapshotBytes: 125_000 },
+    { machines: () => ({ queues: new Queues() }) },
+  );
+  const queue = new Queue<string>(await world.cluster.connect(), 'queues', 'mail');
+  const grow = (bytes: number) => world.cluster.during(queue.enqueue('x'.repeat(bytes), { delayMs: 1e9 }));
+  await grow(80_000);
+  (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftNearlyFull']);
+  await grow(30_000);
+  (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftFull', 'DecoraftNearlyFull']);
+});
+
 it('a backup is old after 25 hours, even if its node no longer reports it', async (context) => {
   const world = await startMonitored();
   await backUp(world);

@@ -4,7 +4,7 @@ import { createServer, type Server } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 
-const NODE_PROGRAM = fileURLToPath(new URL('../../examples/key-value/dist/node.js', import.meta.url));
+export const NODE_PROGRAM = fileURLToPath(new URL('../../examples/key-value/dist/node.js', import.meta.url));
 const POLL_MS = 20;
 
 export interface NodeProcessOptions {

@@ -239,6 +239,16 @@ describe('the console in Chromium', () => {
     await users.set('name', 'Ada');
     await see('live "Ada"');
 
+    await press('Escape');
+    await click('nav a[href*="decoraft.data"]');
+    await click('a[href$="/boards"]');
+    await click('a[href$="/sprint"]');
+    await see(/Array of 1 .*Ship it/);
+    await BoardClient.entities(cluster, 'boards')
+      .get('sprint')
+      .add({ id: '8', title: 'Next', column: 'Done' });
+    await see('Array of 2');
+
     await press('Escape', '5');
     await see(/ada 30 s 0 0.*console.*No subscriptions/);
     await leases.onExpired('printer', () => undefined);

@@ -1,5 +1,5 @@
 /** Connects, signs in, and shows the view that the fragment of the URL names: `#log/main`. */
-import type { DashboardRecord } from '#dashboard';
+import { type DashboardRecord, DATA_BROWSER } from '#dashboard';
 import { render } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { Badge, formatNumber, Placeholder } from './components.js';
@@ -122,7 +122,7 @@ function Menu({ current, dashboards, groupName }: MenuProps) {
     <nav>
       {overview}
       {dashboards.map(renderDashboard)}
-      {dashboards.length > 0 && <hr />}
+      <hr />
       {others}
     </nav>
   );
@@ -137,7 +137,8 @@ function App(connection: Connection) {
   const { groupName, machine, path, view } = parseLink(hash);
   const isDashboard = view === DASHBOARD_VIEW;
   const [viewName, View, summary] = VIEWS.find(([name]) => name.toLowerCase() === view) ?? VIEWS[0];
-  const own = dashboards.value?.filter((each) => each.group === groupName) ?? [];
+  const listed = dashboards.value?.filter((each) => each.group === groupName) ?? [];
+  const own = [...listed, { ...DATA_BROWSER, group: groupName }];
   const dashboard = own.find((each) => isDashboard && each.machine === machine);
   const title = isDashboard ? (dashboard?.title ?? machine) : viewName;
   const group = node?.groups.find(({ name }) => name === groupName);

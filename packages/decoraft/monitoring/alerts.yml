@@ -108,6 +108,24 @@ groups:
           summary: 'The disk of {{ $labels.instance }} is almost full.'
           description: 'Enlarge the volume. Never delete files in a data directory. A node with a full disk loses nothing, and continues when there is space.'
 
+      - alert: DecoraftNearlyFull
+        expr: max without (group) (decoraft_space_used_bytes / decoraft_space_quota_bytes) > 0.75
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The {{ $labels.resource }} of {{ $labels.instance }} is near its quota.'
+          description: 'At the quota, commands that add data fail with NoSpace. Delete data, move it to entities, or raise --max-old-space-size or maxSnapshotBytes.'
+
+      - alert: DecoraftFull
+        expr: max without (group) (decoraft_space_full) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The {{ $labels.resource }} of {{ $labels.instance }} has reached its quota.'
+          description: 'Commands that add data fail with NoSpace. Reads and deletions work. Delete data, or restart the nodes one by one with a larger --max-old-space-size or maxSnapshotBytes.'
+
       - alert: DecoraftBackupOld
         expr: time() - max without (instance, pod) (max_over_time(decoraft_backup_timestamp_seconds[14d])) > 25 * 3600
         labels:

@@ -1,6 +1,6 @@
 import { DecoraftError } from '#base';
 import { rpc, RpcService } from '#service';
-import { type DashboardGroup, listDashboards } from './machine-dashboard.js';
+import { type DashboardGroup, listDashboards, openDataBrowser } from './machine-dashboard.js';
 import type { DashboardRecord, PageRecord, PageSelection } from './records.js';
 
 /** Serves the dashboards of this node's machines. Changes nothing: callers run the commands of actions. */
@@ -33,10 +33,12 @@ export class Dashboards extends RpcService {
     return Promise.all(records);
   }
 
-  /** Returns a page with up to 50 rows. Takes up to 6 s. */
+  /** Returns a page with up to 50 rows, also of `DATA_BROWSER`. Takes up to 6 s. */
   @rpc page(group: string, machine: string, selection: PageSelection): Promise<PageRecord> {
     const hosted = this.#groups().filter((each) => each.group === group);
-    const dashboard = hosted.flatMap(listDashboards).find(({ name }) => name === machine);
+    const dashboard = hosted
+      .flatMap((each) => [...listDashboards(each), openDataBrowser(each)])
+      .find(({ name }) => name === machine);
     if (dashboard) return dashboard.readPage(selection);
     throw new DecoraftError('NotFound', `this node has no dashboard ${machine} in group ${group}`);
   }

@@ -1,11 +1,12 @@
 import { type Clock, DecoraftError, withTimeout } from '#base';
 import type { HostPorts, RaftNode } from '#host';
-import type { OperationId } from '#protocol';
+import { machineId, type OperationId } from '#protocol';
 import { decodeValue, encodeValue } from '#rpc';
 import type { RegisteredMachine, Replica } from '#state-machine';
 import { type AnyMachine, type Dashboard, type DashboardQueries, findDashboard } from './dashboard.js';
-import { MAX_ROWS, shorten, toPageRecord } from './pages.js';
-import type { PageRecord, PageSelection } from './records.js';
+import { createDataBrowser } from './data-browser.js';
+import { type DashboardOwner, MAX_ROWS, shorten, toPageRecord } from './pages.js';
+import { DATA_BROWSER, type PageRecord, type PageSelection } from './records.js';
 import { Survey } from './survey.js';
 
 const PAGE_TIMEOUT_MS = 5_000;
@@ -46,17 +47,28 @@ export function listDashboards(group: DashboardGroup): readonly MachineDashboard
   });
 }
 
+/** Returns the data browser of a group, which belongs to no machine. */
+export function openDataBrowser(group: DashboardGroup): MachineDashboard {
+  const owner = {
+    id: machineId(DATA_BROWSER.machine),
+    name: DATA_BROWSER.machine,
+    operations: new Map(),
+    version: 1,
+  };
+  return new MachineDashboard(group, owner, createDataBrowser(group.replica));
+}
+
 /** Runs the dashboard of one machine on this node's replica, within limits of time and size. */
 export class MachineDashboard {
   readonly definition: Dashboard<AnyMachine>;
   readonly #group: DashboardGroup;
-  readonly #machine: RegisteredMachine;
+  readonly #machine: DashboardOwner;
   readonly #clock: Clock;
   #running: { readonly survey: Survey; readonly ended: Promise<void> } | undefined;
   /** With monotonic times. */
   #latest: { readonly survey: Survey; readonly endedMs: number; readonly expiryMs: number } | undefined;
 
-  constructor(group: DashboardGroup, machine: RegisteredMachine, definition: Dashboard<AnyMachine>) {
+  constructor(group: DashboardGroup, machine: DashboardOwner, definition: Dashboard<AnyMachine>) {
     this.definition = definition;
     this.#group = group;
     this.#machine = machine;
@@ -80,9 +92,10 @@ export class MachineDashboard {
   async readPage({ after, path, search = '' }: PageSelection): Promise<PageRecord> {
     const isStale = !(await this.#catchUp());
     const request = { path, after, search, limit: MAX_ROWS, nowMs: this.#getNode().logClock.now() };
-    const page = await this.#read(PAGE_TIMEOUT_MS, async ({ queries }) =>
-      this.definition.page ? this.definition.page(queries, request) : {},
-    );
+    const page = await this.#read(PAGE_TIMEOUT_MS, async ({ nextTurn, queries }) => {
+      await nextTurn();
+      return this.definition.page ? this.definition.page(queries, request) : {};
+    });
     const source = { machine: this.#machine, replica: this.#group.replica };
     if (page) return { ...toPageRecord(page, source), nowMs: request.nowMs, isStale };
     const name = shorten(path.join(' '), 200);

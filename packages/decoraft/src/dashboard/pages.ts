@@ -14,8 +14,11 @@ const MAX_FACT_LENGTH = 10_000;
 
 type Page = DashboardPage<AnyMachine>;
 
+/** The machine whose queries and commands a dashboard calls. */
+export type DashboardOwner = Pick<RegisteredMachine, 'id' | 'name' | 'operations' | 'version'>;
+
 interface Source {
-  readonly machine: RegisteredMachine;
+  readonly machine: DashboardOwner;
   readonly replica: Replica;
 }
 
@@ -60,7 +63,9 @@ function toTableRecord(table: NonNullable<Page['table']>, source: Source): Table
 function toActionRecord(action: DashboardAction<AnyMachine>, { machine }: Source): ActionRecord {
   const { command, name, repeats = false, title, warning } = action;
   const [method, ...args] = command;
-  const operation = machine.table.operations.find((each) => each.name === method && each.kind === 'cmd');
+  const operation = [...machine.operations.values()].find(
+    (each) => each.name === method && each.kind === 'cmd',
+  );
   if (!operation) {
     const message = `the action ${name} calls ${machine.name}.${method}, which is not a @cmd; correct the dashboard`;
     throw new DecoraftError('InvalidArgument', message);

@@ -70,6 +70,16 @@ export interface DashboardRecord {
   readonly problemCount: number;
 }
 
+/** The data browser, which every group has in addition to the listed dashboards. */
+export const DATA_BROWSER: Omit<DashboardRecord, 'group'> = {
+  machine: 'decoraft.data',
+  title: 'Data',
+  description: 'The state of all machines and entities. Sizes are estimates of their part of a snapshot.',
+  figures: [],
+  problems: [],
+  problemCount: 0,
+};
+
 export interface ActionRecord {
   readonly name: string;
   readonly title: string;

@@ -113,11 +113,13 @@ export class DivergenceChecker {
   }
 
   async #hashAndReport(view: GroupStateView, isShared: boolean): Promise<void> {
-    const { node, ports, yieldToEventLoop } = this.#options;
+    const { group, node, ports, yieldToEventLoop } = this.#options;
     const { index } = view.metadata;
     try {
       if (isShared) await view.closed;
-      const hashes = await view.hashes(yieldToEventLoop);
+      const hashes = await (isShared
+        ? view.hashes(yieldToEventLoop)
+        : group.readInTurn(() => view.hashes(yieldToEventLoop)));
       await this.#reportWithRetries({ kind: 'state-hashes', node: node.id, index, hashes });
     } catch (thrown) {
       if (this.#stopping.signal.aborted) return;

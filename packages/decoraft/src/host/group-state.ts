@@ -57,6 +57,7 @@ export class GroupState {
   /** The size of the latest snapshot that was saved or restored; 0 before the first. */
   snapshotBytes = 0;
   #appliedTerm: Term = toTerm(0);
+  #encoding: Promise<unknown> = Promise.resolve();
   #configuration = createConfiguration({ voters: [] });
 
   constructor(members: MemberDirectory, replica: Replica) {
@@ -106,6 +107,13 @@ export class GroupState {
   takeCheck(index: number): GroupStateView | undefined {
     const view = this.replica.takeCheck(index);
     return view && this.#createView(view);
+  }
+
+  /** Runs `read` after earlier ones have ended. Each reader of a view needs heap for every object of the state. */
+  readInTurn<Result>(read: () => Promise<Result>): Promise<Result> {
+    const reading = this.#encoding.then(read);
+    this.#encoding = reading.catch(() => undefined);
+    return reading;
   }
 
   /** Makes the next commands cheap while views are open. Apply and restore nothing until it resolves. */

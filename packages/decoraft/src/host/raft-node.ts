@@ -308,7 +308,10 @@ export class RaftNode implements NodeView {
   /** The size that a snapshot would have. */
   readonly snapshotGauge: SpaceGauge = {
     read: () => ({ measuredBytes: this.#group.snapshotBytes, maxBytes: this.#snapshots.maxBytes }),
-    measure: () => this.takeSnapshot(),
+    measure: async () => {
+      await this.#applyLoop.whenRestored();
+      if (!this.#stopped) await this.#snapshots.measure();
+    },
   };
 
   /** Takes a snapshot now. @returns Its index; 0 if nothing has been applied yet. */

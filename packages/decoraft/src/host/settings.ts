@@ -149,7 +149,7 @@ const SETTINGS = is.options<HostSettings>({
   snapshotBytes: is.withDefault(is.integer(1), 256 * MEBIBYTE),
   snapshotTailEntries: is.withDefault(is.integer(0), 10_000),
   maxSnapshotBytes: is.withDefault(is.integer(1), 16_384 * MEBIBYTE),
-  maxHeapFraction: is.withDefault(is.number(0.01, 1), 0.6),
+  maxHeapFraction: is.withDefault(is.number(0.01, 1), 0.5),
   stateCheckEntries: is.withDefault(is.integer(0), 100_000),
   onDivergence: is.withDefault(is.oneOf('report', 'stop-minority'), 'report'),
   promotionLagEntries: is.withDefault(is.integer(0), 1_000),

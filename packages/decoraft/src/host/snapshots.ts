@@ -70,7 +70,7 @@ export interface SnapshotSchedulerOptions {
   readonly settings: HostSettings;
   readonly logger: Logger;
   readonly yieldToEventLoop: YieldToEventLoop;
-  readonly group: Pick<GroupState, 'appliedIndex' | 'snapshotBytes' | 'view'>;
+  readonly group: Pick<GroupState, 'appliedIndex' | 'readInTurn' | 'snapshotBytes' | 'view'>;
   readonly checker: Pick<DivergenceChecker, 'viewToCompare'>;
   readonly transfers: Pick<SnapshotTransfers, 'oldestSent'>;
   /** Called after a disk error. */
@@ -136,6 +136,14 @@ export class SnapshotScheduler {
   take(view?: GroupStateView): Promise<number> {
     this.#taking ??= this.#take(view).finally(() => (this.#taking = undefined));
     return this.#taking;
+  }
+
+  /** Takes a snapshot to learn its size. Starts no comparison, whose entries would make the next one due. */
+  async measure(): Promise<void> {
+    const { group, log } = this.#options;
+    if (this.#taking) await this.#taking;
+    else if (group.appliedIndex > Math.max(this.#notBefore, log.snapshot()?.index ?? 0))
+      await this.take(group.view()).catch((error: unknown) => this.#failed(error));
   }
 
   /** Saves the view of a comparison as a snapshot, if that spares encoding a large state twice. */
@@ -220,7 +228,7 @@ export class SnapshotScheduler {
     this.#batchedCommands = 0;
     try {
       if (metadata.index > (log.snapshot()?.index ?? 0)) {
-        await log.saveSnapshot(metadata, this.#chunks(view, cancelled));
+        await group.readInTurn(() => log.saveSnapshot(metadata, this.#chunks(view, cancelled)));
       }
     } finally {
       view.close();

@@ -13,6 +13,8 @@ import type { HostSettings } from './settings.js';
 const WARNING_FRACTION = 0.75;
 /** A group must be able to send its snapshot, also if it has grown since it was last measured. */
 const SNAPSHOT_FRACTION = 0.8;
+/** The part of a quota by which a size must have grown before it is measured again. */
+const STEP_FRACTION = 0.05;
 /** The pause after a measurement, relative to its duration. */
 const PAUSE_FACTOR = 4;
 /** A report counts for this long. Members repeat theirs at every maintenance. */
@@ -59,22 +61,27 @@ class Resource implements SpaceUsage {
   sample(gauge: SpaceGauge): void {
     const { maxBytes, measuredBytes } = gauge.read();
     this.usedBytes = measuredBytes;
+    const warningBytes = WARNING_FRACTION * this.quotaBytes;
     if (maxBytes < this.quotaBytes) this.#setFull(false);
-    else if (this.#ports.clock.monotonicMs() >= this.#nextMeasurementMs) void this.#measure(gauge);
-    if (measuredBytes < (WARNING_FRACTION * this.quotaBytes) / 2) this.#hasWarned = false;
-    if (measuredBytes < WARNING_FRACTION * this.quotaBytes || this.#hasWarned) return;
-    this.#hasWarned = true;
-    this.#ports.logger.log('warn', `this node is nearly full: ${this.description}`);
+    if (maxBytes < warningBytes / 2) this.#hasWarned = false;
+    const nextBytes = this.#hasWarned ? this.quotaBytes : warningBytes;
+    const mayHaveReached = maxBytes >= Math.max(nextBytes, measuredBytes + STEP_FRACTION * this.quotaBytes);
+    const isDue = this.isFull || measuredBytes >= nextBytes || mayHaveReached;
+    if (isDue && this.#ports.clock.monotonicMs() >= this.#nextMeasurementMs) void this.#measure(gauge);
   }
 
   async #measure(gauge: SpaceGauge): Promise<void> {
-    const { clock } = this.#ports;
+    const { clock, logger } = this.#ports;
     const startMs = clock.monotonicMs();
     this.#nextMeasurementMs = Infinity;
     // The owner of the gauge reports its failures. The last measurement stays valid.
     await gauge.measure().catch(() => undefined);
     this.#nextMeasurementMs = clock.monotonicMs() + PAUSE_FACTOR * (clock.monotonicMs() - startMs);
     this.usedBytes = gauge.read().measuredBytes;
+    if (!this.#hasWarned && this.usedBytes >= WARNING_FRACTION * this.quotaBytes) {
+      this.#hasWarned = true;
+      logger.log('warn', `this node is nearly full: ${this.description}`);
+    }
     this.#setFull(this.usedBytes >= this.quotaBytes);
   }
 

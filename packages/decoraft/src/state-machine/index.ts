@@ -86,3 +86,4 @@ export {
   type Subscriptions,
 } from './subscriptions.js';
 export type { PublishedEvent, Subscription, Topic } from './topic.js';
+export type { StateInspector } from './inspector.js';

@@ -19,6 +19,7 @@ import {
 import { EntityStore, type EntityStoreOptions } from './entities/entity-store.js';
 import { ScratchGuard } from './entities/scratch-guard.js';
 import { detachError, toErrorOutcome } from './entry-result.js';
+import { createInspector, type StateInspector } from './inspector.js';
 import { LiveResults, type WatchedResult } from './live-queries.js';
 import type { StateMachine, ValueCodec } from './machine.js';
 import {
@@ -314,6 +315,12 @@ export class MachineDispatcher {
   /** The registered name of a machine; `undefined` if it is not registered. */
   findName(machine: MachineId): string | undefined {
     return this.#machines.get(machine)?.name;
+  }
+
+  /** Returns `undefined` if the machine is not registered. */
+  inspect(id: MachineId): StateInspector | undefined {
+    const machine = this.#machines.get(id);
+    return machine && createInspector(machine.active, this.#entities.get(id));
   }
 
   /** All registered machines, in their newest version. */

@@ -21,7 +21,7 @@ export class DashboardsClient extends ServiceClient {
   }
 
   /**
-   * Returns a page with up to 50 rows. Takes up to 6 s.
+   * Returns a page with up to 50 rows, also of `DATA_BROWSER`. Takes up to 6 s.
    * @see {@link Dashboards.page}
    */
   page(group: string, machine: string, selection: PageSelection): Promise<PageRecord> {

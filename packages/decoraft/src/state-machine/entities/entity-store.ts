@@ -167,6 +167,11 @@ export class EntityStore {
     this.#markChanged(entity);
   }
 
+  /** Returns the size of a record; an estimate if the entity has changed since it was encoded. */
+  getBytes(key: string): number {
+    return this.#cache.get(key)?.bytes ?? this.#rows.get(key)?.length ?? 0;
+  }
+
   /** See `LIST_KEYS`. */
   listKeys(prefix: string, after: string): readonly string[] {
     for (const text of [prefix, after]) if (text !== '') checkEntityKey(this.machine.name, text);

@@ -1,0 +1,45 @@
+import { DATA_BROWSER } from 'decoraft/internal/dashboard';
+import { entities } from 'decoraft/server';
+import { expect, it } from 'vitest';
+import { Room } from '../entities/generated/operations.js';
+import { RoomClient } from '../entities/generated/room.client.js';
+import { Shelf } from '../space/generated/operations.js';
+import { ShelfClient } from '../space/generated/shelf.client.js';
+import { startDashboards } from './support.js';
+
+const DATA = DATA_BROWSER.machine;
+
+it('lists machines and entities, and shows their fields in pages', async () => {
+  const machines = () => ({ shelf: new Shelf(), rooms: entities(Room, { cacheBytes: 0 }) });
+  const { allRows, cluster, page, world } = await startDashboards(machines);
+  const [shelf, rooms] = [new ShelfClient(cluster, 'shelf'), RoomClient.entities(cluster, 'rooms')];
+  const keys = Array.from({ length: 120 }, (_, at) => `key ${100 + at}`);
+  const text = 'x'.repeat(1_000);
+  await world.during(Promise.all(keys.flatMap((key) => [shelf.set(key, text), rooms.get(key).post(key)])));
+  await world.during(shelf.note('', 'without a name'));
+
+  expect(await allRows(DATA)).toMatchObject([
+    { name: 'counter' },
+    { name: 'rooms', className: 'Room', entities: 120 },
+    { name: 'shelf', entities: undefined, size: '120 kB' },
+  ]);
+  expect((await allRows(DATA, ['rooms'])).map(({ key }) => key)).toEqual(keys);
+  expect((await allRows(DATA, ['shelf', 'texts'])).map(({ name }) => name)).toEqual(keys);
+  for (const path of [['rooms'], ['shelf', 'texts']])
+    expect((await page(DATA, path, { search: 'key 21' })).table?.rows).toHaveLength(10);
+  // Without events and derived fields.
+  expect(await allRows(DATA, ['rooms', 'key 100'])).toMatchObject([
+    { name: 'messages', type: 'Array of 1', value: '["key 100"]' },
+    { name: 'present', type: 'Set of 0' },
+    { name: 'reminder', type: 'undefined' },
+  ]);
+  const [note] = (await page(DATA, ['shelf', 'notes'])).table!.rows;
+  expect((await page(DATA, [...note!.path!, 'text'])).facts.at(-1)?.value).toBe('"without a name"');
+  for (const path of [
+    ['nothing'],
+    ['rooms', 'unknown'],
+    ['shelf', 'texts', 'unknown'],
+    ['shelf', 'constructor'],
+  ])
+    await expect(page(DATA, path)).rejects.toMatchObject({ code: 'NotFound' });
+});

@@ -1,0 +1,64 @@
+import { cmd, event, qry, StateMachine, sub } from 'decoraft';
+
+/** Holds data in every kind of container. */
+export class Shelf extends StateMachine {
+  private texts = new Map<string, string>();
+  private tags = new Set<string>();
+  private lines: string[] = [];
+  private notes: Record<string, { text: string }> = {};
+  private count = 0;
+
+  @sub onChanged = event<() => number>();
+
+  @cmd set(key: string, text?: string): void {
+    if (text === undefined) this.texts.delete(key);
+    else this.texts.set(key, text);
+    this.onChanged().notify(++this.count);
+  }
+
+  @cmd clear(): void {
+    this.texts.clear();
+  }
+
+  @cmd toggle(tag: string): void {
+    if (!this.tags.delete(tag)) this.tags.add(tag);
+  }
+
+  @cmd append(line: string): void {
+    this.lines.push(line);
+  }
+
+  @cmd shift(): void {
+    this.lines.shift();
+  }
+
+  @cmd keep(prefix: string): void {
+    this.lines = this.lines.filter((line) => line.startsWith(prefix));
+  }
+
+  @cmd double(): void {
+    this.lines = [...this.lines, ...this.lines];
+  }
+
+  @cmd note(key: string, text?: string): void {
+    if (text === undefined) delete this.notes[key];
+    else (this.notes[key] ??= { text }).text = text;
+  }
+
+  @cmd appendLater(line: string): void {
+    this.schedule(1_000, 'append', line);
+  }
+
+  @cmd discard(): void {
+    this.destroy();
+  }
+
+  @qry getCount(): number {
+    return this.count;
+  }
+}
+
+/** Its changes are invisible, and it does not list its `commandsThatAddData`. */
+export class OpaqueShelf extends Shelf {
+  static override readonly transactional = false;
+}
