@@ -24,10 +24,11 @@ const probed = NoteClient.entities(other, 'notes');
 const probe = (): Promise<void> => probed.get(`note-${Math.floor(Math.random() * total)}`).view();
 const show = (step: string, figures: object): void => console.log(step, JSON.stringify(rounded(figures)));
 
+const getCpuMs = async () => (await rig.getStatuses()).reduce((sum, { cpuMs }) => sum + cpuMs, 0);
+
 /** Commands on random keys. The processor time of all nodes depends less on a shared computer than the rate. */
 async function measureCommands(size: number, call: (at: number) => Promise<unknown>) {
   const run = () => callEach(0, COMMANDS, IN_FLIGHT, () => call(Math.floor(Math.random() * size)));
-  const getCpuMs = async () => (await rig.getStatuses()).reduce((sum, { cpuMs }) => sum + cpuMs, 0);
   await run();
   // An automatic snapshot would count as the cost of commands.
   for (let round = 0; round < 2; round++)

@@ -45,6 +45,7 @@ function snapshotsWith(
     logger: noopLogger,
     yieldToEventLoop: () => Promise.resolve(),
     group: {
+      readInTurn: (read) => read(),
       snapshotBytes,
       get appliedIndex() {
         return applied as Index;

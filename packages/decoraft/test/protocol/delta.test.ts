@@ -24,11 +24,11 @@ interface Row {
 }
 
 it.each<[string, (rows: Row[]) => unknown]>([
-  ['changed', (rows) => (rows[5_000]!.balance = -0.5)],
+  ['changed', (rows) => (rows.at(5_000)!.balance = -0.5)],
   ['appended', (rows) => rows.push({ id: 'new', balance: 0 })],
   ['removed', (rows) => rows.splice(2_500, 1)],
   ['moved', (rows) => rows.unshift(...rows.splice(7_000, 1))],
-  ['changed in four places', (rows) => [0, 3_000, 6_000, 9_999].map((at) => (rows[at]!.balance = -1))],
+  ['changed in four places', (rows) => [0, 3_000, 6_000, 9_999].map((at) => (rows.at(at)!.balance = -1))],
 ])('one row that is %s costs under 1 kB in a list of 10,000', (_, change) => {
   const rows = Array.from({ length: 10_000 }, (_row, at) => ({
     id: `account-${at}`,

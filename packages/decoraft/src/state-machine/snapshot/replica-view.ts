@@ -240,7 +240,10 @@ export class MachineViews {
   prepareChange(machine: MachineId): CopyOnWrite | undefined {
     if (this.#views.size === 0) return undefined;
     const views = [...this.#views].filter((view) => view.machine === machine);
-    if (!views[0]?.isObserved) return void this.settle(machine);
+    if (!views[0]?.isObserved) {
+      this.settle(machine);
+      return undefined;
+    }
     const preserve = (value: object): void => {
       for (const { source } of views) source.preserve?.(value);
     };

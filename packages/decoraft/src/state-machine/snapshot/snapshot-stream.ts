@@ -59,11 +59,11 @@ export class FixedSizeChunker {
     const cut = new Uint8Array(length);
     let [at, used] = [0, 0];
     for (const [number, piece] of this.#pieces.entries()) {
-      const part = piece.subarray(0, length - at);
-      cut.set(part, at);
-      at += part.length;
-      if (part.length < piece.length) {
-        this.#pieces[number] = piece.subarray(part.length);
+      const taken = piece.subarray(0, length - at);
+      cut.set(taken, at);
+      at += taken.length;
+      if (taken.length < piece.length) {
+        this.#pieces[number] = piece.subarray(taken.length);
         break;
       }
       used = number + 1;
