@@ -108,6 +108,20 @@ describe('three nodes', () => {
     await expect(restart(() => new First(), ['a'])).rejects.toThrow('visits[value].count');
   });
 
+  it('do not end the roll-back of another machine to record types', async () => {
+    let build = (): Record<string, StateMachine> => ({ own: new Untyped(), other: new First() });
+    const previous = build;
+    cluster = await VirtualCluster.start({}, { machines: () => build() });
+    const other = new FirstClient(await cluster.connect(), 'other');
+    await cluster.during(other.add('home'));
+    build = () => ({ own: new First(), other: new WiderWithCommand() });
+    await restart(create);
+    await cluster.during(other.add('home'));
+    build = previous;
+    await restart(create, ['a']);
+    expect(await cluster.during(other.show())).toBe(STORED);
+  });
+
   it('open the data of a release without types, record them, and can return to that release', async () => {
     const visits = new FirstClient(await start(() => new Untyped()), 'visits');
     await cluster.during(visits.add('home'));

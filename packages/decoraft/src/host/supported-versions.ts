@@ -6,7 +6,7 @@ import {
   type MachineId,
   type OperationTable,
 } from '#protocol';
-import type { Replica } from '#state-machine';
+import { mustRecordTypes, type Replica } from '#state-machine';
 import { callPeer } from './call-peer.js';
 import type { NodeView } from './node-view.js';
 import type { HostPorts } from './ports.js';
@@ -68,7 +68,9 @@ export function getDueVersions(
     if (activated.version !== own.version) return own.version > activated.version;
     return activated.table !== getTableText(own.table).text;
   });
-  const isDue = others.some((own) => used.has(own.id) || !machines.canWaitForUse(own));
+  const isDue =
+    others.some((own) => used.has(own.id) || !machines.canWaitForUse(own)) ||
+    mustRecordTypes(machines.activations, others);
   return getLocalSupportedVersions(replica, isDue ? others : []);
 }
 

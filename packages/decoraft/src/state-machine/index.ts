@@ -88,3 +88,5 @@ export {
   type Subscriptions,
 } from './subscriptions.js';
 export type { PublishedEvent, Subscription, Topic } from './topic.js';
+export type { StateInspector } from './inspector.js';
+export { mustRecordTypes } from './table-changes.js';

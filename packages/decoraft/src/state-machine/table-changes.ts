@@ -16,22 +16,18 @@ import {
   type Operation,
 } from '#protocol';
 import type { ValueCodec } from './machine.js';
-import type { ActivatedOperations } from './machine-versions.js';
+import type { ActivatedOperations, ActivatedVersions } from './machine-versions.js';
 import { decodeCall } from './operation.js';
 import type { CallTable, RegisteredMachine } from './registration.js';
 
 /**
  * Whether the activation of a class can wait for a call that needs it. A new field cannot: any command may
  * write to it, and that write would be lost. Another type of result cannot either: clients must compare their
- * contracts with it. The types of fields are recorded with the first use of an addition, which may store the new
- * values, and at once if there is no addition.
+ * contracts with it.
  */
 export function canWaitForUse(activated: ActivatedOperations, own: RegisteredMachine): boolean {
   if (activated.activated.version !== own.version || activated.fields?.join() !== own.table.fields?.join())
     return false;
-  const { state } = own.table;
-  const isRecorded = !state || (activated.state !== undefined && isSameState(activated.state, state));
-  if (!isRecorded && !hasAdditions(activated, own)) return false;
   return [...activated.operations.values()].every((before) => {
     const operation = own.operations.get(before.id);
     if (!operation || before.kind === 'qry') return true;
@@ -40,7 +36,23 @@ export function canWaitForUse(activated: ActivatedOperations, own: RegisteredMac
   });
 }
 
-function hasAdditions(activated: CallTable, own: CallTable): boolean {
+/**
+ * Whether a build has types of fields that the group must record now. If the build has any addition, they wait
+ * for its first use like everything else: only additions may store the new values.
+ */
+export function mustRecordTypes(
+  activations: ActivatedVersions,
+  build: readonly RegisteredMachine[],
+): boolean {
+  const isNew = ({ id, table: { state } }: RegisteredMachine): boolean => {
+    const recorded = activations.of(id)?.state;
+    return state !== undefined && !(recorded && isSameState(recorded, state));
+  };
+  return build.some(isNew) && !build.some((own) => hasAdditions(activations.of(own.id), own));
+}
+
+function hasAdditions(activated: CallTable | undefined, own: CallTable): boolean {
+  if (!activated) return true;
   return [...own.operations.values()].some((operation) => {
     const before = activated.operations.get(operation.id);
     if (operation.kind === 'qry') return false;
