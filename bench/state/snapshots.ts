@@ -80,10 +80,10 @@ async function measure(kind: string, records: number) {
   const control = await probeDuring(probe, () =>
     callEach(0, CONTROL_COMMANDS, IN_FLIGHT, () => write(pick())),
   );
+  const hasSnapshots = async () =>
+    (await rig.getStatuses()).every(({ snapshotIndex }, at) => snapshotIndex > before[at]!.snapshotIndex);
   const during = await probeDuring(probe, async () => {
     let isDone = false;
-    const hasSnapshots = async () =>
-      (await rig.getStatuses()).every(({ snapshotIndex }, at) => snapshotIndex > before[at]!.snapshotIndex);
     void waitFor(hasSnapshots).then(() => (isDone = true));
     const isWriting = (): boolean => !isDone;
     await Promise.all(

@@ -110,7 +110,19 @@ export class ByteWriter {
   /** Writes the length in bytes as 4 bytes, then the text as UTF-8. */
   text(value: string): this {
     if (value.length <= MAX_LOOP_WRITE_LENGTH && this.#tryAscii(value)) return this;
-    return this.bytes(encoder.encode(value));
+    const lengthAt = this.u32(0).length;
+    this.rawText(value);
+    this.#slab.view.setUint32(this.#start + lengthAt - 4, this.length - lengthAt, true);
+    return this;
+  }
+
+  /** Writes text as UTF-8 without its length. */
+  rawText(value: string): this {
+    // Enough for ASCII. Encoding into a buffer of its own would cost more than the copy.
+    const at = this.#reserve(value.length);
+    const { read, written } = encoder.encodeInto(value, this.#slab.bytes.subarray(at, this.#end));
+    this.#end = at + written;
+    return read === value.length ? this : this.raw(encoder.encode(value.slice(read)));
   }
 
   /** Starts over in the same memory, which overwrites the result of {@link finish}. */

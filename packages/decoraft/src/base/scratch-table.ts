@@ -5,6 +5,7 @@
 export interface ScratchTable {
   /** The caller must not change the result. */
   get(key: Uint8Array): Uint8Array | undefined;
+  /** May keep both arrays, which must not change afterwards. */
   set(key: Uint8Array, value: Uint8Array): void;
   delete(key: Uint8Array): void;
   /** Returns up to `limit` keys from `first` on, sorted bytewise. */

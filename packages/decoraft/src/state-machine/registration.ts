@@ -107,7 +107,7 @@ export interface RegisteredMachine {
   readonly instance: StateMachine;
   /** Set for entities. {@link instance} is then only a template, unless {@link key} is set too. */
   readonly entityOptions: Required<EntityOptions> | undefined;
-  readonly key?: string;
+  readonly key: string | undefined;
   /** See `StateMachine.version`. */
   readonly version: number;
   /** The generated operation table, with the names of the state fields. */
@@ -180,6 +180,7 @@ export function validateMachine(
     ...named,
     id: machineId(name),
     entityOptions,
+    key: undefined,
     version,
     table: instance.snapshot ? table : { ...table, fields: getStateFields(named) },
     operations,

@@ -17,6 +17,9 @@ import type { open as openLmdb, RootDatabase } from 'lmdb';
 /** Not a literal in the import, so that bundlers leave the native module alone. */
 const LMDB = 'lmdb';
 const CHECKSUM_BYTES = 4;
+/** A transaction costs ten times as much as a change in it, so changes wait until there are this many. */
+const BATCH_CHANGES = 256;
+const BATCH_BYTES = 2 ** 20;
 
 /**
  * Empties `directory`, and returns a function that creates tables in it; `undefined`, after a warning, if lmdb
@@ -44,6 +47,9 @@ export async function prepareScratchFiles(
 class ScratchFile implements ScratchTable {
   readonly #path: string;
   readonly #database: RootDatabase<Uint8Array, Uint8Array>;
+  /** Unwritten changes by their key in Latin-1. A deletion has no value. */
+  readonly #changes = new Map<string, { readonly key: Uint8Array; readonly value: Uint8Array | undefined }>();
+  #changedBytes = 0;
 
   constructor(open: typeof openLmdb, path: string) {
     this.#path = path;
@@ -57,6 +63,8 @@ class ScratchFile implements ScratchTable {
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
+    const change = this.#changes.get(toLatin1(key));
+    if (change) return change.value;
     return this.#guard(() => {
       // Valid until the next read.
       const stored = this.#database.getBinaryFast(key);
@@ -69,15 +77,15 @@ class ScratchFile implements ScratchTable {
   }
 
   set(key: Uint8Array, value: Uint8Array): void {
-    const stored = new ByteWriter(CHECKSUM_BYTES + value.length).u32(crc32(value, crc32(key))).raw(value);
-    this.#guard(() => this.#database.putSync(key, stored.finish()));
+    this.#change(key, value);
   }
 
   delete(key: Uint8Array): void {
-    this.#guard(() => this.#database.removeSync(key));
+    this.#change(key, undefined);
   }
 
   listKeys(first: Uint8Array, limit: number): readonly Uint8Array[] {
+    this.#flush();
     // Read at once: an open read transaction would keep the file from reusing its pages.
     return this.#guard(() =>
       Array.from(this.#database.getKeys({ start: first, limit }), (key) => new Uint8Array(key)),
@@ -92,6 +100,25 @@ class ScratchFile implements ScratchTable {
     } catch {}
   }
 
+  #change(key: Uint8Array, value: Uint8Array | undefined): void {
+    this.#changes.set(toLatin1(key), { key, value });
+    this.#changedBytes += value?.length ?? 0;
+    if (this.#changes.size >= BATCH_CHANGES || this.#changedBytes >= BATCH_BYTES) this.#flush();
+  }
+
+  #flush(): void {
+    if (this.#changes.size === 0) return;
+    const write = (): void => {
+      for (const { key, value } of this.#changes.values()) {
+        if (value) this.#database.putSync(key, addChecksum(key, value));
+        else this.#database.removeSync(key);
+      }
+    };
+    this.#guard(() => this.#database.transactionSync(write));
+    this.#changes.clear();
+    this.#changedBytes = 0;
+  }
+
   #guard<Result>(work: () => Result): Result {
     try {
       return work();
@@ -100,4 +127,15 @@ class ScratchFile implements ScratchTable {
       throw new DecoraftError('DiskFailed', message, { cause });
     }
   }
+}
+
+function addChecksum(key: Uint8Array, value: Uint8Array): Uint8Array {
+  return new ByteWriter(CHECKSUM_BYTES + value.length)
+    .u32(crc32(value, crc32(key)))
+    .raw(value)
+    .finish();
+}
+
+function toLatin1(key: Uint8Array): string {
+  return String.fromCharCode.apply(undefined, key as unknown as number[]);
 }

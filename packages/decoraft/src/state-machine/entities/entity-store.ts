@@ -300,7 +300,7 @@ export class EntityStore {
 
   #connect(entity: Entity, chain: readonly MachineVersion[]): RunnableVersion {
     migrateState(chain);
-    return (entity.machine = this.#options.connect({ ...chain.at(-1)!, key: entity.key }, entity));
+    return (entity.machine = this.#options.connect(chain.at(-1)!, entity));
   }
 
   #create(entity: Entity): void {
@@ -336,7 +336,7 @@ export class EntityStore {
     entity.isChanged = true;
     if (indexed.timers === header.timers && indexed.sessions === header.sessions) return;
     this.#rows.updateIndexes(key, indexed, header);
-    entity.indexed = { ...header };
+    entity.indexed = { sessions: header.sessions, timers: header.timers };
   }
 
   #read(key: string): Uint8Array | undefined {

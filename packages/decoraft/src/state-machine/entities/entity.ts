@@ -20,7 +20,7 @@ const MAX_TIMERS = 1_000;
 export class Entity implements TimerStore {
   readonly key: string;
   readonly header: EntityHeader;
-  /** The encoded fields, at `header.version`; `undefined` after a command, until they are encoded again. */
+  /** The encoded fields, at `header.version`; `undefined` after a command. */
   state: Uint8Array | undefined;
   /** Of the active class. May be migrated while {@link state} is not: a query must not change the record. */
   machine: RunnableVersion | undefined;
@@ -40,7 +40,8 @@ export class Entity implements TimerStore {
     const stored = record && decodeRecord(record);
     this.key = key;
     this.header = stored?.header ?? {
-      ...NOT_INDEXED,
+      timers: NOT_INDEXED.timers,
+      sessions: NOT_INDEXED.sessions,
       version: 0,
       nextTimer: 1 as TimerId,
       deletedFields: [],
@@ -48,21 +49,25 @@ export class Entity implements TimerStore {
     this.state = stored?.state;
     this.exists = stored !== undefined;
     this.bytes = record?.length ?? 0;
-    this.indexed = { ...this.header };
+    this.indexed = { sessions: this.header.sessions, timers: this.header.timers };
   }
 
   /** @throws DecoraftError `InvalidArgument` if a field holds a value that is not data. */
   encode(): Uint8Array {
-    const { header, key, machine } = this;
-    if (!this.state) {
-      assertInvariant(machine !== undefined, 'an entity without its encoded state must be awake');
-      const { instance, name, pending, table } = machine;
-      this.state = encodeMachineState({ ...machine, name: `${name}[${JSON.stringify(key)}]` }) as Uint8Array;
-      header.deletedFields = (table.fields ?? []).filter(
-        (field) => !Object.hasOwn(instance, field) && !pending.names.has(field),
-      );
-    }
-    return encodeRecord({ header, state: this.state });
+    const { header, key, machine, state } = this;
+    if (state) return encodeRecord({ header, state });
+    assertInvariant(machine !== undefined, 'an entity without its encoded state must be awake');
+    const { derived, instance, name, pending, table } = machine;
+    const fields = encodeMachineState({
+      derived,
+      instance,
+      pending,
+      name: `${name}['${key}']`,
+    }) as Uint8Array;
+    header.deletedFields = (table.fields ?? []).filter(
+      (field) => !Object.hasOwn(instance, field) && !pending.names.has(field),
+    );
+    return encodeRecord({ header, state: fields });
   }
 
   /**
@@ -82,7 +87,12 @@ export class Entity implements TimerStore {
       setKey(instance, key);
       // The pending fields of an older class depend on whether this replica has ever run it.
       if (at <= last)
-        chain.unshift({ ...versions[at]!, instance, ...(at < last && { pending: new PendingFields() }) });
+        chain.unshift({
+          ...versions[at]!,
+          instance,
+          key,
+          ...(at < last && { pending: new PendingFields() }),
+        });
       if (at > first) instance = instance.previous!();
     }
     if (state) this.#restore(chain[0]!, state);

@@ -1,4 +1,4 @@
-import { concatBytes, type CreateScratchTable, NO_BYTES, type ScratchTable } from '#base';
+import { ByteWriter, type CreateScratchTable, NO_BYTES, type ScratchTable } from '#base';
 import type { SessionId } from '#protocol';
 import { type EntityHeader, getNextDueMs } from './record.js';
 
@@ -7,7 +7,6 @@ const [RECORD, DUE_TIME, SESSION] = [1, 2, 3];
 const RECORDS = Uint8Array.of(RECORD);
 const NUMBERED_PREFIX_BYTES = 9;
 
-const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** The parts of a header that have an index. */
@@ -93,7 +92,7 @@ export function compareKeys(left: string, right: string): number {
 }
 
 function toRow(prefix: Uint8Array, key: string): Uint8Array {
-  return concatBytes([prefix, encoder.encode(key)]);
+  return new ByteWriter(prefix.length + key.length).raw(prefix).rawText(key).finish();
 }
 
 /** Big-endian floating-point numbers of at least 0 sort like their bytes. */

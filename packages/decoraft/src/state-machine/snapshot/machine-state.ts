@@ -122,7 +122,7 @@ export function encodeMachineState(machine: NamedMachine): Uint8Array | Promise<
     if (piece instanceof Promise) return encodeRest(source, pieces, piece);
     pieces.push(piece);
   }
-  return concatBytes(pieces);
+  return pieces.length === 1 ? pieces[0]! : concatBytes(pieces);
 }
 
 async function encodeRest(
