@@ -1,7 +1,7 @@
 /**
- * Replaces `#layer` by a relative path in the declarations of the package in the current directory. `npm pack`
- * runs it: with `"module": "commonjs"`, TypeScript 5 ignores the `imports` of a package, as it does `exports`,
- * for which the manifests have `typesVersions`.
+ * Replaces `#layer` by a relative path in the declarations of the package in the current directory. `npm
+ * pack` runs it: with `"module": "commonjs"`, TypeScript 5 ignores the `imports` of a package, as it does
+ * `exports`, for which the manifests have `typesVersions`.
  */
 import { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';

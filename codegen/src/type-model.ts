@@ -226,8 +226,8 @@ export interface UnwritablePart {
 }
 
 /**
- * Returns the parts of a type that keep a client from writing it. A client writes an importable name, whatever
- * that contains, and the structure of any other name.
+ * Returns the parts of a type that keep a client from writing it. A client writes an importable name,
+ * whatever that contains, and the structure of any other name.
  */
 export function findUnwritableParts(
   type: TypeModel,

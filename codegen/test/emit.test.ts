@@ -182,6 +182,7 @@ const member: fc.Arbitrary<MemberModel> = fc.record({
   isStream: fc.constant(false),
   resultPosition: fc.constant(position),
   errors: fc.constant([]),
+  inputs: fc.constant([]),
 });
 
 function getMachine(members: readonly MemberModel[]): MachineModel & { readonly name: string } {

@@ -166,8 +166,8 @@ export class TypeChecks {
         this.#visited.add(type.definition);
         this.#check(definition.structure, place);
       }
-      // Problems of type arguments were usually reported within the named type, and a client only writes those
-      // of a name that it imports.
+      // Problems of type arguments were usually reported within the named type, and a client only writes
+      // those of a name that it imports.
       if (this.#faults > found || definition?.origin.kind === 'not-exported') return;
     }
     for (const { declaredAt = place.declaredAt, step, type: part } of getTypeParts(type))

@@ -302,7 +302,8 @@ export function getElementType(type: Type): Type | undefined {
 
 /**
  * Returns the part of an intersection that exists at run time: a primitive, or the only part that is not a
- * brand. Schema libraries brand objects and arrays with a symbol as a key. `undefined` for other intersections.
+ * brand. Schema libraries brand objects and arrays with a symbol as a key. `undefined` for other
+ * intersections.
  */
 export function getUnbranded(type: Type): Type | undefined {
   const parts = type.getIntersectionTypes();

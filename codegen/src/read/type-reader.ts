@@ -119,8 +119,8 @@ export class TypeReader implements TypeContext {
 
   /**
    * Whether a name describes data. In `z.infer<typeof schema>`, the type argument is a program, and only the
-   * resolved type is sent. The generic aliases that a library uses to compute it, such as `Simplify<…>`, would
-   * only make tables and messages longer.
+   * resolved type is sent. The generic aliases that a library uses to compute it, such as `Simplify<…>`,
+   * would only make tables and messages longer.
    */
   #isUsable({ symbol, typeArguments }: TypeName, written: TypeNode | undefined): boolean {
     if (typeArguments.length === 0) return true;
@@ -391,8 +391,8 @@ function readProperties(context: TypeContext, type: Type, written?: TypeNode): T
 }
 
 /**
- * Whether a package declares methods for an object, as for `Decimal` or a schema. That is one problem, and the
- * user cannot change its properties.
+ * Whether a package declares methods for an object, as for `Decimal` or a schema. That is one problem, and
+ * the user cannot change its properties.
  */
 function isInstanceFromPackage(context: TypeContext, properties: readonly TypeScriptSymbol[]): boolean {
   return properties.some(
@@ -468,8 +468,7 @@ function isReadonlyProperty(property: TypeScriptSymbol): boolean {
 }
 
 /**
- * Reads an intersection. Objects are merged. Of a branded type, only the part without the brand exists at run
- * time.
+ * Reads an intersection. Objects are merged. A brand does not exist at run time.
  */
 function readIntersection(context: TypeContext, type: Type): TypeModel {
   const unbranded = getUnbranded(type);

@@ -100,8 +100,8 @@ export class DecoraftError extends Error {
   }
 
   /**
-   * For `InvalidArgument`: the issues that the `input` schemas of the method have found, or the first value that
-   * does not have its declared type. At most 100, with 8,192 characters in all. Also in `data.issues`.
+   * For `InvalidArgument`: the issues that the `input` schemas of the method have found, or the first value
+   * that does not have its declared type. At most 100, with 8,192 characters in all. Also in `data.issues`.
    * `undefined` for all other failures.
    */
   get issues(): readonly ArgumentIssue[] | undefined {

@@ -1,6 +1,7 @@
 /**
- * Runs the schemas that a method declares for its arguments. They check what types cannot express, on the node
- * that admits a call. Replicas never run them: their result may depend on the clock or on a library's version.
+ * Runs the schemas that a method declares for its arguments. They check what types cannot express, on the
+ * node that admits a call. Replicas never run them: their result may depend on the clock or on a library's
+ * version.
  */
 import { type ArgumentIssue, DecoraftError, getErrorMessage, isThenable, toWellFormed } from '#base';
 
@@ -36,8 +37,8 @@ export interface InputParameter {
 }
 
 /**
- * Reads the option `input` of a decorator. Rejects a single `undefined`: a constant that a circular import has
- * not initialised must not turn validation off.
+ * Reads the option `input` of a decorator. Rejects a single `undefined`: a constant that a circular import
+ * has not initialised must not turn validation off.
  *
  * @throws DecoraftError `InvalidArgument`
  */

@@ -46,8 +46,8 @@ export function findFieldChanges(older: StateTypes, newer: StateTypes): readonly
 }
 
 /**
- * Finds a field whose initial value shows that its type was edited after the types were generated. Compares only
- * the kind of value: a nested one may have been cast.
+ * Finds a field whose initial value shows that its type was edited after the types were generated. Compares
+ * only the kind of value: a nested one may have been cast.
  */
 export function findStaleField(state: StateTypes, instance: object): string | undefined {
   const types = parseTypes(state, UNKNOWN);

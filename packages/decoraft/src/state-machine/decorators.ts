@@ -24,9 +24,9 @@ export interface InputOptions {
    * ArkType, or an array with one for each parameter; `undefined` skips a parameter. The schema of a rest
    * parameter receives an array, that of a stream each item. An override inherits the option.
    *
-   * The node that admits a call runs the schemas after it has checked roles and types. The method, `authorize`
-   * and the log receive their output, which must have the type of the parameter. Replicas, timers, `this.send`
-   * and calls within the class do not run them.
+   * The node that admits a call runs the schemas after it has checked roles and types. The method,
+   * `authorize` and the log receive their output, which must have the type of the parameter. Replicas,
+   * timers, `this.send` and calls within the class do not run them.
    *
    * Issues fail the call with `InvalidArgument` and `error.issues`. A schema that throws or returns a promise
    * fails it with `InvalidArgument` alone.

@@ -108,11 +108,11 @@ export class BoundOperation implements CommandMethod, CallTarget {
   }
 
   /**
-   * Runs the `input` schemas on the arguments of a new call, and returns their encoded output; without schemas,
-   * `args` itself. Runs them only once for each request, however often it is checked.
+   * Runs the `input` schemas on the arguments of a new call, and returns their encoded output; without
+   * schemas, `args` itself. Runs them only once for each request, however often it is checked.
    *
-   * @param isApplied Whether the call repeats a command that has run. Its caller must receive the first reply,
-   *   whatever the schemas decide now.
+   * @param isApplied Whether the call repeats a command that has run. Its caller must receive the first
+   *   reply, whatever the schemas decide now.
    * @throws DecoraftError Like {@link readNew} and `parseInput`.
    */
   parse(args: Uint8Array, isApplied = false): Uint8Array {

@@ -39,7 +39,8 @@ const tables = new WeakMap<object, OperationTable>();
  * Registers the generated table of a machine class. Called by generated `operations.ts` files, not by users.
  *
  * @param table The table, or its generated text.
- * @param state The types of its fields. Files from earlier versions of the generator pass `atomic`, or nothing.
+ * @param state The types of its fields. Files from earlier versions of the generator pass `atomic`, or
+ *   nothing.
  * @returns The class.
  */
 export function defineOperations<Class extends MachineClass>(

@@ -37,8 +37,8 @@ export function canWaitForUse(activated: ActivatedOperations, own: RegisteredMac
 }
 
 /**
- * Whether a build has types of fields that the group must record now. If the build has any addition, they wait
- * for its first use like everything else: only additions may store the new values.
+ * Whether a build has types of fields that the group must record now. If the build has any addition, they
+ * wait for its first use like everything else: only additions may store the new values.
  */
 export function mustRecordTypes(
   activations: ActivatedVersions,

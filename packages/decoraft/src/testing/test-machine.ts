@@ -106,7 +106,8 @@ const MAX_ENTRIES_AT_ONE_TIME = 1_000;
 
 /**
  * Runs a machine synchronously, without a cluster, on the code that applies a node's log. Arguments are
- * checked and pass their `input` schemas, values are copied, and errors are those that a client receives, so generated error guards work.
+ * checked and pass their `input` schemas, values are copied, and errors are those that a client receives, so
+ * generated error guards work.
  *
  * The development checks of a node are always on. A query that changes the state throws. Commands run a
  * second time on a copy; after a difference, that command and all later ones throw `Internal`. Large states
