@@ -45,14 +45,16 @@ export interface InputParameter {
 export function toInputSchemas(input: unknown): InputSchemas {
   const schemas: readonly unknown[] = Array.isArray(input) ? input : [input];
   const given = schemas.filter((schema) => schema !== undefined);
-  const isValid = (schema: unknown): boolean =>
-    typeof Object(Object(schema)['~standard']).validate === 'function';
-  if (given.length > 0 && given.every(isValid)) return schemas as InputSchemas;
+  if (given.length > 0 && given.every(isSchema)) return schemas as InputSchemas;
   throw new DecoraftError(
     'InvalidArgument',
     'the option input must be a Standard Schema, such as z.string(), or an array with one for each parameter, ' +
-      `got ${schemas.map((schema) => (isValid(schema) ? 'a schema' : typeof schema)).join(', ') || '[]'}`,
+      `got ${schemas.map((schema) => (isSchema(schema) ? 'a schema' : typeof schema)).join(', ') || '[]'}`,
   );
+}
+
+function isSchema(value: unknown): boolean {
+  return typeof Object(Object(value)['~standard']).validate === 'function';
 }
 
 /**
