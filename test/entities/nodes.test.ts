@@ -75,6 +75,8 @@ it('a damaged sleeping entity stops the node, and is not the result of a command
   const onFatal = vi.fn();
   const { close, rooms } = await start({ onFatal });
   for (const key of ['damaged', 'b', 'c']) await rooms.get(key).post(`the text of ${key}`);
+  // A listing writes all waiting changes.
+  await collect(rooms.keys());
   const path = join(dataDir, 'scratch', '1.mdb');
   const text = (await readFile(path, 'latin1')).replaceAll('the text of damaged', 'THE text of damaged');
   await writeFile(path, text, { encoding: 'latin1', flag: 'r+' });

@@ -2,8 +2,8 @@
  * Causes the condition of each alert on real nodes in virtual time, and passes their metrics to Prometheus'
  * own rule engine. Each scrape counts as two minutes.
  */
-import { CronJobs, Queues } from '@decoraft/collections';
-import { Queue } from '@decoraft/collections/client';
+import { CronJobs, Queues, ReplicatedMap } from '@decoraft/collections';
+import { Queue, ReplicatedMapClient } from '@decoraft/collections/client';
 import { VirtualClock } from 'decoraft/internal/base';
 import { addMonitor, createSecret, RpcServer, takeBackup } from 'decoraft/server';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -210,14 +210,17 @@ it('a disk that fills up fires its alert', async (context) => {
 
 it('a state that grows fires a warning, then the alert of a full node', async (context) => {
   const world = await startMonitored(
-    { maxSnapshotBytes: 125_000 },
-    { machines: () => ({ queues: new Queues() }) },
+    { maxSnapshotBytes: 1_250_000 },
+    { machines: () => ({ map: new ReplicatedMap() }) },
   );
-  const queue = new Queue<string>(await world.cluster.connect(), 'queues', 'mail');
-  const grow = (bytes: number) => world.cluster.during(queue.enqueue('x'.repeat(bytes), { delayMs: 1e9 }));
-  await grow(80_000);
+  const map = new ReplicatedMapClient<string>(await world.cluster.connect(), 'map');
+  const grow = async (bytes: number): Promise<void> => {
+    await world.cluster.during(map.set(`${bytes}`, 'x'.repeat(bytes)));
+    await world.cluster.pass(2_000);
+  };
+  await grow(800_000);
   (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftNearlyFull']);
-  await grow(30_000);
+  await grow(300_000);
   (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftFull', 'DecoraftNearlyFull']);
 });
 

@@ -82,6 +82,8 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   // CRC-32 of records and of messages between nodes.
   'node:zlib': ['storage', 'host'],
   'node:v8': ['server'],
+  'node:vm': ['server'],
+  'node:worker_threads': ['server'],
   'fs-native-extensions': ['storage'],
   'node:dns/promises': ['server'],
   'node:os': ['cli', 'storage', 'server'],

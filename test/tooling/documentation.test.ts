@@ -84,7 +84,7 @@ describe('the documentation', () => {
 /** Parses a default as written in the tables: `16,384`, `64 MiB`, `false`. */
 function toValue(cell: string): unknown {
   const text = cell.replaceAll(/[`\s,]/g, '');
-  const size = /^(\d+)(KiB|MiB|GiB)?$/.exec(text);
+  const size = /^([\d.]+)(KiB|MiB|GiB)?$/.exec(text);
   if (!size) return text === 'true' ? true : text === 'false' ? false : text;
   const unit = { KiB: 1 << 10, MiB: 1 << 20, GiB: 1 << 30 }[size[2] ?? ''] ?? 1;
   return Number(size[1]) * unit;

@@ -72,6 +72,9 @@ afterAll(() => {
 it('the code generator runs from its package and writes the output shown in the README', async () => {
   await run('npx', 'decoraft', 'generate');
   expect(readdirSync(join(folder, 'generated')).toSorted()).toEqual([
+    'cart.client.ts',
+    'cart.operations.ts',
+    'cart.table.ts',
     'counter.client.ts',
     'counter.operations.ts',
     'counter.table.ts',
@@ -88,6 +91,9 @@ it('the code generator runs from its package and writes the output shown in the 
     'posts.client.ts',
     'posts.operations.ts',
     'posts.table.ts',
+    'sales.client.ts',
+    'sales.operations.ts',
+    'sales.table.ts',
     'views.client.ts',
     'views.operations.ts',
     'views.table.ts',

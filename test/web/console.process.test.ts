@@ -191,7 +191,7 @@ describe('the console in Chromium', () => {
     const join = { seeds: [a.address], learner: true };
     const b = await start({ ...options, id: 'b', peers: await freePeers(['b']), join, console: 'open' });
     const page = later(await Page.open(chromium, `http://${b.address}/console`));
-    const { click, fill, press, see } = operate(page);
+    const { click, fill, follow, press, see } = operate(page);
     await see(/Healthy.*2 of 2.*a leader \S+ \d+ 0 b · this node learner \S+ \d+ 0/);
     await press('3');
     await see('No commands');
@@ -240,9 +240,11 @@ describe('the console in Chromium', () => {
     await see('live "Ada"');
 
     await press('Escape');
-    await click('nav a[href*="decoraft.data"]');
-    await click('a[href$="/boards"]');
-    await click('a[href$="/sprint"]');
+    await follow('Data');
+    await see(/boards Board 1 /);
+    await follow('boards');
+    await see(/sprint \d+ B/);
+    await follow('sprint');
     await see(/Array of 1 .*Ship it/);
     await BoardClient.entities(cluster, 'boards')
       .get('sprint')

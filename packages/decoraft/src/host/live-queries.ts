@@ -17,7 +17,6 @@ import {
   ACCEPTS_DELTAS,
   type Call,
   countOutcomeBytes,
-  createDelta,
   decodeQuery,
   decodeWatchRequest,
   encodeLiveUpdates,
@@ -34,6 +33,7 @@ import { type Account, type CallContext, decodeValue, encodeValue, type Method }
 import { areEqualOutcomes, toErrorOutcome, type WatchedResult } from '#state-machine';
 import { createAccessCheck, createNewCallCheck, measure, measureWhenReady } from './access.js';
 import type { AdmissionControllers } from './admission-controller.js';
+import { createDelta } from './delta-writer.js';
 import { getStartedNode, type GroupHost } from './group-host.js';
 import type { HostPorts } from './ports.js';
 import type { QueryService } from './query-service.js';

@@ -137,4 +137,4 @@ export {
 export * from './live-queries.js';
 export { parseValue, toJson } from './json-values.js';
 export { checkEntityKey, LIST_KEYS, MAX_LISTED_KEYS, takesEntityKey, toEntityTable } from './entities.js';
-export { applyDelta, createDelta } from './delta.js';
+export { applyDelta, DELTA_COPY, DELTA_INSERT } from './delta.js';
