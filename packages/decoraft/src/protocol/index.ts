@@ -137,7 +137,6 @@ export {
 export * from './live-queries.js';
 export { parseValue, toJson } from './json-values.js';
 export { checkEntityKey, LIST_KEYS, MAX_LISTED_KEYS, takesEntityKey, toEntityTable } from './entities.js';
-export { applyDelta, createDelta } from './delta.js';
 export {
   getInputParameters,
   type InputParameter,
@@ -153,3 +152,4 @@ export {
   findStaleField,
   isSameState,
 } from './state-types.js';
+export { applyDelta, DELTA_COPY, DELTA_INSERT } from './delta.js';
