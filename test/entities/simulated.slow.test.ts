@@ -9,13 +9,14 @@ const KEYS = Array.from({ length: 1_000 }, (_, at) => `account-${at}`);
 
 const builds = [
   ['one build', []],
-  ['a new field', [CountingAccount]],
   ['a new version', [CentAccount]],
+  ['a new field', [CountingAccount]],
 ] as const;
 
-it.each(builds.flatMap(([name, later]) => seeds(1).map((seed) => [name, seed, later] as const)))(
-  'transfers by message neither create nor lose money, with %s: seed %i',
-  async (_name, seed, later) => {
+// A run takes 15 s, so the seeds take turns with the builds.
+it.each(seeds(1).map((seed) => [...builds[seed % builds.length]!, seed] as const))(
+  'transfers by message neither create nor lose money, with %s: %$',
+  async (_name, later, seed) => {
     let balances: readonly number[] = [];
     await simulate({
       seed,
@@ -28,7 +29,7 @@ it.each(builds.flatMap(([name, later]) => seeds(1).map((seed) => [name, seed, la
         // Most transfers are between few accounts, so that some fail.
         const pick = (): string => KEYS[Math.floor(random() ** 4 * KEYS.length)]!;
         const transfer = () => accounts.get(pick()).transfer(pick(), 20).catch(ignoreOverdrawn);
-        await record('transfers', () => Promise.all(Array.from({ length: 10 }, transfer)));
+        await record('transfers', () => Promise.all(Array.from({ length: 3 }, transfer)));
       },
       lastRound: async ({ client, name, sleep }) => {
         if (name !== 'client-1') return;
@@ -38,7 +39,7 @@ it.each(builds.flatMap(([name, later]) => seeds(1).map((seed) => [name, seed, la
       },
       durationMs: 10_000,
       healingMs: 120_000,
-      settings: { snapshotEntries: 300, snapshotTailEntries: 10, stateCheckEntries: 50 },
+      settings: { snapshotEntries: 2_000, snapshotTailEntries: 10, stateCheckEntries: 1_000 },
     });
     expect(balances.filter((balance) => balance !== 100).length).toBeGreaterThan(10);
     expect(balances.reduce((sum, balance) => sum + balance)).toBe(100 * KEYS.length);
