@@ -37,7 +37,6 @@ void test('generator and node refuse a new property of stored records, until bot
   const node = await reader.attempt('npx tsx src/main.ts');
   assert.equal(node.code, 1);
   assert.match(node.output, /users\[value]\.visits: absent[^]*migrate\([^]*delete data\/signup/);
-  t.diagnostic(generator.output + node.output);
   await reader.run('rm -r data/signup && npx tsx src/main.ts');
 });
 
