@@ -54,7 +54,10 @@ const NEEDS_DECORAFT: ReadonlyMap<string, string> = new Map([
 ]);
 
 describe('without types of decoraft', () => {
-  const independent = claims.filter((claim) => !NEEDS_DECORAFT.has(claim));
+  // A field of that machine has the type `SessionId`, which is then recorded by its name.
+  const independent = claims.filter(
+    (claim) => !NEEDS_DECORAFT.has(claim) && claim !== 'a_machine_may_define_session_ended',
+  );
   const root = mkdtempSync(join(tmpdir(), 'decoraft-fixtures-'));
   cpSync(FIXTURES, root, { recursive: true });
   rmSync(join(root, 'modules', 'decoraft.d.ts'));
