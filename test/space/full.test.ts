@@ -25,7 +25,8 @@ async function fill() {
   for (const each of [shelf, shelves.get('old')]) {
     const lines = ['a', 'ab', 'b', 'c'].map((line) => each.append(line));
     await world.during(Promise.all([...lines, each.set('k', 'text'), each.set('l', ''), each.toggle('t')]));
-    await world.during(each.note('n', 'text'));
+    const notes = [each.note('short', ''), each.note('long', 'x'.repeat(200)), each.note('n', 'text')];
+    await world.during(Promise.all([...notes, each.renew(), each.stamp()]));
   }
   await world.during(map.set('first', BALLAST));
   await world.pass(2_000);
@@ -73,6 +74,7 @@ it.each(['machine', 'entity'])(
       () => shelf.toggle('new'),
       () => shelf.append(''),
       () => shelf.double(),
+      () => shelf.stamp(),
       () => shelf.note('new', ''),
       () => shelf.note('n', 'longer text'),
       () => shelf.appendLater('line'),
@@ -83,6 +85,8 @@ it.each(['machine', 'entity'])(
       () => shelf.clear(),
       () => shelf.toggle('t'),
       () => shelf.shift(),
+      () => shelf.renew(),
+      () => shelf.dropNote('short'),
       () => shelf.keep('a'),
       () => shelf.note('n', ''),
       () => shelf.note('n'),

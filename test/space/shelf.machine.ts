@@ -1,4 +1,4 @@
-import { cmd, event, qry, StateMachine, sub } from 'decoraft';
+import { cmd, event, qry, StateMachine, sub, type TimerId } from 'decoraft';
 
 /** Holds data in every kind of container. */
 export class Shelf extends StateMachine {
@@ -6,6 +6,8 @@ export class Shelf extends StateMachine {
   private tags = new Set<string>();
   private lines: string[] = [];
   private notes: Record<string, { text: string }> = {};
+  private current: { text: string } | undefined;
+  private lease: TimerId | undefined;
   private count = 0;
 
   @sub onChanged = event<() => number>();
@@ -47,6 +49,21 @@ export class Shelf extends StateMachine {
 
   @cmd appendLater(line: string): void {
     this.schedule(1_000, 'append', line);
+  }
+
+  @cmd stamp(): void {
+    this.texts.set(`${this.context.random()}`.slice(0, 8), '');
+  }
+
+  @cmd renew(): void {
+    if (this.lease) this.cancel(this.lease);
+    this.lease = this.schedule(3_600_000, 'clear');
+  }
+
+  /** Replaces the record, and refers to one of its notes. */
+  @cmd dropNote(key: string): void {
+    this.notes = Object.fromEntries(Object.entries(this.notes).filter(([other]) => other !== key));
+    [this.current] = Object.values(this.notes);
   }
 
   @cmd discard(): void {

@@ -119,20 +119,20 @@ export class ReplicatedMap extends StateMachine {
 
   /** @returns The value; `undefined` if there is no entry. */
   @qry get(key: string): Data | undefined {
-    dependOnKey(key);
+    this.dependOn(key);
     return this.find(key)?.value;
   }
 
   /** @returns The value with its version and expiry; `undefined` if there is no entry. */
   @qry getEntry(key: string): MapEntry | undefined {
-    dependOnKey(key);
+    this.dependOn(key);
     const entry = this.find(key);
     return entry && describeEntry(key, entry);
   }
 
   /** @returns Whether there is an entry. */
   @qry has(key: string): boolean {
-    dependOnKey(key);
+    this.dependOn(key);
     return this.find(key) !== undefined;
   }
 
@@ -309,6 +309,11 @@ export class ReplicatedMap extends StateMachine {
     this.store(key, { value, version, expiry, owner });
     this.notify({ kind: 'set', key, value, version });
     return version;
+  }
+
+  /** The queries of a subclass may read more. */
+  private dependOn(key: string): void {
+    if (this.constructor === ReplicatedMap) dependOnKey(key);
   }
 
   /** Returns the entry unless it has expired. */

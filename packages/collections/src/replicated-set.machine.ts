@@ -80,7 +80,8 @@ export class ReplicatedSet extends StateMachine {
   /** @returns Whether the set contains the value. */
   @qry has(value: Data): boolean {
     const key = canonicalKey(value);
-    dependOnKey(key);
+    // The queries of a subclass may read more.
+    if (this.constructor === ReplicatedSet) dependOnKey(key);
     return this.byKey.has(key);
   }
 

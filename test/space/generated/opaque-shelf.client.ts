@@ -64,6 +64,24 @@ export class OpaqueShelfClient extends MachineClient {
     return this.command('appendLater', [line]);
   }
 
+  /** @see {@link OpaqueShelf.stamp} */
+  stamp(): Promise<void> {
+    return this.command('stamp', []);
+  }
+
+  /** @see {@link OpaqueShelf.renew} */
+  renew(): Promise<void> {
+    return this.command('renew', []);
+  }
+
+  /**
+   * Replaces the record, and refers to one of its notes.
+   * @see {@link OpaqueShelf.dropNote}
+   */
+  dropNote(key: string): Promise<void> {
+    return this.command('dropNote', [key]);
+  }
+
   /** @see {@link OpaqueShelf.discard} */
   discard(): Promise<void> {
     return this.command('discard', []);

@@ -64,6 +64,24 @@ export class ShelfClient extends MachineClient {
     return this.command('appendLater', [line]);
   }
 
+  /** @see {@link Shelf.stamp} */
+  stamp(): Promise<void> {
+    return this.command('stamp', []);
+  }
+
+  /** @see {@link Shelf.renew} */
+  renew(): Promise<void> {
+    return this.command('renew', []);
+  }
+
+  /**
+   * Replaces the record, and refers to one of its notes.
+   * @see {@link Shelf.dropNote}
+   */
+  dropNote(key: string): Promise<void> {
+    return this.command('dropNote', [key]);
+  }
+
   /** @see {@link Shelf.discard} */
   discard(): Promise<void> {
     return this.command('discard', []);

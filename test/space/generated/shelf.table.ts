@@ -14,6 +14,9 @@ cmd keep(prefix: string): void
 cmd double(): void
 cmd note(key: string, text?: string): void
 cmd appendLater(line: string): void
+cmd stamp(): void
+cmd renew(): void
+cmd dropNote(key: string): void
 cmd discard(): void
 qry getCount(): number
 `;

@@ -1,26 +1,27 @@
 /** The dashboard of a whole group: its machines, the keys of its entities, and their fields as a tree. */
-import { machineId, toJson } from '#protocol';
+import { machineId } from '#protocol';
 import type { Replica, StateInspector } from '#state-machine';
 import type { AnyMachine, Dashboard, DashboardPage, DashboardRequest, DashboardRow } from './dashboard.js';
-import { shorten } from './pages.js';
 import { DATA_BROWSER } from './records.js';
 
 type Page = DashboardPage<AnyMachine>;
 type Entry = readonly [key: unknown, value: unknown];
 
-/** How many parts of a container stand for all of them in an estimate. Halves with each level. */
+/** How many parts of a container stand for all of them in an estimate. */
 const SAMPLE_SIZE = 32;
-const MAX_DEPTH = 8;
+/** The values that one estimate reads. */
+const MAX_SAMPLED = 1_000;
 /** A longer key is addressed by its position. */
 const MAX_SEGMENT_LENGTH = 256;
 
 /** Returns the data browser. A path is a machine, then the key of an entity if it has them, then fields. */
 export function createDataBrowser({ machines }: Replica): Dashboard<AnyMachine> {
   const readPage = (request: DashboardRequest): Page | undefined => {
+    const reader = new ValueReader();
     const [name, ...path] = request.path;
     if (name === undefined) {
       const inspectors = [...machines.registered()].map(({ id }) => machines.inspect(id)!);
-      return listMachines(inspectors, request);
+      return listMachines(reader, inspectors, request);
     }
     const inspector = machines.inspect(machineId(name));
     if (inspector?.name !== name) return undefined;
@@ -28,18 +29,24 @@ export function createDataBrowser({ machines }: Replica): Dashboard<AnyMachine> 
     if (inspector.entities && key === undefined) return listEntities(inspector.entities, request);
     let found: Entry | undefined = [name, inspector.readFields(key)];
     if (found[1] === undefined) return undefined;
-    for (const segment of path) found &&= findEntry(found[1], segment);
-    return found && showValue(found[1], request);
+    for (const segment of path) found &&= reader.findEntry(found[1], segment);
+    return found && showValue(reader, found[1], request);
   };
   return { title: DATA_BROWSER.title, page: async (_queries, request) => readPage(request) };
 }
 
-function listMachines(inspectors: readonly StateInspector[], { after = '', search }: DashboardRequest): Page {
+function listMachines(
+  reader: ValueReader,
+  inspectors: readonly StateInspector[],
+  { after = '', search }: DashboardRequest,
+): Page {
   const rows = inspectors
     .filter(({ name }) => name > after && name.includes(search))
     .map(({ className, entities, name, readFields }) => {
       const sizes = entities?.listKeys('', '').slice(0, SAMPLE_SIZE).map(entities.getBytes) ?? [];
-      const size = entities ? extrapolate(sizes, entities.count) : estimateBytes(readFields(undefined));
+      const size = entities
+        ? extrapolate(sizes, entities.count)
+        : reader.estimateBytes(readFields(undefined));
       return {
         key: name,
         path: [name],
@@ -72,17 +79,27 @@ function listEntities(
 }
 
 /** The key of a row is its position, so pages shift while entries are added and removed. */
-function showValue(value: unknown, { after = '-1', limit, path, search }: DashboardRequest): Page {
-  const size = { title: 'Size', value: formatBytes(estimateBytes(value)) };
+function showValue(
+  reader: ValueReader,
+  value: unknown,
+  { after = '-1', limit, path, search }: DashboardRequest,
+): Page {
+  const size = { title: 'Size', value: formatBytes(reader.estimateBytes(value)) };
   if (!isContainer(value))
     return { facts: [size, { title: 'Value', type: 'data', value: value ?? String(value) }] };
   const rows: DashboardRow<AnyMachine>[] = [];
   const first = Number(after) + 1;
   let position = -1;
-  for (const [key, part] of listEntries(value)) {
-    if (++position < first || !String(key).includes(search)) continue;
-    const name = typeof key === 'string' ? key : shorten(toJson(key), MAX_SEGMENT_LENGTH);
-    const values = { name, type: describe(part), size: formatBytes(estimateBytes(part)), value: part };
+  for (const [key, part] of reader.listEntries(value)) {
+    if (++position < first) continue;
+    const name = typeof key === 'object' ? `#${position}` : String(key as string);
+    if (!name.includes(search)) continue;
+    const values = {
+      name,
+      type: reader.describe(part),
+      size: formatBytes(reader.estimateBytes(part)),
+      value: part,
+    };
     if (rows.push({ key: `${position}`, path: [...path, toSegment(key, position)], values }) > limit) break;
   }
   const columns = {
@@ -92,7 +109,7 @@ function showValue(value: unknown, { after = '-1', limit, path, search }: Dashbo
     value: { title: 'Value', type: 'data' },
   } as const;
   return {
-    facts: [{ title: 'Type', value: describe(value) }, size],
+    facts: [{ title: 'Type', value: reader.describe(value) }, size],
     table: { columns, rows, isSearchable: true, empty: 'Empty.' },
   };
 }
@@ -102,47 +119,64 @@ function toSegment(key: unknown, position: number): string {
   return isShort || typeof key === 'number' ? `${key}` : `#${position}`;
 }
 
-function findEntry(container: unknown, segment: string): Entry | undefined {
-  if (container instanceof Map && container.has(segment)) return [segment, container.get(segment)];
-  if (!isContainer(container)) return undefined;
-  let position = 0;
-  for (const entry of listEntries(container)) if (toSegment(entry[0], position++) === segment) return entry;
-  return undefined;
-}
-
 function isContainer(value: unknown): value is object {
   const isBinary = ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
   return typeof value === 'object' && value !== null && !isBinary && !(value instanceof Date);
 }
 
-function listEntries(container: object): Iterable<Entry> {
-  const hasEntries = container instanceof Map || container instanceof Set || Array.isArray(container);
-  return hasEntries ? container.entries() : Object.entries(container);
-}
+/** Reads values for one page. Lists the properties of each object only once, because that takes longest. */
+class ValueReader {
+  readonly #keys = new Map<object, readonly string[]>();
 
-function countEntries(container: object): number {
-  if (container instanceof Map || container instanceof Set) return container.size;
-  return Array.isArray(container) ? container.length : Object.keys(container).length;
-}
-
-/** `string`, `Date`, `Map of 1,200` */
-function describe(value: unknown): string {
-  if (typeof value !== 'object') return typeof value;
-  const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
-  return isContainer(value) ? `${type} of ${countEntries(value).toLocaleString('en')}` : type;
-}
-
-/** Reads a sample of each container, so that the work does not depend on the size. */
-function estimateBytes(value: unknown, depth = 0): number {
-  if (typeof value === 'string') return 5 + value.length;
-  if (!isContainer(value)) return 9 + ((value as Partial<ArrayBuffer> | null | undefined)?.byteLength ?? 0);
-  if (depth === MAX_DEPTH) return 0;
-  const sizes: number[] = [];
-  for (const [key, part] of listEntries(value)) {
-    const keyBytes = value instanceof Map ? estimateBytes(key, depth + 1) : 0;
-    if (sizes.push(keyBytes + estimateBytes(part, depth + 1)) > SAMPLE_SIZE >> depth) break;
+  *listEntries(container: object): Iterable<Entry> {
+    if (isCollection(container)) yield* container.entries();
+    else for (const key of this.#listKeys(container)) yield [key, Reflect.get(container, key)];
   }
-  return 5 + extrapolate(sizes, countEntries(value));
+
+  findEntry(container: unknown, segment: string): Entry | undefined {
+    if (container instanceof Map && container.has(segment)) return [segment, container.get(segment)];
+    if (!isContainer(container)) return undefined;
+    let position = 0;
+    for (const entry of this.listEntries(container))
+      if (toSegment(entry[0], position++) === segment) return entry;
+    return undefined;
+  }
+
+  /** `string`, `Date`, `Map of 1,200` */
+  describe(value: unknown): string {
+    if (typeof value !== 'object') return typeof value;
+    const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
+    return isContainer(value) ? `${type} of ${this.#count(value).toLocaleString('en')}` : type;
+  }
+
+  /** Reads a sample of each container, so that the work does not depend on the size. */
+  estimateBytes(value: unknown, sample = { left: MAX_SAMPLED, seen: new Set<object>() }): number {
+    sample.left -= 1;
+    if (typeof value === 'string') return 5 + value.length;
+    if (!isContainer(value)) return 9 + ((value as Partial<ArrayBuffer> | null | undefined)?.byteLength ?? 0);
+    if (sample.seen.has(value) || sample.left < 0) return 5;
+    sample.seen.add(value);
+    const sizes: number[] = [];
+    for (const [key, part] of this.listEntries(value)) {
+      const keyBytes = value instanceof Map ? this.estimateBytes(key, sample) : 0;
+      if (sizes.push(keyBytes + this.estimateBytes(part, sample)) === SAMPLE_SIZE || sample.left <= 0) break;
+    }
+    return 5 + extrapolate(sizes, this.#count(value));
+  }
+
+  #count(container: object): number {
+    if (!isCollection(container)) return this.#listKeys(container).length;
+    return Array.isArray(container) ? container.length : container.size;
+  }
+
+  #listKeys(object: object): readonly string[] {
+    if (!this.#keys.has(object)) this.#keys.set(object, Object.keys(object));
+    return this.#keys.get(object)!;
+  }
+}
+
+function isCollection(value: object): value is Map<unknown, unknown> | Set<unknown> | unknown[] {
+  return value instanceof Map || value instanceof Set || Array.isArray(value);
 }
 
 function extrapolate(sample: readonly number[], count: number): number {

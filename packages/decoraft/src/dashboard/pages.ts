@@ -106,10 +106,10 @@ function prune(value: unknown, budget: { left: number }): unknown {
   if (typeof value !== 'object' || value === null || value instanceof Date) return value;
   const isList = Symbol.iterator in value;
   const kept: unknown[] = [];
-  for (const element of isList ? (value as Iterable<unknown>) : Object.entries(value)) {
+  for (const element of isList ? (value as Iterable<unknown>) : Object.keys(value)) {
     if (budget.left <= 0) break;
     if (isList) kept.push(prune(element, budget));
-    else kept.push((element as readonly unknown[]).map((part) => prune(part, budget)));
+    else kept.push([element, Reflect.get(value, element as string)].map((part) => prune(part, budget)));
   }
   return isList ? kept : Object.fromEntries(kept as [string, unknown][]);
 }

@@ -1,7 +1,14 @@
 /** Finds out whether a command adds data, from a run that is rolled back. Only needed while a node is full. */
 import { isEvent } from './event.js';
-import { type AccessObserver, ALL_KEYS, getKind, isReference, type Properties } from './object-graph.js';
-import type { UndoLog } from './undo-log.js';
+import {
+  type AccessObserver,
+  ALL_KEYS,
+  type Collection,
+  getKind,
+  isReference,
+  type Properties,
+} from './object-graph.js';
+import { type UndoLog, unwrap } from './undo-log.js';
 
 /** The estimated size of any value, without its text or parts. */
 const VALUE_BYTES = 16;
@@ -56,10 +63,18 @@ export class GrowthObserver implements AccessObserver {
       }
     }
     for (const [after, before] of this.#arrays) {
-      removed.push(getChangedPart(before, after));
-      added.push(getChangedPart(after, before));
+      const replaced = getChangedPart(before, after);
+      // An array holds no proxies, so only this comparison shows which elements have merely moved.
+      const moved = new Set(replaced);
+      removed.push(replaced);
+      added.push(getChangedPart(after, before).map((value) => (moved.has(value) ? log.wrap(value) : value)));
     }
-    return isLarger(listSizes(added), listSizes(removed));
+    // The work is in proportion to what the command has created, however much it has kept or removed.
+    const seen = new Set<unknown>();
+    let bytes = 0;
+    for (const size of listSizes(added, seen)) bytes += size;
+    for (const size of listSizes(removed, seen)) if ((bytes -= size) < 0) break;
+    return bytes > 0;
   }
 }
 
@@ -79,9 +94,11 @@ function getChangedPart(list: readonly unknown[], other: readonly unknown[]): re
   return list.slice(start, list.length - end);
 }
 
-/** Yields the size of each value that is reachable from `roots`. */
-function* listSizes(roots: Iterable<unknown>): Generator<number, void> {
-  const seen = new Set<object>();
+/**
+ * Yields the size of each value that is reachable from `roots`. An object in `seen` only counts as a reference. So
+ * does a proxy, whose object existed before the command.
+ */
+function* listSizes(roots: Iterable<unknown>, seen: Set<unknown>): Generator<number, void> {
   const stack = [roots[Symbol.iterator]()];
   for (let top = stack.at(-1); top; top = stack.at(-1)) {
     const next = top.next();
@@ -89,25 +106,23 @@ function* listSizes(roots: Iterable<unknown>): Generator<number, void> {
       stack.pop();
       continue;
     }
-    const value: unknown = next.value;
-    if (!isReference(value) || seen.has(value)) {
-      yield VALUE_BYTES + (typeof value === 'string' ? value.length : 0);
-      continue;
-    }
+    const value = unwrap(next.value);
+    yield VALUE_BYTES + (typeof value === 'string' ? value.length : 0);
+    if (!isReference(value) || seen.has(value)) continue;
     seen.add(value);
+    if (value !== next.value) continue;
     const kind = getKind(value);
-    yield VALUE_BYTES + (kind === 'binary' ? (value as ArrayBuffer).byteLength : 0);
-    if (kind === 'collection' || Array.isArray(value))
-      stack.push((value as Iterable<unknown>)[Symbol.iterator]());
-    else if (kind === 'plain' || kind === 'instance') stack.push(Object.entries(value).values());
+    if (kind === 'binary') yield (value as ArrayBuffer).byteLength;
+    else if (kind === 'collection' || Array.isArray(value)) stack.push(listParts(value as Collection));
+    else if (kind === 'plain' || kind === 'instance') stack.push(listProperties(value as Properties));
   }
 }
 
-/** Compares two sums. Reads only as much of the larger one as the smaller one has. */
-function isLarger(left: Iterator<number, void>, right: Iterator<number, void>): boolean {
-  for (let difference = 0; ;) {
-    const next = (difference > 0 ? right : left).next();
-    if (next.done === true) return difference > 0;
-    difference += difference > 0 ? -next.value : next.value;
-  }
+function* listParts(collection: Collection | readonly unknown[]): Generator<unknown> {
+  if (collection instanceof Map) yield* collection.keys();
+  yield* collection.values();
+}
+
+function* listProperties(object: Properties): Generator<unknown> {
+  for (const key of Object.keys(object)) yield* [key, object[key]];
 }

@@ -27,7 +27,8 @@ let keyObserver: Pick<AccessObserver, 'read' | 'write'> | undefined;
 /**
  * Declares that the result of the running query only changes when a command calls {@link invalidateKey} with
  * this key. Only needed in a machine that is not `transactional`, or has `#` fields: every command makes all its
- * other live queries run again. Has no effect elsewhere.
+ * other live queries run again. Has no effect elsewhere. A query that calls such a query must name keys for all
+ * else that it reads.
  */
 export function dependOnKey(key: string): void {
   keyObserver?.read(KEYS, key);

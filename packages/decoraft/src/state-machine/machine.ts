@@ -159,7 +159,8 @@ export abstract class StateMachine {
   /**
    * The commands that a full node refuses with `NoSpace`. By default, the leader finds out whether a call adds
    * data by running it and rolling it back. That is impossible for a class that is not {@link transactional} or
-   * has `#` fields: without this list, all of its commands are refused. Not inherited by subclasses.
+   * has `#` fields: without this list, all of its commands are refused. It does not cover the commands that a subclass
+   * adds or overrides.
    */
   static readonly commandsThatAddData: readonly string[] | undefined = undefined;
 

@@ -125,8 +125,8 @@ export interface RegisteredMachine {
   /** Whether `snapshot()` and `restore()` are synchronous. */
   readonly hasSynchronousHooks: boolean;
   readonly hasPrivateFields: boolean;
-  /** See `StateMachine.commandsThatAddData`. */
-  readonly commandsThatAddData: readonly string[] | undefined;
+  /** Whether a command adds data, by name, as far as `StateMachine.commandsThatAddData` says so. */
+  readonly addsData: ReadonlyMap<string, boolean>;
   /** See `StateMachine.transactional`. */
   readonly isTransactional: boolean;
   /** The declared roles by operation ID. Local to this build, because applying an entry never checks them. */
@@ -189,7 +189,7 @@ export function validateMachine(
     hasSynchronousHooks,
     isTransactional,
     hasPrivateFields,
-    commandsThatAddData: readCommandsThatAddData(instance, tags),
+    addsData: readCommandsThatAddData(instance, tags),
     roles: new Map(
       table.operations.map((operation) => [
         operation.id,
@@ -205,20 +205,29 @@ export function getHostedOperations(machine: StateMachine): OperationTable {
   return getEntityOptions(machine) ? toEntityTable(table) : table;
 }
 
+/** The list of a class does not cover the commands that a subclass adds or overrides. */
 function readCommandsThatAddData(
-  { constructor }: StateMachine,
+  instance: StateMachine,
   tags: ReadonlyMap<string, MemberTag>,
-): readonly string[] | undefined {
-  const names = Object.getOwnPropertyDescriptor(constructor, 'commandsThatAddData')?.value as
-    | string[]
-    | undefined;
-  const unknown = names?.find((name) => tags.get(name)?.kind !== 'cmd');
-  if (unknown === undefined) return names;
-  throw mistake(
-    constructor.name,
-    'commandsThatAddData',
-    `lists ${unknown}, which is not a @cmd of the class`,
-  );
+): Map<string, boolean> {
+  const addsData = new Map<string, boolean>();
+  let commands = [...tags.keys()].filter((name) => tags.get(name)?.kind === 'cmd');
+  for (let owner = Reflect.getPrototypeOf(instance); owner; owner = Reflect.getPrototypeOf(owner)) {
+    const { constructor } = owner;
+    const listed = Object.getOwnPropertyDescriptor(constructor, 'commandsThatAddData')?.value as
+      | string[]
+      | undefined;
+    const unknown = listed?.find((name) => tags.get(name)?.kind !== 'cmd');
+    if (unknown !== undefined)
+      throw mistake(
+        constructor.name,
+        'commandsThatAddData',
+        `lists ${unknown}, which is not a @cmd of the class`,
+      );
+    for (const name of listed ? commands : []) addsData.set(name, listed!.includes(name));
+    commands = listed ? [] : commands.filter((name) => !Object.hasOwn(owner, name));
+  }
+  return addsData;
 }
 
 function checkEntityClass(instance: StateMachine, hasSynchronousHooks: boolean): void {

@@ -133,37 +133,32 @@ export class CommandRunner {
    */
   findGrowth(call: Call, session: SessionId, principal: Principal | undefined): string | undefined {
     const bound = this.#options.machines.resolve('cmd', call);
-    const { entities, machine, own, where } = bound;
-    const declared = machine.commandsThatAddData;
-    let addsData = declared?.includes(own.name);
-    if (!declared && machine.isTransactional && !machine.hasPrivateFields) {
-      const position = {
-        ...this.#entry,
-        ordinal: 0,
-        ordinals: { next: 0 },
-        seed: undefined,
-        session,
-        principal,
-      };
-      addsData = this.#tryOut(bound, call.args, position, entities);
-    }
-    if (addsData === undefined) return `${where} may add data (its class can list its commandsThatAddData)`;
-    return addsData ? `${where} adds data` : undefined;
+    // A position that no command has had, because commands derive new keys from it.
+    const { index, term, time } = this.#entry;
+    const next = { index: index + 1, term, time: time + 1, ordinal: 0, ordinals: { next: 0 } };
+    const addsData = this.#tryOut(bound, call.args, {
+      ...next,
+      seed: this.#createSeed('trial'),
+      session,
+      principal,
+    });
+    if (addsData === undefined)
+      return `${bound.where} may add data (its class can list its commandsThatAddData)`;
+    return addsData ? `${bound.where} adds data` : undefined;
   }
 
   /** Returns `undefined` if the undo log cannot record the command. A command that throws adds nothing. */
-  #tryOut(
-    bound: BoundOperation,
-    args: Uint8Array,
-    position: CommandPosition,
-    store: EntityStore | undefined,
-  ): boolean | undefined {
+  #tryOut(bound: BoundOperation, args: Uint8Array, position: CommandPosition): boolean | undefined {
+    const { entities, own } = bound;
     let { machine } = bound;
     let log: UndoLog | undefined;
-    let addsData = false;
+    let addsData = machine.addsData.get(own.name);
     try {
-      const entity = store?.load(bound.read(args)[0]);
-      if (store && entity) machine = store.wakeLocally(entity, machine);
+      const entity = entities?.load(bound.read(args)[0]);
+      const isNew = entity?.exists === false;
+      if (addsData !== undefined || !machine.isTransactional || machine.hasPrivateFields)
+        return isNew || addsData;
+      if (entities && entity) machine = entities.wakeLocally(entity, machine);
       const { views } = this.#options.machines.prepareChange(machine);
       const growth = new GrowthObserver(machine.instance);
       const trial = (log = new UndoLog(machine.instance, views ? combineObservers(growth, views) : growth));
@@ -174,14 +169,13 @@ export class CommandRunner {
           { machine, timers: machine.timers, position },
           trial,
         );
-        const isNew = entity?.exists === false;
         addsData = !isDestroyed && (isNew || growth.hasGrown(trial, machine.timers.requestedArguments));
         throw TRIAL_ENDED;
       });
     } catch {
       machine.timers.discard();
     }
-    return log?.isAborted ? undefined : addsData;
+    return log?.isAborted ? undefined : addsData === true;
   }
 
   /**

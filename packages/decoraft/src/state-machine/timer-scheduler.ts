@@ -66,11 +66,10 @@ export class MachineTimerScheduler implements TimerScheduler {
     return true;
   }
 
-  /** The arguments of the timers and messages that the running command has requested. */
+  /** The arguments of the running command's messages, and of its timers that do not replace a cancelled one. */
   get requestedArguments(): readonly Uint8Array[] {
-    return [...this.#requests, ...this.#messages].flatMap((request) =>
-      typeof request === 'object' ? [request.args] : [],
-    );
+    const timers = this.#requests.filter((request) => typeof request === 'object');
+    return [...timers.slice(this.#cancelled?.size), ...this.#messages].map(({ args }) => args);
   }
 
   commit(principal: Principal | undefined): void {

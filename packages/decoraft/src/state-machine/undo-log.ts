@@ -206,7 +206,7 @@ function findHandler(value: object): Handler<object> | undefined {
   return handler?.proxy === value ? handler : undefined;
 }
 
-function unwrap(value: unknown): unknown {
+export function unwrap(value: unknown): unknown {
   return isReference(value) ? (findHandler(value)?.target ?? value) : value;
 }
 
