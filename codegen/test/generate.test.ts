@@ -239,7 +239,7 @@ export type Part = { parts: Part[] };
     const client = clientIn('web/generated');
     expect(client).not.toContain('~/');
     expect(client).toContain("money: { currency: 'EUR' | 'USD'; cents: number }, parts: Part[]");
-    expect(client).toContain("import type { Part } from '../../api/money.js';");
+    expect(client).toContain("import type { Part } from '../../api/money';");
     expect(clientIn('api/clients')).toContain("import type { Money, Part } from '~/money';");
   });
 

@@ -53,6 +53,9 @@ class Reader {
     NO_COLOR: '1',
   };
 
+  /** Stops programs that have left their process group. It may run twice, and must not return a promise. */
+  beforeClose = () => undefined;
+
   constructor(page, ports) {
     this.#page = page;
     this.#ports = ports;
@@ -136,6 +139,7 @@ class Reader {
   }
 
   close() {
+    this.beforeClose();
     for (const program of this.#programs) program.kill('SIGKILL');
     if (!process.env.KEEP) rmSync(this.#folder, { recursive: true, force: true, maxRetries: 5 });
   }

@@ -6,6 +6,7 @@ export * from '#service/client';
 export {
   DecoraftError,
   type ErrorCode,
+  getHttpStatus,
   NEXT_STEP,
   type NextStep,
   type Logger,
