@@ -41,7 +41,9 @@ function create(directory, isReact) {
     `\nDecoraft is installed from ${relative(cwd, join(directory, 'vendor'))}. Commit that folder.`,
   );
   if (readJson(join(directory, 'package.json')).type !== 'module')
-    console.log('Most examples need "type": "module" in your package.json; those in docs/stacks/ say so.');
+    console.log(
+      'Most examples need "type": "module" in your package.json, but not those for Next.js and NestJS.',
+    );
   if (nextSteps) console.log(`\nNext:${nextSteps.replace(/\n {2}npm run create .*/, '')}`);
 }
 

@@ -8,6 +8,7 @@ const BASE = process.env.SITE_BASE ?? '/';
 const SECTIONS = [
   'guide',
   'machines',
+  'stacks',
   'coming-from',
   'about',
   'concepts',
@@ -26,7 +27,7 @@ const FIRST_PAGES = [
   'collections',
   'clients',
 ];
-const TITLES = { api: 'API', about: 'Is it for you?', problems: 'Generator problems' };
+const TITLES = { api: 'API', about: 'Is it for you?', problems: 'Generator problems', stacks: 'Your stack' };
 
 const rank = (order, name) => (order.includes(name) ? order.indexOf(name) : order.length);
 const byOrder = (order) => (left, right) =>

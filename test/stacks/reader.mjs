@@ -69,15 +69,26 @@ class Reader {
 
   /** Returns the code blocks between a heading and the next one. */
   blocks(heading) {
-    const text = readFileSync(join(ROOT, this.#page), 'utf8');
-    const section = text.split(/^#{2,} /m).find((each) => each.startsWith(`${heading}\n`));
-    assert.ok(section, `${this.#page} has no heading "${heading}"`);
-    return Array.from(section.matchAll(BLOCK), ([, mark, path, language, code]) => ({
+    return Array.from(this.#readSection(heading).matchAll(BLOCK), ([, mark, path, language, code]) => ({
       mark,
       path,
       language,
       code: code.replaceAll(/\b\d{4,5}\b/g, (number) => this.#ports.get(number) ?? number),
     }));
+  }
+
+  /** Returns the rows of the table below a heading, as objects by column and without backticks. */
+  table(heading) {
+    const [columns, , ...rows] = this.#readSection(heading)
+      .match(/(?<=^\|).*(?=\|$)/gm)
+      .map((row) => row.split('|').map((cell) => cell.replaceAll('`', '').trim()));
+    return rows.map((cells) => Object.fromEntries(columns.map((column, at) => [column, cells[at]])));
+  }
+
+  #readSection(heading) {
+    const text = readFileSync(join(ROOT, this.#page), 'utf8');
+    const section = text.split(/^#{2,} /m).find((each) => each.startsWith(`${heading}\n`));
+    return section ?? assert.fail(`${this.#page} has no heading "${heading}"`);
   }
 
   /** Follows sections. Returns the `output` of their commands, and the `servers` that they started. */
