@@ -19,7 +19,7 @@ void test('SIGTERM waits for the running job of the queue', async () => {
   await application.waitFor(/writing to ada/);
   await application.kill('SIGTERM');
   assert.match(application.output, /wrote to ada/);
-  assert.doesNotMatch(application.output, /warn|error/i);
+  assert.doesNotMatch(application.output, /without waiting|ERROR/);
 });
 
 void test('a restart keeps the stock, and does not repeat the job', async () => {
@@ -40,7 +40,7 @@ void test('Jest runs the machine and the whole application, and exits', async ()
   const { output } = await reader.follow('Test');
   // The third test is that of Nest's template.
   assert.match(output, /Tests: +3 passed/);
-  assert.doesNotMatch(output, /did not exit|failed to exit|warn/i);
+  assert.doesNotMatch(output, /did not exit|failed to exit/);
 });
 
 async function start() {

@@ -51,12 +51,12 @@ export async function use(addresses: string[], secret?: string): Promise<string>
 import { use } from './use${ending}';
 
 void use(process.argv.slice(2), process.env.DECORAFT_SECRET).then(console.log);`,
-
-  'page.ts': `
-import { use } from './use${ending}';
-
-void use([location.hash.slice(1)]).then((text) => (document.title = text));`,
 });
+
+export const PAGE = `
+import { use } from './use';
+
+void use([location.hash.slice(1)]).then((text) => (document.title = text));`;
 
 /** Each test prints its column of the table when it has passed. */
 export const getTests = (ending, runner) => `
