@@ -106,6 +106,7 @@ async function createProject(ending, { compilerOptions, isDeno, type = 'module' 
     lib: ['es2022'],
     module: 'nodenext',
     outDir: 'dist',
+    rootDir: '.',
     types: ['node'],
     strict: true,
     skipLibCheck: true,
