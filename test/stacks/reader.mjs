@@ -130,7 +130,7 @@ class Reader {
   /** Runs a line of the shell. Returns its exit `code` and `output`. */
   async attempt(line, env) {
     const program = this.start(line, env);
-    const limit = setTimeout(() => program.kill('SIGKILL'), LIMIT_MS);
+    const limit = setTimeout(() => void program.kill('SIGKILL'), LIMIT_MS);
     const code = await program.exited;
     clearTimeout(limit);
     return { code, output: program.output };
@@ -186,7 +186,7 @@ class Program {
   /** Signals the whole process group. Returns `exited`. */
   kill(signal = 'SIGTERM') {
     try {
-      if (!this.#hasExited) process.kill(-this.#child.pid, signal);
+      if (!this.#hasExited) process.kill(-Number(this.#child.pid), signal);
     } catch (error) {
       if (error.code !== 'ESRCH') throw error;
     }

@@ -74,6 +74,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   valibot: ['base', 'codegen'],
   'node:http': ['rpc'],
   'node:net': ['rpc'],
+  'node:cluster': ['rpc'],
   'node:stream': ['rpc'],
   // `collections` reads uploads that a parser has written to disk.
   'node:fs': ['storage', 'codegen', 'cli', 'collections'],

@@ -51,10 +51,11 @@ function listExports({ path }: EntryPoint): readonly { readonly name: string; re
 function printDeclarations({ declarations = [] }: ts.Symbol): string {
   const print = (node: ts.Node): string =>
     printer.printNode(ts.EmitHint.Unspecified, node, node.getSourceFile());
+  // `npm pack` replaces `#layer` by a relative path, so the listing has neither.
   return declarations
     .map((node) => (ts.isVariableDeclaration(node) ? `const ${print(node)};` : print(node)))
     .join('\n')
-    .replaceAll(/^export (declare )?|^ +#private;\n/gm, '');
+    .replaceAll(/^export (declare )?|^ +#private;\n|import\("[#.][^"]*"\)\./gm, '');
 }
 
 describe('the public API', () => {

@@ -202,8 +202,8 @@ function importAllEntryPoints() {
 
 /** Opens the bundled page in Chromium, which calls the bundled node. */
 async function checkBundles() {
-  const scripts = readdirSync(join(reader.cwd, 'dist'), { recursive: true }).filter((name) =>
-    name.endsWith('.js'),
+  const scripts = readdirSync(join(reader.cwd, 'dist'), { recursive: true, encoding: 'utf8' }).filter(
+    (name) => name.endsWith('.js'),
   );
   const [script, ...others] = scripts
     .filter((name) => name !== 'node.js')

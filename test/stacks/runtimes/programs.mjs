@@ -79,6 +79,7 @@ check('testMachine', () => strictEqual(testMachine(new A()).add(1), 1));
 check('simulate', () =>
   simulate({
     seed: 1,
+    durationMs: 2_000,
     machines: { single: () => new A() },
     workload: async ({ client }) => void (await new AClient(client, 'single').add(1)),
   }));

@@ -102,6 +102,6 @@ export async function tryLockWithProgram(fd: number, mode: LockMode): Promise<bo
   throw new DecoraftError(
     'Unimplemented',
     `cannot lock the data directory: the package fs-native-extensions does not load, and flock failed with ` +
-      `${problem}; install one of them`,
+      `${problem}; install one of them, or on Deno, flock`,
   );
 }
