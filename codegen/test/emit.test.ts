@@ -210,7 +210,8 @@ function getMachine(members: readonly MemberModel[]): MachineModel & { readonly 
 test('whatever the types, a client has valid syntax and lines of at most 110 columns', () => {
   fc.assert(
     fc.property(member, (random) => {
-      const text = emitClient(getMachine([random]), '/src/generated/random.client.ts', { hasLinks: true });
+      const file = { path: '/src/generated/random.client.ts', importExtension: 'js' } as const;
+      const text = emitClient(getMachine([random]), file, { hasLinks: true });
       expect(ts.transpileModule(text, { reportDiagnostics: true }).diagnostics).toEqual([]);
       expect(text.split('\n').filter((line) => line.length > 110)).toEqual([]);
     }),
