@@ -53,6 +53,9 @@ class Reader {
     NO_COLOR: '1',
   };
 
+  /** Stops programs that have left their process group. It may run twice, and must not return a promise. */
+  beforeClose = () => undefined;
+
   constructor(page, ports) {
     this.#page = page;
     this.#ports = ports;
@@ -66,15 +69,26 @@ class Reader {
 
   /** Returns the code blocks between a heading and the next one. */
   blocks(heading) {
-    const text = readFileSync(join(ROOT, this.#page), 'utf8');
-    const section = text.split(/^#{2,} /m).find((each) => each.startsWith(`${heading}\n`));
-    assert.ok(section, `${this.#page} has no heading "${heading}"`);
-    return Array.from(section.matchAll(BLOCK), ([, mark, path, language, code]) => ({
+    return Array.from(this.#readSection(heading).matchAll(BLOCK), ([, mark, path, language, code]) => ({
       mark,
       path,
       language,
       code: code.replaceAll(/\b\d{4,5}\b/g, (number) => this.#ports.get(number) ?? number),
     }));
+  }
+
+  /** Returns the rows of the table below a heading, as objects by column and without backticks. */
+  table(heading) {
+    const [columns, , ...rows] = this.#readSection(heading)
+      .match(/(?<=^\|).*(?=\|$)/gm)
+      .map((row) => row.split('|').map((cell) => cell.replaceAll('`', '').trim()));
+    return rows.map((cells) => Object.fromEntries(columns.map((column, at) => [column, cells[at]])));
+  }
+
+  #readSection(heading) {
+    const text = readFileSync(join(ROOT, this.#page), 'utf8');
+    const section = text.split(/^#{2,} /m).find((each) => each.startsWith(`${heading}\n`));
+    return section ?? assert.fail(`${this.#page} has no heading "${heading}"`);
   }
 
   /** Follows sections. Returns the `output` of their commands, and the `servers` that they started. */
@@ -116,7 +130,7 @@ class Reader {
   /** Runs a line of the shell. Returns its exit `code` and `output`. */
   async attempt(line, env) {
     const program = this.start(line, env);
-    const limit = setTimeout(() => program.kill('SIGKILL'), LIMIT_MS);
+    const limit = setTimeout(() => void program.kill('SIGKILL'), LIMIT_MS);
     const code = await program.exited;
     clearTimeout(limit);
     return { code, output: program.output };
@@ -136,6 +150,7 @@ class Reader {
   }
 
   close() {
+    this.beforeClose();
     for (const program of this.#programs) program.kill('SIGKILL');
     if (!process.env.KEEP) rmSync(this.#folder, { recursive: true, force: true, maxRetries: 5 });
   }
@@ -171,7 +186,7 @@ class Program {
   /** Signals the whole process group. Returns `exited`. */
   kill(signal = 'SIGTERM') {
     try {
-      if (!this.#hasExited) process.kill(-this.#child.pid, signal);
+      if (!this.#hasExited) process.kill(-Number(this.#child.pid), signal);
     } catch (error) {
       if (error.code !== 'ESRCH') throw error;
     }

@@ -7,6 +7,7 @@ export {
   type ArgumentIssue,
   DecoraftError,
   type ErrorCode,
+  getHttpStatus,
   NEXT_STEP,
   type NextStep,
   type Logger,
