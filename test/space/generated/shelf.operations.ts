@@ -10,6 +10,8 @@ export const Shelf: typeof Source = defineOperations(Source, TABLE, {
     tags: 'Set<string>',
     lines: 'string[]',
     notes: 'Record<string, { text: string }>',
+    current: '{ text: string } | undefined',
+    lease: 'number | undefined',
     count: 'number',
   },
 });
