@@ -6,7 +6,7 @@ export class Shelf extends StateMachine {
   private tags = new Set<string>();
   private lines: string[] = [];
   private notes: Record<string, { text: string }> = {};
-  private current: { text: string } | undefined;
+  protected current: { text: string } | undefined;
   private lease: TimerId | undefined;
   private count = 0;
 
