@@ -66,6 +66,9 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:crypto': ['rpc', 'cli', 'server', 'collections'],
   // Fastify reports the end of a handler there.
   'node:diagnostics_channel': ['collections'],
+  'socket.io-adapter': ['collections'],
+  // Its timers can be unreferenced, so that the Socket.IO adapter keeps no process alive.
+  'node:timers/promises': ['collections'],
   eventemitter3: ['base'],
   aws4fetch: ['cli'],
   commander: ['cli'],

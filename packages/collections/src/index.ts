@@ -17,6 +17,7 @@
  * - `cache.ts` and `idempotency-keys.ts` share `result-store.machine.ts` and `single-flight.ts`.
  * - `queues-dashboard.ts`, `cron-dashboard.ts` and `locks-dashboard.ts` describe those machines for operators.
  * - `http/` has the adapters for Express and Fastify. They import neither framework.
+ * - `adapters/` has the store for Keyv, and the adapter for Socket.IO, which uses `channels.machine.ts`.
  *
  * Not included: collections across several groups (use sharding), and re-entrant locks (a client has no
  * threads that could own one).
@@ -24,6 +25,7 @@
 import './generated/operations.js';
 
 export { Barriers } from './barriers.machine.js';
+export { Channels } from './channels.machine.js';
 export { Counter } from './counter.machine.js';
 export { CronJobs } from './cron-jobs.machine.js';
 export type { Data } from './data.js';

@@ -1,0 +1,111 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Cluster } from 'decoraft/client';
+import type { ClusterMessage, ClusterResponse } from 'socket.io-adapter';
+import { callInSession, describeFailedCall, warn } from '../calls.js';
+import { ChannelsClient } from '../generated/channels.client.js';
+import { encodeEnvelope, type Envelope, ENVELOPE_FORMAT } from './envelope.js';
+
+const RETRY_MS = 1_000;
+const FLUSH_TIMEOUT_MS = 2_000;
+const WARNING_INTERVAL_MS = 10_000;
+
+/** The adapter of one namespace. */
+export interface Receiver {
+  receive(envelope: Envelope): void;
+  /** Called when messages start to arrive, also after a gap. */
+  announce(): void;
+}
+
+/** Connects all namespaces of a Socket.IO server to a channel, with one subscription. */
+export class Relay {
+  readonly #cluster: Cluster;
+  readonly #channels: ChannelsClient;
+  readonly #channel: string;
+  /** Prefix of warnings. */
+  readonly #name: string;
+  /** By namespace. Several servers in one process may share a relay. */
+  readonly #receivers = new Map<string, Set<Receiver>>();
+  /** Ends the subscription; `undefined` while there is no receiver. */
+  #listening: AbortController | undefined;
+  #isSubscribed = false;
+  /** Settles with the latest command. A session applies its commands in order. */
+  #lastSent: Promise<void> = Promise.resolve();
+  /** Time of the latest warning of each kind. */
+  readonly #warnedAtMs = new Map<string, number>();
+
+  constructor(cluster: Cluster, machine: string, channel: string) {
+    this.#cluster = cluster;
+    this.#channels = new ChannelsClient(cluster, machine);
+    this.#channel = channel;
+    this.#name = `Socket.IO adapter on ${machine}`;
+  }
+
+  add(namespace: string, receiver: Receiver): void {
+    this.#receivers.set(namespace, (this.#receivers.get(namespace) ?? new Set()).add(receiver));
+    if (this.#isSubscribed) receiver.announce();
+    if (this.#listening) return;
+    this.#listening = new AbortController();
+    void this.#listen(this.#listening.signal);
+  }
+
+  delete(namespace: string, receiver: Receiver): void {
+    const receivers = this.#receivers.get(namespace);
+    if (receivers?.delete(receiver) && receivers.size === 0) this.#receivers.delete(namespace);
+    if (this.#receivers.size > 0) return;
+    this.#listening?.abort();
+    this.#listening = undefined;
+    this.#isSubscribed = false;
+  }
+
+  /** Sends a message at most once. Never throws: Socket.IO would discard the error. */
+  send(message: ClusterMessage | ClusterResponse, to?: string): void {
+    const report = (thrown: unknown): void => this.#warn('other servers may miss messages', thrown);
+    try {
+      this.#lastSent = this.#channels.publish(this.#channel, encodeEnvelope(message, to)).catch(report);
+    } catch (thrown) {
+      report(thrown);
+    }
+  }
+
+  /** Waits until the messages so far are committed, but not for a cluster that is gone. */
+  flush(): Promise<void> {
+    return Promise.race([this.#lastSent, pause(FLUSH_TIMEOUT_MS, undefined, { ref: false })]);
+  }
+
+  /** Subscribes, and again after the session has ended or the server has fallen too far behind. */
+  async #listen(signal: AbortSignal): Promise<void> {
+    const channels = this.#channels.with({ signal });
+    const subscribe = () => channels.onMessage(this.#channel, (data) => this.#dispatch(data as Envelope));
+    const hasEnded = (): boolean => signal.aborted || ['draining', 'closed'].includes(this.#cluster.status);
+    while (!hasEnded()) {
+      try {
+        const { ended } = await callInSession(this.#cluster, subscribe);
+        if (hasEnded()) return;
+        this.#isSubscribed = true;
+        for (const receivers of this.#receivers.values()) for (const each of receivers) each.announce();
+        const reason = await ended;
+        if (hasEnded()) return;
+        this.#isSubscribed = false;
+        this.#warn('this server has missed messages, and subscribes again', reason);
+      } catch (thrown) {
+        if (hasEnded()) return;
+        this.#warn('this server receives no messages, and keeps trying', thrown);
+        await pause(RETRY_MS, undefined, { ref: false });
+      }
+    }
+  }
+
+  #dispatch(envelope: Envelope): void {
+    if (envelope?.format !== ENVELOPE_FORMAT) {
+      return this.#warn('ignored a message', `it has format ${envelope?.format}; upgrade this server`);
+    }
+    for (const receiver of this.#receivers.get(envelope.namespace) ?? []) receiver.receive(envelope);
+  }
+
+  #warn(what: string, thrown: unknown): void {
+    const nowMs = performance.now();
+    if (nowMs - (this.#warnedAtMs.get(what) ?? -Infinity) < WARNING_INTERVAL_MS) return;
+    this.#warnedAtMs.set(what, nowMs);
+    warn(this.#cluster, `${this.#name}: ${what}: ${describeFailedCall(thrown)}`);
+  }
+}
