@@ -1,4 +1,4 @@
-import { CronJobs, Queues, RateLimits, ReplicatedMap, ResultStore } from '@decoraft/collections';
+import { Channels, CronJobs, Queues, RateLimits, ReplicatedMap, ResultStore } from '@decoraft/collections';
 import {
   CONFIGURATION_NAME,
   createArgumentsEncoder,
@@ -511,6 +511,8 @@ it('ready-made machines for backends refuse the token of a user', () => {
   expect(() => testMachine(new Queues(), options).onDelivered(1)).toThrow(DENIED);
   expect(() => testMachine(new RateLimits(), options).reset('eve')).toThrow(DENIED);
   expect(() => testMachine(new ResultStore(), options).get('payment')).toThrow(DENIED);
+  expect(() => testMachine(new Channels(), options).onMessage('socket.io')).toThrow(DENIED);
+  expect(() => testMachine(new Channels(), options).publish('socket.io', 1)).toThrow(DENIED);
   expect(() => testMachine(new CronJobs(), options).remove('billing')).toThrow(DENIED);
   expect(testMachine(new RateLimits(), { principal: { id: 'api', roles: ['backend'] } }).size()).toBe(0);
 });

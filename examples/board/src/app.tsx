@@ -102,7 +102,7 @@ export function App({ board, cluster, title, visitor }: Props): ReactNode {
           </section>
         ))}
       </main>
-      {error && <p role="alert">{error.message}</p>}
+      {error && <p role="alert">{error.plainMessage}</p>}
     </>
   );
 }

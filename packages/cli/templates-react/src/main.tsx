@@ -1,4 +1,4 @@
-import { connect } from 'decoraft/client';
+import { connect, DecoraftError } from 'decoraft/client';
 import { StrictMode } from 'react';
 import { createRoot } from 'react-dom/client';
 import { App } from './app.js';
@@ -15,5 +15,5 @@ try {
     </StrictMode>,
   );
 } catch (error) {
-  root.render(<p role="alert">{String(error)}</p>);
+  root.render(<p role="alert">{DecoraftError.from(error).plainMessage}</p>);
 }

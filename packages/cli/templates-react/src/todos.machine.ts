@@ -16,7 +16,8 @@ export class Todos extends StateMachine {
 
   /** Adds an item and returns its ID. */
   @cmd add(title: string): number {
-    if (title.trim() === '') throw new Error('the title is empty');
+    // The page shows this message: it is `error.plainMessage` in the client.
+    if (title.trim() === '') throw new Error('Enter a title first.');
     const id = ++this.lastId;
     this.items.set(id, { id, title, isDone: false });
     return id;
@@ -25,6 +26,10 @@ export class Todos extends StateMachine {
   @cmd setDone(id: number, isDone: boolean): void {
     const item = this.items.get(id);
     if (item) item.isDone = isDone;
+  }
+
+  @cmd remove(id: number): void {
+    this.items.delete(id);
   }
 
   @qry list(): Todo[] {

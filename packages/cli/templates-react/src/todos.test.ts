@@ -7,7 +7,7 @@ test('an item is added and completed', () => {
   const todos = testMachine(new Todos());
   todos.setDone(todos.add('Ship it'), true);
   expect(todos.list()).toEqual([{ id: 1, title: 'Ship it', isDone: true }]);
-  expect(() => todos.add(' ')).toThrow('the title is empty');
+  expect(() => todos.add(' ')).toThrow('Enter a title first.');
 });
 
 test('the live list contains each new item while nodes crash', { timeout: 120_000 }, async () => {

@@ -100,7 +100,7 @@ export class KeyvStore {
     // A lagging node would omit entries.
     const map = this.#map.with({ consistency: 'linearizable' });
     const options = { prefix: this.#prefix, limit: MAX_KEYS_PER_STEP };
-    for (let after: string | undefined = ''; after !== undefined; ) {
+    for (let after: string | undefined = ''; after !== undefined;) {
       const { entries, next } = await map.entriesPage({ ...options, after });
       await callInSession(this.#cluster, () =>
         Promise.all(entries.map(({ key, version }) => map.deleteIfVersion(key, version))),

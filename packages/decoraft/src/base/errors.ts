@@ -78,6 +78,18 @@ export class DecoraftError extends Error {
     return NEXT_STEP[this.code];
   }
 
+  /**
+   * The message without prefixes, to show to users. For `CommandRejected`, it is the message that the machine
+   * or service has thrown: `the title is empty`. For other codes, it is `message` without the code.
+   */
+  get plainMessage(): string {
+    const message = this.code === 'CommandRejected' ? getDetail(this, 'message') : undefined;
+    if (typeof message !== 'string') return getErrorMessageWithoutCode(this);
+    // The machine may have thrown a DecoraftError, whose message starts with its code.
+    const prefix = `${String(getDetail(this, 'code'))}: `;
+    return message.startsWith(prefix) ? message.slice(prefix.length) : message;
+  }
+
   /** The delay before a retry that an overloaded node has requested, in milliseconds. */
   get retryAfterMs(): number | undefined {
     const delayMs = getDetail(this, 'retryAfterMs');
