@@ -17,7 +17,6 @@ beforeEach(async () => {
   servers = [];
   cluster = await VirtualCluster.start(undefined, {
     machines: () => ({ sockets: new Channels() }),
-    limits: () => ({ pendingEventBytes: 4 * MIB }),
   });
 });
 
@@ -165,7 +164,8 @@ it('a server that is cut off serves its own clients, and returns after its sessi
 
 it('a server that exceeds the event buffer reports the gap, and subscribes again', async () => {
   const { a, b, bob } = await startPair();
-  a.io.to('nobody').emit('large', Buffer.alloc(5 * MIB));
+  await cluster.during(cluster.node(await cluster.leader()).configure({ pendingEventBytes: MIB }));
+  a.io.to('nobody').emit('large', Buffer.alloc(MIB));
   await cluster.until('the gap is reported', () => b.warnings.join().includes('SubscriptionOverflow'));
   await cluster.pass(1_000);
   a.io.emit('after');
