@@ -12,6 +12,11 @@ void test('clients of two servers talk, also after kill -9 of the third server',
   assert.match((await reader.follow('Two clients')).output, /Bob receives hello/);
   await servers[2].kill('SIGKILL');
   assert.match((await reader.follow('Two clients')).output, /Bob receives hello/);
+  // The second one closes without a majority.
+  for (const server of servers.slice(0, 2)) {
+    await server.kill('SIGTERM');
+    assert.match(server.output, /^closed$/m);
+  }
 });
 
 void test('the examples compile', async () => {
