@@ -70,7 +70,7 @@ export interface SnapshotSchedulerOptions {
   readonly settings: HostSettings;
   readonly logger: Logger;
   readonly yieldToEventLoop: YieldToEventLoop;
-  readonly group: Pick<GroupState, 'appliedIndex' | 'snapshotBytes' | 'view'>;
+  readonly group: Pick<GroupState, 'appliedIndex' | 'readInTurn' | 'snapshotBytes' | 'view'>;
   readonly checker: Pick<DivergenceChecker, 'viewToCompare'>;
   readonly transfers: Pick<SnapshotTransfers, 'oldestSent'>;
   /** Called after a disk error. */
@@ -138,6 +138,14 @@ export class SnapshotScheduler {
     return this.#taking;
   }
 
+  /** Takes a snapshot to learn its size. Starts no comparison, whose entries would make the next one due. */
+  async measure(): Promise<void> {
+    const { group, log } = this.#options;
+    if (this.#taking) await this.#taking;
+    else if (group.appliedIndex > Math.max(this.#notBefore, log.snapshot()?.index ?? 0))
+      await this.take(group.view()).catch((error: unknown) => this.#failed(error));
+  }
+
   /** Saves the view of a comparison as a snapshot, if that spares encoding a large state twice. */
   adopt(view: GroupStateView): boolean {
     if (this.#taking || !this.#isLarge || view.metadata.index < this.#notBefore) return false;
@@ -168,9 +176,13 @@ export class SnapshotScheduler {
   }
 
   /** An estimate: the state may have grown by the size of the entries since the last snapshot. */
-  get #isLarge(): boolean {
+  get maxBytes(): number {
     const { group, log } = this.#options;
-    return group.snapshotBytes + this.#bytes.since(log.snapshot()?.index ?? 0) >= LARGE_BYTES;
+    return group.snapshotBytes + this.#bytes.since(log.snapshot()?.index ?? 0);
+  }
+
+  get #isLarge(): boolean {
+    return this.maxBytes >= LARGE_BYTES;
   }
 
   /** The log must be large relative to the last snapshot, so that the cost per command is constant (thesis §5.1.2). */
@@ -216,7 +228,7 @@ export class SnapshotScheduler {
     this.#batchedCommands = 0;
     try {
       if (metadata.index > (log.snapshot()?.index ?? 0)) {
-        await log.saveSnapshot(metadata, this.#chunks(view, cancelled));
+        await group.readInTurn(() => log.saveSnapshot(metadata, this.#chunks(view, cancelled)));
       }
     } finally {
       view.close();

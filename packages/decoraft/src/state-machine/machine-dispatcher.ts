@@ -19,6 +19,7 @@ import {
 import { EntityStore, type EntityStoreOptions } from './entities/entity-store.js';
 import { ScratchGuard } from './entities/scratch-guard.js';
 import { detachError, toErrorOutcome } from './entry-result.js';
+import { createInspector, type StateInspector } from './inspector.js';
 import { LiveResults, type WatchedResult } from './live-queries.js';
 import type { StateMachine, ValueCodec } from './machine.js';
 import {
@@ -161,6 +162,7 @@ export class MachineDispatcher {
         ...entityOptions,
         machine,
         createTable: this.scratch.createTable,
+        onFatal: this.scratch.fail,
         getVersion: () => this.activations.of(machine.id)?.activated.version ?? 1,
         connect: (runnable, entity) => this.#toRunnable(runnable, entity),
         onLarge: this.#options.onLargeEntity,
@@ -197,7 +199,7 @@ export class MachineDispatcher {
       return machine.active;
     throw new DecoraftError(
       'NotFound',
-      `send: the group runs no machine ${name}; check the name; a new machine runs from the first command that a client sends to it`,
+      `send: the group runs no machine ${name}; check the name; if the machine is new, raise the version of the sender`,
     );
   }
 
@@ -313,6 +315,12 @@ export class MachineDispatcher {
   /** The registered name of a machine; `undefined` if it is not registered. */
   findName(machine: MachineId): string | undefined {
     return this.#machines.get(machine)?.name;
+  }
+
+  /** Returns `undefined` if the machine is not registered. */
+  inspect(id: MachineId): StateInspector | undefined {
+    const machine = this.#machines.get(id);
+    return machine && createInspector(machine.active, this.#entities.get(id));
   }
 
   /** All registered machines, in their newest version. */
@@ -446,7 +454,7 @@ export class MachineDispatcher {
     const { entities, observer, operation } = bound;
     if (entities && operation === LIST_KEYS)
       return this.#codec.encode(entities.listKeys(...(all as [string, string])));
-    const machine = entities ? entities.wake(entities.load(all[0]), bound.machine) : bound.machine;
+    const machine = entities ? entities.wakeLocally(entities.load(all[0]), bound.machine) : bound.machine;
     let result: Uint8Array | undefined;
     observer?.started();
     try {
@@ -465,7 +473,7 @@ export class MachineDispatcher {
     bound.check(call.args);
     const { entities, operation } = bound;
     const machine = entities
-      ? entities.wake(entities.load(bound.read(call.args)[0]), bound.machine)
+      ? entities.wakeLocally(entities.load(bound.read(call.args)[0]), bound.machine)
       : bound.machine;
     const query = (self: RegisteredMachine): Uint8Array => {
       try {
