@@ -86,8 +86,12 @@ export class KeyvStore {
    * @returns `true` for each entry. Keyv 5 passes this array on, although its types expect no result.
    */
   async setMany(entries: readonly { key: string; value: unknown; ttl?: number }[]): Promise<never> {
-    const measure = ({ value }: { value: unknown }): number => countBytes(value as Data);
-    return (await mapInSteps(entries, ({ key, ttl, value }) => this.set(key, value, ttl), measure)) as never;
+    const results = await mapInSteps(
+      entries,
+      ({ key, ttl, value }) => this.set(key, value, ttl),
+      ({ value }) => countBytes(value as Data),
+    );
+    return results as never;
   }
 
   /** Like {@link delete} for any number of keys. @returns Whether all had a value. */
