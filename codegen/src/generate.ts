@@ -2,6 +2,7 @@ import { compareText } from 'decoraft/internal/base';
 import { dirname, resolve } from 'node:path/posix';
 import type { SourceFile } from 'ts-morph';
 import { checkClasses } from './check/class-checks.js';
+import { emitOpenApi, type ServedClass } from './emit/openapi.js';
 import { emitReference } from './emit/reference.js';
 import type { CurrentClass } from './lock/lock.js';
 import { currentClasses, planLock } from './lock/update.js';
@@ -120,6 +121,18 @@ export function generateReference(options: GenerateOptions, path: string): Refer
   const { problems, warnings } = splitBySeverity(findings);
   const text = problems.length > 0 ? '' : emitReference(classes.filter(isNamed), path);
   return { problems, warnings, text };
+}
+
+/**
+ * Returns the OpenAPI document of a node that serves these classes; empty if there are problems.
+ *
+ * @param served By default every class, under its name with a lower-case first letter.
+ * @throws DecoraftError `InvalidArgument` if a served class is not found, or not unique.
+ */
+export function generateOpenApi(options: GenerateOptions, served?: readonly ServedClass[]): ReferenceResult {
+  const { classes, findings } = readAll([...openProjects(options, new Map()).values()], options);
+  const { problems, warnings } = splitBySeverity(findings);
+  return { problems, warnings, text: problems.length > 0 ? '' : emitOpenApi(classes.filter(isNamed), served) };
 }
 
 export interface CurrentClasses extends Pick<GenerateResult, 'problems' | 'warnings'> {

@@ -14,7 +14,8 @@
  * - `lock/`: `decoraft.lock.json`, and how classes changed since it was written.
  * - `write-files.ts`: output files, stale files, files without a source.
  */
-export { createGenerator, generate, generateReference, type Generator } from './generate.js';
+export type { ServedClass } from './emit/openapi.js';
+export { createGenerator, generate, generateOpenApi, generateReference, type Generator } from './generate.js';
 export { compareWith, type Comparison } from './lock/compare.js';
 export { LockSyntaxError } from './lock/lock-text.js';
 export { findLockPath, LOCK_FILE_NAME } from './lock/lock.js';

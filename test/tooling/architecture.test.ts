@@ -23,8 +23,9 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   sharding: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'service', 'membership'],
   dashboard: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service'],
   console: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service', 'dashboard'],
-  server: [...BELOW_HOST, 'console', 'dashboard', 'host', 'service', 'membership', 'sharding'],
-  testing: [...BELOW_HOST, 'client', 'host', 'service', 'membership', 'sharding', 'server'],
+  http: ['base', 'protocol', 'rpc', 'client', 'service'],
+  server: [...BELOW_HOST, 'console', 'http', 'dashboard', 'host', 'service', 'membership', 'sharding'],
+  testing: [...BELOW_HOST, 'client', 'http', 'host', 'service', 'membership', 'sharding', 'server'],
   entries: [
     'base',
     'protocol',

@@ -258,8 +258,13 @@ function compareArguments(was: TypedOperation, is: TypedOperation, change: MakeC
     { operation: withSource(is), types: is.types },
     { operation: withSource(was), types: was.types },
   );
-  if (isNarrower.length > 0) return [change('arguments-widened')];
-  return namesBefore.join() === names.join() ? [] : [change('parameter-renamed')];
+  const isRenamed =
+    was.parameters.some(({ name }, at) => name !== is.parameters[at]?.name) ||
+    (was.rest !== undefined && was.rest.name !== is.rest?.name);
+  return [
+    ...(isNarrower.length > 0 ? [change('arguments-widened')] : []),
+    ...(isRenamed ? [change('parameter-renamed')] : []),
+  ];
 }
 
 /** Treats the items of a stream as an additional parameter, for comparison. */

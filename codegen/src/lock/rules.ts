@@ -30,7 +30,6 @@ export const RULES = {
   'operation-added': safe('no client calls it yet'),
   'operation-renamed': safe('it keeps the ID of its first name; newly generated clients use the new name'),
   'operation-revived': safe('logs contain it anyway'),
-  'parameter-renamed': safe('arguments are identified by position'),
   'arguments-widened': safe('existing calls and log entries still match'),
   'result-narrowed': safe('clients accept all results'),
   'field-added': safe('it starts with its initial value at one log entry, once every member has it'),
@@ -38,6 +37,10 @@ export const RULES = {
   'field-widened': safe('existing snapshots still match'),
   'version-raised': safe('a group switches to it at one log entry, once every member supports it'),
 
+  'parameter-renamed': clients(
+    'HTTP clients pass arguments by name',
+    'Keep the name. If only generated TypeScript clients call it, pass `--allow clients`.',
+  ),
   'query-removed': clients(
     'clients call it',
     'Keep it, or mark it `@qry({ retired: true })` until no client calls it.',

@@ -5,15 +5,17 @@ import {
   DEFAULT_PATTERNS,
   findLockPath,
   generate,
+  generateOpenApi,
   type GenerateOptions,
   type Generator,
+  type ServedClass,
   staleFiles,
   writeFiles,
 } from '@decoraft/codegen';
-import { type FSWatcher, readdirSync, watch } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { existsSync, type FSWatcher, mkdirSync, readdirSync, readFileSync, watch, writeFileSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
 import { reportProblems, reportStale, reportWritten } from './report.js';
-import { type CliCommand, createTsconfigOption, EXIT, type ExitCode, type Terminal } from './command.js';
+import { type CliCommand, createTsconfigOption, EXIT, type ExitCode, type Terminal, UsageError } from './command.js';
 
 export const GLOBS_HELP = `Default: ${DEFAULT_PATTERNS.join(', ')}, except in node_modules, dist and generated.`;
 
@@ -24,6 +26,8 @@ interface GenerateFlags {
   readonly links: boolean;
   readonly lock: boolean;
   readonly tsconfig?: string;
+  readonly openapi?: string | true;
+  readonly serve?: readonly string[];
 }
 
 /** `decoraft generate`: writes typed clients and operation tables for decorated classes. */
@@ -53,6 +57,18 @@ export const generateCommand: CliCommand<GenerateFlags> = {
         '--no-lock',
         'Do not update decoraft.lock.json, which records the ids and types of all classes.',
       )
+      .addOption(
+        new Option(
+          '--openapi [file]',
+          'Write only the OpenAPI document of the HTTP API, to openapi.json by default.',
+        ).conflicts('watch'),
+      )
+      .option(
+        '--serve <name=Class>',
+        'For --openapi: a name in `machines` or `services`, as in visits=Counter or "rooms=entities(Room)". ' +
+          'Repeat it for each. Default: every class, under its name with a lower-case first letter.',
+        (text: string, earlier: readonly string[] = []) => [...earlier, text],
+      )
       .addOption(createTsconfigOption(terminal)),
   run,
 };
@@ -68,6 +84,8 @@ async function run(patterns: readonly string[], flags: GenerateFlags, terminal: 
     ...(out !== undefined && { outDirectory: out }),
     ...(tsconfig !== undefined && { tsconfig }),
   };
+  if (flags.openapi) return writeOpenApi(options, flags, terminal);
+  if (flags.serve) throw new UsageError('--serve only applies to --openapi');
   if (!flags.watch) return flags.check ? check(options, terminal) : write(options, terminal);
   await generateOnChange(createGenerator(options), cwd, terminal);
   return EXIT.done;
@@ -84,6 +102,32 @@ function check(options: GenerateOptions, terminal: Terminal): ExitCode {
   const result = generate(options);
   if (reportProblems(result, terminal)) return EXIT.failed;
   return reportStale(result, staleFiles(result), terminal) ? EXIT.failed : EXIT.done;
+}
+
+function writeOpenApi(options: GenerateOptions, flags: GenerateFlags, terminal: Terminal): ExitCode {
+  const file = typeof flags.openapi === 'string' ? flags.openapi : 'openapi.json';
+  // A source that follows the option must not be overwritten.
+  if (!file.endsWith('.json')) throw new UsageError(`--openapi ${file}: the file must end in .json`);
+  const result = generateOpenApi(options, flags.serve?.map(parseServed));
+  if (reportProblems(result, terminal)) return EXIT.failed;
+  const path = resolve(options.cwd, file);
+  const isCurrent = existsSync(path) && readFileSync(path, 'utf8') === result.text;
+  if (flags.check && !isCurrent) {
+    terminal.printError(`${file} is stale; run the same command without --check`);
+    return EXIT.failed;
+  }
+  if (!isCurrent) {
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, result.text);
+  }
+  terminal.print(isCurrent ? `${file} is up to date.` : `Wrote ${file}.`);
+  return EXIT.done;
+}
+
+function parseServed(text: string): ServedClass {
+  const [, name, entity, className = entity] = /^([^=]+)=(?:entities\(([\w$]+)\)|([\w$]+))$/.exec(text) ?? [];
+  if (name && className) return { name, className, isEntities: entity !== undefined };
+  throw new UsageError(`--serve ${text}: must be name=Class or name=entities(Class)`);
 }
 
 const IGNORED_DIRECTORIES: ReadonlySet<string> = new Set(['node_modules', 'dist', 'coverage']);

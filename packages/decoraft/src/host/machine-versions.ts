@@ -1,5 +1,6 @@
 import { type CheckAccess, createRefusal, DecoraftError, getErrorMessage } from '#base';
-import type { Call, MachineDefinition, MachineId } from '#protocol';
+import { type Call, KEYS_MACHINE, type MachineDefinition, type MachineId, parseKeyedArguments } from '#protocol';
+import { decodeValue } from '#rpc';
 import { getMemberIds } from './members.js';
 import type { RaftNode } from './raft-node.js';
 import {
@@ -154,9 +155,22 @@ export class MachineUpgradeCoordinator {
    *   it.
    */
   async upgradeFor(node: RaftNode, call: Call, rejection: unknown, checkAccess?: CheckAccess): Promise<void> {
+    if (call.machine === KEYS_MACHINE) return this.#upgradeForKeyed(node, call, checkAccess);
     const name = node.replica.machines.findFirstUse(call, checkAccess);
     if (name === undefined) throw rejection;
     await this.#upgrade(node, call.machine, name);
+  }
+
+  /** Only a valid and permitted command makes the group activate idempotency keys. */
+  async #upgradeForKeyed(node: RaftNode, keyed: Call, checkAccess?: CheckAccess): Promise<void> {
+    const { machines } = node.replica;
+    const { call } = parseKeyedArguments(decodeValue(keyed.args));
+    try {
+      machines.check('cmd', call, checkAccess);
+    } catch (rejection) {
+      await this.upgradeFor(node, call, rejection, checkAccess);
+    }
+    if (!machines.activations.of(KEYS_MACHINE)) await this.#upgrade(node, KEYS_MACHINE, 'the first idempotency key');
   }
 
   async #upgrade(node: RaftNode, machine: MachineId, call: string): Promise<void> {
@@ -249,7 +263,8 @@ function isNewGroup({ replica }: RaftNode): boolean {
 }
 
 function getNewestVersions(own: readonly LocalSupportedVersion[]): readonly MachineDefinition[] {
-  return [...new Map(own.map(({ activated }) => [activated.machine, activated])).values()];
+  const due = own.filter(({ machine }) => machine !== KEYS_MACHINE);
+  return [...new Map(due.map(({ activated }) => [activated.machine, activated])).values()];
 }
 
 function getActivatedVersions({ replica }: RaftNode): (machine: MachineId) => ActivatedVersion | undefined {

@@ -135,6 +135,25 @@ export {
   type Signature,
 } from './table-text.js';
 export * from './live-queries.js';
-export { parseValue, toJson } from './json-values.js';
+export { fromJson, parseValue, toJson } from './json-values.js';
 export { checkEntityKey, LIST_KEYS, MAX_LISTED_KEYS, toEntityTable } from './entities.js';
 export { applyDelta, createDelta } from './delta.js';
+export {
+  type KeyedCall,
+  KEYS_MACHINE,
+  KEYS_NAME,
+  MAX_IDEMPOTENCY_KEY_LENGTH,
+  ONCE,
+  parseKeyedArguments,
+  toKeyedArguments,
+} from './keyed-calls.js';
+export {
+  API_PATH,
+  type ApiOperation,
+  type ApiTarget,
+  createOpenApi,
+  getHttpMethods,
+  IDEMPOTENCY_KEY,
+  listApiOperations,
+  LIST_ENTITIES,
+} from './openapi.js';

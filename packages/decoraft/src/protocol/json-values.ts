@@ -1,10 +1,11 @@
-/** Values as text that people read and type, on the command line and in the console. */
-import { matchesSchema } from './check-arguments.js';
+/** Values as JSON and as plain text: over HTTP, on the command line and in the console. */
+import { countKey, DecoraftError } from '#base';
+import { SchemaMatcher } from './match-schema.js';
 import {
   type ConcreteSchema,
   getUnionOptions,
-  isPlainObject,
   type NamedTypes,
+  resolveSchema,
   type Schema,
 } from './schema.js';
 
@@ -23,15 +24,20 @@ function replace(this: Record<string, unknown>, key: string, value: unknown): un
   return isBeyondJson ? String(value) : value;
 }
 
+/** Deeper values cannot be encoded. */
+const MAX_DEPTH = 64;
+/** Longer numbers cannot be encoded, and take quadratic time to read. */
+export const BIGINT_TEXT = /^-?[0-9]{1,2400}$/;
+
 /**
  * Reads an argument: as JSON if the result has the parameter's type, and otherwise as plain text. Returns an
- * invalid argument too, so that the check of all arguments can describe it.
+ * invalid argument too, so that the check of all arguments can describe it. Throws like {@link fromJson}.
  */
 export function parseValue(text: string, schema: Schema, types: NamedTypes): unknown {
   const options = getUnionOptions(schema, types);
   if (options.every(({ kind }) => kind === 'string' || kind === 'void')) return text;
   const readings = [...tryParseJson(text), text].map((json) => fromJson(json, schema, types));
-  return preferMatch(readings, schema, types);
+  return new JsonReader(types).preferMatch(readings, schema);
 }
 
 function tryParseJson(text: string): readonly unknown[] {
@@ -42,50 +48,97 @@ function tryParseJson(text: string): readonly unknown[] {
   }
 }
 
-function preferMatch(values: readonly unknown[], schema: Schema, types: NamedTypes): unknown {
-  return values[
-    Math.max(
-      0,
-      values.findIndex((value) => matchesSchema(schema, types, value)),
-    )
-  ];
+/**
+ * Restores the types that JSON lacks, in a time that is proportional to the size of the value. Returns an
+ * invalid value too.
+ *
+ * @throws DecoraftError `InvalidArgument` if the value is nested too deeply, and like `countKey`.
+ */
+export function fromJson(json: unknown, schema: Schema, types: NamedTypes): unknown {
+  if (typeof json === schema.kind && typeof json !== 'object') return json;
+  checkDepth(json, 0);
+  return new JsonReader(types).read(json, schema);
 }
 
-/** Restores the types that JSON lacks. */
-function fromJson(json: unknown, schema: Schema | undefined, types: NamedTypes): unknown {
-  if (!schema || matchesSchema(schema, types, json)) return json;
-  const readings = getUnionOptions(schema, types).map((option) => {
-    if (Array.isArray(json)) return fromArray(json, option, types);
-    return isPlainObject(json) ? fromObject(json, option, types) : fromPrimitive(json, option);
-  });
-  return preferMatch(readings, schema, types);
+function checkDepth(json: unknown, depth: number): void {
+  if (typeof json !== 'object' || json === null) return;
+  if (depth === MAX_DEPTH)
+    throw new DecoraftError('InvalidArgument', `a value is more than ${MAX_DEPTH} levels deep; flatten it`);
+  for (const part of Object.values(json)) checkDepth(part, depth + 1);
 }
 
-function fromArray(json: readonly unknown[], schema: ConcreteSchema, types: NamedTypes): unknown {
-  if (schema.kind === 'array' || schema.kind === 'set') {
-    const elements = json.map((element) => fromJson(element, schema.element, types));
-    return schema.kind === 'set' ? new Set(elements) : elements;
+const FROM_ARRAY: ReadonlySet<Schema['kind']> = /* @__PURE__ */ new Set(['array', 'set', 'tuple', 'map']);
+const FROM_OBJECT: ReadonlySet<Schema['kind']> = /* @__PURE__ */ new Set(['object', 'record']);
+
+class JsonReader {
+  readonly #types: NamedTypes;
+  readonly #matcher: SchemaMatcher;
+  /** With the values that were read as a union. Without them, each level would double the time. */
+  readonly #schemas = new Map<Schema, { options: readonly ConcreteSchema[]; read: Map<unknown, unknown> }>();
+
+  constructor(types: NamedTypes) {
+    this.#types = types;
+    this.#matcher = new SchemaMatcher(types);
   }
-  if (schema.kind === 'tuple') {
-    return json.map((element, at) => fromJson(element, schema.elements[at]?.schema ?? schema.rest, types));
+
+  read(json: unknown, given: Schema | undefined): unknown {
+    if (!given) return json;
+    const schema = resolveSchema(given, this.#types);
+    let known = this.#schemas.get(schema);
+    if (!known)
+      this.#schemas.set(schema, (known = { options: getUnionOptions(schema, this.#types), read: new Map() }));
+    if (typeof json !== 'object' || json === null) {
+      if (this.#matches(schema, json)) return json;
+      return this.preferMatch(known.options.map((option) => fromPrimitive(json, option)), schema);
+    }
+    const kinds = Array.isArray(json) ? FROM_ARRAY : FROM_OBJECT;
+    const options = known.options.filter(({ kind }) => kinds.has(kind));
+    if (options.length < 2) return options[0] ? this.#readContainer(json, options[0]) : json;
+    if (this.#matches(schema, json)) return json;
+    if (!known.read.has(json)) {
+      const readings = options.map((option) => this.#readContainer(json, option));
+      known.read.set(json, this.preferMatch(readings, schema));
+    }
+    return known.read.get(json);
   }
-  if (schema.kind !== 'map' || !json.every(isPair)) return json;
-  return new Map(
-    json.map(([key, value]) => [fromJson(key, schema.key, types), fromJson(value, schema.value, types)]),
-  );
+
+  preferMatch(values: readonly unknown[], schema: Schema): unknown {
+    return values[Math.max(0, values.findIndex((value) => this.#matches(schema, value)))];
+  }
+
+  #matches(schema: Schema, value: unknown): boolean {
+    return typeof this.#matcher.match(schema, value) === 'number';
+  }
+
+  #readContainer(json: object, schema: ConcreteSchema): unknown {
+    if (Array.isArray(json)) return this.#readArray(json, schema);
+    if (schema.kind !== 'object' && schema.kind !== 'record') return json;
+    const findSchema = (key: string): Schema | undefined =>
+      schema.kind === 'record' ? schema.value : schema.properties.find(({ name }) => name === key)?.schema;
+    return Object.fromEntries(
+      Object.entries(json).map(([key, value]) => [key, this.read(value, findSchema(key))]),
+    );
+  }
+
+  #readArray(json: readonly unknown[], schema: ConcreteSchema): unknown {
+    if (schema.kind === 'array') return json.map((element) => this.read(element, schema.element));
+    if (schema.kind === 'tuple')
+      return json.map((element, at) => this.read(element, schema.elements[at]?.schema ?? schema.rest));
+    if (schema.kind === 'set') {
+      const set = new Set<unknown>();
+      for (const element of json) set.add(countKey(set, this.read(element, schema.element)));
+      return set;
+    }
+    if (schema.kind !== 'map' || !json.every(isPair)) return json;
+    const map = new Map<unknown, unknown>();
+    for (const [key, value] of json)
+      map.set(countKey(map, this.read(key, schema.key)), this.read(value, schema.value));
+    return map;
+  }
 }
 
 function isPair(json: unknown): json is readonly [unknown, unknown] {
   return Array.isArray(json) && json.length === 2;
-}
-
-function fromObject(json: object, schema: ConcreteSchema, types: NamedTypes): unknown {
-  if (schema.kind !== 'object' && schema.kind !== 'record') return json;
-  const findSchema = (key: string): Schema | undefined =>
-    schema.kind === 'record' ? schema.value : schema.properties.find(({ name }) => name === key)?.schema;
-  return Object.fromEntries(
-    Object.entries(json).map(([key, value]) => [key, fromJson(value, findSchema(key), types)]),
-  );
 }
 
 function fromPrimitive(json: unknown, schema: ConcreteSchema): unknown {
@@ -97,7 +150,7 @@ function fromPrimitive(json: unknown, schema: ConcreteSchema): unknown {
 }
 
 function fromText(text: string, kind: string): unknown {
-  if (kind === 'bigint' && /^-?\d+$/.test(text)) return BigInt(text);
+  if (kind === 'bigint' && BIGINT_TEXT.test(text)) return BigInt(text);
   if (kind === 'number' && /^-?Infinity$/.test(text)) return Number(text);
   if (kind === 'date' && /^\d{4}-\d\d-\d\d/.test(text) && !Number.isNaN(Date.parse(text)))
     return new Date(text);

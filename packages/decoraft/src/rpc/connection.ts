@@ -12,6 +12,7 @@ import type { DialCredentials } from './credentials.js';
 import type { FrameCounter, FrameSink } from './frames.js';
 import type { RpcLimits } from './limits.js';
 import { PartSender } from './parts.js';
+import type { Account } from './security/quotas.js';
 
 /**
  * A connection that carries whole messages in order, in both directions. Implemented over WebSockets and in
@@ -61,8 +62,9 @@ export interface AcceptedConnection extends Connection {
    * close the connection in favour of a new one.
    *
    * @param maxMessageBytes Replaces that limit: the transport need not buffer larger messages.
+   * @param account Of a user, for the work that the transport does for it.
    */
-  readonly authenticated?: ((maxMessageBytes: number) => void) | undefined;
+  readonly authenticated?: ((maxMessageBytes: number, account?: Account) => void) | undefined;
   /** Stops `message` events until {@link resume}, except for messages already read. */
   pause(): void;
   resume(): void;

@@ -1,7 +1,8 @@
 import { type Clock, createDeferred, DecoraftError } from '#base';
 import { DASHBOARD_SERVICE } from '#dashboard';
 import { Dashboards } from '#dashboard/server';
-import { groupServiceName } from '#protocol';
+import type { HttpHandlers } from '#http';
+import { API_PATH, groupServiceName } from '#protocol';
 import type { Service } from '#rpc';
 import { RpcServer } from '#rpc/server';
 import {
@@ -13,6 +14,7 @@ import {
   REFLECTION_SERVICE,
 } from '#service/standard';
 import { checkRoles } from './check-roles.js';
+import { createHttpApi } from './http.js';
 import type { JoinOptions } from './join-cluster.js';
 import { addMonitor, type Monitor } from './monitoring/monitor.js';
 import { NodeGroups } from './node-groups.js';
@@ -126,6 +128,8 @@ export interface DecoraftNode {
   readonly health: Health | undefined;
   /** The source of `/livez`, `/readyz` and `/metrics`. */
   readonly monitor: Monitor;
+  /** JSON over HTTP, for a server of your own. The option `http` serves the same on the node's port. */
+  readonly http: HttpHandlers;
   /** The address it listens on. */
   readonly address: string;
   /** Stops all groups, completes running calls, and releases port and disk. */
@@ -159,8 +163,11 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   const monitor = addMonitor({ ...standard, health, token: node.monitorToken });
   if (node.reflection !== false) addReflection(standard);
   server.register(DASHBOARD_SERVICE, new Dashboards(() => Array.from(groups.all.values(), getLifecycle)));
+  const http = createHttpApi({ ...ports, server, groups: groups.all, origins: node.origins ?? [] });
+  if (node.http) server.serveApi(API_PATH, http.handle);
   const close = async (): Promise<void> => {
     health?.drain();
+    await http.close();
     await groups.close();
     await server.close({ drainMs: DRAIN_MS });
   };
@@ -186,6 +193,7 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
     server,
     health,
     monitor,
+    http: { fetch: http.fetch, listener: http.listener },
     address: server.address,
     close,
     [Symbol.asyncDispose]: close,

@@ -44,6 +44,7 @@ const NODE = is.options<NodeOptions>(
     health: is.boolean,
     console: is.oneOf(true, false, 'open'),
     reflection: is.boolean,
+    http: is.boolean,
     monitorToken: is.text,
     listen: is.text,
     advertise: is.text,

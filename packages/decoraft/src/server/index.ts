@@ -137,3 +137,4 @@ export type { RaftEvents } from './raft-events.js';
 export { RaftService } from './raft-service.js';
 export { startNode } from './start-node.js';
 export { stderrLogger } from './stderr-logger.js';
+export type { HttpHandlers } from '#http';

@@ -82,6 +82,11 @@ export interface NodeDescription extends SecurityOptions {
    */
   readonly reflection?: boolean;
   /**
+   * Whether the node's port also serves machines and services as JSON over HTTP, below `/api`; false by default.
+   * Tokens, roles and quotas apply as to all other calls. `/api/openapi.json` describes the API.
+   */
+  readonly http?: boolean;
+  /**
    * Restricts `/metrics` and the reasons of failed probes to requests with
    * `Authorization: Bearer <monitorToken>`. Any random text other than the secret. `startNode` defaults to
    * `DECORAFT_MONITOR_TOKEN`; without one, they are public, unless the `Host` of a plain HTTP request is a

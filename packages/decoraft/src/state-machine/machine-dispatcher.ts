@@ -2,7 +2,11 @@ import { type CheckAccess, type CreateScratchTable, DecoraftError } from '#base'
 import {
   type Call,
   isReservedMachine,
+  KEYS_MACHINE,
+  KEYS_NAME,
   LIST_KEYS,
+  parseKeyedArguments,
+  toKeyedArguments,
   type MachineDefinition,
   type MachineId,
   machineId,
@@ -10,6 +14,7 @@ import {
   type Outcome,
   type Proposal,
 } from '#protocol';
+import { IdempotencyKeys } from './idempotency-keys.js';
 import {
   assertRestoresSynchronously,
   type DecodedMachines,
@@ -106,6 +111,7 @@ export class MachineDispatcher {
         if (isOtherClass) this.#views.settle(machine);
       },
     });
+    this.register(KEYS_NAME, new IdempotencyKeys());
   }
 
   get entities(): ReadonlyMap<MachineId, EntityStore> {
@@ -187,13 +193,13 @@ export class MachineDispatcher {
   }
 
   #toRunnable(runnable: MachineVersion, entity?: TimerStore): RunnableVersion {
-    this.#options.bindEvents(runnable);
+    if (runnable.id !== KEYS_MACHINE) this.#options.bindEvents(runnable);
     return { ...runnable, timers: new MachineTimerScheduler(runnable, this.#group, entity) };
   }
 
   #getReceiver(name: string): RegisteredMachine {
     const machine = this.#machines.get(machineId(name));
-    if (machine?.name === name && (this.activations.isEmpty || this.activations.of(machine.id)))
+    if (machine?.name === name && machine.id !== KEYS_MACHINE && this.#isActive(machine.id))
       return machine.active;
     throw new DecoraftError(
       'NotFound',
@@ -215,10 +221,11 @@ export class MachineDispatcher {
    * ones.
    */
   *#getActive(): Iterable<VersionedMachine> {
-    const { activations } = this;
-    for (const machine of this.#machines.values()) {
-      if (activations.isEmpty || activations.of(machine.id)) yield machine;
-    }
+    for (const machine of this.#machines.values()) if (this.#isActive(machine.id)) yield machine;
+  }
+
+  #isActive(id: MachineId): boolean {
+    return this.activations.isEmpty ? id !== KEYS_MACHINE : this.activations.of(id) !== undefined;
   }
 
   /**
@@ -315,9 +322,9 @@ export class MachineDispatcher {
     return this.#machines.get(machine)?.name;
   }
 
-  /** All registered machines, in their newest version. */
+  /** All machines of the user, in their newest version. */
   *registered(): Iterable<RegisteredMachine> {
-    for (const { newest } of this.#machines.values()) yield newest;
+    for (const { id, newest } of this.#machines.values()) if (id !== KEYS_MACHINE) yield newest;
   }
 
   /** All versions of all machines that this build can run. */
@@ -331,7 +338,7 @@ export class MachineDispatcher {
    */
   canWaitForUse(own: RegisteredMachine): boolean {
     const activated = this.activations.of(own.id);
-    return activated ? canWaitForUse(activated, own) : !this.activations.isEmpty;
+    return activated ? canWaitForUse(activated, own) : !this.#isActive(own.id);
   }
 
   /**
@@ -385,6 +392,7 @@ export class MachineDispatcher {
    *   `checkAccess`.
    */
   check<Checked extends Call>(kind: 'cmd' | 'sub', call: Checked, checkAccess?: CheckAccess): Checked {
+    if (call.machine === KEYS_MACHINE) return this.#checkKeyed(kind, call, checkAccess);
     try {
       const bound = this.#admit(kind, call, checkAccess);
       if (kind === 'sub') checkSubscriptionBytes(bound.where, call.args.length);
@@ -399,6 +407,15 @@ export class MachineDispatcher {
     } catch (thrown) {
       throw addNextContract(thrown, this.#machines.get(call.machine)?.newest, call);
     }
+  }
+
+  /** A key needs no permission of its own. */
+  #checkKeyed<Checked extends Call>(kind: 'cmd' | 'sub', call: Checked, checkAccess?: CheckAccess): Checked {
+    const keyed = parseKeyedArguments(this.#codec.decode(call.args));
+    const checked = this.check('cmd', keyed.call, checkAccess);
+    this.resolve(kind, call);
+    if (checked === keyed.call) return call;
+    return { ...call, args: this.#codec.encode(toKeyedArguments({ ...keyed, call: checked })) };
   }
 
   /** Authorises an existing subscription again. Throws like `checkAccess`. */
@@ -544,7 +561,7 @@ export class MachineDispatcher {
     const own = this.#builtIn.get(id);
     if (own) return own;
     const machine = this.#machines.get(id);
-    const isActivated = this.activations.isEmpty || this.activations.of(id) !== undefined;
+    const isActivated = this.#isActive(id);
     if (machine && isActivated) return machine.active;
     if (isActivated) throw new DecoraftError('NotFound', `no machine has id ${id} on this node`);
     const message = `no machine has id ${id} in this group, or not all members have it yet`;

@@ -1,5 +1,5 @@
 import { ANONYMOUS, DecoraftError, NO_BYTES, type Principal, seededRandom, stableHash } from '#base';
-import type { Call, Operation, OperationId, Outcome, SessionId } from '#protocol';
+import { type Call, KEYS_MACHINE, type Operation, type OperationId, type Outcome, parseKeyedArguments, type SessionId } from '#protocol';
 import {
   type CommandExecution,
   type CommandRun,
@@ -9,6 +9,7 @@ import {
 import { type ApplyEffects, detachError, type LogEntry, toErrorOutcome } from './entry-result.js';
 import type { EntityStore } from './entities/entity-store.js';
 import { bindEvent } from './event.js';
+import type { IdempotencyKeys } from './idempotency-keys.js';
 import { type CommandContext, type Running, setRunning, type ValueCodec } from './machine.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
 import type { ActivatedVersions, RunnableVersion } from './machine-versions.js';
@@ -107,6 +108,7 @@ export class CommandRunner {
 
   /** Runs the command of a client or timer. Its errors are part of the outcome. */
   run(call: Call, session: SessionId | undefined, principal: Principal | undefined, seed?: number): Outcome {
+    if (call.machine === KEYS_MACHINE) return this.#runOnce(call, session, principal);
     const { codec, machines, onCommand } = this.#options;
     const position = this.#nextPosition(session, principal, seed);
     let outcome: Outcome;
@@ -121,6 +123,32 @@ export class CommandRunner {
     }
     onCommand?.(call, position, outcome);
     return outcome;
+  }
+
+  /** Runs a command with an idempotency key, or returns the outcome that its first run had. */
+  #runOnce(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
+    const { codec, machines } = this.#options;
+    const position = this.#nextPosition(session, principal, undefined);
+    try {
+      const { machine, name } = machines.resolve('cmd', call);
+      const keyed = parseKeyedArguments(codec.decode(call.args));
+      const command = { ...keyed, principal: (principal ?? ANONYMOUS).id, time: position.time };
+      const change = (work: (keys: IdempotencyKeys) => void): void => {
+        const run = ({ instance }: RegisteredMachine): Uint8Array => {
+          work(instance as IdempotencyKeys);
+          return NO_BYTES;
+        };
+        this.#execute({ machine, name, observer: undefined, run }, NO_BYTES, position);
+      };
+      change((keys) => keys.makeRoom(command));
+      const first = (machine.instance as IdempotencyKeys).find(command, codec);
+      if (first) return first;
+      const outcome = this.run(keyed.call, session, principal);
+      change((keys) => keys.keep(command, outcome, codec));
+      return outcome;
+    } catch (thrown) {
+      return toErrorOutcome(codec, thrown);
+    }
   }
 
   /**

@@ -318,7 +318,7 @@ export class ServerConnection implements ConnectionEvents {
       account?.acquire('connections', 1, { shared: { limit: limits.maxConnections, used: openConnections } });
       account?.spend(HELLO_WORK_MS);
       this.#account = account;
-      this.#connection.authenticated?.(account?.quotas.messageBytes ?? Infinity);
+      this.#connection.authenticated?.(account?.quotas.messageBytes ?? Infinity, account);
       this.#open(hello, caller);
     } else if (JSON.stringify(previous.principal) === JSON.stringify(identity.principal)) {
       this.#sendHello();

@@ -1,5 +1,6 @@
 import { DecoraftError, getErrorMessage, type Logger } from '#base';
 import { isLoopback } from '../connection.js';
+import type { ApiHandler } from './http-exchange.js';
 
 /** A plain HTTP request on the port of a server. Its body is ignored. */
 export interface HttpRequest {
@@ -40,6 +41,8 @@ export function isLocalRequest({ headers, remoteAddress }: HttpRequest): boolean
 export class HttpRoutes {
   /** See `RpcServer.acceptOwnPages`. */
   acceptsOwnPage: ((request: HttpRequest) => boolean) | undefined;
+  /** See `RpcServer.serveApi`. */
+  api: { readonly prefix: string; readonly handle: ApiHandler } | undefined;
   readonly #handlers = new Map<string, HttpHandler>();
   readonly #logger: Logger;
 
@@ -71,7 +74,7 @@ export class HttpRoutes {
     const { method, path } = request;
     const handler = this.#handlers.get(path);
     if (!handler) {
-      const served = ['Decoraft clients over WebSocket', ...this.#handlers.keys()].join(', ');
+      const served = ['Decoraft clients over WebSocket', ...this.#handlers.keys(), ...(this.api ? [this.api.prefix] : [])].join(', ');
       return { status: path === '/' ? 200 : 404, body: `This port serves ${served}\n` };
     }
     if (method !== 'GET' && method !== 'HEAD') {

@@ -8,7 +8,7 @@
  * 3. `dispatcher.ts`, `streams.ts`: pass requests to handlers and send the results; limits and deadlines.
  * 4. `service-registry.ts`: registered services, their limits and interceptors.
  * 5. `websocket-listener.ts`: the only user of Node's HTTP server and `ws`.
- * 6. `http-routes.ts`: plain HTTP on the same port.
+ * 6. `http-routes.ts`, `http-exchange.ts`: plain HTTP on the same port.
  * 7. `../security/`: `server-security.ts` combines TLS (`keys.ts`, `certificates.ts`, `server-tls.ts`,
  *    `client-tls.ts`) and authentication (`authenticator.ts`, `tokens.ts`). `access.ts` decides on every
  *    call, and `quotas.ts` counts what each user costs.
@@ -39,3 +39,4 @@ export { createToken, type OpenIdOptions, type TokenOptions } from '../security/
 export { type AccessRules, AuthenticatedCaller, type TokenInfo } from '../security/access.js';
 export { DEFAULT_QUOTAS, type Quotas, type QuotasOption } from '../security/quotas.js';
 export { isLocalRequest } from './http-routes.js';
+export { type ApiRequest, type ApiResponse, NodeRequest, serveFetch, serveNode } from './http-exchange.js';

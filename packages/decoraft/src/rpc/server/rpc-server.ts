@@ -10,9 +10,10 @@ import {
   systemClock,
   ThrottledLogger,
 } from '#base';
-import type { AcceptedConnection, BoundListener, ConnectionEvents, Dialer, Listener } from '../connection.js';
+import type { AcceptedConnection, BoundListener, Connection, ConnectionEvents, Dialer, Listener } from '../connection.js';
 import { CloseCode } from '../frames.js';
 import { resolveLimits, type RpcLimits } from '../limits.js';
+import { MemoryEndpoint } from '../memory-transport.js';
 import type { SecurityOptions } from '../security/authenticator.js';
 import { type Account, Accounts } from '../security/quotas.js';
 import { ServerSecurity } from '../security/server-security.js';
@@ -21,6 +22,7 @@ import type { Service } from '../service.js';
 import { webSocketDialer } from '../websocket-dialer.js';
 import { ServerConnection } from './connection.js';
 import type { ServerScope } from './dispatcher.js';
+import type { ApiHandler } from './http-exchange.js';
 import { type HttpHandler, type HttpRequest, HttpRoutes } from './http-routes.js';
 import {
   checkInterceptors,
@@ -98,6 +100,7 @@ export class RpcServer {
   #listening: Promise<BoundListener> | undefined;
   #closing: Promise<void> | undefined;
   #connectionCount = 0;
+  #revision = 0;
   /** Unsent bytes of all connections. */
   #bufferedBytes = 0;
   /** Whether {@link close} has closed all connections. */
@@ -214,6 +217,37 @@ export class RpcServer {
    */
   register(name: string, service: Service, options: ServiceOptions = {}): void {
     this.#registry.register(name, service, options);
+    this.#revision += 1;
+  }
+
+  /**
+   * Changes whenever {@link services} do.
+   *
+   * @internal
+   */
+  get revision(): number {
+    return this.#revision;
+  }
+
+  /**
+   * Passes all HTTP requests below a path to a handler, on connections that stay open.
+   *
+   * @internal
+   */
+  serveApi(path: string, handle: ApiHandler): void {
+    this.#routes.api = { prefix: `${path}/`, handle };
+  }
+
+  /**
+   * Accepts a connection in memory for a client of another protocol. It must authenticate like any other.
+   *
+   * @internal
+   */
+  connect(
+    client: Pick<AcceptedConnection, 'authenticated' | 'certificate' | 'remoteAddress'>,
+    events: ConnectionEvents,
+  ): Connection {
+    return new MemoryEndpoint((connection) => this.#accept(Object.assign(connection, client))).connect(events);
   }
 
   /**
@@ -260,6 +294,7 @@ export class RpcServer {
   unregister(name: string): void {
     const id = this.#registry.unregister(name);
     if (id === undefined) return;
+    this.#revision += 1;
     for (const connection of this.#connections) connection.stopStreams(id);
   }
 

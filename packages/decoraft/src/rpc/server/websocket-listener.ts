@@ -19,6 +19,7 @@ import { type RawData, type WebSocket, WebSocketServer } from 'ws';
 import {
   type AcceptedConnection,
   type BoundListener,
+  type ClientCertificate,
   type ConnectionEvents,
   formatAddress,
   isLoopback,
@@ -32,6 +33,7 @@ import { logRefusal } from '../security/access.js';
 import { getClientCertificate, type ServerTls } from '../security/server-tls.js';
 import { webSocketOptions } from '../websocket-dialer.js';
 import { buffers } from '../websocket.node.js';
+import { getRemoteAddress, NodeRequest, serveNode } from './http-exchange.js';
 import { type HttpRequest, HttpRoutes } from './http-routes.js';
 
 /** Per period of the logger. */
@@ -112,7 +114,16 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
       });
       const { routes = new HttpRoutes(options.logger) } = options;
       server.on('request', (request, response) => {
-        respond(routes, request, response).catch(() => response.destroy());
+        // A pipelined request would run its handler although its response may never be sent.
+        if (!response.socket) return void response.writeHead(503, { connection: 'close' }).end();
+        const parsed = new NodeRequest(request, response);
+        const { api } = routes;
+        if (!api || !parsed.path.startsWith(api.prefix))
+          return void respond(routes, parsed, response).catch(() => response.destroy());
+        if (options.requiresTls && !isPrivate(request.socket))
+          return void response.writeHead(426, { connection: 'close' }).end('This server requires TLS; use https://.\n');
+        if (parsed.isEncrypted) parsed.certificate = getCertificate(request.socket);
+        serveNode(api.handle, parsed, response);
       });
       server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
         socket.on('error', () => undefined);
@@ -121,7 +132,7 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
         if (
           origin !== undefined &&
           !options.origins.includes(origin) &&
-          !routes.isFromOwnPage(toHttpRequest(request))
+          !routes.isFromOwnPage(new NodeRequest(request))
         ) {
           logOrigin(warnings, origin, getRemoteAddress(request));
           return rejectUpgrade(socket, 403, `Origin ${origin} is not in this server's \`origins\`.\n`);
@@ -172,6 +183,14 @@ function addTls(server: Server, tls: ServerTls): void {
       for (const parse of parsers) parse.call(server, ready);
     }),
   );
+}
+
+const certificates = new WeakMap<Socket, ClientCertificate | undefined>();
+
+/** Reads the certificate once for all requests of a connection. */
+function getCertificate(socket: Socket): ClientCertificate | undefined {
+  if (!certificates.has(socket)) certificates.set(socket, getClientCertificate(socket));
+  return certificates.get(socket);
 }
 
 /** Whether the network cannot read the connection. */
@@ -251,32 +270,19 @@ class SocketLimit {
 }
 
 function createHttpServer(limits: RpcLimits): Server {
-  const server = createServer({
+  return createServer({
     headersTimeout: limits.helloTimeoutMs,
     requestTimeout: limits.helloTimeoutMs,
     connectionsCheckingInterval: 1_000,
   });
-  // Pipelined requests would run their handlers although the connection closes after the first response.
-  server.maxRequestsPerSocket = 1;
-  return server;
-}
-
-function toHttpRequest(request: IncomingMessage): HttpRequest {
-  return {
-    method: request.method ?? 'GET',
-    path: request.url?.split('?', 1)[0] ?? '/',
-    headers: request.headers,
-    remoteAddress: getRemoteAddress(request),
-    isEncrypted: 'encrypted' in request.socket,
-  };
 }
 
 async function respond(
   routes: HttpRoutes,
-  request: IncomingMessage,
+  request: HttpRequest,
   response: ServerResponse,
 ): Promise<void> {
-  const { status, body, headers } = await routes.respond(toHttpRequest(request));
+  const { status, body, headers } = await routes.respond(request);
   response.writeHead(status, {
     'content-type': 'text/plain; charset=utf-8',
     'content-length': Buffer.byteLength(body),
@@ -297,10 +303,6 @@ function rejectUpgrade(socket: Duplex, status: number, message: string): void {
     message,
   ];
   socket.end(lines.join('\r\n'), () => socket.destroy());
-}
-
-function getRemoteAddress({ socket }: Pick<IncomingMessage, 'socket'>): string {
-  return formatAddress({ host: socket.remoteAddress ?? 'unknown', port: socket.remotePort ?? 0 });
 }
 
 async function listenOn(server: Server, host: string, port: number): Promise<void> {

@@ -70,14 +70,17 @@ export function addMonitor(options: MonitorOptions): Monitor {
 }
 
 function mayRead(request: HttpRequest, { groups, token }: MonitorOptions): boolean {
-  const { headers, isEncrypted } = request;
+  const { headers } = request;
   if (token !== undefined)
     return timingSafeEqual(hash(String(headers['authorization'])), hash(`Bearer ${token}`));
-  // A web page can make its own public name resolve to this node (DNS rebinding), but cannot change the
-  // header.
+  return isOwnHost(request, groups());
+}
+
+/** A web page can make its own public name resolve to this node (DNS rebinding), but cannot change `Host`. */
+export function isOwnHost({ headers, isEncrypted }: HttpRequest, groups: Iterable<RaftService>): boolean {
   const host = removePort(String(headers['host'] ?? ''));
   if (isEncrypted || PRIVATE_HOST.test(host)) return true;
-  return [...groups()].some(({ members }) => members.some(({ address }) => removePort(address) === host));
+  return [...groups].some(({ members }) => members.some(({ address }) => removePort(address) === host));
 }
 
 function removePort(address: string): string {

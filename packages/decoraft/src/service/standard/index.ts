@@ -16,3 +16,4 @@ export { type KnownMachine, Master } from './master.machine.js';
 export { HEALTH_SERVICE, REFLECTION_SERVICE } from './records.js';
 export type * from './records.js';
 export { type HostedMachine, Reflection, type ReflectionOptions } from './reflection.service.js';
+export { findServiceTable } from './reflection.service.js';

@@ -1,5 +1,5 @@
 import { DecoraftError } from '#base';
-import { machineId } from '#protocol';
+import { machineId, type ServiceTable } from '#protocol';
 import type { MethodDescription, ServiceDescription } from '#rpc/server';
 import { rpc, RpcService } from '#service';
 import { getOperations, type StateMachine } from '#state-machine';
@@ -75,8 +75,14 @@ function toName({ id, kind, name }: Reflected): Pick<ReflectedName, 'id' | 'kind
   return { kind, name, id };
 }
 
-function reflectService({ id, methods, name }: ServiceDescription): ReflectedService {
-  const [table] = methods.flatMap((method) => findProcedure(method)?.table ?? []);
+/** Returns the generated table of a registered service, if it has one. */
+export function findServiceTable({ methods }: ServiceDescription): ServiceTable | undefined {
+  return methods.flatMap((method) => findProcedure(method)?.table ?? [])[0];
+}
+
+function reflectService(service: ServiceDescription): ReflectedService {
+  const { id, methods, name } = service;
+  const table = findServiceTable(service);
   return {
     kind: 'service',
     name,

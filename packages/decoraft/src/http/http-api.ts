@@ -1,0 +1,377 @@
+import {
+  amendError,
+  createRefusal,
+  DecoraftError,
+  getErrorMessage,
+  hasCode,
+  hash128,
+  type Logger,
+  onAbort,
+  ThrottledLogger,
+} from '#base';
+import type { Cluster, MachineCall } from '#client';
+import {
+  API_PATH,
+  type ApiOperation,
+  type ApiTarget,
+  type Call,
+  canonicalEncode,
+  checkEntityKey,
+  createOpenApi,
+  DEFAULT_GROUP,
+  getHttpMethods,
+  type GroupLimits,
+  IDEMPOTENCY_KEY,
+  KEYS_MACHINE,
+  KEYS_NAME,
+  LIST_ENTITIES,
+  listApiOperations,
+  machineId,
+  MAX_IDEMPOTENCY_KEY_LENGTH,
+  ONCE,
+  type OperationId,
+  operationId,
+  toJson,
+  toKeyedArguments,
+} from '#protocol';
+import { encodeValue } from '#rpc';
+import { type ApiRequest, type ApiResponse, NodeRequest, serveFetch, serveNode } from '#rpc/server';
+import { REFLECTION_SERVICE } from '#service/standard';
+import { quote, readJson, readQuery } from './arguments.js';
+import { type Caller, Callers, type CallersOptions } from './callers.js';
+import { HttpError, toProblemResponse } from './problems.js';
+import { followQuery, openStream, type StreamOptions, toMessages } from './streams.js';
+import { followEvents } from './subscriptions.js';
+
+/**
+ * The HTTP API of a node, to mount in a server of your own at `/api`. It works without the option `http`, and
+ * checks tokens, roles and quotas like the node's port. TLS and the `Host` header are left to your server.
+ */
+export interface HttpHandlers {
+  /** For Hono, Next.js and others that use the Fetch standard. Never rejects. */
+  readonly fetch: (request: Request) => Promise<Response>;
+  /** For `node:http`, Express and Fastify: takes an `IncomingMessage` and its `ServerResponse`. Never throws. */
+  readonly listener: (request: object, response: object) => void;
+}
+
+export interface ServedTarget extends ApiTarget {
+  /** Of a machine. */
+  readonly group?: { readonly group: string; readonly limits: GroupLimits };
+  /** Of a service. */
+  readonly id?: number;
+}
+
+export interface HttpApiOptions extends CallersOptions {
+  /** Returns what is served now: the same array while nothing has changed. Of equal names, the first is the default. */
+  readonly getTargets: () => readonly ServedTarget[];
+  readonly origins: readonly string[];
+  /** Whether the `Host` of a request cannot be a name of an attacker. */
+  readonly isOwnHost: (request: ApiRequest) => boolean;
+  readonly logger: Logger;
+}
+
+/** An operation as a URL names it. */
+interface Route {
+  readonly target: ServedTarget;
+  readonly operation: ApiOperation;
+  readonly methods: readonly string[];
+}
+
+/** A request whose operation and arguments are known. */
+interface ApiCall extends Route {
+  readonly request: ApiRequest;
+  readonly caller: Caller;
+  readonly cluster: Cluster;
+  readonly args: readonly unknown[];
+}
+
+const JSON_HEADERS = { 'content-type': 'application/json', 'cache-control': 'no-store' };
+const PREFLIGHT_HEADERS = {
+  'access-control-allow-headers': 'authorization, content-type, decoraft-group, idempotency-key, last-event-id',
+  'access-control-max-age': '600',
+};
+/** The kernel takes a smaller response at once, so it is not counted. */
+const SMALL_BODY_LENGTH = 16_384;
+/** Longer than an election, and than the retries of a subscription. */
+const OPEN_MS = 15_000;
+/** A service may take any time until its first item, but refuses a call at once. */
+const SERVICE_OPEN_MS = 1_000;
+
+export class HttpApi implements HttpHandlers {
+  readonly #options: HttpApiOptions;
+  readonly #callers: Callers;
+  readonly #logger: Logger;
+  #routes: Routes | undefined;
+
+  constructor(options: HttpApiOptions) {
+    this.#options = options;
+    this.#callers = new Callers(options);
+    this.#logger = new ThrottledLogger(options.logger, options.clock);
+  }
+
+  readonly fetch = (request: Request): Promise<Response> => serveFetch(this.#handleMounted, request);
+
+  readonly listener = (request: object, response: object): void => {
+    const [incoming, outgoing] = [request, response] as Required<ConstructorParameters<typeof NodeRequest>>;
+    serveNode(this.#handleMounted, new NodeRequest(incoming, outgoing), outgoing);
+  };
+
+  /** Handles a request on the node's own port. */
+  readonly handle = (request: ApiRequest): Promise<ApiResponse> => this.#handle(request, false);
+
+  readonly #handleMounted = (request: ApiRequest): Promise<ApiResponse> => this.#handle(request, true);
+
+  /** See {@link Callers.close}. */
+  close(): Promise<void> {
+    return this.#callers.close();
+  }
+
+  async #handle(request: ApiRequest, isMounted: boolean): Promise<ApiResponse> {
+    const origin = getHeader(request, 'origin');
+    const isListed = origin !== undefined && this.#options.origins.includes(origin);
+    let response: ApiResponse;
+    try {
+      this.#checkSender(request, isListed, isMounted);
+      response =
+        isListed && request.method === 'OPTIONS'
+          ? { status: 200, headers: PREFLIGHT_HEADERS, body: '' }
+          : await this.#serve(request, this.#callers.get(request));
+    } catch (thrown) {
+      response = toProblemResponse(this.#toPublicError(thrown));
+    }
+    if (!isListed) return response;
+    const cors = { 'access-control-allow-origin': origin, 'access-control-expose-headers': 'retry-after' };
+    return { ...response, headers: { ...response.headers, ...cors, vary: 'origin' } };
+  }
+
+  /** Keeps web pages from using the network position or the certificate of their visitor. */
+  #checkSender(request: ApiRequest, isListed: boolean, isMounted: boolean): void {
+    const { isOwnHost, origins, server } = this.#options;
+    const [origin, host = ''] = [getHeader(request, 'origin'), getHeader(request, 'host')];
+    const isSameOrigin = isMounted && origin?.replace(/^https?:\/\//, '') === host;
+    if (origin !== undefined && !isListed && !isSameOrigin)
+      throw createRefusal('PermissionDenied', `the origin ${quote(origin)} is not in this node's \`origins\``);
+    // A page that makes its own name resolve to this node sends no Origin with GET, but has no token either.
+    if (isMounted || server.authenticates || isOwnHost(request)) return;
+    if (origins.some((each) => new URL(each).host === host)) return;
+    const message = `without authentication, this node does not serve the host ${quote(host)}; set a secret, or add it to \`origins\``;
+    throw createRefusal('PermissionDenied', message);
+  }
+
+  #toPublicError(thrown: unknown): DecoraftError {
+    if (thrown instanceof DecoraftError) return thrown;
+    this.#logger.log('error', `an HTTP request failed: ${getErrorMessage(thrown)}`, { err: thrown });
+    const message = "the request failed; see the server's log for the reason";
+    return new DecoraftError('Internal', message, { mayHaveHappened: true });
+  }
+
+  async #serve(request: ApiRequest, caller: Caller): Promise<ApiResponse> {
+    const cluster = await caller.connected;
+    caller.begin();
+    let bodyBytes = 0;
+    let end = (): void => {
+      caller.release(bodyBytes);
+      caller.end();
+    };
+    const countBody = (bytes: number): void => {
+      if (bodyBytes + bytes > caller.maxBodyBytes) throw createTooLargeError(caller.maxBodyBytes);
+      caller.hold(bytes);
+      bodyBytes += bytes;
+    };
+    let response: ApiResponse;
+    try {
+      response = await this.#respond(request, caller, cluster, countBody);
+    } catch (thrown) {
+      response = toProblemResponse(explainCancellation(this.#toPublicError(thrown), caller));
+    }
+    try {
+      const { body } = response;
+      if (typeof body === 'string' && body.length <= SMALL_BODY_LENGTH) return response;
+      if (typeof body === 'string') bodyBytes += holdResponse(caller, request, body.length);
+      // A stream or a large body counts until it is sent.
+      if (request.ended.aborted) return response;
+      onAbort(request.ended, end);
+      end = () => undefined;
+      return response;
+    } finally {
+      end();
+    }
+  }
+
+  async #respond(
+    request: ApiRequest,
+    caller: Caller,
+    cluster: Cluster,
+    countBody: (bytes: number) => void,
+  ): Promise<ApiResponse> {
+    const targets = this.#options.getTargets();
+    const routes = this.#routes?.targets === targets ? this.#routes : (this.#routes = new Routes(targets));
+    if (request.path === `${API_PATH}/openapi.json`) {
+      checkMethod(request, ['GET']);
+      // The document needs the permission of the service that lists the same.
+      await cluster.service(REFLECTION_SERVICE).call('list');
+      return { status: 200, headers: JSON_HEADERS, body: routes.document };
+    }
+    const { entity, route } = routes.find(request);
+    const { methods, operation, target } = route;
+    checkMethod(request, methods);
+    let args: readonly unknown[];
+    if (request.method === 'GET') {
+      args = await caller.work(() => readQuery(request.query, operation, target.types));
+    } else {
+      if (request.query !== '') throw createRefusal('InvalidArgument', 'POST takes its arguments in the body');
+      const body = { bytes: await request.readBody(countBody), contentType: getHeader(request, 'content-type') ?? '' };
+      args = await caller.work(() => readJson(body, operation, target.types));
+    }
+    if (operation === LIST_ENTITIES) args = [args[0] ?? '', args[1] ?? ''];
+    if (entity !== undefined) args = [entity, ...args];
+    const group = cluster.group(target.group?.group ?? DEFAULT_GROUP);
+    const call = { request, caller, cluster: group, target, operation, methods, args };
+    if (isStream(call)) return openStream(this.#describeStream(call));
+    // Starting a call encodes its arguments.
+    const result = await caller.work(() => callOnce(call));
+    return { status: 200, headers: JSON_HEADERS, body: await caller.work(() => toJson(result)) };
+  }
+
+  #describeStream(call: ApiCall): StreamOptions {
+    const { args, caller, cluster, operation, request, target } = call;
+    const { clock } = this.#options;
+    const common = { caller, clock, ended: request.ended, openMs: OPEN_MS };
+    if (operation.kind === 'qry')
+      return { ...common, open: (signal) => followQuery(cluster.live(toMachineCall(call)), signal) };
+    if (!target.group) {
+      const open = (signal: AbortSignal) => toMessages(getService(call).stream(operation.name, args, { signal }));
+      return { ...common, openMs: SERVICE_OPEN_MS, isFinite: true, open };
+    }
+    const { group, limits } = target.group;
+    const lastEventId = getHeader(request, 'last-event-id') || undefined;
+    const subscription = { caller, clock, group, limits, call: encodeCall(call), lastEventId };
+    return { ...common, open: (signal) => followEvents(subscription, signal) };
+  }
+}
+
+/** Finds operations by their paths. */
+class Routes {
+  readonly targets: readonly ServedTarget[];
+  /** By the name of the target, then by the name or ID of the operation. The list of entities has neither. */
+  readonly #byName = new Map<string, { target: ServedTarget; routes: ReadonlyMap<unknown, Route> }[]>();
+  #document: string | undefined;
+
+  constructor(targets: readonly ServedTarget[]) {
+    this.targets = targets;
+    for (const target of targets) {
+      const toRoute = (operation: ApiOperation) => ({ target, operation, methods: getHttpMethods(operation, target.types) });
+      const routes = new Map<unknown, Route>();
+      for (const each of listApiOperations(target)) routes.set(each.name, toRoute(each)).set(each.id, toRoute(each));
+      if (target.kind === 'entities') routes.set(undefined, toRoute(LIST_ENTITIES));
+      this.#byName.set(target.name, [...(this.#byName.get(target.name) ?? []), { target, routes }]);
+    }
+  }
+
+  get document(): string {
+    return (this.#document ??= JSON.stringify(
+      createOpenApi(Array.from(this.#byName.values(), ([first]) => first!.target)),
+    ));
+  }
+
+  /** @throws DecoraftError `NotFound`, `InvalidArgument` */
+  find(request: ApiRequest): { readonly route: Route; readonly entity: string | undefined } {
+    const { path } = request;
+    const [name = '', ...others] = path.startsWith(`${API_PATH}/`) ? splitPath(path.slice(API_PATH.length + 1)) : [];
+    const group = getHeader(request, 'decoraft-group');
+    const found = this.#byName.get(name)?.find(({ target }) => group === undefined || target.group?.group === group);
+    const entity = found?.target.kind === 'entities' && others.length === 2 ? others.shift() : undefined;
+    const isComplete = others.length === (found?.target.kind === 'entities' && entity === undefined ? 0 : 1);
+    const routes = isComplete ? found?.routes : undefined;
+    // The ID of a renamed operation is that of its first name, so that URL stays valid.
+    const route = routes?.get(others[0]) ?? routes?.get(operationId(others[0] ?? ''));
+    if (!route) throw createRefusal('NotFound', `nothing is served at ${quote(path)}; see ${API_PATH}/openapi.json`);
+    if (entity !== undefined) checkEntityKey(name, entity);
+    return { route, entity };
+  }
+}
+
+function splitPath(path: string): string[] {
+  try {
+    return path.includes('%') ? path.split('/').map(decodeURIComponent) : path.split('/');
+  } catch {
+    throw createRefusal('InvalidArgument', `the path ${quote(path)} is not valid UTF-8 in percent-encoding`);
+  }
+}
+
+function getHeader({ headers }: ApiRequest, name: string): string | undefined {
+  return headers[name]?.toString();
+}
+
+function checkMethod({ method, path }: ApiRequest, methods: readonly string[]): void {
+  if (methods.includes(method)) return;
+  const message = `${quote(path)} takes ${methods.join(' or ')}, got ${method}`;
+  throw new HttpError(405, 'Unimplemented', message, { allow: methods.join(', ') });
+}
+
+/** A client that has not requested a stream would wait forever for its end. */
+function isStream({ operation: { kind, name }, request }: ApiCall): boolean {
+  if (kind === 'cmd' || kind === 'unary') return false;
+  const isAccepted = getHeader(request, 'accept')?.includes('text/event-stream') === true;
+  if (isAccepted || kind === 'qry') return isAccepted;
+  throw new HttpError(406, 'InvalidArgument', `${name} is a stream; send Accept: text/event-stream`);
+}
+
+function callOnce(call: ApiCall): Promise<unknown> {
+  const { args, cluster, operation, request } = call;
+  // The caller may have written through another node, and has no token that says so.
+  if (operation.kind === 'qry') return cluster.query(toMachineCall(call), { consistency: 'linearizable' });
+  const key = getHeader(request, 'idempotency-key');
+  if (operation.kind === 'cmd') return key === undefined ? cluster.command(toMachineCall(call)) : runKeyed(call, key);
+  if (key === undefined) return getService(call).call(operation.name, args, { signal: request.ended });
+  throw createRefusal('InvalidArgument', `${operation.name} is a method of a service, but only commands take an Idempotency-Key`);
+}
+
+async function runKeyed(call: ApiCall, key: string): Promise<unknown> {
+  if (!IDEMPOTENCY_KEY.test(key)) {
+    const message = `Idempotency-Key must have 1 to ${MAX_IDEMPOTENCY_KEY_LENGTH} printable ASCII characters, got ${quote(key)}`;
+    throw createRefusal('InvalidArgument', message);
+  }
+  const args = toKeyedArguments({ key, call: encodeCall(call), fingerprint: hash128(canonicalEncode(call.args)) });
+  try {
+    return await call.cluster.command({ machine: KEYS_NAME, operation: ONCE.id, name: ONCE.name, args });
+  } catch (thrown) {
+    if (!hasCode(thrown, 'NotFound') || !getErrorMessage(thrown).includes(`id ${KEYS_MACHINE} `)) throw thrown;
+    const message = 'the leader runs a release of Decoraft without idempotency keys; retry after its upgrade';
+    throw createRefusal('SchemaMismatch', message);
+  }
+}
+
+function toMachineCall({ args, operation: { id, name }, target }: ApiCall): MachineCall {
+  return { machine: target.name, operation: id, name, args };
+}
+
+function encodeCall({ args, operation, target }: ApiCall): Call {
+  return { machine: machineId(target.name), operation: operation.id as OperationId, args: encodeValue(args) };
+}
+
+function getService({ cluster, target: { id, name } }: ApiCall) {
+  return cluster.service(id === undefined ? name : { id, name });
+}
+
+/** Returns `bytes`. @throws DecoraftError `Overloaded` */
+function holdResponse(caller: Caller, { method }: ApiRequest, bytes: number): number {
+  try {
+    caller.hold(bytes);
+    return bytes;
+  } catch (thrown) {
+    const prefix = `no room for a response of ${bytes} bytes: `;
+    throw amendError(DecoraftError.from(thrown), { prefix, mayHaveHappened: method === 'POST' });
+  }
+}
+
+function createTooLargeError(maxBytes: number): DecoraftError {
+  return new HttpError(413, 'InvalidArgument', `the body has more than ${maxBytes} bytes; send smaller arguments`);
+}
+
+/** The client inside the node was closed, not the request. */
+function explainCancellation(error: DecoraftError, caller: Caller): DecoraftError {
+  if (error.code !== 'Cancelled' || !caller.hasEnded) return error;
+  const message = 'the node is stopping, or the token is no longer valid; retry';
+  return new DecoraftError(error.mayHaveHappened ? 'Indeterminate' : 'Unavailable', message);
+}

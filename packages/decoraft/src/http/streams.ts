@@ -1,0 +1,158 @@
+/** Server-sent events (WHATWG HTML, §9.2). */
+import { type Clock, createRefusal, DecoraftError, onAbort } from '#base';
+import type { LiveQuery, LiveSnapshot } from '#client';
+import { toJson } from '#protocol';
+import type { ApiResponse } from '#rpc/server';
+import type { Caller } from './callers.js';
+import { formatProblem } from './problems.js';
+
+/** Keeps proxies from closing a quiet stream, and finds clients that have gone. */
+const HEARTBEAT_MS = 15_000;
+
+const HEADERS = {
+  'content-type': 'text/event-stream',
+  // The last two keep compression and nginx from holding events back.
+  'cache-control': 'no-store, no-transform',
+  'x-accel-buffering': 'no',
+};
+
+/** Without a value, it only moves the position from which the client resumes. */
+export interface Message {
+  readonly id?: string;
+  readonly value?: unknown;
+}
+
+export interface StreamOptions {
+  readonly caller: Caller;
+  readonly clock: Clock;
+  /** See `ApiRequest.ended`. */
+  readonly ended: AbortSignal;
+  /** An error within this time is the status of the response. A later one is an event. */
+  readonly openMs: number;
+  /** Whether an event `end` follows the last message, so that a client can tell it from a lost connection. */
+  readonly isFinite?: boolean;
+  /** Must end soon after the signal has aborted. */
+  readonly open: (signal: AbortSignal) => AsyncGenerator<readonly Message[], void>;
+}
+
+/** Starts a stream. Rejects with an error before its first message. */
+export async function openStream(options: StreamOptions): Promise<ApiResponse> {
+  const { caller, clock, ended } = options;
+  const stopping = new AbortController();
+  const stop = (): void => stopping.abort();
+  if (ended.aborted || caller.hasEnded) throw createEndedError();
+  const source = options.open(stopping.signal);
+  caller.streams.add(stop);
+  onAbort(ended, () => {
+    caller.streams.delete(stop);
+    stop();
+    source.return().catch(() => undefined);
+  });
+  const reader = new TimedReader(source, clock);
+  const first = await reader.read(options.openMs);
+  if (stopping.signal.aborted) throw createEndedError();
+  return { status: 200, headers: HEADERS, body: format(first, reader, options, stopping.signal) };
+}
+
+type Read = IteratorResult<readonly Message[], void> | undefined;
+
+async function* format(
+  first: Read,
+  reader: TimedReader,
+  { caller, ended, isFinite }: StreamOptions,
+  stopped: AbortSignal,
+): AsyncGenerator<string, void> {
+  let heldBytes = 0;
+  const release = (): void => {
+    caller.release(heldBytes);
+    heldBytes = 0;
+  };
+  onAbort(ended, release);
+  try {
+    for (let read = first; !read?.done; read = await reader.read(HEARTBEAT_MS)) {
+      const messages = read?.value ?? [];
+      const text = (await caller.work(() => messages.map(formatMessage).join(''))) || ':\n\n';
+      if (stopped.aborted) break;
+      caller.hold(text.length);
+      heldBytes = text.length;
+      yield text;
+      release();
+    }
+    if (stopped.aborted) throw createEndedError();
+    if (isFinite) yield 'event: end\ndata: null\n\n';
+  } catch (thrown) {
+    const error = stopped.aborted ? createEndedError() : DecoraftError.from(thrown);
+    if (!ended.aborted) yield `event: problem\ndata: ${formatProblem(error)}\n\n`;
+  }
+}
+
+function formatMessage(message: Message): string {
+  const id = message.id === undefined ? '' : `id: ${message.id}\n`;
+  return 'value' in message ? `${id}data: ${toJson(message.value)}\n\n` : `${id}\n`;
+}
+
+function createEndedError(): DecoraftError {
+  return createRefusal('Unavailable', 'the node is stopping, or the token is no longer valid; connect again');
+}
+
+/** Reads with a time limit, without losing the item that arrives later. */
+class TimedReader {
+  readonly #source: AsyncGenerator<readonly Message[], void>;
+  readonly #clock: Clock;
+  #pending: Promise<Read> | undefined;
+  #hasSettled = false;
+  #wake: (() => void) | undefined;
+
+  constructor(source: AsyncGenerator<readonly Message[], void>, clock: Clock) {
+    this.#source = source;
+    this.#clock = clock;
+  }
+
+  /** Resolves with `undefined` after the time limit. */
+  async read(limitMs: number): Promise<Read> {
+    const pending = (this.#pending ??= this.#start());
+    if (!this.#hasSettled) {
+      const timer = this.#clock.after(limitMs, () => this.#wake?.());
+      await new Promise<void>((resolve) => (this.#wake = resolve));
+      timer.cancel();
+    }
+    if (!this.#hasSettled) return undefined;
+    this.#pending = undefined;
+    return pending;
+  }
+
+  #start(): Promise<Read> {
+    const settle = (): void => {
+      this.#hasSettled = true;
+      this.#wake?.();
+    };
+    const next = this.#source.next();
+    this.#hasSettled = false;
+    next.then(settle, settle);
+    return next;
+  }
+}
+
+/** Yields the newest value of a query. Fails if this node can no longer follow it: another node may. */
+export async function* followQuery(live: LiveQuery<unknown>, signal: AbortSignal): AsyncGenerator<Message[], void> {
+  let wake: (() => void) | undefined;
+  let sent: LiveSnapshot<unknown> | undefined;
+  const unsubscribe = live.subscribe(() => wake?.());
+  onAbort(signal, () => wake?.());
+  try {
+    while (!signal.aborted) {
+      const snapshot = live.getSnapshot();
+      if (snapshot.status === 'failed') throw snapshot.error;
+      if (snapshot.status === 'stale' && sent)
+        throw createRefusal('Unavailable', 'this node has lost contact with its cluster; retry on another node');
+      if (snapshot.status === 'live' && snapshot !== sent) yield [{ value: (sent = snapshot).value }];
+      else await new Promise<void>((resolve) => (wake = resolve));
+    }
+  } finally {
+    unsubscribe();
+  }
+}
+
+export async function* toMessages(values: AsyncIterable<unknown>): AsyncGenerator<Message[], void> {
+  for await (const value of values) yield [{ value }];
+}

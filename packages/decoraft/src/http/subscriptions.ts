@@ -1,0 +1,268 @@
+/**
+ * Events for a client that cannot acknowledge them. Each stream has a session of its own, which outlives the
+ * response, and which the ID of each event names: so the client resumes on any node. The latest events stay
+ * unacknowledged, because they may not have arrived. A stream only resumes if the group still has the last event
+ * that did arrive, so no gap is silent.
+ *
+ * Uses the group's protocol directly: the ordinary client cannot take over a session.
+ */
+import { type Clock, DecoraftError, hasCode, NO_BYTES, onAbort, sleep, stableHash, type Timer } from '#base';
+import {
+  BEFORE_ALL_EVENTS,
+  bytesToKey,
+  type Call,
+  type ClientProposal,
+  compareEventPositions,
+  decodeEventRecords,
+  decodeResponse,
+  encodeClientProposal,
+  encodeSessionPositions,
+  EventJoiner,
+  type EventPosition,
+  GROUP_METHOD,
+  type GroupInfo,
+  type GroupLimits,
+  groupServiceName,
+  type SessionId,
+  type SubscriptionId,
+} from '#protocol';
+import { type Channel, decodeValue, methodId, serviceId } from '#rpc';
+import type { Caller } from './callers.js';
+import type { Message } from './streams.js';
+
+/** The time that a client has to resume. */
+const SESSION_TIMEOUT_MS = 30_000;
+const KEEP_ALIVE_MS = 3_000;
+/** The time for which a stream waits for a leader. */
+const RETRY_MS = 10_000;
+const PAUSE_MS = 100;
+/** Above either, the older half of the sent events is acknowledged. */
+const KEPT_EVENTS = 1_024;
+const KEPT_BYTES = 512 * 1_024;
+
+export interface SubscriptionOptions {
+  readonly caller: Caller;
+  readonly clock: Clock;
+  readonly group: string;
+  readonly limits: GroupLimits;
+  readonly call: Call;
+  readonly lastEventId: string | undefined;
+}
+
+/** @throws DecoraftError `SessionExpired` or `SubscriptionOverflow` if events are lost. */
+export async function* followEvents(
+  options: SubscriptionOptions,
+  signal: AbortSignal,
+): AsyncGenerator<readonly Message[], void> {
+  const channel = await options.caller.openChannel();
+  try {
+    if (signal.aborted) return;
+    onAbort(signal, () => channel.close());
+    yield* new EventFollower(options, channel).run();
+  } finally {
+    channel.close();
+  }
+}
+
+class EventFollower {
+  readonly #options: SubscriptionOptions;
+  readonly #channel: Channel;
+  readonly #service: number;
+  #cluster = 0;
+  #session = 0 as SessionId;
+  #subscription = 0 as SubscriptionId;
+  /** Ends every ID: tells those of other events and clusters apart. */
+  #checksum = 0;
+  /** The last event that the client has. */
+  #sent = BEFORE_ALL_EVENTS;
+  /** The last event from the leader. Before {@link #sent} while a stream resumes. */
+  #received = BEFORE_ALL_EVENTS;
+  #acknowledged = BEFORE_ALL_EVENTS;
+  readonly #kept: { readonly position: EventPosition; readonly bytes: number }[] = [];
+  #keptBytes = 0;
+  #timer: Timer | undefined;
+
+  constructor(options: SubscriptionOptions, channel: Channel) {
+    this.#options = options;
+    this.#channel = channel;
+    this.#service = serviceId(groupServiceName(options.group));
+  }
+
+  async *run(): AsyncGenerator<readonly Message[], void> {
+    const { clock, lastEventId } = this.#options;
+    this.#cluster = (decodeValue(await this.#call(GROUP_METHOD.info, NO_BYTES)) as GroupInfo).cluster;
+    await (lastEventId === undefined ? this.#begin() : this.#resume(lastEventId));
+    this.#keepAlive();
+    try {
+      for (let untilMs: number | undefined; ; ) {
+        try {
+          for await (const messages of this.#read()) {
+            untilMs = undefined;
+            yield messages;
+          }
+          // Another request has resumed the session.
+          return;
+        } catch (thrown) {
+          await this.#pause(thrown, (untilMs ??= clock.monotonicMs() + RETRY_MS));
+        }
+      }
+    } finally {
+      this.#timer?.cancel();
+    }
+  }
+
+  async #begin(): Promise<void> {
+    const session = (await this.#propose({ kind: 'open-session', timeoutMs: SESSION_TIMEOUT_MS })) as SessionId;
+    this.#setSession(session);
+    try {
+      this.#subscription = await this.#subscribe(0);
+    } catch (thrown) {
+      await this.#propose({ kind: 'close-session', session }).catch(() => undefined);
+      throw thrown;
+    }
+  }
+
+  async #resume(id: string): Promise<void> {
+    const [session = 0, subscription = 0, index = 0, ordinal = 0, checksum] = /^\d{1,15}(?:-\d{1,15}){4}$/.test(id)
+      ? id.split('-').map(Number)
+      : [];
+    this.#setSession(session as SessionId);
+    if (checksum !== this.#checksum) throw createGapError('Last-Event-ID belongs to another event or cluster');
+    this.#subscription = subscription as SubscriptionId;
+    this.#sent = { index, ordinal };
+    if (index === 0 && !(await this.#isUntouched(0))) throw createGapError();
+  }
+
+  #setSession(session: SessionId): void {
+    const { args, machine, operation } = this.#options.call;
+    this.#session = session;
+    this.#checksum = stableHash([this.#cluster, session, machine, operation, bytesToKey(args)].join('/'));
+  }
+
+  /** The first request of the session. A repetition returns the same subscription, until it is acknowledged. */
+  async #subscribe(acknowledged: 0 | 1): Promise<SubscriptionId> {
+    const origin = { session: this.#session, sequence: 1, acknowledged };
+    return (await this.#propose({ kind: 'subscribe', origin, ...this.#options.call })) as SubscriptionId;
+  }
+
+  /**
+   * Whether the group has all events since the start, for a client that has received none. The reply to
+   * {@link #subscribe} stands in for its last event: it is acknowledged before the first one.
+   */
+  async #isUntouched(acknowledged: 0 | 1): Promise<boolean> {
+    try {
+      await this.#subscribe(acknowledged);
+      return true;
+    } catch (thrown) {
+      if (hasCode(thrown, 'InvalidArgument')) return false;
+      throw thrown;
+    }
+  }
+
+  /** Reads one stream from the leader. Yields nothing until it is certain that no event is missing. */
+  async *#read(): AsyncGenerator<readonly Message[], void> {
+    const joiner = new EventJoiner();
+    const request = this.#encodePosition(this.#received);
+    for await (const item of this.#channel.stream(this.#service, methodId(GROUP_METHOD.relayEvents), request)) {
+      const messages: Message[] = [];
+      const records = decodeEventRecords(item);
+      if (records.length === 0 && this.#isUnverified) throw createGapError();
+      for (const record of records) {
+        if (record.kind === 'ended') {
+          if (messages.length > 0) yield messages;
+          throw new DecoraftError(record.code, record.message);
+        }
+        const event = record.kind === 'part' ? joiner.add(record) : record;
+        if (event && this.#receive(event.position, event.value.length))
+          messages.push({ id: this.#formatId(), value: decodeValue(event.value) });
+      }
+      if (this.#isUnverified) continue;
+      yield messages.length > 0 ? messages : [{ id: this.#formatId() }];
+      await this.#acknowledgeOld();
+    }
+  }
+
+  /** Whether a resumed stream has yet to show that it starts at or before the client's last event. */
+  get #isUnverified(): boolean {
+    return this.#received.index === 0 && this.#sent.index > 0;
+  }
+
+  /** Returns whether the client lacks the event. */
+  #receive(position: EventPosition, bytes: number): boolean {
+    const isNew = compareEventPositions(position, this.#sent) > 0;
+    if (isNew && this.#isUnverified) throw createGapError();
+    if (isNew) this.#sent = position;
+    this.#received = position;
+    this.#kept.push({ position, bytes });
+    this.#keptBytes += bytes;
+    return isNew;
+  }
+
+  #formatId(): string {
+    return [this.#session, this.#subscription, this.#sent.index, this.#sent.ordinal, this.#checksum].join('-');
+  }
+
+  async #acknowledgeOld(): Promise<void> {
+    const { pendingEventBytes, pendingEvents } = this.#options.limits;
+    const maxCount = Math.min(KEPT_EVENTS, pendingEvents / 2);
+    const maxBytes = Math.min(KEPT_BYTES, pendingEventBytes / 2);
+    if (this.#kept.length <= maxCount && this.#keptBytes <= maxBytes) return;
+    if (this.#acknowledged.index === 0) await this.#isUntouched(1);
+    while (2 * this.#kept.length > maxCount || 2 * this.#keptBytes > maxBytes) {
+      const { bytes, position } = this.#kept.shift()!;
+      this.#acknowledged = position;
+      this.#keptBytes -= bytes;
+    }
+    await this.#call(GROUP_METHOD.relayKeepAlive, this.#encodePosition(this.#acknowledged));
+  }
+
+  /** The stream reports what makes a heartbeat fail. */
+  #keepAlive(): void {
+    const request = this.#encodePosition(this.#acknowledged);
+    this.#channel
+      .call(this.#service, methodId(GROUP_METHOD.relayKeepAlive), request, { timeoutMs: KEEP_ALIVE_MS })
+      .catch(() => undefined);
+    this.#timer = this.#options.clock.after(KEEP_ALIVE_MS, () => this.#channel.isOpen && this.#keepAlive());
+  }
+
+  #encodePosition(position: EventPosition): Uint8Array {
+    const positions = [{ subscription: this.#subscription, position }];
+    return encodeSessionPositions({ session: this.#session, positions });
+  }
+
+  /** Returns the index of the entry. */
+  async #propose(proposal: ClientProposal): Promise<number> {
+    const response = await this.#call(GROUP_METHOD.propose, encodeClientProposal(proposal));
+    const { index, outcome } = decodeResponse(response).replies[0]!;
+    if (outcome.kind === 'error') throw new DecoraftError(outcome.code, outcome.message);
+    return index;
+  }
+
+  /** All calls may be repeated. A session that is opened twice expires. */
+  async #call(method: string, payload: Uint8Array): Promise<Uint8Array> {
+    const untilMs = this.#options.clock.monotonicMs() + RETRY_MS;
+    for (;;) {
+      try {
+        return await this.#channel.call(this.#service, methodId(method), payload, { timeoutMs: KEEP_ALIVE_MS });
+      } catch (thrown) {
+        await this.#pause(thrown, untilMs);
+      }
+    }
+  }
+
+  /** Waits before a retry. Throws if none can help, or if the time is up. */
+  async #pause(thrown: unknown, untilMs: number): Promise<void> {
+    const { clock } = this.#options;
+    const error = DecoraftError.from(thrown);
+    // A follower cancels the streams that it relays when the leader changes.
+    const isTransient =
+      hasCode(error, 'Cancelled', 'DeadlineExceeded', 'Indeterminate', 'NoLeader', 'NotLeader', 'Unavailable') ||
+      error.retryAfterMs !== undefined;
+    if (!isTransient || !this.#channel.isOpen || clock.monotonicMs() > untilMs) throw error;
+    await sleep(clock, PAUSE_MS);
+  }
+}
+
+function createGapError(reason = 'events after Last-Event-ID are no longer kept'): DecoraftError {
+  return new DecoraftError('SubscriptionOverflow', `${reason}; subscribe without it, and read the state again`);
+}

@@ -1,0 +1,301 @@
+/**
+ * Maps operations to URLs, and schemas to JSON Schema, in an OpenAPI 3.1 document. Nodes and the generator share
+ * it. `json-values.ts` converts the values that it describes.
+ */
+import { NEXT_STEP, unreachable } from '#base';
+import { LIST_KEYS, MAX_LISTED_KEYS } from './entities.js';
+import { BIGINT_TEXT } from './json-values.js';
+import { MAX_IDEMPOTENCY_KEY_LENGTH } from './keyed-calls.js';
+import {
+  type ConcreteSchema,
+  getLiteralKind,
+  getNamedType,
+  getUnionOptions,
+  type NamedTypes,
+  type Operation,
+  type ParameterSchema,
+  type Schema,
+  type ServiceMethod,
+} from './schema.js';
+
+export const API_PATH = '/api';
+
+/** Printable ASCII. HTTP drops the spaces around the value of a header. */
+export const IDEMPOTENCY_KEY = /* @__PURE__ */ new RegExp(`^[ -~]{1,${MAX_IDEMPOTENCY_KEY_LENGTH}}$`);
+
+export type ApiOperation = (Operation | ServiceMethod) & {
+  /** In Markdown. */
+  readonly description?: string | undefined;
+};
+
+/** A machine, a class of entities or a service, under its registered name. */
+export interface ApiTarget {
+  readonly name: string;
+  readonly kind: 'machine' | 'entities' | 'service';
+  /** Those of entities lack the key. */
+  readonly operations: readonly ApiOperation[];
+  readonly types: NamedTypes;
+  readonly description?: string | undefined;
+}
+
+/** Served at the path of a class of entities. */
+export const LIST_ENTITIES: ApiOperation = {
+  ...LIST_KEYS,
+  parameters: /* @__PURE__ */ LIST_KEYS.parameters.map((parameter) => ({ ...parameter, optional: true })),
+  description: `Lists the first ${MAX_LISTED_KEYS} keys that start with \`prefix\` and follow \`after\`.`,
+};
+
+/** Leaves out retired operations, and methods that receive a stream. */
+export function listApiOperations({ operations }: ApiTarget): readonly ApiOperation[] {
+  return operations.filter((operation) => !('retired' in operation) && !('source' in operation));
+}
+
+/** `POST` also reads if the arguments have structure, because few generated clients put JSON into a URL. */
+export function getHttpMethods(operation: ApiOperation, types: NamedTypes): readonly ('GET' | 'POST')[] {
+  if (operation.kind !== 'qry' && operation.kind !== 'sub') return ['POST'];
+  return listArguments(operation).every(({ schema }) => isScalar(schema, types)) ? ['GET'] : ['GET', 'POST'];
+}
+
+/** A rest parameter is an optional array. */
+function listArguments({ parameters, rest }: ApiOperation): readonly ParameterSchema[] {
+  if (!rest) return parameters;
+  return [...parameters, { name: rest.name, schema: { kind: 'array', element: rest.schema }, optional: true }];
+}
+
+const SCALARS = ['string', 'number', 'boolean', 'bigint', 'date', 'bytes'] as const;
+
+/** Whether plain text identifies each value. */
+function isScalar(schema: Schema, types: NamedTypes): boolean {
+  const kinds = new Set(
+    listDefined(schema, types).map((option) => (option.kind === 'literal' ? getLiteralKind(option) : option.kind)),
+  );
+  return kinds.size === 1 && SCALARS.some((kind) => kinds.has(kind));
+}
+
+function listDefined(schema: Schema, types: NamedTypes): readonly ConcreteSchema[] {
+  return getUnionOptions(schema, types).filter(({ kind }) => kind !== 'void');
+}
+
+function isRequired({ optional, schema }: Omit<ParameterSchema, 'name'>, types: NamedTypes): boolean {
+  return !optional && getUnionOptions(schema, types).every(({ kind }) => kind !== 'void' && kind !== 'unknown');
+}
+
+type Json = Readonly<Record<string, unknown>>;
+
+const STRING = { type: 'string' };
+const JSON_TYPE = 'application/json';
+
+const PROBLEM: Json = {
+  type: 'object',
+  description: 'An error (RFC 9457).',
+  required: ['type', 'title', 'status', 'detail', 'code', 'nextStep', 'mayHaveHappened'],
+  properties: {
+    type: STRING,
+    title: STRING,
+    status: { type: 'integer' },
+    detail: STRING,
+    // No enum: generated clients must accept the codes of later releases.
+    code: { ...STRING, examples: /* @__PURE__ */ Object.keys(NEXT_STEP) },
+    nextStep: STRING,
+    mayHaveHappened: { type: 'boolean', description: 'Whether the outcome of the call is unknown.' },
+    data: { description: 'For `CommandRejected`, the `message`, `code` and `data` that the method has thrown.' },
+    issues: { type: 'array', items: {}, description: "The issues that the method's own schema has found." },
+  },
+};
+
+const ENTITY = {
+  name: 'entity',
+  in: 'path',
+  required: true,
+  description: 'The key of the entity.',
+  schema: { ...STRING, minLength: 1, maxLength: 256 },
+};
+
+const HEADERS: Partial<Record<ApiOperation['kind'], Json>> = {
+  cmd: {
+    name: 'Idempotency-Key',
+    in: 'header',
+    description: 'Requests with the same key run the command once, and receive the same result.',
+    schema: { ...STRING, pattern: IDEMPOTENCY_KEY.source },
+  },
+  sub: { name: 'Last-Event-ID', in: 'header', description: 'Resumes after this event.', schema: STRING },
+};
+
+/** Returns the document as plain data. Equal targets give equal documents. */
+export function createOpenApi(targets: readonly ApiTarget[]): Json {
+  const schemas = new Map([['Problem', PROBLEM]]);
+  const paths = targets.flatMap((target) => new TargetDescriber(target, schemas).describePaths());
+  return {
+    openapi: '3.1.0',
+    info: { title: 'Decoraft API', version: '1' },
+    // Without authentication, a node needs no token.
+    security: [{ token: [] }, {}],
+    tags: targets.map(({ description, name }) => ({ name, description })),
+    paths: Object.fromEntries(paths),
+    components: {
+      securitySchemes: { token: { type: 'http', scheme: 'bearer' } },
+      schemas: Object.fromEntries(schemas),
+    },
+  };
+}
+
+class TargetDescriber {
+  readonly #target: ApiTarget;
+  /** The components of all targets. */
+  readonly #schemas: Map<string, Json>;
+  /** The components of this target, by the names of their types. */
+  readonly #components = new Map<string, string>();
+
+  constructor(target: ApiTarget, schemas: Map<string, Json>) {
+    this.#target = target;
+    this.#schemas = schemas;
+  }
+
+  describePaths(): readonly (readonly [string, Json])[] {
+    const { kind, name } = this.#target;
+    const base = `${API_PATH}/${encodeURIComponent(name)}`;
+    const [prefix, parameters] = kind === 'entities' ? [`${base}/{entity}`, [ENTITY]] : [base, []];
+    const paths = listApiOperations(this.#target).map(
+      (operation) =>
+        [`${prefix}/${encodeURIComponent(operation.name)}`, this.#describePath(operation, parameters)] as const,
+    );
+    if (kind !== 'entities') return paths;
+    return [[base, this.#describePath({ ...LIST_ENTITIES, name: 'listEntities' }, [])], ...paths];
+  }
+
+  #describePath(operation: ApiOperation, inPath: readonly Json[]): Json {
+    const { name, types } = this.#target;
+    const args = listArguments(operation);
+    const header = HEADERS[operation.kind];
+    const methods = getHttpMethods(operation, types).map((method, at) => {
+      const inQuery = method === 'GET' ? args.map((each) => this.#describeInQuery(each)) : [];
+      const described = {
+        operationId: `${name}_${operation.name}${at > 0 ? '_post' : ''}`,
+        tags: [name],
+        description: operation.description,
+        parameters: [...inPath, ...inQuery, ...(header ? [header] : [])],
+        ...(method === 'POST' && args.length > 0 && { requestBody: this.#describeBody(args) }),
+        responses: this.#describeResponses(operation),
+      };
+      return [method.toLowerCase(), described];
+    });
+    return Object.fromEntries(methods);
+  }
+
+  #describeInQuery(parameter: ParameterSchema): Json {
+    const { types } = this.#target;
+    const { name, schema } = parameter;
+    const form = isScalar(schema, types)
+      ? { schema: this.#describeUnion(listDefined(schema, types)) }
+      : { content: { [JSON_TYPE]: { schema: this.#describe(schema) } } };
+    return { name, in: 'query', required: isRequired(parameter, types), ...form };
+  }
+
+  #describeBody(args: readonly ParameterSchema[]): Json {
+    const schema = { ...this.#describe({ kind: 'object', properties: args }), additionalProperties: false };
+    const required = args.some((each) => isRequired(each, this.#target.types));
+    return { required, content: { [JSON_TYPE]: { schema } } };
+  }
+
+  #describeResponses({ kind, result }: ApiOperation): Json {
+    const schema = this.#describe(result);
+    // OpenAPI 3.2 has `itemSchema`, but generators lose the types of such documents.
+    const stream = { 'text/event-stream': { schema: STRING, 'x-data-schema': schema } };
+    const single = { [JSON_TYPE]: { schema } };
+    const success =
+      kind === 'sub' || kind === 'stream'
+        ? { description: 'Server-sent events. Needs `Accept: text/event-stream`.', content: stream }
+        : { description: 'The result.', content: kind === 'qry' ? { ...single, ...stream } : single };
+    const problem = { 'application/problem+json': { schema: { $ref: '#/components/schemas/Problem' } } };
+    return { 200: success, default: { description: 'An error.', content: problem } };
+  }
+
+  #describe(schema: Schema): Json {
+    switch (schema.kind) {
+      case 'void':
+      case 'null':
+        return { type: 'null' };
+      case 'boolean':
+      case 'number':
+      case 'string':
+        return { type: schema.kind };
+      case 'bigint':
+        return { ...STRING, pattern: BIGINT_TEXT.source };
+      case 'date':
+        return { ...STRING, format: 'date-time' };
+      case 'bytes':
+        return { ...STRING, format: 'byte', contentEncoding: 'base64' };
+      case 'unknown':
+        return {};
+      case 'literal':
+        return this.#describeUnion([schema]);
+      case 'union':
+        return this.#describeUnion(schema.options);
+      case 'array':
+      case 'set':
+        return { type: 'array', items: this.#describe(schema.element) };
+      case 'map': {
+        const elements = [schema.key, schema.value].map((part) => ({ schema: part, optional: false }));
+        return { type: 'array', items: this.#describe({ kind: 'tuple', elements }) };
+      }
+      case 'tuple': {
+        const { elements, rest } = schema;
+        return {
+          type: 'array',
+          ...(elements.length > 0 && { prefixItems: elements.map((each) => this.#describe(each.schema)) }),
+          minItems: elements.findLastIndex((each) => isRequired(each, this.#target.types)) + 1,
+          ...(rest ? { items: this.#describe(rest) } : { maxItems: elements.length }),
+        };
+      }
+      case 'record':
+        return { type: 'object', additionalProperties: this.#describe(schema.value) };
+      case 'object': {
+        const { properties } = schema;
+        return {
+          type: 'object',
+          properties: Object.fromEntries(properties.map((each) => [each.name, this.#describe(each.schema)])),
+          required: properties.filter((each) => isRequired(each, this.#target.types)).map(({ name }) => name),
+        };
+      }
+      case 'reference':
+        return { $ref: `#/components/schemas/${this.#addComponent(schema.name)}` };
+      default:
+        return unreachable(schema);
+    }
+  }
+
+  /** Literals of one type become an `enum`, for which generators have a type. */
+  #describeUnion(options: readonly Schema[]): Json {
+    const literals = new Map<string, Set<unknown>>();
+    const others: Json[] = [];
+    for (const option of options) {
+      if (option.kind !== 'literal') {
+        others.push(this.#describe(option));
+        continue;
+      }
+      const value = typeof option.value === 'bigint' ? String(option.value) : option.value;
+      literals.set(typeof value, (literals.get(typeof value) ?? new Set()).add(value));
+    }
+    const enums = Array.from(literals, ([type, values]) =>
+      values.size === 1 ? { type, const: [...values][0] } : { type, enum: [...values] },
+    );
+    const all = [...new Map([...enums, ...others].map((each) => [JSON.stringify(each), each])).values()];
+    return all.length === 1 ? all[0]! : { anyOf: all };
+  }
+
+  /** Types of different targets may have the same name. */
+  #addComponent(type: string): string {
+    const known = this.#components.get(type);
+    if (known !== undefined) return known;
+    const wanted = `${this.#target.name} ${type}`.replaceAll(/(?:^|[^a-z\d]+)([a-z\d]?)/gi, (_, first: string) =>
+      first.toUpperCase(),
+    );
+    let name = wanted;
+    for (let number = 2; name === '' || this.#schemas.has(name); number++) name = `${wanted}${number}`;
+    this.#components.set(type, name);
+    // Reserves the name: a type may refer to itself.
+    this.#schemas.set(name, {});
+    this.#schemas.set(name, this.#describe(getNamedType(this.#target.types, type)));
+    return name;
+  }
+}

@@ -1,0 +1,49 @@
+/** Tells the HTTP API what this node serves. */
+import { HttpApi, type ServedTarget } from '#http';
+import type { RpcServer } from '#rpc/server';
+import { findServiceTable } from '#service/standard';
+import { getEntityOptions, getOperations } from '#state-machine';
+import { isOwnHost } from './monitoring/monitor.js';
+import type { NodePorts } from './options.js';
+import type { RaftService } from './raft-service.js';
+
+interface HttpOptions extends Pick<NodePorts, 'clock' | 'logger' | 'random'> {
+  readonly server: RpcServer;
+  /** The main group first. */
+  readonly groups: ReadonlyMap<string, RaftService>;
+  readonly origins: readonly string[];
+}
+
+export function createHttpApi({ groups, ...options }: HttpOptions): HttpApi {
+  const { server } = options;
+  let known: { readonly revision: string; readonly targets: readonly ServedTarget[] } | undefined;
+  return new HttpApi({
+    ...options,
+    getAddress() {
+      const [main] = groups.values();
+      return main?.members.find(({ id }) => id === main.id)?.address ?? server.address;
+    },
+    getTargets() {
+      // A group is a service too.
+      const revision = `${server.revision}/${groups.size}`;
+      if (known?.revision !== revision) known = { revision, targets: listTargets(server, [...groups.values()]) };
+      return known.targets;
+    },
+    isOwnHost: (request) => isOwnHost(request, groups.values()),
+  });
+}
+
+function listTargets(server: RpcServer, groups: readonly RaftService[]): readonly ServedTarget[] {
+  const machines = groups.flatMap((group) =>
+    Array.from(group.machines, ([name, machine]): ServedTarget => {
+      const { operations, types } = getOperations(machine);
+      return { name, kind: getEntityOptions(machine) ? 'entities' : 'machine', operations, types, group };
+    }),
+  );
+  const services = server.services().flatMap((service): ServedTarget[] => {
+    const table = findServiceTable(service);
+    const { id, name } = service;
+    return table ? [{ name, id, kind: 'service', operations: table.methods, types: table.types }] : [];
+  });
+  return [...machines, ...services].filter(({ name }) => !name.startsWith('decoraft.'));
+}
