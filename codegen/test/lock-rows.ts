@@ -146,7 +146,13 @@ export const ROWS: readonly Row[] = [
     changes: ['parameters-reordered Store.move'],
   },
   {
-    claim: 'a parameter may be renamed',
+    claim: 'a renamed parameter is reported although its type is widened',
+    before: PUT,
+    after: '@cmd put(name: string | number): void {}',
+    changes: ['parameter-renamed Store.put', 'arguments-widened Store.put'],
+  },
+  {
+    claim: 'a renamed parameter breaks HTTP clients',
     before: PUT,
     after: '@cmd put(name: string): void {}',
     changes: ['parameter-renamed Store.put'],

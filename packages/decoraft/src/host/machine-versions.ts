@@ -1,5 +1,5 @@
 import { type CheckAccess, createRefusal, DecoraftError, getErrorMessage } from '#base';
-import { type Call, KEYS_MACHINE, type MachineDefinition, type MachineId, parseKeyedArguments } from '#protocol';
+import { type Call, KEYS_MACHINE, type MachineDefinition, type MachineId, readKeyedCall } from '#protocol';
 import { decodeValue } from '#rpc';
 import { getMemberIds } from './members.js';
 import type { RaftNode } from './raft-node.js';
@@ -164,7 +164,7 @@ export class MachineUpgradeCoordinator {
   /** Only a valid and permitted command makes the group activate idempotency keys. */
   async #upgradeForKeyed(node: RaftNode, keyed: Call, checkAccess?: CheckAccess): Promise<void> {
     const { machines } = node.replica;
-    const { call } = parseKeyedArguments(decodeValue(keyed.args));
+    const { call } = readKeyedCall(keyed, { decode: decodeValue });
     try {
       machines.check('cmd', call, checkAccess);
     } catch (rejection) {

@@ -15,12 +15,12 @@ const STATUS_BY_STEP: Readonly<Record<NextStep, number>> = {
 };
 
 /** The codes that differ from the others with their next step. */
-const STATUS_BY_CODE: Readonly<Record<string, number>> = {
+const STATUS_BY_CODE: Readonly<Partial<Record<ErrorCode, number>>> = {
   PermissionDenied: 403,
   NotFound: 404,
   CommandRejected: 409,
   Overloaded: 429,
-  ResourceExhausted: 429,
+  NoSpace: 429,
   DiskFull: 429,
   Cancelled: 499,
   Unimplemented: 501,

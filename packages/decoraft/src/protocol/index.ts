@@ -144,7 +144,7 @@ export {
   KEYS_NAME,
   MAX_IDEMPOTENCY_KEY_LENGTH,
   ONCE,
-  parseKeyedArguments,
+  readKeyedCall,
   toKeyedArguments,
 } from './keyed-calls.js';
 export {

@@ -3,7 +3,7 @@
  * has. So key and command share an entry, and the group agrees on keys like on any new machine: at their first
  * use, and only if all members support them.
  */
-import { DecoraftError } from '#base';
+import { DecoraftError, limitNumericKeys } from '#base';
 import { checkArguments } from './check-arguments.js';
 import { type MachineId, machineId, type OperationId, operationId } from './ids.js';
 import type { Call } from './log-entries.js';
@@ -46,8 +46,17 @@ export function toKeyedArguments({ call, fingerprint, key }: KeyedCall): readonl
   return [key, fingerprint, call.machine, call.operation, call.args];
 }
 
-/** @throws DecoraftError `InvalidArgument` */
-export function parseKeyedArguments(given: unknown): KeyedCall {
+/** A request may be checked several times, but the schemas of its arguments must run once. */
+const parsed = /* @__PURE__ */ new WeakMap<Uint8Array, KeyedCall>();
+
+/** Reads a call of {@link ONCE}. @throws DecoraftError `InvalidArgument` */
+export function readKeyedCall({ args }: Call, codec: { decode(bytes: Uint8Array): unknown }): KeyedCall {
+  let keyed = parsed.get(args);
+  if (!keyed) parsed.set(args, (keyed = parseKeyedArguments(limitNumericKeys(() => codec.decode(args)))));
+  return keyed;
+}
+
+function parseKeyedArguments(given: unknown): KeyedCall {
   const [key, fingerprint, machine, operation, args] = checkArguments(ONCE, {}, given, KEYS_NAME) as [
     string,
     string,

@@ -76,6 +76,10 @@ export class IdempotencyKeys extends StateMachine {
     }
   }
 
+  has(command: Pick<KeyedCommand, 'key' | 'principal'>): boolean {
+    return this.numbers.has(getId(command));
+  }
+
   /**
    * Returns the outcome of the first command with this key; `undefined` if the key is new.
    *

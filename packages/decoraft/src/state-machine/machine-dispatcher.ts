@@ -5,7 +5,7 @@ import {
   KEYS_MACHINE,
   KEYS_NAME,
   LIST_KEYS,
-  parseKeyedArguments,
+  readKeyedCall,
   toKeyedArguments,
   type MachineDefinition,
   type MachineId,
@@ -412,7 +412,7 @@ export class MachineDispatcher {
 
   /** A key needs no permission of its own. */
   #checkKeyed<Checked extends Call>(kind: 'cmd' | 'sub', call: Checked, checkAccess?: CheckAccess): Checked {
-    const keyed = parseKeyedArguments(this.#codec.decode(call.args));
+    const keyed = readKeyedCall(call, this.#codec);
     const checked = this.check('cmd', keyed.call, checkAccess);
     this.resolve(kind, call);
     if (checked === keyed.call) return call;

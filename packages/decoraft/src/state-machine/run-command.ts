@@ -1,5 +1,5 @@
 import { ANONYMOUS, DecoraftError, NO_BYTES, type Principal, seededRandom, stableHash } from '#base';
-import { type Call, KEYS_MACHINE, type Operation, type OperationId, type Outcome, parseKeyedArguments, type SessionId } from '#protocol';
+import { type Call, KEYS_MACHINE, type Operation, type OperationId, type Outcome, readKeyedCall, type SessionId } from '#protocol';
 import {
   type CommandExecution,
   type CommandRun,
@@ -134,7 +134,7 @@ export class CommandRunner {
     const position = this.#nextPosition(session, principal, undefined);
     try {
       const { machine, name } = machines.resolve('cmd', call);
-      const keyed = parseKeyedArguments(codec.decode(call.args));
+      const keyed = readKeyedCall(call, codec);
       const command = { ...keyed, principal: (principal ?? ANONYMOUS).id, time: position.time };
       const change = (work: (keys: IdempotencyKeys) => void): void => {
         const run = ({ instance }: RegisteredMachine): Uint8Array => {
@@ -162,6 +162,12 @@ export class CommandRunner {
   findGrowth(call: Call, session: SessionId, principal: Principal | undefined): string | undefined {
     const bound = this.#options.machines.resolve('cmd', call);
     const { entities, machine, own, where } = bound;
+    if (machine.id === KEYS_MACHINE) {
+      const { call: keyed, key } = readKeyedCall(call, this.#options.codec);
+      // A repeated command must receive its first outcome. The keys themselves have their own limit.
+      const isRepeated = (machine.instance as IdempotencyKeys).has({ key, principal: (principal ?? ANONYMOUS).id });
+      return isRepeated ? undefined : this.findGrowth(keyed, session, principal);
+    }
     const declared = machine.commandsThatAddData;
     let addsData = declared?.includes(own.name);
     if (!declared && machine.isTransactional && !machine.hasPrivateFields) {

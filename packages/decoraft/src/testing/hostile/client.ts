@@ -1,4 +1,4 @@
-import { hasCode, NO_BYTES, type Principal, type Random, sleep } from '#base';
+import { DecoraftError, hasCode, NO_BYTES, type Principal, type Random, sleep } from '#base';
 import { decodeResponse, DEFAULT_GROUP, encodeProposal, GROUP_METHOD, groupServiceName } from '#protocol';
 import { type Channel, methodId, openChannel, serviceId } from '#rpc';
 import type { Quotas } from '#rpc/server';
@@ -88,6 +88,21 @@ export class HostileClient {
     this.#channels.push(await openChannel(address, { clock, transport, token: JSON.stringify(HOSTILE) }));
   }
 
+  /** Runs in the process of a node, like a request that its port has received. */
+  #attackOverHttp(): void {
+    const request = this.#messages.drawRequest(JSON.stringify(HOSTILE));
+    const { api, process } = choose(this.#random, this.#cluster.nodes);
+    if (!api || !process) return;
+    const ended = new AbortController();
+    const send = async (): Promise<void> => {
+      // Never reads a stream, so its items pile up.
+      const { body, status } = await api({ ...request, ended: ended.signal });
+      if (status === 500) throw new DecoraftError('Internal', `${request.path}: ${body as string}`);
+    };
+    process.schedule(0, 'http', () => this.#expectRefusal(send()));
+    process.schedule(choose(this.#random, [0, 20, CALL.timeoutMs]), 'http-end', () => ended.abort());
+  }
+
   async #attack(channel: Channel): Promise<unknown> {
     const messages = this.#messages;
     const call = (method: string, payload: Uint8Array) =>
@@ -95,6 +110,7 @@ export class HostileClient {
     // Reads only the first item, so the others pile up.
     const open = (method: string, payload: Uint8Array) =>
       channel.stream(GROUP, methodId(method), payload, CALL)[Symbol.asyncIterator]().next();
+    if (this.#random() < 0.15) return this.#attackOverHttp();
     if (this.#random() < 0.7) {
       const proposal = messages.drawProposal();
       const [reply] = decodeResponse(await call(GROUP_METHOD.propose, encodeProposal(proposal))).replies;
