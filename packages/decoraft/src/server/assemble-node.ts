@@ -193,7 +193,7 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
     server,
     health,
     monitor,
-    http: { fetch: http.fetch, listener: http.listener },
+    http,
     address: server.address,
     close,
     [Symbol.asyncDispose]: close,

@@ -1,4 +1,5 @@
 import { afterEventLoopTurn, type Principal, type Random, stableHash } from '#base';
+import type { HttpApi } from '#http';
 import type { HostSettings } from '#host';
 import { defaultLimits, type RpcLimits } from '#rpc';
 import type { SecurityOptions } from '#rpc/server';
@@ -119,6 +120,11 @@ export class SimulatedNode {
   /** The node's Raft group; `undefined` until it has started. */
   get raft(): RaftService | undefined {
     return this.#life?.node?.raft;
+  }
+
+  /** Handles requests as the port of the node would; `undefined` while the node does not run. */
+  get api(): HttpApi['handle'] | undefined {
+    return (this.#life?.node?.http as HttpApi | undefined)?.handle;
   }
 
   /** The user's machines in the current process. */
