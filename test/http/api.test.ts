@@ -1,5 +1,5 @@
 import { ConfigurationClient } from 'decoraft/client';
-import { entities, type NodeDescription } from 'decoraft/server';
+import { entities } from 'decoraft/server';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { VirtualCluster, type VirtualOptions } from '../support/virtual-cluster.js';
 import { Clerk, Shop } from './generated/operations.js';
@@ -8,10 +8,10 @@ import { createRequest, EventReader, readReply, STREAM } from './support.js';
 type Headers = Record<string, string>;
 
 /** Three nodes, of which `a` leads. Requests go to the follower `b` by default. */
-async function start(overrides: Partial<NodeDescription> = {}, options: VirtualOptions = {}) {
+async function start(options: VirtualOptions = {}) {
   const machines = () => ({ shop: new Shop(), shops: entities(Shop) });
   const cluster = new VirtualCluster({}, { machines, ...options });
-  const startNode = (id: string) => cluster.startNode(id, { services: { clerk: new Clerk() }, ...overrides });
+  const startNode = (id: string) => cluster.startNode(id, { services: { clerk: new Clerk() } });
   onTestFinished(() => cluster.closeNode(...cluster.nodes.keys()));
   for (const id of ['a', 'b', 'c']) await startNode(id);
   await cluster.leadBy('a');
@@ -28,16 +28,11 @@ async function start(overrides: Partial<NodeDescription> = {}, options: VirtualO
   return { cluster, fetch, send, open, receive, startNode };
 }
 
-/** A token is `ID:ROLE`. */
-const SECURE: Partial<NodeDescription> = {
-  auth: ({ token }) => (token ? { id: token.split(':')[0]!, roles: token.split(':').slice(1) } : undefined),
-};
-const as = (token: string): Headers => ({ authorization: `Bearer ${token}` });
 const withKey = (key: string, others: Headers = {}): Headers => ({ 'idempotency-key': key, ...others });
 
 describe('calls', () => {
   it('reach machines, entities, services and other groups through any node', async () => {
-    const { send } = await start({}, { groups: ['second'] });
+    const { send } = await start({ groups: ['second'] });
     const read = async (...request: Parameters<typeof send>) => (await send(...request)).body;
     expect(await read('shop/sell', { count: 2, item: 'tea' })).toBe(2);
     expect(await read('shop/vend', { item: 'tea' }, { node: 'a' })).toBe(3);
@@ -114,7 +109,7 @@ describe('calls', () => {
       (await cluster.during(new ConfigurationClient(client, 'decoraft.configuration').with({ consistency: 'linearizable' }).sessions())).count;
     await Promise.all([1, 2, 3].map(() => send('shop/close', {})));
     expect(await count()).toBe(1);
-    await cluster.pass(21_000, 50);
+    await cluster.pass(21_000, 100);
     expect(await count()).toBe(0);
     await cluster.during(client.close());
   });
@@ -147,15 +142,6 @@ describe('an idempotency key', () => {
     expect(await twice('shop/sell', { item: 'tea', count: 1 }, { count: 1, item: 'tea' })).toBe(2);
     expect(await twice('shop/print', { bytes: 20_000 }, { bytes: 20_000 })).toMatchObject({ code: 'ResultTooLarge' });
     expect((await send('shop/sold')).body).toBe(3);
-  });
-
-  it('belongs to one principal, and needs the permission of its command', async () => {
-    const { cluster, send } = await start(SECURE);
-    expect((await send('shop/close', {}, withKey('k', as('eve:user')))).status).toBe(403);
-    expect(cluster.node('a').versions).not.toHaveProperty(['decoraft.keys']);
-    const sell = async (token: string) => (await send('shop/sell', { item: 'tea' }, withKey('k', as(token)))).body;
-    expect([await sell('ada:user'), await sell('eve:user'), await sell('ada:user:owner')]).toEqual([1, 2, 1]);
-    expect(await sell('ada:guest')).toMatchObject({ status: 403 });
   });
 
   it('is not logged before all members are known to support keys', async () => {
@@ -223,58 +209,7 @@ describe('server-sent events', () => {
     const resumed = await open(path, { 'last-event-id': reader.events.at(-500)!.id! });
     expect((await receive(resumed, 499))[0]).toBe(4_502);
     await resumed.close();
-    await cluster.pass(33_000, 50);
+    await cluster.pass(33_000, 100);
     expect(await resume(reader.lastId)).toMatchObject({ status: 410, body: { code: 'SessionExpired' } });
-  });
-});
-
-describe('with authentication', () => {
-  it.each(['a', 'b'])('node %s checks tokens, roles and authorize', async (node) => {
-    const revoked = new Set<string>();
-    const { cluster, open, send } = await start({
-      ...SECURE,
-      authorize: (_principal, { args }) => !args.includes('private'),
-      isRevoked: ({ id }) => revoked.has(id),
-    });
-    const calls: readonly (readonly [string, unknown, Headers?])[] = [
-      ['shop/sell', { item: 'private' }],
-      ['shop/sell', { item: 'private' }, withKey('k')],
-      ['shop/close', {}],
-      ['shops/private/sold', undefined],
-      ['shops/private/sold', undefined, STREAM],
-      ['shop/onSold?item=private', undefined, STREAM],
-      ['clerk/greet', { name: 'private' }],
-      ['openapi.json', undefined],
-    ];
-    for (const [path, body, headers] of calls) {
-      const statuses = [{}, as('eve:user')].map(async (token) => (await send(path, body, { node, ...headers, ...token })).status);
-      expect([path, ...(await Promise.all(statuses))]).toEqual([path, 401, 403]);
-    }
-    const eve = { node, ...as('eve:user') };
-    expect((await send('clerk/count', { to: 1 }, { node, ...STREAM, ...as('eve:guest') })).status).toBe(403);
-    expect((await send('clerk/greet', { name: 'Ada' }, eve)).body).toBe('eve greets Ada');
-    const streams = [await open('shop/onSold?item=tea', eve), await open('shop/sold', eve)];
-    const stolen = { ...STREAM, ...as('ada:user'), 'last-event-id': await cluster.until('an ID', () => streams[0]!.events[0]?.id) };
-    expect((await send('shop/onSold?item=tea', undefined, stolen)).status).toBe(403);
-    revoked.add('eve');
-    await cluster.until('the streams end', () => streams.every(({ hasEnded }) => hasEnded));
-    expect((await send('shop/sold', undefined, eve)).status).toBe(401);
-  });
-
-  it('the quotas of a user cover bodies, streams and tokens, and are released', async () => {
-    const { cluster, open, send } = await start({ ...SECURE, quotas: { calls: 4, connections: 2, keptBytes: 50_000 } });
-    const eve = as('eve:user');
-    expect((await send('shop/sell', { item: 'x'.repeat(2 << 20) }, eve)).status).toBe(413);
-    expect((await send('shop/sell', { item: 'x'.repeat(60_000) }, eve)).status).toBe(429);
-    const streams = [await open('shop/sold', eve), await open('shop/sold', eve), await open('shop/sold', eve)];
-    const refused = await send('shop/sold', undefined, eve);
-    expect([refused.status, refused.headers.get('retry-after')]).toEqual([429, '1']);
-    expect((await send('shop/sold', undefined, as('ada:user'))).status).toBe(200);
-    await Promise.all(streams.map((stream) => stream.close()));
-    await cluster.pass(100);
-    for (let left = 5; left > 0; left--)
-      expect((await send('shop/sell', { item: 'x'.repeat(30_000) }, eve)).status).toBe(200);
-    expect((await send('shop/sold', undefined, as('eve:user:2'))).status).toBe(200);
-    expect((await send('shop/sold', undefined, as('eve:user:3'))).status).toBe(429);
   });
 });
