@@ -37,7 +37,7 @@ const SERVERS: Readonly<Record<string, () => Promise<string>>> = {
       reply.hijack();
       node.http.listener(Object.assign(request.raw, { body: request.body }), reply.raw);
     });
-    return app.listen({ host: '127.0.0.1' });
+    return app.listen({ host: '127.0.0.1', port: 0 });
   },
 };
 

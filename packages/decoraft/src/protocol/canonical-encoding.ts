@@ -54,7 +54,8 @@ export function canonicalKey(value: unknown): string {
 export function bytesToKey(bytes: Uint8Array): string {
   const chunks: string[] = [];
   for (let at = 0; at < bytes.length; at += CHUNK_BYTES) {
-    chunks.push(String.fromCharCode(...bytes.subarray(at, at + CHUNK_BYTES)));
+    // Spreading would use the iterator, which is far slower.
+    chunks.push(Reflect.apply(String.fromCharCode, undefined, bytes.subarray(at, at + CHUNK_BYTES)));
   }
   return chunks.join('');
 }
