@@ -26,14 +26,23 @@ interface Server {
 
 async function serve(address: string, dataDir: string | undefined): Promise<void> {
   if (dataDir) {
-    await startNode({ id: 'a', dataDir, peers: { a: address }, http: true, machines: { counter: new Counter() } });
+    await startNode({
+      id: 'a',
+      dataDir,
+      peers: { a: address },
+      http: true,
+      insecure: true,
+      machines: { counter: new Counter() },
+    });
   } else {
     const server = createServer((request, response) => {
       const chunks: Buffer[] = [];
       request.on('data', (chunk: Buffer) => chunks.push(chunk));
       request.on('end', () => {
         const body = JSON.stringify(JSON.parse(Buffer.concat(chunks).toString()));
-        response.writeHead(200, { 'content-type': 'application/json', 'content-length': body.length }).end(body);
+        response
+          .writeHead(200, { 'content-type': 'application/json', 'content-length': body.length })
+          .end(body);
       });
     });
     await once(server.listen(Number(address.split(':')[1]), '127.0.0.1'), 'listening');
@@ -64,7 +73,8 @@ async function measure(server: Server, hasKeys: boolean): Promise<{ perSecond: n
   let count = 0;
   const runLane = async (): Promise<void> => {
     const socket = connect({ host: '127.0.0.1', port: Number(server.address.split(':')[1]), noDelay: true });
-    const send = () => socket.write(`${head}${hasKeys ? `idempotency-key: ${++lastKey}\r\n` : ''}\r\n${BODY}`);
+    const send = () =>
+      socket.write(`${head}${hasKeys ? `idempotency-key: ${++lastKey}\r\n` : ''}\r\n${BODY}`);
     socket.on('data', (response: Buffer) => {
       if (response.toString('latin1', 9, 12) !== '200') throw new Error(String(response));
       count += 1;
@@ -79,7 +89,8 @@ async function measure(server: Server, hasKeys: boolean): Promise<{ perSecond: n
   return { perSecond, cpuUs: ((await readCpuUs(server)) - cpuUs) / count };
 }
 
-const getMedian = (values: readonly number[]): number => values.toSorted((a, b) => a - b)[values.length >> 1]!;
+const getMedian = (values: readonly number[]): number =>
+  values.toSorted((a, b) => a - b)[values.length >> 1]!;
 
 async function compare(): Promise<void> {
   const directory = await mkdtemp(join(tmpdir(), 'decoraft-bench-'));
@@ -113,5 +124,6 @@ async function compare(): Promise<void> {
   );
 }
 
+process.env['NODE_ENV'] ??= 'production';
 const [address, dataDir] = process.argv.slice(2);
 await (address ? serve(address, dataDir) : compare());

@@ -132,7 +132,11 @@ export function generateReference(options: GenerateOptions, path: string): Refer
 export function generateOpenApi(options: GenerateOptions, served?: readonly ServedClass[]): ReferenceResult {
   const { classes, findings } = readAll([...openProjects(options, new Map()).values()], options);
   const { problems, warnings } = splitBySeverity(findings);
-  return { problems, warnings, text: problems.length > 0 ? '' : emitOpenApi(classes.filter(isNamed), served) };
+  return {
+    problems,
+    warnings,
+    text: problems.length > 0 ? '' : emitOpenApi(classes.filter(isNamed), served),
+  };
 }
 
 export interface CurrentClasses extends Pick<GenerateResult, 'problems' | 'warnings'> {

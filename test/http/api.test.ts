@@ -44,14 +44,21 @@ describe('calls', () => {
     expect(await read('counter/add', { amount: 5 }, { 'decoraft-group': 'second' })).toBe(5);
     expect(await read('counter/current')).toBe(0);
     expect(await read('shop/close', '')).toBeNull();
-    expect([await read('shop/hasSession', {}), await read('shop/hasSession', {}, withKey('k'))]).toEqual([true, true]);
+    expect([await read('shop/hasSession', {}), await read('shop/hasSession', {}, withKey('k'))]).toEqual([
+      true,
+      true,
+    ]);
   });
 
   it('convert the types that JSON lacks', async () => {
     const { send } = await start();
     const sent = '2031-05-06T07:08:09.000Z';
     const parcel = { sent, weight: String(2n ** 70n), label: 'AQID', tags: ['a'], parts: [['b', 1]] };
-    const { body } = await send('shop/send', { parcel: { ...parcel, undeclared: 1 }, stops: ['x', 'y'] }, withKey('k'));
+    const { body } = await send(
+      'shop/send',
+      { parcel: { ...parcel, undeclared: 1 }, stops: ['x', 'y'] },
+      withKey('k'),
+    );
     expect(body).toEqual([parcel, ['x', 'y'], 2031]);
     // Would take 2^30 steps if each option of the union were read anew.
     let filter: unknown = { op: 'at', time: sent };
@@ -90,7 +97,10 @@ describe('calls', () => {
       [415, 'must be JSON', 'shop/sell', { item: 'tea' }, { 'content-type': 'text/plain' }],
     ];
     for (const [status, detail, ...request] of requests)
-      expect(await send(...request)).toMatchObject({ status, body: { status, detail: expect.stringContaining(detail) } });
+      expect(await send(...request)).toMatchObject({
+        status,
+        body: { status, detail: expect.stringContaining(detail) },
+      });
     expect((await send('shop/sold')).body).toBe(0);
   });
 
@@ -106,7 +116,13 @@ describe('calls', () => {
     const { cluster, send } = await start();
     const client = await cluster.connect();
     const count = async () =>
-      (await cluster.during(new ConfigurationClient(client, 'decoraft.configuration').with({ consistency: 'linearizable' }).sessions())).count;
+      (
+        await cluster.during(
+          new ConfigurationClient(client, 'decoraft.configuration')
+            .with({ consistency: 'linearizable' })
+            .sessions(),
+        )
+      ).count;
     await Promise.all([1, 2, 3].map(() => send('shop/close', {})));
     expect(await count()).toBe(1);
     await cluster.pass(21_000, 100);
@@ -118,7 +134,8 @@ describe('calls', () => {
 describe('an idempotency key', () => {
   it('runs a command once, across nodes, leaders, snapshots and restarts', async () => {
     const { cluster, send, startNode } = await start();
-    const sell = async (node: string) => (await send('shop/sell', { item: 'tea' }, withKey('k', { node }))).body;
+    const sell = async (node: string) =>
+      (await send('shop/sell', { item: 'tea' }, withKey('k', { node }))).body;
     expect(await Promise.all(['a', 'b', 'c'].map(sell))).toEqual([1, 1, 1]);
     await send('shop/sell', { item: 'tea' });
     for (const id of ['a', 'b', 'c']) await cluster.during(cluster.node(id).takeSnapshot());
@@ -136,11 +153,17 @@ describe('an idempotency key', () => {
     };
     const reused = { status: 409, data: { code: 'IdempotencyKeyReused' } };
     const refund = { item: 'tea', count: -1 };
-    expect(await twice('shop/sell', refund, refund)).toMatchObject({ status: 409, detail: expect.stringContaining('has failed'), data: { code: 'Refund' } });
+    expect(await twice('shop/sell', refund, refund)).toMatchObject({
+      status: 409,
+      detail: expect.stringContaining('has failed'),
+      data: { code: 'Refund' },
+    });
     expect(await twice('shop/sell', { item: 'tea' }, { item: 'rum' })).toMatchObject(reused);
     expect(await twice('shop/close', {}, {}, 'shop/hasSession')).toMatchObject(reused);
     expect(await twice('shop/sell', { item: 'tea', count: 1 }, { count: 1, item: 'tea' })).toBe(2);
-    expect(await twice('shop/print', { bytes: 20_000 }, { bytes: 20_000 })).toMatchObject({ code: 'ResultTooLarge' });
+    expect(await twice('shop/print', { bytes: 20_000 }, { bytes: 20_000 })).toMatchObject({
+      code: 'ResultTooLarge',
+    });
     expect((await send('shop/sold')).body).toBe(3);
   });
 
@@ -148,7 +171,10 @@ describe('an idempotency key', () => {
     const { cluster, send, startNode } = await start();
     const sell = () => send('shop/sell', { item: 'tea' }, withKey('k'));
     await cluster.stopNode('c');
-    expect(await sell()).toMatchObject({ status: 503, body: { mayHaveHappened: false, detail: expect.stringContaining('c cannot run it') } });
+    expect(await sell()).toMatchObject({
+      status: 503,
+      body: { mayHaveHappened: false, detail: expect.stringContaining('c cannot run it') },
+    });
     expect((await send('shop/sell', { item: 'tea' })).body).toBe(1);
     await startNode('c');
     await cluster.during(cluster.node('a').holdUpgrades());
@@ -187,7 +213,8 @@ describe('server-sent events', () => {
     expect(await receive(first, 3)).toEqual([1, 2, 4]);
     await first.close();
     await sell(2);
-    const resume = (at: number) => open('shop/onSold?item=tea', { node: 'c', 'last-event-id': first.events[at]!.id! });
+    const resume = (at: number) =>
+      open('shop/onSold?item=tea', { node: 'c', 'last-event-id': first.events[at]!.id! });
     expect(await receive(await resume(0), 5)).toEqual([1, 2, 4, 5, 6]);
     expect(await receive(await resume(1), 4)).toEqual([2, 4, 5, 6]);
   });

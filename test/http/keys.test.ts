@@ -85,7 +85,16 @@ it('a principal fills at most half of the store, and then only loses its own old
   let count = 0;
   while (count < 5_000 && group.print('eve', `k${count}`, 16_000) === 'ran') count += 1;
   expect(Math.round((count * 16_300) / 2 ** 20)).toBe(64);
-  expect([group.print('eve', 'new'), group.print('eve', 'k0', 16_000), group.print('bob', 'k')]).toEqual(['Overloaded', 'repeated', 'ran']);
+  expect([group.print('eve', 'new'), group.print('eve', 'k0', 16_000), group.print('bob', 'k')]).toEqual([
+    'Overloaded',
+    'repeated',
+    'ran',
+  ]);
   group.timeMs += 5 * MINUTE_MS;
-  expect([group.print('eve', 'new'), group.print('ada', 'k'), group.print('eve', 'k100'), group.print('eve', 'k0')]).toEqual(['ran', 'repeated', 'repeated', 'ran']);
+  expect([
+    group.print('eve', 'new'),
+    group.print('ada', 'k'),
+    group.print('eve', 'k100'),
+    group.print('eve', 'k0'),
+  ]).toEqual(['ran', 'repeated', 'repeated', 'ran']);
 });

@@ -15,7 +15,8 @@ const createOptions = (): Partial<NodeOptions> => ({
   http: true,
   membership: true,
   // In addition to signed tokens, `ID:ROLE:ROLE`.
-  auth: ({ token }) => (token?.includes(':') ? { id: token.split(':')[0]!, roles: token.split(':').slice(1) } : undefined),
+  auth: ({ token }) =>
+    token?.includes(':') ? { id: token.split(':')[0]!, roles: token.split(':').slice(1) } : undefined,
   authorize: (_principal, { args }) => !args.includes('private'),
   isRevoked: ({ id }) => revoked.has(id),
   quotas: ({ id }) => (id === 'greedy' ? { calls: 4, connections: 2, keptBytes: 50_000 } : undefined),
@@ -28,7 +29,10 @@ const createOptions = (): Partial<NodeOptions> => ({
 beforeAll(() => cluster.startAll(createOptions(), ['a', 'b']), 120_000);
 afterAll(() => cluster.close(), 120_000);
 
-const as = (token: string, others: Headers = {}): Headers => ({ authorization: `Bearer ${token}`, ...others });
+const as = (token: string, others: Headers = {}): Headers => ({
+  authorization: `Bearer ${token}`,
+  ...others,
+});
 const fetchFrom = (path: string, body: unknown, { node = 'a', ...headers }: Headers) =>
   cluster.nodes.get(node)!.http.fetch(createRequest(`http://localhost/api/${path}`, body, headers));
 const send = (...request: Parameters<typeof fetchFrom>) => readReply(fetchFrom(...request));
@@ -82,7 +86,10 @@ it.each(['a', 'b'])('node %s has the documented permissions', async (node) => {
 
 it('streams belong to their principal, and end when it is revoked', async () => {
   expect((await send('clerk/count', { to: 1 }, as('eve:guest', STREAM))).status).toBe(403);
-  const streams = [await open('shop/onSold?item=rum', as('bob:user')), await open('shop/sold', as('bob:user'))];
+  const streams = [
+    await open('shop/onSold?item=rum', as('bob:user')),
+    await open('shop/sold', as('bob:user')),
+  ];
   await expect.poll(() => streams[0]!.events, POLL).toHaveLength(1);
   const stolen = as('eve:user', { ...STREAM, 'last-event-id': streams[0]!.lastId });
   expect((await send('shop/onSold?item=rum', undefined, stolen)).status).toBe(403);
@@ -94,11 +101,19 @@ it('streams belong to their principal, and end when it is revoked', async () => 
 
 it('the quotas of a user cover bodies, streams and tokens, and are released', async () => {
   const greedy = as('greedy:user');
-  const greet = async (length: number, token = greedy) => (await send('clerk/greet', { name: 'x'.repeat(length) }, token)).status;
+  const greet = async (length: number, token = greedy) =>
+    (await send('clerk/greet', { name: 'x'.repeat(length) }, token)).status;
   expect([await greet(2 << 20), await greet(60_000)]).toEqual([413, 429]);
   // The body fits, but not together with the response.
-  expect((await send('clerk/greet', { name: 'x'.repeat(30_000) }, greedy)).body).toMatchObject({ status: 429, mayHaveHappened: true });
-  const streams = [await open('shop/sold', greedy), await open('shop/sold', greedy), await open('shop/sold', greedy)];
+  expect((await send('clerk/greet', { name: 'x'.repeat(30_000) }, greedy)).body).toMatchObject({
+    status: 429,
+    mayHaveHappened: true,
+  });
+  const streams = [
+    await open('shop/sold', greedy),
+    await open('shop/sold', greedy),
+    await open('shop/sold', greedy),
+  ];
   const refused = await send('shop/sold', undefined, greedy);
   expect([refused.status, refused.headers.get('retry-after')]).toEqual([429, '1']);
   expect(await greet(1, as('ada:user'))).toBe(200);
@@ -111,7 +126,11 @@ it('the quotas of a user cover bodies, streams and tokens, and are released', as
 it('the port serves HTTPS with a signed token', async () => {
   const headers = as(await cluster.createToken('ada', 'user'), { 'content-type': 'application/json' });
   const body = await new Promise((resolve, reject) =>
-    requestTls(`https://${cluster.peers['b']}/api/clerk/greet`, { method: 'POST', headers, rejectUnauthorized: false }, (response) => resolve(text(response)))
+    requestTls(
+      `https://${cluster.peers['b']}/api/clerk/greet`,
+      { method: 'POST', headers, rejectUnauthorized: false },
+      (response) => resolve(text(response)),
+    )
       .on('error', reject)
       .end('{"name":"Bob"}'),
   );

@@ -16,7 +16,13 @@ let node: DecoraftNode;
 
 async function start(http: boolean): Promise<DecoraftNode> {
   const common = { id: 'a', dataDir: ':memory:', handleSignals: false, logger: { log: () => undefined } };
-  return startNode({ ...common, peers: await freePeers(['a']), http, origins: [ORIGIN], machines: { shop: new Shop() } });
+  return startNode({
+    ...common,
+    peers: await freePeers(['a']),
+    http,
+    origins: [ORIGIN],
+    machines: { shop: new Shop() },
+  });
 }
 
 beforeAll(async () => void (node = await start(true)));
@@ -47,7 +53,9 @@ it.each(Object.keys(SERVERS))('%s serves commands and streams', async (name) => 
   const { body } = await readReply(fetch(createRequest(`${base}/sell`, { item: 'tea' })));
   await expect.poll(() => events.values, POLL).toEqual([body]);
   await events.close();
-  expect((await readReply(fetch(createRequest(`${base}/print`, { bytes: 100_000 })))).body).toHaveLength(100_000);
+  expect((await readReply(fetch(createRequest(`${base}/print`, { bytes: 100_000 })))).body).toHaveLength(
+    100_000,
+  );
 });
 
 it('the port serves no API by default', async () => {
@@ -59,7 +67,11 @@ it('the port refuses foreign pages, and lets listed ones read', async () => {
   const url = `http://${node.address}/api/shop/sold`;
   const getStatus = (headers: Record<string, string>) =>
     new Promise((resolve) => get(url, { headers }, (response) => resolve(response.resume().statusCode)));
-  const refused = [{ host: 'evil.example' }, { origin: 'https://evil.example' }, { origin: `http://${node.address}` }];
+  const refused = [
+    { host: 'evil.example' },
+    { origin: 'https://evil.example' },
+    { origin: `http://${node.address}` },
+  ];
   expect(await Promise.all(refused.map(getStatus))).toEqual([403, 403, 403]);
   for (const method of ['OPTIONS', 'GET']) {
     const { headers, status } = await fetch(url, { method, headers: { origin: ORIGIN } });
@@ -71,7 +83,8 @@ it('the port runs no pipelined command', async () => {
   const readSold = async () => (await readReply(fetch(`http://${node.address}/api/shop/sold`))).body;
   const before = await readSold();
   const socket = connect(Number(node.address.split(':')[1]), '127.0.0.1');
-  const request = 'POST /api/shop/sell HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 12\r\n\r\n{"item":"x"}';
+  const request =
+    'POST /api/shop/sell HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 12\r\n\r\n{"item":"x"}';
   socket.write(request.repeat(3));
   expect((await text(socket)).match(/HTTP\/1.1 \d+/g)).toEqual(['HTTP/1.1 200', 'HTTP/1.1 503']);
   expect(await readSold()).toBe(before + 1);

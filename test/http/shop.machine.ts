@@ -9,7 +9,10 @@ export interface Parcel {
   note?: string;
 }
 
-export type Filter = { items: Filter[]; op: 'and' } | { items: Filter[]; op: 'or' } | { op: 'at'; time: Date };
+export type Filter =
+  | { items: Filter[]; op: 'and' }
+  | { items: Filter[]; op: 'or' }
+  | { op: 'at'; time: Date };
 
 /** Sells things. */
 export class Shop extends StateMachine {

@@ -12,10 +12,25 @@ import {
   staleFiles,
   writeFiles,
 } from '@decoraft/codegen';
-import { existsSync, type FSWatcher, mkdirSync, readdirSync, readFileSync, watch, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  type FSWatcher,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  watch,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { reportProblems, reportStale, reportWritten } from './report.js';
-import { type CliCommand, createTsconfigOption, EXIT, type ExitCode, type Terminal, UsageError } from './command.js';
+import {
+  type CliCommand,
+  createTsconfigOption,
+  EXIT,
+  type ExitCode,
+  type Terminal,
+  UsageError,
+} from './command.js';
 
 export const GLOBS_HELP = `Default: ${DEFAULT_PATTERNS.join(', ')}, except in node_modules, dist and generated.`;
 

@@ -91,6 +91,7 @@ export {
 export { retry } from './retry.js';
 export { type ClockRelation, type EncodedClock, type VectorClock, vectorClock } from './vector-clock.js';
 export * from './errors.js';
+export { getHttpStatus } from './http-status.js';
 export * from './events.js';
 export * from './values.js';
 export * as is from './option-types.js';

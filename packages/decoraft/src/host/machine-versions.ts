@@ -170,7 +170,8 @@ export class MachineUpgradeCoordinator {
     } catch (rejection) {
       await this.upgradeFor(node, call, rejection, checkAccess);
     }
-    if (!machines.activations.of(KEYS_MACHINE)) await this.#upgrade(node, KEYS_MACHINE, 'the first idempotency key');
+    if (!machines.activations.of(KEYS_MACHINE))
+      await this.#upgrade(node, KEYS_MACHINE, 'the first idempotency key');
   }
 
   async #upgrade(node: RaftNode, machine: MachineId, call: string): Promise<void> {

@@ -1,6 +1,13 @@
 /** Converts named arguments to positional ones. The node checks their types, after the caller's permission. */
 import { DecoraftError, getErrorMessage } from '#base';
-import { type ApiOperation, fromJson, isPlainObject, type NamedTypes, parseValue, type Schema } from '#protocol';
+import {
+  type ApiOperation,
+  fromJson,
+  isPlainObject,
+  type NamedTypes,
+  parseValue,
+  type Schema,
+} from '#protocol';
 import { HttpError } from './problems.js';
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true });
@@ -29,7 +36,9 @@ export function readJson(
   }
   const json = parseJson(bytes);
   if (!isPlainObject(json)) throw createError('the body must be an object with the arguments by name');
-  return toPositional(new Map(Object.entries(json)), operation, (value, schema) => fromJson(value, schema, types));
+  return toPositional(new Map(Object.entries(json)), operation, (value, schema) =>
+    fromJson(value, schema, types),
+  );
 }
 
 function parseJson(bytes: Uint8Array): unknown {
@@ -49,7 +58,9 @@ function toPositional<Given>(
     if (name !== rest?.name && !parameters.some((parameter) => parameter.name === name))
       throw createError(`${operation} has no parameter ${quote(name)}; see /api/openapi.json`);
   }
-  const args = parameters.map(({ name, schema }) => (named.has(name) ? read(named.get(name)!, schema) : undefined));
+  const args = parameters.map(({ name, schema }) =>
+    named.has(name) ? read(named.get(name)!, schema) : undefined,
+  );
   if (rest && named.has(rest.name)) {
     const others = read(named.get(rest.name)!, { kind: 'array', element: rest.schema });
     if (!Array.isArray(others)) throw createError(`${operation}: ${rest.name} must be an array`);

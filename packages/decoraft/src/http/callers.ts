@@ -26,7 +26,8 @@ interface Memory {
   bytes: number;
 }
 
-export const createClosingError = () => createRefusal('Unavailable', 'this node is stopping; retry on another node');
+export const createClosingError = () =>
+  createRefusal('Unavailable', 'this node is stopping; retry on another node');
 
 /** Keeps one client for each set of credentials, so that a token is verified once and commands share batches. */
 export class Callers {
@@ -104,14 +105,22 @@ export class Caller {
   }
 
   get maxBodyBytes(): number {
-    return Math.min(this.#options.server.limits.maxMessageBytes, this.#account?.quotas.messageBytes ?? Infinity);
+    return Math.min(
+      this.#options.server.limits.maxMessageBytes,
+      this.#account?.quotas.messageBytes ?? Infinity,
+    );
   }
 
   /** Opens another connection with the same credentials. */
   openChannel(): Promise<Channel> {
     const { clock, server } = this.#options;
     const { token } = this.#credentials;
-    return openChannel(this.#address, { clock, limits: server.limits, token, transport: this.#createDialer() });
+    return openChannel(this.#address, {
+      clock,
+      limits: server.limits,
+      token,
+      transport: this.#createDialer(),
+    });
   }
 
   /** Counts a request until {@link end}. @throws DecoraftError `Overloaded` */

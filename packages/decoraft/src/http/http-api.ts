@@ -87,7 +87,8 @@ interface ApiCall extends Route {
 
 const JSON_HEADERS = { 'content-type': 'application/json', 'cache-control': 'no-store' };
 const PREFLIGHT_HEADERS = {
-  'access-control-allow-headers': 'authorization, content-type, decoraft-group, idempotency-key, last-event-id',
+  'access-control-allow-headers':
+    'authorization, content-type, decoraft-group, idempotency-key, last-event-id',
   'access-control-max-age': '600',
 };
 /** The kernel takes a smaller response at once, so it is not counted. */
@@ -150,7 +151,10 @@ export class HttpApi implements HttpHandlers {
     const [origin, host = ''] = [getHeader(request, 'origin'), getHeader(request, 'host')];
     const isSameOrigin = isMounted && origin?.replace(/^https?:\/\//, '') === host;
     if (origin !== undefined && !isListed && !isSameOrigin)
-      throw createRefusal('PermissionDenied', `the origin ${quote(origin)} is not in this node's \`origins\``);
+      throw createRefusal(
+        'PermissionDenied',
+        `the origin ${quote(origin)} is not in this node's \`origins\``,
+      );
     // A page that makes its own name resolve to this node sends no Origin with GET, but has no token either.
     if (isMounted || server.authenticates || isOwnHost(request)) return;
     if (origins.some((each) => new URL(each).host === host)) return;
@@ -219,8 +223,12 @@ export class HttpApi implements HttpHandlers {
     if (request.method === 'GET') {
       args = await caller.work(() => readQuery(request.query, operation, target.types));
     } else {
-      if (request.query !== '') throw createRefusal('InvalidArgument', 'POST takes its arguments in the body');
-      const body = { bytes: await request.readBody(countBody), contentType: getHeader(request, 'content-type') ?? '' };
+      if (request.query !== '')
+        throw createRefusal('InvalidArgument', 'POST takes its arguments in the body');
+      const body = {
+        bytes: await request.readBody(countBody),
+        contentType: getHeader(request, 'content-type') ?? '',
+      };
       args = await caller.work(() => readJson(body, operation, target.types));
     }
     if (operation === LIST_ENTITIES) args = [args[0] ?? '', args[1] ?? ''];
@@ -240,7 +248,8 @@ export class HttpApi implements HttpHandlers {
     if (operation.kind === 'qry')
       return { ...common, open: (signal) => followQuery(cluster.live(toMachineCall(call)), signal) };
     if (!target.group) {
-      const open = (signal: AbortSignal) => toMessages(getService(call).stream(operation.name, args, { signal }));
+      const open = (signal: AbortSignal) =>
+        toMessages(getService(call).stream(operation.name, args, { signal }));
       return { ...common, openMs: SERVICE_OPEN_MS, isFinite: true, open };
     }
     const { group, limits } = target.group;
@@ -260,9 +269,14 @@ class Routes {
   constructor(targets: readonly ServedTarget[]) {
     this.targets = targets;
     for (const target of targets) {
-      const toRoute = (operation: ApiOperation) => ({ target, operation, methods: getHttpMethods(operation, target.types) });
+      const toRoute = (operation: ApiOperation) => ({
+        target,
+        operation,
+        methods: getHttpMethods(operation, target.types),
+      });
       const routes = new Map<unknown, Route>();
-      for (const each of listApiOperations(target)) routes.set(each.name, toRoute(each)).set(each.id, toRoute(each));
+      for (const each of listApiOperations(target))
+        routes.set(each.name, toRoute(each)).set(each.id, toRoute(each));
       if (target.kind === 'entities') routes.set(undefined, toRoute(LIST_ENTITIES));
       this.#byName.set(target.name, [...(this.#byName.get(target.name) ?? []), { target, routes }]);
     }
@@ -277,15 +291,20 @@ class Routes {
   /** @throws DecoraftError `NotFound`, `InvalidArgument` */
   find(request: ApiRequest): { readonly route: Route; readonly entity: string | undefined } {
     const { path } = request;
-    const [name = '', ...others] = path.startsWith(`${API_PATH}/`) ? splitPath(path.slice(API_PATH.length + 1)) : [];
+    const [name = '', ...others] = path.startsWith(`${API_PATH}/`)
+      ? splitPath(path.slice(API_PATH.length + 1))
+      : [];
     const group = getHeader(request, 'decoraft-group');
-    const found = this.#byName.get(name)?.find(({ target }) => group === undefined || target.group?.group === group);
+    const found = this.#byName
+      .get(name)
+      ?.find(({ target }) => group === undefined || target.group?.group === group);
     const entity = found?.target.kind === 'entities' && others.length === 2 ? others.shift() : undefined;
     const isComplete = others.length === (found?.target.kind === 'entities' && entity === undefined ? 0 : 1);
     const routes = isComplete ? found?.routes : undefined;
     // The ID of a renamed operation is that of its first name, so that URL stays valid.
     const route = routes?.get(others[0]) ?? routes?.get(operationId(others[0] ?? ''));
-    if (!route) throw createRefusal('NotFound', `nothing is served at ${quote(path)}; see ${API_PATH}/openapi.json`);
+    if (!route)
+      throw createRefusal('NotFound', `nothing is served at ${quote(path)}; see ${API_PATH}/openapi.json`);
     if (entity !== undefined) checkEntityKey(name, entity);
     return { route, entity };
   }
@@ -322,9 +341,13 @@ function callOnce(call: ApiCall): Promise<unknown> {
   // The caller may have written through another node, and has no token that says so.
   if (operation.kind === 'qry') return cluster.query(toMachineCall(call), { consistency: 'linearizable' });
   const key = getHeader(request, 'idempotency-key');
-  if (operation.kind === 'cmd') return key === undefined ? cluster.command(toMachineCall(call)) : runKeyed(call, key);
+  if (operation.kind === 'cmd')
+    return key === undefined ? cluster.command(toMachineCall(call)) : runKeyed(call, key);
   if (key === undefined) return getService(call).call(operation.name, args, { signal: request.ended });
-  throw createRefusal('InvalidArgument', `${operation.name} is a method of a service, but only commands take an Idempotency-Key`);
+  throw createRefusal(
+    'InvalidArgument',
+    `${operation.name} is a method of a service, but only commands take an Idempotency-Key`,
+  );
 }
 
 async function runKeyed(call: ApiCall, key: string): Promise<unknown> {
@@ -332,11 +355,16 @@ async function runKeyed(call: ApiCall, key: string): Promise<unknown> {
     const message = `Idempotency-Key must have 1 to ${MAX_IDEMPOTENCY_KEY_LENGTH} printable ASCII characters, got ${quote(key)}`;
     throw createRefusal('InvalidArgument', message);
   }
-  const args = toKeyedArguments({ key, call: encodeCall(call), fingerprint: hash128(canonicalEncode(call.args)) });
+  const args = toKeyedArguments({
+    key,
+    call: encodeCall(call),
+    fingerprint: hash128(canonicalEncode(call.args)),
+  });
   try {
     return await call.cluster.command({ machine: KEYS_NAME, operation: ONCE.id, name: ONCE.name, args });
   } catch (thrown) {
-    if (!hasCode(thrown, 'NotFound') || !getErrorMessage(thrown).includes(`id ${KEYS_MACHINE} `)) throw thrown;
+    if (!hasCode(thrown, 'NotFound') || !getErrorMessage(thrown).includes(`id ${KEYS_MACHINE} `))
+      throw thrown;
     const message = 'the leader runs a release of Decoraft without idempotency keys; retry after its upgrade';
     throw createRefusal('SchemaMismatch', message);
   }
@@ -366,7 +394,11 @@ function holdResponse(caller: Caller, { method }: ApiRequest, bytes: number): nu
 }
 
 function createTooLargeError(maxBytes: number): DecoraftError {
-  return new HttpError(413, 'InvalidArgument', `the body has more than ${maxBytes} bytes; send smaller arguments`);
+  return new HttpError(
+    413,
+    'InvalidArgument',
+    `the body has more than ${maxBytes} bytes; send smaller arguments`,
+  );
 }
 
 /** The client inside the node was closed, not the request. */

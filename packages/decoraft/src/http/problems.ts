@@ -1,33 +1,7 @@
 /** Errors as `application/problem+json` (RFC 9457). */
-import { DecoraftError, type ErrorCode, getDetail, getErrorMessageWithoutCode, type NextStep } from '#base';
+import { DecoraftError, type ErrorCode, getDetail, getErrorMessageWithoutCode, getHttpStatus } from '#base';
 import { toJson } from '#protocol';
 import type { ApiResponse } from '#rpc/server';
-
-/** The statuses of the closest codes of gRPC (`google/rpc/code.proto`). */
-const STATUS_BY_STEP: Readonly<Record<NextStep, number>> = {
-  'fix the call': 400,
-  'ask another node': 503,
-  'try later': 503,
-  'may have happened': 504,
-  'sign in': 401,
-  'start over': 410,
-  'call an operator': 500,
-};
-
-/** The codes that differ from the others with their next step. */
-const STATUS_BY_CODE: Readonly<Partial<Record<ErrorCode, number>>> = {
-  PermissionDenied: 403,
-  NotFound: 404,
-  CommandRejected: 409,
-  Overloaded: 429,
-  NoSpace: 429,
-  DiskFull: 429,
-  Cancelled: 499,
-  Unimplemented: 501,
-  // HTTP has no contracts, so only the nodes can differ: during an upgrade.
-  SchemaMismatch: 503,
-  DeadlineExceeded: 504,
-};
 
 /** A refusal for which HTTP has a status of its own. */
 export class HttpError extends DecoraftError {
@@ -42,8 +16,7 @@ export class HttpError extends DecoraftError {
 }
 
 function getStatus(error: DecoraftError): number {
-  if (error instanceof HttpError) return error.status;
-  return STATUS_BY_CODE[error.code] ?? STATUS_BY_STEP[error.nextStep];
+  return error instanceof HttpError ? error.status : getHttpStatus(error);
 }
 
 export function formatProblem(error: DecoraftError): string {

@@ -134,7 +134,10 @@ class TimedReader {
 }
 
 /** Yields the newest value of a query. Fails if this node can no longer follow it: another node may. */
-export async function* followQuery(live: LiveQuery<unknown>, signal: AbortSignal): AsyncGenerator<Message[], void> {
+export async function* followQuery(
+  live: LiveQuery<unknown>,
+  signal: AbortSignal,
+): AsyncGenerator<Message[], void> {
   let wake: (() => void) | undefined;
   let sent: LiveSnapshot<unknown> | undefined;
   const unsubscribe = live.subscribe(() => wake?.());
@@ -144,7 +147,10 @@ export async function* followQuery(live: LiveQuery<unknown>, signal: AbortSignal
       const snapshot = live.getSnapshot();
       if (snapshot.status === 'failed') throw snapshot.error;
       if (snapshot.status === 'stale' && sent)
-        throw createRefusal('Unavailable', 'this node has lost contact with its cluster; retry on another node');
+        throw createRefusal(
+          'Unavailable',
+          'this node has lost contact with its cluster; retry on another node',
+        );
       if (snapshot.status === 'live' && snapshot !== sent) yield [{ value: (sent = snapshot).value }];
       else await new Promise<void>((resolve) => (wake = resolve));
     }

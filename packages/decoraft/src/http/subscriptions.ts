@@ -94,7 +94,7 @@ class EventFollower {
     await (lastEventId === undefined ? this.#begin() : this.#resume(lastEventId));
     this.#keepAlive();
     try {
-      for (let untilMs: number | undefined; ; ) {
+      for (let untilMs: number | undefined; ;) {
         try {
           for await (const messages of this.#read()) {
             untilMs = undefined;
@@ -112,7 +112,10 @@ class EventFollower {
   }
 
   async #begin(): Promise<void> {
-    const session = (await this.#propose({ kind: 'open-session', timeoutMs: SESSION_TIMEOUT_MS })) as SessionId;
+    const session = (await this.#propose({
+      kind: 'open-session',
+      timeoutMs: SESSION_TIMEOUT_MS,
+    })) as SessionId;
     this.#setSession(session);
     try {
       this.#subscription = await this.#subscribe(0);
@@ -123,11 +126,11 @@ class EventFollower {
   }
 
   async #resume(id: string): Promise<void> {
-    const [session = 0, subscription = 0, index = 0, ordinal = 0, checksum] = /^\d{1,15}(?:-\d{1,15}){4}$/.test(id)
-      ? id.split('-').map(Number)
-      : [];
+    const [session = 0, subscription = 0, index = 0, ordinal = 0, checksum] =
+      /^\d{1,15}(?:-\d{1,15}){4}$/.test(id) ? id.split('-').map(Number) : [];
     this.#setSession(session as SessionId);
-    if (checksum !== this.#checksum) throw createGapError('Last-Event-ID belongs to another event or cluster');
+    if (checksum !== this.#checksum)
+      throw createGapError('Last-Event-ID belongs to another event or cluster');
     this.#subscription = subscription as SubscriptionId;
     this.#sent = { index, ordinal };
     if (index === 0 && !(await this.#isUntouched(0))) throw createGapError();
@@ -163,7 +166,11 @@ class EventFollower {
   async *#read(): AsyncGenerator<readonly Message[], void> {
     const joiner = new EventJoiner();
     const request = this.#encodePosition(this.#received);
-    for await (const item of this.#channel.stream(this.#service, methodId(GROUP_METHOD.relayEvents), request)) {
+    for await (const item of this.#channel.stream(
+      this.#service,
+      methodId(GROUP_METHOD.relayEvents),
+      request,
+    )) {
       const messages: Message[] = [];
       const records = decodeEventRecords(item);
       if (records.length === 0 && this.#isUnverified) throw createGapError();
@@ -199,7 +206,9 @@ class EventFollower {
   }
 
   #formatId(): string {
-    return [this.#session, this.#subscription, this.#sent.index, this.#sent.ordinal, this.#checksum].join('-');
+    return [this.#session, this.#subscription, this.#sent.index, this.#sent.ordinal, this.#checksum].join(
+      '-',
+    );
   }
 
   async #acknowledgeOld(): Promise<void> {
@@ -243,7 +252,9 @@ class EventFollower {
     const untilMs = this.#options.clock.monotonicMs() + RETRY_MS;
     for (;;) {
       try {
-        return await this.#channel.call(this.#service, methodId(method), payload, { timeoutMs: KEEP_ALIVE_MS });
+        return await this.#channel.call(this.#service, methodId(method), payload, {
+          timeoutMs: KEEP_ALIVE_MS,
+        });
       } catch (thrown) {
         await this.#pause(thrown, untilMs);
       }
@@ -256,13 +267,23 @@ class EventFollower {
     const error = DecoraftError.from(thrown);
     // A follower cancels the streams that it relays when the leader changes.
     const isTransient =
-      hasCode(error, 'Cancelled', 'DeadlineExceeded', 'Indeterminate', 'NoLeader', 'NotLeader', 'Unavailable') ||
-      error.retryAfterMs !== undefined;
+      hasCode(
+        error,
+        'Cancelled',
+        'DeadlineExceeded',
+        'Indeterminate',
+        'NoLeader',
+        'NotLeader',
+        'Unavailable',
+      ) || error.retryAfterMs !== undefined;
     if (!isTransient || !this.#channel.isOpen || clock.monotonicMs() > untilMs) throw error;
     await sleep(clock, PAUSE_MS);
   }
 }
 
 function createGapError(reason = 'events after Last-Event-ID are no longer kept'): DecoraftError {
-  return new DecoraftError('SubscriptionOverflow', `${reason}; subscribe without it, and read the state again`);
+  return new DecoraftError(
+    'SubscriptionOverflow',
+    `${reason}; subscribe without it, and read the state again`,
+  );
 }

@@ -89,7 +89,10 @@ class JsonReader {
       this.#schemas.set(schema, (known = { options: getUnionOptions(schema, this.#types), read: new Map() }));
     if (typeof json !== 'object' || json === null) {
       if (this.#matches(schema, json)) return json;
-      return this.preferMatch(known.options.map((option) => fromPrimitive(json, option)), schema);
+      return this.preferMatch(
+        known.options.map((option) => fromPrimitive(json, option)),
+        schema,
+      );
     }
     const kinds = Array.isArray(json) ? FROM_ARRAY : FROM_OBJECT;
     const options = known.options.filter(({ kind }) => kinds.has(kind));
@@ -103,7 +106,12 @@ class JsonReader {
   }
 
   preferMatch(values: readonly unknown[], schema: Schema): unknown {
-    return values[Math.max(0, values.findIndex((value) => this.#matches(schema, value)))];
+    return values[
+      Math.max(
+        0,
+        values.findIndex((value) => this.#matches(schema, value)),
+      )
+    ];
   }
 
   #matches(schema: Schema, value: unknown): boolean {

@@ -59,7 +59,10 @@ export function getHttpMethods(operation: ApiOperation, types: NamedTypes): read
 /** A rest parameter is an optional array. */
 function listArguments({ parameters, rest }: ApiOperation): readonly ParameterSchema[] {
   if (!rest) return parameters;
-  return [...parameters, { name: rest.name, schema: { kind: 'array', element: rest.schema }, optional: true }];
+  return [
+    ...parameters,
+    { name: rest.name, schema: { kind: 'array', element: rest.schema }, optional: true },
+  ];
 }
 
 const SCALARS = ['string', 'number', 'boolean', 'bigint', 'date', 'bytes'] as const;
@@ -67,7 +70,9 @@ const SCALARS = ['string', 'number', 'boolean', 'bigint', 'date', 'bytes'] as co
 /** Whether plain text identifies each value. */
 function isScalar(schema: Schema, types: NamedTypes): boolean {
   const kinds = new Set(
-    listDefined(schema, types).map((option) => (option.kind === 'literal' ? getLiteralKind(option) : option.kind)),
+    listDefined(schema, types).map((option) =>
+      option.kind === 'literal' ? getLiteralKind(option) : option.kind,
+    ),
   );
   return kinds.size === 1 && SCALARS.some((kind) => kinds.has(kind));
 }
@@ -77,7 +82,9 @@ function listDefined(schema: Schema, types: NamedTypes): readonly ConcreteSchema
 }
 
 function isRequired({ optional, schema }: Omit<ParameterSchema, 'name'>, types: NamedTypes): boolean {
-  return !optional && getUnionOptions(schema, types).every(({ kind }) => kind !== 'void' && kind !== 'unknown');
+  return (
+    !optional && getUnionOptions(schema, types).every(({ kind }) => kind !== 'void' && kind !== 'unknown')
+  );
 }
 
 type Json = Readonly<Record<string, unknown>>;
@@ -98,7 +105,9 @@ const PROBLEM: Json = {
     code: { ...STRING, examples: /* @__PURE__ */ Object.keys(NEXT_STEP) },
     nextStep: STRING,
     mayHaveHappened: { type: 'boolean', description: 'Whether the outcome of the call is unknown.' },
-    data: { description: 'For `CommandRejected`, the `message`, `code` and `data` that the method has thrown.' },
+    data: {
+      description: 'For `CommandRejected`, the `message`, `code` and `data` that the method has thrown.',
+    },
     issues: { type: 'array', items: {}, description: "The issues that the method's own schema has found." },
   },
 };
@@ -157,7 +166,10 @@ class TargetDescriber {
     const [prefix, parameters] = kind === 'entities' ? [`${base}/{entity}`, [ENTITY]] : [base, []];
     const paths = listApiOperations(this.#target).map(
       (operation) =>
-        [`${prefix}/${encodeURIComponent(operation.name)}`, this.#describePath(operation, parameters)] as const,
+        [
+          `${prefix}/${encodeURIComponent(operation.name)}`,
+          this.#describePath(operation, parameters),
+        ] as const,
     );
     if (kind !== 'entities') return paths;
     return [[base, this.#describePath({ ...LIST_ENTITIES, name: 'listEntities' }, [])], ...paths];
@@ -287,8 +299,9 @@ class TargetDescriber {
   #addComponent(type: string): string {
     const known = this.#components.get(type);
     if (known !== undefined) return known;
-    const wanted = `${this.#target.name} ${type}`.replaceAll(/(?:^|[^a-z\d]+)([a-z\d]?)/gi, (_, first: string) =>
-      first.toUpperCase(),
+    const wanted = `${this.#target.name} ${type}`.replaceAll(
+      /(?:^|[^a-z\d]+)([a-z\d]?)/gi,
+      (_, first: string) => first.toUpperCase(),
     );
     let name = wanted;
     for (let number = 2; name === '' || this.#schemas.has(name); number++) name = `${wanted}${number}`;

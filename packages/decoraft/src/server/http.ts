@@ -26,7 +26,8 @@ export function createHttpApi({ groups, ...options }: HttpOptions): HttpApi {
     getTargets() {
       // A group is a service too.
       const revision = `${server.revision}/${groups.size}`;
-      if (known?.revision !== revision) known = { revision, targets: listTargets(server, [...groups.values()]) };
+      if (known?.revision !== revision)
+        known = { revision, targets: listTargets(server, [...groups.values()]) };
       return known.targets;
     },
     isOwnHost: (request) => isOwnHost(request, groups.values()),

@@ -98,7 +98,9 @@ export class IdempotencyKeys extends StateMachine {
     const first = `the first command with the idempotency key ${JSON.stringify(key)}`;
     if (kept.request !== getRequest(command)) {
       const message = `${first} had another name or other arguments; use a new key for each command`;
-      throw new DecoraftError('CommandRejected', message, { data: { message, code: 'IdempotencyKeyReused' } });
+      throw new DecoraftError('CommandRejected', message, {
+        data: { message, code: 'IdempotencyKeyReused' },
+      });
     }
     if (kept.status === 'value') return { kind: 'value', value: keyToBytes(kept.result) };
     if (kept.status === 'too-large') {
@@ -167,7 +169,9 @@ const countBytes = ({ key, principal, request, result }: Kept): number =>
 function reduce(outcome: Outcome, codec: ValueCodec): Pick<Kept, 'status' | 'result'> {
   if (outcome.kind === 'value') {
     const fits = outcome.value.length <= MAX_RESULT_BYTES;
-    return fits ? { status: 'value', result: bytesToKey(outcome.value) } : { status: 'too-large', result: '' };
+    return fits
+      ? { status: 'value', result: bytesToKey(outcome.value) }
+      : { status: 'too-large', result: '' };
   }
   const code: unknown = outcome.data.length > 0 ? Object(codec.decode(outcome.data)).code : undefined;
   const isCode = typeof code === 'number' || (typeof code === 'string' && code.length <= KEY_BYTES);

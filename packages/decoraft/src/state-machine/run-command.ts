@@ -1,5 +1,13 @@
 import { ANONYMOUS, DecoraftError, NO_BYTES, type Principal, seededRandom, stableHash } from '#base';
-import { type Call, KEYS_MACHINE, type Operation, type OperationId, type Outcome, readKeyedCall, type SessionId } from '#protocol';
+import {
+  type Call,
+  KEYS_MACHINE,
+  type Operation,
+  type OperationId,
+  type Outcome,
+  readKeyedCall,
+  type SessionId,
+} from '#protocol';
 import {
   type CommandExecution,
   type CommandRun,
@@ -165,7 +173,10 @@ export class CommandRunner {
     if (machine.id === KEYS_MACHINE) {
       const { call: keyed, key } = readKeyedCall(call, this.#options.codec);
       // A repeated command must receive its first outcome. The keys themselves have their own limit.
-      const isRepeated = (machine.instance as IdempotencyKeys).has({ key, principal: (principal ?? ANONYMOUS).id });
+      const isRepeated = (machine.instance as IdempotencyKeys).has({
+        key,
+        principal: (principal ?? ANONYMOUS).id,
+      });
       return isRepeated ? undefined : this.findGrowth(keyed, session, principal);
     }
     const declared = machine.commandsThatAddData;
@@ -391,9 +402,11 @@ export class CommandRunner {
     machine.pending.reset(machine.instance);
     observer?.started();
     try {
-      const execution = this.#verifier
-        ? this.#verifier.run(name, run, (each) => this.#protectFields(method, args, each, observers))
-        : this.#protectFields(method, args, run, observers);
+      // Only the user's code needs the check, which copies the state.
+      const execution =
+        this.#verifier && machine.id !== KEYS_MACHINE
+          ? this.#verifier.run(name, run, (each) => this.#protectFields(method, args, each, observers))
+          : this.#protectFields(method, args, run, observers);
       observer?.ended(false);
       return execution;
     } catch (thrown) {

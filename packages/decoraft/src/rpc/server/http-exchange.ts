@@ -99,7 +99,8 @@ export class NodeRequest implements ApiRequest {
 /** Returns the body that a middleware such as `express.json()` has already read. */
 function getParsedBody(request: IncomingMessage, count: (bytes: number) => void): Uint8Array {
   const { body = '' } = request as { readonly body?: unknown };
-  const bytes = body instanceof Uint8Array ? body : Buffer.from(typeof body === 'string' ? body : JSON.stringify(body));
+  const bytes =
+    body instanceof Uint8Array ? body : Buffer.from(typeof body === 'string' ? body : JSON.stringify(body));
   count(bytes.length);
   return bytes;
 }
@@ -111,7 +112,10 @@ export function serveNode(handler: ApiHandler, request: NodeRequest, response: S
     .catch(() => response.destroy());
 }
 
-function writeResponse(response: ServerResponse, { body, headers, status }: ApiResponse): Promise<void> | void {
+function writeResponse(
+  response: ServerResponse,
+  { body, headers, status }: ApiResponse,
+): Promise<void> | void {
   if (typeof body !== 'string') return writeChunks(response.writeHead(status, headers), body);
   response.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) }).end(body);
   if (body.length > SMALL_BODY_LENGTH) return waitFor(response, 'finish');

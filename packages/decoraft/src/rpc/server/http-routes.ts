@@ -74,7 +74,11 @@ export class HttpRoutes {
     const { method, path } = request;
     const handler = this.#handlers.get(path);
     if (!handler) {
-      const served = ['Decoraft clients over WebSocket', ...this.#handlers.keys(), ...(this.api ? [this.api.prefix] : [])].join(', ');
+      const served = [
+        'Decoraft clients over WebSocket',
+        ...this.#handlers.keys(),
+        ...(this.api ? [this.api.prefix] : []),
+      ].join(', ');
       return { status: path === '/' ? 200 : 404, body: `This port serves ${served}\n` };
     }
     if (method !== 'GET' && method !== 'HEAD') {

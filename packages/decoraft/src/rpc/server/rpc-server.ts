@@ -10,7 +10,14 @@ import {
   systemClock,
   ThrottledLogger,
 } from '#base';
-import type { AcceptedConnection, BoundListener, Connection, ConnectionEvents, Dialer, Listener } from '../connection.js';
+import type {
+  AcceptedConnection,
+  BoundListener,
+  Connection,
+  ConnectionEvents,
+  Dialer,
+  Listener,
+} from '../connection.js';
 import { CloseCode } from '../frames.js';
 import { resolveLimits, type RpcLimits } from '../limits.js';
 import { MemoryEndpoint } from '../memory-transport.js';
@@ -247,7 +254,9 @@ export class RpcServer {
     client: Pick<AcceptedConnection, 'authenticated' | 'certificate' | 'remoteAddress'>,
     events: ConnectionEvents,
   ): Connection {
-    return new MemoryEndpoint((connection) => this.#accept(Object.assign(connection, client))).connect(events);
+    return new MemoryEndpoint((connection) => this.#accept(Object.assign(connection, client))).connect(
+      events,
+    );
   }
 
   /**

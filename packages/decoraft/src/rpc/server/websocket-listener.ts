@@ -121,7 +121,9 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
         if (!api || !parsed.path.startsWith(api.prefix))
           return void respond(routes, parsed, response).catch(() => response.destroy());
         if (options.requiresTls && !isPrivate(request.socket))
-          return void response.writeHead(426, { connection: 'close' }).end('This server requires TLS; use https://.\n');
+          return void response
+            .writeHead(426, { connection: 'close' })
+            .end('This server requires TLS; use https://.\n');
         if (parsed.isEncrypted) parsed.certificate = getCertificate(request.socket);
         serveNode(api.handle, parsed, response);
       });
@@ -277,11 +279,7 @@ function createHttpServer(limits: RpcLimits): Server {
   });
 }
 
-async function respond(
-  routes: HttpRoutes,
-  request: HttpRequest,
-  response: ServerResponse,
-): Promise<void> {
+async function respond(routes: HttpRoutes, request: HttpRequest, response: ServerResponse): Promise<void> {
   const { status, body, headers } = await routes.respond(request);
   response.writeHead(status, {
     'content-type': 'text/plain; charset=utf-8',

@@ -33,7 +33,14 @@ const TEXT_LENGTHS = [300, 16_000, 17_000, 100_000];
 /** The levels of a recursive type that fit into the depth of a value. */
 const MAX_FILTER_LEVELS = 30;
 const PATHS = ['', 'openapi.json', '%', '__proto__/toString', `${TARGET}/constructor`, `${KEYS_NAME}/once`];
-const BODIES = ['', '{', 'null', '[]', '{"key":"\\ud800"}', `{"filter":${'['.repeat(20_000)}${']'.repeat(20_000)}}`];
+const BODIES = [
+  '',
+  '{',
+  'null',
+  '[]',
+  '{"key":"\\ud800"}',
+  `{"filter":${'['.repeat(20_000)}${']'.repeat(20_000)}}`,
+];
 
 /** A method, and its arguments by name in the order of its parameters. */
 type NamedCall = [method: string, args: object];
@@ -62,7 +69,9 @@ export class HostileMessages {
   drawProposal(): Proposal {
     const drawCommand = (): Proposal => {
       const count = this.#pick(1, 1, 2, 2, 5, this.#rarely(MAX_BATCH_CALLS, 3));
-      const calls = Array.from({ length: count }, () => this.#maybeAddKey(this.#createCall(...this.#drawCommand())));
+      const calls = Array.from({ length: count }, () =>
+        this.#maybeAddKey(this.#createCall(...this.#drawCommand())),
+      );
       return { kind: 'command', origin: this.#drawOrigin(count), calls };
     };
     const drawSubscribe = (): Proposal => ({
@@ -127,7 +136,10 @@ export class HostileMessages {
       () => ['GET', ['onPublished', { topic: this.#drawText() }]],
     )();
     const method = this.#rarely(this.#pick('GET', 'POST', 'OPTIONS'), usualMethod);
-    const texts = Object.entries(args).map(([name, value]): [string, string] => [name, typeof value === 'string' ? value : toJson(value)]);
+    const texts = Object.entries(args).map(([name, value]): [string, string] => [
+      name,
+      typeof value === 'string' ? value : toJson(value),
+    ]);
     const body = this.#rarely(this.#pick(...BODIES), toJson(this.#rarely(this.#addKeys(args), args)));
     return {
       method,

@@ -1,0 +1,30 @@
+/** Serves the machines of all examples, some collections, and a service. */
+import { Counter as SharedCounter, Queues, ReplicatedMap, ReplicatedSet, Value } from '@decoraft/collections';
+import { entities, startNode } from 'decoraft/server';
+import { Board } from '../../../examples/board/src/generated/operations.js';
+import { ChatRoom } from '../../../examples/chat/src/generated/operations.js';
+import { Counter } from '../../../examples/counter/src/generated/operations.js';
+import { KeyValue } from '../../../examples/key-value/src/generated/operations.js';
+import { Leases } from '../../../examples/lease/src/generated/operations.js';
+import { Results } from '../../../examples/task-queue/src/generated/operations.js';
+import { Clerk } from '../../http/generated/operations.js';
+
+await startNode({
+  http: true,
+  dataDir: ':memory:',
+  machines: {
+    boards: entities(Board),
+    rooms: entities(ChatRoom),
+    visits: new Counter(),
+    users: new KeyValue(),
+    leases: new Leases(),
+    queues: new Queues(),
+    results: new Results(),
+    counter: new SharedCounter(),
+    map: new ReplicatedMap(),
+    set: new ReplicatedSet(),
+    value: new Value(),
+  },
+  services: { clerk: new Clerk() },
+});
+console.log('ready');
