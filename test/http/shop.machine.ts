@@ -25,7 +25,7 @@ export class Shop extends StateMachine {
   /** Returns the number of all sold items. */
   @cmd({ was: 'vend' }) sell(item: string, count = 1): number {
     if (count < 0) throw Object.assign(new Error('no refunds'), { code: 'Refund' });
-    for (let left = count; left > 0; left--) this.onSold(item).notify(++this.total);
+    for (let left = Math.min(count, 5_000); left > 0; left--) this.onSold(item).notify(++this.total);
     return this.total;
   }
 

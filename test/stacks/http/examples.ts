@@ -1,4 +1,4 @@
-/** Serves the machines of all examples, some collections, and a service. */
+/** Serves the machines of all examples, some collections, and the classes of the HTTP tests. */
 import { Counter as SharedCounter, Queues, ReplicatedMap, ReplicatedSet, Value } from '@decoraft/collections';
 import { entities, startNode } from 'decoraft/server';
 import { Board } from '../../../examples/board/src/generated/operations.js';
@@ -7,7 +7,7 @@ import { Counter } from '../../../examples/counter/src/generated/operations.js';
 import { KeyValue } from '../../../examples/key-value/src/generated/operations.js';
 import { Leases } from '../../../examples/lease/src/generated/operations.js';
 import { Results } from '../../../examples/task-queue/src/generated/operations.js';
-import { Clerk } from '../../http/generated/operations.js';
+import { Clerk, Shop } from '../../http/generated/operations.js';
 
 await startNode({
   http: true,
@@ -24,6 +24,7 @@ await startNode({
     map: new ReplicatedMap(),
     set: new ReplicatedSet(),
     value: new Value(),
+    shop: new Shop(),
   },
   services: { clerk: new Clerk() },
 });

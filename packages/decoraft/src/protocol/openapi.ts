@@ -222,7 +222,9 @@ class TargetDescriber {
     return { 200: success, default: { description: 'An error.', content: problem } };
   }
 
-  #describe(schema: Schema): Json {
+  /** @param aliases The named types that contain the schema without an object in between. */
+  #describe(schema: Schema, aliases: readonly string[] = []): Json {
+    const describe = (part: Schema): Json => this.#describe(part, aliases);
     switch (schema.kind) {
       case 'void':
       case 'null':
@@ -242,21 +244,21 @@ class TargetDescriber {
       case 'literal':
         return this.#describeUnion([schema]);
       case 'union':
-        return this.#describeUnion(schema.options);
+        return this.#describeUnion(schema.options, aliases);
       case 'array':
       case 'set':
-        return { type: 'array', items: this.#describe(schema.element) };
+        return { type: 'array', items: describe(schema.element) };
       case 'map': {
         const elements = [schema.key, schema.value].map((part) => ({ schema: part, optional: false }));
-        return { type: 'array', items: this.#describe({ kind: 'tuple', elements }) };
+        return { type: 'array', items: describe({ kind: 'tuple', elements }) };
       }
       case 'tuple': {
         const { elements, rest } = schema;
         return {
           type: 'array',
-          ...(elements.length > 0 && { prefixItems: elements.map((each) => this.#describe(each.schema)) }),
+          ...(elements.length > 0 && { prefixItems: elements.map((each) => describe(each.schema)) }),
           minItems: elements.findLastIndex((each) => isRequired(each, this.#target.types)) + 1,
-          ...(rest ? { items: this.#describe(rest) } : { maxItems: elements.length }),
+          ...(rest ? { items: describe(rest) } : { items: {}, maxItems: elements.length }),
         };
       }
       case 'record':
@@ -270,19 +272,21 @@ class TargetDescriber {
         };
       }
       case 'reference':
-        return { $ref: `#/components/schemas/${this.#addComponent(schema.name)}` };
+        // Generators drop every operation that uses a type such as `type Json = string | Json[]`.
+        if (aliases.includes(schema.name)) return { description: `A nested ${schema.name}.` };
+        return { $ref: `#/components/schemas/${this.#addComponent(schema.name, aliases)}` };
       default:
         return unreachable(schema);
     }
   }
 
   /** Literals of one type become an `enum`, for which generators have a type. */
-  #describeUnion(options: readonly Schema[]): Json {
+  #describeUnion(options: readonly Schema[], aliases?: readonly string[]): Json {
     const literals = new Map<string, Set<unknown>>();
     const others: Json[] = [];
     for (const option of options) {
       if (option.kind !== 'literal') {
-        others.push(this.#describe(option));
+        others.push(this.#describe(option, aliases));
         continue;
       }
       const value = typeof option.value === 'bigint' ? String(option.value) : option.value;
@@ -296,7 +300,7 @@ class TargetDescriber {
   }
 
   /** Types of different targets may have the same name. */
-  #addComponent(type: string): string {
+  #addComponent(type: string, aliases: readonly string[]): string {
     const known = this.#components.get(type);
     if (known !== undefined) return known;
     const wanted = `${this.#target.name} ${type}`.replaceAll(
@@ -308,7 +312,7 @@ class TargetDescriber {
     this.#components.set(type, name);
     // Reserves the name: a type may refer to itself.
     this.#schemas.set(name, {});
-    this.#schemas.set(name, this.#describe(getNamedType(this.#target.types, type)));
+    this.#schemas.set(name, this.#describe(getNamedType(this.#target.types, type), [...aliases, type]));
     return name;
   }
 }
