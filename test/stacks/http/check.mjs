@@ -100,7 +100,9 @@ void test('1,000 commands with keys run once each, although the leader is killed
 void test('schemathesis finds nothing in the API of the examples', async (context) => {
   const node = reader.start(`cd ${quote(join(ROOT, 'test'))} && node --import tsx ${here('examples.ts')}`);
   await node.waitFor(/ready/);
-  const generated = await reader.run(`openapi-python-client generate --url http://${address}/api/openapi.json`);
+  const generated = await reader.run(
+    `openapi-python-client generate --url http://${address}/api/openapi.json`,
+  );
   assert.doesNotMatch(generated, /warning/i);
   const output = await reader.run(
     `schemathesis --config-file ${here('schemathesis.toml')} run http://${address}/api/openapi.json`,
