@@ -19,6 +19,21 @@ describe('decoraft generate', () => {
     expect((await workspace.run('generate')).output).toBe('1 machine: 0 files written, 5 up to date.\n');
   });
 
+  test('--openapi writes only the document, under the served names', async () => {
+    const workspace = new Workspace({ 'src/room.machine.ts': machine('Room') });
+    const args = ['generate', '--openapi', '--serve', 'lobby=Room', '--serve', 'rooms=entities(Room)'];
+    expect((await workspace.run(...args, '--check')).code).toBe(1);
+    expect(await workspace.run(...args)).toMatchObject({ code: 0, output: 'Wrote openapi.json.\n' });
+    expect(Object.keys(JSON.parse(workspace.read('openapi.json')).paths)).toEqual(
+      expect.arrayContaining(['/api/lobby/get', '/api/rooms', '/api/rooms/{entity}/get']),
+    );
+    expect(workspace.has('src/generated')).toBe(false);
+    expect((await workspace.run('generate', '--openapi', 'src/room.machine.ts')).code).toBe(2);
+    expect((await workspace.run('generate', '--openapi', '--serve', 'a=Hall')).errors).toContain(
+      'one of Room',
+    );
+  });
+
   test('reads the given globs and writes to --out', async () => {
     const workspace = new Workspace({ 'a.ts': machine('A'), 'b.ts': machine('B'), 'c.ts': machine('C') });
     expect((await workspace.run('generate', 'a.ts', 'b.ts', '--out', 'out')).code).toBe(0);
