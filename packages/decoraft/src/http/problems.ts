@@ -20,7 +20,8 @@ function getStatus(error: DecoraftError): number {
 }
 
 export function formatProblem(error: DecoraftError): string {
-  const { code, data, mayHaveHappened, nextStep } = error;
+  const { code, mayHaveHappened, nextStep } = error;
+  const thrown = ['message', 'code', 'data'].map((name) => [name, getDetail(error, name)]);
   return toJson({
     type: `urn:decoraft:error:${code}`,
     title: code,
@@ -29,8 +30,8 @@ export function formatProblem(error: DecoraftError): string {
     code,
     nextStep,
     mayHaveHappened,
-    // The data of other codes is for Decoraft's own client.
-    data: code === 'CommandRejected' ? data : undefined,
+    // All other data is for Decoraft's own client.
+    data: code === 'CommandRejected' ? Object.fromEntries(thrown) : undefined,
     issues: getDetail(error, 'issues'),
   });
 }

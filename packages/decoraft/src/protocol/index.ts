@@ -137,7 +137,7 @@ export {
 export * from './live-queries.js';
 export { fromJson, parseValue, toJson } from './json-values.js';
 export { checkEntityKey, LIST_KEYS, MAX_LISTED_KEYS, takesEntityKey, toEntityTable } from './entities.js';
-export { applyDelta, createDelta } from './delta.js';
+export { applyDelta, DELTA_COPY, DELTA_INSERT } from './delta.js';
 export {
   type KeyedCall,
   KEYS_MACHINE,

@@ -46,7 +46,7 @@ function createReplica(machine: Machine, found: NondeterministicCommand[] = []):
 
 /** The entry that agrees on the table of this class. */
 function agreeOn(machine: Machine): Proposal {
-  const [offered] = [...createReplica(machine).machines.runnable()];
+  const [offered] = [...createReplica(machine).machines.registered()];
   if (!offered) throw new Error('no machine is registered');
   const table = encodeOperationTable(offered.table);
   const activated = { machine: machineId('ledger'), name: 'ledger', version: 1, table };
