@@ -1,6 +1,6 @@
 /**
- * Compares durable commands over HTTP with a bare `node:http` JSON echo: one server process each, 64 requests in
- * flight, in alternating rounds. `npx tsx bench/http/main.ts`.
+ * Compares durable commands over HTTP with a bare `node:http` JSON echo: one server process each, 64 requests
+ * in flight, in alternating rounds. `npx tsx bench/http/main.ts`.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';

@@ -55,7 +55,7 @@ describe('calls', () => {
     const sent = '2031-05-06T07:08:09.000Z';
     const parcel = { sent, weight: String(2n ** 70n), label: 'AQID', tags: ['a'], parts: [['b', 1]] };
     const { body } = await send(
-      'shop/send',
+      'shop/ship',
       { parcel: { ...parcel, undeclared: 1 }, stops: ['x', 'y'] },
       withKey('k'),
     );

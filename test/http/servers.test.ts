@@ -32,7 +32,7 @@ const SERVERS: Readonly<Record<string, () => Promise<string>>> = {
   'the port of the node': async () => `http://${node.address}`,
   async 'Express, after its body parser'() {
     const server = express().use(express.json()).all('/api/*path', node.http.listener).listen(0, '127.0.0.1');
-    onTestFinished(() => void server.close().closeAllConnections());
+    onTestFinished(() => server.close().closeAllConnections());
     await once(server, 'listening');
     return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   },

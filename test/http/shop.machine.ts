@@ -34,7 +34,7 @@ export class Shop extends StateMachine {
     return 'x'.repeat(Math.max(0, Math.min(bytes, 100_000)));
   }
 
-  @cmd send(parcel: Parcel, ...stops: string[]): [Parcel, string[], number] {
+  @cmd ship(parcel: Parcel, ...stops: string[]): [Parcel, string[], number] {
     return [parcel, stops, parcel.sent.getUTCFullYear()];
   }
 

@@ -82,7 +82,7 @@ export const generateCommand: CliCommand<GenerateFlags> = {
         '--serve <name=Class>',
         'For --openapi: a name in `machines` or `services`, as in visits=Counter or "rooms=entities(Room)". ' +
           'Repeat it for each. Default: every class, under its name with a lower-case first letter.',
-        (text: string, earlier: readonly string[] = []) => [...earlier, text],
+        (text: string, earlier: readonly string[] | undefined) => [...(earlier ?? []), text],
       )
       .addOption(createTsconfigOption(terminal)),
   run,

@@ -32,9 +32,9 @@ export class ShopClient extends MachineClient {
     return this.command('print', [bytes]);
   }
 
-  /** @see {@link Shop.send} */
-  send(parcel: Parcel, ...stops: string[]): Promise<[Parcel, string[], number]> {
-    return this.command('send', [parcel, ...stops]);
+  /** @see {@link Shop.ship} */
+  ship(parcel: Parcel, ...stops: string[]): Promise<[Parcel, string[], number]> {
+    return this.command('ship', [parcel, ...stops]);
   }
 
   /** @see {@link Shop.close} */

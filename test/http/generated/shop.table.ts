@@ -7,7 +7,7 @@ machine Shop
 sub onSold(item: string): number
 cmd #2191351485 sell(item: string, count?: number): number
 cmd print(bytes: number): string
-cmd send(parcel: Parcel, ...stops: string[]): [Parcel, string[], number]
+cmd ship(parcel: Parcel, ...stops: string[]): [Parcel, string[], number]
 cmd close(): void
 cmd hasSession(): boolean
 qry sold(offset?: number): number

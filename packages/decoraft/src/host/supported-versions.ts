@@ -54,9 +54,9 @@ export function getLocalSupportedVersions(
 }
 
 /**
- * Returns the versions that the group should switch to now: none until a call needs one or one cannot wait, and
- * then all. The first activation already keeps the previous build from starting, and a new version may send
- * messages to the additions of other machines.
+ * Returns the versions that the group should switch to now: none until a call needs one or one cannot wait,
+ * and then all. The first activation already keeps the previous build from starting, and a new version may
+ * send messages to the additions of other machines.
  */
 export function getDueVersions(
   replica: Replica,

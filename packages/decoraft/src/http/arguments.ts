@@ -1,4 +1,6 @@
-/** Converts named arguments to positional ones. The node checks their types, after the caller's permission. */
+/**
+ * Converts named arguments to positional ones. The node checks their types, after the caller's permission.
+ */
 import { DecoraftError, getErrorMessage } from '#base';
 import {
   type ApiOperation,

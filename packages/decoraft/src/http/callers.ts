@@ -1,4 +1,6 @@
-/** The clients through which HTTP requests reach this node, and the quotas of the work that is done for them. */
+/**
+ * The clients through which HTTP requests reach this node, and the quotas of the work that is done for them.
+ */
 import { type Clock, createRefusal, limitNumericKeys, noopLogger, type Random, type Timer } from '#base';
 import { Cluster } from '#client';
 import { type Account, type Channel, ChannelPool, type Dialer, openChannel } from '#rpc';
@@ -29,7 +31,9 @@ interface Memory {
 export const createClosingError = () =>
   createRefusal('Unavailable', 'this node is stopping; retry on another node');
 
-/** Keeps one client for each set of credentials, so that a token is verified once and commands share batches. */
+/**
+ * Keeps one client for each set of credentials, so that a token is verified once and commands share batches.
+ */
 export class Callers {
   readonly #options: CallersOptions;
   readonly #callers = new Map<string, Caller>();

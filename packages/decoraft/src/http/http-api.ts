@@ -50,7 +50,9 @@ import { followEvents } from './subscriptions.js';
 export interface HttpHandlers {
   /** For Hono, Next.js and others that use the Fetch standard. Never rejects. */
   readonly fetch: (request: Request) => Promise<Response>;
-  /** For `node:http`, Express and Fastify: takes an `IncomingMessage` and its `ServerResponse`. Never throws. */
+  /**
+   * For `node:http`, Express and Fastify: takes an `IncomingMessage` and its `ServerResponse`. Never throws.
+   */
   readonly listener: (request: object, response: object) => void;
 }
 
@@ -62,7 +64,7 @@ export interface ServedTarget extends ApiTarget {
 }
 
 export interface HttpApiOptions extends CallersOptions {
-  /** Returns what is served now: the same array while nothing has changed. Of equal names, the first is the default. */
+  /** Returns the same array while nothing has changed. The first target with a name is the default. */
   readonly getTargets: () => readonly ServedTarget[];
   readonly origins: readonly string[];
   /** Whether the `Host` of a request cannot be a name of an attacker. */

@@ -1,8 +1,8 @@
 /**
  * # JSON over HTTP
  *
- * Translates HTTP requests into the calls of an ordinary client, which is connected to this node in memory with
- * the request's token. So this layer decides no permission, and reaches no replica. Reading order:
+ * Translates HTTP requests into the calls of an ordinary client, which is connected to this node in memory
+ * with the request's token. So this layer decides no permission, and reaches no replica. Reading order:
  *
  * 1. `http-api.ts`: checks the sender, finds the operation, and calls it.
  * 2. `callers.ts`: one client per token, and the quotas of the work that is done here.
@@ -11,6 +11,7 @@
  *
  * `openapi.ts` and `keyed-calls.ts` of `#protocol` define the URLs and idempotency keys.
  *
- * Not served: methods that receive a stream, because few HTTP clients can send one, and the built-in services.
+ * Not served: methods that receive a stream, because few HTTP clients can send one, and the built-in
+ * services.
  */
 export { HttpApi, type HttpHandlers, type ServedTarget } from './http-api.js';

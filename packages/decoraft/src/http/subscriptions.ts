@@ -1,8 +1,8 @@
 /**
  * Events for a client that cannot acknowledge them. Each stream has a session of its own, which outlives the
  * response, and which the ID of each event names: so the client resumes on any node. The latest events stay
- * unacknowledged, because they may not have arrived. A stream only resumes if the group still has the last event
- * that did arrive, so no gap is silent.
+ * unacknowledged, because they may not have arrived. A stream only resumes if the group still has the last
+ * event that did arrive, so no gap is silent.
  *
  * Uses the group's protocol directly: the ordinary client cannot take over a session.
  */
@@ -142,7 +142,9 @@ class EventFollower {
     this.#checksum = stableHash([this.#cluster, session, machine, operation, bytesToKey(args)].join('/'));
   }
 
-  /** The first request of the session. A repetition returns the same subscription, until it is acknowledged. */
+  /**
+   * The first request of the session. A repetition returns the same subscription, until it is acknowledged.
+   */
   async #subscribe(acknowledged: 0 | 1): Promise<SubscriptionId> {
     const origin = { session: this.#session, sequence: 1, acknowledged };
     return (await this.#propose({ kind: 'subscribe', origin, ...this.#options.call })) as SubscriptionId;

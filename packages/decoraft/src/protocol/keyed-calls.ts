@@ -1,7 +1,7 @@
 /**
  * A command with an idempotency key is the argument of another command, `once` of a machine that every group
- * has. So key and command share an entry, and the group agrees on keys like on any new machine: at their first
- * use, and only if all members support them.
+ * has. So key and command share an entry, and the group agrees on keys like on any new machine: at their
+ * first use, and only if all members support them.
  */
 import { DecoraftError, limitNumericKeys } from '#base';
 import { checkArguments } from './check-arguments.js';

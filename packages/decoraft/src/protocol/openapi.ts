@@ -1,6 +1,6 @@
 /**
- * Maps operations to URLs, and schemas to JSON Schema, in an OpenAPI 3.1 document. Nodes and the generator share
- * it. `json-values.ts` converts the values that it describes.
+ * Maps operations to URLs, and schemas to JSON Schema, in an OpenAPI 3.1 document. Nodes and the generator
+ * share it. `json-values.ts` converts the values that it describes.
  */
 import { NEXT_STEP, unreachable } from '#base';
 import { LIST_KEYS, MAX_LISTED_KEYS } from './entities.js';

@@ -16,13 +16,13 @@ export interface NodeOptions extends Omit<NodeDescription, 'id' | 'peers' | 'onF
   readonly peers?: Peers;
   /**
    * Whether SIGTERM and SIGINT close the node; true by default. Before that, they stop the queue and cron
-   * workers of this process, and wait for running jobs. The process then exits, unless the program listens for
-   * the signal itself.
+   * workers of this process, and wait for running jobs. The process then exits, unless the program listens
+   * for the signal itself.
    */
   readonly handleSignals?: boolean;
   /**
-   * How long SIGTERM and SIGINT wait for running jobs, in milliseconds; 15,000 by default. Jobs that run longer
-   * are logged, and repeated later. Keep it below the time after which the process is killed.
+   * How long SIGTERM and SIGINT wait for running jobs, in milliseconds; 15,000 by default. Jobs that run
+   * longer are logged, and repeated later. Keep it below the time after which the process is killed.
    */
   readonly shutdownTimeoutMs?: number;
   /**
@@ -82,8 +82,8 @@ export interface NodeDescription extends SecurityOptions {
    */
   readonly reflection?: boolean;
   /**
-   * Whether the node's port also serves machines and services as JSON over HTTP, below `/api`; false by default.
-   * Tokens, roles and quotas apply as to all other calls. `/api/openapi.json` describes the API.
+   * Whether the node's port also serves machines and services as JSON over HTTP, below `/api`; false by
+   * default. Tokens, roles and quotas apply as to all other calls. `/api/openapi.json` describes the API.
    */
   readonly http?: boolean;
   /**

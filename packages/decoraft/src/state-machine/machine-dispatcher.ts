@@ -83,7 +83,10 @@ export class MachineDispatcher {
   readonly #versions: VersionUpgrade;
   /** Built-in machines, which have no state and only handle queries. */
   readonly #builtIn = new Map<MachineId, RunnableVersion>();
-  /** Entities, and machines with a `sessionEnded()` method, by ID: the order must be the same on every replica. */
+  /**
+   * Entities, and machines with a `sessionEnded()` method, by ID: the order must be the same on every
+   * replica.
+   */
   #sessionListeners: readonly RunnableVersion[] = [];
   /** The operations that were called since the machines last changed, by machine and operation. */
   readonly #bound = new Map<MachineId, Map<number, BoundOperation>>();
@@ -452,7 +455,9 @@ export class MachineDispatcher {
     return this.#sessionListeners;
   }
 
-  /** Must be called before a command runs. Returns the machine's open views and live queries, if it has any. */
+  /**
+   * Must be called before a command runs. Returns the machine's open views and live queries, if it has any.
+   */
   prepareChange({ id }: RunnableVersion): {
     readonly views: CopyOnWrite | undefined;
     readonly watched: ReturnType<LiveResults['find']>;

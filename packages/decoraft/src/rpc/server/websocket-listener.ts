@@ -113,20 +113,7 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
         ...webSocketOptions(limits),
       });
       const { routes = new HttpRoutes(options.logger) } = options;
-      server.on('request', (request, response) => {
-        // A pipelined request would run its handler although its response may never be sent.
-        if (!response.socket) return void response.writeHead(503, { connection: 'close' }).end();
-        const parsed = new NodeRequest(request, response);
-        const { api } = routes;
-        if (!api || !parsed.path.startsWith(api.prefix))
-          return void respond(routes, parsed, response).catch(() => response.destroy());
-        if (options.requiresTls && !isPrivate(request.socket))
-          return void response
-            .writeHead(426, { connection: 'close' })
-            .end('This server requires TLS; use https://.\n');
-        if (parsed.isEncrypted) parsed.certificate = getCertificate(request.socket);
-        serveNode(api.handle, parsed, response);
-      });
+      server.on('request', (request, response) => routeRequest(routes, request, response, options));
       server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
         socket.on('error', () => undefined);
         const { origin } = request.headers;
@@ -277,6 +264,27 @@ function createHttpServer(limits: RpcLimits): Server {
     requestTimeout: limits.helloTimeoutMs,
     connectionsCheckingInterval: 1_000,
   });
+}
+
+function routeRequest(
+  routes: HttpRoutes,
+  request: IncomingMessage,
+  response: ServerResponse,
+  { requiresTls }: WebSocketListenerOptions,
+): void {
+  const parsed = new NodeRequest(request, response);
+  const { api } = routes;
+  if (!response.socket) {
+    // A pipelined request would run its handler although its response may never be sent.
+    response.writeHead(503, { connection: 'close' }).end();
+  } else if (!api || !parsed.path.startsWith(api.prefix)) {
+    respond(routes, parsed, response).catch(() => response.destroy());
+  } else if (requiresTls && !isPrivate(request.socket)) {
+    response.writeHead(426, { connection: 'close' }).end('This server requires TLS; use https://.\n');
+  } else {
+    if (parsed.isEncrypted) parsed.certificate = getCertificate(request.socket);
+    serveNode(api.handle, parsed, response);
+  }
 }
 
 async function respond(routes: HttpRoutes, request: HttpRequest, response: ServerResponse): Promise<void> {

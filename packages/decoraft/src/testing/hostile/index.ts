@@ -2,8 +2,8 @@
  * # The hostile client
  *
  * The option `hostile` adds a user that holds a valid token and follows no rules, while the honest clients
- * must make progress. `messages.ts` draws its messages and HTTP requests, `client.ts` sends them, `target.ts` is the machine
- * that it may call, and `check.ts` says what it must not achieve.
+ * must make progress. `messages.ts` draws its messages and HTTP requests, `client.ts` sends them, `target.ts`
+ * is the machine that it may call, and `check.ts` says what it must not achieve.
  *
  * Not simulated: the time that requests take, and TLS. `bench/hostile/main.ts` attacks real processes.
  */
