@@ -60,7 +60,7 @@ describe('calls', () => {
       withKey('k'),
     );
     expect(body).toEqual([parcel, ['x', 'y'], 2031]);
-    // Would take 2^30 steps if each option of the union were read anew.
+    // Would take 2^30 steps if each option of the union were read again.
     let filter: unknown = { op: 'at', time: sent };
     for (let level = 0; level < 30; level++) filter = { op: 'or', items: [filter] };
     expect((await send('shop/match', { filter })).body).toBe('or');

@@ -87,5 +87,5 @@ it('the port runs no pipelined command', async () => {
     'POST /api/shop/sell HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 12\r\n\r\n{"item":"x"}';
   socket.write(request.repeat(3));
   expect((await text(socket)).match(/HTTP\/1.1 \d+/g)).toEqual(['HTTP/1.1 200', 'HTTP/1.1 503']);
-  expect(await readSold()).toBe(before + 1);
+  expect(await readSold()).toBe(Number(before) + 1);
 });

@@ -1,7 +1,7 @@
 export interface Reply {
   readonly status: number;
   readonly headers: Headers;
-  readonly body: any;
+  readonly body: unknown;
 }
 
 export interface ServerEvent {

@@ -49,7 +49,7 @@ export class Callers {
     if (this.#isClosed) throw createClosingError();
     const { certificate, remoteAddress } = request;
     const token = this.#options.server.authenticates ? readToken(request) : undefined;
-    // All that the option `auth` receives, except for the port.
+    // The option `auth` may decide by the token, the certificate and the host.
     const host = remoteAddress.slice(0, remoteAddress.lastIndexOf(':'));
     const key = `${host} ${token ?? ''} ${certificate ? JSON.stringify(certificate) : ''}`;
     let caller = this.#callers.get(key);

@@ -57,9 +57,9 @@ export interface HttpHandlers {
 }
 
 export interface ServedTarget extends ApiTarget {
-  /** Of a machine. */
+  /** The group of a machine. */
   readonly group?: { readonly group: string; readonly limits: GroupLimits };
-  /** Of a service. */
+  /** The ID of a service. */
   readonly id?: number;
 }
 

@@ -32,7 +32,7 @@ export type ApiOperation = (Operation | ServiceMethod) & {
 export interface ApiTarget {
   readonly name: string;
   readonly kind: 'machine' | 'entities' | 'service';
-  /** Those of entities lack the key. */
+  /** Without the key of an entity. */
   readonly operations: readonly ApiOperation[];
   readonly types: NamedTypes;
   readonly description?: string | undefined;

@@ -62,7 +62,7 @@ export interface AcceptedConnection extends Connection {
    * close the connection in favour of a new one.
    *
    * @param maxMessageBytes Replaces that limit: the transport need not buffer larger messages.
-   * @param account Of a user, for the work that the transport does for it.
+   * @param account Counts the work that the transport does for a user.
    */
   readonly authenticated?: ((maxMessageBytes: number, account?: Account) => void) | undefined;
   /** Stops `message` events until {@link resume}, except for messages already read. */
