@@ -89,6 +89,9 @@ function isRequired({ optional, schema }: Omit<ParameterSchema, 'name'>, types: 
 
 type Json = Readonly<Record<string, unknown>>;
 
+const isObject = ({ kind }: Schema): boolean => kind === 'object' || kind === 'record';
+const toReference = (name: string): Json => ({ $ref: `#/components/schemas/${name}` });
+
 const STRING = { type: 'string' };
 const JSON_TYPE = 'application/json';
 
@@ -218,13 +221,16 @@ class TargetDescriber {
       kind === 'sub' || kind === 'stream'
         ? { description: 'Server-sent events. Needs `Accept: text/event-stream`.', content: stream }
         : { description: 'The result.', content: kind === 'qry' ? { ...single, ...stream } : single };
-    const problem = { 'application/problem+json': { schema: { $ref: '#/components/schemas/Problem' } } };
+    const problem = { 'application/problem+json': { schema: toReference('Problem') } };
     return { 200: success, default: { description: 'An error.', content: problem } };
   }
 
   /** @param aliases The named types that contain the schema without an object in between. */
   #describe(schema: Schema, aliases: readonly string[] = []): Json {
     const describe = (part: Schema): Json => this.#describe(part, aliases);
+    // Generators only resolve a cycle that passes through an object with a name.
+    if (aliases.length > 0 && isObject(schema))
+      return toReference(this.#addComponent(`${aliases.at(-1)} part`, () => this.#describe(schema)));
     switch (schema.kind) {
       case 'void':
       case 'null':
@@ -274,7 +280,7 @@ class TargetDescriber {
       case 'reference':
         // Generators drop every operation that uses a type such as `type Json = string | Json[]`.
         if (aliases.includes(schema.name)) return { description: `A nested ${schema.name}.` };
-        return { $ref: `#/components/schemas/${this.#addComponent(schema.name, aliases)}` };
+        return toReference(this.#components.get(schema.name) ?? this.#addType(schema.name, aliases));
       default:
         return unreachable(schema);
     }
@@ -299,20 +305,25 @@ class TargetDescriber {
     return all.length === 1 ? all[0]! : { anyOf: all };
   }
 
-  /** Types of different targets may have the same name. */
-  #addComponent(type: string, aliases: readonly string[]): string {
-    const known = this.#components.get(type);
-    if (known !== undefined) return known;
+  #addType(type: string, aliases: readonly string[]): string {
+    const schema = getNamedType(this.#target.types, type);
+    return this.#addComponent(type, (name) => {
+      this.#components.set(type, name);
+      return this.#describe(schema, isObject(schema) ? [] : [...aliases, type]);
+    });
+  }
+
+  /** Returns a free name: types of different targets may have the same one. */
+  #addComponent(type: string, describe: (name: string) => Json): string {
     const wanted = `${this.#target.name} ${type}`.replaceAll(
       /(?:^|[^a-z\d]+)([a-z\d]?)/gi,
       (_, first: string) => first.toUpperCase(),
     );
     let name = wanted;
     for (let number = 2; name === '' || this.#schemas.has(name); number++) name = `${wanted}${number}`;
-    this.#components.set(type, name);
     // Reserves the name: a type may refer to itself.
     this.#schemas.set(name, {});
-    this.#schemas.set(name, this.#describe(getNamedType(this.#target.types, type), [...aliases, type]));
+    this.#schemas.set(name, describe(name));
     return name;
   }
 }
