@@ -93,6 +93,8 @@ const isObject = ({ kind }: Schema): boolean => kind === 'object' || kind === 'r
 const toReference = (name: string): Json => ({ $ref: `#/components/schemas/${name}` });
 
 const STRING = { type: 'string' };
+/** Accepted in place of the text of a `bigint`. */
+const SAFE_INTEGER = { type: 'integer', minimum: Number.MIN_SAFE_INTEGER, maximum: Number.MAX_SAFE_INTEGER };
 const JSON_TYPE = 'application/json';
 
 const PROBLEM: Json = {
@@ -240,7 +242,7 @@ class TargetDescriber {
       case 'string':
         return { type: schema.kind };
       case 'bigint':
-        return { ...STRING, pattern: BIGINT_TEXT.source };
+        return { anyOf: [{ ...STRING, pattern: BIGINT_TEXT.source }, SAFE_INTEGER] };
       case 'date':
         return { ...STRING, format: 'date-time' };
       case 'bytes':
