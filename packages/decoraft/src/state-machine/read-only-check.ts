@@ -58,7 +58,9 @@ function getFields(machine: RegisteredMachine): Fields {
 }
 
 function countElements(value: unknown): number {
-  if (value instanceof Map || value instanceof Set) return value.size;
+  // After `record['__proto__'] = map`, a record is an instance of Map whose `size` throws.
+  if (value instanceof Map || value instanceof Set)
+    return Object.hasOwn(Object.getPrototypeOf(value), 'constructor') ? value.size : 0;
   return Array.isArray(value) ? value.length : 0;
 }
 
