@@ -2,6 +2,7 @@ import { ByteReader, ByteWriter, DecoraftError, getErrorMessage, hash128 } from 
 import {
   encodeOperationTable,
   GROUP_METHOD,
+  KEYS_MACHINE,
   type MachineDefinition,
   type MachineId,
   type OperationTable,
@@ -53,9 +54,9 @@ export function getLocalSupportedVersions(
 }
 
 /**
- * Returns the versions that the group should switch to now: none until a call needs one or one cannot wait, and
- * then all. The first activation already keeps the previous build from starting, and a new version may send
- * messages to the additions of other machines.
+ * Returns the versions that the group should switch to now: none until a call needs one or one cannot wait,
+ * and then all. The first activation already keeps the previous build from starting, and a new version may
+ * send messages to the additions of other machines.
  */
 export function getDueVersions(
   replica: Replica,
@@ -64,7 +65,8 @@ export function getDueVersions(
   const { machines } = replica;
   const others = [...machines.runnable()].filter((own) => {
     const activated = machines.activations.of(own.id)?.activated;
-    if (!activated) return true;
+    // Idempotency keys come with a release of Decoraft, which an unrelated upgrade must not make permanent.
+    if (!activated) return own.id !== KEYS_MACHINE || used.has(own.id);
     if (activated.version !== own.version) return own.version > activated.version;
     return activated.table !== getTableText(own.table).text;
   });

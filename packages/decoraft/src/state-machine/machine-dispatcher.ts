@@ -2,7 +2,11 @@ import { type CheckAccess, type CreateScratchTable, DecoraftError } from '#base'
 import {
   type Call,
   isReservedMachine,
+  KEYS_MACHINE,
+  KEYS_NAME,
   LIST_KEYS,
+  readKeyedCall,
+  toKeyedArguments,
   type MachineDefinition,
   type MachineId,
   machineId,
@@ -10,6 +14,7 @@ import {
   type Outcome,
   type Proposal,
 } from '#protocol';
+import { IdempotencyKeys } from './idempotency-keys.js';
 import {
   assertRestoresSynchronously,
   type DecodedMachines,
@@ -78,7 +83,10 @@ export class MachineDispatcher {
   readonly #versions: VersionUpgrade;
   /** Built-in machines, which have no state and only handle queries. */
   readonly #builtIn = new Map<MachineId, RunnableVersion>();
-  /** Entities, and machines with a `sessionEnded()` method, by ID: the order must be the same on every replica. */
+  /**
+   * Entities, and machines with a `sessionEnded()` method, by ID: the order must be the same on every
+   * replica.
+   */
   #sessionListeners: readonly RunnableVersion[] = [];
   /** The operations that were called since the machines last changed, by machine and operation. */
   readonly #bound = new Map<MachineId, Map<number, BoundOperation>>();
@@ -107,6 +115,7 @@ export class MachineDispatcher {
         if (isOtherClass) this.#views.settle(machine);
       },
     });
+    this.register(KEYS_NAME, new IdempotencyKeys());
   }
 
   get entities(): ReadonlyMap<MachineId, EntityStore> {
@@ -189,13 +198,13 @@ export class MachineDispatcher {
   }
 
   #toRunnable(runnable: MachineVersion, entity?: TimerStore): RunnableVersion {
-    this.#options.bindEvents(runnable);
+    if (runnable.id !== KEYS_MACHINE) this.#options.bindEvents(runnable);
     return { ...runnable, timers: new MachineTimerScheduler(runnable, this.#group, entity) };
   }
 
   #getReceiver(name: string): RegisteredMachine {
     const machine = this.#machines.get(machineId(name));
-    if (machine?.name === name && (this.activations.isEmpty || this.activations.of(machine.id)))
+    if (machine?.name === name && machine.id !== KEYS_MACHINE && this.#isActive(machine.id))
       return machine.active;
     throw new DecoraftError(
       'NotFound',
@@ -217,10 +226,11 @@ export class MachineDispatcher {
    * ones.
    */
   *#getActive(): Iterable<VersionedMachine> {
-    const { activations } = this;
-    for (const machine of this.#machines.values()) {
-      if (activations.isEmpty || activations.of(machine.id)) yield machine;
-    }
+    for (const machine of this.#machines.values()) if (this.#isActive(machine.id)) yield machine;
+  }
+
+  #isActive(id: MachineId): boolean {
+    return this.activations.isEmpty ? id !== KEYS_MACHINE : this.activations.of(id) !== undefined;
   }
 
   /**
@@ -323,9 +333,9 @@ export class MachineDispatcher {
     return machine && createInspector(machine.active, this.#entities.get(id));
   }
 
-  /** All registered machines, in their newest version. */
+  /** All machines of the user, in their newest version. */
   *registered(): Iterable<RegisteredMachine> {
-    for (const { newest } of this.#machines.values()) yield newest;
+    for (const { id, newest } of this.#machines.values()) if (id !== KEYS_MACHINE) yield newest;
   }
 
   /** All versions of all machines that this build can run. */
@@ -339,7 +349,7 @@ export class MachineDispatcher {
    */
   canWaitForUse(own: RegisteredMachine): boolean {
     const activated = this.activations.of(own.id);
-    return activated ? canWaitForUse(activated, own) : !this.activations.isEmpty;
+    return activated ? canWaitForUse(activated, own) : !this.#isActive(own.id);
   }
 
   /**
@@ -399,6 +409,7 @@ export class MachineDispatcher {
     checkAccess?: CheckAccess,
     isApplied = false,
   ): Checked {
+    if (call.machine === KEYS_MACHINE) return this.#checkKeyed(kind, call, checkAccess, isApplied);
     try {
       const bound = this.#admit(kind, call, checkAccess, isApplied);
       if (kind === 'sub') checkSubscriptionBytes(bound.where, call.args.length);
@@ -415,6 +426,15 @@ export class MachineDispatcher {
     } catch (thrown) {
       throw addNextContract(thrown, this.#machines.get(call.machine)?.newest, call);
     }
+  }
+
+  /** A key needs no permission of its own. */
+  #checkKeyed<Checked extends Call>(kind: 'cmd' | 'sub', call: Checked, checkAccess?: CheckAccess): Checked {
+    const keyed = readKeyedCall(call, this.#codec);
+    const checked = this.check('cmd', keyed.call, checkAccess);
+    this.resolve(kind, call);
+    if (checked === keyed.call) return call;
+    return { ...call, args: this.#codec.encode(toKeyedArguments({ ...keyed, call: checked })) };
   }
 
   /** Authorises an existing subscription again. Throws like `checkAccess`. */
@@ -443,7 +463,9 @@ export class MachineDispatcher {
     return this.#sessionListeners;
   }
 
-  /** Must be called before a command runs. Returns the machine's open views and live queries, if it has any. */
+  /**
+   * Must be called before a command runs. Returns the machine's open views and live queries, if it has any.
+   */
   prepareChange({ id }: RunnableVersion): {
     readonly views: CopyOnWrite | undefined;
     readonly watched: ReturnType<LiveResults['find']>;
@@ -567,7 +589,7 @@ export class MachineDispatcher {
     const own = this.#builtIn.get(id);
     if (own) return own;
     const machine = this.#machines.get(id);
-    const isActivated = this.activations.isEmpty || this.activations.of(id) !== undefined;
+    const isActivated = this.#isActive(id);
     if (machine && isActivated) return machine.active;
     if (isActivated) throw new DecoraftError('NotFound', `no machine has id ${id} on this node`);
     const message = `no machine has id ${id} in this group, or not all members have it yet`;

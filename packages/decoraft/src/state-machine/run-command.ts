@@ -1,5 +1,13 @@
 import { ANONYMOUS, DecoraftError, NO_BYTES, type Principal, seededRandom, stableHash } from '#base';
-import type { Call, Operation, OperationId, Outcome, SessionId } from '#protocol';
+import {
+  type Call,
+  KEYS_MACHINE,
+  type Operation,
+  type OperationId,
+  type Outcome,
+  readKeyedCall,
+  type SessionId,
+} from '#protocol';
 import {
   type CommandExecution,
   type CommandRun,
@@ -9,6 +17,7 @@ import {
 import { type ApplyEffects, detachError, type LogEntry, toErrorOutcome } from './entry-result.js';
 import type { EntityStore } from './entities/entity-store.js';
 import { bindEvent } from './event.js';
+import type { IdempotencyKeys } from './idempotency-keys.js';
 import { GrowthObserver } from './growth.js';
 import { type CommandContext, type Running, setRunning, type ValueCodec } from './machine.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
@@ -110,6 +119,7 @@ export class CommandRunner {
 
   /** Runs the command of a client or timer. Its errors are part of the outcome. */
   run(call: Call, session: SessionId | undefined, principal: Principal | undefined, seed?: number): Outcome {
+    if (call.machine === KEYS_MACHINE) return this.#runOnce(call, session, principal);
     const { codec, machines, onCommand } = this.#options;
     const position = this.#nextPosition(session, principal, seed);
     let outcome: Outcome;
@@ -126,6 +136,32 @@ export class CommandRunner {
     return outcome;
   }
 
+  /** Runs a command with an idempotency key, or returns the outcome that its first run had. */
+  #runOnce(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
+    const { codec, machines } = this.#options;
+    const position = this.#nextPosition(session, principal, undefined);
+    try {
+      const { machine, name } = machines.resolve('cmd', call);
+      const keyed = readKeyedCall(call, codec);
+      const command = { ...keyed, principal: (principal ?? ANONYMOUS).id, time: position.time };
+      const change = (work: (keys: IdempotencyKeys) => void): void => {
+        const run = ({ instance }: RegisteredMachine): Uint8Array => {
+          work(instance as IdempotencyKeys);
+          return NO_BYTES;
+        };
+        this.#execute({ machine, name, observer: undefined, run }, NO_BYTES, position);
+      };
+      change((keys) => keys.makeRoom(command));
+      const first = (machine.instance as IdempotencyKeys).find(command, codec);
+      if (first) return first;
+      const outcome = this.run(keyed.call, session, principal);
+      change((keys) => keys.keep(command, outcome, codec));
+      return outcome;
+    } catch (thrown) {
+      return toErrorOutcome(codec, thrown);
+    }
+  }
+
   /**
    * Finds out whether a valid command would add data now. Changes nothing, and reports nothing to listeners.
    *
@@ -133,6 +169,15 @@ export class CommandRunner {
    */
   findGrowth(call: Call, session: SessionId, principal: Principal | undefined): string | undefined {
     const bound = this.#options.machines.resolve('cmd', call);
+    if (bound.machine.id === KEYS_MACHINE) {
+      const { call: keyed, key } = readKeyedCall(call, this.#options.codec);
+      // A repeated command must receive its first outcome. The keys themselves have their own limit.
+      const isRepeated = (bound.machine.instance as IdempotencyKeys).has({
+        key,
+        principal: (principal ?? ANONYMOUS).id,
+      });
+      return isRepeated ? undefined : this.findGrowth(keyed, session, principal);
+    }
     // A position that no command has had, because commands derive new keys from it.
     const { index, term, time } = this.#entry;
     const next = { index: index + 1, term, time: time + 1, ordinal: 0, ordinals: { next: 0 } };
@@ -351,9 +396,11 @@ export class CommandRunner {
     machine.pending.reset(machine.instance);
     observer?.started();
     try {
-      const execution = this.#verifier
-        ? this.#verifier.run(name, run, (each) => this.#protectFields(method, args, each, observers))
-        : this.#protectFields(method, args, run, observers);
+      // Only the user's code needs the check, which copies the state.
+      const execution =
+        this.#verifier && machine.id !== KEYS_MACHINE
+          ? this.#verifier.run(name, run, (each) => this.#protectFields(method, args, each, observers))
+          : this.#protectFields(method, args, run, observers);
       observer?.ended(false);
       return execution;
     } catch (thrown) {

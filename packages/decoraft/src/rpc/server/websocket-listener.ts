@@ -20,6 +20,7 @@ import { type RawData, type WebSocket, WebSocketServer } from 'ws';
 import {
   type AcceptedConnection,
   type BoundListener,
+  type ClientCertificate,
   type ConnectionEvents,
   formatAddress,
   isLoopback,
@@ -33,6 +34,7 @@ import { logRefusal } from '../security/access.js';
 import { getClientCertificate, type ServerTls } from '../security/server-tls.js';
 import { webSocketOptions } from '../websocket-dialer.js';
 import { buffers } from '../websocket.node.js';
+import { getRemoteAddress, NodeRequest, serveNode } from './http-exchange.js';
 import { type HttpRequest, HttpRoutes } from './http-routes.js';
 
 /** Per period of the logger. */
@@ -112,9 +114,7 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
         ...webSocketOptions(limits),
       });
       const { routes = new HttpRoutes(options.logger) } = options;
-      server.on('request', (request, response) => {
-        respond(routes, request, response).catch(() => response.destroy());
-      });
+      server.on('request', (request, response) => routeRequest(routes, request, response, options));
       server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
         socket.on('error', () => undefined);
         const { origin } = request.headers;
@@ -122,7 +122,7 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
         if (
           origin !== undefined &&
           !options.origins.includes(origin) &&
-          !routes.isFromOwnPage(toHttpRequest(request))
+          !routes.isFromOwnPage(new NodeRequest(request))
         ) {
           logOrigin(warnings, origin, getRemoteAddress(request));
           return rejectUpgrade(socket, 403, `Origin ${origin} is not in this server's \`origins\`.\n`);
@@ -181,6 +181,14 @@ function addTls(server: Server, tls: ServerTls): void {
       for (const parse of parsers) parse.call(server, ready);
     }),
   );
+}
+
+const certificates = new WeakMap<Socket, ClientCertificate | undefined>();
+
+/** Reads the certificate once for all requests of a connection. */
+function getCertificate(socket: Socket): ClientCertificate | undefined {
+  if (!certificates.has(socket)) certificates.set(socket, getClientCertificate(socket));
+  return certificates.get(socket);
 }
 
 /** Whether the network cannot read the connection. */
@@ -260,32 +268,36 @@ class SocketLimit {
 }
 
 function createHttpServer(limits: RpcLimits): Server {
-  const server = createServer({
+  return createServer({
     headersTimeout: limits.helloTimeoutMs,
     requestTimeout: limits.helloTimeoutMs,
     connectionsCheckingInterval: 1_000,
   });
-  // Pipelined requests would run their handlers although the connection closes after the first response.
-  server.maxRequestsPerSocket = 1;
-  return server;
 }
 
-function toHttpRequest(request: IncomingMessage): HttpRequest {
-  return {
-    method: request.method ?? 'GET',
-    path: request.url?.split('?', 1)[0] ?? '/',
-    headers: request.headers,
-    remoteAddress: getRemoteAddress(request),
-    isEncrypted: 'encrypted' in request.socket,
-  };
-}
-
-async function respond(
+function routeRequest(
   routes: HttpRoutes,
   request: IncomingMessage,
   response: ServerResponse,
-): Promise<void> {
-  const { status, body, headers } = await routes.respond(toHttpRequest(request));
+  { requiresTls }: WebSocketListenerOptions,
+): void {
+  const parsed = new NodeRequest(request, response);
+  const { api } = routes;
+  if (!response.socket) {
+    // A pipelined request would run its handler although its response may never be sent.
+    response.writeHead(503, { connection: 'close' }).end();
+  } else if (!api || !parsed.path.startsWith(api.prefix)) {
+    respond(routes, parsed, response).catch(() => response.destroy());
+  } else if (requiresTls && !isPrivate(request.socket)) {
+    response.writeHead(426, { connection: 'close' }).end('This server requires TLS; use https://.\n');
+  } else {
+    if (parsed.isEncrypted) parsed.certificate = getCertificate(request.socket);
+    serveNode(api.handle, parsed, response);
+  }
+}
+
+async function respond(routes: HttpRoutes, request: HttpRequest, response: ServerResponse): Promise<void> {
+  const { status, body, headers } = await routes.respond(request);
   response.writeHead(status, {
     'content-type': 'text/plain; charset=utf-8',
     'content-length': Buffer.byteLength(body),
@@ -306,10 +318,6 @@ function rejectUpgrade(socket: Duplex, status: number, message: string): void {
     message,
   ];
   socket.end(lines.join('\r\n'), () => socket.destroy());
-}
-
-function getRemoteAddress({ socket }: Pick<IncomingMessage, 'socket'>): string {
-  return formatAddress({ host: socket.remoteAddress ?? 'unknown', port: socket.remotePort ?? 0 });
 }
 
 const WORKERS_SHARE_PORT =

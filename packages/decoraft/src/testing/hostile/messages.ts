@@ -9,6 +9,8 @@ import {
   encodeQuery,
   encodeSessionPositions,
   encodeWatchRequest,
+  KEYS_MACHINE,
+  KEYS_NAME,
   machineId,
   MAX_BATCH_CALLS,
   operationId,
@@ -16,8 +18,11 @@ import {
   type RequestId,
   type SessionId,
   type SubscriptionId,
+  toJson,
+  toKeyedArguments,
 } from '#protocol';
 import { encodeValue } from '#rpc';
+import type { ApiRequest } from '#rpc/server';
 import { choose, integerBetween } from '../scheduler.js';
 import { TARGET } from './target.js';
 
@@ -27,6 +32,18 @@ const KEYS = ['a', 'b', '', '0', '__proto__', 'constructor', 'toString', 'length
 const TEXT_LENGTHS = [300, 16_000, 17_000, 100_000];
 /** The levels of a recursive type that fit into the depth of a value. */
 const MAX_FILTER_LEVELS = 30;
+const PATHS = ['', 'openapi.json', '%', '__proto__/toString', `${TARGET}/constructor`, `${KEYS_NAME}/once`];
+const BODIES = [
+  '',
+  '{',
+  'null',
+  '[]',
+  '{"key":"\\ud800"}',
+  `{"filter":${'['.repeat(20_000)}${']'.repeat(20_000)}}`,
+];
+
+/** A method, and its arguments by name in the order of its parameters. */
+type NamedCall = [method: string, args: object];
 
 /** The messages of one client, which remembers the sessions and subscriptions that it has received. */
 export class HostileMessages {
@@ -52,13 +69,15 @@ export class HostileMessages {
   drawProposal(): Proposal {
     const drawCommand = (): Proposal => {
       const count = this.#pick(1, 1, 2, 2, 5, this.#rarely(MAX_BATCH_CALLS, 3));
-      const calls = Array.from({ length: count }, () => this.#drawCommand());
+      const calls = Array.from({ length: count }, () =>
+        this.#maybeAddKey(this.#createCall(...this.#drawCommand())),
+      );
       return { kind: 'command', origin: this.#drawOrigin(count), calls };
     };
     const drawSubscribe = (): Proposal => ({
       kind: 'subscribe',
       origin: this.#drawOrigin(1),
-      ...this.#createCall('onPublished', [this.#drawText()]),
+      ...this.#createCall('onPublished', { topic: this.#drawText() }),
     });
     return this.#pick<() => Proposal>(
       drawCommand,
@@ -82,8 +101,8 @@ export class HostileMessages {
   drawQuery(count = this.#pick(1, 2, this.#rarely(MAX_BATCH_CALLS, 3))): Uint8Array {
     const calls = Array.from({ length: count }, () =>
       this.#pick(
-        () => this.#createCall('read', [this.#pick(...NUMBERS)]),
-        () => this.#createCall('count', [this.#drawFilter()]),
+        () => this.#createCall('read', { bytes: this.#pick(...NUMBERS) }),
+        () => this.#createCall('count', { filter: this.#drawFilter() }),
       )(),
     );
     const minIndex = this.#rarely(this.#pick(...INTEGERS), 0);
@@ -107,22 +126,70 @@ export class HostileMessages {
     return encodeWatchRequest({ stream, removed: drawIds(2), added, query: this.drawQuery(count) });
   }
 
-  #drawCommand(): Call {
-    return this.#pick(
-      () => this.#createCall('update', [this.#addKeys({ name: 'n', tags: [this.#addKeys({ label: 'l' })] })]),
-      () =>
-        this.#createCall('put', [
-          this.#pick(...KEYS),
-          this.#rarely(Number.NaN, this.#pick(...NUMBERS.slice(0, -1))),
-          this.#drawValue(2),
-          this.#rarely(true, false),
-        ]),
-      () => this.#createCall('publish', [this.#pick(...KEYS), this.#pick(0, 100, 20_000, -1)]),
-      () => this.#createCall('publishLater', [this.#pick(...NUMBERS.slice(0, -1)), this.#pick(...KEYS)]),
+  /** Draws a request to the HTTP API. */
+  drawRequest(token: string): Omit<ApiRequest, 'ended'> {
+    const [usualMethod, [operation, args]] = this.#pick<() => ['GET' | 'POST', NamedCall]>(
+      () => ['POST', this.#drawCommand()],
+      () => ['POST', this.#drawCommand()],
+      () => [this.#pick('GET', 'POST'), ['count', { filter: this.#drawFilter() }]],
+      () => ['GET', ['read', { bytes: this.#pick(...NUMBERS) }]],
+      () => ['GET', ['onPublished', { topic: this.#drawText() }]],
+    )();
+    const method = this.#rarely(this.#pick('GET', 'POST', 'OPTIONS'), usualMethod);
+    const texts = Object.entries(args).map(([name, value]): [string, string] => [
+      name,
+      typeof value === 'string' ? value : toJson(value),
+    ]);
+    const body = this.#rarely(this.#pick(...BODIES), toJson(this.#rarely(this.#addKeys(args), args)));
+    return {
+      method,
+      path: `/api/${this.#rarely(this.#pick(...PATHS), `${TARGET}/${operation}`)}`,
+      query: method === 'GET' ? String(new URLSearchParams(texts)) : '',
+      headers: {
+        authorization: `Bearer ${token}`,
+        'content-type': 'application/json',
+        accept: this.#pick('*/*', 'text/event-stream'),
+        'idempotency-key': this.#pick(undefined, this.#drawText(), String(this.#drawId())),
+        'last-event-id': this.#rarely(Array.from({ length: 5 }, () => this.#drawId()).join('-'), undefined),
+      },
+      remoteAddress: 'hostile:1',
+      isEncrypted: true,
+      certificate: undefined,
+      async readBody(count) {
+        count(body.length);
+        return new TextEncoder().encode(body);
+      },
+    };
+  }
+
+  #drawCommand(): NamedCall {
+    const drawNumber = (): number => this.#pick(...NUMBERS.slice(0, -1));
+    return this.#pick<() => NamedCall>(
+      () => ['update', { patch: this.#addKeys({ name: 'n', tags: [this.#addKeys({ label: 'l' })] }) }],
+      () => [
+        'put',
+        {
+          key: this.#pick(...KEYS),
+          position: this.#rarely(Number.NaN, drawNumber()),
+          value: this.#drawValue(2),
+          fails: this.#rarely(true, false),
+        },
+      ],
+      () => ['publish', { topic: this.#pick(...KEYS), bytes: this.#pick(0, 100, 20_000, -1) }],
+      () => ['publishLater', { delayMs: drawNumber(), topic: this.#pick(...KEYS) }],
     )();
   }
 
-  #createCall(method: string, args: readonly unknown[]): Call {
+  /** Adds an idempotency key, as only the HTTP API should. */
+  #maybeAddKey(call: Call): Call {
+    if (this.#random() > 0.1) return call;
+    const keyed = { key: this.#drawText(), fingerprint: this.#pick(...KEYS), call: this.#maybeAddKey(call) };
+    const args = encodeValue(this.#rarely(this.#drawValue(2), toKeyedArguments(keyed))).slice();
+    return { machine: KEYS_MACHINE, operation: operationId(this.#rarely('keep', 'once')), args };
+  }
+
+  #createCall(method: string, named: object): Call {
+    const args = Object.values(named);
     const isValid = this.#random() > 0.02;
     return {
       machine: machineId(isValid ? TARGET : this.#pick(TARGET, TARGET, 'unknown')),

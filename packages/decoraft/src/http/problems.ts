@@ -1,0 +1,50 @@
+/** Errors as `application/problem+json` (RFC 9457). */
+import { DecoraftError, type ErrorCode, getDetail, getErrorMessageWithoutCode, getHttpStatus } from '#base';
+import { toJson } from '#protocol';
+import type { ApiResponse } from '#rpc/server';
+
+/** A refusal for which HTTP has a status of its own. */
+export class HttpError extends DecoraftError {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string>>;
+
+  constructor(status: number, code: ErrorCode, message: string, headers: Record<string, string> = {}) {
+    super(code, message);
+    this.status = status;
+    this.headers = headers;
+  }
+}
+
+function getStatus(error: DecoraftError): number {
+  return error instanceof HttpError ? error.status : getHttpStatus(error);
+}
+
+export function formatProblem(error: DecoraftError): string {
+  const { code, mayHaveHappened, nextStep } = error;
+  const thrown = ['message', 'code', 'data'].map((name) => [name, getDetail(error, name)]);
+  return toJson({
+    type: `urn:decoraft:error:${code}`,
+    title: code,
+    status: getStatus(error),
+    detail: getErrorMessageWithoutCode(error),
+    code,
+    nextStep,
+    mayHaveHappened,
+    // All other data is for Decoraft's own client.
+    data: code === 'CommandRejected' ? Object.fromEntries(thrown) : undefined,
+    issues: getDetail(error, 'issues'),
+  });
+}
+
+export function toProblemResponse(error: DecoraftError): ApiResponse & { readonly body: string } {
+  const status = getStatus(error);
+  const { retryAfterMs = status === 429 || status === 503 ? 1 : undefined } = error;
+  const headers = {
+    'content-type': 'application/problem+json',
+    'cache-control': 'no-store',
+    ...(status === 401 && { 'www-authenticate': 'Bearer' }),
+    ...(retryAfterMs !== undefined && { 'retry-after': String(Math.ceil(retryAfterMs / 1_000)) }),
+    ...(error instanceof HttpError && error.headers),
+  };
+  return { status, headers, body: formatProblem(error) };
+}
