@@ -4,5 +4,9 @@ import { defineOperations } from 'decoraft';
 import { Shop as Source } from '../shop.machine.js';
 import { TABLE } from './shop.table.js';
 
-export const Shop: typeof Source = defineOperations(Source, TABLE);
+export const Shop: typeof Source = defineOperations(Source, TABLE, {
+  fields: {
+    total: 'number',
+  },
+});
 export type Shop = Source;

@@ -153,17 +153,15 @@ export class CommandService {
     const reject = (call: Call, thrown: unknown): void => void (rejections ??= new Map()).set(call, thrown);
     const checked = measure(context, () => node.replica.check(proposal, checkAccess, reject));
     const refuse = this.#options.space.findRefusal(node);
-    if (refuse && proposal.kind === 'command') {
-      const { origin } = proposal;
-      const logged = this.#sequencer.getLast(
-        origin,
-        node.replica.sessions.get(origin.session)?.lastApplied ?? 0,
-      );
-      // A repeated command must receive its first reply.
-      for (const call of proposal.calls.slice(Math.max(0, logged + 1 - origin.sequence))) {
-        if (rejections?.has(call)) continue;
+    if (refuse && checked.kind === 'command') {
+      const { calls, origin } = checked;
+      const { replica } = node;
+      const logged = this.#sequencer.getLast(origin, replica.sessions.get(origin.session)?.lastApplied ?? 0);
+      for (const [at, call] of getCalls(proposal).entries()) {
+        // A repeated command must receive its first reply.
+        if (origin.sequence + at <= logged || rejections?.has(call)) continue;
         const growth = measure(context, () =>
-          node.replica.findGrowth(call, origin.session, context.caller?.principal),
+          replica.findGrowth(calls[at]!, origin.session, context.caller?.principal),
         );
         if (growth !== undefined) reject(call, refuse(growth));
       }

@@ -32,7 +32,7 @@ export function formatProblem(error: DecoraftError): string {
     mayHaveHappened,
     // All other data is for Decoraft's own client.
     data: code === 'CommandRejected' ? Object.fromEntries(thrown) : undefined,
-    issues: getDetail(error, 'issues'),
+    issues: error.issues,
   });
 }
 

@@ -3,7 +3,16 @@
  * in this file are part of the log's semantics: a change needs a new `version`.
  */
 import { createRefusal, DecoraftError } from '#base';
-import { bytesToKey, type KeyedCall, keyToBytes, ONCE, type Outcome } from '#protocol';
+import {
+  bytesToKey,
+  type Call,
+  type KeyedCall,
+  keyToBytes,
+  ONCE,
+  type Outcome,
+  readKeyedCall,
+  toKeyedArguments,
+} from '#protocol';
 import { cmd } from './decorators.js';
 import { StateMachine, type ValueCodec } from './machine.js';
 import { defineOperations } from './registration.js';
@@ -155,6 +164,19 @@ export class IdempotencyKeys extends StateMachine {
 }
 
 defineOperations(IdempotencyKeys, { format: 1, machine: 'IdempotencyKeys', operations: [ONCE], types: {} });
+
+/** Replaces the command inside a call with a key. Returns `call` itself if that command stays the same. */
+export function mapKeyedCall<Keyed extends Call>(
+  call: Keyed,
+  codec: ValueCodec,
+  map: (inner: Call) => Call,
+): Keyed {
+  const keyed = readKeyedCall(call, codec);
+  const inner = map(keyed.call);
+  return inner === keyed.call
+    ? call
+    : { ...call, args: codec.encode(toKeyedArguments({ ...keyed, call: inner })) };
+}
 
 const getId = ({ key, principal }: Pick<Kept, 'key' | 'principal'>): string =>
   `${principal.length}/${principal}${key}`;

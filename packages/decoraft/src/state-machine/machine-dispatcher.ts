@@ -5,8 +5,6 @@ import {
   KEYS_MACHINE,
   KEYS_NAME,
   LIST_KEYS,
-  readKeyedCall,
-  toKeyedArguments,
   type MachineDefinition,
   type MachineId,
   machineId,
@@ -14,7 +12,7 @@ import {
   type Outcome,
   type Proposal,
 } from '#protocol';
-import { IdempotencyKeys } from './idempotency-keys.js';
+import { IdempotencyKeys, mapKeyedCall } from './idempotency-keys.js';
 import {
   assertRestoresSynchronously,
   type DecodedMachines,
@@ -409,7 +407,14 @@ export class MachineDispatcher {
     checkAccess?: CheckAccess,
     isApplied = false,
   ): Checked {
-    if (call.machine === KEYS_MACHINE) return this.#checkKeyed(kind, call, checkAccess, isApplied);
+    if (call.machine === KEYS_MACHINE) {
+      // A key needs no permission of its own.
+      const checked = mapKeyedCall(call, this.#codec, (inner) =>
+        this.check('cmd', inner, checkAccess, isApplied),
+      );
+      this.resolve(kind, call);
+      return checked;
+    }
     try {
       const bound = this.#admit(kind, call, checkAccess, isApplied);
       if (kind === 'sub') checkSubscriptionBytes(bound.where, call.args.length);
@@ -426,15 +431,6 @@ export class MachineDispatcher {
     } catch (thrown) {
       throw addNextContract(thrown, this.#machines.get(call.machine)?.newest, call);
     }
-  }
-
-  /** A key needs no permission of its own. */
-  #checkKeyed<Checked extends Call>(kind: 'cmd' | 'sub', call: Checked, checkAccess?: CheckAccess): Checked {
-    const keyed = readKeyedCall(call, this.#codec);
-    const checked = this.check('cmd', keyed.call, checkAccess);
-    this.resolve(kind, call);
-    if (checked === keyed.call) return call;
-    return { ...call, args: this.#codec.encode(toKeyedArguments({ ...keyed, call: checked })) };
   }
 
   /** Authorises an existing subscription again. Throws like `checkAccess`. */
