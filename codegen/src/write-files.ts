@@ -6,6 +6,7 @@ import { emitClient } from './emit/client.js';
 import type { ClientOptions } from './emit/documentation.js';
 import {
   clientFileName,
+  type ImportExtension,
   INDEX_FILE_NAMES,
   indexFileName,
   operationsFileName,
@@ -14,9 +15,10 @@ import {
 import { readHeader } from './emit/source-text.js';
 import { emitOperations, emitOperationsIndex, emitTable } from './emit/operations.js';
 import { emitServiceClient } from './emit/service-client.js';
+import { createStateTypes } from './lock/state-types.js';
 import type { NamedClass } from './model.js';
 import type { GeneratedFile, GenerateResult } from './project.js';
-import { type Definition, getInlineObstacle } from './type-model.js';
+import { type Definition, findUnwritableParts, getInlineObstacle } from './type-model.js';
 
 /**
  * Adds index files to the generated files, and finds orphans.
@@ -28,11 +30,12 @@ export function planFiles(
   files: readonly GeneratedFile[],
   directories: ReadonlySet<string>,
   disk: Disk,
+  getImportExtension: (directory: string) => ImportExtension,
 ): Pick<GenerateResult, 'files' | 'orphans'> {
   const run: Run = { planned: new Set(files.map(({ path }) => path)), directories, sources: disk.sources };
   const orphans = disk.existing.filter((file) => isOrphan(file, run));
   const kept = disk.existing.filter((file) => !orphans.includes(file));
-  const indexes = planIndexes(run, kept, orphans);
+  const indexes = planIndexes(run, kept, orphans, getImportExtension);
   return {
     files: [...files, ...indexes.files].toSorted((left, right) => compareText(left.path, right.path)),
     orphans: [...orphans.map(({ path }) => path), ...indexes.orphans].toSorted(compareText),
@@ -43,17 +46,20 @@ export function planFiles(
 export function emitClass(
   model: NamedClass,
   directory: string,
-  options: ClientOptions,
+  { importExtension, ...options }: ClientOptions & { readonly importExtension: ImportExtension },
 ): readonly GeneratedFile[] {
-  const client = `${directory}/${clientFileName(model)}`;
+  const client = { path: `${directory}/${clientFileName(model)}`, importExtension };
   const table = `${directory}/${tableFileName(model)}`;
-  const operations = `${directory}/${operationsFileName(model)}`;
+  const operations = { path: `${directory}/${operationsFileName(model)}`, importExtension };
   const text =
     model.kind === 'service' ? emitServiceClient(model, client, options) : emitClient(model, client, options);
   return [
-    { path: client, text },
+    { path: client.path, text },
     { path: table, text: emitTable(model, table) },
-    { path: operations, text: emitOperations(model, operations) },
+    {
+      path: operations.path,
+      text: emitOperations(model, operations, model.kind === 'machine' ? createStateTypes(model) : undefined),
+    },
   ];
 }
 
@@ -69,7 +75,9 @@ export function forOtherPackage(model: NamedClass): NamedClass {
     if ((origin.kind !== 'file' && origin.kind !== 'package') || origin.path === undefined)
       return [key, definition];
     const { exportedName, path } = origin;
-    const isInline = getInlineObstacle(key, definition, definitions) === undefined;
+    const isInline =
+      getInlineObstacle(key, definition, definitions) === undefined &&
+      findUnwritableParts(definition.structure, definitions).length === 0;
     return [
       key,
       { ...definition, origin: isInline ? { kind: 'not-exported' } : { kind: 'file', path, exportedName } },
@@ -86,6 +94,7 @@ function planIndexes(
   { planned, directories }: Run,
   kept: readonly ExistingFile[],
   orphans: readonly ExistingFile[],
+  getImportExtension: (directory: string) => ImportExtension,
 ): { readonly files: readonly GeneratedFile[]; readonly orphans: readonly string[] } {
   const registrations = new Set([
     ...planned,
@@ -98,7 +107,8 @@ function planIndexes(
       .filter((path) => /\.operations\.[cm]?ts$/.test(path) && isIn(directory, path))
       .map((path) => basename(path));
     const path = `${directory}/${indexFileName(names)}`;
-    if (names.length > 0) files.push({ path, text: emitOperationsIndex(names) });
+    const importExtension = getImportExtension(directory);
+    if (names.length > 0) files.push({ path, text: emitOperationsIndex(names, { path, importExtension }) });
     const indexes = kept.filter((file) => file.kind === 'index' && file.directory === directory);
     obsolete.push(
       ...indexes.map((file) => file.path).filter((other) => names.length === 0 || other !== path),

@@ -33,7 +33,7 @@ describe('names', () => {
     ['/a/g/x.ts', '/a/b.d.mts', '../b.mjs'],
     ['/a/g/x.ts', '/a/key.machine.ts', '../key.machine.js'],
   ])('from %s the module %s is %s', (from, to, specifier) =>
-    expect(getImportSpecifier(from, to)).toBe(specifier),
+    expect(getImportSpecifier({ path: from, importExtension: 'js' }, to)).toBe(specifier),
   );
 });
 
@@ -182,6 +182,7 @@ const member: fc.Arbitrary<MemberModel> = fc.record({
   isStream: fc.constant(false),
   resultPosition: fc.constant(position),
   errors: fc.constant([]),
+  inputs: fc.constant([]),
 });
 
 function getMachine(members: readonly MemberModel[]): MachineModel & { readonly name: string } {
@@ -210,7 +211,8 @@ function getMachine(members: readonly MemberModel[]): MachineModel & { readonly 
 test('whatever the types, a client has valid syntax and lines of at most 110 columns', () => {
   fc.assert(
     fc.property(member, (random) => {
-      const text = emitClient(getMachine([random]), '/src/generated/random.client.ts', { hasLinks: true });
+      const file = { path: '/src/generated/random.client.ts', importExtension: 'js' } as const;
+      const text = emitClient(getMachine([random]), file, { hasLinks: true });
       expect(ts.transpileModule(text, { reportDiagnostics: true }).diagnostics).toEqual([]);
       expect(text.split('\n').filter((line) => line.length > 110)).toEqual([]);
     }),

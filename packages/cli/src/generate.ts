@@ -40,6 +40,7 @@ interface GenerateFlags {
   readonly watch?: true;
   readonly links: boolean;
   readonly lock: boolean;
+  readonly resetLock?: true;
   readonly tsconfig?: string;
   readonly openapi?: string | true;
   readonly serve?: readonly string[];
@@ -74,6 +75,12 @@ export const generateCommand: CliCommand<GenerateFlags> = {
       )
       .addOption(
         new Option(
+          '--reset-lock',
+          'Accept types of fields that stored data does not fit. Nodes refuse such data: delete it.',
+        ).conflicts(['check', 'watch']),
+      )
+      .addOption(
+        new Option(
           '--openapi [file]',
           'Write only the OpenAPI document of the HTTP API, to openapi.json by default.',
         ).conflicts('watch'),
@@ -90,11 +97,12 @@ export const generateCommand: CliCommand<GenerateFlags> = {
 
 async function run(patterns: readonly string[], flags: GenerateFlags, terminal: Terminal): Promise<ExitCode> {
   const { cwd } = terminal;
-  const { links, lock, out, tsconfig } = flags;
+  const { links, lock, out, resetLock = false, tsconfig } = flags;
   const options = {
     cwd,
     patterns,
     hasLinks: links,
+    resetsLock: resetLock,
     ...(lock && { lockPath: findLockPath(cwd) }),
     ...(out !== undefined && { outDirectory: out }),
     ...(tsconfig !== undefined && { tsconfig }),

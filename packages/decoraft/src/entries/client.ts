@@ -4,8 +4,10 @@
 export * from '#client';
 export * from '#service/client';
 export {
+  type ArgumentIssue,
   DecoraftError,
   type ErrorCode,
+  getHttpStatus,
   NEXT_STEP,
   type NextStep,
   type Logger,

@@ -137,11 +137,27 @@ export {
 export * from './live-queries.js';
 export { fromJson, parseValue, toJson } from './json-values.js';
 export { checkEntityKey, LIST_KEYS, MAX_LISTED_KEYS, takesEntityKey, toEntityTable } from './entities.js';
+export {
+  getInputParameters,
+  type InputParameter,
+  type InputSchema,
+  type InputSchemas,
+  parseInput,
+  toInputSchemas,
+} from './input-schemas.js';
+export {
+  describeMigration,
+  type FieldChange,
+  findFieldChanges,
+  findStaleField,
+  isSameState,
+} from './state-types.js';
 export { applyDelta, DELTA_COPY, DELTA_INSERT } from './delta.js';
 export {
   type KeyedCall,
   KEYS_MACHINE,
   KEYS_NAME,
+  mapKeyedCall,
   MAX_IDEMPOTENCY_KEY_LENGTH,
   ONCE,
   readKeyedCall,

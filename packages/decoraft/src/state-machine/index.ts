@@ -22,8 +22,10 @@ export {
   derived,
   type DerivedOptions,
   type FieldTag,
+  getInputSchemas,
   getMemberTags,
   getRoles,
+  type InputOptions,
   memberDecorator,
   type MemberTag,
   type MethodTag,
@@ -87,3 +89,4 @@ export {
 } from './subscriptions.js';
 export type { PublishedEvent, Subscription, Topic } from './topic.js';
 export type { StateInspector } from './inspector.js';
+export { mustRecordTypes } from './table-changes.js';

@@ -5,8 +5,7 @@ import {
   KEYS_MACHINE,
   KEYS_NAME,
   LIST_KEYS,
-  readKeyedCall,
-  toKeyedArguments,
+  mapKeyedCall,
   type MachineDefinition,
   type MachineId,
   machineId,
@@ -398,35 +397,41 @@ export class MachineDispatcher {
   /**
    * Authorises and validates a new call before it is logged.
    *
-   * @returns The call to log: `call` itself, unless its arguments have undeclared properties.
+   * @param isApplied See `BoundOperation.parse`.
+   * @returns The call to log: `call` itself, unless its arguments have schemas or undeclared properties.
    * @throws DecoraftError `NotFound`, `Unimplemented`, `SchemaMismatch` or `InvalidArgument`; errors of
    *   `checkAccess`.
    */
-  check<Checked extends Call>(kind: 'cmd' | 'sub', call: Checked, checkAccess?: CheckAccess): Checked {
-    if (call.machine === KEYS_MACHINE) return this.#checkKeyed(kind, call, checkAccess);
-    try {
-      const bound = this.#admit(kind, call, checkAccess);
-      if (kind === 'sub') checkSubscriptionBytes(bound.where, call.args.length);
-      const args = bound.check(call.args);
-      if (args === call.args) return call;
-      // A property that this build declares must not be dropped because the group has not used it yet.
-      if (this.findFirstUse(call) === undefined) return { ...call, args };
-      throw new DecoraftError(
-        'SchemaMismatch',
-        `${bound.where}: the call needs the new build of the machine`,
+  check<Checked extends Call>(
+    kind: 'cmd' | 'sub',
+    call: Checked,
+    checkAccess?: CheckAccess,
+    isApplied = false,
+  ): Checked {
+    if (call.machine === KEYS_MACHINE) {
+      // A key needs no permission of its own.
+      const checked = mapKeyedCall(call, this.#codec, (own) =>
+        this.check('cmd', own, checkAccess, isApplied),
       );
+      this.resolve(kind, call);
+      return checked;
+    }
+    try {
+      const bound = this.#admit(kind, call, checkAccess, isApplied);
+      if (kind === 'sub') checkSubscriptionBytes(bound.where, call.args.length);
+      const declared = bound.check(call.args);
+      // A property that this build declares must not be dropped because the group has not used it yet.
+      if (declared !== call.args && this.findFirstUse(call) !== undefined)
+        throw new DecoraftError(
+          'SchemaMismatch',
+          `${bound.where}: the call needs the new build of the machine`,
+        );
+      const parsed = bound.parse(call.args, isApplied);
+      const args = parsed === call.args ? declared : parsed;
+      return args === call.args ? call : { ...call, args };
     } catch (thrown) {
       throw addNextContract(thrown, this.#machines.get(call.machine)?.newest, call);
     }
-  }
-
-  /** A key needs no permission of its own. */
-  #checkKeyed<Checked extends Call>(kind: 'cmd' | 'sub', call: Checked, checkAccess?: CheckAccess): Checked {
-    const keyed = readKeyedCall(call, this.#codec);
-    const checked = this.check('cmd', keyed.call, checkAccess);
-    this.resolve(kind, call);
-    if (checked === keyed.call) return call;
-    return { ...call, args: this.#codec.encode(toKeyedArguments({ ...keyed, call: checked })) };
   }
 
   /** Authorises an existing subscription again. Throws like `checkAccess`. */
@@ -472,7 +477,7 @@ export class MachineDispatcher {
    */
   query(call: Call, checkAccess?: CheckAccess): Uint8Array {
     const bound = this.#admit('qry', call, checkAccess);
-    const all = bound.readNew(call.args);
+    const all = bound.readNew(bound.parse(call.args));
     const { entities, observer, operation } = bound;
     if (entities && operation === LIST_KEYS)
       return this.#codec.encode(entities.listKeys(...(all as [string, string])));
@@ -492,20 +497,21 @@ export class MachineDispatcher {
     if (this.#builtIn.has(call.machine) || call.operation === LIST_KEYS.id)
       return { outcome: { kind: 'value', value: this.query(call, checkAccess).slice() } };
     const bound = this.#admit('qry', call, checkAccess);
-    bound.check(call.args);
+    const args = bound.parse(call.args);
+    bound.check(args);
     const { entities, operation } = bound;
     const machine = entities
-      ? entities.wakeLocally(entities.load(bound.read(call.args)[0]), bound.machine)
+      ? entities.wakeLocally(entities.load(bound.read(args)[0]), bound.machine)
       : bound.machine;
     const query = (self: RegisteredMachine): Uint8Array => {
       try {
-        return bound.run(self, call.args);
+        return bound.run(self, args);
       } catch (thrown) {
         // The data of the error counts as read.
         throw detachError(this.#codec, thrown);
       }
     };
-    return this.#live.watch(machine, call, onChange, (reads) => {
+    return this.#live.watch(machine, { ...call, args }, onChange, (reads) => {
       try {
         // A copy, because the codec's buffer is much larger than one result.
         return {
@@ -522,9 +528,15 @@ export class MachineDispatcher {
    * Finds the operation of a new call. Refuses it, before its arguments are read, if it is not allowed or
    * retired.
    */
-  #admit(kind: OperationKind, call: Call, checkAccess: CheckAccess | undefined): BoundOperation {
+  #admit(
+    kind: OperationKind,
+    call: Call,
+    checkAccess: CheckAccess | undefined,
+    isApplied = false,
+  ): BoundOperation {
     const bound = this.resolve(kind, call);
-    if (checkAccess) this.#authorize(call, checkAccess, () => bound.readNew(call.args));
+    if (checkAccess)
+      this.#authorize(call, checkAccess, () => bound.readNew(bound.parse(call.args, isApplied)));
     assertNotRetired(bound.machine, bound.operation);
     assertNotRetired(bound.machine, bound.own);
     return bound;

@@ -1,5 +1,8 @@
 import { DecoraftError } from '#base';
 import {
+  findStaleField,
+  getInputParameters,
+  type InputParameter,
   isReservedMachine,
   LIST_KEYS,
   type MachineId,
@@ -9,6 +12,7 @@ import {
   type OperationTable,
   parseTable,
   type Schema,
+  type StateTypes,
   toEntityTable,
 } from '#protocol';
 import { getMemberTags, getRoles, type MemberTag } from './decorators.js';
@@ -35,15 +39,17 @@ const tables = new WeakMap<object, OperationTable>();
  * Registers the generated table of a machine class. Called by generated `operations.ts` files, not by users.
  *
  * @param table The table, or its generated text.
- * @param _options Ignored. Files from earlier versions of the generator pass it.
+ * @param state The types of its fields. Files from earlier versions of the generator pass `atomic`, or
+ *   nothing.
  * @returns The class.
  */
 export function defineOperations<Class extends MachineClass>(
   machine: Class,
   table: OperationTable | string,
-  _options?: { readonly atomic?: readonly string[] },
+  state?: StateTypes | { readonly atomic?: readonly string[] },
 ): Class {
-  tables.set(machine, typeof table === 'string' ? (parseTable(table) as OperationTable) : table);
+  const parsed = typeof table === 'string' ? (parseTable(table) as OperationTable) : table;
+  tables.set(machine, state && 'fields' in state ? { ...parsed, state } : parsed);
   return machine;
 }
 
@@ -131,6 +137,8 @@ export interface RegisteredMachine {
   readonly isTransactional: boolean;
   /** The declared roles by operation ID. Local to this build, because applying an entry never checks them. */
   readonly roles: ReadonlyMap<number, readonly string[] | undefined>;
+  /** The parameters with an `input` schema, by operation ID. Local to this build, like the roles. */
+  readonly inputs: ReadonlyMap<number, readonly InputParameter[]>;
 }
 
 /**
@@ -174,6 +182,11 @@ export function validateMachine(
     throw mistake(className, 'snapshot()', message);
   }
   if (entityOptions) checkEntityClass(instance, hasSynchronousHooks);
+  const stale = table.state && findStaleField(table.state, instance);
+  if (stale !== undefined) {
+    const message = `does not have its generated type ${table.state?.fields[stale]}; run \`decoraft generate\``;
+    throw mistake(className, stale, message);
+  }
   const operations = indexOperations(table);
   const { version } = getClassVersions(instance);
   return {
@@ -195,6 +208,14 @@ export function validateMachine(
         operation.id,
         operation === LIST_KEYS ? ['backend'] : getRoles(instance, operation.name),
       ]),
+    ),
+    inputs: new Map(
+      table.operations.flatMap((operation) => {
+        const { id, name: member } = operation;
+        const schemas = tags.get(member)?.input;
+        const first = entityOptions ? 1 : 0;
+        return schemas ? [[id, getInputParameters(operation, schemas, `${className}.${member}`, first)]] : [];
+      }),
     ),
   };
 }
@@ -265,7 +286,7 @@ function mergeTags(
   return unique;
 }
 
-function checkMember(className: string, { kind, member }: MemberTag, instance: StateMachine): void {
+function checkMember(className: string, { input, kind, member }: MemberTag, instance: StateMachine): void {
   const value = (instance as unknown as Record<string, unknown>)[member];
   if (kind === 'rpc') {
     throw mistake(
@@ -278,6 +299,7 @@ function checkMember(className: string, { kind, member }: MemberTag, instance: S
     if (!isEvent(value)) {
       throw mistake(className, member, 'is decorated with @sub but is not an event; assign event<…>()');
     }
+    if (input) throw mistake(className, member, 'is an event, which has no option input; remove it');
     return;
   }
   if (kind === 'derived') {

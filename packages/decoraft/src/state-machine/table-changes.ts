@@ -12,10 +12,11 @@ import {
   findArgumentDifferences,
   findResultDifferences,
   getContractHash,
+  isSameState,
   type Operation,
 } from '#protocol';
 import type { ValueCodec } from './machine.js';
-import type { ActivatedOperations } from './machine-versions.js';
+import type { ActivatedOperations, ActivatedVersions } from './machine-versions.js';
 import { decodeCall } from './operation.js';
 import type { CallTable, RegisteredMachine } from './registration.js';
 
@@ -32,6 +33,30 @@ export function canWaitForUse(activated: ActivatedOperations, own: RegisteredMac
     if (!operation || before.kind === 'qry') return true;
     const older = { operation: before, types: activated.types };
     return findResultDifferences({ operation, types: own.types }, older).length === 0;
+  });
+}
+
+/**
+ * Whether a build has types of fields that the group must record now. If the build has any addition, they
+ * wait for its first use like everything else: only additions may store the new values.
+ */
+export function mustRecordTypes(
+  activations: ActivatedVersions,
+  build: readonly RegisteredMachine[],
+): boolean {
+  const isNew = ({ id, table: { state } }: RegisteredMachine): boolean => {
+    const recorded = activations.of(id)?.state;
+    return state !== undefined && !(recorded && isSameState(recorded, state));
+  };
+  return build.some(isNew) && !build.some((own) => hasAdditions(activations.of(own.id), own));
+}
+
+function hasAdditions(activated: CallTable | undefined, own: CallTable): boolean {
+  if (!activated) return true;
+  return [...own.operations.values()].some((operation) => {
+    const before = activated.operations.get(operation.id);
+    if (operation.kind === 'qry') return false;
+    return !before || getContractHash(before, activated.types) !== getContractHash(operation, own.types);
   });
 }
 
