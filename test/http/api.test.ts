@@ -77,6 +77,10 @@ describe('calls', () => {
       mayHaveHappened: false,
       data: { code: 'Refund', message: 'no refunds' },
     });
+    for (const headers of [{}, withKey('k')])
+      expect((await send('shop/sell', { item: 1 }, headers)).body).toMatchObject({
+        issues: [{ path: ['item'] }],
+      });
     const requests: readonly [number, string, ...Parameters<typeof send>][] = [
       [400, 'must be a string', 'shop/sell', { item: 1 }],
       [400, 'no parameter "items"', 'shop/sell', { items: 'tea' }],

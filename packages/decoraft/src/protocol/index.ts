@@ -157,6 +157,7 @@ export {
   type KeyedCall,
   KEYS_MACHINE,
   KEYS_NAME,
+  mapKeyedCall,
   MAX_IDEMPOTENCY_KEY_LENGTH,
   ONCE,
   readKeyedCall,

@@ -56,6 +56,17 @@ export function readKeyedCall({ args }: Call, codec: { decode(bytes: Uint8Array)
   return keyed;
 }
 
+/** Replaces the command inside a call of {@link ONCE}. Returns `outer` itself if the command is unchanged. */
+export function mapKeyedCall<Outer extends Call>(
+  outer: Outer,
+  codec: { decode(bytes: Uint8Array): unknown; encode(value: unknown): Uint8Array },
+  change: (call: Call) => Call,
+): Outer {
+  const keyed = readKeyedCall(outer, codec);
+  const call = change(keyed.call);
+  return call === keyed.call ? outer : { ...outer, args: codec.encode(toKeyedArguments({ ...keyed, call })) };
+}
+
 function parseKeyedArguments(given: unknown): KeyedCall {
   const [key, fingerprint, machine, operation, args] = checkArguments(ONCE, {}, given, KEYS_NAME) as [
     string,

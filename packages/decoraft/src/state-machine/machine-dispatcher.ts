@@ -5,6 +5,7 @@ import {
   KEYS_MACHINE,
   KEYS_NAME,
   LIST_KEYS,
+  mapKeyedCall,
   type MachineDefinition,
   type MachineId,
   machineId,
@@ -12,7 +13,7 @@ import {
   type Outcome,
   type Proposal,
 } from '#protocol';
-import { IdempotencyKeys, mapKeyedCall } from './idempotency-keys.js';
+import { IdempotencyKeys } from './idempotency-keys.js';
 import {
   assertRestoresSynchronously,
   type DecodedMachines,
@@ -409,8 +410,8 @@ export class MachineDispatcher {
   ): Checked {
     if (call.machine === KEYS_MACHINE) {
       // A key needs no permission of its own.
-      const checked = mapKeyedCall(call, this.#codec, (inner) =>
-        this.check('cmd', inner, checkAccess, isApplied),
+      const checked = mapKeyedCall(call, this.#codec, (own) =>
+        this.check('cmd', own, checkAccess, isApplied),
       );
       this.resolve(kind, call);
       return checked;
