@@ -1,6 +1,7 @@
 /**
- * Fills three nodes with entities of 1 kB under a heap of 256 MB, and measures commands, a snapshot, a restart,
- * a new node and a new version: `npx tsx bench/state/entities.ts [ENTITIES]`. A million need 20 GB of disk.
+ * Fills three nodes with entities of 1 kB under a heap of 256 MB, and measures commands, a snapshot, a
+ * restart, a new node and a new version: `npx tsx bench/state/entities.ts [ENTITIES]`. A million need 20 GB
+ * of disk.
  */
 import { writeFile } from 'node:fs/promises';
 import { freePeers, type NodeProcess } from '../../test/support/node-process.js';
@@ -26,7 +27,9 @@ const show = (step: string, figures: object): void => console.log(step, JSON.str
 
 const getCpuMs = async () => (await rig.getStatuses()).reduce((sum, { cpuMs }) => sum + cpuMs, 0);
 
-/** Commands on random keys. The processor time of all nodes depends less on a shared computer than the rate. */
+/**
+ * Commands on random keys. The processor time of all nodes depends less on a shared computer than the rate.
+ */
 async function measureCommands(size: number, call: (at: number) => Promise<unknown>) {
   const run = () => callEach(0, COMMANDS, IN_FLIGHT, () => call(Math.floor(Math.random() * size)));
   await run();

@@ -1,4 +1,6 @@
-/** Node process of the benchmarks in this folder. The file `DIRECTORY.upgraded` selects the second version. */
+/**
+ * Node process of the benchmarks in this folder. The file `DIRECTORY.upgraded` selects the second version.
+ */
 import { Queues, RateLimits, ReplicatedMap, ReplicatedSet, ResultStore } from '@decoraft/collections';
 import { createFunctionService, entities, startNode } from 'decoraft/server';
 import { existsSync } from 'node:fs';

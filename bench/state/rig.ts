@@ -22,7 +22,7 @@ export class Rig implements AsyncDisposable {
     this.#flags = flags;
   }
 
-  /** @param flags Of each Node.js process. */
+  /** @param flags The flags of each Node.js process. */
   static async start(flags: readonly string[] = []): Promise<Rig> {
     const rig = new Rig(await mkdtemp(join(tmpdir(), 'decoraft-state-')), flags);
     const peers = await freePeers();

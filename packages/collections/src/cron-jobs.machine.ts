@@ -241,7 +241,9 @@ export class CronJobs extends StateMachine {
     return [...this.jobs.keys()];
   }
 
-  /** Returns a page of the jobs, sorted by name. @throws DecoraftError `InvalidArgument` for an invalid limit. */
+  /**
+   * Returns a page of the jobs, sorted by name. @throws DecoraftError `InvalidArgument` for an invalid limit.
+   */
   @qry listJobs(options: ListOptions = {}): Listing<CronSummary> {
     return listByName<CronSummary>(
       {

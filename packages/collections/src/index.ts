@@ -15,7 +15,8 @@
  * - Cron: `cron-jobs.machine.ts`, `cron.ts`; `cron-times.ts` computes due times.
  * - Rate limits: `rate-limits.machine.ts`, `rate-limiter.ts`.
  * - `cache.ts` and `idempotency-keys.ts` share `result-store.machine.ts` and `single-flight.ts`.
- * - `queues-dashboard.ts`, `cron-dashboard.ts` and `locks-dashboard.ts` describe those machines for operators.
+ * - `queues-dashboard.ts`, `cron-dashboard.ts` and `locks-dashboard.ts` describe those machines for
+ *   operators.
  * - `http/` has the adapters for Express and Fastify. They import neither framework.
  * - `adapters/` has the store for Keyv, and the adapter for Socket.IO, which uses `channels.machine.ts`.
  *

@@ -170,7 +170,8 @@ export class Locks extends StateMachine {
   }
 
   /**
-   * Returns a page of the locks with or without waiting requests, sorted by name. Reads the names of all locks.
+   * Returns a page of the locks with or without waiting requests, sorted by name. Reads the names of all
+   * locks.
    *
    * @throws DecoraftError `InvalidArgument` for an invalid limit.
    */

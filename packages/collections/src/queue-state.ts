@@ -76,8 +76,8 @@ export interface Completion {
 }
 
 /**
- * Identifies a {@link Task} if it is negative. Otherwise it is a `TimerId`: version 1 of `Queues` had one timer
- * for each task, and those stay valid after the upgrade.
+ * Identifies a {@link Task} if it is negative. Otherwise it is a `TimerId`: version 1 of `Queues` had one
+ * timer for each task, and those stay valid after the upgrade.
  */
 export type TaskId = number;
 
@@ -98,7 +98,9 @@ export interface Repetition {
   lastItem: number;
 }
 
-/** An item, from `enqueue` until it is acknowledged. Replaced when it changes, so that snapshots need no copy. */
+/**
+ * An item, from `enqueue` until it is acknowledged. Replaced when it changes, so that snapshots need no copy.
+ */
 export interface QueueItem {
   readonly id: number;
   readonly body: Data;

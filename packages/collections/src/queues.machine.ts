@@ -79,7 +79,8 @@ export class Queues extends QueueTransitions {
   /**
    * Changes settings of a queue. Omitted settings stay as they are.
    *
-   * @throws DecoraftError `InvalidArgument` for numbers that are not integers of at least 0, and for `deadLetters` if it names the queue itself, or changes while the queue has failed items.
+   * @throws DecoraftError `InvalidArgument` for numbers that are not integers of at least 0, and for
+   *   `deadLetters` if it names the queue itself, or changes while the queue has failed items.
    */
   @cmd configure(name: string, settings: Partial<QueueSettings>): void {
     const queue = this.findOrCreateQueue(name);
@@ -121,8 +122,8 @@ export class Queues extends QueueTransitions {
   }
 
   /**
-   * Appends an item for a command of another machine: `this.send(Queues, 'queues').put('mail', letter)`. Such a
-   * message is accepted even by a full queue, because its sender has succeeded and cannot retry.
+   * Appends an item for a command of another machine: `this.send(Queues, 'queues').put('mail', letter)`. Such
+   * a message is accepted even by a full queue, because its sender has succeeded and cannot retry.
    *
    * @throws DecoraftError Like {@link enqueue}.
    */
@@ -407,8 +408,8 @@ export class Queues extends QueueTransitions {
 
   /**
    * Returns a page of the queues that have items, receivers, settings or recent activity, sorted by name.
-   * Omits queues that only store dead letters, and all but the latest 10 minutes of activity. Reads the names of
-   * all queues.
+   * Omits queues that only store dead letters, and all but the latest 10 minutes of activity. Reads the names
+   * of all queues.
    *
    * @throws DecoraftError `InvalidArgument` for an invalid limit.
    */

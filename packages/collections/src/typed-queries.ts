@@ -8,8 +8,8 @@ export type LiveQueries<Client, Name extends keyof Client> = {
 };
 
 /**
- * Gives a typed client the queries of its generated client. They must stay the same functions, because the React
- * hooks find a live query through them.
+ * Copies the queries of a generated client to its typed client. They must stay the same functions, because
+ * the React hooks find a live query through them.
  */
 export function adoptQueries<Calls extends { readonly live: object }>(
   client: object,

@@ -39,7 +39,10 @@ async function attempt(work: () => Promise<void>): Promise<void> {
   }
 }
 
-/** Subscribes before loading the history, so that no message is missed. Messages received twice are shown once. */
+/**
+ * Subscribes before loading the history, so that no message is missed. Messages received twice are shown
+ * once.
+ */
 async function open(name: string): Promise<void> {
   const messages = chat.onMessage();
   messages.onStatusChanged(({ kind }) => {
@@ -61,7 +64,10 @@ async function follow(messages: AsyncIterable<Message>): Promise<void> {
   }
 }
 
-/** Starts a new session after the cluster has ended the old one, because the page was disconnected for too long. */
+/**
+ * Starts a new session after the cluster has ended the old one, because the page was disconnected for too
+ * long.
+ */
 async function reopen(name: string): Promise<void> {
   view.showStatus('reconnecting', false);
   await cluster.renewSession();

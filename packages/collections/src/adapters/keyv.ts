@@ -15,8 +15,8 @@ export interface KeyvStoreOptions {
 }
 
 /**
- * Keeps the entries of one `Keyv` in a `ReplicatedMap`. Every write is durable, and nothing is evicted. Renews
- * the session of its connection when it expires, and never closes the connection.
+ * Keeps the entries of one `Keyv` in a `ReplicatedMap`. Every write is durable, and nothing is evicted.
+ * Renews the session of its connection when it expires, and never closes the connection.
  *
  * Writes reject with DecoraftError `InvalidArgument` if namespace and key exceed 1,024 characters, and with
  * `Overloaded` if the map has 1,000,000 entries. Keyv reports these errors as `error` events.
@@ -55,7 +55,9 @@ export class KeyvStore {
     return this.#map.has(this.#prefix + key);
   }
 
-  /** @param ttlMs Time to live in milliseconds. Without one, or with 0, the entry stays until it is deleted. */
+  /**
+   * @param ttlMs Time to live in milliseconds. Without one, or with 0, the entry stays until it is deleted.
+   */
   async set(key: string, value: unknown, ttlMs?: number): Promise<boolean> {
     if (ttlMs !== undefined && ttlMs < 0) return this.delete(key).then(() => true);
     const stored = this.#prefix + key;
@@ -132,7 +134,9 @@ export class KeyvStore {
   }
 }
 
-/** Calls of one step travel as batches. Steps keep a long list within the client's limits of pending calls. */
+/**
+ * Calls of one step travel as batches. Steps keep a long list within the client's limits of pending calls.
+ */
 async function mapInSteps<Item, Result>(
   items: readonly Item[],
   call: (item: Item) => Promise<Result>,

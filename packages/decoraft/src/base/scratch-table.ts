@@ -1,6 +1,6 @@
 /**
- * Sorted bytes that need not be in the heap, and need not survive the process. All methods are synchronous, and
- * throw `DiskFailed` if the disk fails or has changed a value. Keys have 1 to 1,024 bytes.
+ * Sorted bytes that need not be in the heap, and need not survive the process. All methods are synchronous,
+ * and throw `DiskFailed` if the disk fails or has changed a value. Keys have 1 to 1,024 bytes.
  */
 export interface ScratchTable {
   /** The caller must not change the result. */
@@ -24,7 +24,9 @@ export function compareBytes(left: Uint8Array, right: Uint8Array): number {
   return left.length - right.length;
 }
 
-/** A table in memory, for nodes without a disk. Adding a key moves those after it, so it suits small tables. */
+/**
+ * A table in memory, for nodes without a disk. Adding a key moves those after it, so it suits small tables.
+ */
 export function createMemoryTable(): ScratchTable {
   const rows: { readonly key: Uint8Array; value: Uint8Array }[] = [];
   const findPlace = (key: Uint8Array): number => {

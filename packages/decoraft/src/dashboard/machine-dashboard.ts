@@ -35,7 +35,9 @@ interface Reading {
 
 const instances = new WeakMap<RegisteredMachine, MachineDashboard>();
 
-/** Returns the dashboards of a group's machines. The service and `/metrics` share them, with their surveys. */
+/**
+ * Returns the dashboards of a group's machines. The service and `/metrics` share them, with their surveys.
+ */
 export function listDashboards(group: DashboardGroup): readonly MachineDashboard[] {
   return [...group.replica.machines.registered()].flatMap((machine) => {
     const definition = findDashboard(machine.instance);

@@ -7,9 +7,9 @@ export type DashboardTone = 'good' | 'warn' | 'bad';
 export interface DashboardField {
   readonly title: string;
   /**
-   * `text` by default. A `time` is in milliseconds since 1970, and is shown relative to now; a `date` is shown
-   * in full. A `duration` is in milliseconds. A `state` is a short text in a badge. `data` is any value, shown
-   * as JSON. The ID of a `session` is shown with its principal.
+   * `text` by default. A `time` is in milliseconds since 1970, and is shown relative to now; a `date` is
+   * shown in full. A `duration` is in milliseconds. A `state` is a short text in a badge. `data` is any
+   * value, shown as JSON. The ID of a `session` is shown with its principal.
    */
   readonly type?: 'text' | 'state' | 'count' | 'time' | 'date' | 'duration' | 'error' | 'data' | 'session';
   /** Colours every value but 0. */

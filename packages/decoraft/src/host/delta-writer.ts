@@ -1,6 +1,6 @@
 /**
- * Finds the difference between two results of a live query. `fossil-delta` finds shorter ones, but blocked a node
- * for up to 380 ms for one result of 1.3 MB.
+ * Finds the difference between two results of a live query. `fossil-delta` finds shorter ones, but blocked a
+ * node for up to 380 ms for one result of 1.3 MB.
  */
 import { ByteWriter } from '#base';
 import { DELTA_COPY, DELTA_INSERT } from '#protocol';

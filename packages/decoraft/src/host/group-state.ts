@@ -109,7 +109,10 @@ export class GroupState {
     return view && this.#createView(view);
   }
 
-  /** Runs `read` after earlier ones have ended. Each reader of a view needs heap for every object of the state. */
+  /**
+   * Runs `read` after earlier ones have ended. Each reader of a view needs heap for every object of the
+   * state.
+   */
   readInTurn<Result>(read: () => Promise<Result>): Promise<Result> {
     const reading = this.#encoding.then(read);
     this.#encoding = reading.catch(() => undefined);

@@ -77,13 +77,13 @@ export interface HostSettings {
    */
   readonly snapshotTailEntries: number;
   /**
-   * Maximum size in bytes of a snapshot accepted from the leader. Above 80% of it, commands that add data fail
-   * with `NoSpace`.
+   * Maximum size in bytes of a snapshot accepted from the leader. Above 80% of it, commands that add data
+   * fail with `NoSpace`.
    */
   readonly maxSnapshotBytes: number;
   /**
-   * The part of the heap limit above which commands that add data fail with `NoSpace`. Snapshots need the rest.
-   * Everything in the process counts, except garbage. 1 disables the check.
+   * The part of the heap limit above which commands that add data fail with `NoSpace`. Snapshots need the
+   * rest. Everything in the process counts, except garbage. 1 disables the check.
    */
   readonly maxHeapFraction: number;
   /**
@@ -91,8 +91,9 @@ export interface HostSettings {
    * starts one before its own snapshots, which costs it nothing extra.
    *
    * A comparison costs each server one small entry and as much CPU as a snapshot: about 20 to 60 ms per
-   * megabyte of state. Like `snapshotEntries`, the number grows with the state. A value of 1 compares after every batch of commands and
-   * suits development and small states. The entries of a comparison do not trigger another one.
+   * megabyte of state. Like `snapshotEntries`, the number grows with the state. A value of 1 compares after
+   * every batch of commands and suits development and small states. The entries of a comparison do not
+   * trigger another one.
    */
   readonly stateCheckEntries: number;
   /**

@@ -185,7 +185,10 @@ export class SnapshotScheduler {
     return this.maxBytes >= LARGE_BYTES;
   }
 
-  /** The log must be large relative to the last snapshot, so that the cost per command is constant (thesis §5.1.2). */
+  /**
+   * The log must be large relative to the last snapshot, so that the cost per command is constant (thesis
+   * §5.1.2).
+   */
   get #isDue(): boolean {
     const { group, log, node, settings } = this.#options;
     const { appliedIndex } = group;

@@ -1,6 +1,6 @@
 /**
- * Refuses commands that add data while any member is nearly full, like the NOSPACE alarm of etcd. The state of
- * the alarm is not replicated: full members keep reporting it, and the leader refuses before the log.
+ * Refuses commands that add data while any member is nearly full, like the NOSPACE alarm of etcd. The state
+ * of the alarm is not replicated: full members keep reporting it, and the leader refuses before the log.
  */
 import { ByteReader, ByteWriter, createRefusal, type DecoraftError, NO_BYTES } from '#base';
 import { getNodeName, GROUP_METHOD } from '#protocol';
@@ -19,7 +19,10 @@ const STEP_FRACTION = 0.05;
 const PAUSE_FACTOR = 4;
 /** A report counts for this long. Members repeat theirs at every maintenance. */
 const REPORT_MS = 2_000;
-/** The leader samples its own gauges after so many bytes of commands, because clients may fill it quickly. */
+/**
+ * The leader samples its own gauges after this number of bytes of commands, because clients may fill it
+ * quickly.
+ */
 const SAMPLE_BYTES = 2 ** 20;
 
 const REMEDIES = {
@@ -156,7 +159,10 @@ export class SpaceQuota {
     if (this.#unsampledBytes >= SAMPLE_BYTES) this.#sample(node);
   }
 
-  /** Returns a function that creates the error for a call that adds data; `undefined` while all members have space. */
+  /**
+   * Returns a function that creates the error for a call that adds data; `undefined` while all members have
+   * space.
+   */
   findRefusal(node: RaftNode): ((where: string) => DecoraftError) | undefined {
     const own = this.#findFull();
     if (this.#report && this.#report.endMs <= this.#options.ports.clock.monotonicMs())

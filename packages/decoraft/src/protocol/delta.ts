@@ -1,4 +1,6 @@
-/** The difference between two results of a live query, as bytes to copy from the old one and bytes to insert. */
+/**
+ * The difference between two results of a live query, as bytes to copy from the old one and bytes to insert.
+ */
 import { ByteReader, concatBytes } from '#base';
 
 /** Followed by the bytes, with their length. */

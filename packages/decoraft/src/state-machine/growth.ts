@@ -1,4 +1,6 @@
-/** Finds out whether a command adds data, from a run that is rolled back. Only needed while a node is full. */
+/**
+ * Finds out whether a command adds data, from a run that is rolled back. Only needed while a node is full.
+ */
 import { isEvent } from './event.js';
 import {
   type AccessObserver,
@@ -95,8 +97,8 @@ function getChangedPart(list: readonly unknown[], other: readonly unknown[]): re
 }
 
 /**
- * Yields the size of each value that is reachable from `roots`. An object in `seen` only counts as a reference. So
- * does a proxy, whose object existed before the command.
+ * Yields the size of each value that is reachable from `roots`. An object in `seen` only counts as a
+ * reference. So does a proxy, whose object existed before the command.
  */
 function* listSizes(roots: Iterable<unknown>, seen: Set<unknown>): Generator<number, void> {
   const stack = [roots[Symbol.iterator]()];

@@ -7,8 +7,8 @@
  * - `machine.ts`, `decorators.ts`, `event.ts`: the public API.
  * - `registration.ts`, `private-fields.ts`: validate machines when a node starts.
  * - `replica.ts`: applies entries. Uses `run-command.ts`, `operation.ts`, `entry-result.ts`, `sessions.ts`,
- *   `subscriptions.ts`, `topic.ts`, `timers.ts`, `timer-scheduler.ts` and `machine-dispatcher.ts`; `machine-versions.ts` upgrades
- *   machines.
+ *   `subscriptions.ts`, `topic.ts`, `timers.ts`, `timer-scheduler.ts` and `machine-dispatcher.ts`;
+ *   `machine-versions.ts` upgrades machines.
  * - `transaction.ts`, `undo-log.ts`, `object-graph.ts`, `structured-clone.ts`: roll back a command that
  *   throws.
  * - `entities/`: one instance of a class per key. Start with `entity-store.ts`.

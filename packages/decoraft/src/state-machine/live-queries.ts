@@ -18,7 +18,10 @@ import { UndoLog } from './undo-log.js';
 const MAX_READS = 10_000;
 /** Stands for the whole state of a machine. Every command writes it. */
 const WHOLE_MACHINE = {};
-/** Stands for the keys of entities, whose objects change with each sleep, and for those of {@link dependOnKey}. */
+/**
+ * Stands for the keys of entities, whose objects change with each sleep, and for those of {@link
+ * dependOnKey}.
+ */
 const KEYS = {};
 
 /** Set while a query or command runs whose reads or writes the undo log cannot see. */
@@ -26,16 +29,17 @@ let keyObserver: Pick<AccessObserver, 'read' | 'write'> | undefined;
 
 /**
  * Declares that the result of the running query only changes when a command calls {@link invalidateKey} with
- * this key. Only needed in a machine that is not `transactional`, or has `#` fields: every command makes all its
- * other live queries run again. Has no effect elsewhere. A query that calls such a query must name keys for all
- * else that it reads.
+ * this key. Only needed in a machine that is not `transactional`, or has `#` fields: every command makes all
+ * its other live queries run again. Has no effect elsewhere. A query that calls such a query must name keys
+ * for all else that it reads.
  */
 export function dependOnKey(key: string): void {
   keyObserver?.read(KEYS, key);
 }
 
 /**
- * Makes the live queries run again that have called {@link dependOnKey} in the machine of the running command.
+ * Makes the live queries run again that have called {@link dependOnKey} in the machine of the running
+ * command.
  *
  * @param key By default, all keys.
  */

@@ -100,7 +100,7 @@ export type MessageSender<Machine> = {
   ]: Machine[Name] extends (...args: infer Args) => unknown ? (...args: Args) => void : never;
 };
 
-/** Gives an entity its key. Not enumerable, so that it is not part of the state. */
+/** Sets the key of an entity. Not enumerable, so that it is not part of the state. */
 export function setKey(machine: StateMachine, key: string): void {
   Object.defineProperty(machine, 'key', { value: key });
 }
@@ -157,10 +157,10 @@ export abstract class StateMachine {
   static readonly transactional: boolean = true;
 
   /**
-   * The commands that a full node refuses with `NoSpace`. By default, the leader finds out whether a call adds
-   * data by running it and rolling it back. That is impossible for a class that is not {@link transactional} or
-   * has `#` fields: without this list, all of its commands are refused. It does not cover the commands that a subclass
-   * adds or overrides.
+   * The commands that a full node refuses with `NoSpace`. By default, the leader finds out whether a call
+   * adds data by running it and rolling it back. That is impossible for a class that is not {@link
+   * transactional} or has `#` fields: without this list, all of its commands are refused. It does not cover
+   * the commands that a subclass adds or overrides.
    */
   static readonly commandsThatAddData: readonly string[] | undefined = undefined;
 
@@ -231,9 +231,9 @@ export abstract class StateMachine {
   snapshot?(): unknown;
 
   /**
-   * Returns the Maps, Sets and arrays of the state whose keys and elements never change in place: commands only
-   * add, replace and remove them. Give the elements `readonly` types. An element that does change is stored
-   * with its newer value, so that replicas diverge.
+   * Returns the Maps, Sets and arrays of the state whose keys and elements never change in place: commands
+   * only add, replace and remove them. Declare the elements as `readonly`. An element that does change is
+   * stored with its newer value, so that replicas diverge.
    *
    * Only needed by a large machine that is not {@link transactional}, or has `#` fields. The changes of its
    * commands are invisible, so they must wait until a snapshot has encoded the state. With this method, they
@@ -298,8 +298,8 @@ export abstract class StateMachine {
   sessionEnded?(session: SessionId, limit: number): void | 'more';
 
   /**
-   * The key of this entity, see `entities`. Readable in commands, queries and hooks, but not in the constructor
-   * or in the initial value of a field. `undefined` in a single machine.
+   * The key of this entity, see `entities`. Readable in commands, queries and hooks, but not in the
+   * constructor or in the initial value of a field. `undefined` in a single machine.
    */
   declare protected readonly key: string;
 
@@ -405,11 +405,11 @@ export abstract class StateMachine {
   }
 
   /**
-   * Sends a message to a machine or entity of this group: `this.send(Account, 'accounts', to).deposit(amount)`.
-   * The message exists only if the running command succeeds. It runs at a later entry as a command of its own:
-   * exactly once, in the order in which the messages to that machine were sent, with the principal of this
-   * command and without a session. Roles are not checked. Its result is discarded. If it throws, the leader logs
-   * a warning, and it does not run again.
+   * Sends a message to a machine or entity of this group: `this.send(Account, 'accounts',
+   * to).deposit(amount)`. The message exists only if the running command succeeds. It runs at a later entry
+   * as a command of its own: exactly once, in the order in which the messages to that machine were sent, with
+   * the principal of this command and without a session. Roles are not checked. Its result is discarded. If
+   * it throws, the leader logs a warning, and it does not run again.
    *
    * A message is a timer without a delay, and counts towards the group's limit of timers until it has run.
    *

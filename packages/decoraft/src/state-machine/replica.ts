@@ -207,8 +207,8 @@ export class Replica {
    * `StateMachine.snapshot`.
    *
    * A machine without a streaming `snapshot()` is encoded piece by piece while the view is read, and its
-   * commands copy each object before its first change. If their changes are invisible, the next command settles
-   * the whole rest first, unless {@link settleViews} has done so before.
+   * commands copy each object before its first change. If their changes are invisible, the next command
+   * settles the whole rest first, unless {@link settleViews} has done so before.
    *
    * @returns A view that must be read to its end or closed.
    * @throws DecoraftError `InvalidArgument` naming machine and field if a value is not data; `Internal` if a
@@ -248,8 +248,9 @@ export class Replica {
   }
 
   /**
-   * Settles the views of machines with invisible changes piece by piece, so that the next command does not have to do it at
-   * once. Wait for it before applying the next entry if a blocked event loop is worse than slower commands.
+   * Settles the views of machines with invisible changes piece by piece, so that the next command does not
+   * have to do it at once. Wait for it before applying the next entry if a blocked event loop is worse than
+   * slower commands.
    *
    * @param yieldToEventLoop Awaited after every piece. Apply and restore nothing until the promise resolves.
    */

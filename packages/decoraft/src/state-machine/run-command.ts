@@ -342,7 +342,7 @@ export class CommandRunner {
     );
   }
 
-  /** Wakes an entity, runs a command like that of a single machine, and keeps what it has changed. */
+  /** Wakes an entity, runs a command like that of a single machine, and keeps its changes. */
   #executeOnEntity(
     store: EntityStore,
     key: unknown,

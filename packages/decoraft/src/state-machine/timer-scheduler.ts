@@ -15,8 +15,8 @@ export interface SchedulingGroup {
 }
 
 /**
- * Schedules and cancels timers for the commands of one machine or entity, and validates their arguments at run
- * time. A message is a timer of another machine. Requests take effect at {@link commit}.
+ * Schedules and cancels timers for the commands of one machine or entity, and validates their arguments at
+ * run time. A message is a timer of another machine. Requests take effect at {@link commit}.
  */
 export class MachineTimerScheduler implements TimerScheduler {
   readonly #machine: RegisteredMachine;
@@ -66,7 +66,9 @@ export class MachineTimerScheduler implements TimerScheduler {
     return true;
   }
 
-  /** The arguments of the running command's messages, and of its timers that do not replace a cancelled one. */
+  /**
+   * The arguments of the running command's messages, and of its timers that do not replace a cancelled one.
+   */
   get requestedArguments(): readonly Uint8Array[] {
     const timers = this.#requests.filter((request) => typeof request === 'object');
     return [...timers.slice(this.#cancelled?.size), ...this.#messages].map(({ args }) => args);

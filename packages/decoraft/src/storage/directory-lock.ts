@@ -71,7 +71,8 @@ async function readHolder(file: FileHandle): Promise<string> {
  * other, and another process may have only one of them: the library does not load in a bundle or on Alpine.
  */
 async function tryLock({ fd }: FileHandle, mode: LockMode): Promise<boolean> {
-  // The version is pinned: loading 1.6.0 crashes Node.js 20. Deno lacks a symbol, and exits at the first call.
+  // The version is pinned: loading 1.6.0 crashes Node.js 20. Deno lacks a symbol, and exits at the first
+  // call.
   const library = process.versions['deno']
     ? undefined
     : await import('fs-native-extensions').catch(() => undefined);

@@ -1,4 +1,7 @@
-/** Scratch tables in files of lmdb. They are never flushed: a start deletes them, and a restore fills new ones. */
+/**
+ * Scratch tables in files of lmdb. They are never flushed: a start deletes them, and a restore fills new
+ * ones.
+ */
 import { rmSync } from 'node:fs';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -22,8 +25,8 @@ const BATCH_CHANGES = 256;
 const BATCH_BYTES = 2 ** 20;
 
 /**
- * Empties `directory`, and returns a function that creates tables in it; `undefined`, after a warning, if lmdb
- * cannot be loaded.
+ * Empties `directory`, and returns a function that creates tables in it; `undefined`, after a warning, if
+ * lmdb cannot be loaded.
  */
 export async function prepareScratchFiles(
   directory: string,

@@ -31,7 +31,9 @@ export interface TestMachineOptions {
   readonly timeMs?: number;
   /** The first value of {@link TestMachineControls.$principal}. */
   readonly principal?: Principal;
-  /** The name under which the machine is registered, for messages to itself. That of its class by default. */
+  /**
+   * The name under which the machine is registered, for messages to itself. The name of its class by default.
+   */
   readonly name?: string;
   /** Further machines by name, which receive its messages at {@link TestMachineControls.$advance}. */
   readonly receivers?: Readonly<Record<string, StateMachine>>;

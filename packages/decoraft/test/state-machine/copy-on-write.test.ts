@@ -12,7 +12,9 @@ import { graph, isSameGraph } from './graphs.js';
 import { applyTo } from './ledger.js';
 import { scaled } from '../../../../test/support/seeds.js';
 
-/** Walks from `root` to a random object, and changes it in a random way. May throw, as for a frozen object. */
+/**
+ * Walks from `root` to a random object, and changes it in a random way. May throw, as for a frozen object.
+ */
 function changeAtRandom(root: object, seed: number, beforeChange?: (target: object) => void): void {
   const random = seededRandom(seed);
   const pick = <Item>(items: readonly Item[]): Item | undefined => items[Math.floor(random() * items.length)];

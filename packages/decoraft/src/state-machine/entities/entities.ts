@@ -21,8 +21,8 @@ const optionsByTemplate = new WeakMap<StateMachine, Required<EntityOptions>>();
 
 /**
  * Hosts one instance of a class per key, such as a room, a cart or a document. All share the log of their
- * group. The first successful command creates an entity, and `this.destroy()` removes it. Idle entities sleep on
- * disk, which no command can notice.
+ * group. The first successful command creates an entity, and `this.destroy()` removes it. Idle entities sleep
+ * on disk, which no command can notice.
  *
  * @param type A machine class whose constructor needs no arguments. It runs whenever an entity wakes, so a
  *   changed initial value needs a new `version`.

@@ -3,7 +3,9 @@ import type { Entity } from './entity.js';
 /** The heap of an empty entity: its instance, events and bookkeeping. */
 const OVERHEAD_BYTES = 1_024;
 
-/** The entities in the heap. Selects those to evict with the clock algorithm, which costs a hit only a flag. */
+/**
+ * The entities in the heap. Selects those to evict with the clock algorithm, which costs a hit only a flag.
+ */
 export class EntityCache {
   readonly #maxBytes: number;
   readonly #entities = new Map<string, Entity>();

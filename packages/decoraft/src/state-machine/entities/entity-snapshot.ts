@@ -1,6 +1,6 @@
 /**
- * The entities of a machine in a snapshot: a stream of chunks. The first is an {@link EntitiesHead}. The others
- * are arrays in which keys and records alternate, sorted by key.
+ * The entities of a machine in a snapshot: a stream of chunks. The first is an {@link EntitiesHead}. The
+ * others are arrays in which keys and records alternate, sorted by key.
  */
 import { type CreateScratchTable, DecoraftError, isObject, NO_BYTES } from '#base';
 import type { MachineVersion } from '../machine-versions.js';
@@ -35,7 +35,9 @@ export interface EntityViewOptions {
 /** The entities at one moment, readable while they change: each is copied before its first change. */
 export class EntityView {
   readonly #options: EntityViewOptions;
-  /** Records from before a change; empty for an entity that did not exist. On disk, because they may be many. */
+  /**
+   * Records from before a change; empty for an entity that did not exist. On disk, because they may be many.
+   */
   readonly #images: EntityRows;
   /** The last key that was read. */
   #after = '';

@@ -1,8 +1,8 @@
 /**
  * # Entities
  *
- * One instance of a class per key. The replicated state is one record per entity (`record.ts`). Where a record
- * is differs between replicas, and no command can notice it:
+ * One instance of a class per key. The replicated state is one record per entity (`record.ts`). The place of
+ * a record differs between replicas, and no command can notice it:
  *
  * - `rows.ts`: all records and their indexes, in a scratch table that every restore rebuilds.
  * - `entity.ts`, `entity-cache.ts`: recently used entities, whose rows are written when they leave the cache.
@@ -71,7 +71,7 @@ export class EntityStore {
   #counts = new Map<number, number>();
   #migration: Migration | undefined;
   readonly #views = new Set<EntityView>();
-  /** Of a snapshot that is being read. */
+  /** The entities of a snapshot that is being read. */
   #restored: RestoredEntities | undefined;
   #largeBytes = LARGE_BYTES;
 
@@ -118,8 +118,8 @@ export class EntityStore {
   /**
    * Returns the entity as a machine that can run a command. Migrates its fields if necessary.
    *
-   * @throws DecoraftError If `migrate` throws, which happens on every replica. Also if the hooks of an existing
-   *   entity throw, which stops the node: where the entity has stayed awake, the command succeeds.
+   * @throws DecoraftError If `migrate` throws, which happens on every replica. Also if the hooks of an
+   *   existing entity throw, which stops the node: where the entity has stayed awake, the command succeeds.
    */
   wake(entity: Entity): RunnableVersion {
     if (entity.machine) return entity.machine;
@@ -137,7 +137,8 @@ export class EntityStore {
   /**
    * Like {@link wake}, for work outside of the log, whose failure only affects its caller.
    *
-   * @param active The class to run. A machine that the group has not activated yet runs queries on its newest.
+   * @param active The class to run. A machine that the group has not activated yet runs queries on its
+   *   newest.
    */
   wakeLocally(entity: Entity, active: MachineVersion): RunnableVersion {
     return (
@@ -208,8 +209,8 @@ export class EntityStore {
   }
 
   /**
-   * Must be called before the group activates other fields or another version: a record must not depend on when
-   * it is encoded.
+   * Must be called before the group activates other fields or another version: a record must not depend on
+   * when it is encoded.
    *
    * @throws DecoraftError See {@link Entity.encode}.
    */

@@ -22,7 +22,10 @@ export class Entity implements TimerStore {
   readonly header: EntityHeader;
   /** The encoded fields, at `header.version`; `undefined` after a command. */
   state: Uint8Array | undefined;
-  /** Of the active class. May be migrated while {@link state} is not: a query must not change the record. */
+  /**
+   * An instance of the active class. May be migrated while {@link state} is not: a query must not change the
+   * record.
+   */
   machine: RunnableVersion | undefined;
   /** False until the first successful command. */
   exists: boolean;

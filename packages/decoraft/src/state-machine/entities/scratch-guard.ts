@@ -1,8 +1,8 @@
 import { type CreateScratchTable, DecoraftError, type ScratchTable } from '#base';
 
 /**
- * Remembers the first failure to store or wake an entity. The failure is local to this node, so it must stop the
- * node, even if a command's outcome has swallowed the error.
+ * Remembers the first failure to store or wake an entity. The failure is local to this node, so it must stop
+ * the node, even if a command's outcome has swallowed the error.
  */
 export class ScratchGuard {
   readonly #create: CreateScratchTable;

@@ -15,8 +15,8 @@ export interface MemoryImage {
 }
 
 /**
- * Shallow copies of objects from before their first change: the copy on write of a snapshot. An object that is
- * no longer reachable takes its image along.
+ * Shallow copies of objects from before their first change: the copy on write of a snapshot. An object that
+ * is no longer reachable takes its image along.
  */
 export class BeforeImages {
   readonly #images = new WeakMap<object, object>();

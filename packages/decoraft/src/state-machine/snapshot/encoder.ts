@@ -111,8 +111,8 @@ type OpenContainer = { readonly container: Container; at: number } & (
 );
 
 /**
- * Incremental form of {@link encodeState}. Between the first piece and the last, an object of the state may only
- * change after {@link preserve}. Neither that nor the size of the pieces affects the bytes.
+ * Incremental form of {@link encodeState}. Between the first piece and the last, an object of the state may
+ * only change after {@link preserve}. Neither that nor the size of the pieces affects the bytes.
  */
 export class StateEncoder {
   readonly #root: unknown;

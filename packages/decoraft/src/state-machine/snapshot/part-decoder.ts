@@ -19,7 +19,7 @@ export function decodePart(bytes: Uint8Array, owner: string): DecodedPart {
 /** Decodes the state of one machine while its bytes arrive: a single value, or a stream of chunks. */
 export class PartDecoder {
   readonly #isCheckOnly: boolean;
-  /** Of the value, or of the current chunk. */
+  /** Decodes the value, or the current chunk. */
   #decoder: StateDecoder;
   #kind: DecodedPart['kind'] | undefined;
   readonly #chunks: unknown[] = [];

@@ -20,7 +20,9 @@ export interface MachineStateSource {
    *   code throws.
    */
   next(): Uint8Array | undefined | Promise<Uint8Array | undefined>;
-  /** Copies one object, so that it may change. Missing if the source does not depend on the machine's objects. */
+  /**
+   * Copies one object, so that it may change. Missing if the source does not depend on the machine's objects.
+   */
   preserve?(value: object): void;
   /** Encodes or copies the rest at once, so that anything may change. Errors are thrown by {@link next}. */
   settle?(): void;
@@ -57,7 +59,10 @@ export class StateSource implements MachineStateSource {
   /** Settles by copying, which is much faster than encoding if most objects need no copy. */
   readonly #copying: Iterator<void> | undefined;
 
-  /** @param findShallow See `StateMachine.shallowCollections`. If given, nothing may change before {@link settle}. */
+  /**
+   * @param findShallow See `StateMachine.shallowCollections`. If given, nothing may change before {@link
+   * settle}.
+   */
   constructor(state: unknown, where: string, findShallow?: () => Iterable<object>) {
     this.#encoder = new StateEncoder(state, where);
     this.#copying = findShallow && this.#copy(state, findShallow);
