@@ -348,6 +348,11 @@ describe('a field with another type', () => {
     expect(generateLockLines(workspace)).toContain('"a": "number[]"');
   });
 
+  test('is not one that only `readonly` has made a literal', () => {
+    const workspace = new Workspace({ 'a.machine.ts': store(`readonly a = 100; ${PUT}`) });
+    expect(generateLockLines(workspace)).toContain('"a": "number"');
+  });
+
   test('is accepted if it is wider, or migrated by a new version', () => {
     const workspace = new Workspace({ 'a.machine.ts': store(`a: { n: number }[] = []; ${PUT}`) });
     const change = (text: string): string | undefined => {

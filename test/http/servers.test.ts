@@ -89,3 +89,8 @@ it('the port runs no pipelined command', async () => {
   expect((await text(socket)).match(/HTTP\/1.1 \d+/g)).toEqual(['HTTP/1.1 200', 'HTTP/1.1 503']);
   expect(await readSold()).toBe(Number(before) + 1);
 });
+
+it('a node without a secret refuses proxies and foreign pages', async () => {
+  for (const headers of [{ 'x-forwarded-for': '8.8.8.8' }, { 'sec-fetch-site': 'cross-site' }])
+    expect((await readReply(fetch(`http://${node.address}/api/shop/sold`, { headers }))).status).toBe(403);
+});

@@ -1,4 +1,5 @@
 import { cmd, event, qry, StateMachine, sub } from 'decoraft';
+import { z } from 'zod';
 
 export interface Parcel {
   sent: Date;
@@ -14,6 +15,9 @@ export type Filter =
   | { items: Filter[]; op: 'or' }
   | { op: 'at'; time: Date };
 
+/** Stands for a condition of a schema that changes with time. */
+export const reservations = { isOpen: true };
+
 /** Sells things. */
 export class Shop extends StateMachine {
   static override readonly roles = ['user'];
@@ -27,6 +31,10 @@ export class Shop extends StateMachine {
     if (count < 0) throw Object.assign(new Error('no refunds'), { code: 'Refund' });
     for (let left = Math.min(count, 5_000); left > 0; left--) this.onSold(item).notify(++this.total);
     return this.total;
+  }
+
+  @cmd({ input: z.string().refine(() => reservations.isOpen) }) reserve(item: string): number {
+    return this.sell(item);
   }
 
   @cmd print(bytes: number): string {

@@ -195,7 +195,10 @@ function readFieldType(
   types: TypeContext,
 ): TypeModel {
   const symbol = machine.getType().getProperty(name);
-  const type = types.read(symbol ? types.getType(symbol) : node.getType(), node.getTypeNode());
+  const inferred = symbol ? types.getType(symbol) : node.getType();
+  // `readonly limit = 100` has the type `100`, but stores a number as it did without `readonly`.
+  const isWidened = !node.getTypeNode() && !Node.isAsExpression(node.getInitializer()) && !inferred.isUnion();
+  const type = types.read(isWidened ? inferred.getBaseTypeOfLiteralType() : inferred, node.getTypeNode());
   return node.hasQuestionToken() ? createUnion([type, UNDEFINED]) : type;
 }
 

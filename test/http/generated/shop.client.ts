@@ -27,6 +27,11 @@ export class ShopClient extends MachineClient {
     return this.command('sell', [item, count]);
   }
 
+  /** @see {@link Shop.reserve} */
+  reserve(item: string): Promise<number> {
+    return this.command('reserve', [item]);
+  }
+
   /** @see {@link Shop.print} */
   print(bytes: number): Promise<string> {
     return this.command('print', [bytes]);

@@ -6,6 +6,7 @@ export const TABLE = `
 machine Shop
 sub onSold(item: string): number
 cmd #2191351485 sell(item: string, count?: number): number
+cmd reserve(item: string): number
 cmd print(bytes: number): string
 cmd ship(parcel: Parcel, ...stops: string[]): [Parcel, string[], number]
 cmd close(): void

@@ -116,7 +116,8 @@ export class LocksClient extends MachineClient {
   }
 
   /**
-   * Returns a page of the locks with or without waiting requests, sorted by name. Reads the names of all locks.
+   * Returns a page of the locks with or without waiting requests, sorted by name. Reads the names of all
+   * locks.
    *
    * @throws DecoraftError `InvalidArgument` for an invalid limit.
    * @see {@link Locks.listLocks}

@@ -48,7 +48,8 @@ export class QueuesClient extends MachineClient {
   /**
    * Changes settings of a queue. Omitted settings stay as they are.
    *
-   * @throws DecoraftError `InvalidArgument` for numbers that are not integers of at least 0, and for `deadLetters` if it names the queue itself, or changes while the queue has failed items.
+   * @throws DecoraftError `InvalidArgument` for numbers that are not integers of at least 0, and for
+   *   `deadLetters` if it names the queue itself, or changes while the queue has failed items.
    * @see {@link Queues.configure}
    */
   configure(
@@ -80,8 +81,8 @@ export class QueuesClient extends MachineClient {
   }
 
   /**
-   * Appends an item for a command of another machine: `this.send(Queues, 'queues').put('mail', letter)`. Such a
-   * message is accepted even by a full queue, because its sender has succeeded and cannot retry.
+   * Appends an item for a command of another machine: `this.send(Queues, 'queues').put('mail', letter)`. Such
+   * a message is accepted even by a full queue, because its sender has succeeded and cannot retry.
    *
    * @throws DecoraftError Like {@link enqueue}.
    * @see {@link Queues.put}
@@ -298,8 +299,8 @@ export class QueuesClient extends MachineClient {
 
   /**
    * Returns a page of the queues that have items, receivers, settings or recent activity, sorted by name.
-   * Omits queues that only store dead letters, and all but the latest 10 minutes of activity. Reads the names of
-   * all queues.
+   * Omits queues that only store dead letters, and all but the latest 10 minutes of activity. Reads the names
+   * of all queues.
    *
    * @throws DecoraftError `InvalidArgument` for an invalid limit.
    * @see {@link Queues.listQueues}

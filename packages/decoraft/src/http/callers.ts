@@ -3,6 +3,7 @@
  */
 import { type Clock, createRefusal, limitNumericKeys, noopLogger, type Random, type Timer } from '#base';
 import { Cluster } from '#client';
+import type { SessionId } from '#protocol';
 import { type Account, type Channel, ChannelPool, type Dialer, openChannel } from '#rpc';
 import type { ApiRequest, RpcServer } from '#rpc/server';
 import { HttpError } from './problems.js';
@@ -10,6 +11,10 @@ import { HttpError } from './problems.js';
 /** A client without a request for at least this long is closed, and its session ends. */
 const IDLE_MS = 10_000;
 const SESSION_TIMEOUT_MS = 30_000;
+/** The part of the node's connections that may wait for the verification of a token. */
+const PENDING_FRACTION = 0.25;
+/** See {@link Caller.maxDetachedSessions}. */
+const MAX_DETACHED_SESSIONS = 1_000;
 const DRAIN_MS = 2_000;
 /** An estimate of the work that is not measured: sockets, TLS and headers. */
 const REQUEST_WORK_MS = 0.05;
@@ -37,6 +42,8 @@ export const createClosingError = () =>
 export class Callers {
   readonly #options: CallersOptions;
   readonly #callers = new Map<string, Caller>();
+  /** The clients that the node has neither accepted nor refused, the oldest first. */
+  readonly #pending = new Set<Caller>();
   readonly #memory: Memory = { bytes: 0 };
   #isClosed = false;
 
@@ -57,7 +64,19 @@ export class Callers {
     const forget = (): void => void this.#callers.delete(key);
     caller = new Caller(this.#options, { certificate, remoteAddress, token }, this.#memory, forget);
     this.#callers.set(key, caller);
+    this.#limitPending(caller);
     return caller;
+  }
+
+  /** A connection in memory outlives the socket of its request, so the limit of sockets does not cover it. */
+  #limitPending(caller: Caller): void {
+    const remove = (): void => void this.#pending.delete(caller);
+    caller.connected.then(remove, remove);
+    const [oldest] = this.#pending.add(caller);
+    if (this.#pending.size <= Math.ceil(PENDING_FRACTION * this.#options.server.limits.maxConnections))
+      return;
+    this.#pending.delete(oldest!);
+    oldest!.abandon();
   }
 
   /** Ends all streams, waits briefly for running calls, and closes the sessions. */
@@ -83,12 +102,15 @@ export class Caller {
   readonly connected: Promise<Cluster>;
   /** Called when the client ends. */
   readonly streams = new Set<() => void>();
+  /** By group: the sessions of ended streams of events, with the time of that end. The oldest first. */
+  readonly detachedSessions = new Map<string, Map<SessionId, number>>();
   readonly #options: CallersOptions;
   readonly #credentials: Credentials;
   readonly #memory: Memory;
   readonly #forget: () => void;
   readonly #address: string;
   #account: Account | undefined;
+  #pool: ChannelPool | undefined;
   #cluster: Cluster | undefined;
   #timer: Timer | undefined;
   #running = 0;
@@ -113,6 +135,17 @@ export class Caller {
       this.#options.server.limits.maxMessageBytes,
       this.#account?.quotas.messageBytes ?? Infinity,
     );
+  }
+
+  /** Sessions that wait for a client to resume must leave room for those in use. */
+  get maxDetachedSessions(): number {
+    return Math.min(MAX_DETACHED_SESSIONS, (this.#account?.quotas.sessions ?? Infinity) / 2);
+  }
+
+  /** Rejects {@link connected}, which must be pending. */
+  abandon(): void {
+    this.#pool?.close();
+    this.#pool = undefined;
   }
 
   /** Opens another connection with the same credentials. */
@@ -173,13 +206,15 @@ export class Caller {
     const { clock, random, server } = this.#options;
     const { token } = this.#credentials;
     const transport = this.#createDialer(() => this.#close());
-    const pool = new ChannelPool({ clock, random, limits: server.limits, token, transport });
+    const pool = (this.#pool = new ChannelPool({ clock, random, limits: server.limits, token, transport }));
     try {
       await pool.channel(this.#address);
     } catch (thrown) {
       pool.close();
       this.#end();
-      throw thrown;
+      throw this.#pool
+        ? thrown
+        : createRefusal('Overloaded', 'this node verifies too many tokens; retry later');
     }
     this.#cluster = new Cluster({
       addresses: [this.#address],

@@ -67,7 +67,7 @@ export interface HttpApiOptions extends CallersOptions {
   /** Returns the same array while nothing has changed. The first target with a name is the default. */
   readonly getTargets: () => readonly ServedTarget[];
   readonly origins: readonly string[];
-  /** Whether the `Host` of a request cannot be a name of an attacker. */
+  /** Whether the `Host` of a request cannot be a name of an attacker, and no proxy has hidden it. */
   readonly isOwnHost: (request: ApiRequest) => boolean;
   readonly logger: Logger;
 }
@@ -157,10 +157,12 @@ export class HttpApi implements HttpHandlers {
         'PermissionDenied',
         `the origin ${quote(origin)} is not in this node's \`origins\``,
       );
+    if (!isListed && getHeader(request, 'sec-fetch-site') === 'cross-site')
+      throw createRefusal('PermissionDenied', "the page of this request is not in this node's `origins`");
     // A page that makes its own name resolve to this node sends no Origin with GET, but has no token either.
     if (isMounted || server.authenticates || isOwnHost(request)) return;
     if (origins.some((each) => new URL(each).host === host)) return;
-    const message = `without authentication, this node does not serve the host ${quote(host)}; set a secret, or add it to \`origins\``;
+    const message = `without authentication, this node serves no proxy and no foreign host, got ${quote(host)}; set a secret, or add it to \`origins\``;
     throw createRefusal('PermissionDenied', message);
   }
 
@@ -174,6 +176,7 @@ export class HttpApi implements HttpHandlers {
   async #serve(request: ApiRequest, caller: Caller): Promise<ApiResponse> {
     const cluster = await caller.connected;
     caller.begin();
+    request.onAuthenticated?.();
     let bodyBytes = 0;
     let end = (): void => {
       caller.release(bodyBytes);

@@ -6,7 +6,17 @@
  *
  * Uses the group's protocol directly: the ordinary client cannot take over a session.
  */
-import { type Clock, DecoraftError, hasCode, NO_BYTES, onAbort, sleep, stableHash, type Timer } from '#base';
+import {
+  amendError,
+  type Clock,
+  DecoraftError,
+  hasCode,
+  NO_BYTES,
+  onAbort,
+  sleep,
+  stableHash,
+  type Timer,
+} from '#base';
 import {
   BEFORE_ALL_EVENTS,
   bytesToKey,
@@ -68,6 +78,8 @@ class EventFollower {
   readonly #options: SubscriptionOptions;
   readonly #channel: Channel;
   readonly #service: number;
+  /** See `Caller.detachedSessions`. */
+  readonly #detached: Map<SessionId, number>;
   #cluster = 0;
   #session = 0 as SessionId;
   #subscription = 0 as SubscriptionId;
@@ -86,6 +98,9 @@ class EventFollower {
     this.#options = options;
     this.#channel = channel;
     this.#service = serviceId(groupServiceName(options.group));
+    const { detachedSessions } = options.caller;
+    this.#detached = detachedSessions.get(options.group) ?? new Map<SessionId, number>();
+    detachedSessions.set(options.group, this.#detached);
   }
 
   async *run(): AsyncGenerator<readonly Message[], void> {
@@ -93,6 +108,9 @@ class EventFollower {
     this.#cluster = (decodeValue(await this.#call(GROUP_METHOD.info, NO_BYTES)) as GroupInfo).cluster;
     await (lastEventId === undefined ? this.#begin() : this.#resume(lastEventId));
     this.#keepAlive();
+    this.#detached.delete(this.#session);
+    /** Whether another request has taken over the session. */
+    let isResumed = false;
     try {
       for (let untilMs: number | undefined; ;) {
         try {
@@ -100,7 +118,7 @@ class EventFollower {
             untilMs = undefined;
             yield messages;
           }
-          // Another request has resumed the session.
+          isResumed = true;
           return;
         } catch (thrown) {
           await this.#pause(thrown, (untilMs ??= clock.monotonicMs() + RETRY_MS));
@@ -108,10 +126,24 @@ class EventFollower {
       }
     } finally {
       this.#timer?.cancel();
+      if (!isResumed) this.#detached.set(this.#session, clock.monotonicMs());
+    }
+  }
+
+  /** A client that opens and closes many streams must not use up its quota of sessions. */
+  async #closeExcessSessions(): Promise<void> {
+    const { caller, clock } = this.#options;
+    for (const [session, sinceMs] of this.#detached) {
+      // After this time, it has expired, or was resumed on another node.
+      const isOld = clock.monotonicMs() - sinceMs > SESSION_TIMEOUT_MS;
+      if (!isOld && this.#detached.size < caller.maxDetachedSessions) return;
+      this.#detached.delete(session);
+      if (!isOld) await this.#propose({ kind: 'close-session', session }).catch(() => undefined);
     }
   }
 
   async #begin(): Promise<void> {
+    await this.#closeExcessSessions();
     const session = (await this.#propose({
       kind: 'open-session',
       timeoutMs: SESSION_TIMEOUT_MS,
@@ -278,7 +310,8 @@ class EventFollower {
         'NotLeader',
         'Unavailable',
       ) || error.retryAfterMs !== undefined;
-    if (!isTransient || !this.#channel.isOpen || clock.monotonicMs() > untilMs) throw error;
+    if (!isTransient || !this.#channel.isOpen || clock.monotonicMs() > untilMs)
+      throw amendError(error, { mayHaveHappened: false });
     await sleep(clock, PAUSE_MS);
   }
 }

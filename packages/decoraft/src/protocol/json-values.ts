@@ -1,5 +1,6 @@
 /** Values as JSON and as plain text: over HTTP, on the command line and in the console. */
 import { countKey, DecoraftError } from '#base';
+import { bytesToKey, keyToBytes } from './canonical-encoding.js';
 import { SchemaMatcher } from './match-schema.js';
 import {
   type ConcreteSchema,
@@ -17,8 +18,7 @@ export function toJson(value: unknown, indent?: number): string {
 function replace(this: Record<string, unknown>, key: string, value: unknown): unknown {
   // `value` is already the result of a Buffer's own `toJSON`.
   const original = this[key];
-  if (original instanceof Uint8Array)
-    return btoa(Array.from(original, (byte) => String.fromCharCode(byte)).join(''));
+  if (original instanceof Uint8Array) return btoa(bytesToKey(original));
   if (value instanceof Map || value instanceof Set) return [...value];
   const isBeyondJson = typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value));
   return isBeyondJson ? String(value) : value;
@@ -160,9 +160,14 @@ function fromPrimitive(json: unknown, schema: ConcreteSchema): unknown {
 function fromText(text: string, kind: string): unknown {
   if (kind === 'bigint' && BIGINT_TEXT.test(text)) return BigInt(text);
   if (kind === 'number' && /^-?Infinity$/.test(text)) return Number(text);
-  if (kind === 'date' && /^\d{4}-\d\d-\d\d/.test(text) && !Number.isNaN(Date.parse(text)))
-    return new Date(text);
+  if (kind === 'date' && isDateText(text)) return new Date(text);
   if (kind !== 'bytes') return text;
   const isBase64 = text.length % 4 === 0 && /^[a-z\d+/]*={0,2}$/i.test(text) && btoa(atob(text)) === text;
-  return isBase64 ? Uint8Array.from(atob(text), (character) => character.charCodeAt(0)) : text;
+  return isBase64 ? keyToBytes(atob(text)) : text;
+}
+
+/** A day, or a time with its offset (RFC 3339). `Date` would accept 30 February, and use the zone of the node. */
+function isDateText(text: string): boolean {
+  const day = /^(\d{4}-\d\d-\d\d)(?:T[\d:.]+(?:Z|[+-]\d\d:\d\d))?$/i.exec(text)?.[1];
+  return day !== undefined && !Number.isNaN(Date.parse(text)) && new Date(day).toISOString().startsWith(day);
 }

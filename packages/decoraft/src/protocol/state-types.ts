@@ -66,10 +66,11 @@ export function findStaleField(state: StateTypes, instance: object): string | un
 
 /** Returns nothing for values that may be placeholders, or whose class a type need not name. */
 function getKinds(value: unknown): readonly string[] {
-  if (Array.isArray(value)) return ['array', 'tuple'];
-  if (value instanceof Map) return ['map'];
-  if (value instanceof Set) return ['set'];
-  if (isPlainObject(value)) return ['object', 'record'];
+  const objects = ['object', 'record'];
+  if (Array.isArray(value)) return ['array', 'tuple', ...objects];
+  if (value instanceof Map) return ['map', ...objects];
+  if (value instanceof Set) return ['set', ...objects];
+  if (isPlainObject(value)) return objects;
   return typeof value === 'object' || value === undefined ? [] : [typeof value];
 }
 

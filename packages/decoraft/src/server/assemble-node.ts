@@ -163,7 +163,13 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   const monitor = addMonitor({ ...standard, health, token: node.monitorToken });
   if (node.reflection !== false) addReflection(standard);
   server.register(DASHBOARD_SERVICE, new Dashboards(() => Array.from(groups.all.values(), getLifecycle)));
-  const http = createHttpApi({ ...ports, server, groups: groups.all, origins: node.origins ?? [] });
+  const http = createHttpApi({
+    ...ports,
+    server,
+    groups: groups.all,
+    origins: node.origins ?? [],
+    insecure: node.insecure,
+  });
   if (node.http) server.serveApi(API_PATH, http.handle);
   const close = async (): Promise<void> => {
     health?.drain();

@@ -1,6 +1,6 @@
 /** Tells the HTTP API what this node serves. */
 import { HttpApi, type ServedTarget } from '#http';
-import type { RpcServer } from '#rpc/server';
+import { isProxied, type RpcServer } from '#rpc/server';
 import { findServiceTable } from '#service/standard';
 import { getEntityOptions, getOperations } from '#state-machine';
 import { isOwnHost } from './monitoring/monitor.js';
@@ -12,9 +12,10 @@ interface HttpOptions extends Pick<NodePorts, 'clock' | 'logger' | 'random'> {
   /** The main group first. */
   readonly groups: ReadonlyMap<string, RaftService>;
   readonly origins: readonly string[];
+  readonly insecure: boolean | undefined;
 }
 
-export function createHttpApi({ groups, ...options }: HttpOptions): HttpApi {
+export function createHttpApi({ groups, insecure, ...options }: HttpOptions): HttpApi {
   const { server } = options;
   let known: { readonly revision: string; readonly targets: readonly ServedTarget[] } | undefined;
   return new HttpApi({
@@ -30,7 +31,7 @@ export function createHttpApi({ groups, ...options }: HttpOptions): HttpApi {
         known = { revision, targets: listTargets(server, [...groups.values()]) };
       return known.targets;
     },
-    isOwnHost: (request) => isOwnHost(request, groups.values()),
+    isOwnHost: (request) => isOwnHost(request, groups.values()) && (insecure === true || !isProxied(request)),
   });
 }
 

@@ -397,7 +397,8 @@ export class MachineDispatcher {
   /**
    * Authorises and validates a new call before it is logged.
    *
-   * @param isApplied See `BoundOperation.parse`.
+   * @param isApplied Whether the call repeats a command that has run. Its caller must receive the first reply,
+   *   whatever the schemas decide now. Refused arguments are replaced, in case that reply is gone by then.
    * @returns The call to log: `call` itself, unless its arguments have schemas or undeclared properties.
    * @throws DecoraftError `NotFound`, `Unimplemented`, `SchemaMismatch` or `InvalidArgument`; errors of
    *   `checkAccess`.
@@ -426,7 +427,7 @@ export class MachineDispatcher {
           'SchemaMismatch',
           `${bound.where}: the call needs the new build of the machine`,
         );
-      const parsed = bound.parse(call.args, isApplied);
+      const parsed = bound.parse(call.args, isApplied ? () => this.#codec.encode(null) : undefined);
       const args = parsed === call.args ? declared : parsed;
       return args === call.args ? call : { ...call, args };
     } catch (thrown) {
@@ -536,7 +537,9 @@ export class MachineDispatcher {
   ): BoundOperation {
     const bound = this.resolve(kind, call);
     if (checkAccess)
-      this.#authorize(call, checkAccess, () => bound.readNew(bound.parse(call.args, isApplied)));
+      this.#authorize(call, checkAccess, () =>
+        bound.readNew(bound.parse(call.args, isApplied ? () => call.args : undefined)),
+      );
     assertNotRetired(bound.machine, bound.operation);
     assertNotRetired(bound.machine, bound.own);
     return bound;

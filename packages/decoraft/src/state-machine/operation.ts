@@ -111,11 +111,10 @@ export class BoundOperation implements CommandMethod, CallTarget {
    * Runs the `input` schemas on the arguments of a new call, and returns their encoded output; without
    * schemas, `args` itself. Runs them only once for each request, however often it is checked.
    *
-   * @param isApplied Whether the call repeats a command that has run. Its caller must receive the first
-   *   reply, whatever the schemas decide now.
+   * @param onRefused Returns the result for arguments that the schemas refuse. By default, that throws.
    * @throws DecoraftError Like {@link readNew} and `parseInput`.
    */
-  parse(args: Uint8Array, isApplied = false): Uint8Array {
+  parse(args: Uint8Array, onRefused?: () => Uint8Array): Uint8Array {
     const input = this.#input;
     if (!input) return args;
     let result = input.results.get(args);
@@ -132,7 +131,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
       input.results.set(args, result);
     }
     if (result instanceof Uint8Array) return result;
-    if (isApplied) return args;
+    if (onRefused) return onRefused();
     throw result;
   }
 

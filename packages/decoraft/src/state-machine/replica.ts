@@ -404,9 +404,11 @@ export class Replica {
     checkAccess?: CheckAccess,
     onRejected?: (call: Call, thrown: unknown) => void,
   ): Proposal {
+    const owner = 'origin' in proposal ? this.sessions.get(proposal.origin.session) : undefined;
     const check = <Checked extends Call>(kind: 'cmd' | 'sub', call: Checked, isApplied = false): Checked => {
       try {
-        return this.machines.check(kind, call, checkAccess, isApplied);
+        const isRepeated = isApplied || this.#commands.hasKnownKey(call, owner?.principal);
+        return this.machines.check(kind, call, checkAccess, isRepeated);
       } catch (thrown) {
         if (!onRejected) throw thrown;
         onRejected(call, thrown);
@@ -415,9 +417,9 @@ export class Replica {
     };
     if (proposal.kind === 'subscribe') return check('sub', proposal);
     if (proposal.kind !== 'command') return proposal;
-    const { sequence, session } = proposal.origin;
+    const { sequence } = proposal.origin;
     checkSequence(sequence + (proposal.calls.length - 1));
-    const lastApplied = this.sessions.get(session)?.lastApplied ?? -1;
+    const lastApplied = owner?.lastApplied ?? -1;
     const calls = proposal.calls.map((call, at) => check('cmd', call, sequence + at <= lastApplied));
     return calls.every((call, at) => call === proposal.calls[at]) ? proposal : { ...proposal, calls };
   }

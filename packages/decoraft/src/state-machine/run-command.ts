@@ -162,6 +162,14 @@ export class CommandRunner {
     }
   }
 
+  /** Whether a call has an idempotency key that the principal has used before. Throws for a malformed one. */
+  hasKnownKey(call: Call, principal: Principal = ANONYMOUS): boolean {
+    const { codec, machines } = this.#options;
+    if (call.machine !== KEYS_MACHINE || !machines.activations.of(KEYS_MACHINE)) return false;
+    const keys = machines.resolve('cmd', call).machine.instance as IdempotencyKeys;
+    return keys.has({ key: readKeyedCall(call, codec).key, principal: principal.id });
+  }
+
   /**
    * Finds out whether a valid command would add data now. Changes nothing, and reports nothing to listeners.
    *
@@ -169,15 +177,10 @@ export class CommandRunner {
    */
   findGrowth(call: Call, session: SessionId, principal: Principal | undefined): string | undefined {
     const bound = this.#options.machines.resolve('cmd', call);
-    if (bound.machine.id === KEYS_MACHINE) {
-      const { call: keyed, key } = readKeyedCall(call, this.#options.codec);
-      // A repeated command must receive its first outcome. The keys themselves have their own limit.
-      const isRepeated = (bound.machine.instance as IdempotencyKeys).has({
-        key,
-        principal: (principal ?? ANONYMOUS).id,
-      });
-      return isRepeated ? undefined : this.findGrowth(keyed, session, principal);
-    }
+    // A repeated command must receive its first outcome. The keys themselves have their own limit.
+    if (this.hasKnownKey(call, principal)) return undefined;
+    if (call.machine === KEYS_MACHINE)
+      return this.findGrowth(readKeyedCall(call, this.#options.codec).call, session, principal);
     // A position that no command has had, because commands derive new keys from it.
     const { index, term, time } = this.#entry;
     const next = { index: index + 1, term, time: time + 1, ordinal: 0, ordinals: { next: 0 } };

@@ -6,7 +6,7 @@ import { TABLE } from './wider.table.js';
 
 export const Wider: typeof Source = defineOperations(Source, TABLE, {
   fields: {
-    total: '0',
+    total: 'number',
     visits: 'Map<string, { count: number | string; note?: string }>',
   },
 });

@@ -10,6 +10,8 @@ export interface ApiRequest extends HttpRequest {
   readonly certificate: ClientCertificate | undefined;
   /** Aborts when the response has been sent, or the client has gone. Created on first use. */
   readonly ended: AbortSignal;
+  /** Must be called once the credentials are accepted. Other sockets then cannot displace this one. */
+  readonly onAuthenticated?: (() => void) | undefined;
   /**
    * Reads the body. May be called once.
    *
@@ -46,6 +48,7 @@ export class NodeRequest implements ApiRequest {
   readonly remoteAddress: string;
   readonly isEncrypted: boolean;
   certificate: ClientCertificate | undefined;
+  onAuthenticated: (() => void) | undefined;
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse | undefined;
   #ended: AbortSignal | undefined;

@@ -31,10 +31,15 @@ export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpR
  * hide its clients.
  */
 export function isLocalRequest({ headers, remoteAddress }: HttpRequest): boolean {
-  if (['forwarded', 'x-forwarded-for', 'x-real-ip'].some((name) => name in headers)) return false;
+  if (isProxied({ headers })) return false;
   return [remoteAddress, String(headers['host'])].every((address) =>
     isLoopback(address.replace(/:\d+$/, '').replace(/^\[(?:::ffff:)?(.*)\]$/, '$1')),
   );
+}
+
+/** Whether a proxy has added one of its usual headers. */
+export function isProxied({ headers }: Pick<HttpRequest, 'headers'>): boolean {
+  return ['forwarded', 'x-forwarded-for', 'x-real-ip'].some((name) => name in headers);
 }
 
 /** Handlers of plain HTTP requests by path. */

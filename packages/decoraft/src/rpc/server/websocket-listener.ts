@@ -91,6 +91,7 @@ export interface WebSocketListenerOptions {
 const MAX_UNAUTHENTICATED_BYTES = 65_536;
 /** A chunk may also contain the end of the previous message. */
 const SLACK_BYTES = 262_144;
+const BODY_TIMEOUT_MS = 60_000;
 const MAX_CONTROL_FRAMES_PER_SECOND = 20;
 /** With Node's default of 511, clients that reconnect together lose packets and wait for a second. */
 const BACKLOG = 4_096;
@@ -102,7 +103,7 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
   return {
     async listen(address, accept, limits): Promise<BoundListener> {
       const { host, port } = parseAddress(address);
-      const server = createHttpServer(limits);
+      const server = createHttpServer(limits, options.routes?.api !== undefined);
       if (options.tls) addTls(server, options.tls);
       const sockets = new SocketLimit(limits.maxConnections);
       if (options.authenticates) server.on('connection', (socket: Socket) => sockets.add(socket));
@@ -114,7 +115,9 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
         ...webSocketOptions(limits),
       });
       const { routes = new HttpRoutes(options.logger) } = options;
-      server.on('request', (request, response) => routeRequest(routes, request, response, options));
+      server.on('request', (request, response) =>
+        routeRequest({ ...options, routes, sockets }, request, response),
+      );
       server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
         socket.on('error', () => undefined);
         const { origin } = request.headers;
@@ -257,8 +260,11 @@ class SocketLimit {
     oldest.destroy();
   }
 
-  noteAuthenticated(address: string): void {
+  /** Returns a function that undoes this, for the end of an HTTP request. */
+  noteAuthenticated(address: string): () => void {
+    const socket = this.#unauthenticated.get(address);
     this.#unauthenticated.delete(address);
+    return () => void (socket && this.#open.has(socket) && this.#unauthenticated.set(address, socket));
   }
 
   #remove(address: string, socket: Socket): void {
@@ -267,19 +273,18 @@ class SocketLimit {
   }
 }
 
-function createHttpServer(limits: RpcLimits): Server {
+function createHttpServer(limits: RpcLimits, readsBodies: boolean): Server {
   return createServer({
     headersTimeout: limits.helloTimeoutMs,
-    requestTimeout: limits.helloTimeoutMs,
+    requestTimeout: limits.helloTimeoutMs + (readsBodies ? BODY_TIMEOUT_MS : 0),
     connectionsCheckingInterval: 1_000,
   });
 }
 
 function routeRequest(
-  routes: HttpRoutes,
+  { requiresTls, routes, sockets }: WebSocketListenerOptions & { routes: HttpRoutes; sockets: SocketLimit },
   request: IncomingMessage,
   response: ServerResponse,
-  { requiresTls }: WebSocketListenerOptions,
 ): void {
   const parsed = new NodeRequest(request, response);
   const { api } = routes;
@@ -292,6 +297,7 @@ function routeRequest(
     response.writeHead(426, { connection: 'close' }).end('This server requires TLS; use https://.\n');
   } else {
     if (parsed.isEncrypted) parsed.certificate = getCertificate(request.socket);
+    parsed.onAuthenticated = () => response.once('close', sockets.noteAuthenticated(parsed.remoteAddress));
     serveNode(api.handle, parsed, response);
   }
 }
