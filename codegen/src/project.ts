@@ -332,9 +332,12 @@ export function findSources({ patterns: given = [], cwd }: GenerateOptions): rea
   return glob(globs).filter((path) => !/\.d\.[cm]?ts$/.test(path) && !isGenerated(path));
 }
 
-/** Returns files named like generated ones, below `cwd` and in `directories`, sorted. */
+/**
+ * Returns files named like generated ones, sorted: in the output directories, and in other default ones of the
+ * same packages, whose last class may be gone. Files anywhere else are copies, and must never be deleted.
+ */
 export function findGeneratedPaths(
-  { cwd }: GenerateOptions,
+  { cwd, outDirectory }: GenerateOptions,
   directories: ReadonlySet<string>,
 ): readonly string[] {
   const names = ['*.{client,operations,table}.{ts,mts,cts}', ...INDEX_FILE_NAMES];
@@ -342,7 +345,18 @@ export function findGeneratedPaths(
   const globs = [cwd, ...elsewhere]
     .map(escapeGlob)
     .flatMap((root) => [...names.map((name) => `${root}/**/${name}`), `!${root}/**/node_modules/**`]);
-  return glob(globs);
+  const outputs = new Set([
+    ...directories,
+    ...(outDirectory === undefined ? [] : [resolve(cwd, outDirectory)]),
+  ]);
+  const packages = new Set(
+    [cwd, ...outputs].map((directory) => findNearest(`${directory}/file`, 'package.json')),
+  );
+  return glob(globs).filter(
+    (path) =>
+      outputs.has(dirname(path)) ||
+      (dirname(path).endsWith('/generated') && packages.has(findNearest(path, 'package.json'))),
+  );
 }
 
 /** A file may be deleted during the search; it is skipped. */

@@ -80,6 +80,13 @@ describe('a file on disk', () => {
     expect(run(workspace).orphans).toEqual([]);
   });
 
+  test('is never orphaned as a copy in another folder or package', () => {
+    const workspace = new Workspace({ 'a.machine.ts': machine('A'), 'web/package.json': '{}' });
+    const [{ text } = { text: '' }] = run(workspace).files;
+    for (const folder of ['page/api', 'web/generated']) workspace.write(`${folder}/a.client.ts`, text);
+    expect(run(workspace).orphans).toEqual([]);
+  });
+
   test('is kept, also in the index, by a run for another machine', () => {
     const workspace = new Workspace({ 'a.machine.ts': machine('A'), 'b.machine.ts': machine('B') });
     writeFiles(run(workspace));

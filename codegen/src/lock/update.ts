@@ -216,7 +216,7 @@ function checkFields(before: LockedClass, current: CurrentClass | undefined): re
   if (!current || current.version < before.version) return [];
   return reportFieldChanges(before, current, false).map((finding) => ({
     ...finding,
-    remedy: `${finding.remedy}\n    If no data needs to be kept, as in development: run \`npx decoraft generate --reset-lock\`, and delete the data directories.`,
+    remedy: `${finding.remedy}\n    If no data needs to be kept, as in development: run \`npx decoraft generate --reset-lock\`, and delete the data directories.\n    If you have reset the lock but want to keep the data, restore the earlier decoraft.lock.json first.`,
   }));
 }
 

@@ -144,6 +144,10 @@ function writeOpenApi(options: GenerateOptions, flags: GenerateFlags, terminal: 
     writeFileSync(path, result.text);
   }
   terminal.print(isCurrent ? `${file} is up to date.` : `Wrote ${file}.`);
+  if (!flags.serve)
+    terminal.printError(
+      'It names each class as a single machine. Pass --serve for the names in `machines`, and for entities.',
+    );
   return EXIT.done;
 }
 

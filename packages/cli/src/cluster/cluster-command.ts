@@ -46,7 +46,7 @@ const NEXT_STEPS: NextSteps = {
   CommandRejected: 'The method threw this error. Check its arguments and the state.',
   Unimplemented: 'Check --group. `get`, `call` and `watch` also need nodes without `reflection: false`.',
   Unauthenticated:
-    "Set DECORAFT_SECRET to the cluster's secret, or DECORAFT_TOKEN to a token. For a node without a secret, remove both, also from .env.",
+    "Set DECORAFT_SECRET to the cluster's secret, or DECORAFT_TOKEN to a token. Start the node with the same secret: `node --env-file=.env` reads it from there. For a node without a secret, remove both, also from .env.",
   PermissionDenied: 'Set DECORAFT_SECRET, or DECORAFT_TOKEN to a token with the required role.',
   NotMember: 'Pass the address of a current member.',
   SessionExpired: 'The connection was lost for too long. Run the command again.',
@@ -110,8 +110,9 @@ function describeError(thrown: unknown, [name]: readonly string[], nextSteps: Ne
   if (thrown instanceof UsageError) {
     return { code: 'InvalidArgument', message: thrown.message, next: `Try \`decoraft ${name} --help\`.` };
   }
-  const { code, data, message } = DecoraftError.from(thrown);
-  const next = nextSteps[code] ?? NEXT_STEPS[code];
+  const { code, data, issues, message } = DecoraftError.from(thrown);
+  const lines = issues?.map((issue) => `\n  ${issue.path.join('.')}: ${issue.message}`);
+  const next = lines ? `Correct the arguments:${lines.join('')}` : (nextSteps[code] ?? NEXT_STEPS[code]);
   return { code, message, next: next ?? SEE_STATUS, data };
 }
 

@@ -308,8 +308,13 @@ class Routes {
     const routes = isComplete ? found?.routes : undefined;
     // The ID of a renamed operation is that of its first name, so that URL stays valid.
     const route = routes?.get(others[0]) ?? routes?.get(operationId(others[0] ?? ''));
-    if (!route)
-      throw createRefusal('NotFound', `nothing is served at ${quote(path)}; see ${API_PATH}/openapi.json`);
+    if (!route) {
+      const hint = found?.target.kind === 'entities' ? `use ${API_PATH}/${name}/KEY/METHOD, or ` : '';
+      throw createRefusal(
+        'NotFound',
+        `nothing is served at ${quote(path)}; ${hint}see ${API_PATH}/openapi.json`,
+      );
+    }
     if (entity !== undefined) checkEntityKey(name, entity);
     return { route, entity };
   }

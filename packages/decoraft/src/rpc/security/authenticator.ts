@@ -200,8 +200,8 @@ export class Authenticator {
     throw new DecoraftError(
       'Unauthenticated',
       token === undefined
-        ? 'the client has no token; connect with `secret`, or with a `token` from `npx decoraft token`'
-        : 'the token belongs to another secret or issuer; get a new one for this cluster',
+        ? 'the client has no token; connect with `secret`, or with a `token` from `npx decoraft token`, which HTTP sends as `Authorization: Bearer TOKEN`'
+        : 'the token belongs to another secret or issuer; get a new one for this cluster; the secret itself is not a token',
     );
   }
 
