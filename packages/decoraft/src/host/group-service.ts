@@ -175,6 +175,7 @@ export class GroupService implements Service {
     this.#space.maintain(node);
     this.#upgrades.maintain(node);
     this.#forwarder.endOutdatedStreams(node);
+    if (node.awaitsTurn) return;
     node.locator.maintain();
     this.#removal.maintain(node);
   }

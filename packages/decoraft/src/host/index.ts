@@ -17,7 +17,8 @@
  *   `snapshots.ts`, `snapshot-transfer.ts` and `divergence.ts` save, send and compare that state.
  * - `leader-duties.ts`, `leadership-transfer.ts` and `log-time-advancer.ts` are a leader's own work.
  * - `peers.ts` sends messages: `peer-connections.ts`, `raft-messages.ts`, `large-appends.ts`; `quiescence.ts`
- *   silences idle groups. `call-peer.ts` sends other requests.
+ *   silences idle groups, and `election-pacer.ts` those without a leader. `call-peer.ts` sends other
+ *   requests.
  * - `bootstrap.ts`, `members.ts`, `membership-changer.ts`, `machine-versions.ts` and `removal.ts` change who
  *   runs what.
  * - `discovery.ts` and `member-locator.ts` follow members that move, vanish and return.
@@ -53,6 +54,7 @@ export {
   type StoredCluster,
 } from './disaster-recovery.js';
 export { type ConfiguredPeers, Discovery, type NodeIdentity, type Survey } from './discovery.js';
+export { ElectionPacer } from './election-pacer.js';
 export { createNotLeaderError } from './errors.js';
 export type { GroupHost } from './group-host.js';
 export { GroupMeters } from './group-meters.js';

@@ -4,6 +4,7 @@ import type { Configuration, LogStore, NodeId, RaftOptions } from '#raft';
 import type { DivergenceFound, MachineUpgraded, MigrationFailed } from '#state-machine';
 import type { Discovery } from './discovery.js';
 import { type ConfiguredPeers } from './discovery.js';
+import type { ElectionPacer } from './election-pacer.js';
 import type { GroupMeters } from './group-meters.js';
 import type { GroupState } from './group-state.js';
 import type { NodeState } from './node-view.js';
@@ -20,6 +21,8 @@ export interface SharedServerParts {
   readonly connections: PeerConnections;
   /** `undefined` if the group never becomes quiescent. */
   readonly quiescence: QuiescenceCoordinator | undefined;
+  /** `undefined` if the group never waits for the elections of others. */
+  readonly pacer?: ElectionPacer | undefined;
 }
 
 export interface RaftNodeOptions {

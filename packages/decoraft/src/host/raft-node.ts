@@ -203,6 +203,12 @@ export class RaftNode implements NodeView {
     return this.#raft.isQuiescent;
   }
 
+  /** Whether this node has no leader, and must let other groups find theirs first. */
+  get awaitsTurn(): boolean {
+    const { service, shared } = this.#options;
+    return !this.#state.leader && !this.#stopped && shared.pacer?.hasTurn(service) === false;
+  }
+
   get cluster(): number {
     const { clusterId, joinedClusterId } = this.#options;
     return getClusterFingerprint(joinedClusterId ?? (this.members.clusterId || clusterId));
@@ -453,6 +459,7 @@ export class RaftNode implements NodeView {
   #tick(count: number, at: number | undefined): void {
     // A quiescent core ignores ticks, but pending reads still need them.
     if (this.isQuiescent && !this.#reads.isWaiting) return this.#timeAdvancer.maybeAdvance();
+    if (!this.#reads.isWaiting && this.awaitsTurn) return;
     this.#loop.input(() => {
       for (let remaining = this.isLeader ? count : 1; remaining > 0; remaining--) {
         this.#raft.tick(at === undefined ? undefined : at - remaining + 1);
@@ -486,6 +493,7 @@ export class RaftNode implements NodeView {
     this.#state = next;
     if (next.leader) this.#options.meters.leaderFound(next.term);
     else if (before.leader) this.#leaderLostMs = this.#options.ports.clock.monotonicMs();
+    if (next.leader) this.#options.shared.pacer?.leave(this.#options.service);
     if (before.role === 'leader' && next.role !== 'leader') this.#resign();
     this.#reads.abandon();
     this.events.setLeading(next.role === 'leader');

@@ -108,22 +108,26 @@ export class ClusterBootstrap implements BootstrappingNode {
     return this.cluster !== 0 && isLeaderListed ? undefined : this.#tryToJoin(leaders);
   }
 
-  /** Repeats {@link tryOnce} until it succeeds or `isCancelled` returns true. Returns and throws like it. */
-  keepTrying(isCancelled: () => boolean): Promise<StartupContext | undefined> {
+  /**
+   * Repeats {@link tryOnce} until it succeeds or `isCancelled` returns true. Returns and throws like it.
+   *
+   * @param hasTurn A round is skipped unless this returns true.
+   */
+  keepTrying(isCancelled: () => boolean, hasTurn: () => boolean): Promise<StartupContext | undefined> {
     return this.#options.ports.waits.during(
       'the peers, to create or join the cluster with an empty disk',
-      this.#keepTrying(isCancelled),
+      this.#keepTrying(isCancelled, hasTurn),
       () => this.#obstacles.join('; '),
     );
   }
 
-  async #keepTrying(isCancelled: () => boolean): Promise<StartupContext | undefined> {
+  async #keepTrying(isCancelled: () => boolean, hasTurn: () => boolean): Promise<StartupContext | undefined> {
     for (let round = 0, urgentRounds = 0; ; round++) {
       const isAwaited = this.#seenCluster !== undefined && this.cluster !== 0 && urgentRounds++ < FAST_ROUNDS;
       const usualMs = round < FAST_ROUNDS ? FIRST_RETRY_MS : MAX_RETRY_MS;
       await sleep(this.#options.ports.clock, isAwaited ? FOUNDER_RETRY_MS : usualMs);
       if (isCancelled()) return undefined;
-      const context = await this.tryOnce();
+      const context = hasTurn() && (await this.tryOnce());
       if (context) return context;
     }
   }

@@ -73,6 +73,8 @@ function addStandardMachines(replica: Replica, members: () => readonly GroupMemb
 }
 
 const MAINTENANCE_MS = 250;
+/** A quiescent group only has sessions to expire. */
+const QUIESCENT_MAINTENANCE_MS = 1_000;
 /** Fewer commands are replayed faster than a large state is written. */
 const MIN_CLOSING_SNAPSHOT_COMMANDS = 1_000;
 /** Below the 10 s after which Docker kills a process that it stops. */
@@ -410,7 +412,10 @@ export class GroupLifecycle implements GroupHost {
 
   async #runAfterBootstrap(log: NodeLog, bootstrap: ClusterBootstrap): Promise<void> {
     try {
-      const context = await bootstrap.keepTrying(() => this.#phase !== 'starting');
+      const context = await bootstrap.keepTrying(
+        () => this.#phase !== 'starting',
+        () => this.#links.pacer?.hasTurn(this.service) ?? true,
+      );
       if (context) await this.#run(log, context);
     } catch (thrown) {
       if (this.#phase === 'starting') this.#failed(DecoraftError.from(thrown));
@@ -457,8 +462,9 @@ export class GroupLifecycle implements GroupHost {
 
   #scheduleMaintenance(): void {
     const { clock } = this.ports;
-    const dueMs = clock.monotonicMs() + MAINTENANCE_MS;
-    this.#maintenance = clock.after(MAINTENANCE_MS, () => {
+    const delayMs = this.#node?.isQuiescent ? QUIESCENT_MAINTENANCE_MS : MAINTENANCE_MS;
+    const dueMs = clock.monotonicMs() + delayMs;
+    this.#maintenance = clock.after(delayMs, () => {
       this.meters.eventLoopDelay.record(Math.max(0, clock.monotonicMs() - dueMs));
       this.#service.maintain();
       this.history.maintain();

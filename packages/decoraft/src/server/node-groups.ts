@@ -1,7 +1,8 @@
-import { DecoraftError } from '#base';
+import { DecoraftError, type Logger, Semaphore, ThrottledLogger } from '#base';
 import { Membership } from '#membership/server';
 import { DEFAULT_GROUP } from '#protocol';
 import type { RpcServer } from '#rpc/server';
+import type { Storage } from '#storage';
 import { checkGroup } from './check-options.js';
 import type { GroupDescription, NodeDescription, NodePorts } from './options.js';
 import { findListedAddress, parsePeers } from './peers.js';
@@ -13,6 +14,9 @@ export interface NodeGroupsOptions {
   readonly server: RpcServer;
 }
 
+/** Opening a log and replaying it must leave time for the groups that already run. */
+const MAX_OPENING = 8;
+
 /**
  * The Raft groups of one node by name. They share one port, one connection to each other node and one ticker;
  * each has its own directory. A failure in one group does not affect the others.
@@ -22,10 +26,14 @@ export class NodeGroups {
   readonly #groups = new Map<string, RaftService>();
   /** Memberships of the groups that have one. */
   readonly #memberships = new Map<string, Membership>();
+  /** Shared by the additional groups: a fault of the node or of a peer concerns all of them at once. */
+  readonly #logger: Logger;
+  readonly #opening = new Semaphore(MAX_OPENING);
   #isClosed = false;
 
   constructor(options: NodeGroupsOptions) {
     this.#options = options;
+    this.#logger = throttleByLevel(options.ports);
   }
 
   get all(): ReadonlyMap<string, RaftService> {
@@ -129,13 +137,18 @@ export class NodeGroups {
       priority = node.priority,
       segmentBytes = node.segmentBytes,
     } = group;
+    const isAdditional = name !== DEFAULT_GROUP;
     // Most additional groups are idle, so they become quiescent by default.
-    const quiesceIdleGroups = name !== DEFAULT_GROUP;
-    const settings = { quiesceIdleGroups, ...node.settings, ...group.settings };
-    const { clock, dialer, logger, random, soon } = ports;
+    const settings = { quiesceIdleGroups: isAdditional, ...node.settings, ...group.settings };
+    const { clock, dialer, random, soon } = ports;
+    const logger = isAdditional ? this.#logger : ports.logger;
+    const storage = ports.storage(name, {
+      startsSmall: isAdditional,
+      ...(segmentBytes === undefined ? {} : { segmentBytes }),
+    });
     const raft = new RaftService({
       server,
-      storage: ports.storage(name, segmentBytes === undefined ? {} : { segmentBytes }),
+      storage: isAdditional ? limitOpening(storage, this.#opening) : storage,
       id: node.id,
       advertise: node.advertise ?? findListedAddress(parsePeers(group.peers ?? node.peers), node.id),
       resolveHost: ports.resolveHost,
@@ -163,6 +176,20 @@ export class NodeGroups {
     this.#groups.set(name, raft);
     return raft;
   }
+}
+
+/** Never drops errors, and lets no level crowd out another. */
+function throttleByLevel({ clock, logger }: NodePorts): Logger {
+  const [info, warn] = [new ThrottledLogger(logger, clock), new ThrottledLogger(logger, clock)];
+  const loggers = { debug: logger, info, warn, error: logger };
+  return { log: (level, message, fields) => loggers[level].log(level, message, fields) };
+}
+
+function limitOpening(storage: Storage, opening: Semaphore): Storage {
+  return {
+    open: (options) => opening.run(() => storage.open(options)),
+    prepareScratch: async () => storage.prepareScratch?.(),
+  };
 }
 
 async function startOrJoin(

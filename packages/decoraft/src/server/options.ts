@@ -141,7 +141,7 @@ export interface NodePorts {
   readonly random: Random;
   readonly logger: Logger;
   /** Creates the storage of a group; called once for each. The options only apply to durable storage. */
-  readonly storage: (group: string, options: Pick<DurableStorageOptions, 'segmentBytes'>) => Storage;
+  readonly storage: (group: string, options: SegmentOptions) => Storage;
   /** Calls `callback` after the input of this turn of the event loop, never synchronously. */
   readonly soon: (callback: () => void) => void;
   /** Connects to other nodes; uses WebSockets by default. */
@@ -151,6 +151,8 @@ export interface NodePorts {
   /** Resolves a DNS name in `peers`; the system's resolver by default. */
   readonly resolveHost?: ResolveHost;
 }
+
+export type SegmentOptions = Pick<DurableStorageOptions, 'segmentBytes' | 'startsSmall'>;
 
 /** A service with its own ID, limits or interceptors. */
 export interface ServiceRegistration extends Omit<ServiceOptions, 'ready'> {
@@ -173,7 +175,7 @@ export interface GroupDescription {
   readonly groupLimits?: Partial<GroupLimits>;
   /** See `RaftServiceOptions.priority`. */
   readonly priority?: number;
-  /** See `NodeDescription.segmentBytes`. Small segments save space with many groups. */
+  /** See `NodeDescription.segmentBytes`. The files of an additional group grow to this size from 64 KiB. */
   readonly segmentBytes?: number;
   /**
    * Called when the group has stopped on this node because its disk failed or its state differs from the

@@ -3,6 +3,7 @@ import {
   decodeGroupMessages,
   decodeQuiescenceResponse,
   decodeQuiescenceHeartbeat,
+  ElectionPacer,
   type HostSettings,
   logRejection,
   PEER_SERVICE_METHOD,
@@ -12,12 +13,13 @@ import {
   type SharedServerParts,
   SharedTicker,
 } from '#host';
-import { getNodeName } from '#protocol';
-import { type CallContext, type Channel, ChannelPool, type Dialer, type Method } from '#rpc';
+import { DEFAULT_GROUP, getNodeName, groupServiceName } from '#protocol';
+import { type CallContext, type Channel, ChannelPool, type Dialer, type Method, serviceId } from '#rpc';
 import type { RpcServer } from '#rpc/server';
 
 /** Short, because elections need a reconnecting peer quickly. */
 const PEER_BACKOFF = { baseMs: 20, maxMs: 250 } as const;
+const MAIN_SERVICE = serviceId(groupServiceName(DEFAULT_GROUP));
 const MAX_INCARNATION = 2 ** 52;
 
 export interface PeerLinksOptions {
@@ -44,6 +46,7 @@ const LINKS = new WeakMap<RpcServer, SharedPeerLinks>();
 export class SharedPeerLinks {
   readonly channels: ChannelPool;
   readonly connections: PeerConnections;
+  readonly pacer: ElectionPacer;
   readonly #options: PeerLinksOptions;
   readonly #tickers = new Map<string, SharedTicker>();
   readonly #receivers = new Map<number, ReceiveRaftMessage>();
@@ -59,6 +62,7 @@ export class SharedPeerLinks {
     this.#rejections = new ThrottledLogger(logger, clock);
     this.channels = new ChannelPool({ clock, random, backoff: PEER_BACKOFF, transport });
     this.connections = new PeerConnections({ channels: this.channels, clock, logger, soon });
+    this.pacer = new ElectionPacer(clock);
     server.register(PEER_SERVICE_NAME, { methods: this.#methods(), ignoresContext: true });
   }
 
@@ -89,6 +93,7 @@ export class SharedPeerLinks {
 
   leave(service: number): void {
     this.#receivers.delete(service);
+    this.pacer.leave(service);
     if (this.#receivers.size > 0) return;
     const { server } = this.#options;
     LINKS.delete(server);
@@ -210,6 +215,11 @@ export class GroupPeerLinks {
     return this.#getOpenLinks().channels.channel(address, options);
   }
 
+  /** `undefined` for the main group, which others may depend on, and after {@link close}. */
+  get pacer(): ElectionPacer | undefined {
+    return this.#service === MAIN_SERVICE ? undefined : this.#links?.pacer;
+  }
+
   /** Returns the shared objects for a group with these settings. */
   shared(settings: HostSettings): SharedServerParts {
     const links = this.#getOpenLinks();
@@ -217,6 +227,7 @@ export class GroupPeerLinks {
       ticker: links.ticker(settings),
       connections: links.connections,
       quiescence: links.quiescence(settings),
+      pacer: this.pacer,
     };
   }
 

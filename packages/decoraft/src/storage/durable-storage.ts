@@ -18,6 +18,7 @@ import { recoverLog, repairLog } from './log/recovery.js';
 import {
   createSegment,
   DEFAULT_SEGMENT_BYTES,
+  getSegmentBytes,
   MIN_SEGMENT_BYTES,
   parseSegmentName,
   segmentPath,
@@ -37,6 +38,11 @@ export interface DurableStorageOptions {
    * segment than are in use. A larger batch gets a segment of its own size.
    */
   readonly segmentBytes?: number;
+  /**
+   * Whether the first segment has 64 KiB, and each further one four times the size of the previous one, up to
+   * `segmentBytes`. False by default. May change between restarts.
+   */
+  readonly startsSmall?: boolean;
   /**
    * Maximum memory for cached entries in bytes; 32 MiB by default. Entries that are not durable yet are kept
    * beyond this limit. Older entries are read from disk on demand, which blocks the event loop.
@@ -83,6 +89,7 @@ export function durableStorage(directory: string, options: DurableStorageOptions
   const location: StorageLocation = {
     directory,
     segmentBytes,
+    startsSmall: options.startsSmall ?? false,
     cacheBytes: validateCacheBytes(options.cacheBytes),
     keptSnapshots: validateKeptSnapshots(options.keptSnapshots),
     disk: options.disk ?? nodeDisk,
@@ -168,7 +175,8 @@ async function createLog(
   owner: LogOwner,
   hasSegments: boolean,
 ): Promise<Pick<Metadata, 'salt'>> {
-  const { directory, disk, random, segmentBytes } = location;
+  const { directory, disk, random } = location;
+  const segmentBytes = getSegmentBytes(location, 1);
   // The first segment is created before the metadata: if there is metadata, a missing segment means data
   // loss.
   if (!hasSegments) await (await createSegment(disk, directory, 1, segmentBytes)).file.close();

@@ -24,10 +24,16 @@ export function writeProcessMetrics(out: MetricsWriter): void {
   out.gauge('nodejs_heap_size_limit_bytes', 'Heap size that ends the process.', heap.heap_size_limit);
 }
 
-export function writeServerMetrics(out: MetricsWriter, server: RpcServer): void {
+/** @param omitted Services whose durations are left out. */
+export function writeServerMetrics(
+  out: MetricsWriter,
+  server: RpcServer,
+  omitted: ReadonlySet<string>,
+): void {
   const { certificates, connections, durations, errors } = server.statistics();
   out.gauge('decoraft_connections', 'Open connections from clients and nodes.', connections);
   for (const [method, duration] of durations) {
+    if (omitted.has(method.slice(0, method.lastIndexOf('/')))) continue;
     out
       .with({ rpc_system_name: 'decoraft', rpc_method: method })
       .histogram('rpc_server_call_duration_seconds', 'Duration of unary calls.', duration);

@@ -1,6 +1,6 @@
 import type { DecoraftError } from '#base';
 import { describeWait, getErrorMessage, hasCode, withTimeout } from '#base';
-import { DEFAULT_GROUP } from '#protocol';
+import { DEFAULT_GROUP, groupServiceName } from '#protocol';
 import type { HttpRequest, HttpResponse, RpcServer } from '#rpc/server';
 import type { Health } from '#service/standard';
 import { getStatistics } from '#storage';
@@ -14,6 +14,8 @@ import { MetricsWriter, PROMETHEUS_CONTENT_TYPE } from './prometheus.js';
 const READY_TIMEOUT_MS = 750;
 /** A write that takes this long hangs. A restart does not help a disk that is only slow. */
 const MAX_FLUSH_MS = 60_000;
+/** With more groups, quiescent ones are only counted: each has a hundred series, and calls its members. */
+const MAX_GROUPS_WITH_IDLE = 50;
 const NEEDS_TOKEN =
   'for details, set DECORAFT_MONITOR_TOKEN and send the header Authorization: Bearer <DECORAFT_MONITOR_TOKEN>\n';
 /** IP addresses, and names outside the public DNS. */
@@ -157,13 +159,20 @@ function findMissingVote({ node }: GroupLifecycle): string | undefined {
 async function collectMetrics(options: MonitorOptions): Promise<string> {
   const out = new MetricsWriter();
   const groups = [...options.groups()];
+  const isIdle = (raft: RaftService): boolean => raft.isQuiescent && raft.group !== DEFAULT_GROUP;
+  const unmeasured = groups.length > MAX_GROUPS_WITH_IDLE ? groups.filter(isIdle) : [];
+  const omitted = new Set(unmeasured.map(({ group }) => groupServiceName(group)));
+  const measured = groups.filter(({ group }) => !omitted.has(groupServiceName(group)));
   await Promise.all(
-    groups.map((raft) => writeGroupMetrics(out.with({ group: raft.group }), getLifecycle(raft))),
+    measured.map((raft) => writeGroupMetrics(out.with({ group: raft.group }), getLifecycle(raft))),
   );
+  out.gauge('decoraft_groups', 'Groups on this node.', groups.length);
+  out.gauge('decoraft_groups_led', 'Groups that it leads.', groups.filter((raft) => raft.isLeader).length);
+  out.gauge('decoraft_groups_idle', 'Quiescent groups.', groups.filter(isIdle).length);
   const delay = groups[0] && getLifecycle(groups[0]).meters.eventLoopDelay;
   out.histogram('decoraft_event_loop_delay_seconds', 'Lateness of a periodic timer.', delay);
   out.gauge('decoraft_live', 'Whether /livez succeeds.', checkLiveness(options).length === 0);
-  writeServerMetrics(out, options.server);
+  writeServerMetrics(out, options.server, omitted);
   writeProcessMetrics(out);
   return out.toString();
 }

@@ -8,11 +8,13 @@ import { type LogContent, ZERO_HARD_STATE } from './log-view.js';
 import { encodeSeal, type RecordItem } from './record.js';
 import {
   clearSegment,
+  getSegmentBytes,
   sealSegment,
   type Segment,
   SEGMENT_HEADER_BYTES,
   type SegmentHeader,
   segmentPath,
+  type SegmentSizes,
 } from './segment.js';
 import {
   asCorruption,
@@ -276,11 +278,10 @@ function damagedRecord(path: string, position: number): Error {
   return corrupted(path, position, 'the record is damaged, but others follow it');
 }
 
-export interface RepairOptions {
+export interface RepairOptions extends SegmentSizes {
   readonly disk: Disk;
   readonly directory: string;
   readonly logger: Logger;
-  readonly segmentBytes: number;
   readonly salt: number;
 }
 
@@ -348,7 +349,7 @@ async function openUnused(
     logLeftover(place.logger, { path, end: 0, leftover, recycled: true });
     await clearSegment(segment, leftover);
   }
-  if (bytes === place.segmentBytes) return segment;
+  if (bytes === getSegmentBytes(place, sequence)) return segment;
   // The segment was being extended, and the new size may not be durable.
   await file.close();
   return undefined;

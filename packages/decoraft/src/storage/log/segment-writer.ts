@@ -18,12 +18,14 @@ import {
   createSegment,
   encodeSegmentHeader,
   FORMAT_VERSION,
+  getSegmentBytes,
   growSegment,
   recycleSegment,
   sealSegment,
   type Segment,
   SEGMENT_HEADER_BYTES,
   segmentPath,
+  type SegmentSizes,
 } from './segment.js';
 
 /** The state that recovery passes to the writer. */
@@ -39,11 +41,10 @@ export interface SegmentState {
   readonly recyclable: readonly number[];
 }
 
-export interface SegmentWriterOptions extends DiskSpaceMonitorOptions {
+export interface SegmentWriterOptions extends DiskSpaceMonitorOptions, SegmentSizes {
   readonly disk: Disk;
   readonly directory: string;
   readonly salt: number;
-  readonly segmentBytes: number;
 }
 
 /** Maximum number of old segment files kept for reuse; the others are removed. */
@@ -209,8 +210,9 @@ export class SegmentWriter {
   }
 
   async #prepareNext(): Promise<Segment> {
-    const { directory, disk, segmentBytes } = this.#options;
+    const { directory, disk } = this.#options;
     const sequence = (this.#active?.sequence ?? 0) + 1;
+    const segmentBytes = getSegmentBytes(this.#options, sequence);
     await this.#removeSurplus();
     for (let from = this.#recyclable.shift(); from !== undefined; from = this.#recyclable.shift()) {
       const recycled = await recycleSegment(disk, directory, { from, sequence, segmentBytes });

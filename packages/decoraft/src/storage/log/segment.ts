@@ -83,6 +83,19 @@ const DESCRIPTION = 'a log segment';
 export const DEFAULT_SEGMENT_BYTES = 16 << 20;
 export const MIN_SEGMENT_BYTES = 4_096;
 
+const FIRST_GROWING_BYTES = 64 << 10;
+
+/** The sizes of a log's segments. */
+export interface SegmentSizes {
+  readonly segmentBytes: number;
+  readonly startsSmall?: boolean;
+}
+
+/** The size with which a segment is prepared. See `DurableStorageOptions.startsSmall`. */
+export function getSegmentBytes({ segmentBytes, startsSmall }: SegmentSizes, sequence: number): number {
+  return startsSmall ? Math.min(segmentBytes, FIRST_GROWING_BYTES * 4 ** (sequence - 1)) : segmentBytes;
+}
+
 export function segmentPath(directory: string, sequence: number): string {
   return join(directory, `${String(sequence).padStart(16, '0')}.segment`);
 }
