@@ -15,9 +15,11 @@ import {
   type GroupLimits,
   type HostSettings,
   type JoinOptions,
+  memoryReplicaStore,
   memoryStorage,
   type NodeDescription,
   type RaftService,
+  type ReplicaStore,
   type Storage,
 } from 'decoraft/server';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
@@ -59,6 +61,8 @@ export class VirtualCluster {
   readonly settings: Partial<HostSettings>;
   /** Storages by node, then by group. They outlive their nodes. */
   readonly disks = new Map<string, Map<string, Storage>>();
+  /** The storages of placed groups, by node. */
+  readonly replicaStores = new Map<string, ReplicaStore>();
   readonly #nodes = new Map<string, DecoraftNode>();
   readonly #clients: Cluster[] = [];
   readonly #options: VirtualOptions;
@@ -88,6 +92,8 @@ export class VirtualCluster {
   async startNode(id: string, overrides: Partial<NodeDescription> = {}): Promise<void> {
     const { network, random } = this;
     const { clock, dialer, logger = noopLogger, resolveHost } = this.#options;
+    const replicas = this.replicaStores.get(id) ?? memoryReplicaStore(random);
+    this.replicaStores.set(id, replicas);
     const starting = assembleNode(
       { ...this.#describe(id), ...overrides },
       {
@@ -95,6 +101,7 @@ export class VirtualCluster {
         random,
         logger,
         storage: (group) => this.#getStorage(id, group),
+        replicas,
         soon: afterEventLoopTurn,
         dialer: dialer?.(id, network) ?? network,
         listener: network,
@@ -135,6 +142,7 @@ export class VirtualCluster {
   /** Replaces the disk of a node by an empty one. */
   loseDisk(id: string): void {
     this.disks.delete(id);
+    this.replicaStores.delete(id);
   }
 
   /** Closes nodes properly and at the same time: a leader hands over first. */

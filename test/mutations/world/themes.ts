@@ -22,7 +22,9 @@ export type Theme =
   | 'maintenance'
   | 'limits'
   | 'hasty'
-  | 'quiet';
+  | 'quiet'
+  | 'moves'
+  | 'relays';
 
 export interface ThemeOptions {
   /** Weight of each fault kind. Kinds that are not listed have the default weight. */
@@ -35,6 +37,8 @@ export interface ThemeOptions {
   readonly largeShare: number;
   /** See the option of `simulate`. */
   readonly stress: boolean;
+  /** See the option of `simulate`. */
+  readonly placed: boolean;
   /** Number of clients that only read. They stay with a node that has lost its leadership. */
   readonly readers: number;
   /** Number of clients, readers first, that connect to a single node, which may be a follower. */
@@ -64,6 +68,7 @@ const DEFAULTS: ThemeOptions = {
   snapshotEntries: [20, 60, 200, 100_000],
   largeShare: 0,
   stress: false,
+  placed: false,
   readers: 0,
   tiedClients: 0,
   refusedShare: 0.03,
@@ -90,6 +95,16 @@ const READS: ThemeOptions = {
     'slow-disk': 4,
     transfer: 10,
   }),
+};
+
+const MOVES: ThemeOptions = {
+  ...DEFAULTS,
+  placed: true,
+  nodes: [4, 4, 5, 6],
+  expectsAllEvents: true,
+  durationMs: 14_000,
+  faultEveryMs: [500, 1_000, 2_000],
+  thinkMs: [40, 150],
 };
 
 export const THEMES: Readonly<Record<Theme, ThemeOptions>> = {
@@ -266,4 +281,8 @@ export const THEMES: Readonly<Record<Theme, ThemeOptions>> = {
     faultEveryMs: [500, 1_000],
     faults: only({ bridge: 10, flapping: 4, 'one-way': 4, isolation: 2 }),
   },
+  // The ledger moves from node to node, under all faults.
+  moves: MOVES,
+  // The same with clients that reach one node each, which hosts the ledger at times.
+  relays: { ...MOVES, tiedClients: 2, faults: { remove: 0, replace: 0 } },
 };

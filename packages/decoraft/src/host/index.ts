@@ -12,7 +12,8 @@
  *     `pending-proposals.ts`;
  *   - queries: `query-service.ts`, `linearizable-reads.ts`, `live-queries.ts`;
  *   - events: `event-service.ts`, `event-delivery.ts`;
- *   - other nodes: `raft-message-service.ts`, `peer-service.ts`.
+ *   - other nodes: `raft-message-service.ts`, `peer-service.ts`;
+ *   - on a node without a replica: `group-relay.ts`.
  * - `apply-loop.ts` applies entries to `group-state.ts`, and `effects.ts` performs their side effects.
  *   `snapshots.ts`, `snapshot-transfer.ts` and `divergence.ts` save, send and compare that state.
  * - `leader-duties.ts`, `leadership-transfer.ts` and `log-time-advancer.ts` are a leader's own work.
@@ -58,6 +59,7 @@ export { ElectionPacer } from './election-pacer.js';
 export { createNotLeaderError } from './errors.js';
 export type { GroupHost } from './group-host.js';
 export { GroupMeters } from './group-meters.js';
+export { GroupRelay } from './group-relay.js';
 export { GroupService } from './group-service.js';
 export { GroupState, readNodeSnapshot } from './group-state.js';
 export type { ClockJump } from './log-clock.js';

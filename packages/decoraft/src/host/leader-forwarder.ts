@@ -14,10 +14,13 @@ export interface LeaderView {
 export class LeaderForwarder {
   readonly #service: number;
   readonly #channels: Channels;
+  readonly #metadata: CallContext['metadata'] | undefined;
   /** Forwarded streams, by the address that serves them. */
   readonly #streams = new Map<AbortController, string>();
 
-  constructor(service: number, channels: Channels) {
+  /** @param metadata Added to that of each request. */
+  constructor(service: number, channels: Channels, metadata?: CallContext['metadata']) {
+    this.#metadata = metadata;
     this.#service = service;
     this.#channels = channels;
   }
@@ -38,7 +41,7 @@ export class LeaderForwarder {
     call: CallContext,
   ): Promise<Uint8Array> {
     const { remainingMs, signal } = call;
-    const metadata = getForwardedMetadata(call);
+    const metadata = this.#getMetadata(call);
     const address = getLeaderAddress(leader);
     try {
       const channel = await this.#channel(address, signal);
@@ -69,7 +72,7 @@ export class LeaderForwarder {
     try {
       yield* channel.stream(this.#service, methodId(method), payload, {
         signal,
-        metadata: getForwardedMetadata(call),
+        metadata: this.#getMetadata(call),
       });
     } catch (thrown) {
       throw toForwardingError(thrown);
@@ -84,14 +87,24 @@ export class LeaderForwarder {
     for (const [ending, address] of this.#streams) if (address !== leaderAddress) ending.abort();
   }
 
+  hasStreams(address: string): boolean {
+    return [...this.#streams.values()].includes(address);
+  }
+
+  /** Ends the streams that one server serves. */
+  endStreams(address: string): void {
+    for (const [ending, other] of this.#streams) if (other === address) ending.abort();
+  }
+
+  /** Names the original caller: the leader would otherwise grant the call the rights of this node. */
+  #getMetadata({ caller, metadata }: CallContext): CallContext['metadata'] {
+    const all = this.#metadata ? { ...metadata, ...this.#metadata } : metadata;
+    return caller?.toForwarded(all) ?? all;
+  }
+
   async #channel(address: string, signal: AbortSignal): Promise<Channel> {
     return this.#channels.peek(address) ?? this.#channels.channel(address, { signal });
   }
-}
-
-/** Names the original caller: the leader would otherwise grant the call the rights of this node. */
-function getForwardedMetadata({ caller, metadata }: CallContext): CallContext['metadata'] {
-  return caller?.toForwarded(metadata) ?? metadata;
 }
 
 function getLeaderAddress({ leaderAddress }: LeaderView): string {

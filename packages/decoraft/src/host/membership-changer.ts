@@ -82,13 +82,41 @@ export class MembershipChanger {
    */
   async promote(name: string): Promise<void> {
     for (;;) {
-      const member = this.#node.members.findByName(name);
-      if (!member || member.isDropped) {
-        throw new DecoraftError('NotFound', `no member of the cluster has the id ${JSON.stringify(name)}`);
-      }
+      const member = this.#getMember(name);
       if (member.promote || this.#isVoter(member.id)) return;
       await this.#tryChange([this.#createNoOpChange()], { members: [{ ...member, promote: true }] });
     }
+  }
+
+  /**
+   * Gives a learner a vote, takes that of a voter, or both in one joint change. Proposes it before it returns,
+   * and never repeats it. Rejects like {@link MembershipChangerOptions.change}.
+   */
+  changeVoters({ demote, promote }: { readonly promote?: string; readonly demote?: string }): Promise<void> {
+    const [incoming, outgoing] = [promote, demote].map((name) =>
+      name === undefined ? [] : [this.#getMember(name)],
+    );
+    const changes = [
+      ...incoming!.map(({ id }): SingleChange => ({ kind: 'add-voter', id: nodeId(id) })),
+      ...outgoing!.map(({ id }): SingleChange => ({ kind: 'add-learner', id: nodeId(id) })),
+    ];
+    const members = [...incoming!, ...outgoing!].map((member) => ({
+      ...member,
+      promote: false,
+      replaces: '',
+    }));
+    return this.#options.change(changes, { members });
+  }
+
+  /** Like {@link changeVoters}, but removes a learner permanently. */
+  removeLearner(name: string): Promise<void> {
+    return this.#options.change([{ kind: 'remove', id: nodeId(this.#getMember(name).id) }], { members: [] });
+  }
+
+  #getMember(name: string): MemberRecord {
+    const member = this.#node.members.findByName(name);
+    if (member && !member.isDropped) return member;
+    throw new DecoraftError('NotFound', `no member of the cluster has the id ${JSON.stringify(name)}`);
   }
 
   /**

@@ -22,7 +22,7 @@ const REQUEST_TIMEOUT_MS = 1_000;
  * are never reused.
  */
 export class RemovalCheck {
-  readonly #host: Pick<GroupHost, 'handleRemoval' | 'ports'>;
+  readonly #host: Pick<GroupHost, 'findHosts' | 'handleRemoval' | 'ports'>;
   readonly #service: number;
   /**
    * Addresses of the members by id, as of the last change. The state no longer has those of removed members.
@@ -31,7 +31,7 @@ export class RemovalCheck {
   #isQuerying = false;
   #notBeforeMs = 0;
 
-  constructor(host: Pick<GroupHost, 'handleRemoval' | 'ports'>, service: number) {
+  constructor(host: Pick<GroupHost, 'findHosts' | 'handleRemoval' | 'ports'>, service: number) {
     this.#host = host;
     this.#service = service;
   }
@@ -73,9 +73,11 @@ export class RemovalCheck {
     this.#isQuerying = true;
     this.#notBeforeMs = nowMs + ROUND_MS;
     const others = node.members.all.filter(({ id }) => id !== node.id);
-    void Promise.all(
-      others.map(({ address, id }) => this.#queryMember(node, node.members.findAddress(id) ?? address)),
-    ).then(() => (this.#isQuerying = false));
+    const known = others.map(({ address, id }) => node.members.findAddress(id) ?? address);
+    const addresses = new Set([...known, ...(this.#host.findHosts?.() ?? [])]);
+    void Promise.all(Array.from(addresses, (address) => this.#queryMember(node, address))).then(
+      () => (this.#isQuerying = false),
+    );
   }
 
   async #queryMember(node: RaftNode, address: string): Promise<void> {
@@ -130,5 +132,5 @@ function createRemovedError(id: string, status: 'removed' | 'other-disk'): Decor
       ? `node ${getNodeName(id)} was removed from the cluster`
       : `node ${getNodeName(id)} runs with another disk than the one registered`;
   const message = `${reason} and serves no clients; stop it, or start it with an empty directory to join again`;
-  return createRefusal('NotMember', message);
+  return createRefusal('NotMember', message, { isRetired: status === 'removed' });
 }

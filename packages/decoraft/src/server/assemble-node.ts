@@ -2,6 +2,7 @@ import { type Clock, createDeferred, DecoraftError } from '#base';
 import { DASHBOARD_SERVICE } from '#dashboard';
 import { Dashboards } from '#dashboard/server';
 import type { HttpHandlers } from '#http';
+import type { PlacementOverview } from '#placement';
 import { API_PATH, groupServiceName } from '#protocol';
 import type { Service } from '#rpc';
 import { RpcServer } from '#rpc/server';
@@ -17,9 +18,10 @@ import { checkRoles } from './check-roles.js';
 import { createHttpApi } from './http.js';
 import type { JoinOptions } from './join-cluster.js';
 import { addMonitor, type Monitor } from './monitoring/monitor.js';
-import { NodeGroups } from './node-groups.js';
+import { NodeGroups, type ServedGroup } from './node-groups.js';
 import type { GroupDescription, NodeDescription, NodePorts, ServiceRegistration } from './options.js';
 import { findListedAddress, parsePeers, type Peers } from './peers.js';
+import { NodePlacement } from './placement/node-placement.js';
 import { getLifecycle, type RaftService } from './raft-service.js';
 
 /**
@@ -73,6 +75,10 @@ export function addHealth({ clock, groups = () => [], server }: StandardServices
  * Adds the reflection service {@link REFLECTION_SERVICE} to a server, which lists its services and machines.
  */
 export function addReflection({ groups = () => [], server }: StandardServicesOptions): void {
+  reflect(server, groups);
+}
+
+function reflect(server: RpcServer, groups: () => Iterable<ServedGroup>): void {
   const machines = (): readonly HostedMachine[] =>
     [...groups()].flatMap(({ group, machines: hosted }) =>
       [...hosted].map(([name, machine]) => ({ name, group, machine })),
@@ -99,7 +105,8 @@ function toHealthStatus(isServing: boolean): HealthStatus {
 export interface DecoraftNode {
   /** The main group, `main`, with the machines of the option `machines`. */
   readonly raft: RaftService;
-  /** All groups of this node by name, including `main` and failed groups that have not been stopped. */
+  /** All groups of this node by name, including `main`, its replicas of placed groups, and failed groups that
+   * have not been stopped. */
   readonly groups: ReadonlyMap<string, RaftService>;
   /**
    * Starts an additional group: creates it together with the other nodes that do the same, or resumes it.
@@ -123,6 +130,29 @@ export interface DecoraftNode {
    * @throws DecoraftError `NotFound`; `InvalidArgument` for `main`, which only stops with the node.
    */
   stopGroup(name: string): Promise<void>;
+  /**
+   * Creates a group that a prefix in `placement.groups` covers. The cluster chooses its nodes, and starts it
+   * again after restarts. Clients can call it at once through any node; their calls wait until it runs.
+   *
+   * @returns False if the group exists.
+   * @throws DecoraftError `InvalidArgument` if no key covers the name; `Unavailable` or `Indeterminate` if
+   *   `main` has no leader for 25 s; `SchemaMismatch` while a node runs without `placement`.
+   */
+  createGroup(name: string): Promise<boolean>;
+  /**
+   * Starts to move all placed groups and the vote in `main` off a node, or lets it receive groups again.
+   * Resolves when the table has the change; {@link getPlacement} shows the progress.
+   *
+   * @throws DecoraftError `NotFound`; `InvalidArgument` if too few nodes would remain; also like
+   *   {@link createGroup}.
+   */
+  setDraining(id: string, isDraining: boolean): Promise<void>;
+  /**
+   * Lists the nodes and the placed groups. Needs no leader, and waits up to 3 s for nodes that are down.
+   *
+   * @throws DecoraftError `InvalidArgument` without the option `placement`.
+   */
+  getPlacement(): Promise<PlacementOverview>;
   readonly server: RpcServer;
   /** The health service, to set further statuses; `undefined` if `health` is false. */
   readonly health: Health | undefined;
@@ -158,15 +188,35 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   // The caller receives the reason of a failed start, and no service may be waiting.
   started.promise.catch(() => undefined);
   registerServices(server, node.services ?? {}, started.promise);
-  const standard = { server, groups: () => groups.all.values(), clock };
+  const placement =
+    node.placement && new NodePlacement({ placement: node.placement, main: raft, groups, server, ports });
+  for (const name of Object.keys(node.groups ?? {})) placement?.assertNotPlaced(name);
+  const listStaying = () => [...groups.all.values()].filter((group) => !placement?.isPassing(group));
+  const listServed = (): readonly ServedGroup[] => {
+    const placed = new Set(placement?.listServed());
+    return [...[...groups.all.values()].filter((group) => !placed.has(group)), ...placed];
+  };
+  const startGroup = async (name: string, group: GroupDescription): Promise<RaftService> => {
+    placement?.assertNotPlaced(name);
+    return groups.start(name, group);
+  };
+  const usePlacement = (): NodePlacement => {
+    if (placement) return placement;
+    throw new DecoraftError(
+      'InvalidArgument',
+      `node ${node.id} places no groups; pass the option placement to all nodes`,
+    );
+  };
+  const standard = { server, groups: listStaying, clock };
   const health = node.health === false ? undefined : addHealth(standard);
   const monitor = addMonitor({ ...standard, health, token: node.monitorToken });
-  if (node.reflection !== false) addReflection(standard);
+  if (node.reflection !== false) reflect(server, listServed);
   server.register(DASHBOARD_SERVICE, new Dashboards(() => Array.from(groups.all.values(), getLifecycle)));
   const http = createHttpApi({
     ...ports,
     server,
     groups: groups.all,
+    listServed,
     origins: node.origins ?? [],
     insecure: node.insecure,
   });
@@ -174,12 +224,13 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   const close = async (): Promise<void> => {
     health?.drain();
     await http.close();
-    await groups.close();
+    await (placement ? placement.close(() => groups.close()) : groups.close());
     await server.close({ drainMs: DRAIN_MS });
   };
   try {
     await server.listen();
     await Promise.all([groups.enterMain(raft), groups.startAll(node.groups ?? {})]);
+    await placement?.start();
   } catch (thrown) {
     started.reject(new DecoraftError('Unavailable', `node ${node.id} did not start`));
     await close();
@@ -192,10 +243,16 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   return {
     raft,
     groups: groups.all,
-    startGroup: (name, group) => groups.start(name, group),
+    startGroup,
     joinGroup: (name, seeds, { joining, ...group }) =>
-      groups.start(name, { ...group, join: { ...joining, seeds } }),
-    stopGroup: (name) => groups.stop(name),
+      startGroup(name, { ...group, join: { ...joining, seeds } }),
+    async stopGroup(name) {
+      placement?.assertNotPlaced(name);
+      await groups.stop(name);
+    },
+    createGroup: async (name) => usePlacement().createGroup(name),
+    setDraining: async (id, isDraining) => usePlacement().setDraining(id, isDraining),
+    getPlacement: async () => usePlacement().getOverview(),
     server,
     health,
     monitor,

@@ -43,7 +43,7 @@ import {
 import type { GroupLifecycle } from './group-lifecycle.js';
 
 /** Name of the server stream that serves backups. Never rename it. */
-const BACKUP_METHOD = 'backup';
+export const BACKUP_METHOD = 'backup';
 
 /** Maximum size of a stream item. The reader's credit limits how much is in flight. */
 const MAX_ITEM_BYTES = 64 * 1024;

@@ -2,7 +2,7 @@ import { DecoraftError, is, isObject, parseOptions } from '#base';
 import { checkGroupName, DEFAULT_GROUP } from '#protocol';
 import { MIN_SEGMENT_BYTES } from '#storage';
 import type { JoinOptions } from './join-cluster.js';
-import type { GroupDescription, NodeOptions } from './options.js';
+import type { GroupDescription, NodeOptions, PlacedGroup, PlacementOptions } from './options.js';
 
 const ADDRESSES = is.listOf(is.text, 'a list of addresses, or an object with seeds');
 const ROLES = is.listOf(is.text, 'a list of roles');
@@ -33,6 +33,30 @@ const GROUP_TYPES = {
 
 const GROUP = is.options<GroupDescription>(GROUP_TYPES, ['machines']);
 
+const PLACED_GROUP = is.options<PlacedGroup>(
+  {
+    machines: GROUP_TYPES.machines,
+    settings: is.object,
+    groupLimits: is.object,
+    segmentBytes: GROUP_TYPES.segmentBytes,
+    onFatal: is.callback,
+  },
+  ['machines'],
+);
+
+const PLACEMENT = is.options<PlacementOptions>(
+  {
+    groups: is.recordOf(
+      is.callback,
+      'an object of functions by name, such as { orders: () => ({ machines }) }',
+    ),
+    replicas: is.matching('3 or 5', (value) => value === 3 || value === 5),
+    zone: is.text,
+    replaceAfterMs: is.number(1_000),
+  },
+  ['groups'],
+);
+
 /** Options with their own checks elsewhere are only checked roughly. */
 const NODE = is.options<NodeOptions>(
   {
@@ -40,6 +64,7 @@ const NODE = is.options<NodeOptions>(
     dataDir: is.text,
     ...GROUP_TYPES,
     groups: is.recordOf(is.object, 'an object of groups by name, each with its machines'),
+    placement: PLACEMENT,
     services: is.recordOf(is.object, 'an object of services by name'),
     health: is.boolean,
     console: is.oneOf(true, false, 'open'),
@@ -73,6 +98,12 @@ const NODE = is.options<NodeOptions>(
 /** @throws DecoraftError `InvalidArgument` that names the option. */
 export function checkNodeOptions(options: NodeOptions): void {
   parseOptions('startNode', NODE, options);
+}
+
+/** Throws like {@link checkGroup}. */
+export function checkPlacedGroup(name: string, group: PlacedGroup): void {
+  parseOptions(`placed group ${name}`, PLACED_GROUP, group);
+  checkGroup(name, group);
 }
 
 /** @throws DecoraftError `InvalidArgument` that names the group and its invalid option. */

@@ -3,10 +3,12 @@ import {
   createChildLogger,
   createDeferred,
   createMemoryTable,
+  createRefusal,
   type CreateScratchTable,
   DecoraftError,
   emitSafely,
   type EventEmitter,
+  getDetail,
   getErrorMessage,
   getErrorMessageWithoutCode,
   IS_LEADER,
@@ -52,7 +54,7 @@ import {
   toMemberId,
 } from '#protocol';
 import { nodeId } from '#raft';
-import { decodeValue, encodeValue, serviceId } from '#rpc';
+import { decodeValue, encodeValue, type Method, serviceId } from '#rpc';
 import { Configuration, Master } from '#service/standard';
 import { type NondeterministicCommand, Replica } from '#state-machine';
 import type { NodeLog } from '#storage';
@@ -200,7 +202,8 @@ export class GroupLifecycle implements GroupHost {
     // From now on, callers receive the reason why the node is not ready instead of an unknown service.
     const backups = new BackupService(this);
     const methods = [...this.#service.methods, ...backups.methods];
-    options.server.register(name, { methods: methods.map(addAccess), ignoresContext: true });
+    const { wrap = (method: Method) => method } = options.placed ?? {};
+    options.server.register(name, { methods: methods.map(addAccess).map(wrap), ignoresContext: true });
     // `IS_LEADER` in the handlers of other services refers to the default group.
     if (group === DEFAULT_GROUP) options.server.wrapHandlers((handle) => IS_LEADER.run(isLeader(), handle));
   }
@@ -225,6 +228,15 @@ export class GroupLifecycle implements GroupHost {
 
   get servingNode(): RaftNode | undefined {
     return this.#outOfService ? undefined : this.#node;
+  }
+
+  /** Whether the node runs, and votes as far as it has applied the log. */
+  get isVoter(): boolean {
+    return !this.#hasStopped && this.#node?.voters.includes(this.#node.id) === true;
+  }
+
+  findHosts(): readonly string[] {
+    return this.#options.placed?.findHosts() ?? [];
   }
 
   get outOfService(): DecoraftError | undefined {
@@ -506,11 +518,15 @@ export class GroupLifecycle implements GroupHost {
    */
   handleRemoval(reason: DecoraftError): void {
     if (this.#hasStopped) return;
-    this.#outOfService = reason;
+    const hasMoved = this.#options.placed && getDetail(reason, 'isRetired') === true;
+    this.#outOfService = hasMoved
+      ? createRefusal('Unavailable', 'the group has left this node; retry')
+      : reason;
     this.#hasStopped = true;
     this.#maintenance?.cancel();
-    this.ports.logger.log('error', getErrorMessageWithoutCode(reason));
-    this.#node?.stop(reason);
+    if (hasMoved) this.ports.logger.log('info', 'the group has left this node');
+    else this.ports.logger.log('error', getErrorMessageWithoutCode(reason));
+    this.#node?.stop(this.#outOfService);
     this.#service.stopForwarding();
     this.observers.close();
     emitSafely(() => this.#options.events.emit('removed', reason));

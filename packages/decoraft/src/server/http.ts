@@ -4,6 +4,7 @@ import { isProxied, type RpcServer } from '#rpc/server';
 import { findServiceTable } from '#service/standard';
 import { getEntityOptions, getOperations } from '#state-machine';
 import { isOwnHost } from './monitoring/monitor.js';
+import type { ServedGroup } from './node-groups.js';
 import type { NodePorts } from './options.js';
 import type { RaftService } from './raft-service.js';
 
@@ -11,11 +12,13 @@ interface HttpOptions extends Pick<NodePorts, 'clock' | 'logger' | 'random'> {
   readonly server: RpcServer;
   /** The main group first. */
   readonly groups: ReadonlyMap<string, RaftService>;
+  /** Returns the groups of this node, and those that it relays. */
+  readonly listServed: () => readonly ServedGroup[];
   readonly origins: readonly string[];
   readonly insecure: boolean | undefined;
 }
 
-export function createHttpApi({ groups, insecure, ...options }: HttpOptions): HttpApi {
+export function createHttpApi({ groups, insecure, listServed, ...options }: HttpOptions): HttpApi {
   const { server } = options;
   let known: { readonly revision: string; readonly targets: readonly ServedTarget[] } | undefined;
   return new HttpApi({
@@ -27,15 +30,14 @@ export function createHttpApi({ groups, insecure, ...options }: HttpOptions): Ht
     getTargets() {
       // A group is a service too.
       const revision = `${server.revision}/${groups.size}`;
-      if (known?.revision !== revision)
-        known = { revision, targets: listTargets(server, [...groups.values()]) };
+      if (known?.revision !== revision) known = { revision, targets: listTargets(server, listServed()) };
       return known.targets;
     },
     isOwnHost: (request) => isOwnHost(request, groups.values()) && (insecure === true || !isProxied(request)),
   });
 }
 
-function listTargets(server: RpcServer, groups: readonly RaftService[]): readonly ServedTarget[] {
+function listTargets(server: RpcServer, groups: readonly ServedGroup[]): readonly ServedTarget[] {
   const machines = groups.flatMap((group) =>
     Array.from(group.machines, ([name, machine]): ServedTarget => {
       const { operations, types } = getOperations(machine);

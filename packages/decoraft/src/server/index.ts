@@ -10,6 +10,7 @@
  * - `node-groups.ts` manages the Raft groups of a node. `raft-service.ts` is the public API of one group.
  * - `group-lifecycle.ts` starts and stops a group; `cluster-bootstrap.ts` decides whether it creates or joins
  *   a cluster, and `join-cluster.ts` sends the requests through `leader-client.ts`.
+ * - `placement/` runs the groups whose nodes the cluster chooses, from `node-placement.ts`.
  * - `server-links.ts` shares connections, ticks and heartbeats between the groups of a server.
  * - `cluster-admin.ts` inspects and changes a running group from outside.
  * - `monitoring/` serves probes and metrics: `monitor.ts`, `metrics.ts`, `prometheus.ts`. `console.ts` serves
@@ -37,6 +38,7 @@ export {
   type MembershipServer,
 } from '#membership/server';
 export { DEFAULT_GROUP_LIMITS, type GroupLimits } from '#protocol';
+export type { GroupOverview, NodeOverview, PlacementOverview } from '#placement';
 export type { LogStore } from '#raft';
 export {
   type CallContext,
@@ -81,11 +83,14 @@ export {
 export { ShardWeights } from '#sharding/server';
 export {
   type BackupDescription,
+  durableReplicaStore,
   durableStorage,
   type InspectionProgress,
   type InspectOptions,
+  memoryReplicaStore,
   memoryStorage,
   type NodeLog,
+  type ReplicaStore,
   type Storage,
 } from '#storage';
 export {
@@ -129,6 +134,8 @@ export type {
   NodeDescription,
   NodeOptions,
   NodePorts,
+  PlacedGroup,
+  PlacementOptions,
   RaftServiceOptions,
   ServiceRegistration,
 } from './options.js';

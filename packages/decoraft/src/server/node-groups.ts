@@ -2,9 +2,9 @@ import { DecoraftError, type Logger, Semaphore, ThrottledLogger } from '#base';
 import { Membership } from '#membership/server';
 import { DEFAULT_GROUP } from '#protocol';
 import type { RpcServer } from '#rpc/server';
-import type { Storage } from '#storage';
+import type { ReplicaStore, Storage } from '#storage';
 import { checkGroup } from './check-options.js';
-import type { GroupDescription, NodeDescription, NodePorts } from './options.js';
+import type { GroupDescription, NodeDescription, NodePorts, PlacedReplica } from './options.js';
 import { findListedAddress, parsePeers } from './peers.js';
 import { RaftService } from './raft-service.js';
 
@@ -13,6 +13,9 @@ export interface NodeGroupsOptions {
   readonly ports: NodePorts;
   readonly server: RpcServer;
 }
+
+/** A group whose machines clients can call through this node. */
+export type ServedGroup = Pick<RaftService, 'group' | 'limits' | 'machines'>;
 
 /** Opening a log and replaying it must leave time for the groups that already run. */
 const MAX_OPENING = 8;
@@ -27,13 +30,13 @@ export class NodeGroups {
   /** Memberships of the groups that have one. */
   readonly #memberships = new Map<string, Membership>();
   /** Shared by the additional groups: a fault of the node or of a peer concerns all of them at once. */
-  readonly #logger: Logger;
+  readonly logger: Logger;
   readonly #opening = new Semaphore(MAX_OPENING);
   #isClosed = false;
 
   constructor(options: NodeGroupsOptions) {
     this.#options = options;
-    this.#logger = throttleByLevel(options.ports);
+    this.logger = throttleByLevel(options.ports);
   }
 
   get all(): ReadonlyMap<string, RaftService> {
@@ -43,7 +46,7 @@ export class NodeGroups {
   /** Adds the main group and registers its machines, without starting it. */
   addMain(): RaftService {
     const { machines, membership = false, onFatal } = this.#options.node;
-    return this.#add(DEFAULT_GROUP, { machines, membership, onFatal });
+    return this.add(DEFAULT_GROUP, { machines, membership, onFatal });
   }
 
   /** Starts the main group. Throws like `RaftService.bootstrap` and `join`. */
@@ -81,13 +84,13 @@ export class NodeGroups {
   async start(name: string, group: GroupDescription): Promise<RaftService> {
     checkGroup(name, group);
     const { node } = this.#options;
-    const raft = this.#add(name, group);
+    const raft = this.add(name, group);
     try {
       const { join = group.peers ? undefined : node.join, peers = node.peers } = group;
       await startOrJoin(raft, { peers, ...(join && { join }) });
     } catch (thrown) {
       // A group that failed before it started is still registered at the server.
-      await this.#remove(name, raft);
+      await this.remove(name, raft);
       throw DecoraftError.from(thrown);
     }
     return raft;
@@ -103,7 +106,7 @@ export class NodeGroups {
         `group ${name} cannot be stopped on its own; close the node`,
       );
     }
-    await this.#remove(name, raft);
+    await this.remove(name, raft);
   }
 
   async close(): Promise<void> {
@@ -113,7 +116,7 @@ export class NodeGroups {
   }
 
   /** Closes a group. Its directory and name can be reused once this resolves. */
-  async #remove(name: string, raft: RaftService): Promise<void> {
+  async remove(name: string, raft: RaftService): Promise<void> {
     await this.#closeMembership(name);
     await raft.close();
     if (this.#groups.get(name) === raft) this.#groups.delete(name);
@@ -126,7 +129,12 @@ export class NodeGroups {
     await membership?.close();
   }
 
-  #add(name: string, group: GroupDescription): RaftService {
+  /** Adds a group and registers its machines, without starting it. */
+  add(
+    name: string,
+    group: GroupDescription,
+    placed?: PlacedReplica & { readonly store: ReplicaStore },
+  ): RaftService {
     if (this.#isClosed) throw new DecoraftError('Unavailable', 'the node is closed');
     if (this.#groups.has(name)) {
       throw new DecoraftError('InvalidArgument', `group ${name} is already running on this node`);
@@ -141,11 +149,9 @@ export class NodeGroups {
     // Most additional groups are idle, so they become quiescent by default.
     const settings = { quiesceIdleGroups: isAdditional, ...node.settings, ...group.settings };
     const { clock, dialer, random, soon } = ports;
-    const logger = isAdditional ? this.#logger : ports.logger;
-    const storage = ports.storage(name, {
-      startsSmall: isAdditional,
-      ...(segmentBytes === undefined ? {} : { segmentBytes }),
-    });
+    const logger = isAdditional ? this.logger : ports.logger;
+    const sizes = { startsSmall: isAdditional, ...(segmentBytes === undefined ? {} : { segmentBytes }) };
+    const storage = placed ? placed.store.get(name, sizes) : ports.storage(name, sizes);
     const raft = new RaftService({
       server,
       storage: isAdditional ? limitOpening(storage, this.#opening) : storage,
@@ -158,6 +164,7 @@ export class NodeGroups {
       logger,
       soon,
       settings,
+      placed,
       ...(groupLimits === undefined ? {} : { groupLimits }),
       ...(priority === undefined ? {} : { priority }),
       ...(dialer && { transport: dialer }),

@@ -1,10 +1,10 @@
 import type { Clock, Logger, Random } from '#base';
 import type { HostSettings } from '#host';
 import type { GroupLimits } from '#protocol';
-import type { Dialer, Listener, RpcLimits, Service } from '#rpc';
+import type { Dialer, Listener, Method, RpcLimits, Service } from '#rpc';
 import type { RpcServer, SecurityOptions, ServerInterceptor, ServiceOptions } from '#rpc/server';
 import type { StateMachine } from '#state-machine';
-import type { DurableStorageOptions, Storage } from '#storage';
+import type { DurableStorageOptions, ReplicaStore, Storage } from '#storage';
 import type { JoinTarget } from './join-cluster.js';
 import type { Peers, ResolveHost } from './peers.js';
 
@@ -26,7 +26,8 @@ export interface NodeOptions extends Omit<NodeDescription, 'id' | 'peers' | 'onF
    */
   readonly shutdownTimeoutMs?: number;
   /**
-   * Data directory; created if missing. The group `x` of `groups` uses the subdirectory `groups/x`.
+   * Data directory; created if missing. The group `x` of `groups` uses the subdirectory `groups/x`, and that of
+   * `placement` uses `placed/x`.
    * `':memory:'` stores nothing on disk, for tests. Default: `DECORAFT_DATA`, or `./data/<id>`.
    */
   readonly dataDir?: string;
@@ -69,6 +70,11 @@ export interface NodeDescription extends SecurityOptions {
    * Additional Raft groups by name, on the same port, each with its own log. See `DecoraftNode.startGroup`.
    */
   readonly groups?: Readonly<Record<string, GroupDescription>>;
+  /**
+   * Groups that the cluster spreads over its nodes by itself. Set it on all nodes or on none. With it, `main`
+   * keeps three or five voters, and its other members are learners.
+   */
+  readonly placement?: PlacementOptions;
   /**
    * Additional RPC services by name, optionally each with its own ID, limits and interceptors. Calls that
    * arrive before the node has started wait within their deadlines.
@@ -142,6 +148,8 @@ export interface NodePorts {
   readonly logger: Logger;
   /** Creates the storage of a group; called once for each. The options only apply to durable storage. */
   readonly storage: (group: string, options: SegmentOptions) => Storage;
+  /** Keeps the groups of `placement`; required with that option. */
+  readonly replicas?: ReplicaStore;
   /** Calls `callback` after the input of this turn of the event loop, never synchronously. */
   readonly soon: (callback: () => void) => void;
   /** Connects to other nodes; uses WebSockets by default. */
@@ -184,6 +192,35 @@ export interface GroupDescription {
   readonly onFatal?: (error: unknown) => void;
 }
 
+/** A group whose nodes the cluster chooses. */
+export type PlacedGroup = Omit<GroupDescription, 'join' | 'membership' | 'peers' | 'priority'>;
+
+export interface PlacementOptions {
+  /**
+   * Describes groups by name; must be the same on all nodes. A key such as `orders` creates that group. A key
+   * such as `tenant-*` covers the groups with that prefix, which `DecoraftNode.createGroup` creates; the
+   * longest prefix applies. A function may be called at any time, and must return new machines each time.
+   */
+  readonly groups: Readonly<Record<string, (name: string) => PlacedGroup>>;
+  /** The number of nodes of each group, if the cluster has that many; 3 by default. */
+  readonly replicas?: 3 | 5;
+  /**
+   * The part of the cluster that may fail together with this node, such as an availability zone. Replicas of a
+   * group go to different zones. `startNode` defaults to `DECORAFT_ZONE`.
+   */
+  readonly zone?: string | undefined;
+  /** Milliseconds after which the replicas of a node that is down are replaced; 300,000 by default. */
+  readonly replaceAfterMs?: number;
+}
+
+/** Connects a replica to the placement of its node. */
+export interface PlacedReplica {
+  /** Wraps each method of the group's service. */
+  readonly wrap: (method: Method) => Method;
+  /** Returns the addresses of the group's other nodes in the table. */
+  readonly findHosts: () => readonly string[];
+}
+
 export interface RaftServiceOptions {
   /** Serves the group. Other services and groups may share it. */
   readonly server: RpcServer;
@@ -218,4 +255,6 @@ export interface RaftServiceOptions {
   readonly logger?: Logger;
   /** See {@link NodePorts.soon}; `setImmediate` by default. */
   readonly soon?: (callback: () => void) => void;
+  /** @internal */
+  readonly placed?: PlacedReplica | undefined;
 }

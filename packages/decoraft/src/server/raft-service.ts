@@ -324,6 +324,11 @@ export class RaftService extends RaftEventEmitter {
     return this.#lifecycle.isRunning && this.leader !== undefined;
   }
 
+  /** @internal */
+  get isClosed(): boolean {
+    return this.#lifecycle.phase === 'closed';
+  }
+
   get role(): NodeState['role'] {
     return this.#lifecycle.node?.state.role ?? 'follower';
   }

@@ -11,17 +11,27 @@ import {
 } from '#base';
 import { DEFAULT_GROUP } from '#protocol';
 import { hasAuthentication } from '#rpc/server';
-import { durableStorage, type DurableStorageOptions, memoryStorage, type Storage } from '#storage';
+import {
+  durableReplicaStore,
+  durableStorage,
+  type DurableStorageOptions,
+  memoryReplicaStore,
+  memoryStorage,
+  type Storage,
+} from '#storage';
 import { assembleNode, type DecoraftNode } from './assemble-node.js';
 import { checkNodeOptions } from './check-options.js';
 import { addConsole, resolveConsoleMode } from './console.js';
 import { type Placement, readEnvironment, resolvePlacement } from './environment.js';
-import type { NodeOptions } from './options.js';
+import type { NodeOptions, PlacementOptions } from './options.js';
+import { Declarations } from './placement/declarations.js';
 import { closeOnSignal } from './signals.js';
 import { stderrLogger } from './stderr-logger.js';
 
 /** Subdirectory for additional groups. The main group uses `dataDir` itself. */
 const GROUPS_DIRECTORY = 'groups';
+/** Separate, because the node deletes directories in it. */
+const PLACED_DIRECTORY = 'placed';
 const IN_MEMORY = ':memory:';
 
 /**
@@ -77,13 +87,22 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
     );
   }
   const mode = resolveConsoleMode(options);
+  const placement = options.placement && {
+    zone: process.env['DECORAFT_ZONE']?.trim() || undefined,
+    ...options.placement,
+  };
+  if (placement && dataDir !== IN_MEMORY) await assertNoDataIsHidden(dataDir, placement);
   const node = await assembleNode(
-    { ...description, insecure, monitorToken, onFatal, secret },
+    { ...description, insecure, monitorToken, onFatal, secret, ...(placement && { placement }) },
     {
       clock: systemClock,
       random: systemRandom,
       logger,
       storage: (group, log) => storageAt(getDirectory(dataDir, group), { ...log, logger }),
+      replicas:
+        dataDir === IN_MEMORY
+          ? memoryReplicaStore()
+          : durableReplicaStore(`${dataDir}/${PLACED_DIRECTORY}`, { logger }),
       soon: afterEventLoopTurn,
     },
   ).catch((thrown: unknown) => {
@@ -92,6 +111,16 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
   if (mode)
     addConsole(node, { origins: options.origins ?? [], secret: mode === 'open' ? secret : undefined });
   return node;
+}
+
+/** A placed group with the name of an existing one would start empty. */
+async function assertNoDataIsHidden(dataDir: string, { groups }: PlacementOptions): Promise<void> {
+  const declarations = new Declarations(groups);
+  const directory = `${dataDir}/${GROUPS_DIRECTORY}`;
+  const name = (await durableReplicaStore(directory).list()).find((each) => declarations.covers(each));
+  if (name === undefined) return;
+  const message = `placement.groups covers ${name}, but ${directory}/${name} holds a group that is not placed; keep that group in the option groups, and give the placed one another name`;
+  throw new DecoraftError('InvalidArgument', message);
 }
 
 /** In development, stored data that does not fit the code is often not worth a migration. */

@@ -64,7 +64,7 @@ export interface DurableStorageOptions {
 const DEFAULT_CACHE_BYTES = 32 << 20;
 const DEFAULT_KEPT_SNAPSHOTS = 2;
 
-const SCRATCH_DIRECTORY = 'scratch';
+export const SCRATCH_DIRECTORY = 'scratch';
 
 /** A durable storage, whose log keeps statistics. */
 export interface DurableStorage extends Storage {

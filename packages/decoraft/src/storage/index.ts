@@ -47,6 +47,7 @@ export type {
 } from './inspection/inspect-directory.js';
 export { memoryStorage } from './memory-storage.js';
 export { assertDirectoryIsUnused, makeDirectory, nodeDisk } from './node-disk.js';
+export { durableReplicaStore, memoryReplicaStore, type ReplicaStore } from './replica-store.js';
 export {
   type LogStatistics,
   type LogStoreWithStatistics,

@@ -37,6 +37,7 @@ export const nodeDisk: Disk = {
   openForReading,
   rename,
   remove: unlink,
+  removeDirectory: (path) => rm(path, { recursive: true, force: true }),
   measureUsage,
   fsyncDirectory,
   lock: lockDirectory,

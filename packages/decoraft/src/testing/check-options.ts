@@ -14,6 +14,7 @@ const OPTIONS = is.options<SimulationOptions>(
     machines: MACHINES,
     workload: is.callback,
     membership: is.boolean,
+    placed: is.boolean,
     lastRound: is.callback,
     seed: is.integer(0),
     nodes: is.integer(1, 9),
@@ -70,6 +71,10 @@ export function checkOptions(options: SimulationOptions): void {
       `faultEveryMs must be at least durationMs / ${MAX_PLANNED_FAULTS}, got ${faultEveryMs}`,
     );
   if (access && principals.length === 0 && !hostile) throw createOptionError('access needs principals');
+  if (options.placed && ((options.nodes ?? 0) < 4 || hostile || options.membership))
+    throw createOptionError(
+      'placed needs at least 4 nodes, and works neither with hostile nor with membership',
+    );
   resolveSettings(options.settings);
   resolveLimits(options.limits);
   try {

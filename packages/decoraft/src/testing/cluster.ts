@@ -1,7 +1,7 @@
 import { DecoraftError, type Random } from '#base';
 import type { HostSettings } from '#host';
 import type { RpcLimits } from '#rpc';
-import type { JoinOptions } from '#server';
+import type { JoinOptions, RaftService } from '#server';
 import type { AccessOptions, Machines, NodeProbe } from './options.js';
 import { millisecondsBetween, type Randomness } from './scheduler.js';
 import { type Death, type LifePhase, SimulatedNode } from './simulated-node.js';
@@ -12,6 +12,8 @@ export interface ClusterOptions {
   readonly randomness: Randomness;
   readonly machines: Machines;
   readonly membership: boolean;
+  /** See the option of `SimulatedNode`. */
+  readonly onDeleting: ((id: string) => void) | undefined;
   /** If set, clients need a token: their principal as JSON. */
   readonly access: AccessOptions | undefined;
   readonly settings: Partial<HostSettings>;
@@ -89,6 +91,11 @@ export class SimulatedCluster {
   /** All nodes that have started, as seen by checks. */
   get probes(): readonly NodeProbe[] {
     return this.nodes.map(createProbe).filter((probe) => probe !== undefined);
+  }
+
+  /** The replicas of the placed group. */
+  get placedProbes(): readonly NodeProbe[] {
+    return this.nodes.map(createPlacedProbe).filter((probe) => probe !== undefined);
   }
 
   node(id: string): SimulatedNode | undefined {
@@ -201,4 +208,16 @@ export class SimulatedCluster {
 export function createProbe(node: SimulatedNode): NodeProbe | undefined {
   const { id, isWiped, lives: life, machines, raft } = node;
   return raft && !isWiped ? { id: raft.status?.id ?? id, life, raft, machines } : undefined;
+}
+
+/** Each start of a replica is a life of its own. */
+const placedLives = new WeakMap<RaftService, number>();
+let placedLifeCount = 0;
+
+export function createPlacedProbe({ placed: raft }: SimulatedNode): NodeProbe | undefined {
+  const id = raft?.status?.id;
+  if (!raft || id === undefined || raft.isClosed) return undefined;
+  const life = placedLives.get(raft) ?? ++placedLifeCount;
+  placedLives.set(raft, life);
+  return { id, life, raft, machines: Object.fromEntries(raft.machines) };
 }

@@ -54,6 +54,10 @@ export class NodeDisk {
     this.#disk.full = isFull;
   }
 
+  get paths(): readonly string[] {
+    return this.#disk.paths;
+  }
+
   /** Makes the next flush fail. Its data may be lost. */
   failNextFlush(): void {
     this.#failsNextFlush = true;

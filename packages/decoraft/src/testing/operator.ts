@@ -1,5 +1,5 @@
 import { DecoraftError } from '#base';
-import type { JoinOptions, RaftService } from '#server';
+import type { DecoraftNode, JoinOptions, RaftService } from '#server';
 import type { SimulatedCluster } from './cluster.js';
 import type { SimulatedNode } from './simulated-node.js';
 import type { SimulatedProcess } from './simulated-process.js';
@@ -62,13 +62,17 @@ export class Operator {
   }
 
   /** Runs an operation on a node. The node may reject it. */
-  request(node: SimulatedNode, what: string, call: (raft: RaftService) => Promise<unknown>): void {
-    const { process, raft } = node;
-    if (!process || !raft) return;
+  request(
+    node: SimulatedNode,
+    what: string,
+    call: (raft: RaftService, assembled: DecoraftNode) => Promise<unknown>,
+  ): void {
+    const { assembled, process } = node;
+    if (!process || !assembled) return;
     const request = { what, process };
     this.#pending.add(request);
     process.schedule(0, what, () => {
-      const answer = call(raft).finally(() => void this.#pending.delete(request));
+      const answer = call(assembled.raft, assembled).finally(() => void this.#pending.delete(request));
       answer.then(
         () => this.#world.scheduler.note(node.id, 'done', what),
         (error: unknown) => {

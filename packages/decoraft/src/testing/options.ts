@@ -99,6 +99,11 @@ export interface SimulationOptions {
   /** Adds membership to all nodes, like the same option of `startNode`; false by default. */
   readonly membership?: boolean;
   /**
+   * Runs the machines in a placed group instead of `main`, and moves that group all the time by draining nodes.
+   * Clients and checks see that group. Needs at least four nodes. False by default.
+   */
+  readonly placed?: boolean;
+  /**
    * The last round of each client, after the cluster has recovered. Use it to check that everything promised
    * has arrived. None by default.
    */

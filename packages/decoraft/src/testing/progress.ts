@@ -1,15 +1,17 @@
 import type { HostSettings } from '#host';
 import type { RaftStatus } from '#raft';
+import type { RaftService } from '#server';
 import { Violation } from './checkers/history.js';
 import type { ClientMonitor } from './client-monitor.js';
 import type { SimulatedCluster } from './cluster.js';
 import type { Operator } from './operator.js';
+import type { PlacedGroupMonitor } from './placed-group.js';
 import type { SimulatedClient } from './simulated-client.js';
 import type { SimulatedNode } from './simulated-node.js';
 import type { World } from './world.js';
 
 /** Steps that must succeed without faults, each within its own limit. */
-type ProgressStep = 'leader' | 'command' | 'event' | 'subscription' | 'membership' | 'catch-up';
+type ProgressStep = 'leader' | 'command' | 'event' | 'subscription' | 'membership' | 'placement' | 'catch-up';
 
 type Limits = Readonly<Record<ProgressStep, number>>;
 
@@ -20,6 +22,7 @@ const LIMITS: Limits = {
   event: 20,
   subscription: 20,
   membership: 60,
+  placement: 80,
   'catch-up': 40,
 };
 /** Limits after a leadership transfer, which takes a few round trips and no election timeout. */
@@ -41,6 +44,7 @@ const EXPECTED: Readonly<Record<ProgressStep, string>> = {
   event: 'the event of a committed command did not reach its subscriber',
   subscription: 'no leader serves a subscription',
   membership: 'a change of the members was neither completed nor refused',
+  placement: 'placement did not settle',
   'catch-up': 'a node did not catch up',
 };
 
@@ -48,6 +52,7 @@ export interface ProgressOptions {
   readonly world: World;
   readonly cluster: SimulatedCluster;
   readonly operator: Operator;
+  readonly placed: PlacedGroupMonitor | undefined;
   readonly clients: readonly SimulatedClient[];
   readonly settings: Pick<HostSettings, 'electionTicks' | 'tickMs'>;
   /** Runs virtual time until the condition holds. */
@@ -70,15 +75,17 @@ export class Progress {
 
   /** Call after all faults have ended. @throws NoProgress for the first step that exceeds its limit. */
   async check(): Promise<void> {
-    const { cluster, operator } = this.#options;
+    const { cluster, operator, placed } = this.#options;
     const sinceMs = this.#options.world.nowMs;
     const monitors = this.#probe();
     await this.#within(sinceMs, LIMITS, 'leader', () => cluster.leader !== undefined);
     await this.#checkClients(sinceMs, LIMITS, monitors);
     await this.#within(sinceMs, LIMITS, 'membership', () => operator.isIdle && operator.pending.length === 0);
     const newest = Math.max(0, ...monitors.map(({ committedIndex }) => committedIndex));
-    await this.#within(sinceMs, LIMITS, 'catch-up', () =>
-      cluster.nodes.every(({ raft }) => raft !== undefined && raft.appliedIndex >= newest),
+    if (placed) await this.#within(sinceMs, LIMITS, 'placement', () => placed.findUnsettled() === undefined);
+    const getReplicas = () => (placed ? cluster.placedProbes : cluster.nodes);
+    await this.#within(placed ? this.#options.world.nowMs : sinceMs, LIMITS, 'catch-up', () =>
+      getReplicas().every(({ raft }) => raft !== undefined && raft.appliedIndex >= newest),
     );
   }
 
@@ -145,7 +152,12 @@ export class Progress {
     await until(() => {
       if (isDone()) return true;
       if (this.#getElapsedMs(sinceMs) < limitMs) return false;
-      throw new NoProgress(`${EXPECTED[step]} within ${limitMs} ms`, cluster.nodes, clients);
+      const unsettled = this.#options.placed?.findUnsettled();
+      throw new NoProgress(
+        `${EXPECTED[step]} within ${limitMs} ms${unsettled ? `; ${unsettled}` : ''}`,
+        cluster.nodes,
+        clients,
+      );
     });
   }
 }
@@ -156,14 +168,20 @@ export class NoProgress extends Violation {
 
   /** @param what The missing progress and its time limit. */
   constructor(what: string, nodes: readonly SimulatedNode[], clients: readonly SimulatedClient[]) {
-    const lines = [what, ...nodes.map(describeNode), ...clients.map((client) => client.describe())];
+    const placed = nodes.flatMap((node) => (node.placed ? `placed: ${describeNode(node, node.placed)}` : []));
+    const lines = [
+      what,
+      ...nodes.map((node) => describeNode(node, node.raft)),
+      ...placed,
+      ...clients.map((client) => client.describe()),
+    ];
     super('NoProgress', lines.join('\n  '));
   }
 }
 
 /** Describes in one line the node's role, term, leader, voters log and pending work. */
-function describeNode(node: SimulatedNode): string {
-  const { id, lives, raft } = node;
+function describeNode(node: SimulatedNode, raft: RaftService | undefined): string {
+  const { id, lives } = node;
   const status = raft?.status;
   if (!raft || !status) return `${id} (life ${lives}) waits for ${describeStart(node)}`;
   const { configuration, leader, role, term } = status;

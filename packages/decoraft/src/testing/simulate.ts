@@ -34,6 +34,8 @@ export interface SimulationReport {
   readonly lives: number;
   /** How often a node stopped because of a disk fault. */
   readonly endedByDisk: number;
+  /** With `placed`: how often the group moved a vote to another node. */
+  readonly moves: number;
   /** The highest index that all nodes had applied at the end. */
   readonly appliedIndex: number;
   /** State hash of all nodes at the end; `undefined` if the run failed before. */

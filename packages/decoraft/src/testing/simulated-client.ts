@@ -17,6 +17,7 @@ export interface ClientOptions {
   readonly workload: Workload;
   readonly lastRound: Workload | undefined;
   readonly thinkMs: number;
+  readonly group: string;
   readonly limits: Partial<RpcLimits>;
   /** Current addresses of the cluster. */
   readonly addresses: () => readonly string[];
@@ -138,14 +139,14 @@ export class SimulatedClient {
   }
 
   async #connect(process: SimulatedProcess, options: ConnectOptions): Promise<Cluster | undefined> {
-    const { addresses, limits, name, principal, randomness, world } = this.#options;
+    const { addresses, group, limits, name, principal, randomness, world } = this.#options;
     const token = principal && JSON.stringify(principal);
     const random = randomness.fork(`connection of ${process.name}`);
     const transport = world.network.dialer(name, process);
     const { clock } = process;
     while (this.#phase === 'working' || process !== this.#process) {
       try {
-        return await connect(addresses(), { clock, random, transport, limits, token, ...options });
+        return await connect(addresses(), { clock, group, random, transport, limits, token, ...options });
       } catch (error) {
         rethrowUnexpected(error);
         await sleep(clock, RECONNECT_MS);

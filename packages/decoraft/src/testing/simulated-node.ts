@@ -5,7 +5,7 @@ import { defaultLimits, type RpcLimits } from '#rpc';
 import type { SecurityOptions } from '#rpc/server';
 import { assembleNode, type DecoraftNode, type JoinOptions, type RaftService } from '#server';
 import { entities, getEntityOptions, type StateMachine } from '#state-machine';
-import { durableStorage } from '#storage';
+import { durableReplicaStore, durableStorage } from '#storage';
 import { createNondeterminismError } from './built-in-checks.js';
 import { PROBE, ProgressProbe } from './client-monitor.js';
 import { NodeDisk } from './node-disk.js';
@@ -19,6 +19,11 @@ const CLOCK_SKEW_MS = 2_000;
 /** Small, so that every run uses many segments. */
 const SEGMENT_BYTES = 65_536;
 const DIRECTORY = '/data';
+const PLACED_DIRECTORY = '/placed';
+/** The group of the user's machines with the option `placed`. */
+export const PLACED_GROUP = 'placed';
+/** Shorter than many faults, so that nodes return after they were replaced. */
+const REPLACE_AFTER_MS = 2_000;
 /** Term in which a cluster is created. No node votes or acknowledges anything in it. */
 const FIRST_TERM = 1;
 
@@ -33,6 +38,8 @@ export interface NodeOptions {
   readonly join?: JoinOptions & { readonly seeds: readonly string[] };
   readonly machines: Machines;
   readonly membership: boolean;
+  /** Set if the machines run in a placed group. Called before the node deletes the log of a member. */
+  readonly onDeleting: ((id: string) => void) | undefined;
   /** If set, clients need a token: their principal as JSON. */
   readonly access: AccessOptions | undefined;
   readonly settings: Partial<HostSettings>;
@@ -71,6 +78,8 @@ export class SimulatedNode {
   #hasForgotten = false;
   #isGone = false;
   #lives = 0;
+  /** The latest replica of the placed group that has opened its log. */
+  #lastPlacedId: string | undefined;
 
   constructor(options: NodeOptions) {
     const { address, id, randomness, world } = options;
@@ -122,6 +131,25 @@ export class SimulatedNode {
     return this.#life?.node?.raft;
   }
 
+  get assembled(): DecoraftNode | undefined {
+    return this.#life?.node;
+  }
+
+  /** The node's replica of the placed group, if it has one. */
+  get placed(): RaftService | undefined {
+    const raft = this.#life?.node?.groups.get(PLACED_GROUP);
+    this.#lastPlacedId = raft?.status?.id ?? this.#lastPlacedId;
+    return raft;
+  }
+
+  get hasPlacedFiles(): boolean {
+    return this.disk.paths.some((path) => path.startsWith(PLACED_DIRECTORY));
+  }
+
+  get hasLostDisk(): boolean {
+    return this.#isWiped;
+  }
+
   /** Handles requests as the port of the node would; `undefined` while the node does not run. */
   get api(): HttpApi['handle'] | undefined {
     return (this.#life?.node?.http as HttpApi | undefined)?.handle;
@@ -148,17 +176,21 @@ export class SimulatedNode {
       random: this.#random,
       onUncaught: (error) => world.fail(error),
     });
-    const hasSmallCache = (stableHash(this.id) + this.#lives) % 2 === 0;
-    const machines = Object.fromEntries(
+    const machines = this.#options.onDeleting ? {} : this.#createMachines(this.#lives);
+    const life: Life = { number: ++this.#lives, process, machines, node: undefined };
+    this.#life = life;
+    world.network.switchOn(this.id, this.address);
+    process.schedule(0, 'start', () => void this.#run(life));
+  }
+
+  #createMachines(earlierLives: number): Record<string, StateMachine> {
+    const hasSmallCache = (stableHash(this.id) + earlierLives) % 2 === 0;
+    return Object.fromEntries(
       Object.entries(this.build).map(([name, create]) => [
         name,
         hasSmallCache ? withSmallCache(create()) : create(),
       ]),
     );
-    const life: Life = { number: ++this.#lives, process, machines, node: undefined };
-    this.#life = life;
-    world.network.switchOn(this.id, this.address);
-    process.schedule(0, 'start', () => void this.#run(life));
   }
 
   /** Ends the process without any cleanup. */
@@ -202,6 +234,7 @@ export class SimulatedNode {
     this.kill('power-cut');
     this.disk.wipe();
     this.#isWiped = true;
+    this.#lastPlacedId = undefined;
   }
 
   /** A node that lost votes or acknowledged entries may only take part as a new generation. */
@@ -215,7 +248,7 @@ export class SimulatedNode {
   }
 
   async #run(life: Life): Promise<void> {
-    const { access, address, id, join, membership, peers, settings, world } = this.#options;
+    const { access, address, id, join, membership, onDeleting, peers, settings, world } = this.#options;
     const { machines, process } = life;
     const ended = (error: unknown): void => {
       if (this.#life !== life) return;
@@ -224,12 +257,23 @@ export class SimulatedNode {
       this.#options.onEnded(this, error, phase);
     };
     try {
-      const storage = durableStorage(DIRECTORY, {
+      const storageOptions = {
         disk: this.disk.forProcess(process),
         segmentBytes: SEGMENT_BYTES,
         clock: process.clock,
         random: this.#random,
         logger: world.logger(id),
+      };
+      const storage = durableStorage(DIRECTORY, storageOptions);
+      const replicas = durableReplicaStore(PLACED_DIRECTORY, storageOptions);
+      const remove = (group: string): Promise<void> => {
+        if (this.#lastPlacedId !== undefined) onDeleting?.(this.#lastPlacedId);
+        this.#lastPlacedId = undefined;
+        return replicas.remove(group);
+      };
+      const describePlaced = () => ({
+        machines: { ...this.#createMachines(life.number), [PROBE]: new ProgressProbe() },
+        onFatal: ended,
       });
       life.node = await assembleNode(
         {
@@ -244,12 +288,16 @@ export class SimulatedNode {
           onFatal: ended,
           ...(access && toSecurityOptions(access)),
           ...(join && { join }),
+          ...(onDeleting && {
+            placement: { groups: { [PLACED_GROUP]: describePlaced }, replaceAfterMs: REPLACE_AFTER_MS },
+          }),
         },
         {
           clock: process.clock,
           random: this.#random,
           logger: world.logger(id),
           storage: () => storage,
+          replicas: { ...replicas, remove },
           soon: afterEventLoopTurn,
           dialer: world.network.dialer(id, process),
           listener: world.network.listener(process),

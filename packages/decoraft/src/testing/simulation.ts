@@ -1,19 +1,24 @@
 import type { Random } from '#base';
 import { type HostSettings, resolveSettings } from '#host';
+import { DEFAULT_GROUP, groupServiceName } from '#protocol';
+import type { Message } from '#raft';
+import { serviceId } from '#rpc';
 import { createEqualStateCheck, createRaftCheck } from './built-in-checks.js';
 import { StateHashes } from './checkers/client-guarantees.js';
 import { HistoryRecorder, Violation } from './checkers/history.js';
-import { createProbe, SimulatedCluster } from './cluster.js';
+import { createPlacedProbe, createProbe, SimulatedCluster } from './cluster.js';
 import { drawSchedule, drawWeights, FaultInjector, type PlannedFault } from './faults/schedule.js';
 import type { FaultKind } from './faults/weights.js';
 import { addHostile, createHostileCheck, HostileClient } from './hostile/index.js';
 import { Maintenance } from './maintenance.js';
 import { Operator } from './operator.js';
 import type { Check, NodeProbe, SimulationOptions } from './options.js';
+import { PlacedGroupMonitor } from './placed-group.js';
 import { NoProgress, Progress } from './progress.js';
 import { integerBetween, Randomness } from './scheduler.js';
 import type { SimulationReport } from './simulate.js';
 import { SimulatedClient } from './simulated-client.js';
+import { PLACED_GROUP } from './simulated-node.js';
 import { addStress } from './stress.js';
 import { readRaftMessages, type TraceEvent } from './trace.js';
 import { World } from './world.js';
@@ -44,6 +49,11 @@ function drawSettings(random: Random): Partial<HostSettings> {
   };
 }
 
+function haveAppliedAll(replicas: readonly NodeProbe[]): boolean {
+  const last = Math.max(...replicas.map(({ raft }) => raft.lastIndex));
+  return replicas.every(({ raft }) => raft.appliedIndex === last);
+}
+
 /** One run: a simulated world with a cluster and clients. */
 export class Simulation {
   readonly #options: SimulationOptions;
@@ -56,6 +66,9 @@ export class Simulation {
   readonly #faultInjector: FaultInjector;
   readonly #history: HistoryRecorder;
   readonly #checks: readonly Check[];
+  readonly #placed: PlacedGroupMonitor | undefined;
+  /** The checks of the placed group. */
+  readonly #placedChecks: readonly Check[];
   readonly #progress: Progress;
   readonly #maintenance: Maintenance;
   readonly #faults: readonly PlannedFault[];
@@ -81,6 +94,7 @@ export class Simulation {
       machines,
       access: principals.length > 0 ? (options.access ?? {}) : undefined,
       membership,
+      onDeleting: options.placed ? (id) => this.#placed?.deleting(id) : undefined,
       settings,
       limits,
       nodes,
@@ -88,6 +102,15 @@ export class Simulation {
     if (options.stress)
       for (const [at, node] of this.#cluster.nodes.entries()) if (at % 2 === 1) node.doubleMessageLimit();
     this.#operator = new Operator(world, this.#cluster);
+    const placed = options.placed
+      ? new PlacedGroupMonitor({
+          world,
+          cluster: this.#cluster,
+          operator: this.#operator,
+          random: randomness.fork('drains'),
+        })
+      : undefined;
+    this.#placed = placed;
     this.#clients = Array.from({ length: clients }, (_, at) => {
       const name = `client-${at + 1}`;
       const tiedAddresses = at < tiedClients ? this.#tie(name, at) : undefined;
@@ -101,6 +124,7 @@ export class Simulation {
         workload,
         lastRound,
         thinkMs,
+        group: placed ? PLACED_GROUP : DEFAULT_GROUP,
         limits,
         addresses,
       });
@@ -110,6 +134,7 @@ export class Simulation {
       world,
       cluster: this.#cluster,
       operator: this.#operator,
+      placed,
       clients: names,
       randomness,
     });
@@ -117,6 +142,7 @@ export class Simulation {
       world,
       cluster: this.#cluster,
       operator: this.#operator,
+      placed,
       clients: this.#clients,
       settings: resolveSettings(settings),
       until: (isDone) => this.#until(isDone),
@@ -127,8 +153,11 @@ export class Simulation {
       createEqualStateCheck(options, hashes),
       createRaftCheck(),
       ...(options.hostile ? [createHostileCheck(world, this.#cluster, hashes)] : []),
-      ...checks.map((create) => create()),
+      ...(placed ? [] : checks.map((create) => create())),
     ];
+    this.#placedChecks = placed
+      ? [placed, createEqualStateCheck(options), createRaftCheck(), ...checks.map((create) => create())]
+      : [];
     this.#observeMessages();
     const weights = drawWeights(randomness.fork('swarm'), options.faults);
     this.#faults = this.#drawFaults(randomness, weights);
@@ -167,7 +196,7 @@ export class Simulation {
       restoreGlobals();
     }
     const history = this.#history.operations();
-    for (const check of this.#checks) check.ended?.(history);
+    for (const check of [...this.#checks, ...this.#placedChecks]) check.ended?.(history);
     return this.report();
   }
 
@@ -187,6 +216,7 @@ export class Simulation {
       messages: { ...this.#world.network.counts },
       lives: this.#cluster.lives,
       endedByDisk: this.#cluster.endedByDisk,
+      moves: this.#placed?.moves ?? 0,
       appliedIndex: Math.min(...this.#cluster.probes.map(({ raft }) => raft.appliedIndex)),
       stateHash: this.#stateHash,
     };
@@ -199,10 +229,18 @@ export class Simulation {
 
   #observeMessages(): void {
     const observers = this.#checks.filter((check) => 'sent' in check);
+    const placedObservers = this.#placedChecks.filter((check) => 'sent' in check);
+    const placedService = serviceId(groupServiceName(PLACED_GROUP));
     this.#world.network.onSent = (machine, bytes) => {
       const node = this.#cluster.node(machine);
-      if (!node || node.isWiped) return;
       try {
+        if (node && this.#placed) {
+          const observe = (message: Message): void => {
+            for (const check of placedObservers) check.sent?.(message);
+          };
+          readRaftMessages(bytes, observe, placedService);
+        }
+        if (!node || node.isWiped) return;
         readRaftMessages(bytes, (message) => {
           for (const check of observers) check.sent?.(message);
         });
@@ -230,13 +268,16 @@ export class Simulation {
     const periodMs = durationMs / Math.max(1, Math.round(durationMs / PERIOD_MS));
     for (let fromMs = 0; fromMs < durationMs && scheduler.trace.count < steps; fromMs += periodMs) {
       this.#operator.allowUnfinished();
+      this.#placed?.startDraining();
       await this.#runWithFaults(fromMs, periodMs);
+      this.#placed?.stopDraining();
       this.#faultInjector.end();
       this.#cluster.startAll();
       this.#operator.finishChanges();
       scheduler.note('world', 'quiet');
       await this.#progress.check();
-      await this.#maintenance.run();
+      // Its tasks count on the voters of `main` being the nodes that clients need.
+      if (!this.#placed) await this.#maintenance.run();
     }
   }
 
@@ -262,20 +303,15 @@ export class Simulation {
       this.#clients.every((client) => client.isStopped),
     );
     await this.#waitFor(limitMs, 'all nodes have applied the same log', () => {
-      const last = Math.max(...this.#cluster.probes.map(({ raft }) => raft.lastIndex));
-      return this.#isEveryNode(({ raft }) => raft.appliedIndex === last);
+      const { nodes, placedProbes, probes } = this.#cluster;
+      return probes.length === nodes.length && haveAppliedAll(probes) && haveAppliedAll(placedProbes);
     });
     if (this.#clients.length > 0 && this.#clients.every(({ monitor }) => monitor.calls === 0))
       throw new IdleWorkload();
     const nodes = this.#cluster.probes;
     this.#stateHash = nodes[0]?.raft.stateHash;
     for (const check of this.#checks) check.healed?.(nodes);
-  }
-
-  /** Whether all nodes have started and fulfil the condition. */
-  #isEveryNode(isReady: (node: NodeProbe) => boolean): boolean {
-    const { nodes, probes } = this.#cluster;
-    return probes.length === nodes.length && probes.every(isReady);
+    for (const check of this.#placedChecks) check.healed?.(this.#cluster.placedProbes);
   }
 
   async #waitFor(limitMs: number, what: string, isDone: () => boolean): Promise<void> {
@@ -293,6 +329,8 @@ export class Simulation {
       const node = name === undefined ? undefined : this.#cluster.node(name);
       const probe = node && createProbe(node);
       if (probe) for (const check of this.#checks) check.stepped?.(probe);
+      const replica = node && this.#placed && createPlacedProbe(node);
+      if (replica) for (const check of this.#placedChecks) check.stepped?.(replica);
       if (node?.isWiped) for (const check of this.#checks) check.steppedUnseen?.(node.id);
       return isDone();
     });

@@ -120,14 +120,18 @@ const PEER_SERVICE = serviceId(PEER_SERVICE_NAME);
 const PEER_MESSAGES = methodId(PEER_SERVICE_METHOD.messages);
 
 /** Passes all Raft messages in an RPC message to `onMessage`. Ignores other frames. */
-export function readRaftMessages(bytes: Uint8Array, onMessage: (message: Message) => void): void {
+export function readRaftMessages(
+  bytes: Uint8Array,
+  onMessage: (message: Message) => void,
+  ofService = SERVICE,
+): void {
   readFrames(bytes, (frame) => {
-    if (frame.kind === 'send' && frame.service === SERVICE && frame.method === STEP) {
+    if (frame.kind === 'send' && frame.service === ofService && frame.method === STEP) {
       onMessage(decodeMessage(frame.payload).message);
     }
     if (frame.kind === 'send' && frame.service === PEER_SERVICE && frame.method === PEER_MESSAGES) {
       for (const { payload, service } of decodeGroupMessages(frame.payload)) {
-        if (service === SERVICE) onMessage(decodeMessage(payload).message);
+        if (service === ofService) onMessage(decodeMessage(payload).message);
       }
     }
     return true;

@@ -2,6 +2,7 @@ import type { Random } from '#base';
 import type { SimulatedCluster } from '../cluster.js';
 import type { Undo } from '../network.js';
 import type { Operator } from '../operator.js';
+import type { PlacedGroupMonitor } from '../placed-group.js';
 import { choose } from '../scheduler.js';
 import type { SimulatedNode } from '../simulated-node.js';
 import type { World } from '../world.js';
@@ -10,6 +11,7 @@ export interface FaultContext {
   readonly world: World;
   readonly cluster: SimulatedCluster;
   readonly operator: Operator;
+  readonly placed: PlacedGroupMonitor | undefined;
   /** Machine names of the clients. */
   readonly clients: readonly string[];
   /** Random numbers for this fault only. */
@@ -29,8 +31,10 @@ export const noUndo: Undo = () => undefined;
 const LEADER_SHARE = 0.4;
 
 /** Returns a running node, preferably the leader. */
-export function pickNode({ cluster, random }: FaultContext): SimulatedNode | undefined {
-  const { leader } = cluster;
+export function pickNode({ cluster, placed, random }: FaultContext): SimulatedNode | undefined {
+  const placedLeader =
+    placed && random() < 0.5 ? cluster.up.find((node) => node.placed?.isLeader) : undefined;
+  const leader = placedLeader ?? cluster.leader;
   const isLeader = random() < LEADER_SHARE;
   const up = cluster.up.filter((node) => node.raft !== undefined);
   if (up.length === 0) return undefined;

@@ -209,6 +209,7 @@ export const remove: Fault = (context) => {
   const { cluster, operator, random } = context;
   const by = pickNode(context);
   if (!by || !operator.isIdle || voterCount(cluster) <= MIN_MEMBERS_LEFT) return undefined;
+  if (context.placed && (!context.placed.isComplete || cluster.nodes.length < cluster.size)) return undefined;
   const node = choose(random, cluster.nodes);
   if (cluster.isLastKnown(node)) return undefined;
   operator.remove(node, by);
@@ -223,7 +224,7 @@ export const replace: Fault = (context) => {
   const { cluster, operator, random } = context;
   const node = pickNode(context);
   if (!node || !operator.isIdle || voterCount(cluster) < MIN_MEMBERS_TO_LOSE_ONE) return undefined;
-  if (cluster.isLastKnown(node)) return undefined;
+  if (cluster.isLastKnown(node) || context.placed?.isComplete === false) return undefined;
   if (random() > IMPOSTOR_SHARE) {
     operator.replace(node);
     return noUndo;
@@ -237,14 +238,16 @@ export const transfer: Fault = (context) => {
   const node = pickNode(context);
   if (!node) return undefined;
   const to = context.random() < 0.5 ? undefined : choose(context.random, context.cluster.nodes).id;
-  context.operator.request(node, 'transfer', (raft) => raft.transferLeadership(to));
+  const placed = context.placed && context.random() < 0.5 ? node.placed : undefined;
+  context.operator.request(node, 'transfer', (raft) => (placed ?? raft).transferLeadership(to));
   return noUndo;
 };
 
 export const snapshot: Fault = (context) => {
   const node = pickNode(context);
   if (!node) return undefined;
-  context.operator.request(node, 'snapshot', (raft) => raft.takeSnapshot());
+  const placed = context.placed && context.random() < 0.5 ? node.placed : undefined;
+  context.operator.request(node, 'snapshot', (raft) => (placed ?? raft).takeSnapshot());
   return noUndo;
 };
 

@@ -2,6 +2,7 @@ import type { Random } from '#base';
 import type { SimulatedCluster } from '../cluster.js';
 import type { Undo } from '../network.js';
 import type { Operator } from '../operator.js';
+import type { PlacedGroupMonitor } from '../placed-group.js';
 import { choose, millisecondsBetween, type Randomness } from '../scheduler.js';
 import type { World } from '../world.js';
 import type { Fault } from './fault.js';
@@ -140,6 +141,7 @@ export interface FaultInjectorOptions {
   readonly world: World;
   readonly cluster: SimulatedCluster;
   readonly operator: Operator;
+  readonly placed: PlacedGroupMonitor | undefined;
   readonly clients: readonly string[];
   readonly randomness: Randomness;
 }

@@ -1,0 +1,24 @@
+/**
+ * # Placement
+ *
+ * Spreads groups over the nodes of a cluster. The table says where a group should run; the group's own log says
+ * who its members are. So an outdated table costs time, but never data. In reading order:
+ *
+ * - `records.ts`, `placement-table.machine.ts`: the table in the group `main`.
+ * - `planner.ts`: the leader of `main` chooses the nodes of each group, and its own voters.
+ * - `steps.ts`: the leader of each group changes its members to those nodes.
+ * - `placement.service.ts`: the methods for operators and for other nodes.
+ *
+ * `server/placement/` runs all of this, and starts and deletes replicas.
+ *
+ * Not implemented: balancing by load or size, and deleting, splitting or merging groups.
+ */
+import './generated/operations.js';
+
+export { PlacementServiceClient } from './generated/placement-service.client.js';
+export { PlacementTableClient } from './generated/placement-table.client.js';
+export { PlacementTable, reassign } from './placement-table.machine.js';
+export { type PlacementHost, PlacementService } from './placement.service.js';
+export { chooseVoters, MAX_JOINING, plan, type PlannedNode } from './planner.js';
+export * from './records.js';
+export { findNextStep, type Step, type StepInput, type StepMember } from './steps.js';

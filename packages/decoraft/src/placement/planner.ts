@@ -1,0 +1,263 @@
+/**
+ * Decides where groups should run. Pure. It balances counts, not load, and only acts on a difference of two or
+ * more, so every move is an improvement and the moves end. No decision can lose data: `steps.ts` carries them
+ * out, with what the leader of the group knows at that moment.
+ */
+import { type Assignment, type GroupPlacement, isMoving, type NodeLabel } from './records.js';
+
+/** A member of `main`, as its leader sees it. A node that is not a member counts as dead. */
+export interface PlannedNode extends NodeLabel {
+  /** `down`: it does not respond, but may be restarting. `dead`: it has been down for too long. */
+  readonly state: 'up' | 'down' | 'dead';
+  readonly isDraining: boolean;
+}
+
+export interface PlannerInput {
+  readonly nodes: readonly PlannedNode[];
+  readonly groups: readonly GroupPlacement[];
+  /** The number of nodes that each group should have. */
+  readonly replicas: number;
+}
+
+/** The number of groups that a node receives at the same time. Each may send it a snapshot. */
+export const MAX_JOINING = 4;
+/** Keeps the entry in the log of `main` small. */
+const MAX_ASSIGNMENTS = 250;
+
+/** Returns the next changes of the table, the urgent ones first; none if all is well or must wait. */
+export function plan(input: PlannerInput): readonly Assignment[] {
+  const draft = new Draft(input);
+  const { groups } = input;
+  for (const group of groups) if (group.nodes.length === 0) draft.placeNew(group);
+  for (const group of groups) if (group.nodes.length > 0) draft.repair(group);
+  const gains = groups.map((group) => ({ group, gain: draft.findMove(group)?.gain ?? 0 }));
+  for (const { group } of gains.filter(({ gain }) => gain > 0).toSorted((a, b) => b.gain - a.gain))
+    draft.balance(group);
+  while (draft.balanceLeaders());
+  return draft.assignments;
+}
+
+/**
+ * Returns the nodes that should vote in `main`: five if there are that many, or else three. Keeps the current
+ * voters as far as the zones allow, earlier ones first.
+ */
+export function chooseVoters(nodes: readonly PlannedNode[], voters: readonly string[]): readonly string[] {
+  const rank = ({ id }: PlannedNode): number => (voters.includes(id) ? voters.indexOf(id) : voters.length);
+  const candidates = nodes.filter((node) => voters.includes(node.id) || isOpen(node));
+  const size = Math.min(candidates.filter(isUsable).length >= 5 ? 5 : 3, candidates.length);
+  const chosen: PlannedNode[] = [];
+  while (chosen.length < size) {
+    const others = candidates.filter((node) => !chosen.includes(node));
+    const getCosts = (node: PlannedNode) => [
+      isUsable(node) ? 0 : 1,
+      isUsable(node) ? countNeighbours(node, chosen) : 0,
+      rank(node),
+    ];
+    chosen.push(findCheapest(others, getCosts)!);
+  }
+  return chosen.map(({ id }) => id);
+}
+
+/** Whether a node may keep its replicas. */
+const isUsable = (node: PlannedNode): boolean => node.state !== 'dead' && !node.isDraining;
+/** Whether a node may receive replicas. */
+const isOpen = (node: PlannedNode): boolean => node.state === 'up' && !node.isDraining;
+
+/** Counts the other nodes in a node's zone. */
+function countNeighbours({ id, zone }: PlannedNode, nodes: readonly PlannedNode[]): number {
+  return zone === '' ? 0 : nodes.filter((other) => other.zone === zone && other.id !== id).length;
+}
+
+/** Compares the first costs, then the second ones, and so on. The earlier item wins a tie. */
+function findCheapest<Item>(
+  items: readonly Item[],
+  getCosts: (item: Item) => readonly number[],
+): Item | undefined {
+  let best: { readonly item: Item; readonly costs: readonly number[] } | undefined;
+  for (const item of items) {
+    const [costs, lowest] = [getCosts(item), best?.costs];
+    const at = costs.findIndex((cost, index) => cost !== lowest?.[index]);
+    if (!lowest || costs[at]! < lowest[at]!) best = { item, costs };
+  }
+  return best?.item;
+}
+
+/** A node with its counts, including the changes planned so far. */
+interface Host extends PlannedNode {
+  replicas: number;
+  leaders: number;
+  joining: number;
+}
+
+/** The table with the changes planned so far. */
+class Draft {
+  readonly #input: PlannerInput;
+  readonly #hosts = new Map<string, Host>();
+  readonly #placed = new Map<GroupPlacement, readonly Host[]>();
+  readonly #changed = new Set<GroupPlacement>();
+  /** Groups that move, or will. */
+  readonly #moving = new Set<GroupPlacement>();
+
+  constructor(input: PlannerInput) {
+    this.#input = input;
+    for (const node of input.nodes)
+      this.#hosts.set(node.id, { ...node, replicas: 0, leaders: 0, joining: 0 });
+    for (const group of input.groups) {
+      this.#count(
+        group,
+        group.nodes.map((id) => this.#getHost(id)),
+      );
+      for (const id of group.joining) this.#getHost(id).joining += 1;
+      if (isMoving(group)) this.#moving.add(group);
+    }
+  }
+
+  get assignments(): readonly Assignment[] {
+    return [...this.#changed].slice(0, MAX_ASSIGNMENTS).map((group) => ({
+      name: group.name,
+      revision: group.revision,
+      nodes: this.#getHosts(group).map(({ id }) => id),
+    }));
+  }
+
+  /** Uses nodes that are down if too few are up: the group starts when a majority of its founders runs. */
+  placeNew(group: GroupPlacement): void {
+    const usable = [...this.#hosts.values()].filter(isUsable);
+    const hosts: Host[] = [];
+    while (hosts.length < Math.min(this.#input.replicas, usable.length)) {
+      const others = usable.filter((host) => !hosts.includes(host));
+      hosts.push(
+        findCheapest(others, (host) => [isOpen(host) ? 0 : 1, countNeighbours(host, hosts), host.replicas])!,
+      );
+    }
+    if (hosts.length > 0) this.#set(group, hosts);
+  }
+
+  /** Replaces one dead or draining node, or corrects the number of replicas by one. */
+  repair(group: GroupPlacement): void {
+    const hosts = this.#getHosts(group);
+    const dead = hosts.find(({ state }) => state === 'dead');
+    if (this.#moving.has(group)) {
+      // The move could wait for that node forever.
+      if (dead) this.#replace(group, dead);
+      return;
+    }
+    // The group cannot change now, and needs no change if its nodes return.
+    if (2 * hosts.filter(({ state }) => state === 'up').length <= hosts.length) return;
+    const unusable = dead ?? hosts.find(({ isDraining }) => isDraining);
+    if (hosts.length < this.#input.replicas) this.#replace(group, dead);
+    else if (hosts.length > this.#input.replicas) this.#shrink(group, unusable);
+    else if (unusable) this.#replace(group, unusable);
+  }
+
+  /** Returns the best move of a healthy group: to a zone with fewer of its replicas, or to an emptier node. */
+  findMove(group: GroupPlacement): { readonly from: Host; readonly gain: number } | undefined {
+    const hosts = this.#getHosts(group);
+    if (this.#changed.has(group) || this.#moving.has(group) || !hosts.every(isOpen)) return undefined;
+    const moves = hosts.flatMap((from) => {
+      const to = this.#findReceiver(group, from);
+      if (!to) return [];
+      const staying = hosts.filter((host) => host !== from);
+      const spread = countNeighbours(from, staying) - countNeighbours(to, staying);
+      // Zones outweigh any difference of counts.
+      const gain = spread * 2 * (this.#input.groups.length + 1) + (from.replicas - to.replicas - 1);
+      return gain > 0 ? [{ from, gain }] : [];
+    });
+    return findCheapest(moves, ({ gain }) => [-gain]);
+  }
+
+  balance(group: GroupPlacement): void {
+    const move = this.findMove(group);
+    if (move) this.#replace(group, move.from);
+  }
+
+  /**
+   * Passes one leadership from a node to one that leads at least two groups fewer, through other nodes if the
+   * two share no group. A draining node passes on all that it can.
+   *
+   * @returns Whether it has found one.
+   */
+  balanceLeaders(): boolean {
+    if (this.#changed.size >= MAX_ASSIGNMENTS) return false;
+    const led = new Map<Host, GroupPlacement[]>();
+    for (const [group, [leader]] of this.#placed) {
+      if (leader?.state !== 'up' || this.#moving.has(group)) continue;
+      if (!led.get(leader)?.push(group)) led.set(leader, [group]);
+    }
+    return [...led.keys()]
+      .toSorted((a, b) => b.leaders - a.leaders)
+      .some((from) => this.#passLeadership(from, led));
+  }
+
+  /** Searches breadth first. */
+  #passLeadership(from: Host, led: ReadonlyMap<Host, readonly GroupPlacement[]>): boolean {
+    const paths = new Map<Host, readonly (readonly [GroupPlacement, Host])[]>([[from, []]]);
+    for (const [host, path] of paths) {
+      if (host !== from && (from.isDraining || from.leaders - host.leaders >= 2)) {
+        for (const [group, to] of path)
+          this.#set(group, [to, ...this.#getHosts(group).filter((other) => other !== to)]);
+        return true;
+      }
+      for (const group of led.get(host) ?? []) {
+        for (const to of this.#getHosts(group))
+          if (isOpen(to) && !paths.has(to)) paths.set(to, [...path, [group, to]]);
+      }
+    }
+    return false;
+  }
+
+  #findReceiver(group: GroupPlacement, from: Host | undefined): Host | undefined {
+    const hosts = this.#getHosts(group);
+    const staying = hosts.filter((host) => host !== from);
+    const others = [...this.#hosts.values()].filter((host) => isOpen(host) && !hosts.includes(host));
+    return findCheapest(others, (host) => [countNeighbours(host, staying), host.replicas]);
+  }
+
+  /** Waits for the best receiver: a worse one would have to pass the group on. @param from None adds a node. */
+  #replace(group: GroupPlacement, from: Host | undefined): void {
+    const to = this.#findReceiver(group, from);
+    if (!to || to.joining >= MAX_JOINING) return;
+    to.joining += 1;
+    this.#moving.add(group);
+    const hosts = this.#getHosts(group);
+    this.#set(group, from ? hosts.map((host) => (host === from ? to : host)) : [...hosts, to]);
+  }
+
+  #shrink(group: GroupPlacement, unusable: Host | undefined): void {
+    const hosts = this.#getHosts(group);
+    const getCosts = (host: Host) => [isOpen(host) ? 1 : 0, -countNeighbours(host, hosts), -host.replicas];
+    const from = unusable ?? findCheapest(hosts, getCosts);
+    this.#moving.add(group);
+    this.#set(
+      group,
+      hosts.filter((host) => host !== from),
+    );
+  }
+
+  #set(group: GroupPlacement, hosts: readonly Host[]): void {
+    this.#changed.add(group);
+    this.#count(group, hosts);
+  }
+
+  #count(group: GroupPlacement, hosts: readonly Host[]): void {
+    for (const [counted, sign] of [
+      [this.#getHosts(group), -1],
+      [hosts, 1],
+    ] as const) {
+      for (const host of counted) host.replicas += sign;
+      if (counted[0]) counted[0].leaders += sign;
+    }
+    this.#placed.set(group, hosts);
+  }
+
+  #getHosts(group: GroupPlacement): readonly Host[] {
+    return this.#placed.get(group) ?? [];
+  }
+
+  #getHost(id: string): Host {
+    let host = this.#hosts.get(id);
+    host ??= { id, zone: '', state: 'dead', isDraining: false, replicas: 0, leaders: 0, joining: 0 };
+    this.#hosts.set(id, host);
+    return host;
+  }
+}

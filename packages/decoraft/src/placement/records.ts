@@ -1,0 +1,88 @@
+import type { MemberAddress } from '#protocol';
+
+/** The name of the table in the group `main`, and of the service on each node. */
+export const PLACEMENT_NAME = 'decoraft.placement';
+
+/** Where a group should run. Its own log decides who its members are. */
+export interface GroupPlacement {
+  readonly name: string;
+  /** Increases with each change, so that a change that was planned before is ignored. */
+  readonly revision: number;
+  /** The nodes that should vote. The first one should lead. Empty until the planner has placed the group. */
+  readonly nodes: readonly string[];
+  /** The part of `nodes` that may not vote yet. */
+  readonly joining: readonly string[];
+  /** Other nodes that may still be members. */
+  readonly leaving: readonly string[];
+}
+
+export function isMoving({ joining, leaving }: GroupPlacement): boolean {
+  return joining.length + leaving.length > 0;
+}
+
+/** The content of the table. */
+export interface PlacementView {
+  /** In the order of their creation. */
+  readonly groups: readonly GroupPlacement[];
+  readonly draining: readonly string[];
+}
+
+/** New nodes for a group. */
+export interface Assignment {
+  readonly name: string;
+  /** The revision that was planned with. */
+  readonly revision: number;
+  readonly nodes: readonly string[];
+}
+
+/** How a node with an empty disk enters a group. */
+export type Admission =
+  /** As one of its first members. */
+  | { readonly kind: 'found'; readonly clusterId: string; readonly founders: readonly MemberAddress[] }
+  /** As a learner. */
+  | { readonly kind: 'join' }
+  /** Not at all. */
+  | { readonly kind: 'none' };
+
+/** A node's description of itself. */
+export interface NodeLabel {
+  readonly id: string;
+  /** Empty if the node names none. */
+  readonly zone: string;
+}
+
+/** The figures of a group, from its leader. */
+export interface LeaderReport {
+  readonly name: string;
+  readonly term: number;
+  /** The size of the log and the newest snapshot; 0 without a disk. */
+  readonly diskBytes: number;
+  /** The average of the last five to ten seconds. */
+  readonly commandsPerSecond: number;
+}
+
+export interface NodeOverview extends NodeLabel {
+  readonly address: string;
+  /** Whether the node has responded. */
+  readonly isUp: boolean;
+  readonly isDraining: boolean;
+  readonly votesInMain: boolean;
+  /** The number of placed groups that the node hosts, receives or has yet to leave. */
+  readonly replicas: number;
+  readonly leaders: number;
+}
+
+export interface GroupOverview extends Omit<GroupPlacement, 'revision'> {
+  /** Empty if no node that has responded leads the group. The figures are 0 then. */
+  readonly leader: string;
+  /** See {@link LeaderReport.diskBytes}. */
+  readonly diskBytes: number;
+  /** See {@link LeaderReport.commandsPerSecond}. */
+  readonly commandsPerSecond: number;
+}
+
+/** Which placed group runs where. */
+export interface PlacementOverview {
+  readonly nodes: readonly NodeOverview[];
+  readonly groups: readonly GroupOverview[];
+}

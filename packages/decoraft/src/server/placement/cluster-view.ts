@@ -1,0 +1,103 @@
+import { type Cluster, connect } from '#client';
+import {
+  type GroupPlacement,
+  PLACEMENT_NAME,
+  PlacementServiceClient,
+  type PlacementTable,
+  PlacementTableClient,
+} from '#placement';
+import type { RpcServer } from '#rpc/server';
+import type { NodePorts } from '../options.js';
+import { getLifecycle, type RaftService } from '../raft-service.js';
+
+const TABLE_TIMEOUT_MS = 5_000;
+
+export interface ClusterViewOptions {
+  readonly main: RaftService;
+  readonly table: PlacementTable;
+  readonly server: RpcServer;
+  readonly ports: NodePorts;
+}
+
+/** This node's copy of the table. After a start, it passes through earlier states. */
+export interface TableCopy {
+  readonly groups: ReadonlyMap<string, GroupPlacement>;
+  readonly draining: readonly string[];
+}
+
+/** The table and the other nodes, as one node reaches them. */
+export class ClusterView {
+  readonly main: RaftService;
+  readonly #options: ClusterViewOptions;
+  readonly #closing = new AbortController();
+  #copy: TableCopy = { groups: new Map(), draining: [] };
+  #changeCount = 0;
+  /** A client of this node: changes of the table are ordinary commands. */
+  #cluster: Promise<Cluster> | undefined;
+
+  constructor(options: ClusterViewOptions) {
+    this.#options = options;
+    this.main = options.main;
+  }
+
+  /** Aborts when the node closes. */
+  get closed(): AbortSignal {
+    return this.#closing.signal;
+  }
+
+  /** The same object until the table changes. */
+  get table(): TableCopy {
+    const { table } = this.#options;
+    const { node } = getLifecycle(this.main);
+    if (!node || node.whenRestored() || table.changeCount() === this.#changeCount) return this.#copy;
+    const { draining, groups } = table.view();
+    this.#changeCount = table.changeCount();
+    return (this.#copy = { groups: new Map(groups.map((group) => [group.name, group])), draining });
+  }
+
+  /** Resolves when {@link table} contains all earlier changes. Rejects without a leader. */
+  async catchUp(): Promise<void> {
+    await getLifecycle(this.main).getRunningNode().linearize();
+  }
+
+  /** Returns the addresses of the other nodes in a group's entry, its preferred leader first. */
+  findHosts(name: string): readonly string[] {
+    const { leaving = [], nodes = [] } = this.table.groups.get(name) ?? {};
+    const { members } = this.main;
+    return [...nodes, ...leaving]
+      .filter((id) => id !== this.main.id)
+      .flatMap((id) => members.find((member) => member.id === id)?.address ?? []);
+  }
+
+  async connectToTable(timeoutMs = TABLE_TIMEOUT_MS): Promise<PlacementTableClient> {
+    return new PlacementTableClient(await this.#connect(), PLACEMENT_NAME, { timeoutMs });
+  }
+
+  async connectToNode(address: string, timeoutMs: number): Promise<PlacementServiceClient> {
+    return new PlacementServiceClient((await this.#connect()).node(address), PLACEMENT_NAME, { timeoutMs });
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort();
+    const cluster = await this.#cluster?.catch(() => undefined);
+    await cluster?.close();
+  }
+
+  #connect(): Promise<Cluster> {
+    const { main, ports, server } = this.#options;
+    const { clock, dialer, random } = ports;
+    const signal = this.closed;
+    const transport = server.dialAsNode(main.id, dialer);
+    this.#cluster ??= connect([server.address], {
+      clock,
+      onSessionExpired: 'renew',
+      random,
+      signal,
+      transport,
+    }).catch((thrown: unknown) => {
+      this.#cluster = undefined;
+      throw thrown;
+    });
+    return this.#cluster;
+  }
+}

@@ -1,0 +1,136 @@
+import { getErrorMessage, type Logger, ThrottledLogger } from '#base';
+import type { HostPorts, RaftNode } from '#host';
+import { chooseVoters, PLACEMENT_NAME, plan, type PlannedNode } from '#placement';
+import type { GroupMember } from '#protocol';
+import { getLifecycle } from '../raft-service.js';
+import type { ClusterView, TableCopy } from './cluster-view.js';
+import { findReadyMembers, guessStep, takeStep } from './take-step.js';
+
+/** The interval and the timeout of the calls that find the nodes that are up. */
+const POLL_MS = 1_000;
+
+export interface CoordinatorOptions {
+  readonly view: ClusterView;
+  /** The groups that must exist. */
+  readonly names: readonly string[];
+  readonly replicas: number;
+  readonly replaceAfterMs: number;
+}
+
+interface Contact {
+  readonly zone: string;
+  /** Set while the node does not respond. */
+  readonly downSinceMs: number | undefined;
+  readonly isDead: boolean;
+}
+
+/** Runs the planner on the leader of `main`, and changes the voters of `main`. */
+export class Coordinator {
+  readonly #options: CoordinatorOptions;
+  readonly #ports: HostPorts;
+  readonly #logger: Logger;
+  /** Empty in each new term, so a node is only dead after one leader has missed it for the whole time. */
+  #contacts = new Map<string, Contact>();
+  #term = 0;
+  #nextPollMs = 0;
+  /** The last input for which the planner had nothing to do. */
+  #planned: { readonly table: TableCopy; readonly nodes: string } | undefined;
+  #isBusy = false;
+
+  constructor(options: CoordinatorOptions) {
+    this.#options = options;
+    this.#ports = getLifecycle(options.view.main).ports;
+    this.#logger = new ThrottledLogger(this.#ports.logger, this.#ports.clock, 2);
+  }
+
+  /** Must be called regularly. */
+  maintain(): void {
+    const node = getLifecycle(this.#options.view.main).servingNode;
+    if (!node?.isLeader || this.#isBusy) return;
+    this.#isBusy = true;
+    void this.#coordinate(node)
+      .catch((thrown: unknown) => {
+        const isExpected = !node.isLeader || this.#options.view.closed.aborted;
+        if (!isExpected)
+          this.#logger.log('warn', 'could not place the groups; retrying', {
+            reason: getErrorMessage(thrown),
+          });
+      })
+      .finally(() => (this.#isBusy = false));
+  }
+
+  async #coordinate(node: RaftNode): Promise<void> {
+    const { names, view } = this.#options;
+    if (node.state.term !== this.#term) {
+      const { term } = node.state;
+      await view.catchUp();
+      [this.#term, this.#contacts, this.#nextPollMs] = [term, new Map(), 0];
+    }
+    const missing = names.filter((name) => !view.table.groups.has(name));
+    if (missing.length > 0) {
+      const table = await view.connectToTable();
+      await Promise.all(missing.map((name) => table.create(name)));
+    }
+    // Until then, members may run a build without placement, and would count as down.
+    if (!(PLACEMENT_NAME in view.main.versions)) return;
+    const { members } = view.main;
+    const isDue = this.#ports.clock.monotonicMs() >= this.#nextPollMs;
+    if (isDue || members.some(({ id }) => !this.#contacts.has(id))) await this.#poll(members);
+    const nodes = members.map(({ id }) => this.#describe(id));
+    await this.#assign(nodes, members);
+    await this.#changeVoters(node, nodes);
+    // A later node with the same ID starts afresh.
+    for (const id of view.table.draining) {
+      if (!view.main.members.some((member) => member.id === id))
+        await (await view.connectToTable()).setDraining(id, false);
+    }
+  }
+
+  async #poll(members: readonly GroupMember[]): Promise<void> {
+    const { replaceAfterMs, view } = this.#options;
+    const { clock, logger } = this.#ports;
+    const contacts = members.map(async ({ address, id }): Promise<readonly [string, Contact]> => {
+      const label = await (await view.connectToNode(address, POLL_MS)).label().catch(() => undefined);
+      if (label?.id === id) return [id, { zone: label.zone, downSinceMs: undefined, isDead: false }];
+      const { downSinceMs = clock.monotonicMs(), isDead: wasDead, zone = '' } = this.#contacts.get(id) ?? {};
+      const isDead = clock.monotonicMs() - downSinceMs >= replaceAfterMs;
+      if (isDead && !wasDead)
+        logger.log('warn', `node ${id} has been down for ${replaceAfterMs} ms; replacing its replicas`);
+      return [id, { zone, downSinceMs, isDead }];
+    });
+    this.#contacts = new Map(await Promise.all(contacts));
+    this.#nextPollMs = clock.monotonicMs() + POLL_MS;
+  }
+
+  #describe(id: string): PlannedNode {
+    const { downSinceMs, isDead, zone } = this.#contacts.get(id)!;
+    const isDraining = this.#options.view.table.draining.includes(id);
+    return { id, zone, isDraining, state: isDead ? 'dead' : downSinceMs === undefined ? 'up' : 'down' };
+  }
+
+  async #assign(nodes: readonly PlannedNode[], members: readonly GroupMember[]): Promise<void> {
+    const { replicas, view } = this.#options;
+    const input = { table: view.table, nodes: JSON.stringify(nodes) };
+    if (input.table === this.#planned?.table && input.nodes === this.#planned.nodes) return;
+    const assignments = plan({ nodes, groups: [...input.table.groups.values()], replicas });
+    if (assignments.length === 0) return void (this.#planned = input);
+    await (
+      await view.connectToTable()
+    ).assign(
+      assignments,
+      members.map(({ address, id }) => ({ id, address })),
+    );
+  }
+
+  async #changeVoters(node: RaftNode, nodes: readonly PlannedNode[]): Promise<void> {
+    const { main } = this.#options.view;
+    const others = main.members.filter(({ id, role }) => role === 'voter' && id !== main.id);
+    const goal = {
+      target: chooseVoters(nodes, [main.id, ...others.map(({ id }) => id)]),
+      keepsLearners: true,
+    };
+    const { kind } = guessStep(node, this.#ports, goal);
+    if (kind !== 'done' && kind !== 'wait')
+      await takeStep(node, goal, await findReadyMembers(node, this.#ports));
+  }
+}

@@ -1,0 +1,49 @@
+import { DecoraftError } from '#base';
+import { checkGroupName } from '#protocol';
+import { checkPlacedGroup } from '../check-options.js';
+import type { PlacedGroup, PlacementOptions } from '../options.js';
+
+const isPattern = (key: string): boolean => key.endsWith('*');
+
+/** The groups that the option `placement` declares, by name or by prefix. */
+export class Declarations {
+  /** The groups that are declared by name. */
+  readonly names: readonly string[];
+  readonly #groups: PlacementOptions['groups'];
+  /** The longest first. */
+  readonly #patterns: readonly string[];
+
+  /** @throws DecoraftError `InvalidArgument` for an invalid key. */
+  constructor(groups: PlacementOptions['groups']) {
+    const keys = Object.keys(groups);
+    this.#groups = groups;
+    this.names = keys.filter((key) => !isPattern(key)).map(checkGroupName);
+    this.#patterns = keys.filter(isPattern).toSorted((left, right) => right.length - left.length);
+    for (const pattern of this.#patterns) if (pattern !== '*') checkGroupName(pattern.slice(0, -1));
+  }
+
+  covers(name: string): boolean {
+    return this.#findKey(name) !== undefined;
+  }
+
+  /**
+   * Returns new machines for a group.
+   *
+   * @throws DecoraftError `InvalidArgument` if no key covers the name, or the description is invalid.
+   */
+  describe(name: string): PlacedGroup {
+    const key = this.#findKey(checkGroupName(name));
+    if (key === undefined) {
+      const message = `no key of placement.groups covers the group ${name}; add '${name}' or a prefix with *, on all nodes`;
+      throw new DecoraftError('InvalidArgument', message);
+    }
+    const group = this.#groups[key]!(name);
+    checkPlacedGroup(name, group);
+    return group;
+  }
+
+  #findKey(name: string): string | undefined {
+    if (Object.hasOwn(this.#groups, name)) return name;
+    return this.#patterns.find((pattern) => name.startsWith(pattern.slice(0, -1)));
+  }
+}

@@ -1,0 +1,60 @@
+import { getErrorMessage, Semaphore } from '#base';
+import type { RaftNode } from '#host';
+import { type GroupPlacement, isMoving } from '#placement';
+import type { GroupLifecycle } from '../group-lifecycle.js';
+import type { ClusterView } from './cluster-view.js';
+import { findReadyMembers, type Goal, guessStep, takeStep } from './take-step.js';
+
+/** The number of groups that one node changes at the same time. */
+const MAX_STEPS = 16;
+
+const toGoal = ({ nodes }: GroupPlacement): Goal => ({ target: nodes, preferred: nodes[0] });
+
+/** Takes the groups that this node leads to their nodes in the table. */
+export class Mover {
+  readonly #view: ClusterView;
+  readonly #steps = new Semaphore(MAX_STEPS);
+  readonly #busy = new Set<GroupLifecycle>();
+
+  constructor(view: ClusterView) {
+    this.#view = view;
+  }
+
+  /** Must be called regularly, for each replica. */
+  maintain(group: GroupLifecycle): void {
+    const node = group.servingNode;
+    if (!node?.isLeader || this.#busy.has(group) || !this.#hasWork(group, node)) return;
+    this.#busy.add(group);
+    void this.#steps
+      .run(() => this.#move(group, node))
+      .catch((thrown: unknown) =>
+        group.ports.logger.log('debug', 'could not move the group; retrying', {
+          reason: getErrorMessage(thrown),
+        }),
+      )
+      .finally(() => this.#busy.delete(group));
+  }
+
+  #hasWork(group: GroupLifecycle, node: RaftNode): boolean {
+    const { main, table } = this.#view;
+    const entry = table.groups.get(group.group);
+    if (!entry || !main.isServing) return false;
+    const { kind } = guessStep(node, group.ports, toGoal(entry));
+    return kind === 'done' ? isMoving(entry) : kind !== 'wait';
+  }
+
+  async #move(group: GroupLifecycle, node: RaftNode): Promise<void> {
+    const view = this.#view;
+    while (!view.closed.aborted && this.#hasWork(group, node)) {
+      // With an outdated table, a step would still be safe, but the next leader would undo it.
+      const [ready] = await Promise.all([findReadyMembers(node, group.ports), view.catchUp()]);
+      const entry = view.table.groups.get(group.group);
+      if (!entry) return;
+      const step = await takeStep(node, toGoal(entry), ready);
+      if (step.kind === 'done' && isMoving(entry))
+        await (await view.connectToTable()).settle(entry.name, entry.revision);
+      if (step.kind === 'done' || step.kind === 'wait') return;
+      group.ports.logger.log('debug', 'took a step of a move', { ...step });
+    }
+  }
+}

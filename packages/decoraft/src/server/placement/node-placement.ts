@@ -1,0 +1,242 @@
+import { DecoraftError, getErrorMessage, type Timer, withTimeout } from '#base';
+import {
+  type GroupOverview,
+  type LeaderReport,
+  type NodeLabel,
+  PLACEMENT_NAME,
+  type PlacementHost,
+  type PlacementOverview,
+  PlacementService,
+  PlacementTable,
+} from '#placement';
+import { DEFAULT_GROUP_LIMITS, type GroupMember } from '#protocol';
+import type { RpcServer } from '#rpc/server';
+import { Replica } from '#state-machine';
+import { decodeValue, encodeValue } from '#rpc';
+import type { GroupLifecycle } from '../group-lifecycle.js';
+import type { NodeGroups, ServedGroup } from '../node-groups.js';
+import type { NodePorts, PlacementOptions } from '../options.js';
+import { getLifecycle, type RaftService } from '../raft-service.js';
+import { ClusterView } from './cluster-view.js';
+import { Coordinator } from './coordinator.js';
+import { Declarations } from './declarations.js';
+import { Mover } from './mover.js';
+import { Replicas } from './replicas.js';
+
+const ROUND_MS = 250;
+const SAMPLE_MS = 5_000;
+const REPORT_TIMEOUT_MS = 3_000;
+const CHANGE_TIMEOUT_MS = 25_000;
+/** Longer than a restart or a rolling update of one node. */
+const DEFAULT_REPLACE_AFTER_MS = 300_000;
+
+export interface NodePlacementOptions {
+  readonly placement: PlacementOptions;
+  /** Must not have started. */
+  readonly main: RaftService;
+  readonly groups: NodeGroups;
+  readonly server: RpcServer;
+  readonly ports: NodePorts;
+}
+
+interface Sample {
+  readonly atMs: number;
+  readonly commands: number;
+}
+
+/** The part of one node in the placement of groups. `placement/index.ts` has the overview. */
+export class NodePlacement implements PlacementHost {
+  readonly label: NodeLabel;
+  readonly #options: NodePlacementOptions;
+  readonly #replicaCount: number;
+  readonly #declarations: Declarations;
+  readonly #view: ClusterView;
+  readonly #replicas: Replicas;
+  readonly #mover: Mover;
+  readonly #coordinator: Coordinator;
+  /** The last two samples of each replica, the older one first. */
+  readonly #samples = new WeakMap<GroupLifecycle, readonly Sample[]>();
+  readonly #described = new Map<string, ServedGroup>();
+  #timer: Timer | undefined;
+
+  /** @throws DecoraftError `InvalidArgument` */
+  constructor(options: NodePlacementOptions) {
+    const { groups, main, placement, ports, server } = options;
+    const { replaceAfterMs = DEFAULT_REPLACE_AFTER_MS, replicas = 3, zone = '' } = placement;
+    const { replicas: store } = ports;
+    if (!store) throw new DecoraftError('InvalidArgument', 'the option placement needs the port replicas');
+    const table = new PlacementTable();
+    const declarations = new Declarations(placement.groups);
+    const view = new ClusterView({ main, table, server, ports });
+    this.label = { id: main.id, zone };
+    this.#options = options;
+    this.#replicaCount = replicas;
+    this.#declarations = declarations;
+    this.#view = view;
+    this.#replicas = new Replicas({ view, groups, server, store, declarations });
+    this.#mover = new Mover(view);
+    this.#coordinator = new Coordinator({ view, names: declarations.names, replicas, replaceAfterMs });
+    for (const name of declarations.names) this.#check(name);
+    main.register(PLACEMENT_NAME, table);
+    server.register(PLACEMENT_NAME, new PlacementService(this));
+  }
+
+  /** Resolves when the replicas on disk run. Call it when `main` has started, or waits for its peers. */
+  async start(): Promise<void> {
+    await this.#replicas.resume();
+    this.#maintain();
+  }
+
+  /** Starts and changes nothing from now on. @param closeGroups Closes all groups of the node. */
+  async close(closeGroups: () => Promise<void>): Promise<void> {
+    this.#timer?.cancel();
+    await this.#view.close();
+    await closeGroups();
+    await this.#replicas.close();
+  }
+
+  /** @throws DecoraftError `InvalidArgument` if the cluster decides where this group runs. */
+  assertNotPlaced(name: string): void {
+    if (name === this.#view.main.group || !this.#declarations.covers(name)) return;
+    const message = `placement.groups covers the group ${name}, so the cluster decides where it runs; use createGroup, or another name`;
+    throw new DecoraftError('InvalidArgument', message);
+  }
+
+  /** Whether a replica is on its way to or from this node. Its calls are relayed meanwhile. */
+  isPassing(raft: RaftService): boolean {
+    const replica = this.#replicas.running.get(raft.group);
+    return replica !== undefined && !replica.isVoter;
+  }
+
+  /** Lists all placed groups, also those on other nodes, in the same order on every node. */
+  listServed(): readonly ServedGroup[] {
+    const names = [...this.#view.table.groups.keys()].filter((name) => this.#declarations.covers(name));
+    return names.map((name) => this.#options.groups.all.get(name) ?? this.#describe(name));
+  }
+
+  async createGroup(name: string): Promise<boolean> {
+    this.#check(name);
+    return (await this.#view.connectToTable(CHANGE_TIMEOUT_MS)).create(name);
+  }
+
+  async setDraining(node: string, isDraining: boolean): Promise<void> {
+    const table = await this.#view.connectToTable(CHANGE_TIMEOUT_MS);
+    const { draining } = await table.with({ consistency: 'linearizable' }).view();
+    const ids = this.#view.main.members.map(({ id }) => id);
+    if (!ids.includes(node))
+      throw new DecoraftError(
+        'NotFound',
+        `no node has the id ${JSON.stringify(node)}; the nodes are ${ids.join(', ')}`,
+      );
+    const remaining = ids.filter((id) => id !== node && !draining.includes(id)).length;
+    if (isDraining && remaining < this.#replicaCount) {
+      const message = `without ${node}, ${remaining} nodes would remain for ${this.#replicaCount} replicas of each group; add a node first`;
+      throw new DecoraftError('InvalidArgument', message);
+    }
+    await table.setDraining(node, isDraining);
+  }
+
+  reportLeaders(): Promise<readonly LeaderReport[]> {
+    const led = [...this.#replicas.running.values()].filter(({ servingNode }) => servingNode?.isLeader);
+    return Promise.all(led.map((replica) => this.#report(replica)));
+  }
+
+  async getOverview(): Promise<PlacementOverview> {
+    const { main } = this.#view;
+    const responses = await Promise.all(main.members.map((member) => this.#query(member)));
+    const leaders = new Map<string, LeaderReport & { readonly leader: string }>();
+    for (const { id, reports = [] } of responses) {
+      for (const report of reports)
+        if (report.term > (leaders.get(report.name)?.term ?? 0))
+          leaders.set(report.name, { ...report, leader: id });
+    }
+    const { table } = this.#view;
+    const groups = Array.from(table.groups.values(), ({ joining, leaving, name, nodes }): GroupOverview => {
+      const { commandsPerSecond = 0, diskBytes = 0, leader = '' } = leaders.get(name) ?? {};
+      return { name, nodes, joining, leaving, leader, diskBytes, commandsPerSecond };
+    });
+    const nodes = responses.map(({ address, id, reports, role, zone }) => ({
+      id,
+      address,
+      zone,
+      isUp: reports !== undefined,
+      isDraining: table.draining.includes(id),
+      votesInMain: role !== 'learner',
+      replicas: groups.filter((group) => group.nodes.includes(id) || group.leaving.includes(id)).length,
+      leaders: groups.filter(({ leader }) => leader === id).length,
+    }));
+    return { nodes, groups };
+  }
+
+  async #query(
+    member: GroupMember,
+  ): Promise<GroupMember & { zone: string; reports?: readonly LeaderReport[] }> {
+    try {
+      const node = await this.#view.connectToNode(member.address, REPORT_TIMEOUT_MS);
+      const [{ id, zone }, reports] = await Promise.all([node.label(), node.leaders()]);
+      if (id === member.id) return { ...member, zone, reports };
+    } catch (thrown) {
+      const { logger } = getLifecycle(this.#view.main).ports;
+      logger.log('debug', `node ${member.id} did not report its groups`, { reason: getErrorMessage(thrown) });
+    }
+    return { ...member, zone: '' };
+  }
+
+  async #report(replica: GroupLifecycle): Promise<LeaderReport> {
+    const { group: name, log, node, ports } = replica;
+    const now = this.#takeSample(replica);
+    const [before = now] = this.#samples.get(replica) ?? [];
+    const commandsPerSecond =
+      (1_000 * (now.commands - before.commands)) / Math.max(1, now.atMs - before.atMs);
+    const term = node?.state.term ?? 0;
+    const measuring = log?.measureUsage?.() ?? Promise.resolve(undefined);
+    // A disk that hangs must not hide the other figures.
+    const usage = await withTimeout(
+      ports.clock,
+      REPORT_TIMEOUT_MS / 2,
+      measuring,
+      () => new Error('timed out'),
+    ).catch(() => undefined);
+    return { name, term, commandsPerSecond, diskBytes: usage ? usage.logBytes + usage.snapshotBytes : 0 };
+  }
+
+  #takeSample({ meters, ports }: GroupLifecycle): Sample {
+    let commands = 0;
+    for (const methods of meters.commands.values())
+      for (const { count } of methods.values()) commands += count;
+    return { atMs: ports.clock.monotonicMs(), commands };
+  }
+
+  #maintain(): void {
+    if (this.#view.closed.aborted) return;
+    const { clock } = this.#options.ports;
+    this.#timer = clock.after(ROUND_MS, () => this.#maintain());
+    this.#replicas.maintain();
+    this.#coordinator.maintain();
+    const nowMs = clock.monotonicMs();
+    for (const replica of this.#replicas.running.values()) {
+      this.#mover.maintain(replica);
+      const last = this.#samples.get(replica)?.at(-1);
+      if (last && nowMs - last.atMs < SAMPLE_MS) continue;
+      this.#samples.set(replica, [...(last ? [last] : []), this.#takeSample(replica)]);
+    }
+  }
+
+  /** Fails now instead of on the nodes that receive the group. */
+  #check(name: string): void {
+    const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+    for (const [machine, instance] of Object.entries(this.#declarations.describe(name).machines))
+      replica.register(machine, instance);
+  }
+
+  #describe(name: string): ServedGroup {
+    let served = this.#described.get(name);
+    if (!served) {
+      const { groupLimits, machines } = this.#declarations.describe(name);
+      const limits = { ...DEFAULT_GROUP_LIMITS, ...groupLimits };
+      served = { group: name, machines: new Map(Object.entries(machines)), limits };
+      this.#described.set(name, served);
+    }
+    return served;
+  }
+}

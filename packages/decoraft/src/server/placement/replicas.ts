@@ -1,0 +1,243 @@
+import {
+  createDeferred,
+  DecoraftError,
+  getDetail,
+  getErrorMessage,
+  hasCode,
+  onAbort,
+  Semaphore,
+  sleep,
+} from '#base';
+import { bootstrapLog, GroupRelay } from '#host';
+import { groupServiceName } from '#protocol';
+import { serviceId } from '#rpc';
+import type { RpcServer } from '#rpc/server';
+import type { NodeLog, ReplicaStore } from '#storage';
+import { BACKUP_METHOD } from '../backup.js';
+import type { GroupLifecycle } from '../group-lifecycle.js';
+import { ClusterJoiner, createStartupContext, isEmptyLog, type StartupContext } from '../join-cluster.js';
+import type { NodeGroups } from '../node-groups.js';
+import type { PlacedGroup } from '../options.js';
+import { getLifecycle, type RaftService } from '../raft-service.js';
+import type { ClusterView, TableCopy } from './cluster-view.js';
+import type { Declarations } from './declarations.js';
+
+const RETRY_MS = 1_000;
+/** After this time, the table may name other members, or no longer this node. */
+const JOIN_TIMEOUT_MS = 3_000;
+/** The number of replicas that enter their groups at the same time. */
+const MAX_ENTERING = 32;
+
+export interface ReplicasOptions {
+  readonly view: ClusterView;
+  readonly groups: NodeGroups;
+  readonly server: RpcServer;
+  readonly store: ReplicaStore;
+  readonly declarations: Declarations;
+}
+
+/**
+ * Starts, stops and deletes the placed replicas of one node, and relays the calls of all other groups.
+ *
+ * - A replica with a log always runs, whatever the table says: it may be a voter.
+ * - A replica with an empty disk only starts as a command in `main` decides, never by this node's copy.
+ * - A log is only deleted after a member of its group has said that the replica was removed.
+ */
+export class Replicas {
+  /** The replicas that run or start. */
+  readonly running = new Map<string, GroupLifecycle>();
+  readonly #options: ReplicasOptions;
+  readonly #relays = new Map<string, GroupRelay>();
+  /** At most one task for each group, until its storage is deleted. A failed replica keeps its entry. */
+  readonly #tasks = new Map<string, Promise<void>>();
+  readonly #entering = new Semaphore(MAX_ENTERING);
+  #seen: TableCopy | undefined;
+
+  constructor(options: ReplicasOptions) {
+    this.#options = options;
+  }
+
+  /** Starts the replicas on disk. Resolves when those with a log run, or have failed. Needs no leader. */
+  async resume(): Promise<void> {
+    const names = await this.#options.store.list();
+    await Promise.all(
+      names
+        .filter((name) => !this.#isShadowed(name))
+        .map((name) => new Promise<void>((resolve) => this.#host(name, resolve))),
+    );
+  }
+
+  /** Must be called regularly. */
+  maintain(): void {
+    const { main, table } = this.#options.view;
+    if (table === this.#seen) return;
+    this.#seen = table;
+    for (const { name, nodes } of table.groups.values()) {
+      if (this.#isShadowed(name)) continue;
+      this.#getRelay(name);
+      if (nodes.includes(main.id) && !this.#tasks.has(name)) this.#host(name);
+    }
+  }
+
+  /** Resolves when no storage is in use. The view and the groups must be closing. */
+  async close(): Promise<void> {
+    await Promise.all(this.#tasks.values());
+  }
+
+  /** Whether this build runs a group of that name outside of placement. */
+  #isShadowed(name: string): boolean {
+    return !this.#relays.has(name) && this.#options.groups.all.has(name);
+  }
+
+  #host(name: string, onResumed: () => void = () => undefined): void {
+    this.#tasks.set(name, this.#keepHosting(name, onResumed).finally(onResumed));
+  }
+
+  /** Never rejects. */
+  async #keepHosting(name: string, onResumed: () => void): Promise<void> {
+    const { declarations, groups, store, view } = this.#options;
+    const { clock } = getLifecycle(view.main).ports;
+    for (let failures = 0; !view.closed.aborted; failures++) {
+      let group: PlacedGroup | undefined;
+      try {
+        group = declarations.describe(name);
+        if ((await this.#run(name, group, onResumed)) === 'stopped') return;
+        await store.remove(name);
+        // The group may have come back in the meantime.
+        this.#seen = undefined;
+        return void this.#tasks.delete(name);
+      } catch (thrown) {
+        onResumed();
+        if (view.closed.aborted) return;
+        const error = DecoraftError.from(thrown);
+        const fields = { node: view.main.id, group: name, reason: error.message };
+        if (!group || hasCode(error, 'Corrupted', 'DiskFailed', 'SchemaMismatch')) {
+          groups.logger.log('error', 'could not start a group', { ...fields, err: error });
+          return group?.onFatal?.(error);
+        }
+        groups.logger.log(failures < 3 ? 'debug' : 'warn', 'could not start a group; retrying', fields);
+        await sleep(clock, RETRY_MS, view.closed);
+      }
+    }
+  }
+
+  /** Runs a replica to its end. @returns `unused` if its log is closed and may be deleted. */
+  async #run(name: string, group: PlacedGroup, onResumed: () => void): Promise<'unused' | 'stopped'> {
+    const { groups, view } = this.#options;
+    const raft = this.#create(name, group);
+    const ended = createDeferred<'unused' | 'stopped'>();
+    const end = (outcome: 'unused' | 'stopped'): void => {
+      // In the same turn, so that clients continue through the relay.
+      raft.close({ handOver: false }).catch(() => undefined);
+      this.running.delete(name);
+      this.#registerRelay(name);
+      ended.resolve(outcome);
+    };
+    raft.once('removed', (reason) => end(getDetail(reason, 'isRetired') === true ? 'unused' : 'stopped'));
+    raft.once('failed', () => end('stopped'));
+    try {
+      await this.#start(getLifecycle(raft), onResumed);
+    } catch (thrown) {
+      end('stopped');
+      await groups.remove(name, raft);
+      if (getDetail(thrown, 'isUnwanted') === true) return 'unused';
+      throw thrown;
+    }
+    onResumed();
+    const removeListener = onAbort(view.closed, () => ended.resolve('stopped'));
+    const outcome = await ended.promise.finally(removeListener);
+    if (outcome === 'unused') await groups.remove(name, raft);
+    return outcome;
+  }
+
+  /** Replaces the relay's service by that of a replica. */
+  #create(name: string, group: PlacedGroup): RaftService {
+    const { groups, server, store, view } = this.#options;
+    const relay = this.#getRelay(name);
+    // A learner may lag for long, or be about to leave.
+    const isServing = (): boolean => this.running.get(name)?.isVoter === true;
+    server.unregister(groupServiceName(name));
+    try {
+      const raft = groups.add(name, group, {
+        store,
+        wrap: (method) => relay.addTo(method, isServing),
+        findHosts: () => view.findHosts(name),
+      });
+      this.running.set(name, getLifecycle(raft));
+      return raft;
+    } catch (thrown) {
+      this.#registerRelay(name);
+      throw thrown;
+    }
+  }
+
+  async #start(lifecycle: GroupLifecycle, onEmpty: () => void): Promise<void> {
+    const { view } = this.#options;
+    const { address } = getLifecycle(view.main).discovery.identity;
+    // The peers only locate members: none is dropped because they lack it.
+    const peers = { expect: Infinity, resolve: async () => view.findHosts(lifecycle.group) };
+    await lifecycle.start({ address, peers }, (log) => {
+      if (!isEmptyLog(log)) return createStartupContext();
+      onEmpty();
+      return this.#entering.run(() => this.#enter(lifecycle, log, address));
+    });
+  }
+
+  /** @throws DecoraftError With `data.isUnwanted` if the group should not run on this node. */
+  async #enter(
+    { group, ports, replica, service }: GroupLifecycle,
+    log: NodeLog,
+    address: string,
+  ): Promise<StartupContext> {
+    const { view } = this.#options;
+    const { id } = view.main;
+    const admission = await (await view.connectToTable()).claim(group, id, log.diskId);
+    if (admission.kind === 'none')
+      throw new DecoraftError('NotFound', `${id} is not a node of ${group}`, { data: { isUnwanted: true } });
+    if (admission.kind === 'found') {
+      const { clusterId, founders } = admission;
+      await bootstrapLog(log, founders, { clusterId });
+      return createStartupContext(clusterId, founders);
+    }
+    // A group that was restored from a backup may run on any node.
+    const others = view.main.members.filter((member) => member.id !== id).map((member) => member.address);
+    const seeds = [...new Set([...view.findHosts(group), ...others])];
+    const joiner = new ClusterJoiner({ id, service, ports });
+    const assertRunnable = replica.machines.assertRunnable.bind(replica.machines);
+    const removeListener = onAbort(view.closed, () => joiner.close());
+    return joiner
+      .join({ address, assertRunnable, log, seeds }, { learner: true, timeoutMs: JOIN_TIMEOUT_MS })
+      .finally(removeListener);
+  }
+
+  /** Creates and registers the relay at the first call. */
+  #getRelay(name: string): GroupRelay {
+    const { view } = this.#options;
+    const known = this.#relays.get(name);
+    if (known) return known;
+    const relay = new GroupRelay({
+      group: name,
+      service: serviceId(groupServiceName(name)),
+      ports: getLifecycle(view.main).ports,
+      findHosts: () => view.findHosts(name),
+      streams: [BACKUP_METHOD],
+    });
+    this.#relays.set(name, relay);
+    this.#registerRelay(name);
+    return relay;
+  }
+
+  #registerRelay(name: string): void {
+    const { groups, server } = this.#options;
+    const service = { methods: this.#getRelay(name).methods, ignoresContext: true };
+    try {
+      server.unregister(groupServiceName(name));
+      server.register(groupServiceName(name), service);
+    } catch (thrown) {
+      groups.logger.log('error', 'cannot relay the calls of a group', {
+        group: name,
+        reason: getErrorMessage(thrown),
+      });
+    }
+  }
+}

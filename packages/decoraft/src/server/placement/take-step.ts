@@ -1,0 +1,72 @@
+import { sleep, unreachable } from '#base';
+import type { HostPorts, RaftNode } from '#host';
+import { findNextStep, type Step, type StepInput } from '#placement';
+import { getNodeName } from '#protocol';
+
+/** A member that lags by more than this time is not ready. */
+const MAX_LAG_MS = 500;
+
+export type Goal = Omit<StepInput, 'leader' | 'members'>;
+
+/** Returns the step that is due if every connected member is ready. Sends nothing. */
+export function guessStep(node: RaftNode, { channels }: HostPorts, goal: Goal): Step {
+  return findStep(node, goal, (id) => channels.peek(node.members.findAddress(id) ?? '') !== undefined);
+}
+
+/** Returns the members that respond and apply everything that is committed now. */
+export async function findReadyMembers(
+  node: RaftNode,
+  { channels, clock }: HostPorts,
+): Promise<ReadonlySet<string>> {
+  const { commit, progress } = node.status();
+  const isReady = async (id: string): Promise<boolean> => {
+    if (id === node.id || !channels.peek(node.members.findAddress(id) ?? '')) return false;
+    const applied = await node.probeMember(id);
+    if (applied === undefined) return false;
+    if (applied >= commit) return true;
+    await sleep(clock, MAX_LAG_MS / 10);
+    if (((await node.probeMember(id)) ?? 0) >= commit) return true;
+    await sleep(clock, MAX_LAG_MS);
+    return ((await node.probeMember(id)) ?? 0) >= commit;
+  };
+  const results = await Promise.all(progress.map(({ id }) => isReady(id)));
+  return new Set(progress.filter((_, at) => results[at]).map(({ id }) => id));
+}
+
+/**
+ * Decides on one step and proposes it in the same turn. Raft refuses the change if another one is pending, so
+ * it applies to exactly the members that it was decided for.
+ *
+ * @throws DecoraftError `NotLeader`, `Overloaded`, `Unavailable`
+ */
+export async function takeStep(node: RaftNode, goal: Goal, ready: ReadonlySet<string>): Promise<Step> {
+  const step = findStep(node, goal, (id) => ready.has(id));
+  switch (step.kind) {
+    case 'change-voters':
+      await node.membership.changeVoters(step);
+      return step;
+    case 'remove':
+      await node.membership.removeLearner(step.learner);
+      return step;
+    case 'transfer':
+      await node.transferLeadership(step.to);
+      return step;
+    case 'wait':
+    case 'done':
+      return step;
+    default:
+      return unreachable(step);
+  }
+}
+
+function findStep(node: RaftNode, goal: Goal, isReady: (id: string) => boolean): Step {
+  const { configuration, progress, role } = node.status();
+  if (role !== 'leader' || configuration.votersOutgoing.length > 0) return { kind: 'wait' };
+  const members = progress.map(({ id, isLearner }) => ({
+    id: getNodeName(id),
+    isVoter: !isLearner,
+    // A learner that has asked for a vote receives it from `MembershipChanger`, and may replace a member then.
+    isReady: id === node.id || (isReady(id) && !(isLearner && node.members.get(id)?.promote)),
+  }));
+  return findNextStep({ ...goal, leader: getNodeName(node.id), members });
+}
