@@ -134,6 +134,14 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Remove a member.',
     load: async () => (await import('./cluster/members.js')).removeCommand,
   },
+  drain: {
+    summary: 'Moves all placed groups off a node.',
+    load: async () => (await import('./cluster/placement.js')).drainCommand,
+  },
+  'create-group': {
+    summary: 'Creates a placed group.',
+    load: async () => (await import('./cluster/placement.js')).createGroupCommand,
+  },
   transfer: {
     summary: 'Make another member the leader.',
     load: async () => (await import('./cluster/members.js')).transferCommand,

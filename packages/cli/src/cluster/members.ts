@@ -1,12 +1,14 @@
 import { Argument } from 'commander';
 import { DecoraftError, type GroupMember } from 'decoraft/client';
 import { describeWait, sleep, systemClock } from 'decoraft/internal/base';
+import { PLACEMENT_NAME } from 'decoraft/internal/placement';
 import type { GroupInfo } from 'decoraft/internal/protocol';
 import { ClusterAdmin, type ClusterSurvey } from 'decoraft/server';
 import { readCredentials } from '../credentials.js';
 import { formatNumber, formatTable } from '../output.js';
 import { EXIT } from '../command.js';
 import { defineClusterCommand, type Invocation } from './cluster-command.js';
+import { describePlacement } from './describe-placement.js';
 
 const POLL_MS = 200;
 const REPORT_INTERVAL_MS = 5_000;
@@ -17,11 +19,16 @@ export const statusCommand = defineClusterCommand({
   description:
     'Shows the role and progress of every member, and what it waits for. Also works without a ' +
     'leader. Says how many further failures the group survives. Exits with 1 unless every member ' +
-    'responds and follows the same leader.',
-  run: withAdmin(async (admin, { report }) => {
+    'responds and follows the same leader, and every placed group has a leader.',
+  define: (command) => command.option('--all', 'List all placed groups, not only 20.'),
+  run: withAdmin(async (admin, { options, report }) => {
     const status = toStatus(await admin.survey());
-    report(status, describeStatus(status));
-    return status.healthy ? EXIT.done : EXIT.failed;
+    const isPlacing = status.machines.some(({ name }) => name === PLACEMENT_NAME);
+    const placement = isPlacing ? await admin.getPlacement() : undefined;
+    const healthy = status.healthy && !placement?.groups.some(({ leader }) => !leader);
+    const placed = placement ? ['', ...describePlacement(placement, options['all'] === true)] : [];
+    report({ ...status, healthy, ...(placement && { placement }) }, [...describeStatus(status), ...placed]);
+    return healthy ? EXIT.done : EXIT.failed;
   }),
 });
 

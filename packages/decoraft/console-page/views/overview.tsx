@@ -4,6 +4,7 @@ import type { ViewProps } from '../connection.js';
 import { toDashboardLink, toLink } from '../links.js';
 import { Value } from './dashboard-values.js';
 import { findFault, Groups } from './groups.js';
+import { Placement } from './placement.js';
 
 /** The limit per dashboard, so that one cannot hide the others. */
 const MAX_PROBLEMS = 5;
@@ -80,7 +81,7 @@ export const Problems = ({ problems }: { problems: readonly Problem[] }) => (
   </div>
 );
 
-export function Overview({ dashboards, node }: ViewProps) {
+export function Overview({ cluster, dashboards, group, node }: ViewProps) {
   const problems = listAllProblems({ dashboards, node });
   if (!dashboards.value && !dashboards.error) return <p class="empty">Loading…</p>;
   return (
@@ -118,7 +119,8 @@ export function Overview({ dashboards, node }: ViewProps) {
           ))}
         </section>
       )}
-      <Groups node={node} />
+      {node.placesGroups && <Placement cluster={cluster} />}
+      <Groups node={node.placesGroups ? { ...node, groups: [group] } : node} />
     </>
   );
 }

@@ -49,6 +49,7 @@ export interface ConsoleServiceOptions {
   /** ID of this node. */
   readonly id: string;
   readonly server: RpcServer;
+  readonly placesGroups?: boolean;
   readonly groups: () => readonly ConsoleGroup[];
   readonly createAdmin: (group: ConsoleGroup) => GroupAdmin;
 }
@@ -71,8 +72,8 @@ export class ConsoleService extends RpcService {
 
   /** Calls all members of all groups. Takes up to 2 s if a member does not respond. */
   @rpc async overview(): Promise<NodeRecord> {
-    const { groups, id } = this.#options;
-    return { id, groups: await Promise.all(groups().map(describeGroup)) };
+    const { groups, id, placesGroups = false } = this.#options;
+    return { id, placesGroups, groups: await Promise.all(groups().map(describeGroup)) };
   }
 
   /** Returns the counters of the group's machines and of the node's services, without the built-in ones. */
@@ -243,7 +244,8 @@ async function probe(
   member: GroupMember,
 ): Promise<number | undefined> {
   const id = node?.members.findByName(member.id)?.id ?? member.id;
-  if (!node || id === node.id) return replica.appliedIndex;
+  // A group is only quiescent while all members respond and have applied everything.
+  if (!node || id === node.id || node.isQuiescent) return replica.appliedIndex;
   return withTimeout(ports.clock, PROBE_TIMEOUT_MS, node.probeMember(id), () => new Error('timed out')).catch(
     () => undefined,
   );

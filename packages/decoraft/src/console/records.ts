@@ -9,6 +9,8 @@ export const MAX_ROWS = 100;
 export interface NodeRecord {
   readonly id: string;
   readonly groups: readonly GroupRecord[];
+  /** Whether the node has the option `placement`. */
+  readonly placesGroups?: boolean;
 }
 
 /** A group, as seen by one node. */

@@ -16,7 +16,7 @@ export interface GroupPlacement {
   readonly leaving: readonly string[];
 }
 
-export function isMoving({ joining, leaving }: GroupPlacement): boolean {
+export function isMoving({ joining, leaving }: Pick<GroupPlacement, 'joining' | 'leaving'>): boolean {
   return joining.length + leaving.length > 0;
 }
 
@@ -85,4 +85,20 @@ export interface GroupOverview extends Omit<GroupPlacement, 'revision'> {
 export interface PlacementOverview {
   readonly nodes: readonly NodeOverview[];
   readonly groups: readonly GroupOverview[];
+}
+
+/** For people: `from a to d`; empty if the group does not move. */
+export function describeMove({ joining, leaving }: Pick<GroupPlacement, 'joining' | 'leaving'>): string {
+  return [leaving.length > 0 && `from ${leaving.join(' ')}`, joining.length > 0 && `to ${joining.join(' ')}`]
+    .filter(Boolean)
+    .join(' ');
+}
+
+/** Returns the groups to show, by name. Prefers those without a leader, then moving ones, then busy ones. */
+export function selectGroups(groups: readonly GroupOverview[], limit: number): readonly GroupOverview[] {
+  const rank = (group: GroupOverview): number => (group.leader ? Number(isMoving(group)) : 2);
+  return groups
+    .toSorted((left, right) => rank(right) - rank(left) || right.commandsPerSecond - left.commandsPerSecond)
+    .slice(0, limit)
+    .toSorted((left, right) => left.name.localeCompare(right.name, 'en', { numeric: true }));
 }

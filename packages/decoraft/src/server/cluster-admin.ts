@@ -8,6 +8,8 @@ import {
   systemClock,
   systemRandom,
 } from '#base';
+import { connect } from '#client';
+import { PLACEMENT_NAME, type PlacementOverview, PlacementServiceClient } from '#placement';
 import { DEFAULT_GROUP, encodeProposal, GROUP_METHOD, type GroupInfo, groupServiceName } from '#protocol';
 import { type ChannelOptions, ChannelPool, decodeValue, serviceId } from '#rpc';
 import { LeaderClient } from './leader-client.js';
@@ -47,13 +49,15 @@ export class ClusterAdmin {
   readonly #options: ClusterAdminOptions;
   readonly #channels: ChannelPool;
   readonly #client: LeaderClient;
+  /** Also applies to the addresses that the cluster reports. */
+  readonly #pin: string | undefined;
 
   constructor(options: ClusterAdminOptions) {
     const clock = systemClock;
     this.#options = options;
+    this.#pin = options.addresses.map((address) => address.split('#')[1]).find((pin) => pin !== undefined);
     this.#channels = new ChannelPool({
-      // Also applies to the addresses that the cluster reports.
-      pin: options.addresses.map((address) => address.split('#')[1]).find((pin) => pin !== undefined),
+      pin: this.#pin,
       ...options,
       clock,
       random: systemRandom,
@@ -125,6 +129,37 @@ export class ClusterAdmin {
   async endSessions(principal: string): Promise<number> {
     const payload = new ByteWriter().text(principal).finish();
     return new ByteReader(await this.#callLeader(GROUP_METHOD.endSessions, payload)).u32();
+  }
+
+  /** See `DecoraftNode.createGroup`. */
+  createGroup(name: string): Promise<boolean> {
+    return this.#callPlacement((service) => service.createGroup(name));
+  }
+
+  /** See `DecoraftNode.setDraining`. */
+  setDraining(id: string, isDraining: boolean): Promise<void> {
+    return this.#callPlacement((service) => service.setDraining(id, isDraining));
+  }
+
+  /** See `DecoraftNode.getPlacement`. @throws DecoraftError `Unimplemented` without the option `placement`. */
+  getPlacement(): Promise<PlacementOverview> {
+    return this.#callPlacement((service) => service.overview());
+  }
+
+  /** Calls the node with the newest table. */
+  async #callPlacement<Result>(call: (service: PlacementServiceClient) => Promise<Result>): Promise<Result> {
+    const { nodes, view } = await this.survey();
+    const { address } = nodes.find(({ info }) => info === view)!;
+    const { secret, timeoutMs = 30_000, tls, token, transport } = this.#options;
+    const pin = this.#pin === undefined || address.includes('#') ? '' : `#${this.#pin}`;
+    const cluster = await connect([address + pin], { secret, tls, token, ...(transport && { transport }) });
+    try {
+      return await call(
+        new PlacementServiceClient(cluster.node(address + pin), PLACEMENT_NAME, { timeoutMs }),
+      );
+    } finally {
+      await cluster.close();
+    }
   }
 
   /** Cancels pending requests and closes the connections. */

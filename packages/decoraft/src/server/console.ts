@@ -1,6 +1,7 @@
 /** Serves the console of a node, and decides which browsers may open it. */
 import { DecoraftError } from '#base';
 import { CONSOLE_SERVICE, ConsoleService, loadPage } from '#console';
+import { PLACEMENT_NAME } from '#placement';
 import { isLoopback } from '#rpc';
 import {
   createToken,
@@ -66,6 +67,7 @@ export function addConsole(
   const service = new ConsoleService({
     id: raft.id,
     server,
+    placesGroups: raft.machines.has(PLACEMENT_NAME),
     groups: () => Array.from(groups.values(), getLifecycle),
     createAdmin: ({ group, members }) =>
       new ClusterAdmin({

@@ -24,7 +24,7 @@ type MemberRole = "voter" | "learner" | "joining" | "leaving"
 type MethodRecord = { name: string; kind: "cmd" | "qry" | "rpc"; count: number; failures: number | undefined;
   buckets: { boundMs: number; count: number }[] }
 type MethodSample = { atMs: number; methods: MethodRecord[] }
-type NodeRecord = { id: string; groups: GroupRecord[] }
+type NodeRecord = { id: string; groups: GroupRecord[]; placesGroups?: boolean }
 type TimerList = { count: number; nowMs: number; next: CallRecord[] }
 type VersionList = { isHeld: boolean; machines: VersionRecord[] }
 type VersionRecord = { name: string; running: number | undefined; waiting: number | undefined;

@@ -1,0 +1,43 @@
+import { describeMove, selectGroups } from 'decoraft/internal/placement';
+import type { PlacementOverview } from 'decoraft/server';
+import { formatBytes, formatCount, formatNumber, formatTable } from '../output.js';
+
+const SHOWN_GROUPS = 20;
+
+/** @param showsAll Otherwise shows the first groups of {@link selectGroups}. */
+export function describePlacement(
+  { groups, nodes }: PlacementOverview,
+  showsAll: boolean,
+): readonly string[] {
+  const toColumns = (left: readonly string[], right: readonly string[]) => [
+    ...left.map((title) => ({ title })),
+    ...right.map((title) => ({ title, align: 'right' as const })),
+  ];
+  const nodeRows = nodes.map(({ id, isDraining, isUp, leaders, replicas, zone }) => [
+    id,
+    zone || '-',
+    `${isUp ? 'up' : 'down'}${isDraining ? ', draining' : ''}`,
+    ...[replicas, leaders].map(formatNumber),
+  ]);
+  const shown = selectGroups(groups, showsAll ? Infinity : SHOWN_GROUPS);
+  const groupRows = shown.map((group) => [
+    group.name,
+    group.leader || 'none',
+    group.nodes.toSorted().join(' ') || '-',
+    describeMove(group) || '-',
+    ...(group.leader
+      ? [formatBytes(group.diskBytes), formatNumber(Math.round(group.commandsPerSecond))]
+      : ['-', '-']),
+  ]);
+  const hidden = groups.length - shown.length;
+  const moving = groups.filter((group) => describeMove(group)).length;
+  const leaderless = groups.filter(({ leader }) => !leader).length;
+  return [
+    ...formatTable(toColumns(['NODE', 'ZONE', 'STATE'], ['REPLICAS', 'LEADERS']), nodeRows),
+    '',
+    ...formatTable(toColumns(['GROUP', 'LEADER', 'NODES', 'MOVE'], ['DISK', 'COMMANDS/S']), groupRows),
+    ...(hidden > 0 ? [`… and ${formatNumber(hidden)} more; pass --all.`] : []),
+    '',
+    `${formatCount(groups.length, 'placed group')}: ${formatNumber(moving)} moving, ${formatNumber(leaderless)} without a leader.`,
+  ];
+}

@@ -1,0 +1,47 @@
+import { DecoraftError } from 'decoraft/client';
+import { sleep, systemClock } from 'decoraft/internal/base';
+import { formatCount } from '../output.js';
+import { defineClusterCommand } from './cluster-command.js';
+import { withAdmin } from './members.js';
+
+const POLL_MS = 500;
+const NEXT_STEPS = { Unimplemented: 'Start all nodes with the option `placement`.' };
+
+export const createGroupCommand = defineClusterCommand({
+  description:
+    'Creates a group that a prefix in `placement.groups` covers. The cluster chooses its nodes. Safe to repeat.',
+  define: (command) => command.argument('<name>'),
+  nextSteps: NEXT_STEPS,
+  run: withAdmin(async (admin, { positionals: [group = ''], report }) => {
+    const created = await admin.createGroup(group);
+    report({ group, created }, [created ? `Created the group ${group}.` : `The group ${group} exists.`]);
+  }),
+});
+
+export const drainCommand = defineClusterCommand({
+  description:
+    'Moves all placed groups and the vote in `main` off a node, and returns when it is empty. Fails if no group ' +
+    'leaves it within the timeout; the cluster then continues by itself.',
+  define: (command) => command.argument('<id>').option('--undo', 'Let the node receive groups again.'),
+  nextSteps: NEXT_STEPS,
+  run: withAdmin(async (admin, { options, positionals: [id = ''], report, terminal, timeoutMs }) => {
+    const isUndone = options['undo'] === true;
+    await admin.setDraining(id, !isUndone);
+    if (isUndone) return report({ undrained: id }, [`${id} receives groups again.`]);
+    for (let last = { what: '', sinceMs: 0 }; ; await sleep(systemClock, POLL_MS)) {
+      const { replicas = 0, votesInMain } =
+        (await admin.getPlacement()).nodes.find((node) => node.id === id) ?? {};
+      if (replicas === 0 && !votesInMain) break;
+      const what = `${replicas > 0 ? formatCount(replicas, 'group') : 'the vote in main'} to leave ${id}`;
+      if (what !== last.what) {
+        terminal.printError(`Waiting for ${what}.`);
+        last = { what, sinceMs: systemClock.monotonicMs() };
+      } else if (systemClock.monotonicMs() - last.sinceMs >= timeoutMs) {
+        throw new DecoraftError('DeadlineExceeded', `timed out waiting for ${what}; the node keeps draining`);
+      }
+    }
+    report({ drained: id }, [
+      `${id} is empty. To take it out for good, run \`decoraft remove ${id}\` and stop it.`,
+    ]);
+  }),
+});

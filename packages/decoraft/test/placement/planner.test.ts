@@ -1,0 +1,160 @@
+import {
+  chooseVoters,
+  type GroupPlacement,
+  isMoving,
+  MAX_JOINING,
+  plan,
+  type PlannedNode,
+  reassign,
+} from '#placement';
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { scaled, SEED } from '../../../../test/support/seeds.js';
+
+const RUNS = { numRuns: scaled(100), seed: SEED };
+
+const createNode = (id: string, more: Partial<PlannedNode> = {}): PlannedNode => ({
+  id,
+  zone: '',
+  state: 'up',
+  isDraining: false,
+  ...more,
+});
+const createGroup = (name: string, nodes: readonly string[] = []): GroupPlacement => ({
+  name,
+  revision: 0,
+  nodes,
+  joining: [],
+  leaving: [],
+});
+const createGroups = (count: number) => Array.from({ length: count }, (_, at) => createGroup(`g${at}`));
+const createNodes = (ids: string) => ids.split('').map((id) => createNode(id));
+const getSpread = (counts: readonly number[]): number => Math.max(...counts) - Math.min(...counts);
+
+/** Applies plans until there is none. Each round ends only the oldest two moves. */
+function converge(nodes: readonly PlannedNode[], start: readonly GroupPlacement[], replicas = 3) {
+  let [groups, moves] = [start, 0];
+  for (let round = 0; round < 1_000; round++) {
+    const assignments = plan({ nodes, groups, replicas });
+    if (assignments.length === 0 && !groups.some(isMoving)) return { groups, moves };
+    const ending = groups.filter(isMoving).slice(0, 2);
+    groups = groups.map((group) => {
+      const [assigned, ...others] = assignments.filter(({ name }) => name === group.name);
+      if (!assigned) return ending.includes(group) ? { ...group, joining: [], leaving: [] } : group;
+      const added = group.nodes.length === 0 ? [] : assigned.nodes.filter((id) => !group.nodes.includes(id));
+      const removed = group.nodes.filter((id) => !assigned.nodes.includes(id));
+      const isOpen = (id: string) =>
+        nodes.some((node) => node.id === id && node.state === 'up' && !node.isDraining);
+      const isValid = others.length === 0 && added.length <= 1 && removed.length <= 1 && added.every(isOpen);
+      if (!isValid || new Set(assigned.nodes).size < assigned.nodes.length)
+        throw new Error(`${group.nodes.join()} becomes ${assigned.nodes.join()}`);
+      moves += added.length;
+      return reassign(group, assigned.nodes);
+    });
+    const joining = nodes.map(({ id }) => groups.filter((group) => group.joining.includes(id)).length);
+    if (Math.max(...joining) > MAX_JOINING) throw new Error(`nodes receive ${joining.join()} groups at once`);
+  }
+  throw new Error('the moves do not end');
+}
+
+const IDS = 'abcdefgh'.split('');
+const anyGroups = fc
+  .array(fc.shuffledSubarray(IDS, { minLength: 3, maxLength: 3 }), { maxLength: 40, size: 'max' })
+  .map((all) => all.map((nodes, at) => createGroup(`g${at}`, nodes)));
+const anyNodes = fc.tuple(
+  ...IDS.map((id) =>
+    fc.record({
+      id: fc.constant(id),
+      zone: fc.constantFrom('', 'x', 'y', 'z'),
+      state: fc.constantFrom('up', 'up', 'up', 'up', 'down', 'dead'),
+      isDraining: fc.constantFrom(false, false, false, true),
+    }),
+  ),
+);
+
+describe('the planner', () => {
+  it('ends from any state, one node of a group at a time, and only fills nodes that are up', () => {
+    fc.assert(
+      fc.property(anyNodes, anyGroups, fc.constantFrom(3, 5), (nodes, groups, replicas) => {
+        converge(nodes, [...groups, createGroup('new')], replicas);
+      }),
+      RUNS,
+    );
+  });
+
+  it('leaves replicas and leaders of healthy nodes within one of each other', () => {
+    fc.assert(
+      fc.property(anyGroups, (start) => {
+        const { groups } = converge(createNodes(IDS.join('')), start);
+        expect(
+          getSpread(IDS.map((id) => groups.filter(({ nodes }) => nodes.includes(id)).length)),
+        ).toBeLessThan(2);
+        expect(getSpread(IDS.map((id) => groups.filter(({ nodes }) => nodes[0] === id).length))).toBeLessThan(
+          2,
+        );
+      }),
+      RUNS,
+    );
+  });
+
+  it('empties dead and draining nodes, except for groups without a majority', () => {
+    fc.assert(
+      fc.property(anyNodes, anyGroups, (nodes, start) => {
+        const find = (id: string) => nodes.find((node) => node.id === id)!;
+        fc.pre(nodes.filter(({ isDraining, state }) => state === 'up' && !isDraining).length >= 3);
+        for (const [at, { nodes: after }] of converge(nodes, start).groups.entries()) {
+          const before = start[at]!.nodes;
+          const hasMajority = before.filter((id) => find(id).state === 'up').length >= 2;
+          const unusable = after.filter((id) => find(id).state === 'dead' || find(id).isDraining);
+          expect(hasMajority ? unusable : after.toSorted()).toEqual(hasMajority ? [] : before.toSorted());
+        }
+      }),
+      RUNS,
+    );
+  });
+
+  it('puts the replicas of a group into different zones, also if that fills a node', () => {
+    const nodes = IDS.map((id, at) => createNode(id, { zone: 'xxxxxyyz'[at]! }));
+    fc.assert(
+      fc.property(anyGroups, (start) => {
+        for (const group of converge(nodes, [...start, createGroup('new')]).groups)
+          expect(group.nodes.map((id) => nodes[IDS.indexOf(id)]!.zone).toSorted()).toEqual(['x', 'y', 'z']);
+      }),
+      RUNS,
+    );
+  });
+
+  it('moves nothing while a node restarts, and only the share of new nodes', () => {
+    const { groups, moves } = converge(createNodes('abcde'), createGroups(100));
+    expect(moves).toBe(0);
+    const restarting = [...createNodes('abcd'), createNode('e', { state: 'down' })];
+    expect(plan({ nodes: restarting, groups, replicas: 3 })).toEqual([]);
+    expect(converge(createNodes('abcdef'), groups).moves).toBe(50);
+  });
+
+  it('chooses another node if the receiver of a move dies', () => {
+    const group = reassign(createGroup('g', ['a', 'b', 'c']), ['a', 'b', 'd']);
+    const nodes = [...createNodes('abc'), createNode('d', { state: 'dead' })];
+    expect(plan({ nodes, groups: [group], replicas: 3 })).toEqual([
+      { name: 'g', revision: 1, nodes: ['a', 'b', 'c'] },
+    ]);
+  });
+});
+
+describe('the voters of main', () => {
+  it('are three or five, usable if possible, and stay once they are chosen', () => {
+    fc.assert(
+      fc.property(anyNodes, fc.shuffledSubarray(IDS, { minLength: 3 }), (nodes, before) => {
+        const voters = chooseVoters(nodes, before);
+        const open = nodes.filter(({ isDraining, state }) => state === 'up' && !isDraining);
+        const unusable = nodes.filter(
+          ({ id, isDraining, state }) => voters.includes(id) && (state === 'dead' || isDraining),
+        );
+        expect(open.length >= 5 ? [5] : [3, 5]).toContain(voters.length);
+        expect(open.length >= 3 ? unusable : []).toEqual([]);
+        expect(chooseVoters(nodes, voters.toReversed()).toSorted()).toEqual(voters.toSorted());
+      }),
+      RUNS,
+    );
+  });
+});

@@ -1,0 +1,83 @@
+import { findNextStep, type Step, type StepInput, type StepMember } from '#placement';
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { scaled, SEED } from '../../../../test/support/seeds.js';
+
+const RUNS = { numRuns: scaled(1_000), seed: SEED };
+const IDS = 'abcdefg'.split('');
+
+const anyInput: fc.Arbitrary<StepInput> = fc
+  .record({
+    others: fc.uniqueArray(
+      fc.record({
+        id: fc.constantFrom(...IDS.slice(1)),
+        isVoter: fc.boolean(),
+        isReady: fc.constantFrom(true, true, false),
+      }),
+      { selector: ({ id }) => id },
+    ),
+    target: fc.shuffledSubarray(IDS, { minLength: 1, maxLength: 5 }),
+  })
+  .map(({ others, target }) => {
+    const members = [{ id: 'a', isVoter: true, isReady: true }, ...others];
+    return { leader: 'a', members, target, preferred: target[0] };
+  });
+
+function apply(input: StepInput, step: Step): StepInput {
+  const { members } = input;
+  if (step.kind === 'transfer') return { ...input, leader: step.to };
+  if (step.kind === 'remove') return { ...input, members: members.filter(({ id }) => id !== step.learner) };
+  if (step.kind !== 'change-voters') return input;
+  const change = (member: StepMember) => ({
+    ...member,
+    isVoter: member.id === step.promote || (member.isVoter && member.id !== step.demote),
+  });
+  return { ...input, members: members.map(change) };
+}
+
+const listVoters = ({ members }: StepInput) => members.filter(({ isVoter }) => isVoter);
+const countReady = (input: StepInput): number => listVoters(input).filter(({ isReady }) => isReady).length;
+const countFailed = (input: StepInput): number => listVoters(input).length - countReady(input);
+
+describe('the next step of a group', () => {
+  it('never endangers a majority, whatever the target is', () => {
+    fc.assert(
+      fc.property(anyInput, (before) => {
+        const step = findNextStep(before);
+        const after = apply(before, step);
+        expect(listVoters(after).filter(({ id, isReady }) => id === after.leader && isReady)).toHaveLength(1);
+        expect(countFailed(after)).toBeLessThanOrEqual(countFailed(before));
+        expect(countReady(after) >= countReady(before) || countFailed(after) === 0).toBe(true);
+        expect(
+          step.kind === 'change-voters'
+            ? countReady(after) > countFailed(after)
+            : listVoters(after).length === listVoters(before).length,
+        ).toBe(true);
+        expect(listVoters(after).length).toBeGreaterThanOrEqual(
+          Math.min(listVoters(before).length, before.target.length),
+        );
+      }),
+      RUNS,
+    );
+  });
+
+  it('reaches the target once its nodes are ready, also if all others have failed but a majority', () => {
+    fc.assert(
+      fc.property(anyInput, (start) => {
+        const { members, target } = start;
+        const votes = (id: string) => members.some((member) => member.id === id && member.isVoter);
+        const others = members.filter(({ id }) => !target.includes(id));
+        let input: StepInput = {
+          ...start,
+          members: [...others, ...target.map((id) => ({ id, isVoter: votes(id), isReady: true }))],
+        };
+        fc.pre(countReady(input) > countFailed(input));
+        for (let count = 0; count < 20; count++) input = apply(input, findNextStep(input));
+        expect(findNextStep(input)).toEqual({ kind: 'done' });
+        expect(input.leader).toBe(target[0]);
+        expect(input.members).toEqual(target.map((id) => ({ id, isVoter: true, isReady: true })));
+      }),
+      RUNS,
+    );
+  });
+});

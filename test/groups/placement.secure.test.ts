@@ -1,0 +1,82 @@
+import { mkdirSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { PLACEMENT_NAME, PlacementServiceClient, PlacementTableClient } from 'decoraft/internal/placement';
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
+import { Counter } from '../../examples/counter/src/generated/operations.js';
+import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
+import { run } from '../../packages/cli/src/run.js';
+import { createRequest, EventReader, readReply, STREAM } from '../http/support.js';
+import { POLL, SecureCluster } from '../security/secure-cluster.js';
+
+const placement = { groups: { 'tenant-*': () => ({ machines: { counter: new Counter() } }) }, zone: 'north' };
+
+afterEach(() => void vi.unstubAllEnvs());
+
+async function decoraft(line: string): Promise<string> {
+  const output: string[] = [];
+  const print = (text: string): void => void output.push(text);
+  const untilInterrupted = () => new Promise<void>(() => undefined);
+  const code = await run(line.split(' '), {
+    cwd: import.meta.dirname,
+    print,
+    printError: print,
+    printOver: undefined,
+    untilInterrupted,
+  });
+  return `${code}: ${output.join('\n')}`;
+}
+
+it('drains a node from the command line; it then relays calls and HTTP with the rights of their callers', async () => {
+  const cluster = new SecureCluster();
+  onTestFinished(() => cluster.close());
+  await cluster.startAll({ placement }, ['a', 'b', 'c', 'd']);
+  const address = cluster.peers['a']!;
+  vi.stubEnv('DECORAFT_SECRET', cluster.secret);
+  vi.stubEnv('DECORAFT_ADDRESSES', address);
+  expect(await decoraft('create-group tenant-1')).toBe('0: Created the group tenant-1.');
+  await expect.poll(() => readdirSync(join(cluster.directory, 'a/placed')), POLL).toEqual(['tenant-1']);
+  expect(await decoraft('drain a')).toMatch(/^0: .*a is empty/s);
+  await expect.poll(() => readdirSync(join(cluster.directory, 'a/placed')), POLL).toEqual([]);
+  await expect
+    .poll(() => decoraft('status'), POLL)
+    .toMatch(
+      /^0: .*a +north +up, draining +0 +0.*tenant-1 +[bcd] +b c d +- .*1 placed group: 0 moving, 0 without/s,
+    );
+  expect(await decoraft('call --group tenant-1 counter.add 2')).toBe('0: 2');
+
+  const { http } = cluster.nodes.get('a')!;
+  const [backend, guest] = await Promise.all([
+    cluster.createToken('shop', 'backend'),
+    cluster.createToken('eve'),
+  ]);
+  const request = (path: string, token: string, body?: unknown, more = {}) =>
+    http.fetch(
+      createRequest(`http://localhost/api/counter/${path}`, body, {
+        authorization: `Bearer ${token}`,
+        'decoraft-group': 'tenant-1',
+        ...more,
+      }),
+    );
+  const [events, live] = [
+    new EventReader(await request('onChanged', backend, undefined, STREAM)),
+    new EventReader(await request('current', backend, undefined, STREAM)),
+  ];
+  expect(await readReply(request('add', backend, { amount: 3 }))).toMatchObject({ status: 200, body: 5 });
+  await expect.poll(() => [events.values, live.values.at(-1)], POLL).toEqual([[5], 5]);
+  await Promise.all([events.close(), live.close()]);
+  expect(await readReply(request('add', guest, { amount: 3 }))).toMatchObject({ status: 403 });
+  expect(await readReply(request('current', guest))).toMatchObject({ status: 403 });
+
+  const { client: user } = await cluster.connect({ token: backend }, [address]);
+  const refusal = { code: 'PermissionDenied' };
+  await expect(new PlacementTableClient(user, PLACEMENT_NAME).setDraining('b', true)).rejects.toMatchObject(
+    refusal,
+  );
+  await expect(
+    new PlacementServiceClient(user, PLACEMENT_NAME).createGroup('tenant-2'),
+  ).rejects.toMatchObject(refusal);
+  expect(await new CounterClient(user.group('tenant-1'), 'counter').add(1)).toBe(6);
+
+  mkdirSync(join(cluster.directory, 'a/groups/tenant-old'), { recursive: true });
+  await expect(cluster.start('a', { placement })).rejects.toThrow('holds a group that is not placed');
+});

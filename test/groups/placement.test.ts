@@ -1,0 +1,171 @@
+import { createRefusal } from 'decoraft/internal/base';
+import type { Dialer } from 'decoraft/internal/rpc';
+import type { NodeDescription, PlacementOptions, PlacementOverview } from 'decoraft/server';
+import { afterEach, describe, expect, it } from 'vitest';
+import { Counter } from '../../examples/counter/src/counter.machine.js';
+import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster } from '../support/virtual-cluster.js';
+
+const describeGroup = () => ({ machines: { counter: new Counter() } });
+const GROUPS = { orders: describeGroup, 'tenant-*': describeGroup };
+const SEEDS = ['host-a:1', 'host-b:1', 'host-c:1'];
+
+let cluster: VirtualCluster;
+
+afterEach(() => cluster.close());
+
+async function start(
+  ids: string,
+  placement: Partial<PlacementOptions> = {},
+  more: Partial<NodeDescription> = {},
+) {
+  for (const id of ids) {
+    const join = 'abc'.includes(id) ? {} : { join: SEEDS };
+    await cluster.startNode(id, { ...join, ...more, placement: { groups: GROUPS, ...placement } });
+  }
+}
+
+async function createCluster(ids: string, placement: Partial<PlacementOptions> = {}): Promise<void> {
+  cluster = new VirtualCluster();
+  await start(ids, placement);
+}
+
+/** Awaits a state without moves in which `isMet` holds. */
+async function settle(
+  isMet: (overview: PlacementOverview) => boolean = () => true,
+): Promise<PlacementOverview> {
+  let overview: PlacementOverview | undefined;
+  for (let round = 0; round < 100; round++) {
+    await cluster.pass(500, 50);
+    overview = await cluster.during([...cluster.nodes.values()][0]!.getPlacement());
+    const { groups } = overview;
+    const isStill = groups.every(
+      ({ joining, leader, leaving, nodes }) => leader === nodes[0] && joining.length + leaving.length === 0,
+    );
+    if (groups.length > 0 && isStill && isMet(overview)) return overview;
+  }
+  throw new Error(`not settled: ${JSON.stringify(overview)}`);
+}
+
+const describeNodes = ({ nodes }: PlacementOverview): string =>
+  nodes.map(({ id, replicas, votesInMain }) => `${votesInMain ? id.toUpperCase() : id}${replicas}`).join(' ');
+const settleAt = (nodes: string) => settle((overview) => describeNodes(overview) === nodes);
+const listStored = (id: string) => cluster.replicaStores.get(id)!.list();
+
+/** Like a client behind a load balancer, which cannot reach the addresses that replies name. */
+function connectOnlyTo(id: string) {
+  const transport: Dialer = {
+    dial: (address, ...rest) =>
+      address === cluster.address(id)
+        ? cluster.network.dial(address, ...rest)
+        : Promise.reject(createRefusal('Unavailable', 'no route')),
+  };
+  return cluster.connect({ transport }, [cluster.address(id)]);
+}
+
+describe('placed groups', () => {
+  it('spread over new nodes and leave drained ones, while a client behind one address notices nothing', async () => {
+    await createCluster('abc');
+    for (const name of ['tenant-1', 'tenant-2', 'tenant-3'])
+      await cluster.during(cluster.assembled('b').createGroup(name));
+    const counter = new CounterClient((await connectOnlyTo('a')).group('orders'), 'counter');
+    const [events, values]: [number[], number[]] = [[], []];
+    await cluster.during(counter.onChanged((value) => events.push(value)));
+    const live = counter.live.current();
+    live.subscribe(({ value = 0 }) => values.push(value));
+    let isWriting = true;
+    const write = async (): Promise<number> => {
+      let count = 0;
+      for (; isWriting; await new Promise<void>((resolve) => cluster.clock.after(100, resolve)))
+        expect(await counter.add(1)).toBe(++count);
+      return count;
+    };
+    const writing = write();
+
+    await start('def');
+    const grown = await settle((overview) => /^(?:\w2 ?){6}$/.test(describeNodes(overview)));
+    expect(grown.nodes.filter(({ votesInMain }) => votesInMain)).toHaveLength(5);
+    expect(Math.max(...grown.nodes.map(({ leaders }) => leaders))).toBe(1);
+    for (const id of 'abc') await cluster.during(cluster.assembled('d').setDraining(id, true));
+    await settleAt('a0 b0 c0 D4 E4 F4');
+    await cluster.pass(1_500, 50);
+    expect(await listStored('a')).toEqual([]);
+    expect([...cluster.assembled('a').groups.keys()]).toEqual(['main']);
+    await expect(cluster.during(cluster.assembled('a').setDraining('d', true))).rejects.toThrow(
+      '2 nodes would remain',
+    );
+
+    await cluster.during(cluster.assembled('d').setDraining('a', false));
+    await cluster.during(cluster.assembled('d').setDraining('d', true));
+    await settleAt('A4 b0 c0 d0 E4 F4');
+    isWriting = false;
+    const count = await cluster.during(writing);
+    await cluster.until('all events have arrived', () => events.length >= count && values.at(-1) === count);
+    expect(events).toEqual(Array.from({ length: count }, (_, at) => at + 1));
+  });
+
+  it('resume after a restart, and serve while main has no leader', async () => {
+    await createCluster('abcde');
+    expect(await cluster.during(cluster.assembled('a').createGroup('tenant-1'))).toBe(true);
+    expect(await cluster.during(cluster.assembled('a').createGroup('tenant-1'))).toBe(false);
+    const { groups } = await settle(({ nodes }) => nodes.every(({ replicas }) => replicas > 0));
+    const add = async (through: string) =>
+      cluster.during(new CounterClient((await connectOnlyTo(through)).group('tenant-1'), 'counter').add(1));
+    await add('a');
+    await cluster.closeNode(...'abcde'.split(''));
+    const [first = '', second = ''] = groups.find(({ name }) => name === 'tenant-1')!.nodes;
+    await start(first + second);
+    expect(await add(first)).toBe(2);
+    expect(cluster.node(first).leader).toBeUndefined();
+    await start('abcde'.replace(first, '').replace(second, ''));
+  });
+
+  it('replace the replicas of a node that stays dead, and of one that lost its disk', async () => {
+    const placement = { replaceAfterMs: 3_000 };
+    await createCluster('abcd', placement);
+    const [dead = '', wiped = ''] = (await settle()).groups[0]!.nodes;
+    const counter = new CounterClient((await cluster.connect()).group('orders'), 'counter');
+    await cluster.during(counter.add(7));
+    await cluster.stopNode(dead);
+    await settle(
+      ({ groups, nodes }) =>
+        !groups[0]!.nodes.includes(dead) && !nodes.some(({ id, votesInMain }) => id === dead && votesInMain),
+    );
+    await cluster.stopNode(wiped);
+    cluster.loseDisk(wiped);
+    await start(wiped + dead, placement);
+    await cluster.until('it votes again', () =>
+      cluster
+        .assembled(wiped)
+        .groups.get('orders')
+        ?.status?.configuration.voters.some((id) => id === `${wiped}#2`),
+    );
+    await cluster.until('the old replica has stopped', () => !cluster.assembled(dead).groups.has('orders'));
+    expect(await cluster.during(counter.add(1))).toBe(8);
+    expect(await listStored(dead)).toEqual([]);
+  });
+
+  it('can be added to a running cluster, whose own groups stay where they are', async () => {
+    cluster = await VirtualCluster.start({}, { groups: ['old'] });
+    await cluster.during(new CounterClient((await cluster.connect()).group('old'), 'counter').add(5));
+    for (const id of 'abc') {
+      await cluster.closeNode(id);
+      await start(id);
+      await cluster.pass(1_000, 50);
+    }
+    await start('d', {}, { groups: {} });
+    await cluster.during(cluster.assembled('a').setDraining('a', true));
+    await settleAt('a0 B1 C1 D1');
+    expect(cluster.node('a', 'old').members.map(({ id, role }) => `${id} ${role}`)).toEqual([
+      'a voter',
+      'b voter',
+      'c voter',
+    ]);
+    const node = cluster.assembled('b');
+    await expect(node.stopGroup('orders')).rejects.toThrow('the cluster decides where it runs');
+    await expect(node.startGroup('tenant-1', describeGroup())).rejects.toThrow('use createGroup');
+    await expect(node.createGroup('other')).rejects.toThrow(
+      'no key of placement.groups covers the group other',
+    );
+  });
+});
