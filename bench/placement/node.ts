@@ -1,0 +1,38 @@
+/** Node process of `main.ts`. `listed` groups use the option `groups`, and `placed` ones `placement`. */
+import { createFunctionService, type NodeOptions, startNode } from 'decoraft/server';
+import { KeyValue } from '../../examples/key-value/src/key-value.machine.js';
+import '../../examples/key-value/src/generated/operations.js';
+
+process.env['NODE_ENV'] ??= 'production';
+process.env['DECORAFT_INSECURE'] ??= 'true';
+const [id = '', dataDir = '', peers = '', more = '{}'] = process.argv.slice(2);
+const { listed = 0, placed, ...options } = JSON.parse(more) as Partial<NodeOptions> & { listed?: number; placed?: number };
+
+const describe = () => ({ machines: { users: new KeyValue() } });
+const createGroups = <Group>(count: number, create: () => Group) =>
+  Object.fromEntries(Array.from({ length: count }, (_, at) => [`g${at}`, create()]));
+
+const node = await startNode({
+  id,
+  dataDir,
+  peers: JSON.parse(peers) as Record<string, string>,
+  ...describe(),
+  groups: createGroups(listed, describe),
+  ...(placed !== undefined && { placement: { groups: createGroups(placed, () => describe) } }),
+  services: {
+    bench: createFunctionService({
+      measure: (): unknown => {
+        const groups = [...node.groups.values()].slice(1);
+        const { system, user } = process.cpuUsage();
+        return {
+          cpuMs: (user + system) / 1_000,
+          replicas: groups.length,
+          led: groups.filter((raft) => raft.isLeader).map((raft) => raft.group),
+          awake: groups.filter((raft) => !raft.isQuiescent).length,
+          terms: groups.reduce((sum, raft) => sum + raft.term, 0),
+        };
+      },
+    }),
+  },
+  ...options,
+});
