@@ -23,6 +23,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   sharding: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'service', 'membership'],
   dashboard: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service'],
   console: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service', 'dashboard'],
+  files: ['base', 'storage', 'client', 'service'],
   http: ['base', 'protocol', 'rpc', 'client', 'service'],
   server: [...BELOW_HOST, 'console', 'http', 'dashboard', 'host', 'service', 'membership', 'sharding'],
   testing: [...BELOW_HOST, 'client', 'http', 'host', 'service', 'membership', 'sharding', 'server'],
@@ -33,6 +34,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'client',
     'service',
     'dashboard',
+    'files',
     'membership',
     'sharding',
     'server',
@@ -63,8 +65,8 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   react: ['react'],
   jose: ['rpc'],
   'node:tls': ['rpc'],
-  // The CLI and the HTTP middleware hash uploads, and the server compares the monitor token.
-  'node:crypto': ['rpc', 'cli', 'server', 'collections'],
+  // Storage, the CLI and the HTTP middleware hash files, and the server compares the monitor token.
+  'node:crypto': ['rpc', 'storage', 'cli', 'server', 'collections'],
   // Fastify reports the end of a handler there.
   'node:diagnostics_channel': ['collections'],
   'socket.io-adapter': ['collections'],

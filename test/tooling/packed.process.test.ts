@@ -211,6 +211,10 @@ it('a service is called, streams, and reports its health', async () => {
   expect(await runExample('services.ts')).toBe('hello Ada of acme\n[ 1, 2, 3 ]\n42\nserving\n');
 });
 
+it('a file is sent to a node', async () => {
+  expect(await runExample('files.ts')).toBe('sending done\nverifying done\n1000000 bytes on the node\n');
+});
+
 it('neither server nor browser bundles install the compiler of the generator', () => {
   const wants = (name: string): readonly string[] => {
     const path = join(folder, 'node_modules', name, 'package.json');

@@ -10,7 +10,7 @@
  * - `log/log-index.ts` and `log/read-entries.ts`: finding and reading old entries.
  * - `log/recovery.ts` and `log/segment-reader.ts`: opening a log after a crash.
  * - `snapshots/`: snapshots and backups. `inspection/`: a read-only report for operators.
- * - `scratch-files.ts`: sleeping entities, in lmdb.
+ * - `scratch-files.ts`: sleeping entities, in lmdb. `file-store.ts`: the files of `sendFile`.
  * - `disk.ts`: the port to the file system, implemented by `node-disk.ts` and, for tests, `simulated.ts`.
  *
  * Not supported: encryption.
@@ -31,6 +31,7 @@ export {
 export type { DirectoryLock, Disk, DiskFile } from './disk.js';
 export { MIN_SEGMENT_BYTES } from './log/segment.js';
 export { type DurableStorage, durableStorage, type DurableStorageOptions } from './durable-storage.js';
+export { type FileId, FileStore, hashFile, readFilePart } from './file-store.js';
 export { inspectDirectory } from './inspection/inspect-directory.js';
 export type {
   Check,
