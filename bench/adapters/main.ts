@@ -41,13 +41,13 @@ async function measure(what: string, rounds: number, count: number, work: () => 
 const addresses = Object.values(await freePeers());
 const servers = clusters.map(
   (cluster, index) =>
-    new Server(Number(addresses[index].split(':')[1]), { adapter: createAdapter(cluster, 'sockets') }),
+    new Server(Number(addresses[index]!.split(':')[1]), { adapter: createAdapter(cluster, 'sockets') }),
 );
-const sender = servers[0];
+const sender = servers[0]!;
 const untilKnown = (name: string) =>
   until(name, async () => (await sender.of(name).adapter.serverCount()) === 3);
 const client = connectSocket(`ws://${addresses[1]}`, { transports: ['websocket'] });
-await Promise.all([once(servers[1].sockets, 'connection'), untilKnown('/')]);
+await Promise.all([once(servers[1]!.sockets, 'connection'), untilKnown('/')]);
 const broadcast = (count: number) => () =>
   new Promise((resolve) => {
     client.once('last', resolve);
@@ -63,7 +63,7 @@ await measure(`${NAMESPACES} new namespaces on three servers`, 1, NAMESPACES, as
 client.close();
 await Promise.all(servers.map((server) => server.close()));
 
-const keyv = new Keyv({ store: new KeyvStore(clusters[0], 'cache'), throwOnErrors: true });
+const keyv = new Keyv({ store: new KeyvStore(clusters[0]!, 'cache'), throwOnErrors: true });
 await measure('one set', 500, 1, () => keyv.set('0', VALUE));
 await measure('one get', 500, 1, () => keyv.get('0'));
 const keys = Array.from({ length: KEYS }, (_, index) => String(index));

@@ -120,11 +120,11 @@ function* listSizes(roots: Iterable<unknown>, seen: Set<unknown>): Generator<num
   }
 }
 
-function* listParts(collection: Collection | readonly unknown[]): Generator<unknown> {
+function* listParts(collection: Collection | readonly unknown[]): Generator {
   if (collection instanceof Map) yield* collection.keys();
   yield* collection.values();
 }
 
-function* listProperties(object: Properties): Generator<unknown> {
+function* listProperties(object: Properties): Generator {
   for (const key of Object.keys(object)) yield* [key, object[key]];
 }
