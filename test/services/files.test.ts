@@ -177,7 +177,7 @@ describe('Files', () => {
 
   it('refuses a token without the role admin', async () => {
     const secret = createSecret();
-    const token = await createToken(secret, { id: 'mallory' });
+    const token = await createToken({ secret, id: 'mallory' });
     const { address, cluster } = await start({ node: { secret }, client: { token } });
     await expect(sendFile(cluster, source, { to: [address] })).rejects.toThrow('PermissionDenied');
   });

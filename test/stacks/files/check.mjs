@@ -59,7 +59,7 @@ async function getStoredHash(node, hash) {
 
 async function getPeakMemoryMiB(node) {
   const pid = await cluster.node(node.address).service('process').call('getId', []);
-  return Math.round(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))[1] / 1_024);
+  return Math.round(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${Number(pid)}/status`, 'utf8'))[1] / 1_024);
 }
 
 /** Returns the median and the 99th percentile of the commands of one caller, in milliseconds. */
@@ -90,7 +90,7 @@ void test('1 GiB arrives through a cut connection and a killed receiver', async 
   const hash = await sendFile(cluster, large, {
     to: [proxy.address],
     onProgress({ doneBytes }) {
-      if (doneBytes > FILE_BYTES / (2 * faults.length)) setImmediate(faults.shift());
+      if (doneBytes > FILE_BYTES / (1 + faults.length)) faults.shift()();
     },
   });
   assert.deepEqual(faults, []);
