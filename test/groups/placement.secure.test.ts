@@ -6,7 +6,7 @@ import { Counter } from '../../examples/counter/src/generated/operations.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { run } from '../../packages/cli/src/run.js';
 import { createRequest, EventReader, readReply, STREAM } from '../http/support.js';
-import { POLL, SecureCluster } from '../security/secure-cluster.js';
+import { PATIENT, POLL, SecureCluster } from '../security/secure-cluster.js';
 
 const placement = { groups: { 'tenant-*': () => ({ machines: { counter: new Counter() } }) }, zone: 'north' };
 
@@ -69,13 +69,13 @@ it('drains a node from the command line; it then relays calls and HTTP with the 
 
   const { client: user } = await cluster.connect({ token: backend }, [address]);
   const refusal = { code: 'PermissionDenied' };
-  await expect(new PlacementTableClient(user, PLACEMENT_NAME).setDraining('b', true)).rejects.toMatchObject(
-    refusal,
-  );
   await expect(
-    new PlacementServiceClient(user, PLACEMENT_NAME).createGroup('tenant-2'),
+    new PlacementTableClient(user, PLACEMENT_NAME, PATIENT).setDraining('b', true),
   ).rejects.toMatchObject(refusal);
-  expect(await new CounterClient(user.group('tenant-1'), 'counter').add(1)).toBe(6);
+  await expect(
+    new PlacementServiceClient(user, PLACEMENT_NAME, PATIENT).createGroup('tenant-2'),
+  ).rejects.toMatchObject(refusal);
+  expect(await new CounterClient(user.group('tenant-1'), 'counter', PATIENT).add(1)).toBe(6);
 
   mkdirSync(join(cluster.directory, 'a/groups/tenant-old'), { recursive: true });
   await expect(cluster.start('a', { placement })).rejects.toThrow('holds a group that is not placed');

@@ -3,6 +3,7 @@ import { DETERMINISM } from './list/determinism.js';
 import { ELECTIONS } from './list/elections.js';
 import { LOG } from './list/log.js';
 import { MEMBERSHIP } from './list/membership.js';
+import { PLACEMENT } from './list/placement.js';
 import { READS } from './list/reads.js';
 import { SNAPSHOTS } from './list/snapshots.js';
 import { STORAGE } from './list/storage.js';
@@ -13,6 +14,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...ELECTIONS,
   ...LOG,
   ...MEMBERSHIP,
+  ...PLACEMENT,
   ...SNAPSHOTS,
   ...READS,
   ...CLIENTS,

@@ -20,8 +20,8 @@ export interface GroupHost {
   readonly bootstrap: BootstrappingNode | undefined;
   readonly discovery: Discovery;
   readonly ports: HostPorts;
-  /** Returns addresses of probable members, which this server's log may not name yet. */
-  findHosts?(): readonly string[];
+  /** Set for a placed group. Returns addresses of probable members, which this server's log may not name yet. */
+  readonly findHosts?: (() => readonly string[]) | undefined;
   /** Called when this server is no longer a member; may be called repeatedly. */
   handleRemoval(reason: DecoraftError): void;
 }

@@ -66,7 +66,9 @@ export class RaftMessageService {
       return false;
     }
     if (node.members.isRetired(from)) {
-      logRejection(this.#rejections, from, 'ignored a message: its sender was removed from the cluster');
+      // Each move of a placed group removes a member that still runs.
+      if (!this.#host.findHosts)
+        logRejection(this.#rejections, from, 'ignored a message: its sender was removed from the cluster');
       return false;
     }
     if (node.members.isOtherDisk(from, disk)) {

@@ -466,6 +466,7 @@ export class RaftNode implements NodeView {
       }
       this.#reads.tick();
     });
+    if (this.isLeader) this.#snapshots.tick();
     this.#timeAdvancer.maybeAdvance();
   }
 

@@ -53,6 +53,7 @@ export class AppliedBytes {
 
 /** Errors that leave log and state unchanged. */
 const RECOVERABLE: ReadonlySet<string> = new Set(['InvalidArgument', 'Internal', 'DiskFull', 'Cancelled']);
+const RETRY_TICKS = 100;
 /** Number of marks within `snapshotBytes`. */
 const MARKS_PER_SNAPSHOT = 64;
 /**
@@ -90,6 +91,7 @@ export class SnapshotScheduler {
   #members: readonly string[] = [];
   /** Applied index before which a failed snapshot is not retried. */
   #notBefore = 0;
+  #ticksSinceFailure = 0;
   /** See {@link requireCoverage}. */
   #requiredIndex = 0;
   /** Since the last snapshot, see {@link applied}. */
@@ -159,6 +161,15 @@ export class SnapshotScheduler {
     await this.#taking?.catch(() => undefined);
   }
 
+  /** Must be called on the leader at each tick. Repeats a failed snapshot that a new member is waiting for. */
+  tick(): void {
+    if (this.#notBefore <= this.#options.group.appliedIndex || ++this.#ticksSinceFailure < RETRY_TICKS)
+      return;
+    if (!this.#lacksMember) return;
+    this.#notBefore = 0;
+    this.#maybeTake();
+  }
+
   #maybeTake(): void {
     if (this.#taking || !this.#isDue) return;
     const cancelled = this.#cancelled;
@@ -201,6 +212,11 @@ export class SnapshotScheduler {
       return true;
     if (this.#bytes.since(index) >= delay * Math.max(settings.snapshotBytes, group.snapshotBytes))
       return true;
+    return this.#lacksMember;
+  }
+
+  get #lacksMember(): boolean {
+    const newest = this.#options.log.snapshot();
     const known = newest && getMemberIds(newest.configuration);
     return known !== undefined && this.#members.some((id) => !known.includes(id));
   }
@@ -214,6 +230,7 @@ export class SnapshotScheduler {
     if (!(error instanceof DecoraftError && RECOVERABLE.has(error.code))) return onFatal(error);
     if (error.code === 'Cancelled') return;
     this.#notBefore = group.appliedIndex + settings.snapshotEntries;
+    this.#ticksSinceFailure = 0;
     logger.log('error', 'could not take a snapshot; the log grows until one succeeds', {
       reason: getErrorMessage(error),
     });

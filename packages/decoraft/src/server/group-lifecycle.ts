@@ -235,8 +235,8 @@ export class GroupLifecycle implements GroupHost {
     return !this.#hasStopped && this.#node?.voters.includes(this.#node.id) === true;
   }
 
-  findHosts(): readonly string[] {
-    return this.#options.placed?.findHosts() ?? [];
+  get findHosts(): (() => readonly string[]) | undefined {
+    return this.#options.placed?.findHosts;
   }
 
   get outOfService(): DecoraftError | undefined {

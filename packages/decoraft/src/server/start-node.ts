@@ -102,7 +102,7 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
       replicas:
         dataDir === IN_MEMORY
           ? memoryReplicaStore()
-          : durableReplicaStore(`${dataDir}/${PLACED_DIRECTORY}`, { logger }),
+          : durableReplicaStore(`${dataDir}/${PLACED_DIRECTORY}`, { isNested: true, logger }),
       soon: afterEventLoopTurn,
     },
   ).catch((thrown: unknown) => {

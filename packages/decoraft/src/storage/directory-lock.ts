@@ -23,12 +23,12 @@ type LockMode = 'exclusive' | 'shared';
  * Locks the directory until `release`, or until the process ends. The operating system keeps the lock, so it
  * also excludes processes in other containers. Rejects with `Unavailable`, naming the holder.
  */
-export async function lockDirectory(directory: string): Promise<DirectoryLock> {
+export async function lockDirectory(directory: string, isNested = false): Promise<DirectoryLock> {
   // Files of a read-only directory can still be written, so the log would only fail at its next segment.
   await access(directory, constants.W_OK);
   const file = await open(join(directory, LOCK_FILE), constants.O_RDWR | constants.O_CREAT, 0o600);
   try {
-    for (let attempt = 1; !(await tryLock(file, 'exclusive')); attempt++) {
+    for (let attempt = 1; !(await tryLock(file, 'exclusive', isNested)); attempt++) {
       if (attempt === ATTEMPTS) {
         const message = `${directory} is in use by ${await readHolder(file)}; stop that process, or use another directory`;
         throw new DecoraftError('Unavailable', message);
@@ -70,14 +70,14 @@ async function readHolder(file: FileHandle): Promise<string> {
  * Takes the lock of the library and, on Linux, also that of the program `flock`. These do not exclude each
  * other, and another process may have only one of them: the library does not load in a bundle or on Alpine.
  */
-async function tryLock({ fd }: FileHandle, mode: LockMode): Promise<boolean> {
+async function tryLock({ fd }: FileHandle, mode: LockMode, isNested = false): Promise<boolean> {
   // The version is pinned: loading 1.6.0 crashes Node.js 20. Deno lacks a symbol, and exits at the first
   // call.
   const library = process.versions['deno']
     ? undefined
     : await import('fs-native-extensions').catch(() => undefined);
   if (library && !library.tryLock(fd, { shared: mode === 'shared' })) return false;
-  if (library && process.platform !== 'linux') return true;
+  if (library && (isNested || process.platform !== 'linux')) return true;
   try {
     return await tryLockWithProgram(fd, mode);
   } catch (error) {

@@ -30,8 +30,10 @@ export interface Disk {
   /**
    * Locks the directory against other processes and other users in this process. The lock ends with `release`
    * or with the process. Rejects with a DecoraftError `Unavailable` that names the holder.
+   *
+   * @param isNested See `DurableStorageOptions.isNested`.
    */
-  lock(directory: string): Promise<DirectoryLock>;
+  lock(directory: string, isNested?: boolean): Promise<DirectoryLock>;
 }
 
 /**

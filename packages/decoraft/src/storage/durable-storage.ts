@@ -44,6 +44,13 @@ export interface DurableStorageOptions {
    */
   readonly startsSmall?: boolean;
   /**
+   * Whether this process has locked an enclosing directory, which keeps other nodes out. The lock of this one
+   * then starts no program, which would block the event loop for tens of milliseconds.
+   *
+   * @internal
+   */
+  readonly isNested?: boolean;
+  /**
    * Maximum memory for cached entries in bytes; 32 MiB by default. Entries that are not durable yet are kept
    * beyond this limit. Older entries are read from disk on demand, which blocks the event loop.
    */
@@ -90,6 +97,7 @@ export function durableStorage(directory: string, options: DurableStorageOptions
     directory,
     segmentBytes,
     startsSmall: options.startsSmall ?? false,
+    isNested: options.isNested ?? false,
     cacheBytes: validateCacheBytes(options.cacheBytes),
     keptSnapshots: validateKeptSnapshots(options.keptSnapshots),
     disk: options.disk ?? nodeDisk,
@@ -138,7 +146,7 @@ async function openDirectory(
 ): Promise<LogStoreWithStatistics> {
   const { directory, disk, logger } = location;
   await disk.createDirectory(directory);
-  const lock = await disk.lock(directory);
+  const lock = await disk.lock(directory, location.isNested);
   try {
     const known = await readMetadata(disk, directory);
     const owner = resolveLogOwner(known?.owner, options, directory);

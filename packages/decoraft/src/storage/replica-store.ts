@@ -27,7 +27,7 @@ const REMOVED_FILE = 'removed';
 
 /** Keeps each group in a subdirectory of `directory`. */
 export function durableReplicaStore(directory: string, options: DurableStorageOptions = {}): ReplicaStore {
-  const { disk = nodeDisk } = options;
+  const { disk = nodeDisk, isNested = false } = options;
   const guard = <Result>(work: Promise<Result>): Promise<Result> =>
     work.catch((error: unknown) => {
       throw toStorageError(error, `could not change ${directory}`);
@@ -45,20 +45,20 @@ export function durableReplicaStore(directory: string, options: DurableStorageOp
         ...storage,
         async open(owner) {
           const names = await guard(listIfPresent(disk, path));
-          if (names.includes(REMOVED_FILE)) await guard(removeLog(disk, path));
+          if (names.includes(REMOVED_FILE)) await guard(removeLog(disk, path, isNested));
           return storage.open(owner);
         },
       };
     },
-    remove: (group) => guard(removeLog(disk, join(directory, group))),
+    remove: (group) => guard(removeLog(disk, join(directory, group), isNested)),
   };
 }
 
 /** A disk ID must never outlast its log, and a part of a log must never be opened. */
-async function removeLog(disk: Disk, path: string): Promise<void> {
+async function removeLog(disk: Disk, path: string, isNested: boolean): Promise<void> {
   const names = await listIfPresent(disk, path);
   if (names.length > 0) {
-    const lock = await disk.lock(path);
+    const lock = await disk.lock(path, isNested);
     try {
       if (names.includes(METADATA_FILE))
         await disk.rename(join(path, METADATA_FILE), join(path, REMOVED_FILE));

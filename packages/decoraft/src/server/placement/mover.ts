@@ -15,6 +15,8 @@ export class Mover {
   readonly #view: ClusterView;
   readonly #steps = new Semaphore(MAX_STEPS);
   readonly #busy = new Set<GroupLifecycle>();
+  /** The applied index and the revision at which each group was in its place. Spares idle groups the check. */
+  readonly #checked = new WeakMap<RaftNode, readonly [number, number]>();
 
   constructor(view: ClusterView) {
     this.#view = view;
@@ -38,8 +40,12 @@ export class Mover {
   #hasWork(group: GroupLifecycle, node: RaftNode): boolean {
     const { main, table } = this.#view;
     const entry = table.groups.get(group.group);
-    if (!entry || !main.isServing) return false;
+    if (!entry?.nodes.length || !main.isServing) return false;
+    const [index, revision] = this.#checked.get(node) ?? [];
+    if (index === node.replica.appliedIndex && revision === entry.revision) return false;
     const { kind } = guessStep(node, group.ports, toGoal(entry));
+    if (kind === 'done' && !isMoving(entry) && entry.nodes[0] === main.id)
+      this.#checked.set(node, [node.replica.appliedIndex, entry.revision]);
     return kind === 'done' ? isMoving(entry) : kind !== 'wait';
   }
 
@@ -49,7 +55,7 @@ export class Mover {
       // With an outdated table, a step would still be safe, but the next leader would undo it.
       const [ready] = await Promise.all([findReadyMembers(node, group.ports), view.catchUp()]);
       const entry = view.table.groups.get(group.group);
-      if (!entry) return;
+      if (!entry?.nodes.length) return;
       const step = await takeStep(node, toGoal(entry), ready);
       if (step.kind === 'done' && isMoving(entry))
         await (await view.connectToTable()).settle(entry.name, entry.revision);

@@ -24,7 +24,7 @@ import { Mover } from './mover.js';
 import { Replicas } from './replicas.js';
 
 const ROUND_MS = 250;
-const SAMPLE_MS = 5_000;
+const SAMPLE_ROUNDS = 20;
 const REPORT_TIMEOUT_MS = 3_000;
 const CHANGE_TIMEOUT_MS = 25_000;
 /** Longer than a restart or a rolling update of one node. */
@@ -58,6 +58,7 @@ export class NodePlacement implements PlacementHost {
   readonly #samples = new WeakMap<GroupLifecycle, readonly Sample[]>();
   readonly #described = new Map<string, ServedGroup>();
   #timer: Timer | undefined;
+  #rounds = 0;
 
   /** @throws DecoraftError `InvalidArgument` */
   constructor(options: NodePlacementOptions) {
@@ -213,12 +214,14 @@ export class NodePlacement implements PlacementHost {
     this.#timer = clock.after(ROUND_MS, () => this.#maintain());
     this.#replicas.maintain();
     this.#coordinator.maintain();
-    const nowMs = clock.monotonicMs();
+    const isSampling = ++this.#rounds % SAMPLE_ROUNDS === 0;
     for (const replica of this.#replicas.running.values()) {
       this.#mover.maintain(replica);
-      const last = this.#samples.get(replica)?.at(-1);
-      if (last && nowMs - last.atMs < SAMPLE_MS) continue;
-      this.#samples.set(replica, [...(last ? [last] : []), this.#takeSample(replica)]);
+      if (isSampling)
+        this.#samples.set(replica, [
+          ...(this.#samples.get(replica) ?? []).slice(-1),
+          this.#takeSample(replica),
+        ]);
     }
   }
 

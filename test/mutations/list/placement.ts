@@ -1,0 +1,48 @@
+import type { Mutation } from '../mutation.js';
+
+/** Moves of placed groups: C23 to C25, C45. */
+export const PLACEMENT: readonly Mutation[] = [
+  {
+    name: 'the seat of a founder goes to a second disk',
+    point: 'C45',
+    theme: 'moves',
+    file: 'packages/decoraft/src/placement/placement-table.machine.ts',
+    find: ' && (seat.disk === 0 || seat.disk === disk);',
+    replace: ';',
+  },
+  {
+    name: 'a voter loses its vote before its successor has caught up',
+    point: 'C25',
+    theme: 'moves',
+    file: 'packages/decoraft/src/placement/steps.ts',
+    find: "  if (!incoming && !isComplete) return { kind: 'wait' };\n",
+    replace: '',
+  },
+  {
+    name: 'a node deletes its replica as soon as the table omits it',
+    point: 'C45',
+    theme: 'moves',
+    file: 'packages/decoraft/src/server/placement/replicas.ts',
+    find: '      this.#getRelay(name);\n      if (nodes',
+    replace: `      if (!nodes.includes(main.id))
+        this.running.get(name)?.handleRemoval(new DecoraftError('NotMember', '', { data: { isRetired: true } }));
+      this.#getRelay(name);
+      if (nodes`,
+  },
+  {
+    name: 'the planner never replaces a dead node',
+    point: 'C25',
+    theme: 'moves',
+    file: 'packages/decoraft/src/placement/planner.ts',
+    find: "    const dead = hosts.find(({ state }) => state === 'dead');\n",
+    replace: '    const dead = undefined;\n',
+  },
+  {
+    name: 'a relay never chooses another member',
+    point: 'C25',
+    theme: 'relays',
+    file: 'packages/decoraft/src/host/group-relay.ts',
+    find: '    if (this.#address !== address) return;\n',
+    replace: '    if (this.#address) return;\n',
+  },
+];
