@@ -1,6 +1,7 @@
-import { mkdirSync, readdirSync } from 'node:fs';
+import { mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { PLACEMENT_NAME, PlacementServiceClient, PlacementTableClient } from 'decoraft/internal/placement';
+import { restoreBackup, takeBackup } from 'decoraft/server';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { Counter } from '../../examples/counter/src/generated/operations.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
@@ -79,4 +80,35 @@ it('drains a node from the command line; it then relays calls and HTTP with the 
 
   mkdirSync(join(cluster.directory, 'a/groups/tenant-old'), { recursive: true });
   await expect(cluster.start('a', { placement })).rejects.toThrow('holds a group that is not placed');
+});
+
+it('restores main and a placed group on one node, from which the group spreads again', async () => {
+  const cluster = new SecureCluster();
+  onTestFinished(() => cluster.close());
+  await cluster.startAll({ placement });
+  const [address = '', dataDir] = [cluster.peers['a'], join(cluster.directory, 'a')];
+  const add = async () => {
+    const { client } = await cluster.connect({ secret: cluster.secret });
+    return new CounterClient(client.group('tenant-1'), 'counter', PATIENT)
+      .add(1)
+      .finally(() => client.close());
+  };
+  await cluster.nodes.get('a')!.createGroup('tenant-1');
+  await add();
+  const directories = { main: dataDir, 'tenant-1': join(dataDir, 'placed/tenant-1') };
+  const getFile = (group: string): string => join(cluster.directory, `${group}.backup`);
+  for (const group of Object.keys(directories))
+    await takeBackup({ from: [address], secret: cluster.secret, group, to: getFile(group) });
+  await Promise.all(Array.from(cluster.nodes.values(), (node) => node.close()));
+  for (const id of cluster.nodes.keys()) rmSync(join(cluster.directory, id), { recursive: true });
+  for (const [group, to] of Object.entries(directories))
+    await restoreBackup({ file: getFile(group), directory: to, id: 'a', address });
+  for (const id of ['a', 'b', 'c']) await cluster.start(id, { placement });
+  const listRoles = () =>
+    cluster.nodes
+      .get('a')!
+      .groups.get('tenant-1')
+      ?.members.map(({ role }) => role);
+  await expect.poll(listRoles, POLL).toEqual(['voter', 'voter', 'voter']);
+  expect(await add()).toBe(2);
 });

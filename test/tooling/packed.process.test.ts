@@ -151,6 +151,10 @@ it('one port serves several groups, one of which starts at run time', async () =
   expect(await runExample('groups.ts')).toBe('stock: 7\nreturned: 1\nmain, orders, returns\n');
 });
 
+it('a placed group is created at run time', async () => {
+  expect(await runExample('grow.ts')).toBe('visits: 1\n');
+});
+
 it('a key belongs to one of three groups', async () => {
   expect(await runExample('shards.ts')).toBe(
     'printer: Ada\ngroups that hold it: 1\nwith a fourth group moves: 0.25\n',

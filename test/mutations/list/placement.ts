@@ -1,6 +1,6 @@
 import type { Mutation } from '../mutation.js';
 
-/** Moves of placed groups: C23 to C25, C45. */
+/** Moves of placed groups: C26, C45. */
 export const PLACEMENT: readonly Mutation[] = [
   {
     name: 'the seat of a founder goes to a second disk',
@@ -12,7 +12,7 @@ export const PLACEMENT: readonly Mutation[] = [
   },
   {
     name: 'a voter loses its vote before its successor has caught up',
-    point: 'C25',
+    point: 'C26',
     theme: 'moves',
     file: 'packages/decoraft/src/placement/steps.ts',
     find: "  if (!incoming && !isComplete) return { kind: 'wait' };\n",
@@ -31,7 +31,7 @@ export const PLACEMENT: readonly Mutation[] = [
   },
   {
     name: 'the planner never replaces a dead node',
-    point: 'C25',
+    point: 'C26',
     theme: 'moves',
     file: 'packages/decoraft/src/placement/planner.ts',
     find: "    const dead = hosts.find(({ state }) => state === 'dead');\n",
@@ -39,7 +39,7 @@ export const PLACEMENT: readonly Mutation[] = [
   },
   {
     name: 'a relay never chooses another member',
-    point: 'C25',
+    point: 'C26',
     theme: 'relays',
     file: 'packages/decoraft/src/host/group-relay.ts',
     find: '    if (this.#address !== address) return;\n',

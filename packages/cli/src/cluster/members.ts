@@ -1,6 +1,6 @@
 import { Argument } from 'commander';
 import { DecoraftError, type GroupMember } from 'decoraft/client';
-import { describeWait, sleep, systemClock } from 'decoraft/internal/base';
+import { describeWait, hasCode, sleep, systemClock } from 'decoraft/internal/base';
 import { PLACEMENT_NAME } from 'decoraft/internal/placement';
 import type { GroupInfo } from 'decoraft/internal/protocol';
 import { ClusterAdmin, type ClusterSurvey } from 'decoraft/server';
@@ -24,13 +24,18 @@ export const statusCommand = defineClusterCommand({
   run: withAdmin(async (admin, { options, report }) => {
     const status = toStatus(await admin.survey());
     const isPlacing = status.machines.some(({ name }) => name === PLACEMENT_NAME);
-    const placement = isPlacing ? await admin.getPlacement() : undefined;
+    const placement = isPlacing ? await admin.getPlacement().catch(ignoreRefusal) : undefined;
     const healthy = status.healthy && !placement?.groups.some(({ leader }) => !leader);
     const placed = placement ? ['', ...describePlacement(placement, options['all'] === true)] : [];
     report({ ...status, healthy, ...(placement && { placement }) }, [...describeStatus(status), ...placed]);
     return healthy ? EXIT.done : EXIT.failed;
   }),
 });
+
+/** Any token may read the status, but only administrators see the placement. */
+function ignoreRefusal(thrown: unknown): undefined {
+  if (!hasCode(thrown, 'PermissionDenied')) throw thrown;
+}
 
 export const membersCommand = defineClusterCommand({
   description: 'Lists the members with their addresses and votes.',

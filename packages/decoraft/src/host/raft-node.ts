@@ -78,6 +78,7 @@ export class RaftNode implements NodeView {
   #stopped = false;
   /** Monotonic time at which this node started or last had a leader. */
   #leaderLostMs: number;
+  #leaderlessTicks = 0;
 
   constructor(options: RaftNodeOptions) {
     const { group, log, ports, service, settings, shared } = options;
@@ -459,7 +460,10 @@ export class RaftNode implements NodeView {
   #tick(count: number, at: number | undefined): void {
     // A quiescent core ignores ticks, but pending reads still need them.
     if (this.isQuiescent && !this.#reads.isWaiting) return this.#timeAdvancer.maybeAdvance();
-    if (!this.#reads.isWaiting && this.awaitsTurn) return;
+    // No election starts within the first ticks, so a turn is not spent on waiting for them.
+    this.#leaderlessTicks = this.#state.leader ? 0 : this.#leaderlessTicks + 1;
+    const mayCampaign = this.#leaderlessTicks >= this.#options.settings.electionTicks;
+    if (mayCampaign && !this.#reads.isWaiting && this.awaitsTurn) return;
     this.#loop.input(() => {
       for (let remaining = this.isLeader ? count : 1; remaining > 0; remaining--) {
         this.#raft.tick(at === undefined ? undefined : at - remaining + 1);

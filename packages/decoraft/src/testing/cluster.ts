@@ -13,7 +13,7 @@ export interface ClusterOptions {
   readonly machines: Machines;
   readonly membership: boolean;
   /** See the option of `SimulatedNode`. */
-  readonly onDeleting: ((id: string) => void) | undefined;
+  readonly onDeleting?: ((id: string) => void) | undefined;
   /** If set, clients need a token: their principal as JSON. */
   readonly access: AccessOptions | undefined;
   readonly settings: Partial<HostSettings>;

@@ -10,7 +10,7 @@
  * - `network.ts`, `simulated-connection.ts`, `node-disk.ts`: simulated I/O.
  * - `cluster.ts`, `simulated-node.ts`, `simulated-client.ts`: the nodes and clients.
  * - `faults/`, `operator.ts`, `maintenance.ts`, `stress.ts`: faults, operations and extreme calls.
- *   `progress.ts` checks liveness.
+ *   `progress.ts` checks liveness. `placed-group.ts` keeps a placed group moving, and checks its moves.
  * - `built-in-checks.ts`, `checkers/`: the guarantees.
  *
  * `test-machine.ts` stands alone: it runs one machine without a cluster, for unit tests.

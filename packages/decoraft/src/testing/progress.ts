@@ -52,7 +52,7 @@ export interface ProgressOptions {
   readonly world: World;
   readonly cluster: SimulatedCluster;
   readonly operator: Operator;
-  readonly placed: PlacedGroupMonitor | undefined;
+  readonly placed?: PlacedGroupMonitor | undefined;
   readonly clients: readonly SimulatedClient[];
   readonly settings: Pick<HostSettings, 'electionTicks' | 'tickMs'>;
   /** Runs virtual time until the condition holds. */

@@ -1,5 +1,6 @@
 import { ANONYMOUS, type Principal, type Random, sleep } from '#base';
 import { type Cluster, connect, type ConnectOptions } from '#client';
+import { DEFAULT_GROUP } from '#protocol';
 import type { RpcLimits } from '#rpc';
 import type { HistoryRecorder } from './checkers/history.js';
 import { ClientMonitor, isCertainlyNotDone, isExpected } from './client-monitor.js';
@@ -17,7 +18,7 @@ export interface ClientOptions {
   readonly workload: Workload;
   readonly lastRound: Workload | undefined;
   readonly thinkMs: number;
-  readonly group: string;
+  readonly group?: string;
   readonly limits: Partial<RpcLimits>;
   /** Current addresses of the cluster. */
   readonly addresses: () => readonly string[];
@@ -139,7 +140,7 @@ export class SimulatedClient {
   }
 
   async #connect(process: SimulatedProcess, options: ConnectOptions): Promise<Cluster | undefined> {
-    const { addresses, group, limits, name, principal, randomness, world } = this.#options;
+    const { addresses, group = DEFAULT_GROUP, limits, name, principal, randomness, world } = this.#options;
     const token = principal && JSON.stringify(principal);
     const random = randomness.fork(`connection of ${process.name}`);
     const transport = world.network.dialer(name, process);

@@ -39,7 +39,7 @@ export interface NodeOptions {
   readonly machines: Machines;
   readonly membership: boolean;
   /** Set if the machines run in a placed group. Called before the node deletes the log of a member. */
-  readonly onDeleting: ((id: string) => void) | undefined;
+  readonly onDeleting?: ((id: string) => void) | undefined;
   /** If set, clients need a token: their principal as JSON. */
   readonly access: AccessOptions | undefined;
   readonly settings: Partial<HostSettings>;

@@ -11,7 +11,7 @@ export interface FaultContext {
   readonly world: World;
   readonly cluster: SimulatedCluster;
   readonly operator: Operator;
-  readonly placed: PlacedGroupMonitor | undefined;
+  readonly placed?: PlacedGroupMonitor | undefined;
   /** Machine names of the clients. */
   readonly clients: readonly string[];
   /** Random numbers for this fault only. */

@@ -141,7 +141,7 @@ export interface FaultInjectorOptions {
   readonly world: World;
   readonly cluster: SimulatedCluster;
   readonly operator: Operator;
-  readonly placed: PlacedGroupMonitor | undefined;
+  readonly placed?: PlacedGroupMonitor | undefined;
   readonly clients: readonly string[];
   readonly randomness: Randomness;
 }
