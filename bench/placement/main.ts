@@ -70,7 +70,12 @@ class Nodes {
   untilBalanced(groups: number): Promise<readonly Measures[]> {
     return this.until('the groups are balanced', (all) => {
       const [replicas, leaders] = [all.map((each) => each.replicas), all.map(({ led }) => led.length)];
-      return sum(replicas) === 3 * groups && sum(leaders) === groups && getSpread(replicas) < 2 && getSpread(leaders) < 2;
+      return (
+        sum(replicas) === 3 * groups &&
+        sum(leaders) === groups &&
+        getSpread(replicas) < 2 &&
+        getSpread(leaders) < 2
+      );
     });
   }
 
@@ -83,7 +88,10 @@ class Nodes {
 
   /** The mean of all nodes. */
   measureDiskKibibytes(): number {
-    return Number.parseInt(execFileSync('du', ['-sk', this.#directory], { encoding: 'utf8' })) / this.processes.length;
+    return (
+      Number.parseInt(execFileSync('du', ['-sk', this.#directory], { encoding: 'utf8' })) /
+      this.processes.length
+    );
   }
 
   countLogLines(): number {
@@ -105,24 +113,39 @@ async function spread(): Promise<void> {
   await using nodes = new Nodes({ placed: 100 });
   let startMs = performance.now();
   await nodes.add('abcde');
-  console.log(`100 groups on 5 nodes: ${describeCounts(await nodes.untilBalanced(100))} after ${formatSince(startMs)}`);
+  console.log(
+    `100 groups on 5 nodes: ${describeCounts(await nodes.untilBalanced(100))} after ${formatSince(startMs)}`,
+  );
   startMs = await nodes.restart();
-  console.log(`  after kill -9 of all: ${describeCounts(await nodes.untilBalanced(100))} after ${formatSince(startMs)}`);
+  console.log(
+    `  after kill -9 of all: ${describeCounts(await nodes.untilBalanced(100))} after ${formatSince(startMs)}`,
+  );
   const before = await nodes.until('all are idle', (all) => all.every(({ awake }) => awake === 0));
   console.log(`  all idle after ${formatSince(startMs)}`);
   await pause(20_000);
-  const describe = (all: readonly Measures[]) => JSON.stringify(all.map(({ led, replicas, terms }) => [led, replicas, terms]));
-  console.log(`  in the next 20 s: ${describe(await nodes.measure()) === describe(before) ? 'no move, no election' : 'CHANGES'}`);
+  const describe = (all: readonly Measures[]) =>
+    JSON.stringify(all.map(({ led, replicas, terms }) => [led, replicas, terms]));
+  console.log(
+    `  in the next 20 s: ${describe(await nodes.measure()) === describe(before) ? 'no move, no election' : 'CHANGES'}`,
+  );
 }
 
 async function thousand(kind: 'listed' | 'placed'): Promise<void> {
   await using nodes = new Nodes({ [kind]: 1_000 });
-  const untilLed = () => nodes.until('all have a leader', (all) => new Set(all.flatMap(({ led }) => led)).size === 1_000);
+  // Leaders are handed to their preferred nodes meanwhile, so at most moments some group is between two.
+  const untilLed = (seen = new Set<string>()) =>
+    nodes.until('all have had a leader', (all) => {
+      for (const group of all.flatMap(({ led }) => led)) seen.add(group);
+      return seen.size === 1_000;
+    });
   let startMs = performance.now();
   await nodes.add('abc');
   await untilLed();
   console.log(`1,000 ${kind} groups on 3 nodes: all have a leader after ${formatSince(startMs)}`);
-  const before = await nodes.until('all are idle', (all) => all.every(({ awake, replicas }) => awake === 0 && replicas === 1_000));
+  const before = await nodes.until('all are idle', (all) =>
+    all.every(({ awake, replicas }) => awake === 0 && replicas === 1_000),
+  );
+  console.log(`  all idle after ${formatSince(startMs)}: ${describeCounts(before)}`);
   const lines = nodes.countLogLines();
   await pause(10_000);
   const cpuMs = sum((await nodes.measure()).map((each, at) => each.cpuMs - before[at]!.cpuMs)) / 3;
@@ -174,7 +197,9 @@ async function scale(): Promise<void> {
   for (const id of 'def') await admin.setDraining(id, true);
   await until('they are empty', async () => {
     const { nodes: all } = await pause(250).then(() => admin.getPlacement());
-    return all.every(({ isDraining, replicas, votesInMain }) => !isDraining || (replicas === 0 && !votesInMain));
+    return all.every(
+      ({ isDraining, replicas, votesInMain }) => !isDraining || (replicas === 0 && !votesInMain),
+    );
   });
   for (const node of nodes.processes.splice(3)) await admin.remove(node.id).then(() => node.kill('SIGTERM'));
   admin.close();
@@ -197,7 +222,9 @@ async function measureCost(ids: string, placed: number) {
   const write = async (from: number, to: number): Promise<void> => {
     for (let first = from; first < to; first += BATCH) {
       const users = clients[(first / BATCH) % clients.length]!;
-      await Promise.all(Array.from({ length: BATCH }, (_, at) => users.set(String(first + at), 'x'.repeat(500))));
+      await Promise.all(
+        Array.from({ length: BATCH }, (_, at) => users.set(String(first + at), 'x'.repeat(500))),
+      );
     }
   };
   await write(0, WARM_UP);
@@ -209,12 +236,24 @@ async function measureCost(ids: string, placed: number) {
 
 async function cost(): Promise<void> {
   const [three, six] = [await measureCost('abc', 0), await measureCost('abcdef', 2)];
-  for (const [key, what] of [['microseconds', 'µs of CPU per command'], ['mebibytes', 'MiB of disk']] as const) {
+  for (const [key, what] of [
+    ['microseconds', 'µs of CPU per command'],
+    ['mebibytes', 'MiB of disk'],
+  ] as const) {
     const ratio = (six[key] / three[key]).toFixed(2);
-    console.log(`${what}, per node: ${three[key].toFixed(1)} with 3 nodes and 1 group, ${six[key].toFixed(1)} with 6 and 2: ${ratio}`);
+    console.log(
+      `${what}, per node: ${three[key].toFixed(1)} with 3 nodes and 1 group, ${six[key].toFixed(1)} with 6 and 2: ${ratio}`,
+    );
   }
 }
 
-const PARTS = { spread, thousand: () => thousand('placed'), 'thousand-listed': () => thousand('listed'), scale, cost };
+const PARTS = {
+  spread,
+  thousand: () => thousand('placed'),
+  'thousand-listed': () => thousand('listed'),
+  scale,
+  cost,
+};
 const chosen = process.argv.slice(2);
-for (const [name, run] of Object.entries(PARTS)) if (chosen.length === 0 || chosen.includes(name)) await run();
+for (const [name, run] of Object.entries(PARTS))
+  if (chosen.length === 0 || chosen.includes(name)) await run();

@@ -128,18 +128,19 @@ describe('placed groups', () => {
     await cluster.during(counter.add(7));
     await cluster.stopNode(dead);
     await settle(
-      ({ groups, nodes }) =>
-        !groups[0]!.nodes.includes(dead) && !nodes.some(({ id, votesInMain }) => id === dead && votesInMain),
+      ({ groups: all, nodes }) =>
+        !all[0]!.nodes.includes(dead) && !nodes.some(({ id, votesInMain }) => id === dead && votesInMain),
     );
     await cluster.stopNode(wiped);
     cluster.loseDisk(wiped);
     await start(wiped + dead, placement);
-    await cluster.until('it votes again', () =>
-      cluster
-        .assembled(wiped)
-        .groups.get('orders')
-        ?.status?.configuration.voters.some((id) => id === `${wiped}#2`),
+    const { groups, monitor } = cluster.assembled(wiped);
+    await cluster.until('it has joined', () => groups.get('orders')?.leader);
+    expect(await cluster.during(monitor.checkReadiness())).toContainEqual(
+      expect.stringContaining('group orders'),
     );
+    const getVoters = (): readonly string[] => groups.get('orders')?.status?.configuration.voters ?? [];
+    await cluster.until('it votes again', () => getVoters().includes(`${wiped}#2`));
     await cluster.until('the old replica has stopped', () => !cluster.assembled(dead).groups.has('orders'));
     expect(await cluster.during(counter.add(1))).toBe(8);
     expect(await listStored(dead)).toEqual([]);

@@ -2,6 +2,11 @@ import { simulate } from 'decoraft/internal/testing';
 import { describe, expect, test } from 'vitest';
 import { createWorld } from './world/world.js';
 
+test('a group moves under faults, and clients behind one node lose nothing', async () => {
+  const { moves } = await simulate({ ...createWorld('relays', 6), durationMs: 8_000 });
+  expect(moves).toBeGreaterThan(0);
+});
+
 describe('seeds at which the unmodified code once failed', () => {
   test.each([
     ['a relayed event stream leaves a dead node', 'members', 512, 10_000],

@@ -23,11 +23,10 @@ export const PLACEMENT: readonly Mutation[] = [
     point: 'C45',
     theme: 'moves',
     file: 'packages/decoraft/src/server/placement/replicas.ts',
-    find: '      this.#getRelay(name);\n      if (nodes',
+    find: '      if (!nodes.includes(main.id) || this.#tasks.has(name)) continue;',
     replace: `      if (!nodes.includes(main.id))
         this.running.get(name)?.handleRemoval(new DecoraftError('NotMember', '', { data: { isRetired: true } }));
-      this.#getRelay(name);
-      if (nodes`,
+      if (!nodes.includes(main.id) || this.#tasks.has(name)) continue;`,
   },
   {
     name: 'the planner never replaces a dead node',

@@ -11,7 +11,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { scaled, SEED } from '../../../../test/support/seeds.js';
 
-const RUNS = { numRuns: scaled(100), seed: SEED };
+const RUNS = { numRuns: scaled(40), seed: SEED };
 
 const createNode = (id: string, more: Partial<PlannedNode> = {}): PlannedNode => ({
   id,

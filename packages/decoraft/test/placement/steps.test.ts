@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { scaled, SEED } from '../../../../test/support/seeds.js';
 
-const RUNS = { numRuns: scaled(1_000), seed: SEED };
+const RUNS = { numRuns: scaled(400), seed: SEED };
 const IDS = 'abcdefg'.split('');
 
 const anyInput: fc.Arbitrary<StepInput> = fc

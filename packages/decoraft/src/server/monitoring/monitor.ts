@@ -151,9 +151,11 @@ async function findLag({ node, ports }: GroupLifecycle): Promise<string | undefi
 }
 
 /** A rolling restart stops the next voter when this node is ready. Permanent learners are not affected. */
-function findMissingVote({ node }: GroupLifecycle): string | undefined {
+function findMissingVote({ findHosts, isVoter, node }: GroupLifecycle): string | undefined {
   const member = node?.members.get(node.id);
-  return member && !member.promote ? undefined : 'joining; the leader has not made this node a voter yet';
+  // A placed group has no permanent learners.
+  const isComplete = findHosts ? isVoter : member && !member.promote;
+  return isComplete ? undefined : 'joining; the leader has not made this node a voter yet';
 }
 
 async function collectMetrics(options: MonitorOptions): Promise<string> {

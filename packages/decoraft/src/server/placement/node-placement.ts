@@ -103,10 +103,9 @@ export class NodePlacement implements PlacementHost {
     throw new DecoraftError('InvalidArgument', message);
   }
 
-  /** Whether a replica is on its way to or from this node. Its calls are relayed meanwhile. */
-  isPassing(raft: RaftService): boolean {
-    const replica = this.#replicas.running.get(raft.group);
-    return replica !== undefined && !replica.isVoter;
+  /** Whether a replica is on its way to or from this node, and so says nothing about its health. */
+  isPassing({ group }: RaftService): boolean {
+    return this.#replicas.isPassing(group);
   }
 
   /** Lists all placed groups, also those on other nodes, in the same order on every node. */

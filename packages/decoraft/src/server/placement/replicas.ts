@@ -51,6 +51,8 @@ export class Replicas {
   /** At most one task for each group, until its storage is deleted. A failed replica keeps its entry. */
   readonly #tasks = new Map<string, Promise<void>>();
   readonly #entering = new Semaphore(MAX_ENTERING);
+  /** New replicas that may be founders, until their group has its first leader. */
+  readonly #founding = new Set<string>();
   #seen: TableCopy | undefined;
 
   constructor(options: ReplicasOptions) {
@@ -75,8 +77,22 @@ export class Replicas {
     for (const { name, nodes } of table.groups.values()) {
       if (this.#isShadowed(name)) continue;
       this.#getRelay(name);
-      if (nodes.includes(main.id) && !this.#tasks.has(name)) this.#host(name);
+      if (!nodes.includes(main.id) || this.#tasks.has(name)) continue;
+      this.#founding.add(name);
+      this.#host(name);
     }
+  }
+
+  /**
+   * Whether a replica is on its way to or from this node, so that no group depends on it. A replica that must
+   * regain its vote, after a restart or the loss of the disk, is not.
+   */
+  isPassing(name: string): boolean {
+    const { main, table } = this.#options.view;
+    const [replica, entry] = [this.running.get(name), table.groups.get(name)];
+    if (!replica || !entry) return false;
+    if (this.#founding.has(name)) return true;
+    return !replica.isVoter && (entry.joining.includes(main.id) || !entry.nodes.includes(main.id));
   }
 
   /** Resolves when no storage is in use. The view and the groups must be closing. */
@@ -135,6 +151,7 @@ export class Replicas {
     };
     raft.once('removed', (reason) => end(getDetail(reason, 'isRetired') === true ? 'unused' : 'stopped'));
     raft.once('failed', () => end('stopped'));
+    raft.once('leaderChanged', () => this.#founding.delete(name));
     try {
       await this.#start(getLifecycle(raft), onResumed);
     } catch (thrown) {
@@ -199,6 +216,7 @@ export class Replicas {
       await bootstrapLog(log, founders, { clusterId });
       return createStartupContext(clusterId, founders);
     }
+    this.#founding.delete(group);
     // A group that was restored from a backup may run on any node.
     const others = view.main.members.filter((member) => member.id !== id).map((member) => member.address);
     const seeds = [...new Set([...view.findHosts(group), ...others])];
