@@ -109,6 +109,9 @@ class Nodes {
 const describeCounts = (all: readonly Measures[]): string =>
   `replicas ${all.map(({ replicas }) => replicas).join('/')}, leaders ${all.map(({ led }) => led.length).join('/')}`;
 
+const describeState = (all: readonly Measures[]) =>
+  JSON.stringify(all.map(({ led, replicas, terms }) => [led, replicas, terms]));
+
 async function spread(): Promise<void> {
   await using nodes = new Nodes({ placed: 100 });
   let startMs = performance.now();
@@ -123,10 +126,8 @@ async function spread(): Promise<void> {
   const before = await nodes.until('all are idle', (all) => all.every(({ awake }) => awake === 0));
   console.log(`  all idle after ${formatSince(startMs)}`);
   await pause(20_000);
-  const describe = (all: readonly Measures[]) =>
-    JSON.stringify(all.map(({ led, replicas, terms }) => [led, replicas, terms]));
   console.log(
-    `  in the next 20 s: ${describe(await nodes.measure()) === describe(before) ? 'no move, no election' : 'CHANGES'}`,
+    `  in the next 20 s: ${describeState(await nodes.measure()) === describeState(before) ? 'no move, no election' : 'CHANGES'}`,
   );
 }
 
@@ -210,23 +211,26 @@ async function scale(): Promise<void> {
   report(`${counts} after ${duration}`);
 }
 
-/** Runs the same commands in batches of the same size. @param placed 0 uses the group `main`, without placement. */
+/**
+ * Two clients send the same commands, in batches of the same size. @param placed 0 uses the group `main`,
+ * without placement.
+ */
 async function measureCost(ids: string, placed: number) {
   const [WARM_UP, COMMANDS, BATCH] = [100_000, 300_000, 100];
   await using nodes = new Nodes(placed > 0 ? { placed } : {});
   await nodes.add(ids);
   if (placed > 0) await nodes.untilBalanced(placed);
-  await using cluster = await connect(nodes.addresses);
-  const groups = placed > 0 ? Array.from({ length: placed }, (_, at) => cluster.group(`g${at}`)) : [cluster];
-  const clients = groups.map((group) => new KeyValueClient(group, 'users', { timeoutMs: LIMIT_MS }));
-  const write = async (from: number, to: number): Promise<void> => {
-    for (let first = from; first < to; first += BATCH) {
-      const users = clients[(first / BATCH) % clients.length]!;
+  await using one = await connect(nodes.addresses, { group: placed > 0 ? 'g0' : 'main' });
+  await using other = await connect(nodes.addresses, { group: placed > 0 ? 'g1' : 'main' });
+  const writeHalf = async (cluster: Cluster, from: number, to: number): Promise<void> => {
+    const users = new KeyValueClient(cluster, 'users', { timeoutMs: LIMIT_MS });
+    for (let first = from; first < to; first += 2 * BATCH)
       await Promise.all(
         Array.from({ length: BATCH }, (_, at) => users.set(String(first + at), 'x'.repeat(500))),
       );
-    }
   };
+  const write = (from: number, to: number) =>
+    Promise.all([writeHalf(one, from, to), writeHalf(other, from + BATCH, to)]);
   await write(0, WARM_UP);
   const before = await nodes.measure();
   await write(WARM_UP, WARM_UP + COMMANDS);

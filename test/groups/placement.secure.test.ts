@@ -88,10 +88,8 @@ it('restores main and a placed group on one node, from which the group spreads a
   await cluster.startAll({ placement });
   const [address = '', dataDir] = [cluster.peers['a'], join(cluster.directory, 'a')];
   const add = async () => {
-    const { client } = await cluster.connect({ secret: cluster.secret });
-    return new CounterClient(client.group('tenant-1'), 'counter', PATIENT)
-      .add(1)
-      .finally(() => client.close());
+    await using client = (await cluster.connect({ secret: cluster.secret })).client;
+    return await new CounterClient(client.group('tenant-1'), 'counter', PATIENT).add(1);
   };
   await cluster.nodes.get('a')!.createGroup('tenant-1');
   await add();

@@ -73,10 +73,10 @@ describe('placed groups', () => {
     await cluster.during(counter.onChanged((value) => events.push(value)));
     const live = counter.live.current();
     live.subscribe(({ value = 0 }) => values.push(value));
-    let isWriting = true;
+    const stop = new AbortController();
     const write = async (): Promise<number> => {
       let count = 0;
-      for (; isWriting; await new Promise<void>((resolve) => cluster.clock.after(100, resolve)))
+      for (; !stop.signal.aborted; await new Promise<void>((resolve) => cluster.clock.after(100, resolve)))
         expect(await counter.add(1)).toBe(++count);
       return count;
     };
@@ -98,7 +98,7 @@ describe('placed groups', () => {
     await cluster.during(cluster.assembled('d').setDraining('a', false));
     await cluster.during(cluster.assembled('d').setDraining('d', true));
     await settleAt('A4 b0 c0 d0 E4 F4');
-    isWriting = false;
+    stop.abort();
     const count = await cluster.during(writing);
     await cluster.until('all events have arrived', () => events.length >= count && values.at(-1) === count);
     expect(events).toEqual(Array.from({ length: count }, (_, at) => at + 1));
@@ -124,9 +124,12 @@ describe('placed groups', () => {
     const placement = { replaceAfterMs: 3_000 };
     await createCluster('abcd', placement);
     const [dead = '', wiped = ''] = (await settle()).groups[0]!.nodes;
-    const counter = new CounterClient((await cluster.connect()).group('orders'), 'counter');
-    await cluster.during(counter.add(7));
+    const spare = [...cluster.nodes].find(([, node]) => !node.groups.has('orders'))![0];
+    const counter = new CounterClient((await connectOnlyTo(spare)).group('orders'), 'counter');
+    await cluster.during(counter.add(3));
     await cluster.stopNode(dead);
+    await cluster.during(counter.add(4));
+    expect(cluster.assembled(spare).groups.has('orders')).toBe(false);
     await settle(
       ({ groups: all, nodes }) =>
         !all[0]!.nodes.includes(dead) && !nodes.some(({ id, votesInMain }) => id === dead && votesInMain),

@@ -1,6 +1,6 @@
 import type { Mutation } from '../mutation.js';
 
-/** Moves of placed groups: C26, C45. */
+/** Moves of placed groups: C26, C27, C45. */
 export const PLACEMENT: readonly Mutation[] = [
   {
     name: 'the seat of a founder goes to a second disk',
@@ -37,11 +37,11 @@ export const PLACEMENT: readonly Mutation[] = [
     replace: '    const dead = undefined;\n',
   },
   {
-    name: 'a relay never chooses another member',
-    point: 'C26',
-    theme: 'relays',
-    file: 'packages/decoraft/src/host/group-relay.ts',
-    find: '    if (this.#address !== address) return;\n',
-    replace: '    if (this.#address) return;\n',
+    name: 'a restarted node only resumes the replicas that the table lists',
+    point: 'C27',
+    theme: 'moves',
+    file: 'packages/decoraft/src/server/placement/replicas.ts',
+    find: '    const names = await this.#options.store.list();\n',
+    replace: '    const names: string[] = [];\n',
   },
 ];

@@ -4,15 +4,16 @@ import { formatBytes, formatCount, formatNumber, formatTable } from '../output.j
 
 const SHOWN_GROUPS = 20;
 
+const toColumns = (left: readonly string[], right: readonly string[]) => [
+  ...left.map((title) => ({ title })),
+  ...right.map((title) => ({ title, align: 'right' as const })),
+];
+
 /** @param showsAll Otherwise shows the first groups of {@link selectGroups}. */
 export function describePlacement(
   { groups, nodes }: PlacementOverview,
   showsAll: boolean,
 ): readonly string[] {
-  const toColumns = (left: readonly string[], right: readonly string[]) => [
-    ...left.map((title) => ({ title })),
-    ...right.map((title) => ({ title, align: 'right' as const })),
-  ];
   const nodeRows = nodes.map(({ id, isDraining, isUp, leaders, replicas, zone }) => [
     id,
     zone || '-',

@@ -8,7 +8,8 @@ const TURN_MS = 2_000;
 /**
  * Lets the groups of a server that have no leader take turns. Elections cost messages and flushes, and a
  * thousand at once delay each other until all of them time out. A group without a turn stops short of its
- * election timeout and queries no peers, but it votes and follows. That is a slow clock to Raft, so only liveness depends on this.
+ * election timeout and queries no peers, but it votes and follows. That is a slow clock to Raft, so only
+ * liveness depends on this.
  */
 export class ElectionPacer {
   readonly #clock: Clock;

@@ -20,7 +20,9 @@ export interface GroupHost {
   readonly bootstrap: BootstrappingNode | undefined;
   readonly discovery: Discovery;
   readonly ports: HostPorts;
-  /** Set for a placed group. Returns addresses of probable members, which this server's log may not name yet. */
+  /**
+   * Set for a placed group. Returns addresses of probable members, which this server's log may not name yet.
+   */
   readonly findHosts?: (() => readonly string[]) | undefined;
   /** Called when this server is no longer a member; may be called repeatedly. */
   handleRemoval(reason: DecoraftError): void;

@@ -89,8 +89,8 @@ export class MembershipChanger {
   }
 
   /**
-   * Gives a learner a vote, takes that of a voter, or both in one joint change. Proposes it before it returns,
-   * and never repeats it. Rejects like {@link MembershipChangerOptions.change}.
+   * Gives a learner a vote, takes that of a voter, or both in one joint change. Proposes it before it
+   * returns, and never repeats it. Rejects like {@link MembershipChangerOptions.change}.
    */
   changeVoters({ demote, promote }: { readonly promote?: string; readonly demote?: string }): Promise<void> {
     const [incoming, outgoing] = [promote, demote].map((name) =>

@@ -161,7 +161,9 @@ export class SnapshotScheduler {
     await this.#taking?.catch(() => undefined);
   }
 
-  /** Must be called on the leader at each tick. Repeats a failed snapshot that a new member is waiting for. */
+  /**
+   * Must be called on the leader at each tick. Repeats a failed snapshot that a new member is waiting for.
+   */
   tick(): void {
     if (this.#notBefore <= this.#options.group.appliedIndex || ++this.#ticksSinceFailure < RETRY_TICKS)
       return;

@@ -1,8 +1,8 @@
 /**
  * # Placement
  *
- * Spreads groups over the nodes of a cluster. The table says where a group should run; the group's own log says
- * who its members are. So an outdated table costs time, but never data. In reading order:
+ * Spreads groups over the nodes of a cluster. The table says where a group should run; the group's own log
+ * says who its members are. So an outdated table costs time, but never data. In reading order:
  *
  * - `records.ts`, `placement-table.machine.ts`: the table in the group `main`.
  * - `planner.ts`: the leader of `main` chooses the nodes of each group, and its own voters.

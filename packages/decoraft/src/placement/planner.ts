@@ -1,7 +1,7 @@
 /**
- * Decides where groups should run. Pure. It balances counts, not load, and only acts on a difference of two or
- * more, so every move is an improvement and the moves end. No decision can lose data: `steps.ts` carries them
- * out, with what the leader of the group knows at that moment.
+ * Decides where groups should run. Pure. It balances counts, not load, and only acts on a difference of two
+ * or more, so every move is an improvement and the moves end. No decision can lose data: `steps.ts` carries
+ * them out, with what the leader of the group knows at that moment.
  */
 import { type Assignment, type GroupPlacement, isMoving, type NodeLabel } from './records.js';
 
@@ -150,7 +150,9 @@ class Draft {
     else if (unusable) this.#replace(group, unusable);
   }
 
-  /** Returns the best move of a healthy group: to a zone with fewer of its replicas, or to an emptier node. */
+  /**
+   * Returns the best move of a healthy group: to a zone with fewer of its replicas, or to an emptier node.
+   */
   findMove(group: GroupPlacement): { readonly from: Host; readonly gain: number } | undefined {
     const hosts = this.#getHosts(group);
     if (this.#changed.has(group) || this.#moving.has(group) || !hosts.every(isOpen)) return undefined;
@@ -213,7 +215,9 @@ class Draft {
     return findCheapest(others, (host) => [countNeighbours(host, staying), host.replicas]);
   }
 
-  /** Waits for the best receiver: a worse one would have to pass the group on. @param from None adds a node. */
+  /**
+   * Waits for the best receiver: a worse one would have to pass the group on. @param from None adds a node.
+   */
   #replace(group: GroupPlacement, from: Host | undefined): void {
     const to = this.#findReceiver(group, from);
     if (!to || to.joining >= MAX_JOINING) return;

@@ -1,6 +1,6 @@
 /**
- * Takes a group from its members to the nodes in the table, one change at a time. Pure. The leader of the group
- * runs it, because only that node knows the members for certain. Whatever the table says:
+ * Takes a group from its members to the nodes in the table, one change at a time. Pure. The leader of the
+ * group runs it, because only that node knows the members for certain. Whatever the table says:
  *
  * - Only a learner that has caught up receives a vote.
  * - The number of voters that work never falls, unless all remaining voters work.
@@ -18,7 +18,7 @@ export interface StepMember {
 export interface StepInput {
   readonly leader: string;
   readonly members: readonly StepMember[];
-  /** The nodes that should vote. Those that are not members join as learners by themselves. */
+  /** The nodes that should vote. Missing ones join as learners by themselves. */
   readonly target: readonly string[];
   /** The node that should lead, if it matters. */
   readonly preferred?: string | undefined;

@@ -141,7 +141,9 @@ export class ClusterAdmin {
     return this.#callPlacement((service) => service.setDraining(id, isDraining));
   }
 
-  /** See `DecoraftNode.getPlacement`. @throws DecoraftError `Unimplemented` without the option `placement`. */
+  /**
+   * See `DecoraftNode.getPlacement`. @throws DecoraftError `Unimplemented` without the option `placement`.
+   */
   getPlacement(): Promise<PlacementOverview> {
     return this.#callPlacement((service) => service.overview());
   }

@@ -205,8 +205,8 @@ export interface PlacementOptions {
   /** The number of nodes of each group, if the cluster has that many; 3 by default. */
   readonly replicas?: 3 | 5;
   /**
-   * The part of the cluster that may fail together with this node, such as an availability zone. Replicas of a
-   * group go to different zones. `startNode` defaults to `DECORAFT_ZONE`.
+   * The part of the cluster that may fail together with this node, such as an availability zone. Replicas of
+   * a group go to different zones. `startNode` defaults to `DECORAFT_ZONE`.
    */
   readonly zone?: string | undefined;
   /** Milliseconds after which the replicas of a node that is down are replaced; 300,000 by default. */

@@ -21,7 +21,9 @@ export interface Disk {
   /** Renames a file, replacing `to` if it exists. Durable only after {@link fsyncDirectory}. */
   rename(from: string, to: string): Promise<void>;
   remove(path: string): Promise<void>;
-  /** Removes a directory with all its content, if it exists. Not durable. Absent if directories are implicit. */
+  /**
+   * Removes a directory with all its content, if it exists. Not durable. Absent if directories are implicit.
+   */
   removeDirectory?(path: string): Promise<void>;
   /** Measures the log in a directory, for metrics. */
   measureUsage?(directory: string): Promise<DiskUsage>;

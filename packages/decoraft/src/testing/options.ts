@@ -99,8 +99,8 @@ export interface SimulationOptions {
   /** Adds membership to all nodes, like the same option of `startNode`; false by default. */
   readonly membership?: boolean;
   /**
-   * Runs the machines in a placed group instead of `main`, and moves that group all the time by draining nodes.
-   * Clients and checks see that group. Needs at least four nodes. False by default.
+   * Runs the machines in a placed group instead of `main`, and moves that group all the time by draining
+   * nodes. Clients and checks see that group. Needs at least four nodes. False by default.
    */
   readonly placed?: boolean;
   /**

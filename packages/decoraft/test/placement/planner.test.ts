@@ -103,7 +103,7 @@ describe('the planner', () => {
         const find = (id: string) => nodes.find((node) => node.id === id)!;
         fc.pre(nodes.filter(({ isDraining, state }) => state === 'up' && !isDraining).length >= 3);
         for (const [at, { nodes: after }] of converge(nodes, start).groups.entries()) {
-          const before = start[at]!.nodes;
+          const before = start[at]?.nodes ?? [];
           const hasMajority = before.filter((id) => find(id).state === 'up').length >= 2;
           const unusable = after.filter((id) => find(id).state === 'dead' || find(id).isDraining);
           expect(hasMajority ? unusable : after.toSorted()).toEqual(hasMajority ? [] : before.toSorted());
@@ -114,11 +114,15 @@ describe('the planner', () => {
   });
 
   it('puts the replicas of a group into different zones, also if that fills a node', () => {
-    const nodes = IDS.map((id, at) => createNode(id, { zone: 'xxxxxyyz'[at]! }));
+    const nodes = IDS.map((id, at) => createNode(id, { zone: 'xxxxxyyz'.charAt(at) }));
     fc.assert(
       fc.property(anyGroups, (start) => {
         for (const group of converge(nodes, [...start, createGroup('new')]).groups)
-          expect(group.nodes.map((id) => nodes[IDS.indexOf(id)]!.zone).toSorted()).toEqual(['x', 'y', 'z']);
+          expect(group.nodes.map((id) => 'xxxxxyyz'.charAt(IDS.indexOf(id))).toSorted()).toEqual([
+            'x',
+            'y',
+            'z',
+          ]);
       }),
       RUNS,
     );

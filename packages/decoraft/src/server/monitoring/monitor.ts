@@ -158,10 +158,11 @@ function findMissingVote({ findHosts, isVoter, node }: GroupLifecycle): string |
   return isComplete ? undefined : 'joining; the leader has not made this node a voter yet';
 }
 
+const isIdle = (raft: RaftService): boolean => raft.isQuiescent && raft.group !== DEFAULT_GROUP;
+
 async function collectMetrics(options: MonitorOptions): Promise<string> {
   const out = new MetricsWriter();
   const groups = [...options.groups()];
-  const isIdle = (raft: RaftService): boolean => raft.isQuiescent && raft.group !== DEFAULT_GROUP;
   const unmeasured = groups.length > MAX_GROUPS_WITH_IDLE ? groups.filter(isIdle) : [];
   const omitted = new Set(unmeasured.map(({ group }) => groupServiceName(group)));
   const measured = groups.filter(({ group }) => !omitted.has(groupServiceName(group)));

@@ -15,7 +15,9 @@ export class Mover {
   readonly #view: ClusterView;
   readonly #steps = new Semaphore(MAX_STEPS);
   readonly #busy = new Set<GroupLifecycle>();
-  /** The applied index and the revision at which each group was in its place. Spares idle groups the check. */
+  /**
+   * The applied index and the revision at which each group was in its place. Spares idle groups the check.
+   */
   readonly #checked = new WeakMap<RaftNode, readonly [number, number]>();
 
   constructor(view: ClusterView) {

@@ -119,7 +119,7 @@ export class Replicas {
         group = declarations.describe(name);
         if ((await this.#run(name, group, onResumed)) === 'stopped') return;
         await store.remove(name);
-        // The group may have come back in the meantime.
+        // The table may list this node again.
         this.#seen = undefined;
         return void this.#tasks.delete(name);
       } catch (thrown) {

@@ -65,7 +65,7 @@ function findStep(node: RaftNode, goal: Goal, isReady: (id: string) => boolean):
   const members = progress.map(({ id, isLearner }) => ({
     id: getNodeName(id),
     isVoter: !isLearner,
-    // A learner that has asked for a vote receives it from `MembershipChanger`, and may replace a member then.
+    // `MembershipChanger` promotes a learner with this flag, and removes the member that it replaces.
     isReady: id === node.id || (isReady(id) && !(isLearner && node.members.get(id)?.promote)),
   }));
   return findNextStep({ ...goal, leader: getNodeName(node.id), members });
