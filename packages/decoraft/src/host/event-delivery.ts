@@ -128,7 +128,7 @@ export class EventDelivery {
     if (!this.#leading) throw createNotLeadingError();
     const { machines } = this.#replica;
     const subscriber = checkAccess && {
-      authorize: (key: string) => machines.checkSubscription(key, checkAccess),
+      authorize: (key: string) => machines.checker.checkSubscription(key, checkAccess),
       account,
     };
     const stream = new SessionEventStream(

@@ -156,7 +156,7 @@ export class MachineUpgradeCoordinator {
    */
   async upgradeFor(node: RaftNode, call: Call, rejection: unknown, checkAccess?: CheckAccess): Promise<void> {
     if (call.machine === KEYS_MACHINE) return this.#upgradeForKeyed(node, call, checkAccess);
-    const name = node.replica.machines.findFirstUse(call, checkAccess);
+    const name = node.replica.machines.checker.findFirstUse(call, checkAccess);
     if (name === undefined) throw rejection;
     await this.#upgrade(node, call.machine, name);
   }
@@ -166,7 +166,7 @@ export class MachineUpgradeCoordinator {
     const { machines } = node.replica;
     const { call } = readKeyedCall(keyed, { decode: decodeValue });
     try {
-      machines.check('cmd', call, checkAccess);
+      machines.checker.check('cmd', call, checkAccess);
     } catch (rejection) {
       await this.upgradeFor(node, call, rejection, checkAccess);
     }

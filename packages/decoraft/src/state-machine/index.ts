@@ -9,6 +9,7 @@
  * - `replica.ts`: applies entries. Uses `run-command.ts`, `operation.ts`, `entry-result.ts`, `sessions.ts`,
  *   `subscriptions.ts`, `topic.ts`, `timers.ts`, `timer-scheduler.ts` and `machine-dispatcher.ts`;
  *   `machine-versions.ts` upgrades machines.
+ * - `call-checker.ts`: authorises and validates calls before they are logged.
  * - `transaction.ts`, `undo-log.ts`, `object-graph.ts`, `structured-clone.ts`: roll back a command that
  *   throws.
  * - `entities/`: one instance of a class per key. Start with `entity-store.ts`.

@@ -5,7 +5,6 @@ import {
   KEYS_MACHINE,
   KEYS_NAME,
   LIST_KEYS,
-  mapKeyedCall,
   type MachineDefinition,
   type MachineId,
   machineId,
@@ -13,6 +12,7 @@ import {
   type Outcome,
   type Proposal,
 } from '#protocol';
+import { CallChecker } from './call-checker.js';
 import { IdempotencyKeys } from './idempotency-keys.js';
 import {
   assertRestoresSynchronously,
@@ -36,9 +36,9 @@ import {
   VersionedMachine,
   VersionUpgrade,
 } from './machine-versions.js';
-import { BoundOperation, type CommandObserver, decodeCall, getOperation } from './operation.js';
+import { BoundOperation, type CommandObserver, getOperation } from './operation.js';
 import type { QueryVerifier } from './read-only-check.js';
-import { assertNotRetired, type RegisteredMachine, validateBuiltInMachine } from './registration.js';
+import { type RegisteredMachine, validateBuiltInMachine } from './registration.js';
 import {
   assertNotPromise,
   callRestoredHook,
@@ -49,8 +49,7 @@ import { PartDecoder } from './snapshot/part-decoder.js';
 import { type CopyOnWrite, MachineViews, type PartView } from './snapshot/replica-view.js';
 import { type ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
 import { BytesSource } from './snapshot/state-source.js';
-import { checkSubscriptionBytes, parseEventParameters, parseEventPrefix } from './subscriptions.js';
-import { addNextContract, canWaitForUse, findFirstUse } from './table-changes.js';
+import { canWaitForUse } from './table-changes.js';
 import { MachineTimerScheduler, type SchedulingGroup } from './timer-scheduler.js';
 import type { Timers, TimerStore } from './timers.js';
 
@@ -65,13 +64,14 @@ export interface MachineDispatcherOptions {
   readonly onLargeEntity: EntityStoreOptions['onLarge'];
 }
 
-/** Hosts the machines of a group, finds the operations of calls, validates them and runs queries. */
+/** Hosts the machines of a group, finds the operations of calls, and runs queries. */
 export class MachineDispatcher {
   /** Returns the observer of a command method, for metrics. */
   getObserver: ((machine: RegisteredMachine, method: string) => CommandObserver) | undefined;
   getQueryObserver: MachineDispatcher['getObserver'];
   /** Must be checked after each entry. */
   readonly scratch: ScratchGuard;
+  readonly checker: CallChecker;
   readonly #options: MachineDispatcherOptions;
   readonly #codec: ValueCodec;
   readonly #group: SchedulingGroup;
@@ -113,6 +113,13 @@ export class MachineDispatcher {
         this.#entities.get(machine)?.sleepAll();
         if (isOtherClass) this.#views.settle(machine);
       },
+    });
+    this.checker = new CallChecker({
+      codec,
+      machines: this.#machines,
+      builtIn: this.#builtIn,
+      activations: this.activations,
+      resolve: (kind, call) => this.resolve(kind, call),
     });
     this.register(KEYS_NAME, new IdempotencyKeys());
   }
@@ -351,19 +358,6 @@ export class MachineDispatcher {
     return activated ? canWaitForUse(activated, own) : !this.#isActive(own.id);
   }
 
-  /**
-   * Returns the name of a call that failed its {@link check} only because the group has not activated this
-   * build. Such a call upgrades the group, so it throws like {@link check} unless `checkAccess` allows it.
-   */
-  findFirstUse(call: Call, checkAccess?: CheckAccess): string | undefined {
-    const own = this.#machines.get(call.machine)?.newest;
-    const operation = own?.operations.get(call.operation);
-    if (!own || !operation) return undefined;
-    const readArguments = () => decodeCall(operation.kind, own, call, { codec: this.#codec });
-    if (checkAccess) this.#authorize(call, checkAccess, readArguments);
-    return findFirstUse(this.activations.of(call.machine), own, call, this.#codec);
-  }
-
   /** @throws DecoraftError `SchemaMismatch` if this build cannot run the machine. */
   assertRunnable(activated: MachineDefinition): void {
     selectRunnableVersion(this.#machines.get(activated.machine)?.versions, toActivatedOperations(activated));
@@ -394,68 +388,6 @@ export class MachineDispatcher {
     this.#versions.assertAcceptable(proposal, isFresh);
   }
 
-  /**
-   * Authorises and validates a new call before it is logged.
-   *
-   * @param isApplied Whether the call repeats a command that has run. Its caller must receive the first reply,
-   *   whatever the schemas decide now. Refused arguments are replaced, in case that reply is gone by then.
-   * @returns The call to log: `call` itself, unless its arguments have schemas or undeclared properties.
-   * @throws DecoraftError `NotFound`, `Unimplemented`, `SchemaMismatch` or `InvalidArgument`; errors of
-   *   `checkAccess`.
-   */
-  check<Checked extends Call>(
-    kind: 'cmd' | 'sub',
-    call: Checked,
-    checkAccess?: CheckAccess,
-    isApplied = false,
-  ): Checked {
-    if (call.machine === KEYS_MACHINE) {
-      // A key needs no permission of its own.
-      const checked = mapKeyedCall(call, this.#codec, (own) =>
-        this.check('cmd', own, checkAccess, isApplied),
-      );
-      this.resolve(kind, call);
-      return checked;
-    }
-    try {
-      const bound = this.#admit(kind, call, checkAccess, isApplied);
-      if (kind === 'sub') checkSubscriptionBytes(bound.where, call.args.length);
-      const declared = bound.check(call.args);
-      // A property that this build declares must not be dropped because the group has not used it yet.
-      if (declared !== call.args && this.findFirstUse(call) !== undefined)
-        throw new DecoraftError(
-          'SchemaMismatch',
-          `${bound.where}: the call needs the new build of the machine`,
-        );
-      const parsed = bound.parse(call.args, isApplied ? () => this.#codec.encode(null) : undefined);
-      const args = parsed === call.args ? declared : parsed;
-      return args === call.args ? call : { ...call, args };
-    } catch (thrown) {
-      throw addNextContract(thrown, this.#machines.get(call.machine)?.newest, call);
-    }
-  }
-
-  /** Authorises an existing subscription again. Throws like `checkAccess`. */
-  checkSubscription(key: string, checkAccess: CheckAccess): void {
-    this.#authorize(parseEventPrefix(key), checkAccess, () => parseEventParameters(key));
-  }
-
-  /** Uses the newest class that has the operation, so that new roles apply before the group has upgraded. */
-  #authorize(
-    { machine, operation: id }: Omit<Call, 'args'>,
-    checkAccess: CheckAccess,
-    readArguments: () => readonly unknown[],
-  ): void {
-    const own =
-      this.#builtIn.get(machine) ??
-      this.#machines.get(machine)?.versions.findLast(({ roles }) => roles.has(id));
-    const operation = own?.operations.get(id);
-    if (!own || !operation)
-      throw new DecoraftError('Unimplemented', `machine ${machine} has no operation with id ${id}`);
-    const name = { kind: operation.kind, target: own.name, method: operation.name };
-    checkAccess(own.roles.get(id), name, readArguments);
-  }
-
   /** The machines whose `sessionEnded()` must be called, in this order. */
   get sessionListeners(): readonly RunnableVersion[] {
     return this.#sessionListeners;
@@ -477,7 +409,7 @@ export class MachineDispatcher {
    * @throws DecoraftError For an invalid call, or `CommandRejected` if the query throws.
    */
   query(call: Call, checkAccess?: CheckAccess): Uint8Array {
-    const bound = this.#admit('qry', call, checkAccess);
+    const bound = this.checker.admit('qry', call, checkAccess);
     const all = bound.readNew(bound.parse(call.args));
     const { entities, observer, operation } = bound;
     if (entities && operation === LIST_KEYS)
@@ -497,7 +429,7 @@ export class MachineDispatcher {
   watch(call: Call, onChange: () => void, checkAccess?: CheckAccess): WatchedResult | { outcome: Outcome } {
     if (this.#builtIn.has(call.machine) || call.operation === LIST_KEYS.id)
       return { outcome: { kind: 'value', value: this.query(call, checkAccess).slice() } };
-    const bound = this.#admit('qry', call, checkAccess);
+    const bound = this.checker.admit('qry', call, checkAccess);
     const args = bound.parse(call.args);
     bound.check(args);
     const { entities, operation } = bound;
@@ -523,26 +455,6 @@ export class MachineDispatcher {
         return toErrorOutcome(this.#codec, thrown);
       }
     });
-  }
-
-  /**
-   * Finds the operation of a new call. Refuses it, before its arguments are read, if it is not allowed or
-   * retired.
-   */
-  #admit(
-    kind: OperationKind,
-    call: Call,
-    checkAccess: CheckAccess | undefined,
-    isApplied = false,
-  ): BoundOperation {
-    const bound = this.resolve(kind, call);
-    if (checkAccess)
-      this.#authorize(call, checkAccess, () =>
-        bound.readNew(bound.parse(call.args, isApplied ? () => call.args : undefined)),
-      );
-    assertNotRetired(bound.machine, bound.operation);
-    assertNotRetired(bound.machine, bound.own);
-    return bound;
   }
 
   /**

@@ -397,7 +397,7 @@ export class Replica {
    *
    * @param onRejected Receives the error of each invalid call. By default, the first one is thrown.
    * @returns The proposal to log: `proposal` itself, unless arguments have schemas or undeclared properties.
-   * @throws DecoraftError Like `MachineDispatcher.check`.
+   * @throws DecoraftError Like `CallChecker.check`.
    */
   check(
     proposal: Proposal,
@@ -408,7 +408,7 @@ export class Replica {
     const check = <Checked extends Call>(kind: 'cmd' | 'sub', call: Checked, isApplied = false): Checked => {
       try {
         const isRepeated = isApplied || this.#commands.hasKnownKey(call, owner?.principal);
-        return this.machines.check(kind, call, checkAccess, isRepeated);
+        return this.machines.checker.check(kind, call, checkAccess, isRepeated);
       } catch (thrown) {
         if (!onRejected) throw thrown;
         onRejected(call, thrown);

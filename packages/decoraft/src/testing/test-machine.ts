@@ -268,7 +268,7 @@ class MachineDriver implements TestMachineControls {
         event: operation.name,
         parameters: args,
       });
-      replica.machines.checkSubscription(key, this.#checkAccess);
+      replica.machines.checker.checkSubscription(key, this.#checkAccess);
       return (this.#events.get(key) ?? []).map((value) => decodeValue(value));
     }
     const declared = checkArguments(operation, types, args, `${machine}.${operation.name}`);

@@ -1,0 +1,123 @@
+import { type CheckAccess, DecoraftError } from '#base';
+import { type Call, KEYS_MACHINE, type MachineId, mapKeyedCall, type OperationKind } from '#protocol';
+import type { ValueCodec } from './machine.js';
+import type { ActivatedVersions, RunnableVersion, VersionedMachine } from './machine-versions.js';
+import { type BoundOperation, decodeCall } from './operation.js';
+import { assertNotRetired } from './registration.js';
+import { checkSubscriptionBytes, parseEventParameters, parseEventPrefix } from './subscriptions.js';
+import { addNextContract, findFirstUse } from './table-changes.js';
+
+export interface CallCheckerOptions {
+  readonly codec: ValueCodec;
+  readonly machines: ReadonlyMap<MachineId, VersionedMachine>;
+  readonly builtIn: ReadonlyMap<MachineId, RunnableVersion>;
+  readonly activations: ActivatedVersions;
+  /** See `MachineDispatcher.resolve`. */
+  readonly resolve: (kind: OperationKind, call: Call) => BoundOperation;
+}
+
+/** Authorises and validates new calls, on the node that receives them. Applying an entry never uses it. */
+export class CallChecker {
+  readonly #options: CallCheckerOptions;
+  readonly #codec: ValueCodec;
+
+  constructor(options: CallCheckerOptions) {
+    this.#options = options;
+    this.#codec = options.codec;
+  }
+
+  /**
+   * Authorises and validates a new call before it is logged.
+   *
+   * @param isApplied Whether the call repeats a command that has run. Its caller must receive the first reply,
+   *   whatever the schemas decide now. Refused arguments are replaced, in case that reply is gone by then.
+   * @returns The call to log: `call` itself, unless its arguments have schemas or undeclared properties.
+   * @throws DecoraftError `NotFound`, `Unimplemented`, `SchemaMismatch` or `InvalidArgument`; errors of
+   *   `checkAccess`.
+   */
+  check<Checked extends Call>(
+    kind: 'cmd' | 'sub',
+    call: Checked,
+    checkAccess?: CheckAccess,
+    isApplied = false,
+  ): Checked {
+    if (call.machine === KEYS_MACHINE) {
+      // A key needs no permission of its own.
+      const checked = mapKeyedCall(call, this.#codec, (own) =>
+        this.check('cmd', own, checkAccess, isApplied),
+      );
+      this.#options.resolve(kind, call);
+      return checked;
+    }
+    try {
+      const bound = this.admit(kind, call, checkAccess, isApplied);
+      if (kind === 'sub') checkSubscriptionBytes(bound.where, call.args.length);
+      const declared = bound.check(call.args);
+      // A property that this build declares must not be dropped because the group has not used it yet.
+      if (declared !== call.args && this.findFirstUse(call) !== undefined)
+        throw new DecoraftError(
+          'SchemaMismatch',
+          `${bound.where}: the call needs the new build of the machine`,
+        );
+      const parsed = bound.parse(call.args, isApplied ? () => this.#codec.encode(null) : undefined);
+      const args = parsed === call.args ? declared : parsed;
+      return args === call.args ? call : { ...call, args };
+    } catch (thrown) {
+      throw addNextContract(thrown, this.#options.machines.get(call.machine)?.newest, call);
+    }
+  }
+
+  /** Authorises an existing subscription again. Throws like `checkAccess`. */
+  checkSubscription(key: string, checkAccess: CheckAccess): void {
+    this.#authorize(parseEventPrefix(key), checkAccess, () => parseEventParameters(key));
+  }
+
+  /** Uses the newest class that has the operation, so that new roles apply before the group has upgraded. */
+  #authorize(
+    { machine, operation: id }: Omit<Call, 'args'>,
+    checkAccess: CheckAccess,
+    readArguments: () => readonly unknown[],
+  ): void {
+    const own =
+      this.#options.builtIn.get(machine) ??
+      this.#options.machines.get(machine)?.versions.findLast(({ roles }) => roles.has(id));
+    const operation = own?.operations.get(id);
+    if (!own || !operation)
+      throw new DecoraftError('Unimplemented', `machine ${machine} has no operation with id ${id}`);
+    const name = { kind: operation.kind, target: own.name, method: operation.name };
+    checkAccess(own.roles.get(id), name, readArguments);
+  }
+
+  /**
+   * Returns the name of a call that failed its {@link check} only because the group has not activated this
+   * build. Such a call upgrades the group, so it throws like {@link check} unless `checkAccess` allows it.
+   */
+  findFirstUse(call: Call, checkAccess?: CheckAccess): string | undefined {
+    const own = this.#options.machines.get(call.machine)?.newest;
+    const operation = own?.operations.get(call.operation);
+    if (!own || !operation) return undefined;
+    const readArguments = () => decodeCall(operation.kind, own, call, { codec: this.#codec });
+    if (checkAccess) this.#authorize(call, checkAccess, readArguments);
+    return findFirstUse(this.#options.activations.of(call.machine), own, call, this.#codec);
+  }
+
+  /**
+   * Finds the operation of a new call. Refuses it, before its arguments are read, if it is not allowed or
+   * retired.
+   */
+  admit(
+    kind: OperationKind,
+    call: Call,
+    checkAccess: CheckAccess | undefined,
+    isApplied = false,
+  ): BoundOperation {
+    const bound = this.#options.resolve(kind, call);
+    if (checkAccess)
+      this.#authorize(call, checkAccess, () =>
+        bound.readNew(bound.parse(call.args, isApplied ? () => call.args : undefined)),
+      );
+    assertNotRetired(bound.machine, bound.operation);
+    assertNotRetired(bound.machine, bound.own);
+    return bound;
+  }
+}
