@@ -4,6 +4,7 @@
  */
 import { CronJobs, Queues, ReplicatedMap } from '@decoraft/collections';
 import { Queue, ReplicatedMapClient } from '@decoraft/collections/client';
+import { NamedSubscription } from 'decoraft/client';
 import { VirtualClock } from 'decoraft/internal/base';
 import { addMonitor, createSecret, RpcServer, takeBackup } from 'decoraft/server';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -319,6 +320,21 @@ it('a schedule without a process is late, and has then missed runs', async (cont
   const plan = { schedule: SCHEDULE, dueMs, runMs: undefined, nextDueMs: dueMs + 86_400_000 };
   await cluster.during(cron.advance('orphan', plan));
   await expectAlerts(context, ['DecoraftCronMissedRuns']);
+});
+
+it('a named subscription that fills up fires a warning, then the alert of lost events', async (context) => {
+  const world = await startMonitored({}, { limits: () => ({ pendingEvents: 3 }) });
+  const { cluster, counter, leader, monitor } = world;
+  const changes = new NamedSubscription(counter, { name: 'changes', events: ['onChanged'], whenFull: 'end' });
+  await cluster.during(changes.create());
+  await cluster.during(Promise.all([counter.add(1), counter.add(1)]));
+  await cluster.pass(2_000);
+  expect(await cluster.during(monitor(leader).collectMetrics())).toMatch(
+    /_lag_events\{.*subscription="changes"\} 2\n[^]*_lag_bytes\{.*\} \d\d\n[^]*_lag_seconds\{.*\} 2[.\n]/,
+  );
+  (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftSubscriptionBehind']);
+  await cluster.during(Promise.all([counter.add(1), counter.add(1)]));
+  (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftSubscriptionOverflowed']);
 });
 
 it('a dashboard that throws fires its alert', async (context) => {

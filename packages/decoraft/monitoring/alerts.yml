@@ -187,6 +187,23 @@ groups:
           summary: 'Schedule {{ $labels.schedule }} has skipped runs within the last hour.'
           description: '`decoraft cron NAME` shows the first skipped due time. No process was running, or a run took longer than the interval. Add `--run` if the work is still needed.'
 
+      - alert: DecoraftSubscriptionBehind
+        expr: max without (instance, pod) ((decoraft_named_subscription_lag_seconds > 300 or decoraft_named_subscription_used_ratio > 0.5) and on (job, instance, group) decoraft_is_leader == 1)
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Subscription {{ $labels.subscription }} is over 5 minutes behind, or half full.'
+          description: 'The console shows its consumers under Sessions. Start one, or read the errors of its handler in its log. When it is full, commands fail or events are lost. If it is no longer needed, delete it.'
+
+      - alert: DecoraftSubscriptionOverflowed
+        expr: max without (instance, pod) ((decoraft_named_subscription_overflowed == 1) and on (job, instance, group) decoraft_is_leader == 1)
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Subscription {{ $labels.subscription }} has lost events.'
+          description: 'Its receiver lacks everything after the position in the console. Delete the subscription, create it again, and copy the current state to the receiver.'
+
       - alert: DecoraftDashboardFailing
         expr: max without (instance, pod) ((decoraft_dashboard_up == 0) and on (job, instance, group) decoraft_is_leader == 1)
         for: 10m

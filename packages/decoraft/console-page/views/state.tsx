@@ -6,6 +6,7 @@ import { MAX_ROWS, type VersionRecord } from '../../src/console/records.js';
 import { Badge, CallText, Dialog, Figures, formatNumber, formatTime, Table } from '../components.js';
 import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
 import { useLive, usePoll } from '../hooks.js';
+import { NamedSubscriptions } from './named-subscriptions.js';
 
 export function Sessions({ cluster, group, service }: ViewProps) {
   const { live } = new ConfigurationClient(cluster, CONFIGURATION_NAME);
@@ -40,6 +41,7 @@ export function Sessions({ cluster, group, service }: ViewProps) {
           [isPaged ? 'Backlog of this page' : 'Backlog']: backlog,
         }}
       />
+      <NamedSubscriptions cluster={cluster} />
       <form
         class="toolbar"
         onSubmit={(event) => {

@@ -48,8 +48,8 @@ export function withTimeout<Result>(
 /** Settles as `work` does, or rejects with `createError()` as soon as the signal aborts. */
 export function rejectOnAbort<Result>(
   work: Promise<Result>,
-  signal: AbortSignal,
-  createError = (): unknown => signal.reason,
+  signal: AbortSignal | undefined,
+  createError = (): unknown => signal?.reason,
 ): Promise<Result> {
   return new Promise((resolve, reject) => {
     const release = onAbort(signal, () => reject(createError()));

@@ -10,6 +10,7 @@ import {
   type PendingWait,
   PendingWaits,
   type Random,
+  rejectOnAbort,
   type Resolvers,
   SHUTDOWN_TIMEOUT_MS,
   type Timer,
@@ -45,6 +46,7 @@ import { LiveStream } from './live-stream.js';
 import { MemberRefresher, NodeRouter } from './nodes.js';
 import { type CallOptions, checkCallOptions, isSignal } from './options.js';
 import { QueryExecutor } from './query-executor.js';
+import type { RetryPorts } from './retry.js';
 import {
   type RemoteService,
   remoteService,
@@ -151,6 +153,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   readonly logger: Logger | undefined;
   /** Work that {@link drain} and SIGTERM stop and wait for. Queue and cron workers register here. */
   readonly workers: Workers;
+  /** @internal */
+  readonly ports: RetryPorts;
   readonly #closePool: () => void;
   readonly #groups: GroupConnections<Cluster>;
   readonly #nodes: NodeRouter;
@@ -190,7 +194,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       openGroup({ ...parts, parentWorkers: this.workers }, name, () => this.#groups.remove(name)),
     );
     const service = serviceId(groupServiceName(group));
-    const ports = { clock, random, closed: this.#closing.signal };
+    const ports = (this.ports = { clock, random, closed: this.#closing.signal });
     this.groupName = group;
     this.#keepsStandbys = parts.keepsStandbys;
     this.logger = logger === noopLogger ? undefined : logger;
@@ -492,7 +496,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     const subscription = this.#events.subscribe(async (register) => {
       checkCallOptions(options);
       return this.#run(createRequest('subscription', call, others), (request, resolvers) =>
-        settleWith(resolvers, register(withArguments(call, request), request.options)),
+        settleWith(resolvers, rejectOnAbort(register(withArguments(call, request), request.options), signal)),
       );
     });
     if (isSignal(signal)) endOnAbort(signal, subscription);

@@ -2,6 +2,8 @@ import { checkEntityKey, MAX_LISTED_KEYS } from '#protocol';
 
 export interface EntityClientsOptions<Client> {
   readonly machine: string;
+  /** A client whose calls take the key as their first argument. */
+  readonly all: Client;
   readonly createClient: (key: string) => Client;
   readonly listKeys: (prefix: string, after: string) => Promise<readonly string[]>;
 }
@@ -17,6 +19,11 @@ export class EntityClients<Client extends object> {
   /** @internal */
   constructor(options: EntityClientsOptions<Client>) {
     this.#options = options;
+  }
+
+  /** @internal */
+  get all(): Client {
+    return this.#options.all;
   }
 
   /**

@@ -34,7 +34,7 @@ import {
   type MachineCall,
 } from './group-call.js';
 import type { Route } from './nodes.js';
-import type { CallOptions } from './options.js';
+import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
 import { SessionKeepAlive } from './session-keep-alive.js';
 import { ClientSubscription, type SubscriptionFeed } from './subscription.js';
 
@@ -272,12 +272,12 @@ export class EventDispatcher implements SubscriptionFeed {
     return subscription;
   }
 
-  async unsubscribe(id: SubscriptionId): Promise<void> {
+  async unsubscribe(id: SubscriptionId, timeoutMs = DEFAULT_TIMEOUT_MS): Promise<void> {
     this.#forget(id);
     if (this.#subscriptions.size === 0) this.#reader.stop();
     if (this.#closed) return;
     const call: MachineCall = { machine: 'subscription', operation: 0, name: String(id), args: [] };
-    await this.#options.commands.submit(call, {}, (origin) => ({
+    await this.#options.commands.submit(call, { timeoutMs }, (origin) => ({
       kind: 'unsubscribe',
       origin,
       subscription: id,

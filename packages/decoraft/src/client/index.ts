@@ -16,9 +16,11 @@
  *   share.
  * - `events.ts`, `subscription.ts`, `status-tracker.ts`, `follow-state.ts`: many subscriptions over one event
  *   stream.
+ * - `named-subscription.ts`, `consumer.ts`: subscriptions that outlive sessions, and their worker.
  * - `live-query.ts`, `live-stream.ts`: the cached result of a live query, and one stream for all of them.
  */
 export type { PendingWait, Workers } from '#base';
+export type { NamedSubscriptionRecord, WhenFull } from '#protocol';
 export {
   type ClientCredentials,
   type Dialer,
@@ -42,6 +44,15 @@ export {
   MachineClient,
   type RejectedError,
 } from './machine-client.js';
+export type { ConsumeEventsOptions, EventBatchContext } from './consumer.js';
+export {
+  deleteNamedSubscription,
+  type EventNames,
+  listNamedSubscriptions,
+  type NamedEvent,
+  NamedSubscription,
+  type NamedSubscriptionOptions,
+} from './named-subscription.js';
 export type { CallOptions, Metadata } from './options.js';
 export {
   type RemoteService,

@@ -3,7 +3,7 @@ import { type Consistency, getStrongerConsistency, isConsistency, LIST_KEYS, par
 import type { Cluster } from './cluster.js';
 import { getClientOperation } from './contracts.js';
 import { EntityClients } from './entity-clients.js';
-import { checkMachineName } from './group-call.js';
+import { checkMachineName, type MachineCall } from './group-call.js';
 import type { LiveQuery } from './live-query.js';
 import type { CallOptions } from './options.js';
 import type { Subscription, Unsubscribe } from './subscription.js';
@@ -43,6 +43,9 @@ export function getLiveQuery<Args extends readonly unknown[], Value>(
   );
 }
 
+/** Returns the connection of a client, and its call of an operation without arguments. */
+export let describeCall: (client: MachineClient, name: string) => { cluster: Cluster; call: MachineCall };
+
 /**
  * The base class of generated clients. Their methods are bound, so `boards.move` can be passed as a function.
  */
@@ -56,6 +59,10 @@ export abstract class MachineClient {
   /** The arguments before those of each call: the key of an entity. `undefined` for a single machine. */
   #leading: readonly string[] | undefined;
   #live: object | undefined;
+
+  static {
+    describeCall = (client, name) => ({ cluster: client.cluster, call: client.#call(name, []) });
+  }
 
   /**
    * @param cluster The cluster to call, from `connect`.
@@ -104,6 +111,7 @@ export abstract class MachineClient {
     const all = create([]);
     return new EntityClients({
       machine: machineName,
+      all,
       createClient: (key) => create([key]),
       listKeys: (prefix, after) => all.query(LIST_KEYS.name, [prefix, after]),
     });

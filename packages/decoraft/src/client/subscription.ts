@@ -1,5 +1,5 @@
 import type { DecoraftError } from '#base';
-import { createDeferred, type Deferred, onAbort } from '#base';
+import { createDeferred, type Deferred, MAX_INT32, onAbort } from '#base';
 import { BEFORE_ALL_EVENTS, compareEventPositions, type EventPosition, type SubscriptionId } from '#protocol';
 import { StatusTracker } from './status-tracker.js';
 
@@ -82,7 +82,7 @@ export interface Subscription<Value> extends AsyncIterable<Value>, SubscriptionS
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-interface QueuedEvent {
+export interface QueuedEvent {
   readonly position: EventPosition;
   /** Size of the encoded value. */
   readonly bytes: number;
@@ -92,7 +92,9 @@ interface QueuedEvent {
 
 /** The event source of a {@link ClientSubscription}. */
 export interface SubscriptionFeed {
-  unsubscribe(id: SubscriptionId): Promise<void>;
+  unsubscribe(id: SubscriptionId, timeoutMs?: number): Promise<void>;
+  /** Acknowledges all consumed events now. Never rejects. */
+  acknowledge(): Promise<void>;
   /** The queue has space again for events that were left on the cluster. */
   resume(): void;
   /** An event was consumed; if `isUrgent`, the cluster should learn of it soon. */
@@ -174,7 +176,7 @@ export class ClientSubscription implements Subscription<unknown> {
   markRegistered(id: SubscriptionId): void {
     this.#id = id;
     this.#registered.resolve();
-    if (this.#aborted) this.#unsubscribe(id);
+    if (this.#aborted) void this.#unsubscribe(id);
   }
 
   /** Called when a leader starts or stops delivering events. */
@@ -218,12 +220,39 @@ export class ClientSubscription implements Subscription<unknown> {
     this.#aborted = { reason };
     this.#registered.reject(reason);
     this.end();
-    if (this.#id !== undefined) this.#unsubscribe(this.#id);
+    if (this.#id !== undefined) void this.#unsubscribe(this.#id);
   }
 
-  /** Unsubscribes in the background. If that fails, the cluster removes the subscription with its session. */
-  #unsubscribe(id: SubscriptionId): void {
-    this.#feed.unsubscribe(id).catch(() => undefined);
+  /** Never rejects. Outlasts outages, like the session: an abandoned consumer would block all others. */
+  async #unsubscribe(id: SubscriptionId): Promise<void> {
+    await this.#feed.unsubscribe(id, MAX_INT32).catch(() => undefined);
+  }
+
+  /**
+   * Waits for events, and returns at most `maxCount`; none after the owner has closed the subscription.
+   *
+   * @throws The reason why the cluster has ended it, even if events are queued: another consumer has them.
+   */
+  async takeBatch(maxCount: number): Promise<readonly QueuedEvent[]> {
+    await this.#waitForEvent();
+    if (this.#end?.error) throw this.#end.error;
+    const batch: QueuedEvent[] = [];
+    for (let next; batch.length < maxCount && (next = this.#take());) batch.push(next);
+    return batch;
+  }
+
+  /** Acknowledges the events up to a position from {@link takeBatch}. Never rejects. */
+  acknowledge(position: EventPosition): Promise<void> {
+    this.#consumed = position;
+    this.#feed.consumed(this, false);
+    return this.#feed.acknowledge();
+  }
+
+  /** Like {@link close}, for a consumer. Never rejects, and may wait until its session ends. */
+  async leave(): Promise<void> {
+    const hasExpired = this.#end?.error?.code === 'SessionExpired';
+    this.end();
+    if (this.#id !== undefined && !hasExpired) await this.#unsubscribe(this.#id);
   }
 
   async close(): Promise<void> {

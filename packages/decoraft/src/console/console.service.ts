@@ -20,6 +20,8 @@ import {
 /** Shorter waits are part of normal work. */
 const MIN_SHOWN_WAIT_MS = 1_000;
 const PROBE_TIMEOUT_MS = 2_000;
+/** The thresholds of the shipped alert for named subscriptions. */
+const HIGH_LAG = { ageMs: 300_000, usedFraction: 0.5 } as const;
 
 /** One group on this node. Implemented by `GroupLifecycle`. */
 export interface ConsoleGroup {
@@ -226,6 +228,7 @@ async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {
   const waits = ports.waits.list().filter(({ waitedMs }) => waitedMs >= MIN_SHOWN_WAIT_MS);
   const problems = stop ? [stop.message] : waits.map(describeWait);
   if (meters.hasDiverged) problems.push('replicas have diverged; see the log of this node');
+  problems.push(...findLaggingSubscriptions(group));
   const { leader = '', term = 0 } = node?.state ?? {};
   return {
     name: group.group,
@@ -235,6 +238,16 @@ async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {
     members,
     problems,
   };
+}
+
+function findLaggingSubscriptions({ node, replica }: ConsoleGroup): readonly string[] {
+  const nowMs = node?.logClock.now() ?? replica.time;
+  return replica.subscriptions.named.list().flatMap((record) => {
+    const { hasOverflowed, name, oldestTimeMs = nowMs, pendingEvents, usedFraction } = record;
+    if (hasOverflowed) return `subscription ${name} has lost events; see Sessions`;
+    const isBehind = nowMs - oldestTimeMs > HIGH_LAG.ageMs || usedFraction > HIGH_LAG.usedFraction;
+    return isBehind ? `subscription ${name} is ${pendingEvents} events behind; see Sessions` : [];
+  });
 }
 
 /** Returns the applied index of a member, if it responds in time. */

@@ -97,3 +97,25 @@ export function assertOwnSession(
   if (!caller || session === undefined || !sessions.isForeign(session, caller.principal)) return;
   caller.refuse(`use session ${session}: another principal has opened it; connect again`);
 }
+
+/**
+ * Returns an error if a session is the active consumer of a named subscription that the caller may not consume.
+ * Sessions belong to an ID, so another token of that ID must neither acknowledge events nor keep it alive.
+ */
+export function findConsumerRefusal(
+  { machines, subscriptions }: Replica,
+  session: SessionId,
+  context: CallContext,
+  group: string,
+): DecoraftError | undefined {
+  if (!context.caller || !subscriptions.named.isActive) return undefined;
+  try {
+    for (const { active, key } of subscriptions.named.all) {
+      if (active?.session === session)
+        measure(context, () => machines.checker.checkSubscription(key, createAccessCheck(context, group)!));
+    }
+    return undefined;
+  } catch (thrown) {
+    return DecoraftError.from(thrown);
+  }
+}

@@ -26,7 +26,7 @@ import {
 } from '#protocol';
 import { type CallContext, type ConnectionInfo, encodeValue } from '#rpc';
 import type { Applied } from '#state-machine';
-import { assertOwnSession, createNewCallCheck, measure } from './access.js';
+import { assertOwnSession, createNewCallCheck, findConsumerRefusal, measure } from './access.js';
 import { createNotLeaderError } from './errors.js';
 import { getLeaderNode, getStartedNode, type GroupHost } from './group-host.js';
 import type { LeaderDuties } from './leader-duties.js';
@@ -211,15 +211,16 @@ export class CommandService {
   #appendInOrder(
     node: RaftNode,
     proposal: Proposal,
-    { caller }: CallContext,
+    context: CallContext,
     payload = encodeProposal(proposal),
   ): Promise<Applied> {
     // The output of a schema may be larger than its input.
     checkRequestBytes(payload.length, this.#options.maxMessageBytes);
-    const append = (): Promise<Applied> => node.proposeStamped(payload, caller);
+    const append = (): Promise<Applied> => node.proposeStamped(payload, context.caller);
     if (!('origin' in proposal)) return append();
     const { origin } = proposal;
-    this.#options.duties.touch(origin.session);
+    if (!findConsumerRefusal(node.replica, origin.session, context, this.#host.group))
+      this.#options.duties.touch(origin.session);
     const lastApplied = node.replica.sessions.get(origin.session)?.lastApplied;
     if (lastApplied === undefined) return append();
     return this.#sequencer.take(origin, lastApplied, append, countCommands(payload));

@@ -1,4 +1,4 @@
-import { DecoraftError, NO_BYTES, type Random, stableHash } from '#base';
+import { DecoraftError, NO_BYTES, type Random, stableHash, systemClock } from '#base';
 import {
   decodeMembershipSnapshot,
   decodeMembershipUpdate,
@@ -171,6 +171,9 @@ const MAX_INDEX_JUMP = 1e15;
  * number of times.
  */
 const MAX_SHARE = 16;
+/** Restored indexes follow the clock, faster than any group writes entries. */
+const INDEXES_PER_MS = 1_000;
+const INDEX_EPOCH_MS = Date.UTC(2025, 0);
 
 /**
  * Converts the data of a snapshot into that of a new group, with the same machines, one member and no
@@ -190,13 +193,18 @@ export async function* createRestoredSnapshot(
 }
 
 /**
- * Chooses the first log index of a restored group: random, and far beyond all indexes that the old group has
- * or will have. A session is named after the index of the entry that opened it, so sessions of the two groups
- * can never be confused.
+ * Chooses the first log index of a restored group: far beyond all indexes of the old group.
+ * A session is named after the index of the entry that opened it, so sessions of the two groups can never be
+ * confused. The index rises with the time, so that it also exceeds those of an earlier restore of the same
+ * backup: a receiver of events would take lower positions for repetitions.
  *
  * @param index Index of the backup.
  */
-export function chooseRestoredIndex(index: number, random: Random): number {
+export function chooseRestoredIndex(index: number, random: Random, nowMs = systemClock.now()): number {
+  const timed = MIN_INDEX_JUMP + Math.floor((nowMs - INDEX_EPOCH_MS) * INDEXES_PER_MS);
+  if (timed > index && Number.isSafeInteger(2 * timed))
+    return timed + Math.floor(random() * 100 * INDEXES_PER_MS);
+  // The clock is wrong, or was so at an earlier restore.
   const room = Math.floor((Number.MAX_SAFE_INTEGER - index) / MAX_SHARE);
   return index + MIN_INDEX_JUMP + Math.floor(random() * Math.min(MAX_INDEX_JUMP, room));
 }

@@ -22,7 +22,13 @@ import {
   type SubscriptionPosition,
 } from '#protocol';
 import type { Account } from '#rpc';
-import type { DeliveryNotice, Replica, Subscription, Subscriptions } from '#state-machine';
+import {
+  type DeliveryNotice,
+  NamedTopic,
+  type Replica,
+  type Subscription,
+  type Subscriptions,
+} from '#state-machine';
 
 /** Maximum subscriptions in one entry, about 32 kB. */
 const SUBSCRIPTIONS_PER_ENTRY = 4_096;
@@ -49,6 +55,8 @@ interface Delivery {
   /** Whether the delivery is in the queue of those with events to send. */
   isReady: boolean;
 }
+
+type Ending = Extract<DeliveryNotice, { readonly session: SessionId }>;
 
 type Item = IteratorResult<Uint8Array, undefined>;
 
@@ -81,7 +89,7 @@ export class EventDelivery {
   readonly #streams = new Map<SessionId, SessionEventStream>();
   /** Topics with new events since the last turn. */
   readonly #changedTopics = new Set<string>();
-  #endings: DeliveryNotice[] = [];
+  #endings: Ending[] = [];
   /** Streams that may have something to send, served in rotation. */
   readonly #due = new Set<SessionEventStream>();
   #isTurnScheduled = false;
@@ -110,12 +118,14 @@ export class EventDelivery {
 
   /** Records the effects of applied entries on subscriptions. */
   announce(news: readonly DeliveryNotice[]): void {
-    if (!this.#leading || this.#streams.size === 0) return;
+    if (!this.#leading) return;
     for (const notice of news) {
-      if (notice.kind === 'events') this.#changedTopics.add(notice.key);
+      if (notice.kind === 'overflow') this.#logger.log('error', notice.reason);
+      else if (this.#streams.size === 0) continue;
+      else if (notice.kind === 'events') this.#changedTopics.add(notice.key);
       else this.#endings.push(notice);
     }
-    this.#serveSoon();
+    if (this.#streams.size > 0) this.#serveSoon();
   }
 
   /**
@@ -146,7 +156,7 @@ export class EventDelivery {
    * Records that the client of `session` has consumed its subscriptions up to these positions.
    *
    * @returns Whether the positions should be logged before the usual time, because a subscription is near its
-   *   limit.
+   *   limit, or is named: the next consumer starts at the logged position.
    */
   acknowledge(session: SessionId, positions: readonly SubscriptionPosition[]): boolean {
     if (!this.#leading) return false;
@@ -155,11 +165,12 @@ export class EventDelivery {
     let canSend = false;
     for (const { position, subscription: id } of positions) {
       const subscription = this.#replica.subscriptions.get(id);
-      if (subscription?.session !== session) continue;
+      if (subscription?.session !== session || !subscription.topic.isServed(subscription)) continue;
       const number = subscription.topic.numberAfter(position);
       if (number <= subscription.seen) continue;
       this.#acknowledgements.note(id, position);
-      isUrgent ||= isNearLimit(subscription, number, this.#replica);
+      isUrgent ||=
+        subscription.topic instanceof NamedTopic || isNearLimit(subscription, number, this.#replica);
       canSend = stream?.acknowledge(id, number) === true || canSend;
     }
     if (stream && canSend) {
@@ -191,6 +202,8 @@ export class EventDelivery {
 
   #findSubscribers(): void {
     const { subscriptions } = this.#replica;
+    // The next consumer may have become the active one.
+    if (this.#endings.length > 0) for (const { key } of subscriptions.named.all) this.#changedTopics.add(key);
     for (const key of this.#changedTopics) {
       for (const subscription of subscriptions.topic(key)?.subscriptions ?? []) {
         const stream = this.#streams.get(subscription.session);
@@ -205,8 +218,7 @@ export class EventDelivery {
     for (const ending of endings) this.#end(ending);
   }
 
-  #end(ending: DeliveryNotice): void {
-    if (ending.kind === 'events') return;
+  #end(ending: Ending): void {
     if (ending.kind === 'subscription-over') {
       const { session, subscription } = ending;
       const error = this.#replica.subscriptions.ended(subscription)?.error;
@@ -390,17 +402,24 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   }
 
   /** Ends a subscription without permission: token and rules may have changed since it began. */
-  #checkAccess(subscription: Subscription): boolean {
+  #checkAccess(subscription: Subscription, key = subscription.key): boolean {
     if (!this.#subscriber) return true;
     if (this.#refused.has(subscription)) return false;
     try {
-      this.#subscriber.authorize(subscription.key);
+      this.#subscriber.authorize(key);
       return true;
     } catch (thrown) {
       this.#refused.add(subscription);
       this.notifyEnded(subscription.id, DecoraftError.from(thrown));
       return false;
     }
+  }
+
+  /** The events of a named subscription have any parameters, so each needs its own permission. */
+  #checkNextEvent({ sent, sentBytes, subscription }: Delivery): boolean {
+    const { topic } = subscription;
+    if (!this.#subscriber || sentBytes > 0 || !(topic instanceof NamedTopic)) return true;
+    return this.#checkAccess(subscription, this.#subscriptions.named.getEventKey(topic, topic.at(sent)!));
   }
 
   #add(subscription: Subscription): Delivery | undefined {
@@ -439,6 +458,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
       if (this.#deliveries.get(delivery.subscription.id) !== delivery) continue;
       if (!this.#checkAccess(delivery.subscription)) continue;
       while (taken.length < RECORDS_PER_ITEM && bytes < BYTES_PER_ITEM && canSendMore(delivery)) {
+        if (!this.#checkNextEvent(delivery)) break;
         const next = takeNext(delivery);
         if (!next) continue;
         taken.push(next);
@@ -482,7 +502,7 @@ function canSendMore(delivery: Delivery): boolean {
     delivery.sentBytes = 0;
   }
   const { consumed, sent } = delivery;
-  if (sent >= topic.end) return false;
+  if (sent >= topic.end || !topic.isServed(delivery.subscription)) return false;
   if (sent === consumed) return true;
   return sent - consumed < WINDOW_EVENTS && topic.bytesFrom(consumed) - topic.bytesFrom(sent) < WINDOW_BYTES;
 }
@@ -499,40 +519,4 @@ function isNearLimit(subscription: Subscription, number: number, { limits }: Rep
 
 function createNotLeadingError(): DecoraftError {
   return createRefusal('NotLeader', 'this node is not the leader, which sends the events; retry there');
-}
-
-/**
- * An iterator that opens its source on the first `next()`. Cheaper than an async generator around the source,
- * which costs several microtasks for each item.
- */
-export class LazyAsyncIterator<Value> implements AsyncIterable<Value>, AsyncIterator<Value, undefined> {
-  readonly #open: () => Promise<AsyncIterator<Value, undefined>>;
-  #opened: AsyncIterator<Value, undefined> | undefined;
-  #hasReturned = false;
-
-  constructor(open: () => Promise<AsyncIterator<Value, undefined>>) {
-    this.#open = open;
-  }
-
-  [Symbol.asyncIterator](): this {
-    return this;
-  }
-
-  next(): Promise<IteratorResult<Value, undefined>> {
-    return this.#opened ? this.#opened.next() : this.#openAndRead();
-  }
-
-  async return(): Promise<IteratorResult<Value, undefined>> {
-    this.#hasReturned = true;
-    await this.#opened?.return?.();
-    return { done: true, value: undefined };
-  }
-
-  async #openAndRead(): Promise<IteratorResult<Value, undefined>> {
-    const opened = await this.#open();
-    this.#opened = opened;
-    if (!this.#hasReturned) return opened.next();
-    await opened.return?.();
-    return { done: true, value: undefined };
-  }
 }

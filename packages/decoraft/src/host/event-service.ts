@@ -9,9 +9,8 @@ import {
 } from '#protocol';
 import type { CallContext, Method } from '#rpc';
 import type { Session } from '#state-machine';
-import { assertOwnSession, createAccessCheck, measureWhenReady } from './access.js';
+import { assertOwnSession, createAccessCheck, findConsumerRefusal, measureWhenReady } from './access.js';
 import { createNotLeaderError } from './errors.js';
-import { LazyAsyncIterator } from './event-delivery.js';
 import { getStartedNode, type GroupHost } from './group-host.js';
 import type { LeaderDuties } from './leader-duties.js';
 import type { LeaderForwarder } from './leader-forwarder.js';
@@ -58,6 +57,8 @@ export class EventService {
     const node = getStartedNode(this.#host);
     const { session, positions } = decodeSessionPositions(payload);
     await this.#checkSession(node, session, call);
+    const refusal = findConsumerRefusal(node.replica, session, call, this.#host.group);
+    if (refusal) throw refusal;
     this.#options.duties.touch(session);
     const { term } = node.state;
     if (await measureWhenReady(call, () => node.events.acknowledge(session, positions)))
@@ -121,4 +122,40 @@ function getSession({ replica }: RaftNode, id: SessionId): Session {
 
 function hasSubscriptions({ replica }: RaftNode, { positions }: SessionPositions): boolean {
   return positions.every(({ subscription }) => replica.subscriptions.get(subscription) !== undefined);
+}
+
+/**
+ * An iterator that opens its source on the first `next()`. Cheaper than an async generator around the source,
+ * which costs several microtasks for each item.
+ */
+class LazyAsyncIterator<Value> implements AsyncIterable<Value>, AsyncIterator<Value, undefined> {
+  readonly #open: () => Promise<AsyncIterator<Value, undefined>>;
+  #opened: AsyncIterator<Value, undefined> | undefined;
+  #hasReturned = false;
+
+  constructor(open: () => Promise<AsyncIterator<Value, undefined>>) {
+    this.#open = open;
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  next(): Promise<IteratorResult<Value, undefined>> {
+    return this.#opened ? this.#opened.next() : this.#openAndRead();
+  }
+
+  async return(): Promise<IteratorResult<Value, undefined>> {
+    this.#hasReturned = true;
+    await this.#opened?.return?.();
+    return { done: true, value: undefined };
+  }
+
+  async #openAndRead(): Promise<IteratorResult<Value, undefined>> {
+    const opened = await this.#open();
+    this.#opened = opened;
+    if (!this.#hasReturned) return opened.next();
+    await opened.return?.();
+    return { done: true, value: undefined };
+  }
 }

@@ -1,5 +1,13 @@
 import { type CheckAccess, createRefusal, DecoraftError, getErrorMessage } from '#base';
-import { type Call, KEYS_MACHINE, type MachineDefinition, type MachineId, readKeyedCall } from '#protocol';
+import {
+  type Call,
+  isSystemMachine,
+  KEYS_MACHINE,
+  type MachineDefinition,
+  type MachineId,
+  readKeyedCall,
+  SUBSCRIPTIONS_MACHINE,
+} from '#protocol';
 import { decodeValue } from '#rpc';
 import { getMemberIds } from './members.js';
 import type { RaftNode } from './raft-node.js';
@@ -156,7 +164,14 @@ export class MachineUpgradeCoordinator {
    */
   async upgradeFor(node: RaftNode, call: Call, rejection: unknown, checkAccess?: CheckAccess): Promise<void> {
     if (call.machine === KEYS_MACHINE) return this.#upgradeForKeyed(node, call, checkAccess);
-    const name = node.replica.machines.checker.findFirstUse(call, checkAccess);
+    const { checker } = node.replica.machines;
+    if (call.machine === SUBSCRIPTIONS_MACHINE) {
+      const inactive = checker.findInactive(call, checkAccess);
+      if (inactive.length === 0) throw rejection;
+      for (const machine of inactive) await this.#upgrade(node, machine, 'a named subscription');
+      return;
+    }
+    const name = checker.findFirstUse(call, checkAccess);
     if (name === undefined) throw rejection;
     await this.#upgrade(node, call.machine, name);
   }
@@ -264,7 +279,7 @@ function isNewGroup({ replica }: RaftNode): boolean {
 }
 
 function getNewestVersions(own: readonly LocalSupportedVersion[]): readonly MachineDefinition[] {
-  const due = own.filter(({ machine }) => machine !== KEYS_MACHINE);
+  const due = own.filter(({ machine }) => !isSystemMachine(machine));
   return [...new Map(due.map(({ activated }) => [activated.machine, activated])).values()];
 }
 

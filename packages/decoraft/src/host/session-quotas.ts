@@ -201,12 +201,12 @@ function countKeptReplyBytes(sessions: readonly Session[], origin?: RequestId): 
   return bytes;
 }
 
-/** Counts the events of a topic once. */
+/** Counts the events of a topic once. Those of a named subscription are not kept for its consumers. */
 function countKeptEventBytes({ subscriptions }: Replica, sessions: readonly Session[]): number {
   const byTopic = new Map<string, number>();
   for (const { id } of sessions) {
     for (const { key, pendingBytes, pendingCount } of subscriptions.ofSession(id)) {
-      if (pendingCount > 0)
+      if (pendingCount > 0 && !subscriptions.named.topic(key))
         byTopic.set(key, Math.max(byTopic.get(key) ?? 0, pendingBytes + pendingCount * ITEM_BYTES));
     }
   }

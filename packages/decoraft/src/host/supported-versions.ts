@@ -2,7 +2,7 @@ import { ByteReader, ByteWriter, DecoraftError, getErrorMessage, hash128 } from 
 import {
   encodeOperationTable,
   GROUP_METHOD,
-  KEYS_MACHINE,
+  isSystemMachine,
   type MachineDefinition,
   type MachineId,
   type OperationTable,
@@ -65,8 +65,8 @@ export function getDueVersions(
   const { machines } = replica;
   const others = [...machines.runnable()].filter((own) => {
     const activated = machines.activations.of(own.id)?.activated;
-    // Idempotency keys come with a release of Decoraft, which an unrelated upgrade must not make permanent.
-    if (!activated) return own.id !== KEYS_MACHINE || used.has(own.id);
+    // System machines come with a release of Decoraft, which an unrelated upgrade must not make permanent.
+    if (!activated) return !isSystemMachine(own.id) || used.has(own.id);
     if (activated.version !== own.version) return own.version > activated.version;
     return activated.table !== getTableText(own.table).text;
   });

@@ -173,3 +173,20 @@ export {
   listApiOperations,
   LIST_ENTITIES,
 } from './openapi.js';
+export {
+  checkNamedSelection,
+  CONSUME_NAMED,
+  CREATE_NAMED,
+  DELETE_NAMED,
+  type EventContracts,
+  formatPosition,
+  MAX_NAMED_SUBSCRIPTIONS,
+  type NamedSelection,
+  type NamedSubscriptionRecord,
+  splitNamedArguments,
+  type StoredEvent,
+  SUBSCRIPTIONS_MACHINE,
+  SUBSCRIPTIONS_NAME,
+  type WhenFull,
+} from './named-subscriptions.js';
+export { isSystemMachine } from './system-machines.js';

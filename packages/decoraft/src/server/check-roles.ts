@@ -1,5 +1,6 @@
+import { SUBSCRIPTIONS_NAME } from '#protocol';
 import type { RpcServer } from '#rpc/server';
-import { getHostedOperations, getRoles } from '#state-machine';
+import { getHostedOperations, getRoles, SubscriptionsMachine } from '#state-machine';
 import type { RaftService } from './raft-service.js';
 
 /**
@@ -12,6 +13,7 @@ export function* checkRoles(
   groups: Iterable<RaftService>,
 ): Iterable<string> {
   const machines = new Map([...groups].flatMap((raft) => [...raft.machines]));
+  machines.set(SUBSCRIPTIONS_NAME, new SubscriptionsMachine());
   const services = new Map(server.services().map(({ methods, name }) => [name, methods]));
   const listMethods = (target: string): readonly string[] | undefined => {
     const machine = machines.get(target);

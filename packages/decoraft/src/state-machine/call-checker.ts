@@ -1,10 +1,23 @@
 import { type CheckAccess, DecoraftError } from '#base';
-import { type Call, KEYS_MACHINE, type MachineId, mapKeyedCall, type OperationKind } from '#protocol';
+import {
+  type Call,
+  isSystemMachine,
+  KEYS_MACHINE,
+  type MachineId,
+  machineId,
+  mapKeyedCall,
+  checkNamedSelection,
+  DELETE_NAMED,
+  type NamedSelection,
+  type OperationKind,
+  splitNamedArguments,
+  SUBSCRIPTIONS_MACHINE,
+} from '#protocol';
 import type { ValueCodec } from './machine.js';
 import type { ActivatedVersions, RunnableVersion, VersionedMachine } from './machine-versions.js';
 import { type BoundOperation, decodeCall } from './operation.js';
 import { assertNotRetired } from './registration.js';
-import { checkSubscriptionBytes, parseEventParameters, parseEventPrefix } from './subscriptions.js';
+import { checkSubscriptionBytes, parseEventParameters, parseEventPrefix } from './event-keys.js';
 import { addNextContract, findFirstUse } from './table-changes.js';
 
 export interface CallCheckerOptions {
@@ -49,6 +62,8 @@ export class CallChecker {
       this.#options.resolve(kind, call);
       return checked;
     }
+    if (call.machine === SUBSCRIPTIONS_MACHINE && this.findInactive(call, checkAccess).length > 0)
+      throw new DecoraftError('SchemaMismatch', 'the group has not activated the events of the subscription');
     try {
       const bound = this.admit(kind, call, checkAccess, isApplied);
       if (kind === 'sub') checkSubscriptionBytes(bound.where, call.args.length);
@@ -67,20 +82,71 @@ export class CallChecker {
     }
   }
 
-  /** Authorises an existing subscription again. Throws like `checkAccess`. */
-  checkSubscription(key: string, checkAccess: CheckAccess): void {
-    this.#authorize(parseEventPrefix(key), checkAccess, () => parseEventParameters(key));
+  /**
+   * Authorises a call on a named subscription, which needs the permission for each of its events too. Throws like
+   * {@link check}.
+   *
+   * @returns The machines whose newest build the group must activate first.
+   */
+  findInactive(call: Call, checkAccess?: CheckAccess): readonly MachineId[] {
+    const { activations, machines } = this.#options;
+    const own = machines.get(SUBSCRIPTIONS_MACHINE)!.newest;
+    const kind = own.operations.get(call.operation)?.kind ?? 'cmd';
+    const readArguments = () => decodeCall(kind, own, call, { codec: this.#codec });
+    if (checkAccess) this.#authorize(call, checkAccess, readArguments);
+    const [selection] = splitNamedArguments(readArguments());
+    checkNamedSelection(selection);
+    const [name, machineName, events] = selection;
+    const machine = machineId(machineName);
+    const inactive = activations.of(SUBSCRIPTIONS_MACHINE) ? [] : [SUBSCRIPTIONS_MACHINE];
+    if (checkAccess) this.#authorizeEvents(selection, checkAccess);
+    // A later version may have removed an event.
+    if (call.operation === DELETE_NAMED.id) return inactive;
+    const target = isSystemMachine(machine) ? undefined : machines.get(machine)?.newest;
+    if (target?.name !== machineName)
+      throw new DecoraftError(
+        'NotFound',
+        `subscription ${name}: the group has no machine ${machineName.slice(0, 100)}`,
+      );
+    const added = events.filter((id) => !activations.of(machine)?.operations.has(id));
+    const unknown = added.find((id) => target.operations.get(id)?.kind !== 'sub');
+    if (unknown === undefined) return added.length > 0 ? [...inactive, machine] : inactive;
+    throw new DecoraftError(
+      'Unimplemented',
+      `subscription ${name}: ${machineName} has no @sub with id ${unknown}`,
+    );
   }
 
-  /** Uses the newest class that has the operation, so that new roles apply before the group has upgraded. */
+  /** A named subscription selects all parameters, so `authorize` receives no arguments. */
+  #authorizeEvents([, name, events]: NamedSelection, checkAccess: CheckAccess): void {
+    const machine = machineId(name);
+    for (const operation of events) {
+      if (this.#findClass(machine, operation)) this.#authorize({ machine, operation }, checkAccess, () => []);
+    }
+  }
+
+  /** Returns the newest class that has an operation, so that new roles apply before the group has upgraded. */
+  #findClass(machine: MachineId, operation: number): RunnableVersion | undefined {
+    const { builtIn, machines } = this.#options;
+    return (
+      builtIn.get(machine) ?? machines.get(machine)?.versions.findLast(({ roles }) => roles.has(operation))
+    );
+  }
+
+  /** Authorises an existing subscription again. Throws like `checkAccess`. */
+  checkSubscription(key: string, checkAccess: CheckAccess): void {
+    const event = parseEventPrefix(key);
+    this.#authorize(event, checkAccess, () => parseEventParameters(key));
+    if (event.machine === SUBSCRIPTIONS_MACHINE)
+      this.#authorizeEvents(splitNamedArguments(parseEventParameters(key))[0], checkAccess);
+  }
+
   #authorize(
     { machine, operation: id }: Omit<Call, 'args'>,
     checkAccess: CheckAccess,
     readArguments: () => readonly unknown[],
   ): void {
-    const own =
-      this.#options.builtIn.get(machine) ??
-      this.#options.machines.get(machine)?.versions.findLast(({ roles }) => roles.has(id));
+    const own = this.#findClass(machine, id);
     const operation = own?.operations.get(id);
     if (!own || !operation)
       throw new DecoraftError('Unimplemented', `machine ${machine} has no operation with id ${id}`);

@@ -20,7 +20,9 @@ export type DeliveryNotice =
       readonly session: SessionId;
       readonly subscription: SubscriptionId;
     }
-  | { readonly kind: 'session-over'; readonly session: SessionId };
+  | { readonly kind: 'session-over'; readonly session: SessionId }
+  /** A named subscription has lost its events. */
+  | { readonly kind: 'overflow'; readonly reason: string };
 
 /** The result of applying one entry; the same on every replica. Only the leader acts on it. */
 export interface Applied extends Reply {

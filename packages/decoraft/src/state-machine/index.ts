@@ -7,8 +7,9 @@
  * - `machine.ts`, `decorators.ts`, `event.ts`: the public API.
  * - `registration.ts`, `private-fields.ts`: validate machines when a node starts.
  * - `replica.ts`: applies entries. Uses `run-command.ts`, `operation.ts`, `entry-result.ts`, `sessions.ts`,
- *   `subscriptions.ts`, `topic.ts`, `timers.ts`, `timer-scheduler.ts` and `machine-dispatcher.ts`;
- *   `machine-versions.ts` upgrades machines.
+ *   `subscriptions.ts`, `event-keys.ts`, `topic.ts`, `timers.ts`, `timer-scheduler.ts` and
+ *   `machine-dispatcher.ts`; `machine-versions.ts` upgrades machines.
+ * - `named-subscriptions.ts`, `named-topic.ts`: subscriptions that outlive sessions.
  * - `call-checker.ts`: authorises and validates calls before they are logged.
  * - `transaction.ts`, `undo-log.ts`, `object-graph.ts`, `structured-clone.ts`: roll back a command that
  *   throws.
@@ -80,14 +81,10 @@ export type { CommandPosition } from './run-command.js';
 export { countReplyBytes, type Session } from './sessions.js';
 export { type ReplicaView, verifySnapshot } from './snapshot/replica-view.js';
 export { decodeSnapshotHead, removeSessions } from './snapshot/snapshot-stream.js';
-export {
-  eventPrefix,
-  type EventSelection,
-  getEventPrefix,
-  type LocalEventListener,
-  selectEvent,
-  type Subscriptions,
-} from './subscriptions.js';
+export { eventPrefix, type EventSelection, getEventPrefix, selectEvent } from './event-keys.js';
+export { SubscriptionsMachine } from './named-subscriptions.js';
+export { NamedTopic } from './named-topic.js';
+export type { LocalEventListener, Subscriptions } from './subscriptions.js';
 export type { PublishedEvent, Subscription, Topic } from './topic.js';
 export type { StateInspector } from './inspector.js';
 export { mustRecordTypes } from './table-changes.js';

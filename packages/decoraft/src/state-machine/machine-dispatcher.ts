@@ -2,7 +2,7 @@ import { type CheckAccess, type CreateScratchTable, DecoraftError } from '#base'
 import {
   type Call,
   isReservedMachine,
-  KEYS_MACHINE,
+  isSystemMachine,
   KEYS_NAME,
   LIST_KEYS,
   type MachineDefinition,
@@ -11,6 +11,7 @@ import {
   type OperationKind,
   type Outcome,
   type Proposal,
+  SUBSCRIPTIONS_NAME,
 } from '#protocol';
 import { CallChecker } from './call-checker.js';
 import { IdempotencyKeys } from './idempotency-keys.js';
@@ -36,6 +37,7 @@ import {
   VersionedMachine,
   VersionUpgrade,
 } from './machine-versions.js';
+import { SubscriptionsMachine } from './named-subscriptions.js';
 import { BoundOperation, type CommandObserver, getOperation } from './operation.js';
 import type { QueryVerifier } from './read-only-check.js';
 import { type RegisteredMachine, validateBuiltInMachine } from './registration.js';
@@ -122,6 +124,7 @@ export class MachineDispatcher {
       resolve: (kind, call) => this.resolve(kind, call),
     });
     this.register(KEYS_NAME, new IdempotencyKeys());
+    this.register(SUBSCRIPTIONS_NAME, new SubscriptionsMachine());
   }
 
   get entities(): ReadonlyMap<MachineId, EntityStore> {
@@ -204,13 +207,13 @@ export class MachineDispatcher {
   }
 
   #toRunnable(runnable: MachineVersion, entity?: TimerStore): RunnableVersion {
-    if (runnable.id !== KEYS_MACHINE) this.#options.bindEvents(runnable);
+    if (!isSystemMachine(runnable.id)) this.#options.bindEvents(runnable);
     return { ...runnable, timers: new MachineTimerScheduler(runnable, this.#group, entity) };
   }
 
   #getReceiver(name: string): RegisteredMachine {
     const machine = this.#machines.get(machineId(name));
-    if (machine?.name === name && machine.id !== KEYS_MACHINE && this.#isActive(machine.id))
+    if (machine?.name === name && !isSystemMachine(machine.id) && this.#isActive(machine.id))
       return machine.active;
     throw new DecoraftError(
       'NotFound',
@@ -236,7 +239,7 @@ export class MachineDispatcher {
   }
 
   #isActive(id: MachineId): boolean {
-    return this.activations.isEmpty ? id !== KEYS_MACHINE : this.activations.of(id) !== undefined;
+    return this.activations.isEmpty ? !isSystemMachine(id) : this.activations.of(id) !== undefined;
   }
 
   /**
@@ -341,7 +344,7 @@ export class MachineDispatcher {
 
   /** All machines of the user, in their newest version. */
   *registered(): Iterable<RegisteredMachine> {
-    for (const { id, newest } of this.#machines.values()) if (id !== KEYS_MACHINE) yield newest;
+    for (const { id, newest } of this.#machines.values()) if (!isSystemMachine(id)) yield newest;
   }
 
   /** All versions of all machines that this build can run. */

@@ -13,7 +13,6 @@ import {
   type CommandProposal,
   getSession,
   type MachineHash,
-  type OperationId,
   type Outcome,
   type Proposal,
   type Reply,
@@ -44,8 +43,7 @@ import { encodeHead, type ReplicaSnapshotHeader, withoutErrorTexts } from './sna
 import { ReplicaView } from './snapshot/replica-view.js';
 import type { ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
 import { PIECE_BYTES } from './snapshot/state-source.js';
-import { subscriptionKey, Subscriptions } from './subscriptions.js';
-import { findEventMismatch } from './table-changes.js';
+import { Subscriptions } from './subscriptions.js';
 import { Timers } from './timers.js';
 
 /**
@@ -78,7 +76,7 @@ export class Replica {
   readonly machines: MachineDispatcher;
   readonly limits = new AgreedLimits();
   readonly sessions = new Sessions(this.limits);
-  readonly subscriptions = new Subscriptions(this.limits);
+  readonly subscriptions: Subscriptions;
   readonly timers = new Timers(this.limits);
   readonly #codec: ValueCodec;
   #time = 0;
@@ -98,7 +96,7 @@ export class Replica {
     const { createScratchTable = createMemoryTable, onLargeEntity } = options;
     this.#codec = codec;
     this.#getExternalHashes = getExternalHashes;
-    const { subscriptions, timers } = this;
+    const { limits, timers } = this;
     const guard = verifyQueries ? new ReadOnlyQueryVerifier() : trustQueries;
     const bindEvents = (machine: RegisteredMachine): void => this.#commands.bindEvents(machine);
     this.machines = new MachineDispatcher({
@@ -109,10 +107,11 @@ export class Replica {
       createScratchTable,
       onLargeEntity,
     });
+    this.subscriptions = new Subscriptions({ codec, limits, activations: this.machines.activations });
     this.#commands = new CommandRunner({
       codec,
       machines: this.machines,
-      subscriptions,
+      subscriptions: this.subscriptions,
       timers,
       effects: this.#effects,
       onCommand: options.onCommand,
@@ -555,22 +554,13 @@ export class Replica {
     const { activations } = this.machines;
     const tables = proposal.machines.flatMap(({ machine }) => activations.of(machine) ?? []);
     this.#effects.addEffects(this.machines.activate(proposal, { index, isFresh }));
-    for (const before of tables) {
-      const { machine } = before.activated;
-      const after = activations.of(machine) ?? before;
-      for (const event of before.operations.values()) {
-        const error = event.kind === 'sub' && findEventMismatch(event, before, after);
-        if (error)
-          this.#effects.addNotices(this.subscriptions.endAll(machine, event.id as OperationId, error));
-      }
-    }
+    for (const before of tables) this.#effects.addNotices(this.subscriptions.endMismatched(before));
   }
 
   #subscribe(proposal: SubscribeProposal, id: SubscriptionId): Outcome {
     try {
       const parameters = this.machines.resolve('sub', proposal).read(proposal.args);
-      const key = subscriptionKey(proposal.machine, proposal.operation, parameters);
-      this.subscriptions.add(id, proposal.origin.session, key);
+      this.subscriptions.subscribe(id, proposal, parameters);
       return EMPTY_OUTCOME;
     } catch (thrown) {
       return toErrorOutcome(this.#codec, thrown);

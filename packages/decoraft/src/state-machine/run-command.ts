@@ -1,12 +1,16 @@
 import { ANONYMOUS, DecoraftError, NO_BYTES, type Principal, seededRandom, stableHash } from '#base';
 import {
   type Call,
+  CREATE_NAMED,
   KEYS_MACHINE,
   type Operation,
   type OperationId,
   type Outcome,
   readKeyedCall,
   type SessionId,
+  splitNamedArguments,
+  SUBSCRIPTIONS_MACHINE,
+  type WhenFull,
 } from '#protocol';
 import {
   type CommandExecution,
@@ -17,6 +21,7 @@ import {
 import { type ApplyEffects, detachError, type LogEntry, toErrorOutcome } from './entry-result.js';
 import type { EntityStore } from './entities/entity-store.js';
 import { bindEvent } from './event.js';
+import { subscriptionKey } from './event-keys.js';
 import type { IdempotencyKeys } from './idempotency-keys.js';
 import { GrowthObserver } from './growth.js';
 import { type CommandContext, type Running, setRunning, type ValueCodec } from './machine.js';
@@ -25,7 +30,7 @@ import type { ActivatedVersions, RunnableVersion } from './machine-versions.js';
 import { type BoundOperation, callSessionEnded, type CommandMethod, getMachineMember } from './operation.js';
 import type { RegisteredMachine } from './registration.js';
 import type { Session } from './sessions.js';
-import { subscriptionKey, type Subscriptions } from './subscriptions.js';
+import type { Subscriptions } from './subscriptions.js';
 import type { Timer, Timers } from './timers.js';
 import { type ChangeObservers, combineObservers, runTransaction } from './transaction.js';
 import { ABORTED, UndoLog } from './undo-log.js';
@@ -125,15 +130,38 @@ export class CommandRunner {
     let outcome: Outcome;
     try {
       const bound = machines.resolve('cmd', call);
-      const { result } = bound.entities
-        ? this.#callEntity(bound.entities, bound, call.args, position)
-        : this.#execute(bound, call.args, position);
-      outcome = { kind: 'value', value: result };
+      outcome = { kind: 'value', value: this.#call(bound, call.args, position) };
     } catch (thrown) {
       outcome = toErrorOutcome(codec, thrown);
     }
     onCommand?.(call, position, outcome);
     return outcome;
+  }
+
+  #call(bound: BoundOperation, args: Uint8Array, position: CommandPosition): Uint8Array {
+    const { entities, machine, name } = bound;
+    if (machine.id === SUBSCRIPTIONS_MACHINE) return this.#changeNamed(bound, args);
+    if (!machine.isTransactional && this.#mayRefuse(position))
+      this.#options.subscriptions.named.assertRoom(machine, name);
+    return (
+      entities ? this.#callEntity(entities, bound, args, position) : this.#execute(bound, args, position)
+    ).result;
+  }
+
+  /** Whether a full named subscription would refuse the command. Only a client can repeat one. */
+  #mayRefuse({ seed }: CommandPosition): boolean {
+    return seed === undefined && this.#options.subscriptions.named.isActive;
+  }
+
+  /** Creates or deletes a named subscription. */
+  #changeNamed(bound: BoundOperation, args: Uint8Array): Uint8Array {
+    const { codec, effects, subscriptions } = this.#options;
+    const [selection, whenFull] = splitNamedArguments<WhenFull | null>(bound.read(args));
+    if (bound.operation.id === CREATE_NAMED.id)
+      return codec.encode(subscriptions.named.create(selection, whenFull));
+    const notices = subscriptions.named.delete(selection);
+    effects.addNotices(notices ?? []);
+    return codec.encode(notices !== undefined);
   }
 
   /** Runs a command with an idempotency key, or returns the outcome that its first run had. */
@@ -379,8 +407,11 @@ export class CommandRunner {
             this.#transact(method, args, position, { views, writes }),
           )
         : this.#transact(method, args, position, { views });
-    for (const { key, ordinal, value } of execution.notifications) {
-      effects.addNotices(subscriptions.publish(key, { index: position.index, ordinal }, value));
+    for (const event of execution.notifications) {
+      const at = { index: position.index, ordinal: event.ordinal };
+      effects.addNotices(subscriptions.publish(event.key, at, event.value));
+      if (subscriptions.named.isActive)
+        effects.addNotices(subscriptions.named.publish(event, at, position.time));
     }
     return execution;
   }
@@ -448,7 +479,11 @@ export class CommandRunner {
     setRunning(run.machine.instance, (this.#running = running));
     try {
       const result = method.run(run.machine, args);
-      return { result, notifications: running.notifications, isDestroyed: running.isDestroyed };
+      const { isDestroyed, notifications } = running;
+      // After the method, which could catch the error.
+      if (notifications.length > 0 && run.machine.isTransactional && this.#mayRefuse(run.position))
+        this.#options.subscriptions.named.assertRoom(run.machine, method.name, notifications);
+      return { result, notifications, isDestroyed };
     } finally {
       setRunning(run.machine.instance, (this.#running = undefined));
     }

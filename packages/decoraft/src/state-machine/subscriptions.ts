@@ -1,20 +1,25 @@
 import { DecoraftError } from '#base';
 import {
-  canonicalKey,
-  checkArguments,
   type EventPosition,
   getWeight,
   type MachineId,
-  MAX_SUBSCRIPTION_ARGUMENT_BYTES,
   type OperationId,
-  parseCanonicalKey,
   type SessionId,
+  splitNamedArguments,
+  type SubscribeProposal,
   type SubscriptionId,
+  SUBSCRIPTIONS_MACHINE,
 } from '#protocol';
 import type { DeliveryNotice } from './entry-result.js';
-import type { StateMachine } from './machine.js';
-import type { RegisteredMachine } from './registration.js';
+import { eventPrefix, getEventPrefix, parseEventPrefix, subscriptionKey } from './event-keys.js';
+import type { ActivatedOperations, ActivatedVersions } from './machine-versions.js';
+import {
+  type NamedSnapshot,
+  NamedSubscriptions,
+  type NamedSubscriptionsOptions,
+} from './named-subscriptions.js';
 import type { AgreedLimits } from './sessions.js';
+import { findEventMismatch } from './table-changes.js';
 import { type Subscription, Topic } from './topic.js';
 
 /**
@@ -27,7 +32,7 @@ export interface LocalEventListener {
   /**
    * Receives an event of a successful command.
    *
-   * @param key See {@link subscriptionKey}.
+   * @param key See `subscriptionKey`.
    */
   take(key: string, position: EventPosition, value: Uint8Array): void;
   /** An event that only this listener wants could not be encoded. The command continues. */
@@ -52,6 +57,8 @@ export interface EndedSubscription {
 export interface SubscriptionsSnapshot {
   readonly topics: readonly TopicSnapshot[];
   readonly ended: readonly EndedSubscription[];
+  /** Sorted by name; empty by default. Their topics are not among the others. */
+  readonly named?: readonly NamedSnapshot[];
 }
 
 export interface TopicSnapshot {
@@ -90,7 +97,9 @@ const NO_NOTICES: readonly DeliveryNotice[] = [];
 export class Subscriptions {
   /** All events that this process has added to topics. Only grows, and is not part of the state. */
   readonly published = { count: 0, bytes: 0 };
+  readonly named: NamedSubscriptions;
   readonly #limits: AgreedLimits;
+  readonly #activations: ActivatedVersions;
   readonly #byId = new Map<SubscriptionId, Subscription>();
   readonly #topics = new Map<string, Topic>();
   /** The number of subscriptions to an event, across all parameters. */
@@ -101,8 +110,26 @@ export class Subscriptions {
   readonly #ended = new Map<SubscriptionId, EndedSubscription>();
   #localListener: LocalEventListener | undefined;
 
-  constructor(limits: AgreedLimits) {
-    this.#limits = limits;
+  constructor(options: Omit<NamedSubscriptionsOptions, 'endConsumers'>) {
+    this.#limits = options.limits;
+    this.#activations = options.activations;
+    this.named = new NamedSubscriptions({
+      ...options,
+      endConsumers: ({ subscriptions }, error) => this.#end([...subscriptions], error),
+    });
+  }
+
+  /** Adds the subscription of a proposal. Throws like {@link add}; for a consumer, also like `getTopic`. */
+  subscribe(
+    id: SubscriptionId,
+    { machine, operation, origin }: SubscribeProposal,
+    parameters: readonly unknown[],
+  ): void {
+    const key =
+      machine === SUBSCRIPTIONS_MACHINE
+        ? this.named.getTopic(...splitNamedArguments<number>(parameters)).key
+        : subscriptionKey(machine, operation, parameters);
+    this.add(id, origin.session, key);
   }
 
   /** @throws DecoraftError `Overloaded` if the group's limit of subscriptions is reached. */
@@ -114,8 +141,8 @@ export class Subscriptions {
         `the group has reached its limit of ${limit} subscriptions; end some, or raise the limit \`subscriptions\``,
       );
     }
-    const topic = this.#topics.get(key) ?? new Topic(key);
-    this.#topics.set(key, topic);
+    let topic = this.topic(key);
+    if (!topic) this.#topics.set(key, (topic = new Topic(key)));
     const subscription = topic.subscribe(id, session);
     this.#insert(subscription);
     return subscription;
@@ -143,12 +170,13 @@ export class Subscriptions {
   /** Returns all subscriptions as data. Equal states give equal results, whatever has been trimmed. */
   snapshot(): SubscriptionsSnapshot {
     const topics = new Set<Topic>();
-    for (const { topic } of this.#byId.values()) topics.add(topic);
-    return { topics: Array.from(topics, toSnapshot), ended: [...this.#ended.values()] };
+    for (const { topic } of this.#byId.values()) if (this.#topics.has(topic.key)) topics.add(topic);
+    const named = this.named.snapshot();
+    return { topics: Array.from(topics, toSnapshot), ended: [...this.#ended.values()], named };
   }
 
   /** Replaces all subscriptions. */
-  restore({ ended, topics }: SubscriptionsSnapshot): void {
+  restore({ ended, named = [], topics }: SubscriptionsSnapshot): void {
     for (const map of [
       this.#byId,
       this.#topics,
@@ -158,7 +186,9 @@ export class Subscriptions {
       this.#ended,
     ])
       map.clear();
-    const subscriptions = topics.flatMap((snapshot) => [...this.#restoreTopic(snapshot)]);
+    const subscriptions = topics
+      .flatMap((snapshot) => [...this.#restoreTopic(snapshot)])
+      .concat(this.named.restore(named));
     // By ID, including ended ones: `removeSession` removes them in this order, in parts.
     const all = [...subscriptions, ...ended].toSorted((left, right) => left.id - right.id);
     for (const { id, session } of all) this.#own(session, id);
@@ -175,9 +205,9 @@ export class Subscriptions {
     return this.#byId.get(id);
   }
 
-  /** The topic of a key; `undefined` if it has no subscriptions. */
+  /** The topic of a key; `undefined` if it has neither subscriptions nor a name. */
   topic(key: string): Topic | undefined {
-    return this.#topics.get(key);
+    return this.#topics.get(key) ?? this.named.topic(key);
   }
 
   ended(id: SubscriptionId): EndedSubscription | undefined {
@@ -213,7 +243,9 @@ export class Subscriptions {
 
   /** Whether the event has any subscription, with any parameters. */
   isObserved(machine: MachineId, operation: OperationId): boolean {
-    return this.#countByEvent.size > 0 && this.#countByEvent.has(eventPrefix(machine, operation));
+    if (this.#countByEvent.size === 0 && !this.named.isActive) return false;
+    const prefix = eventPrefix(machine, operation);
+    return this.#countByEvent.has(prefix) || this.named.ofEvent(prefix).length > 0;
   }
 
   /**
@@ -274,11 +306,25 @@ export class Subscriptions {
     return [notice, ...this.#overflow(topic)];
   }
 
-  /** Ends all subscriptions to an event, with any parameters. */
-  endAll(machine: MachineId, operation: OperationId, error: DecoraftError): readonly DeliveryNotice[] {
-    const prefix = eventPrefix(machine, operation);
+  /** Ends the subscriptions whose clients would not understand the events of the table that follows `before`. */
+  endMismatched(before: ActivatedOperations): readonly DeliveryNotice[] {
+    const { machine } = before.activated;
+    const after = this.#activations.of(machine) ?? before;
+    return [...before.operations.values()].flatMap((event) => {
+      const error = event.kind === 'sub' && findEventMismatch(event, before, after);
+      return error ? this.#endAll(eventPrefix(machine, event.id as OperationId), error) : [];
+    });
+  }
+
+  /** Ends all subscriptions to an event, with any parameters. Of named ones, only the consumers end. */
+  #endAll(prefix: string, error: DecoraftError): readonly DeliveryNotice[] {
     const affected = [...this.#byId.values()].filter(({ key }) => key.startsWith(prefix));
-    return affected.map(({ id, session }) => {
+    const consumers = this.named.ofEvent(prefix).flatMap(({ subscriptions }) => [...subscriptions]);
+    return this.#end([...affected, ...consumers], error);
+  }
+
+  #end(subscriptions: readonly Subscription[], error: DecoraftError): readonly DeliveryNotice[] {
+    return subscriptions.map(({ id, session }) => {
       this.#noteEnded({ id, session, error });
       this.#remove(id);
       return { kind: 'subscription-over', session, subscription: id };
@@ -372,80 +418,4 @@ function toSnapshot(topic: Topic): TopicSnapshot {
     seen: seen - first,
   }));
   return { key: topic.key, events: topic.from(first), subscriptions };
-}
-
-/**
- * Returns the key of an event with its parameters.
- *
- * @throws DecoraftError `InvalidArgument` if a parameter is not data.
- */
-export function subscriptionKey(
-  machine: MachineId,
-  operation: OperationId,
-  parameters: readonly unknown[],
-): string {
-  return `${eventPrefix(machine, operation)}${canonicalKey(parameters)}`;
-}
-
-/** Returns the machine and the event of a {@link subscriptionKey}, or of its prefix. */
-export function parseEventPrefix(key: string): Omit<EventCount, 'count'> {
-  const [machine, operation] = key.split('/', 2).map(Number);
-  return { machine: machine as MachineId, operation: operation as OperationId };
-}
-
-/** Returns the parameters of a {@link subscriptionKey}. */
-export function parseEventParameters(key: string): readonly unknown[] {
-  return parseCanonicalKey(key.slice(getEventPrefix(key).length)) as readonly unknown[];
-}
-
-/** @throws DecoraftError `InvalidArgument` if the encoded parameters of a new subscription are too large. */
-export function checkSubscriptionBytes(where: string, bytes: number): void {
-  if (bytes <= MAX_SUBSCRIPTION_ARGUMENT_BYTES) return;
-  const message = `the parameters have ${bytes} bytes, but a subscription allows ${MAX_SUBSCRIPTION_ARGUMENT_BYTES}`;
-  throw new DecoraftError('InvalidArgument', `${where}: ${message}; select by a shorter key`);
-}
-
-/** The prefix that the keys of one event share. */
-export function eventPrefix(machine: MachineId, operation: OperationId): string {
-  return `${machine}/${operation}/`;
-}
-
-/** Returns the event prefix of a key. */
-export function getEventPrefix(key: string): string {
-  return key.slice(0, key.indexOf('/', key.indexOf('/') + 1) + 1);
-}
-
-/** Selects an event within the process of a replica. */
-export interface EventSelection {
-  /** The registered name or the registered instance. */
-  readonly machine: string | StateMachine;
-  readonly event: string;
-  readonly parameters: readonly unknown[];
-}
-
-/**
- * Returns the key that subscriptions to the event have.
- *
- * @throws DecoraftError `NotFound`, `Unimplemented` or `InvalidArgument`
- */
-export function selectEvent(
-  registered: Iterable<RegisteredMachine>,
-  { event, machine, parameters }: EventSelection,
-): string {
-  if (typeof machine !== 'string' && (typeof machine !== 'object' || machine === null)) {
-    throw new DecoraftError(
-      'InvalidArgument',
-      `observe: machine must be a registered machine or its name, got ${String(machine)}`,
-    );
-  }
-  const found = [...registered].find(({ instance, name }) => name === machine || instance === machine);
-  if (!found) {
-    const message = typeof machine === 'string' ? machine : `of class ${machine.constructor.name}`;
-    throw new DecoraftError('NotFound', `no machine ${message} is registered on this node`);
-  }
-  const { id, name, operations, types } = found;
-  const operation = [...operations.values()].find((one) => one.kind === 'sub' && one.name === event);
-  if (!operation) throw new DecoraftError('Unimplemented', `machine ${name} has no @sub ${event}`);
-  const declared = checkArguments(operation, types, parameters, `${name}.${event}`);
-  return subscriptionKey(id, operation.id as OperationId, declared);
 }

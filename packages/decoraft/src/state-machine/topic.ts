@@ -113,6 +113,11 @@ export class Topic {
     this.#noteProgress();
   }
 
+  /** Whether a subscription receives events now. */
+  isServed(_subscription: Subscription): boolean {
+    return true;
+  }
+
   publish(position: EventPosition, value: Uint8Array): void {
     const event = new PublishedEvent(position, value, this.#bytes);
     this.#events.push(event);
@@ -161,8 +166,7 @@ export class Topic {
   /** Removes the events that all subscribers have acknowledged. */
   trim(): void {
     this.#progress = 0;
-    let oldest = this.end;
-    for (const { seen } of this.subscriptions) if (seen < oldest) oldest = seen;
+    const oldest = this.getFirstNeeded();
     const dropped = oldest - this.#base;
     this.#events.fill(undefined, this.#dropped, dropped);
     this.#dropped = dropped;
@@ -170,6 +174,13 @@ export class Topic {
     this.#events.splice(0, dropped);
     this.#base = oldest;
     this.#dropped = 0;
+  }
+
+  /** Returns the number of the first event that must stay. */
+  protected getFirstNeeded(): number {
+    let oldest = this.end;
+    for (const { seen } of this.subscriptions) if (seen < oldest) oldest = seen;
+    return oldest;
   }
 
   /**

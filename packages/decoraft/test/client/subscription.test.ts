@@ -21,6 +21,7 @@ beforeEach(() => {
   urgent = 0;
   subscription = new ClientSubscription({
     unsubscribe: () => Promise.resolve(),
+    acknowledge: async () => undefined,
     resume: () => void resumed++,
     report: (thrown) => void reported.push(thrown),
     consumed: (consumer, isMuch) => {

@@ -2,11 +2,13 @@ import { seededRandom, stableHash } from '#base';
 import { expect, it } from 'vitest';
 import { createRestoredClusterId, chooseRestoredIndex } from '../../src/host/index.js';
 
+const NOW_MS = Date.UTC(2030, 0);
+
 it('a restored log starts beyond every index of the old cluster, over many generations', () => {
   const random = seededRandom(7);
   let index = 1;
   for (let generation = 0; generation < 50; generation++) {
-    const next = chooseRestoredIndex(index, random);
+    const next = chooseRestoredIndex(index, random, NOW_MS);
     expect(next - index).toBeGreaterThanOrEqual(1e12);
     expect(Number.isSafeInteger(next)).toBe(true);
     index = next;
@@ -15,10 +17,13 @@ it('a restored log starts beyond every index of the old cluster, over many gener
   expect(Number.MAX_SAFE_INTEGER - index).toBeGreaterThan(1e12);
 });
 
-it('two restores of one backup start at different indexes, with different cluster ids', () => {
+it('a later restore of one backup starts beyond the earlier one, with another cluster id', () => {
   const random = seededRandom(3);
-  const indexes = Array.from({ length: 1_000 }, () => chooseRestoredIndex(500, random));
-  expect(new Set(indexes).size).toBe(indexes.length);
+  const indexes = Array.from({ length: 1_000 }, (_, at) =>
+    chooseRestoredIndex(500, random, NOW_MS + at * 1_000),
+  );
+  const steps = indexes.slice(1).map((index, at) => index - indexes[at]!);
+  expect(Math.min(...steps)).toBeGreaterThan(900_000);
   for (let at = 0; at < 100; at++) {
     const id = createRestoredClusterId('5f0c1a7e', random);
     expect(stableHash(id)).not.toBe(stableHash('5f0c1a7e'));

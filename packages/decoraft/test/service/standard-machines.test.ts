@@ -33,6 +33,7 @@ function createGroup(sessions: number, lostId = 0): KnownGroup {
       sessions: { alive: () => all.filter(({ timeoutMs }) => timeoutMs > 0), ofPrincipal: () => [] },
       limits: { current: DEFAULT_GROUP_LIMITS },
       subscriptions: {
+        named: { list: () => [] },
         ofSession: (session) => (session === 10 ? [{ pendingCount: 2 }, { pendingCount: 3 }] : []),
         counts: (session) =>
           session === 20

@@ -1,7 +1,7 @@
 import type { SubscriptionId } from '#protocol';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Replica } from '../../src/state-machine/index.js';
-import { subscriptionKey } from '../../src/state-machine/subscriptions.js';
+import { subscriptionKey } from '../../src/state-machine/event-keys.js';
 import { Alarm, AlarmLog, alarmReplica, getValue } from './alarm.js';
 import { call, jsonCodec } from './fixtures.js';
 

@@ -54,6 +54,7 @@ export async function writeGroupMetrics(out: MetricsWriter, group: GroupLifecycl
   writeSpace(out, group);
   writeMachines(out, group);
   writeClients(out, group);
+  writeNamedSubscriptions(out, group);
 }
 
 function writeConsensus(out: MetricsWriter, { meters, node, replica }: GroupLifecycle): void {
@@ -178,4 +179,18 @@ function writeClients(out: MetricsWriter, { readCounts, replica }: GroupLifecycl
   out.gauge('decoraft_sessions', 'Open sessions.', [...replica.sessions.alive()].length);
   out.gauge('decoraft_subscriptions', 'Open subscriptions.', subscriptions.length);
   out.gauge('decoraft_subscription_backlog_events', 'Events that the slowest subscriber lacks.', backlog);
+}
+
+function writeNamedSubscriptions(out: MetricsWriter, { node, replica }: GroupLifecycle): void {
+  const nowMs = node?.logClock.now() ?? replica.time;
+  for (const { name, oldestTimeMs = nowMs, ...lag } of replica.subscriptions.named.list()) {
+    const own = out.with({ subscription: name });
+    const ageSeconds = Math.max(0, nowMs - oldestTimeMs) / 1_000;
+    own.gauge('decoraft_named_subscription_lag_events', 'Unacknowledged events.', lag.pendingEvents);
+    own.gauge('decoraft_named_subscription_lag_bytes', 'Size of unacknowledged events.', lag.pendingBytes);
+    own.gauge('decoraft_named_subscription_lag_seconds', 'Age of the oldest of them.', ageSeconds);
+    own.gauge('decoraft_named_subscription_used_ratio', 'Used part of the nearer limit.', lag.usedFraction);
+    own.gauge('decoraft_named_subscription_consumers', 'Active and waiting consumers.', lag.consumers);
+    own.gauge('decoraft_named_subscription_overflowed', 'Whether it has lost events.', lag.hasOverflowed);
+  }
 }

@@ -1,5 +1,12 @@
 import { compareText, DecoraftError } from '#base';
-import type { GroupLimits, GroupMember, MachineId, OperationId, SessionId } from '#protocol';
+import type {
+  GroupLimits,
+  GroupMember,
+  MachineId,
+  NamedSubscriptionRecord,
+  OperationId,
+  SessionId,
+} from '#protocol';
 import { derived, qry, StateMachine } from '#state-machine';
 import type { KnownMachine } from './master.machine.js';
 import type {
@@ -34,6 +41,7 @@ export interface KnownReplica {
   readonly subscriptions: {
     ofSession(session: SessionId): Iterable<{ readonly pendingCount: number }>;
     counts(session?: SessionId): readonly CountedEvent[];
+    readonly named: { list(): readonly NamedSubscriptionRecord[] };
   };
   readonly limits: { readonly current: GroupLimits };
 }
@@ -105,6 +113,11 @@ export class Configuration extends StateMachine {
           (left, right) => compareText(left.machine, right.machine) || compareText(left.event, right.event),
         ),
     };
+  }
+
+  /** The named subscriptions of the group with their lag, sorted by name. */
+  @qry({ roles: ['backend'] }) namedSubscriptions(): readonly NamedSubscriptionRecord[] {
+    return this.group.replica.subscriptions.named.list();
   }
 
   /** Current limits of the group for its clients' state: the agreed ones, and defaults for all others. */

@@ -11,6 +11,7 @@ import {
   unreachable,
 } from '#base';
 import {
+  BEFORE_ALL_EVENTS,
   bytesToKey,
   compareEventPositions,
   type EventPosition,
@@ -31,6 +32,7 @@ import {
   writeMachineDefinition,
   writePrincipal,
 } from '#protocol';
+import type { NamedSnapshot } from '../named-subscriptions.js';
 import { countReplyBytes, type Session } from '../sessions.js';
 import type {
   EndedSubscription,
@@ -172,9 +174,7 @@ function readSubscriptions(reader: ByteReader, before: SubscriptionReadContext):
 
 function writeTopic(writer: ByteWriter, { events, key, subscriptions }: TopicSnapshot): void {
   writer.bytes(keyToBytes(key));
-  writeList(writer, events, (to, { position, value }) =>
-    to.u53(position.index).u32(position.ordinal).bytes(value),
-  );
+  writeEvents(writer, events);
   writeList(writer, subscriptions, (to, { id, seen, session }) => to.u53(id).u53(session).u32(seen));
 }
 
@@ -204,6 +204,12 @@ function readKey(reader: ByteReader): string {
   const key = bytesToKey(reader.bytes());
   assertUncorrupted(/^\d+\/\d+\//.test(key), 'the key of a subscription is invalid');
   return key;
+}
+
+function writeEvents(writer: ByteWriter, events: readonly EventSnapshot[]): void {
+  writeList(writer, events, (to, { position, value }) =>
+    to.u53(position.index).u32(position.ordinal).bytes(value),
+  );
 }
 
 function readEvents(reader: ByteReader, { index }: SubscriptionReadContext): readonly EventSnapshot[] {
@@ -245,6 +251,39 @@ function readEndedSubscriptions(
     const code = readErrorCode(reader);
     return { id, session, error: new DecoraftError(code, readText(reader, reader.u8())) };
   });
+}
+
+/** The format of a named subscription, and its flags. */
+const NAMED_FORMAT = 1;
+const [REFUSES, HAS_OVERFLOWED] = [1, 2];
+
+function writeNamed(writer: ByteWriter, named: NamedSnapshot): void {
+  const [name, machine, events] = named.selection;
+  const { index, ordinal } = named.acknowledged ?? BEFORE_ALL_EVENTS;
+  const flags = (named.whenFull === 'refuse' ? REFUSES : 0) | (named.hasOverflowed ? HAS_OVERFLOWED : 0);
+  writer.u8(NAMED_FORMAT).u8(flags).text(name).text(machine).u53(index).u32(ordinal);
+  writeList(writer, events, (to, id) => to.u32(id));
+  writeEvents(writer, named.events);
+  writeList(writer, named.consumers, (to, { id, session }) => to.u53(id).u53(session));
+}
+
+function readNamed(reader: ByteReader, before: SubscriptionReadContext): NamedSnapshot {
+  const [format, flags] = [reader.u8(), reader.u8()];
+  assertUncorrupted(format === NAMED_FORMAT, `unknown format ${format}; start a newer version of Decoraft`);
+  const [name, machine] = [reader.text(), reader.text()];
+  const position = { index: reader.u53(), ordinal: reader.u32() };
+  const readConsumer = () => {
+    const id = reader.u53() as SubscriptionId;
+    return { id, session: readOwner(reader, before, id) };
+  };
+  return {
+    whenFull: flags & REFUSES ? 'refuse' : 'end',
+    hasOverflowed: (flags & HAS_OVERFLOWED) !== 0,
+    acknowledged: position.index > 0 ? position : undefined,
+    selection: [name, machine, readList(reader, () => reader.u32() as OperationId)],
+    events: readEvents(reader, before),
+    consumers: readAscending(reader, readConsumer, ({ id }) => id, before.index),
+  };
 }
 
 /** Machine IDs are encoded in 4 bytes. */
@@ -305,7 +344,7 @@ export interface ReplicaSnapshotHeader {
 }
 
 /** Flags in the byte before the limits. */
-const [HAS_LIMITS, IS_HELD, HAS_PRINCIPALS] = [1, 2, 4];
+const [HAS_LIMITS, IS_HELD, HAS_PRINCIPALS, HAS_NAMED] = [1, 2, 4, 8];
 
 /** Sessions and timers, in the order of the snapshot. */
 type Owned = readonly { principal?: Principal }[];
@@ -342,7 +381,7 @@ function readPrincipals(reader: ByteReader, owned: Owned): void {
  * differently. The data of an error repeats its text. Returns `head` itself if it contains no errors.
  */
 export function withoutErrorTexts(head: ReplicaSnapshotHeader): ReplicaSnapshotHeader {
-  const { ended, topics } = head.subscriptions;
+  const { ended } = head.subscriptions;
   if (ended.length === 0 && !head.sessions.some(hasErrors)) return head;
   const data = NO_BYTES;
   const sessions = head.sessions.map((session) => {
@@ -358,7 +397,7 @@ export function withoutErrorTexts(head: ReplicaSnapshotHeader): ReplicaSnapshotH
     session,
     error: new DecoraftError(error.code, ''),
   }));
-  return { ...head, sessions, subscriptions: { topics, ended: codes } };
+  return { ...head, sessions, subscriptions: { ...head.subscriptions, ended: codes } };
 }
 
 function hasErrors({ replies }: Session): boolean {
@@ -374,12 +413,17 @@ export function encodeHead(head: ReplicaSnapshotHeader): Uint8Array {
   writeOrders(writer, head.sessions);
   const owned = listOwned(head);
   const hasPrincipals = owned.some(({ principal }) => principal);
+  const { named = [] } = head.subscriptions;
   writer.u8(
-    (head.limits ? HAS_LIMITS : 0) | (head.isHeld ? IS_HELD : 0) | (hasPrincipals ? HAS_PRINCIPALS : 0),
+    (named.length > 0 ? HAS_NAMED : 0) |
+      (head.limits ? HAS_LIMITS : 0) |
+      (head.isHeld ? IS_HELD : 0) |
+      (hasPrincipals ? HAS_PRINCIPALS : 0),
   );
   if (head.limits) writeGroupLimits(writer, head.limits);
   writeTimers(writer, head.timers ?? []);
   if (hasPrincipals) writePrincipals(writer, owned);
+  if (named.length > 0) writeList(writer, named, writeNamed);
   writeList(writer, head.activated ?? [], writeMachineDefinition);
   return writer.finish();
 }
@@ -393,15 +437,18 @@ export function decodeHead(bytes: Uint8Array): ReplicaSnapshotHeader {
   const reader = new ByteReader(bytes);
   const { index, time } = readSection('head', () => readPlace(reader));
   const sessions = readSection('sessions', () => readAscending(reader, readSession, ({ id }) => id, index));
-  const subscriptions = readSection('subscriptions', () =>
-    readSubscriptions(reader, { index, sessions: new Set(sessions.map(({ id }) => id)) }),
-  );
+  const before = { index, sessions: new Set(sessions.map(({ id }) => id)) };
+  let subscriptions = readSection('subscriptions', () => readSubscriptions(reader, before));
   readSection('order of the sessions', () => readOrders(reader, sessions));
   const flags = readSection('limits', () => reader.u8());
   const limits = readSection('limits', () => (flags & HAS_LIMITS ? readGroupLimits(reader) : undefined));
   const timers = readSection('timers', () => readTimers(reader));
   if (flags & HAS_PRINCIPALS)
     readSection('principals', () => readPrincipals(reader, listOwned({ sessions, timers })));
+  if (flags & HAS_NAMED) {
+    const named = readSection('named subscriptions', () => readList(reader, () => readNamed(reader, before)));
+    subscriptions = { ...subscriptions, named };
+  }
   const activated = readSection('versions of the machines', () => {
     const read = readAscending(reader, readMachineDefinition, ({ machine }) => machine, MAX_MACHINE_ID);
     reader.end();

@@ -218,7 +218,8 @@ const PREFIX_BYTES = 5;
  * Converts a snapshot for a group that is restored elsewhere, without its clients. Changes the index, removes
  * subscriptions with their events, and marks all sessions as ended, so that machines release what they hold
  * for them; clients receive `SessionExpired`. Machine states are passed through unchanged. Timers stay: they
- * belong to the machines and follow log time, which continues where it was.
+ * belong to the machines and follow log time, which continues where it was. Named subscriptions stay with
+ * their events, without their consumers.
  *
  * @param index The index of the restored group, at least that of the snapshot.
  * @throws DecoraftError `Corrupted`; `Unimplemented` for another format; `InvalidArgument` if `index` is too
@@ -268,6 +269,7 @@ function convertHead(head: Uint8Array, index: number): Uint8Array {
     );
   }
   const sessions = before.sessions.map(toEnded);
-  const subscriptions = { topics: [], ended: [] };
+  const named = (before.subscriptions.named ?? []).map((one) => ({ ...one, consumers: [] }));
+  const subscriptions = { topics: [], ended: [], named };
   return headBytes(encodeHead({ ...before, index, sessions, subscriptions }));
 }

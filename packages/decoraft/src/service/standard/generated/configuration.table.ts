@@ -7,16 +7,21 @@ machine Configuration
 qry members(): GroupMember[]
 qry sessions(question?: SessionsQuestion): SessionsPage
 qry subscriptions(question?: SubscriptionsQuestion): SubscriptionCounts
+qry namedSubscriptions(): NamedSubscriptionRecord[]
 qry limits(): GroupLimits
 type EventSubscriptions = { machine: string; event: string; count: number }
 type GroupLimits = { sessions: number; cachedReplies: number; cachedReplyBytes: number; subscriptions: number;
   pendingEvents: number; pendingEventBytes: number; timers: number }
 type GroupMember = { id: string; address: string; role: MemberRole }
 type MemberRole = "voter" | "learner" | "joining" | "leaving"
+type NamedSubscriptionRecord = { name: string; machine: string; events: { id: number; name: string }[];
+  whenFull: WhenFull; hasOverflowed: boolean; consumers: number; acknowledged?: string; pendingEvents: number;
+  pendingBytes: number; oldestTimeMs?: number; usedFraction: number }
 type SessionRecord = { id: number; principal?: string; timeoutMs: number; keptReplies: number;
   keptReplyBytes: number; subscriptions: number; pendingEvents: number }
 type SessionsPage = { count: number; sessions: SessionRecord[]; hasMore: boolean }
 type SessionsQuestion = { after?: number; principal?: string; limit?: number }
 type SubscriptionCounts = { count: number; events: EventSubscriptions[] }
 type SubscriptionsQuestion = { session?: number }
+type WhenFull = "refuse" | "end"
 `;

@@ -1,0 +1,68 @@
+import { deleteNamedSubscription, type NamedSubscriptionRecord } from '#client';
+import { formatDuration } from '#dashboard';
+import { CONFIGURATION_NAME, ConfigurationClient } from '#service/client';
+import { useState } from 'preact/hooks';
+import { Badge, Dialog, formatNumber, Table } from '../components.js';
+import type { ViewProps } from '../connection.js';
+import { useLive } from '../hooks.js';
+
+function renderState({ acknowledged, consumers, hasOverflowed, usedFraction }: NamedSubscriptionRecord) {
+  if (hasOverflowed) return <Badge tone="bad">lost events{acknowledged && ` after ${acknowledged}`}</Badge>;
+  const text = consumers === 0 ? 'no consumer' : `${consumers} consumer${consumers === 1 ? '' : 's'}`;
+  if (usedFraction <= 0.5) return <Badge tone={consumers === 0 ? 'warn' : 'good'}>{text}</Badge>;
+  return (
+    <Badge tone={usedFraction < 1 ? 'warn' : 'bad'}>
+      {text}, {Math.round(100 * usedFraction)} % full
+    </Badge>
+  );
+}
+
+const renderName = ({ events, machine, name }: NamedSubscriptionRecord) => (
+  <>
+    <b>{name}</b>{' '}
+    <code class="muted">
+      {machine}.{events.map((event) => event.name).join(', ')}
+    </code>
+  </>
+);
+
+const renderAge = ({ oldestTimeMs }: NamedSubscriptionRecord) =>
+  oldestTimeMs === undefined ? '–' : formatDuration(Math.max(0, Date.now() - oldestTimeMs));
+
+/** Shows nothing in a group without named subscriptions. */
+export function NamedSubscriptions({ cluster }: Pick<ViewProps, 'cluster'>) {
+  const { value } = useLive(new ConfigurationClient(cluster, CONFIGURATION_NAME).live.namedSubscriptions());
+  const [deleting, setDeleting] = useState('');
+  return (
+    <>
+      {Boolean(value?.length) && (
+        <Table
+          rows={value}
+          getKey={({ name }) => name}
+          columns={[
+            ['Named subscription', 'lead', renderName],
+            ['State', 'bare end', renderState],
+            ['Events', 'number stacked', ({ pendingEvents }) => formatNumber(pendingEvents)],
+            ['Bytes', 'number stacked', ({ pendingBytes }) => formatNumber(pendingBytes)],
+            ['Oldest', 'number stacked', renderAge],
+            [
+              'Action',
+              'narrow bare',
+              ({ name }) => <button onClick={() => setDeleting(name)}>Delete…</button>,
+            ],
+          ]}
+        />
+      )}
+      {deleting && (
+        <Dialog
+          title={`Delete the subscription ${deleting}?`}
+          isFinal
+          onClose={() => setDeleting('')}
+          action={['Delete', async () => void (await deleteNamedSubscription(cluster, deleting))]}
+        >
+          <p>Its unacknowledged events are lost, and its consumers end. One that starts creates it again.</p>
+        </Dialog>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,181 @@
+import {
+  backoff,
+  DecoraftError,
+  getErrorMessage,
+  hasCode,
+  MAX_INT32,
+  onAbort,
+  rejectOnAbort,
+  sleep,
+  withTimeout,
+} from '#base';
+import type { Cluster } from './cluster.js';
+import type { MachineCall } from './group-call.js';
+import { isSignal } from './options.js';
+import type { ClientSubscription, QueuedEvent } from './subscription.js';
+
+/** The options of `NamedSubscription.consume`. */
+export interface ConsumeEventsOptions {
+  /** The most events in one batch, from 1 to 4,096; 500 by default. A batch never waits for more events. */
+  readonly batchSize?: number;
+  /** Stops the consumer after the running batch, like `cluster.drain()` and SIGTERM. */
+  readonly signal?: AbortSignal;
+  /** The longest delay before the first retry, in milliseconds; 100 by default. Doubles with each failure. */
+  readonly retryDelayMs?: number;
+  /** The longest delay before any retry, in milliseconds; 10,000 by default. */
+  readonly maxRetryDelayMs?: number;
+}
+
+/** The second argument of a handler of events. */
+export interface EventBatchContext {
+  /** Aborts before another consumer can take over, unless this process is paused. */
+  readonly signal: AbortSignal;
+  /** Higher for each consumer that takes over. A receiver that refuses lower ones is safe from pauses too. */
+  readonly fencingToken: number;
+  /** 1 for the first attempt of this consumer at the batch. */
+  readonly attempt: number;
+}
+
+export interface ConsumerOptions<Event> extends ConsumeEventsOptions {
+  readonly cluster: Cluster;
+  /** Names the consumer in the log: `subscription orders`. */
+  readonly what: string;
+  /** Creates the subscription if necessary. Returns the call that subscribes to it. */
+  readonly prepare: (signal: AbortSignal) => Promise<MachineCall>;
+  readonly decode: (event: QueuedEvent) => Event;
+  readonly handler: (events: readonly Event[], context: EventBatchContext) => unknown;
+}
+
+const MAX_OPTIONS = { batchSize: 4_096, retryDelayMs: MAX_INT32, maxRetryDelayMs: MAX_INT32 } as const;
+const REJOIN_BACKOFF = { baseMs: 50, maxMs: 2_000 } as const;
+/** How long a consumer that stops waits for the cluster. */
+const LEAVE_TIMEOUT_MS = 5_000;
+
+/** Stands by, passes batches to a handler while it is the active consumer, and joins again in a new session. */
+export class Consumer<Event> {
+  readonly #options: ConsumerOptions<Event>;
+  readonly #cluster: Cluster;
+  readonly #stop = new AbortController();
+  /** Failures since the consumer last joined. */
+  #failures = 0;
+
+  constructor(options: ConsumerOptions<Event>) {
+    this.#options = options;
+    this.#cluster = options.cluster;
+  }
+
+  /** See `Workers.run`. */
+  async run(stopping: AbortSignal): Promise<void> {
+    const { signal } = this.#stop;
+    const { clock, closed, random } = this.#cluster.ports;
+    const removeListeners = [stopping, closed, this.#options.signal].map((one) =>
+      onAbort(one, () => this.#stop.abort()),
+    );
+    // A caller that restarts its consumer in a loop must not block the event loop during a shutdown.
+    if (signal.aborted) await sleep(clock, REJOIN_BACKOFF.baseMs);
+    try {
+      while (!signal.aborted) {
+        try {
+          await this.#consumeInSession();
+        } catch (thrown) {
+          if (signal.aborted) return;
+          if (!isTemporary(thrown)) throw thrown;
+          if (this.#failures === 0) this.#warn('interrupted; joining again', thrown);
+          await sleep(clock, backoff(this.#failures++, REJOIN_BACKOFF, random), signal);
+        }
+      }
+    } finally {
+      for (const remove of removeListeners) remove();
+    }
+  }
+
+  async #consumeInSession(): Promise<void> {
+    const { signal } = this.#stop;
+    const { batchSize = 500, prepare } = this.#options;
+    await rejectOnAbort(this.#cluster.renewSession(), signal);
+    const call = await prepare(signal);
+    // Without a time limit: a registration with an unknown outcome could become active and never acknowledge.
+    const joining = new AbortController();
+    const options = { timeoutMs: MAX_INT32, signal: joining.signal };
+    const subscription = this.#cluster.subscribe(call, options) as ClientSubscription;
+    let acknowledging: Promise<void> | undefined;
+    try {
+      await rejectOnAbort(subscription.ready, signal).catch((thrown: unknown) => {
+        joining.abort();
+        throw thrown;
+      });
+      this.#failures = 0;
+      while (!signal.aborted) {
+        const batch = await rejectOnAbort(subscription.takeBatch(batchSize), signal);
+        if (batch.length > 0 && (await this.#handle(batch, subscription)))
+          acknowledging = subscription.acknowledge(batch.at(-1)!.position);
+      }
+    } finally {
+      // In this order, so that the next consumer repeats nothing.
+      const leaving = Promise.resolve(acknowledging).then(() => subscription.leave());
+      const { clock, closed } = this.#cluster.ports;
+      await withTimeout(clock, LEAVE_TIMEOUT_MS, leaving, () => new Error('timed out'), closed).catch(
+        () => undefined,
+      );
+    }
+  }
+
+  /** Repeats a batch until the handler succeeds. Returns false if the subscription has ended before that. */
+  async #handle(batch: readonly QueuedEvent[], subscription: ClientSubscription): Promise<boolean> {
+    const { decode, handler, maxRetryDelayMs: maxMs = 10_000, retryDelayMs: baseMs = 100 } = this.#options;
+    const { signal: stop } = this.#stop;
+    const { clock, random } = this.#cluster.ports;
+    for (let attempt = 1; ; attempt++) {
+      const session = await this.#cluster.confirmSession({ timeoutMs: MAX_INT32, signal: stop });
+      if (subscription.hasEnded) return false;
+      const lost = new AbortController();
+      const removeListeners = [
+        onAbort(session, () => lost.abort(session.reason)),
+        subscription.onStatusChanged((status) => status.kind === 'ended' && lost.abort(status.reason)),
+      ];
+      const context = { signal: lost.signal, fencingToken: subscription.id!, attempt };
+      try {
+        // Decoded for each attempt, because a handler may change the values.
+        const handling = (async () => handler(batch.map(decode), context))();
+        await this.#cluster.trackWait(`the handler of ${this.#options.what}`, handling);
+        return true;
+      } catch (thrown) {
+        this.#warn(`attempt ${attempt} at ${batch.length} events failed`, thrown);
+      } finally {
+        for (const remove of removeListeners) remove();
+      }
+      await sleep(clock, backoff(Math.min(attempt - 1, 32), { baseMs, maxMs }, random), stop);
+      stop.throwIfAborted();
+      if (subscription.hasEnded) return false;
+    }
+  }
+
+  #warn(problem: string, err: unknown): void {
+    const message = `${this.#options.what}: ${problem}: ${getErrorMessage(err)}`;
+    if (this.#cluster.logger) this.#cluster.logger.log('warn', message, { err });
+    // oxlint-disable-next-line no-console -- Without a logger, the failure would be invisible.
+    else console.warn('%s', message);
+  }
+}
+
+function isTemporary(thrown: unknown): boolean {
+  if (!(thrown instanceof DecoraftError)) return false;
+  return hasCode(thrown, 'SessionExpired', 'Indeterminate') || thrown.nextStep === 'try later';
+}
+
+/** @throws DecoraftError `InvalidArgument` */
+export function checkConsumeOptions(what: string, handler: unknown, options: ConsumeEventsOptions): void {
+  const refuse = (problem: string): never => {
+    throw new DecoraftError('InvalidArgument', `${what}: ${problem}`);
+  };
+  if (typeof handler !== 'function') refuse(`the handler must be a function, got ${typeof handler}`);
+  const { signal, ...numbers } = options;
+  if (signal !== undefined && !isSignal(signal))
+    refuse(`signal must be an AbortSignal, got ${typeof signal}`);
+  for (const [name, value = 1] of Object.entries(numbers)) {
+    const max = MAX_OPTIONS[name as keyof typeof MAX_OPTIONS];
+    if (!max) refuse(`unknown option ${name}; use signal, ${Object.keys(MAX_OPTIONS).join(', ')}`);
+    if (!Number.isInteger(value) || value < 1 || value > max)
+      refuse(`${name} must be an integer from 1 to ${max}, got ${value}`);
+  }
+}

@@ -1,0 +1,249 @@
+import { DecoraftError } from '#base';
+import {
+  bytesToKey,
+  checkNamedSelection,
+  CONFIGURATION_NAME,
+  CONSUME_NAMED,
+  CREATE_NAMED,
+  DELETE_NAMED,
+  describeDifference,
+  type EventContracts,
+  findArgumentDifferences,
+  findResultDifferences,
+  formatPosition,
+  type NamedSelection,
+  type NamedSubscriptionRecord,
+  type Operation,
+  type OperationId,
+  operationId,
+  parseCanonicalKey,
+  type StoredEvent,
+  SUBSCRIPTIONS_NAME,
+  type WhenFull,
+} from '#protocol';
+import { decodeValue } from '#rpc';
+import type { Cluster } from './cluster.js';
+import {
+  checkConsumeOptions,
+  type ConsumeEventsOptions,
+  Consumer,
+  type EventBatchContext,
+} from './consumer.js';
+import { EntityClients } from './entity-clients.js';
+import type { MachineCall } from './group-call.js';
+import { describeCall, MachineClient } from './machine-client.js';
+import type { CallOptions } from './options.js';
+import type { QueuedEvent, Subscription } from './subscription.js';
+
+type ClientOf<Source> = Source extends EntityClients<infer Client> ? Client : Source;
+
+/** Reads the first of the two overloads that a generated client has for an event. */
+type EventParts<Method> = Method extends {
+  (...parameters: infer Parameters): Subscription<infer Value>;
+  (...parameters: never): unknown;
+}
+  ? { readonly parameters: Parameters; readonly value: Value }
+  : never;
+
+/** The names of the `@sub` events of a generated client, or of its entities. */
+export type EventNames<Source> = {
+  [Name in keyof ClientOf<Source>]: [EventParts<ClientOf<Source>[Name]>] extends [never] ? never : Name;
+}[keyof ClientOf<Source>] &
+  string;
+
+/** An event of a named subscription. Its `name` decides the types of `parameters` and `value`. */
+export type NamedEvent<Source, Name extends EventNames<Source>> = {
+  [Each in Name]: EventParts<ClientOf<Source>[Each]> & {
+    readonly name: Each;
+    /** The key of the entity. */
+    readonly key: Source extends EntityClients<object> ? string : undefined;
+    /**
+     * Identifies the event within its group, in every delivery and every subscription. Later events have
+     * greater positions, compared as texts: `0000000000000042-0000000003` is the fourth event of entry 42.
+     */
+    readonly position: string;
+    /** The log time of its command, in milliseconds since 1970. */
+    readonly timeMs: number;
+    /** The version of the machine that notified it. An event keeps the type that it had in that version. */
+    readonly version: number;
+  };
+}[Name];
+
+/** The definition of a {@link NamedSubscription}. */
+export interface NamedSubscriptionOptions<Name extends string = string> {
+  /** Unique within the group: 1 to 128 letters, digits and the characters `.`, `-` and `_`. */
+  readonly name: string;
+  /** The `@sub` events, with any parameters. Fixed once the subscription exists. */
+  readonly events: readonly Name[];
+  readonly whenFull: WhenFull;
+}
+
+/**
+ * A subscription that outlives sessions: the group keeps its events until a consumer has handled them. Needs the
+ * secret, or the role `backend` and the permission for each event.
+ *
+ * @example
+ * ```ts
+ * const posts = new NamedSubscription(rooms, { name: 'search', events: ['onPosted'], whenFull: 'refuse' });
+ * await posts.consume(async (events) => index.add(events));
+ * ```
+ */
+export class NamedSubscription<
+  Source extends MachineClient | EntityClients<MachineClient>,
+  Name extends EventNames<Source>,
+> {
+  readonly name: string;
+  readonly #cluster: Cluster;
+  readonly #selection: NamedSelection;
+  readonly #whenFull: WhenFull;
+  readonly #hasKeys: boolean;
+  readonly #events: ReadonlyMap<number, MachineCall>;
+
+  /**
+   * Sends nothing.
+   *
+   * @param source A generated client, or the result of its static method `entities`.
+   * @throws DecoraftError `InvalidArgument`
+   */
+  constructor(source: Source, { events, name, whenFull }: NamedSubscriptionOptions<Name>) {
+    const refuse = (problem: string) =>
+      new DecoraftError('InvalidArgument', `subscription ${name}: ${problem}`);
+    const client: unknown = source instanceof EntityClients ? source.all : source;
+    if (!(client instanceof MachineClient)) throw refuse('pass a generated client, or its entities(…)');
+    if (!['refuse', 'end'].includes(whenFull))
+      throw refuse(`whenFull must be 'refuse' or 'end', got ${whenFull}`);
+    if (!Array.isArray(events) || events.length === 0) throw refuse('events must list at least one @sub');
+    const described = events.map((event: string) => {
+      const found =
+        typeof Reflect.get(client, event) === 'function' ? describeCall(client, event) : undefined;
+      if (found?.call.contract?.operation.kind === 'sub') return found;
+      throw refuse(`${event} is not a @sub of ${client.constructor.name}`);
+    });
+    const { call, cluster } = described[0]!;
+    if (call.args.length > 0)
+      throw refuse('it covers all entities; pass the result of entities(…), without get(…)');
+    this.name = name;
+    this.#cluster = cluster;
+    this.#whenFull = whenFull;
+    this.#hasKeys = client !== source;
+    this.#events = new Map(described.map((event) => [event.call.operation, event.call]));
+    const ids = [...this.#events.keys()].toSorted((left, right) => left - right) as OperationId[];
+    this.#selection = [name, call.machine, ids];
+    checkNamedSelection(this.#selection);
+  }
+
+  /**
+   * Makes the group keep the events of all later commands. If the subscription exists, only sets `whenFull`.
+   *
+   * @throws DecoraftError `InvalidArgument` if the name has other events; `SubscriptionOverflow` if it has lost
+   *   events; `SchemaMismatch` if the events do not fit this client, or a member runs an older release;
+   *   `Overloaded` if the group has 64 others; `PermissionDenied`; the errors of commands.
+   */
+  async create(options?: CallOptions): Promise<void> {
+    await this.#create(options);
+  }
+
+  /**
+   * Creates the subscription if necessary, and passes its events to `handler`: in order, one batch at a time,
+   * and at least once. A batch is acknowledged when the handler has succeeded, and repeated for as long as it
+   * throws. Only one consumer is active; the others stand by, and take over when it stops or its session ends.
+   * Outlasts outages, and renews the session of its connection when it expires.
+   *
+   * @returns Resolves when the consumer has stopped: by `signal`, by `cluster.drain()`, by SIGTERM, or with
+   *   its connection.
+   * @throws DecoraftError `NotFound` if the subscription is deleted; the permanent errors of {@link create}, at
+   *   any time.
+   */
+  async consume(
+    handler: (events: readonly NamedEvent<Source, Name>[], context: EventBatchContext) => unknown,
+    options: ConsumeEventsOptions = {},
+  ): Promise<void> {
+    const what = `subscription ${this.name}`;
+    checkConsumeOptions(what, handler, options);
+    let mayCreate = true;
+    const prepare = async (signal: AbortSignal): Promise<MachineCall> => {
+      const version = await this.#create({ signal }, mayCreate);
+      // A new subscription would hide that events were deleted while this consumer was away.
+      mayCreate = false;
+      return createCall(CONSUME_NAMED, [...this.#selection, version]);
+    };
+    const decode = (event: QueuedEvent) => this.#decode(event);
+    const consumer = new Consumer({ ...options, cluster: this.#cluster, what, prepare, decode, handler });
+    await this.#cluster.workers.run(what, (stopping) => consumer.run(stopping));
+  }
+
+  /**
+   * Deletes the subscription with its events, and ends its consumers.
+   *
+   * @returns Whether it existed.
+   * @throws DecoraftError `InvalidArgument` if the name has other events; `PermissionDenied`; the errors of
+   *   commands.
+   */
+  delete(options?: CallOptions): Promise<boolean> {
+    return this.#cluster.command(createCall(DELETE_NAMED, this.#selection), options) as Promise<boolean>;
+  }
+
+  /** Returns the version of the machine whose events fit this client. */
+  async #create(options: CallOptions | undefined, isFirst = true): Promise<number> {
+    const call = createCall(CREATE_NAMED, [...this.#selection, isFirst ? this.#whenFull : null]);
+    const { contracts, version } = (await this.#cluster.command(call, options)) as EventContracts;
+    const sides = { older: 'on the node', newer: 'in the client' };
+    for (const [at, id] of this.#selection[2].entries()) {
+      const { contract: own, machine, name } = this.#events.get(id)!;
+      // The node sends the parameters too.
+      const [difference] = [
+        ...findArgumentDifferences(contracts[at]!, own!, sides),
+        ...findResultDifferences(contracts[at]!, own!, sides),
+      ];
+      if (!difference) continue;
+      const message = `subscription ${this.name}: ${machine}.${name}: ${describeDifference(difference)}`;
+      throw new DecoraftError('SchemaMismatch', `${message}; use a client of version ${version}`);
+    }
+    return version;
+  }
+
+  #decode({ position, value: read }: QueuedEvent): NamedEvent<Source, Name> {
+    const [timeMs, version, id, encoded, value] = read() as StoredEvent;
+    const parameters = parseCanonicalKey(bytesToKey(encoded)) as unknown[];
+    return {
+      name: this.#events.get(id)!.name,
+      key: this.#hasKeys ? parameters.shift() : undefined,
+      parameters,
+      value: decodeValue(value),
+      position: formatPosition(position),
+      timeMs,
+      version,
+    } as never;
+  }
+}
+
+/**
+ * Returns the named subscriptions of a group with their lag, sorted by name. Needs the secret, or the role
+ * `backend`.
+ */
+export function listNamedSubscriptions(
+  cluster: Cluster,
+  options?: CallOptions,
+): Promise<readonly NamedSubscriptionRecord[]> {
+  const name = 'namedSubscriptions';
+  const call = { machine: CONFIGURATION_NAME, operation: operationId(name), name, args: [] };
+  return cluster.query(call, { consistency: 'linearizable', ...options }) as Promise<
+    NamedSubscriptionRecord[]
+  >;
+}
+
+/** Like {@link NamedSubscription.delete}, whatever events the subscription has. */
+export async function deleteNamedSubscription(
+  cluster: Cluster,
+  name: string,
+  options?: CallOptions,
+): Promise<boolean> {
+  const found = (await listNamedSubscriptions(cluster, options)).find((record) => record.name === name);
+  if (!found) return false;
+  const call = createCall(DELETE_NAMED, [name, found.machine, found.events.map(({ id }) => id)]);
+  return (await cluster.command(call, options)) as boolean;
+}
+
+function createCall({ id, name }: Operation, args: readonly unknown[]): MachineCall {
+  return { machine: SUBSCRIPTIONS_NAME, operation: id, name, args };
+}

@@ -1,0 +1,310 @@
+/**
+ * Subscriptions that outlive sessions: see `named-subscriptions.ts` of `#protocol`. The numbers in this file
+ * are part of the log's semantics.
+ */
+import { compareText, DecoraftError } from '#base';
+import {
+  bytesToKey,
+  checkNamedSelection,
+  CONSUME_NAMED,
+  CREATE_NAMED,
+  createContract,
+  DELETE_NAMED,
+  type EventContracts,
+  type EventPosition,
+  formatPosition,
+  keyToBytes,
+  MAX_NAMED_SUBSCRIPTIONS,
+  machineId,
+  type NamedSelection,
+  type NamedSubscriptionRecord,
+  type OperationId,
+  type SessionId,
+  type StoredEvent,
+  type SubscriptionId,
+  SUBSCRIPTIONS_MACHINE,
+  type WhenFull,
+} from '#protocol';
+import { cmd, sub } from './decorators.js';
+import type { DeliveryNotice } from './entry-result.js';
+import { event } from './event.js';
+import { eventPrefix, getEventPrefix, parseEventPrefix, subscriptionKey } from './event-keys.js';
+import { StateMachine, type ValueCodec } from './machine.js';
+import type { ActivatedOperations, ActivatedVersions } from './machine-versions.js';
+import { NamedTopic } from './named-topic.js';
+import { defineOperations, type RegisteredMachine } from './registration.js';
+import type { AgreedLimits } from './sessions.js';
+import type { EventSnapshot } from './subscriptions.js';
+import type { PublishedEvent, Subscription } from './topic.js';
+
+/**
+ * A subscription that refuses commands ends at this multiple of its limit. Timers and `sessionEnded()` are
+ * never refused, because no caller would repeat them, so only they take it that far.
+ */
+const MAX_USED_FRACTION = 2;
+
+/** Declares the operations and their roles. `NamedSubscriptions` runs them, and has the state. */
+export class SubscriptionsMachine extends StateMachine {
+  static override readonly roles = ['backend'];
+
+  @sub consume = event<() => unknown>();
+  @cmd create(): void {}
+  @cmd delete(): void {}
+}
+
+defineOperations(SubscriptionsMachine, {
+  format: 1,
+  machine: 'SubscriptionsMachine',
+  operations: [CONSUME_NAMED, CREATE_NAMED, DELETE_NAMED],
+  types: {},
+});
+
+export interface NamedSnapshot extends Pick<
+  NamedTopic,
+  'acknowledged' | 'hasOverflowed' | 'selection' | 'whenFull'
+> {
+  readonly events: readonly EventSnapshot[];
+  /** By ID. */
+  readonly consumers: readonly { readonly id: SubscriptionId; readonly session: SessionId }[];
+}
+
+export interface NamedSubscriptionsOptions {
+  readonly codec: ValueCodec;
+  readonly limits: AgreedLimits;
+  readonly activations: ActivatedVersions;
+  /** Ends the consumers of a topic. */
+  readonly endConsumers: (topic: NamedTopic, error: DecoraftError) => readonly DeliveryNotice[];
+}
+
+/** An event of a command. */
+interface NewEvent {
+  /** See {@link subscriptionKey}. */
+  readonly key: string;
+  readonly value: Uint8Array;
+}
+
+/** The named subscriptions of a group. Part of the replicated state: only `apply` changes it. */
+export class NamedSubscriptions {
+  readonly #options: NamedSubscriptionsOptions;
+  /** Sorted by name: the order must be the same on every replica. */
+  #all: readonly NamedTopic[] = [];
+  #byKey = new Map<string, NamedTopic>();
+  /** By {@link eventPrefix}, without those that have overflowed. */
+  #byEvent = new Map<string, NamedTopic[]>();
+
+  constructor(options: NamedSubscriptionsOptions) {
+    this.#options = options;
+  }
+
+  get all(): readonly NamedTopic[] {
+    return this.#all;
+  }
+
+  topic(key: string): NamedTopic | undefined {
+    return this.#byKey.get(key);
+  }
+
+  /** Whether any subscription takes events. */
+  get isActive(): boolean {
+    return this.#byEvent.size > 0;
+  }
+
+  /** The subscriptions that take the events of a key, or of its prefix. */
+  ofEvent(key: string): readonly NamedTopic[] {
+    return this.#byEvent.get(getEventPrefix(key)) ?? [];
+  }
+
+  /**
+   * Runs {@link CREATE_NAMED}.
+   *
+   * @throws DecoraftError `InvalidArgument` if the name has other events; `SubscriptionOverflow`; `NotFound`;
+   *   `Unimplemented` for an unknown event; `Overloaded` if the group has too many.
+   */
+  create(selection: NamedSelection, whenFull: WhenFull | null): EventContracts {
+    checkNamedSelection(selection);
+    const known = this.#findOpen(selection);
+    if (!known && !whenFull) throw createDeletedError(selection);
+    const table = this.#getTable(selection);
+    if (!known && this.#all.length >= MAX_NAMED_SUBSCRIPTIONS) {
+      const message = `the group has reached its limit of ${MAX_NAMED_SUBSCRIPTIONS} named subscriptions`;
+      throw new DecoraftError('Overloaded', `${message}; delete one`);
+    }
+    const topic = known ?? createTopic(selection);
+    topic.whenFull = whenFull ?? topic.whenFull;
+    if (!known) this.#replaceAll([...this.#all, topic]);
+    const contracts = selection[2].map((id) => createContract(table.operations.get(id)!, table.types));
+    return { version: table.activated.version, contracts };
+  }
+
+  /** Runs {@link DELETE_NAMED}. Returns `undefined` if there is no such subscription. */
+  delete(selection: NamedSelection): readonly DeliveryNotice[] | undefined {
+    const topic = this.#find(selection);
+    if (!topic) return undefined;
+    this.#replaceAll(this.#all.filter((other) => other !== topic));
+    return this.#options.endConsumers(topic, createDeletedError(selection));
+  }
+
+  /** Returns the topic for the arguments of {@link CONSUME_NAMED}. Throws like {@link create}. */
+  getTopic(selection: NamedSelection, version: number): NamedTopic {
+    const [name, machine] = selection;
+    const topic = this.#findOpen(selection);
+    if (!topic) throw createDeletedError(selection);
+    if (this.#getTable(selection).activated.version === version) return topic;
+    throw new DecoraftError('Unavailable', `subscription ${name}: ${machine} was just upgraded; retry`);
+  }
+
+  /**
+   * Must be called before a client's command commits. Without `events`, refuses it if any event of the machine
+   * might not fit: for commands that cannot be rolled back, before they run.
+   *
+   * @throws DecoraftError `Overloaded`
+   */
+  assertRoom(machine: RegisteredMachine, method: string, events?: readonly NewEvent[]): void {
+    const limits = this.#options.limits.current;
+    for (const topic of this.#all) {
+      if (topic.machine !== machine.id || topic.whenFull !== 'refuse' || topic.hasOverflowed) continue;
+      const own = events?.filter(({ key }) => this.ofEvent(key).includes(topic));
+      if (own?.length === 0) continue;
+      const bytes = own?.reduce((sum, { key, value }) => sum + key.length + value.length, 0) ?? 1;
+      if (topic.getUsedFraction(limits, own?.length ?? 1, bytes) <= 1) continue;
+      throw new DecoraftError(
+        'Overloaded',
+        `${machine.name}.${method}: subscription ${topic.name} is full, with ${topic.count} events of ` +
+          `${topic.bytes} bytes; start its consumer, raise the limits pendingEvents and pendingEventBytes, or delete it`,
+        { data: { subscription: topic.name } },
+      );
+    }
+  }
+
+  /** Adds an event to the subscriptions that take it. */
+  publish({ key, value }: NewEvent, position: EventPosition, timeMs: number): readonly DeliveryNotice[] {
+    const topics = this.ofEvent(key);
+    if (topics.length === 0) return [];
+    const { activations, codec, limits } = this.#options;
+    const { machine, operation } = parseEventPrefix(key);
+    const parameters = keyToBytes(key.slice(getEventPrefix(key).length));
+    const { version } = activations.of(machine)!.activated;
+    const stored = codec.encode([timeMs, version, operation, parameters, value] satisfies StoredEvent);
+    return topics.flatMap((topic): readonly DeliveryNotice[] => {
+      topic.publish(position, stored);
+      const isFull =
+        topic.getUsedFraction(limits.current) > (topic.whenFull === 'end' ? 1 : MAX_USED_FRACTION);
+      return isFull ? this.#overflow(topic) : [{ kind: 'events', key: topic.key }];
+    });
+  }
+
+  /** Returns the {@link subscriptionKey} that an event of a topic was notified with. */
+  getEventKey(topic: NamedTopic, stored: PublishedEvent): string {
+    const [, , operation, parameters] = this.#decode(stored);
+    return eventPrefix(topic.machine, operation) + bytesToKey(parameters);
+  }
+
+  list(): readonly NamedSubscriptionRecord[] {
+    const { activations, limits } = this.#options;
+    return this.#all.map((topic) => {
+      const { acknowledged, first, hasOverflowed, name, selection, whenFull } = topic;
+      const operations = activations.of(topic.machine)?.operations;
+      return {
+        name,
+        machine: selection[1],
+        events: selection[2].map((id) => ({ id, name: operations?.get(id)?.name ?? `#${id}` })),
+        whenFull,
+        hasOverflowed,
+        consumers: topic.subscriptions.size,
+        ...(acknowledged && { acknowledged: formatPosition(acknowledged) }),
+        pendingEvents: topic.count,
+        pendingBytes: topic.bytes,
+        ...(first && { oldestTimeMs: this.#decode(first)[0] }),
+        usedFraction: topic.getUsedFraction(limits.current),
+      };
+    });
+  }
+
+  snapshot(): readonly NamedSnapshot[] {
+    return this.#all.map((topic) => {
+      const { acknowledged, hasOverflowed, selection, subscriptions, whenFull } = topic;
+      const consumers = Array.from(subscriptions, ({ id, session }) => ({ id, session }));
+      return { selection, whenFull, hasOverflowed, acknowledged, events: topic.from(0), consumers };
+    });
+  }
+
+  /** Replaces all subscriptions. Returns their consumers. */
+  restore(snapshots: readonly NamedSnapshot[]): readonly Subscription[] {
+    const topics = snapshots.map(({ consumers, events, selection, ...state }) => {
+      const topic = Object.assign(createTopic(selection), state);
+      for (const { position, value } of events) topic.publish(position, value);
+      for (const { id, session } of consumers) topic.subscribe(id, session);
+      return topic;
+    });
+    this.#replaceAll(topics);
+    return topics.flatMap(({ subscriptions }) => [...subscriptions]);
+  }
+
+  #decode({ value }: PublishedEvent): StoredEvent {
+    return this.#options.codec.decode(value) as StoredEvent;
+  }
+
+  #overflow(topic: NamedTopic): readonly DeliveryNotice[] {
+    topic.overflow();
+    this.#replaceAll(this.#all);
+    const error = createOverflowError(topic);
+    return [{ kind: 'overflow', reason: error.message }, ...this.#options.endConsumers(topic, error)];
+  }
+
+  #find(selection: NamedSelection): NamedTopic | undefined {
+    const [name] = selection;
+    const topic = this.#all.find((other) => other.name === name);
+    if (!topic || topic.key === getKey(selection)) return topic;
+    const message = `subscription ${name} exists with another machine or other events`;
+    throw new DecoraftError('InvalidArgument', `${message}; choose another name, or delete it by its name`);
+  }
+
+  #findOpen(selection: NamedSelection): NamedTopic | undefined {
+    const topic = this.#find(selection);
+    if (topic?.hasOverflowed) throw createOverflowError(topic);
+    return topic;
+  }
+
+  #getTable([name, machine, events]: NamedSelection): ActivatedOperations {
+    const table = this.#options.activations.of(machineId(machine));
+    const missing = events.find((id) => table?.operations.get(id)?.kind !== 'sub');
+    if (table && missing === undefined) return table;
+    throw new DecoraftError(
+      'Unimplemented',
+      `subscription ${name}: ${machine} has no @sub with id ${missing}`,
+    );
+  }
+
+  #replaceAll(topics: readonly NamedTopic[]): void {
+    this.#all = topics.toSorted((left, right) => compareText(left.name, right.name));
+    this.#byKey = new Map(topics.map((topic) => [topic.key, topic]));
+    this.#byEvent = new Map();
+    for (const topic of this.#all) {
+      for (const id of topic.hasOverflowed ? [] : topic.selection[2]) {
+        const prefix = eventPrefix(topic.machine, id);
+        this.#byEvent.set(prefix, [...this.ofEvent(prefix), topic]);
+      }
+    }
+  }
+}
+
+function getKey(selection: NamedSelection): string {
+  return subscriptionKey(SUBSCRIPTIONS_MACHINE, CONSUME_NAMED.id as OperationId, selection);
+}
+
+function createTopic(selection: NamedSelection): NamedTopic {
+  return new NamedTopic(getKey(selection), selection);
+}
+
+function createDeletedError([name]: NamedSelection): DecoraftError {
+  return new DecoraftError('NotFound', `subscription ${name} was deleted, with its events`);
+}
+
+function createOverflowError({ acknowledged, name }: NamedTopic): DecoraftError {
+  const lost = acknowledged ? `the events after ${formatPosition(acknowledged)}` : 'all its events';
+  return new DecoraftError(
+    'SubscriptionOverflow',
+    `subscription ${name} has exceeded the limit pendingEvents or pendingEventBytes, and has lost ${lost}; ` +
+      'delete it, create it again, and copy the current state to its receiver',
+  );
+}

@@ -1,0 +1,66 @@
+import { cmd, event, qry, StateMachine, sub } from 'decoraft';
+
+export class Ledger extends StateMachine {
+  static override readonly roles = ['clerk'];
+
+  private count = 0;
+
+  @sub onBooked = event<() => { number: number; text: string }>();
+  @sub onTagged = event<(tag: string) => Date>();
+  @sub({ roles: ['auditor'] }) onAudited = event<() => string>();
+
+  @cmd book(text: string): number {
+    const number = ++this.count;
+    try {
+      this.onBooked().notify({ number, text });
+    } catch {
+      // A full subscription must refuse the command anyway.
+    }
+    if (text === 'wrong') throw new Error('not booked');
+    return number;
+  }
+
+  @cmd bookLater(delayMs: number, text: string): void {
+    this.schedule(delayMs, 'book', text);
+  }
+
+  @cmd tag(tag: string): void {
+    this.onTagged(tag).notify(new Date(7));
+  }
+
+  @qry getCount(): number {
+    return this.count;
+  }
+}
+
+/** Cannot roll a command back. */
+export class HastyLedger extends Ledger {
+  static override readonly transactional = false;
+}
+
+/** A later build with another event. */
+export class ClosingLedger extends Ledger {
+  @sub onClosed = event<() => boolean>();
+
+  @cmd close(): void {
+    this.onClosed().notify(true);
+  }
+}
+
+/** A later version whose event has another type. */
+export class TextLedger extends StateMachine {
+  static override readonly version = 2;
+
+  private count = 0;
+
+  @sub onBooked = event<() => string>();
+
+  override previous(): StateMachine {
+    return new Ledger();
+  }
+
+  @cmd book(text: string): number {
+    this.onBooked().notify(text);
+    return ++this.count;
+  }
+}
