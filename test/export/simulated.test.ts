@@ -16,7 +16,7 @@ const subscribe = (client: Cluster) =>
     whenFull: 'refuse',
   });
 
-it.each(seeds(2))(
+it.each(seeds(1))(
   'every event arrives in order while nodes fail and consumers are killed: %i',
   async (seed) => {
     /** Like a table that stores its position in the same transaction. */

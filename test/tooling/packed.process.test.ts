@@ -139,13 +139,19 @@ it('a map and a counter need no machine class', async () => {
   );
 });
 
-it.each(['cron.ts', 'queue.ts', 'lock.ts', 'rate-limiter.ts', 'idempotency-keys.ts', 'cache.ts', 'http.ts'])(
-  '%s prints what its comments say',
-  async (file) => {
-    const comments = [...(documentedFiles().get(file) ?? '').matchAll(/\/\/ prints: (.*)/g)];
-    expect((await runExample(file)).trim().split('\n')).toEqual(comments.map(([, line]) => line));
-  },
-);
+it.each([
+  'cron.ts',
+  'queue.ts',
+  'lock.ts',
+  'rate-limiter.ts',
+  'idempotency-keys.ts',
+  'cache.ts',
+  'http.ts',
+  'export.ts',
+])('%s prints what its comments say', async (file) => {
+  const comments = [...(documentedFiles().get(file) ?? '').matchAll(/\/\/ prints: (.*)/g)];
+  expect((await runExample(file)).trim().split('\n')).toEqual(comments.map(([, line]) => line));
+});
 
 it('one port serves several groups, one of which starts at run time', async () => {
   expect(await runExample('groups.ts')).toBe('stock: 7\nreturned: 1\nmain, orders, returns\n');

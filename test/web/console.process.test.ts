@@ -1,7 +1,7 @@
 import { CronJobs, Locks, Queues } from '@decoraft/collections';
 import { Cron, Lock, Queue } from '@decoraft/collections/client';
 import { noopLogger } from 'decoraft/internal/base';
-import { connect } from 'decoraft/client';
+import { connect, listNamedSubscriptions, NamedSubscription } from 'decoraft/client';
 import { createSecret, createToken, entities, type NodeOptions, startNode } from 'decoraft/server';
 import { get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
@@ -378,6 +378,30 @@ describe('the console in Chromium', () => {
     await press('h');
     await see('cron.advance');
     await cron.stop();
+    expect(page.console).toEqual([]);
+  });
+
+  it('reports a named subscription that fills up, shows its lag, and deletes it', async (context) => {
+    const chromium = chromiumFor(context);
+    const { address } = await start({ groupLimits: { pendingEvents: 3 } });
+    const cluster = later(await connect([address]));
+    const users = new KeyValueClient(cluster, 'users', PATIENT);
+    await new NamedSubscription(users, {
+      name: 'search',
+      events: ['onInserted'],
+      whenFull: 'refuse',
+    }).create();
+    await Promise.all([users.set('ada', '1'), users.set('bob', '2')]);
+    const page = later(await Page.open(chromium, `http://${address}/console`));
+    const { click, press, see } = operate(page);
+
+    await see('subscription search is 2 events behind');
+    await press('5');
+    await see(/search users.onInserted no consumer, 67 % full 2 \d+ \d/);
+    // SHOT
+    await click('td button');
+    await click('dialog .primary');
+    await expect.poll(() => listNamedSubscriptions(cluster)).toEqual([]);
     expect(page.console).toEqual([]);
   });
 

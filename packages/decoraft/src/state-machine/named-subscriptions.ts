@@ -193,6 +193,21 @@ export class NamedSubscriptions {
     });
   }
 
+  /**
+   * Must be called when the group has activated a table. An event that it has removed may return in a build that
+   * only some replicas run.
+   */
+  updateEvents(): void {
+    this.#byEvent = new Map();
+    for (const topic of this.#all.filter(({ hasOverflowed }) => !hasOverflowed)) {
+      const table = this.#options.activations.of(topic.machine);
+      for (const id of topic.selection[2].filter((one) => table?.operations.has(one))) {
+        const prefix = eventPrefix(topic.machine, id);
+        this.#byEvent.set(prefix, [...this.ofEvent(prefix), topic]);
+      }
+    }
+  }
+
   /** Returns the {@link subscriptionKey} that an event of a topic was notified with. */
   getEventKey(topic: NamedTopic, stored: PublishedEvent): string {
     const [, , operation, parameters] = this.#decode(stored);
@@ -246,7 +261,7 @@ export class NamedSubscriptions {
 
   #overflow(topic: NamedTopic): readonly DeliveryNotice[] {
     topic.overflow();
-    this.#replaceAll(this.#all);
+    this.updateEvents();
     const error = createOverflowError(topic);
     return [{ kind: 'overflow', reason: error.message }, ...this.#options.endConsumers(topic, error)];
   }
@@ -278,13 +293,7 @@ export class NamedSubscriptions {
   #replaceAll(topics: readonly NamedTopic[]): void {
     this.#all = topics.toSorted((left, right) => compareText(left.name, right.name));
     this.#byKey = new Map(topics.map((topic) => [topic.key, topic]));
-    this.#byEvent = new Map();
-    for (const topic of this.#all) {
-      for (const id of topic.hasOverflowed ? [] : topic.selection[2]) {
-        const prefix = eventPrefix(topic.machine, id);
-        this.#byEvent.set(prefix, [...this.ofEvent(prefix), topic]);
-      }
-    }
+    this.updateEvents();
   }
 }
 

@@ -555,6 +555,7 @@ export class Replica {
     const tables = proposal.machines.flatMap(({ machine }) => activations.of(machine) ?? []);
     this.#effects.addEffects(this.machines.activate(proposal, { index, isFresh }));
     for (const before of tables) this.#effects.addNotices(this.subscriptions.endMismatched(before));
+    this.subscriptions.named.updateEvents();
   }
 
   #subscribe(proposal: SubscribeProposal, id: SubscriptionId): Outcome {
