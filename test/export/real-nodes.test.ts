@@ -119,6 +119,8 @@ it('the backlog does not count towards the quota of a consumer', async () => {
   const client = await signIn('backend', 'clerk');
   consumeBookings(client, { handle: () => Promise.reject(new Error('down')) });
   await expect.poll(() => listNamedSubscriptions(admin), POLL).toMatchObject([{ consumers: 1 }]);
+  // The leader counts the events of a user only after it has published enough to ordinary subscribers.
+  await ledger.onBooked(() => undefined);
   await ledger.book('x'.repeat(200_000));
   expect(await getCode(new LedgerClient(client, 'ledger').tag('allowed'))).toBe('ok');
 });
@@ -150,3 +152,12 @@ it('a restored backup has the pending events at their positions, and later posit
     true,
   ]);
 });
+
+it.for(['postgres', 'kafka', 'webhook'])(
+  'the recipe for %s survives kill -9 of all its parts',
+  (name, { skip }) => {
+    const reason = `it needs real servers (npm run stacks -- ${name})`;
+    console.warn(`NOT RUN, because ${reason}: export to ${name}`);
+    skip(reason);
+  },
+);

@@ -395,10 +395,9 @@ describe('the console in Chromium', () => {
     const page = later(await Page.open(chromium, `http://${address}/console`));
     const { click, press, see } = operate(page);
 
-    await see('subscription search is 2 events behind');
+    await see('subscription search lags by 2 events');
     await press('5');
     await see(/search users.onInserted no consumer, 67 % full 2 \d+ \d/);
-    // SHOT
     await click('td button');
     await click('dialog .primary');
     await expect.poll(() => listNamedSubscriptions(cluster)).toEqual([]);

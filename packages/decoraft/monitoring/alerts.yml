@@ -193,7 +193,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Subscription {{ $labels.subscription }} is over 5 minutes behind, or half full.'
+          summary: 'Subscription {{ $labels.subscription }} lags by over 5 minutes, or is half full.'
           description: 'The console shows its consumers under Sessions. Start one, or read the errors of its handler in its log. When it is full, commands fail or events are lost. If it is no longer needed, delete it.'
 
       - alert: DecoraftSubscriptionOverflowed

@@ -246,7 +246,7 @@ function findLaggingSubscriptions({ node, replica }: ConsoleGroup): readonly str
     const { hasOverflowed, name, oldestTimeMs = nowMs, pendingEvents, usedFraction } = record;
     if (hasOverflowed) return `subscription ${name} has lost events; see Sessions`;
     const isBehind = nowMs - oldestTimeMs > HIGH_LAG.ageMs || usedFraction > HIGH_LAG.usedFraction;
-    return isBehind ? `subscription ${name} is ${pendingEvents} events behind; see Sessions` : [];
+    return isBehind ? `subscription ${name} lags by ${pendingEvents} events; see Sessions` : [];
   });
 }
 

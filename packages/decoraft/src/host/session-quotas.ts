@@ -201,7 +201,7 @@ function countKeptReplyBytes(sessions: readonly Session[], origin?: RequestId): 
   return bytes;
 }
 
-/** Counts the events of a topic once. Those of a named subscription are not kept for its consumers. */
+/** Counts the events of a topic once. A named subscription has its own limits. */
 function countKeptEventBytes({ subscriptions }: Replica, sessions: readonly Session[]): number {
   const byTopic = new Map<string, number>();
   for (const { id } of sessions) {

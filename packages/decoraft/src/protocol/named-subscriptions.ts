@@ -20,7 +20,7 @@ const MAX_EVENTS = 64;
 const NAME = /^[\w.-]{1,128}$/;
 
 /**
- * What happens at the group's limits `pendingEvents` and `pendingEventBytes`.
+ * The behaviour of a named subscription at the group's limits `pendingEvents` and `pendingEventBytes`.
  *
  * - `refuse`: commands that would add an event fail with `Overloaded`, until a consumer has caught up.
  * - `end`: the subscription ends with `SubscriptionOverflow`, and drops its events.

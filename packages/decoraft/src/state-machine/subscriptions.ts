@@ -316,7 +316,7 @@ export class Subscriptions {
     });
   }
 
-  /** Ends all subscriptions to an event, with any parameters. Of named ones, only the consumers end. */
+  /** Ends all subscriptions to an event, with any parameters. A named one only loses its consumers. */
   #endAll(prefix: string, error: DecoraftError): readonly DeliveryNotice[] {
     const affected = [...this.#byId.values()].filter(({ key }) => key.startsWith(prefix));
     const consumers = this.named.ofEvent(prefix).flatMap(({ subscriptions }) => [...subscriptions]);

@@ -22,7 +22,7 @@ it('a later restore of one backup starts beyond the earlier one, with another cl
   const indexes = Array.from({ length: 1_000 }, (_, at) =>
     chooseRestoredIndex(500, random, NOW_MS + at * 1_000),
   );
-  const steps = indexes.slice(1).map((index, at) => index - indexes[at]!);
+  const steps = indexes.map((index, at) => index - (indexes[at - 1] ?? 0));
   expect(Math.min(...steps)).toBeGreaterThan(900_000);
   for (let at = 0; at < 100; at++) {
     const id = createRestoredClusterId('5f0c1a7e', random);
