@@ -307,7 +307,9 @@ it('every built-in method has the documented permissions for every role', async 
   for (const { prototype } of [Master, Configuration, MemberRegistry]) {
     const machine = Object.create(prototype) as Vault;
     const table = getOperations(machine);
-    const roles = new Set(table.operations.map(({ name }) => String(getRoles(machine, name))));
+    // `test/export` checks the one query that `backend` may call.
+    const operations = table.operations.filter(({ name }) => name !== 'namedSubscriptions');
+    const roles = new Set(operations.map(({ name }) => String(getRoles(machine, name))));
     expect([table.machine, ...roles]).toEqual([table.machine, 'admin']);
   }
   const { client } = await cluster.connect({ token: await cluster.createToken('eve', 'editor') });

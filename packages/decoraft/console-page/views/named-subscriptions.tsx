@@ -47,7 +47,7 @@ export function NamedSubscriptions({ cluster }: Pick<ViewProps, 'cluster'>) {
             ['Oldest', 'number stacked', renderAge],
             [
               'Action',
-              'narrow bare',
+              'medium bare',
               ({ name }) => <button onClick={() => setDeleting(name)}>Delete…</button>,
             ],
           ]}
