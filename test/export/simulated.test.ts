@@ -1,6 +1,6 @@
 import { type Cluster, DecoraftError, NamedSubscription } from 'decoraft/client';
 import { entities } from 'decoraft/server';
-import { simulate } from 'decoraft/testing';
+import { simulate, type Workload } from 'decoraft/testing';
 import { expect, it } from 'vitest';
 import { seeds } from '../support/seeds.js';
 import { LedgerClient } from './generated/ledger.client.js';
@@ -46,39 +46,42 @@ it.each(seeds(1))(
           { batchSize: 5, maxRetryDelayMs: 200 },
         )
         .catch((thrown: unknown) => problems.push(String(thrown)));
+    const workload: Workload = async ({ client, name, random, record, spawn }) => {
+      if (!isCreated)
+        await record('create', () =>
+          subscribe(client)
+            .create()
+            .then(() => (isCreated = true), ignoreOutage),
+        );
+      if (!isCreated) return;
+      if (!consumers.has(name) || random() < 0.015) {
+        consumers.get(name)?.kill();
+        consumers.set(
+          name,
+          spawn((own) => consume(own, random), { sessionTimeoutMs: 5_000, logger: QUIET }),
+        );
+      }
+      const ledger = LedgerClient.entities(client, 'ledgers').get(KEYS[Math.floor(random() * KEYS.length)]!);
+      await record(
+        'book',
+        () => (random() < 0.8 ? ledger.book('now') : ledger.bookLater(50, 'later')) as Promise<unknown>,
+      );
+    };
     await simulate({
       seed,
       machines: { ledgers: () => entities(Ledger) },
-      workload: async ({ client, name, random, record, spawn }) => {
-        if (!isCreated)
-          await record('create', () =>
-            subscribe(client)
-              .create()
-              .then(() => (isCreated = true), ignoreOutage),
-          );
-        if (!isCreated) return;
-        if (!consumers.has(name) || random() < 0.005) {
-          consumers.get(name)?.kill();
-          consumers.set(
-            name,
-            spawn((own) => consume(own, random), { sessionTimeoutMs: 5_000, logger: QUIET }),
-          );
-        }
-        const ledger = LedgerClient.entities(client, 'ledgers').get(
-          KEYS[Math.floor(random() * KEYS.length)]!,
-        );
-        await record(
-          'book',
-          () => (random() < 0.8 ? ledger.book('now') : ledger.bookLater(50, 'later')) as Promise<unknown>,
-        );
-      },
-      lastRound: async ({ client, name, sleep }) => {
-        await sleep(15_000);
+      workload,
+      lastRound: async (context) => {
+        const { client, name, sleep } = context;
+        // In some runs, a member is down from the start, so that the subscription is only created now.
+        for (let left = 30; left > 0; left--) await workload(context);
+        await sleep(12_000);
         const ledgers = LedgerClient.entities(client, 'ledgers', { consistency: 'linearizable' });
         counts = await Promise.all(KEYS.map((key) => ledgers.get(key).getCount()));
         consumers.get(name)?.kill();
       },
-      durationMs: 10_000,
+      durationMs: 8_000,
+      thinkMs: 60,
       settings: { snapshotEntries: 50, snapshotTailEntries: 5, stateCheckEntries: 50 },
     });
     expect(problems).toEqual([]);
