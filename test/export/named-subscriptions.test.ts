@@ -131,6 +131,18 @@ it('repeats a batch with growing delays until the handler succeeds, and acknowle
   expect(timesMs[11]! - timesMs[6]!).toBeGreaterThan(2 * (timesMs[5]! - timesMs[0]!));
 });
 
+it('repeats a batch whose handler does not return, and aborts its signal', async () => {
+  const { book, client, cluster } = await startLedgers();
+  const signals: AbortSignal[] = [];
+  const handle = ({ signal }: EventBatchContext) =>
+    signals.push(signal) === 1 && new Promise(() => undefined);
+  const { texts } = consumeBookings(client, { handle, timeoutMs: 1_000 });
+  await cluster.pass(200);
+  await book('tea');
+  await cluster.until('it succeeds', () => texts.length > 0);
+  expect(signals.map(({ reason }) => reason)).toMatchObject([{ code: 'DeadlineExceeded' }, undefined]);
+});
+
 it('a drain waits for the running batch, and the standby continues without a repetition', async () => {
   const { book, cluster } = await startLedgers();
   const [one, other] = [await cluster.connect(), await cluster.connect()];

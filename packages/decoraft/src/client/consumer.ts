@@ -20,6 +20,11 @@ export interface ConsumeEventsOptions {
   readonly batchSize?: number;
   /** Stops the consumer after the running batch, like `cluster.drain()` and SIGTERM. */
   readonly signal?: AbortSignal;
+  /**
+   * After this many milliseconds, the handler's `signal` aborts and the batch is repeated. A handler that
+   * ignores the signal continues next to the repetition. 300,000 by default, as for a consumer of Kafka.
+   */
+  readonly timeoutMs?: number;
   /** The longest delay before the first retry, in milliseconds; 100 by default. Doubles with each failure. */
   readonly retryDelayMs?: number;
   /** The longest delay before any retry, in milliseconds; 10,000 by default. */
@@ -28,7 +33,7 @@ export interface ConsumeEventsOptions {
 
 /** The second argument of a handler of events. */
 export interface EventBatchContext {
-  /** Aborts before another consumer can take over, unless this process is paused. */
+  /** Aborts at `timeoutMs`, and before another consumer can take over, unless this process is paused. */
   readonly signal: AbortSignal;
   /** Higher for each consumer that takes over. A receiver that refuses lower ones is safe from pauses too. */
   readonly fencingToken: number;
@@ -46,7 +51,12 @@ export interface ConsumerOptions<Event> extends ConsumeEventsOptions {
   readonly handler: (events: readonly Event[], context: EventBatchContext) => unknown;
 }
 
-const MAX_OPTIONS = { batchSize: 4_096, retryDelayMs: MAX_INT32, maxRetryDelayMs: MAX_INT32 } as const;
+const MAX_OPTIONS = {
+  batchSize: 4_096,
+  timeoutMs: MAX_INT32,
+  retryDelayMs: MAX_INT32,
+  maxRetryDelayMs: MAX_INT32,
+} as const;
 const REJOIN_BACKOFF = { baseMs: 50, maxMs: 2_000 } as const;
 /** How long a consumer that stops waits for the cluster. */
 const LEAVE_TIMEOUT_MS = 5_000;
@@ -122,7 +132,7 @@ export class Consumer<Event> {
 
   /** Repeats a batch until the handler succeeds. Returns false if the subscription has ended before that. */
   async #handle(batch: readonly QueuedEvent[], subscription: ClientSubscription): Promise<boolean> {
-    const { decode, handler, maxRetryDelayMs: maxMs = 10_000, retryDelayMs: baseMs = 100 } = this.#options;
+    const { maxRetryDelayMs: maxMs = 10_000, retryDelayMs: baseMs = 100 } = this.#options;
     const { signal: stop } = this.#stop;
     const { clock, random } = this.#cluster.ports;
     for (let attempt = 1; ; attempt++) {
@@ -135,9 +145,7 @@ export class Consumer<Event> {
       ];
       const context = { signal: lost.signal, fencingToken: subscription.id!, attempt };
       try {
-        // Decoded for each attempt, because a handler may change the values.
-        const handling = (async () => handler(batch.map(decode), context))();
-        await this.#cluster.trackWait(`the handler of ${this.#options.what}`, handling);
+        await this.#callHandler(batch, context, lost);
         return true;
       } catch (thrown) {
         this.#warn(`attempt ${attempt} at ${batch.length} events failed`, thrown);
@@ -148,6 +156,25 @@ export class Consumer<Event> {
       stop.throwIfAborted();
       if (subscription.hasEnded) return false;
     }
+  }
+
+  /** @param controller Of the context's signal. Aborts at the timeout. */
+  #callHandler(
+    batch: readonly QueuedEvent[],
+    context: EventBatchContext,
+    controller: AbortController,
+  ): Promise<unknown> {
+    const { cluster, decode, handler, timeoutMs = 300_000, what } = this.#options;
+    // Decoded for each attempt, because a handler may change the values.
+    const handling = (async () => handler(batch.map(decode), context))();
+    const createTimeoutError = (): DecoraftError => {
+      const message = `the handler has not ended after ${timeoutMs} ms; fix it, or raise timeoutMs`;
+      const error = new DecoraftError('DeadlineExceeded', message, { mayHaveHappened: true });
+      controller.abort(error);
+      return error;
+    };
+    const limited = withTimeout(cluster.ports.clock, timeoutMs, handling, createTimeoutError);
+    return cluster.trackWait(`the handler of ${what}`, limited);
   }
 
   #warn(problem: string, err: unknown): void {
