@@ -173,17 +173,16 @@ const MAX_INDEX_JUMP = 1e15;
 const MAX_SHARE = 16;
 
 /**
- * Converts the data of a snapshot into that of a new group, with the same machines, one member and no
+ * Converts the state of a replica into the snapshot of a new group, with the same machines, one member and no
  * sessions. Requests in a session of the old group are refused, so no command is executed twice.
  *
- * @param chunks The data of the snapshot.
+ * @param replica See `NodeSnapshot.replica`.
  * @throws DecoraftError `Corrupted`, `Unimplemented` if the format cannot be restored.
  */
 export async function* createRestoredSnapshot(
-  chunks: AsyncIterable<Uint8Array>,
+  replica: AsyncIterable<Uint8Array>,
   { clusterId, index, member }: RestoredGroupIdentity,
 ): AsyncGenerator<Uint8Array> {
-  const { replica } = await readNodeSnapshot(chunks);
   // Ids removed from the old group may be used in the new one.
   yield encodeNodeSnapshotHeader(encodeMembershipSnapshot({ clusterId, members: [member], retired: [] }));
   yield* removeSessions(replica, index);

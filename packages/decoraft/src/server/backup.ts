@@ -3,20 +3,16 @@ import {
   DecoraftError,
   hasCode,
   NO_BYTES,
-  type Random,
   retry,
   systemClock,
   systemRandom,
 } from '#base';
 import {
-  chooseRestoredIndex,
-  createRestoredClusterId,
-  createRestoredSnapshot,
   listMembers,
   type RaftNode,
 } from '#host';
-import { DEFAULT_GROUP, groupServiceName, memberRecord } from '#protocol';
-import { createConfiguration, toIndex, type LogStore, NO_NODE, nodeId, type StoredSnapshot } from '#raft';
+import { DEFAULT_GROUP, groupServiceName } from '#protocol';
+import type { LogStore, StoredSnapshot } from '#raft';
 import {
   ChannelPool,
   type ClientCredentials,
@@ -27,15 +23,10 @@ import {
   serviceId,
 } from '#rpc';
 import {
-  assertDirectoryIsUnused,
   assertPathIsFree,
   type BackupDescription,
-  type BackupFile,
-  computeLengthAndChecksum,
-  durableStorage,
   encodeBackupHeader,
   isBackupFile,
-  makeDirectory,
   openBackupFile,
   readBackupHeader,
   writeBackupFile,
@@ -185,121 +176,6 @@ export async function inspectBackup(
     if (error.code === 'Unimplemented') return { kind: 'not-understood', reason: error.message };
     throw error;
   }
-}
-
-export interface RestoreOptions {
-  /** Path of the backup. */
-  readonly file: string;
-  /** Data directory for the first node of the new cluster. Must be missing or empty. */
-  readonly directory: string;
-  readonly id: string;
-  /** Future address of the node, `host:port`. */
-  readonly address: string;
-  /** Called as bytes are processed: first all data is verified, then it is restored. */
-  readonly onProgress?: (progress: RestoreProgress) => void;
-  /** Cancels the operation and removes partial files. */
-  readonly signal?: AbortSignal;
-  readonly random?: Random;
-}
-
-export interface RestoreProgress {
-  readonly step: 'verifying' | 'restoring';
-  readonly doneBytes: number;
-  readonly totalBytes: number;
-}
-
-export interface RestoreResult {
-  readonly backup: BackupDescription;
-  /** Id of the new cluster. */
-  readonly clusterId: string;
-  /** Index after which the log of the new cluster starts. */
-  readonly index: number;
-}
-
-/**
- * Creates the first node of a NEW cluster from a backup, with the same machines, one member and a new cluster
- * id. Start it as usual; others join it with empty disks. The old cluster is not changed, and the two
- * clusters ignore each other's members.
- *
- * Sessions are not restored. The log of the new cluster starts beyond every index that the old one can reach.
- * A client of the old cluster that reaches the new one, even at the same address, receives `SessionExpired`
- * for every request in its session. So no command is executed by both clusters, and no subscription continues
- * with a gap. Its queries are answered from the restored state.
- *
- * The directory is created completely and flushed, or not at all.
- *
- * @throws DecoraftError `InvalidArgument` if the directory is not empty or the file is not a backup;
- *   `Corrupted` for a damaged backup, `Unimplemented` for one of a newer release; `DiskFull`,
- *   `PermissionDenied`, `DiskFailed`; the signal's reason.
- */
-export async function restoreBackup(options: RestoreOptions): Promise<RestoreResult> {
-  try {
-    await assertDirectoryIsUnused(options.directory);
-    const backup = await openBackupFile(options.file);
-    try {
-      return await restore(backup, options);
-    } finally {
-      await backup.close();
-    }
-  } catch (thrown) {
-    if (options.signal?.aborted) throw options.signal.reason;
-    throw DecoraftError.from(thrown);
-  }
-}
-
-async function restore(backup: BackupFile, options: RestoreOptions): Promise<RestoreResult> {
-  const { address, directory, id, random = systemRandom } = options;
-  const { description } = backup;
-  const group = {
-    clusterId: createRestoredClusterId(description.clusterId, random),
-    index: chooseRestoredIndex(description.index, random),
-  };
-  await makeDirectory(directory, async (temporaryDirectory) => {
-    const log = await durableStorage(temporaryDirectory).open({ nodeId: nodeId(id) });
-    try {
-      const member = { ...memberRecord({ id, address }), disk: log.diskId };
-      const snapshot = (step: RestoreProgress['step']): AsyncIterable<Uint8Array> =>
-        createRestoredSnapshot(readWithProgress(backup, step, options), { ...group, member });
-      const metadata = {
-        index: toIndex(group.index),
-        term: description.term,
-        configuration: createConfiguration({ voters: [nodeId(id)] }),
-      };
-      // Verify the checksum of all data before using any of it.
-      const incoming = await log.receiveSnapshot({
-        ...metadata,
-        ...(await computeLengthAndChecksum(snapshot('verifying'))),
-      });
-      for await (const chunk of snapshot('restoring')) await incoming.write(chunk);
-      if (!(await incoming.finish())) {
-        throw new DecoraftError(
-          'Corrupted',
-          `the data written to ${temporaryDirectory} differs from the backup`,
-        );
-      }
-      const hardState = { term: description.term, vote: NO_NODE, commit: metadata.index };
-      await log.append({ snapshot: metadata, entries: [], hardState });
-    } finally {
-      await log.close();
-    }
-  });
-  return { backup: description, ...group };
-}
-
-async function* readWithProgress(
-  backup: BackupFile,
-  step: RestoreProgress['step'],
-  { onProgress, signal }: RestoreOptions,
-): AsyncGenerator<Uint8Array> {
-  const totalBytes = backup.description.dataBytes;
-  let doneBytes = 0;
-  for await (const chunk of backup.chunks()) {
-    signal?.throwIfAborted();
-    yield chunk;
-    doneBytes += chunk.length;
-    onProgress?.({ step, doneBytes, totalBytes });
-  }
-  signal?.throwIfAborted();
 }
 
 /** A cluster with authentication requires credentials with the role `admin`. */

@@ -14,7 +14,7 @@
  * - `cluster-admin.ts` inspects and changes a running group from outside.
  * - `monitoring/` serves probes and metrics: `monitor.ts`, `metrics.ts`, `prometheus.ts`. `console.ts` serves
  *   the console.
- * - `backup.ts` takes, restores and inspects backups; `maintenance.ts` inspects data directories and survives
+ * - `backup.ts` takes and inspects backups; `maintenance.ts` inspects data directories and survives
  *   the loss of a majority. `audit.ts` lists the calls of a principal.
  */
 export type { Logger, LogLevel, Principal, RequestedCall } from '#base';
@@ -38,6 +38,14 @@ export {
 } from '#membership/server';
 export { DEFAULT_GROUP_LIMITS, type GroupLimits } from '#protocol';
 export type { LogStore } from '#raft';
+export {
+  type GroupMachines,
+  restoreBackup,
+  type RestoredGroup,
+  type RestoreOptions,
+  type RestoreProgress,
+  type RestoreResult,
+} from '#replay';
 export {
   type CallContext,
   createFunctionService,
@@ -102,10 +110,6 @@ export {
   type BackupProgress,
   inspectBackup,
   type InspectBackupOptions,
-  restoreBackup,
-  type RestoreOptions,
-  type RestoreProgress,
-  type RestoreResult,
   takeBackup,
   type TakeBackupOptions,
 } from './backup.js';

@@ -9,9 +9,9 @@ import {
   systemClock,
   systemRandom,
 } from '#base';
-import { DEFAULT_GROUP } from '#protocol';
+import { offerMachines } from '#replay';
 import { hasAuthentication } from '#rpc/server';
-import { durableStorage, type DurableStorageOptions, memoryStorage, type Storage } from '#storage';
+import { durableStorage, type DurableStorageOptions, getGroupDirectory, memoryStorage, type Storage } from '#storage';
 import { assembleNode, type DecoraftNode } from './assemble-node.js';
 import { checkNodeOptions } from './check-options.js';
 import { addConsole, resolveConsoleMode } from './console.js';
@@ -20,8 +20,6 @@ import type { NodeOptions } from './options.js';
 import { closeOnSignal } from './signals.js';
 import { stderrLogger } from './stderr-logger.js';
 
-/** Subdirectory for additional groups. The main group uses `dataDir` itself. */
-const GROUPS_DIRECTORY = 'groups';
 const IN_MEMORY = ':memory:';
 
 /**
@@ -34,6 +32,8 @@ const IN_MEMORY = ':memory:';
  *   `SchemaMismatch` if the stored data does not fit the machines.
  */
 export async function startNode(options: NodeOptions): Promise<DecoraftNode> {
+  // The command line runs a program up to here, to replay a backup through its machines.
+  if (offerMachines(options)) return new Promise(() => undefined);
   checkNodeOptions(options);
   const starting = assembleWithSystem({ ...options, ...resolvePlacement(options, readEnvironment()) });
   return options.handleSignals === false ? starting : withSignals(starting, options);
@@ -108,8 +108,7 @@ function storageAt(dataDir: string, options: DurableStorageOptions): Storage {
 }
 
 function getDirectory(dataDir: string, group: string): string {
-  if (dataDir === IN_MEMORY || group === DEFAULT_GROUP) return dataDir;
-  return `${dataDir}/${GROUPS_DIRECTORY}/${group}`;
+  return dataDir === IN_MEMORY ? dataDir : getGroupDirectory(dataDir, group);
 }
 
 /**

@@ -78,7 +78,7 @@ export type { ReplicaOptions } from './replica-options.js';
 export type { CommandPosition } from './run-command.js';
 export { countReplyBytes, type Session } from './sessions.js';
 export { type ReplicaView, verifySnapshot } from './snapshot/replica-view.js';
-export { decodeSnapshotHead, removeSessions } from './snapshot/snapshot-stream.js';
+export { decodeSnapshotHead, hashSnapshot, readSnapshotHead, removeSessions } from './snapshot/snapshot-stream.js';
 export {
   eventPrefix,
   type EventSelection,

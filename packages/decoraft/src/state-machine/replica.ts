@@ -94,7 +94,7 @@ export class Replica {
   readonly #checkView = new DivergenceCheckView();
 
   constructor(codec: ValueCodec, options: ReplicaOptions = {}) {
-    const { getExternalHashes = () => [], verifyQueries = false, onNondeterminism } = options;
+    const { getExternalHashes = () => [], verifyQueries = false } = options;
     const { createScratchTable = createMemoryTable, onLargeEntity } = options;
     this.#codec = codec;
     this.#getExternalHashes = getExternalHashes;
@@ -115,8 +115,7 @@ export class Replica {
       subscriptions,
       timers,
       effects: this.#effects,
-      onCommand: options.onCommand,
-      onDiffered: onNondeterminism,
+      listeners: options,
     });
   }
 
@@ -302,6 +301,7 @@ export class Replica {
   async restoreFrom(
     chunks: AsyncIterable<Uint8Array>,
     yieldToEventLoop: YieldToEventLoop = async () => {},
+    { mayRewind = false } = {},
   ): Promise<void> {
     const reader = this.machines.createReader();
     for await (const chunk of chunks) {
@@ -310,7 +310,7 @@ export class Replica {
         if (at + PIECE_BYTES <= chunk.length) await yieldToEventLoop();
       }
     }
-    const read = this.#readReplicaSnapshot(reader);
+    const read = mayRewind ? reader.end() : this.#readReplicaSnapshot(reader);
     await this.machines.whenInitial();
     const machines = this.machines.decode(read);
     await this.machines.installLater(machines, yieldToEventLoop);

@@ -2,6 +2,7 @@ import { ANONYMOUS, DecoraftError, NO_BYTES, type Principal, seededRandom, stabl
 import {
   type Call,
   KEYS_MACHINE,
+  type MachineId,
   type Operation,
   type OperationId,
   type Outcome,
@@ -66,9 +67,19 @@ export interface CommandRunnerOptions {
   readonly subscriptions: Subscriptions;
   readonly timers: Timers;
   readonly effects: ApplyEffects;
-  readonly onCommand: CommandListener | undefined;
-  /** If given, commands run twice where possible, and differences are reported here. */
-  readonly onDiffered: ((differed: NondeterministicCommand) => void) | undefined;
+  readonly listeners: CommandListeners;
+}
+
+export interface CommandListeners {
+  readonly onCommand?: CommandListener;
+  /** Called before a command runs on a machine, or on its entity with this key. Must not throw. */
+  readonly beforeChange?: (machine: MachineId, key: string | undefined) => void;
+  /**
+   * Runs every command a second time on a copy of its machine and reports differences. For development:
+   * commands take at least four times as long, more for large states, but their effects do not change. Must
+   * not throw. See `determinism-check.ts`.
+   */
+  readonly onNondeterminism?: (differed: NondeterministicCommand) => void;
 }
 
 /**
@@ -89,10 +100,11 @@ export class CommandRunner {
   #running: RunningCommand | undefined;
 
   constructor(options: CommandRunnerOptions) {
-    const { codec, onDiffered } = options;
+    const { codec, listeners } = options;
+    const { onNondeterminism } = listeners;
     this.#options = options;
     this.#verifier =
-      onDiffered && new DoubleExecutionVerifier(codec, onDiffered, (copy) => this.bindEvents(copy));
+      onNondeterminism && new DoubleExecutionVerifier(codec, onNondeterminism, (copy) => this.bindEvents(copy));
   }
 
   /** Connects the events of a machine to this runner. */
@@ -120,7 +132,7 @@ export class CommandRunner {
   /** Runs the command of a client or timer. Its errors are part of the outcome. */
   run(call: Call, session: SessionId | undefined, principal: Principal | undefined, seed?: number): Outcome {
     if (call.machine === KEYS_MACHINE) return this.#runOnce(call, session, principal);
-    const { codec, machines, onCommand } = this.#options;
+    const { codec, listeners, machines } = this.#options;
     const position = this.#nextPosition(session, principal, seed);
     let outcome: Outcome;
     try {
@@ -132,7 +144,7 @@ export class CommandRunner {
     } catch (thrown) {
       outcome = toErrorOutcome(codec, thrown);
     }
-    onCommand?.(call, position, outcome);
+    listeners.onCommand?.(call, position, outcome);
     return outcome;
   }
 
@@ -353,6 +365,7 @@ export class CommandRunner {
     args: Uint8Array,
     position: CommandPosition,
   ): CommandExecution {
+    if (typeof key === 'string') this.#options.listeners.beforeChange?.(store.machine.id, key);
     const entity = store.load(key);
     const machine = store.wake(entity);
     store.prepareChange(entity);
@@ -369,8 +382,9 @@ export class CommandRunner {
 
   /** Runs a command, updates the live queries that it affects, and publishes its events. */
   #execute(method: CommandMethod, args: Uint8Array, position: CommandPosition): CommandExecution {
-    const { effects, machines, subscriptions } = this.#options;
-    const { key: entity } = method.machine;
+    const { effects, listeners, machines, subscriptions } = this.#options;
+    const { id, key: entity } = method.machine;
+    if (entity === undefined) listeners.beforeChange?.(id, undefined);
     const { views, watched } = machines.prepareChange(method.machine);
     if (entity !== undefined) watched?.invalidateEntity(entity);
     const execution =

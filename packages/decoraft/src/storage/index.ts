@@ -45,6 +45,8 @@ export type {
   LockState,
   SegmentState,
 } from './inspection/inspect-directory.js';
+export { getGroupDirectory, isDataDirectory, isDirectory, listStoredGroups, readLog } from './inspection/read-log.js';
+export { prepareScratchFiles } from './scratch-files.js';
 export { memoryStorage } from './memory-storage.js';
 export { assertDirectoryIsUnused, makeDirectory, nodeDisk } from './node-disk.js';
 export {

@@ -42,7 +42,7 @@ export async function prepareScratchFiles(
     logger.log('warn', message, { reason: getErrorMessage(thrown) });
     return undefined;
   }
-  await mkdir(directory);
+  await mkdir(directory, { recursive: true });
   let count = 0;
   return () => new ScratchFile(open, join(directory, `${++count}.mdb`));
 }

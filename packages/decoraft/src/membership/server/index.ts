@@ -9,3 +9,5 @@
  */
 export { Membership, type MembershipOptions } from './membership.js';
 export type { MembershipRaft, MembershipServer } from '../heartbeats/heartbeats.service.js';
+export { MEMBER_REGISTRY_NAME } from '../records.js';
+export { MemberRegistry } from '../registry/member-registry.machine.js';

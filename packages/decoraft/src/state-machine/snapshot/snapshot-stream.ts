@@ -1,8 +1,8 @@
-import { ByteReader, ByteWriter, concatBytes, DecoraftError } from '#base';
-import type { MachineId } from '#protocol';
+import { ByteReader, ByteWriter, concatBytes, DecoraftError, Hasher128 } from '#base';
+import { type MachineHash, type MachineId, MASTER_MACHINE } from '#protocol';
 import { toEnded } from '../sessions.js';
 import { PartDecoder } from './part-decoder.js';
-import { decodeHead, encodeHead, type ReplicaSnapshotHeader } from './replica-snapshot.js';
+import { decodeHead, encodeHead, type ReplicaSnapshotHeader, withoutErrorTexts } from './replica-snapshot.js';
 
 /**
  * The snapshot format. Format 4 is a stream: the format byte, the head with its length, then the state of
@@ -164,6 +164,40 @@ export function decodeSnapshotHead(beginning: Uint8Array): ReturnType<typeof dec
   const reader = new ByteReader(beginning);
   checkFormat(reader.u8());
   return decodeHead(reader.bytes());
+}
+
+/** Reads only as many chunks as the head needs. @throws DecoraftError `Corrupted`, `Unimplemented` */
+export async function readSnapshotHead(chunks: AsyncIterable<Uint8Array>): Promise<ReplicaSnapshotHeader> {
+  let read: Uint8Array = new Uint8Array();
+  for await (const chunk of chunks) {
+    read = concatBytes([read, chunk]);
+    if (read.length >= PREFIX_BYTES && read.length >= endOfHead(read)) return decodeSnapshotHead(read);
+  }
+  throw corrupted('it ends within its head');
+}
+
+class PartHasher extends PartDecoder {
+  readonly hasher = new Hasher128();
+
+  override push(bytes: Uint8Array): void {
+    this.hasher.update(bytes);
+  }
+}
+
+/**
+ * Returns the hashes that the view of a snapshot had: see `ReplicaView.hashes`. Needs no machines, and keeps
+ * no state in memory.
+ *
+ * @throws DecoraftError `Corrupted`
+ */
+export async function hashSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<readonly MachineHash[]> {
+  const reader = new SnapshotReader(() => new PartHasher());
+  for await (const chunk of chunks) reader.push(chunk);
+  const { parts, ...head } = reader.end();
+  return [
+    { machine: MASTER_MACHINE, hash: new Hasher128().update(encodeHead(withoutErrorTexts(head))).digest() },
+    ...parts.map(({ decoder, machine }) => ({ machine, hash: (decoder as PartHasher).hasher.digest() })),
+  ];
 }
 
 type Parser<Result> = Generator<number, Result, Uint8Array>;

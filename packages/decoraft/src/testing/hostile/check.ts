@@ -67,7 +67,8 @@ async function checkSnapshot(
       index: snapshot.index,
       member: memberRecord({ id, address: 'a:1' }),
     };
-    const { replica } = await readNodeSnapshot(createRestoredSnapshot(snapshot.chunks(), identity));
+    const stored = await readNodeSnapshot(snapshot.chunks());
+    const { replica } = await readNodeSnapshot(createRestoredSnapshot(stored.replica, identity));
     await restored.restoreFrom(replica);
   } catch (thrown) {
     throw violate('readable-snapshots', getErrorMessage(thrown), id, snapshot.index);

@@ -1,0 +1,25 @@
+/**
+ * # Replay
+ *
+ * Reads the past of a cluster, and runs it through the user's machines outside of any node. Never changes
+ * what it reads. In reading order:
+ *
+ * - `history.ts`: snapshots and entries, and how a time or an index is found in them.
+ * - `sources.ts`: presents continuous backups, backup files and data directories as histories.
+ * - `replay.ts`: applies a history, and compares the state with the cluster's; uses `recorded-hashes.ts`.
+ * - `restore.ts`: writes a state as the first node of a new cluster.
+ * - `machines.ts`: takes the machines from the user's program.
+ *
+ * Not supported: stopping within an entry. No replica ever stores a state between two of its commands.
+ */
+export { type Chain, findStart, formatTime, type History, locate, type Position, type Start } from './history.js';
+export { findMachines, type GroupMachines, interceptStartNode, type NodeMachines, offerMachines } from './machines.js';
+export { Replay, type ReplayedCommand, type ReplayedEntry, type ReplayOptions } from './replay.js';
+export {
+  restoreBackup,
+  type RestoredGroup,
+  type RestoreOptions,
+  type RestoreProgress,
+  type RestoreResult,
+} from './restore.js';
+export { openSource, select, type Selection, type Source } from './sources.js';

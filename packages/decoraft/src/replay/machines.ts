@@ -1,0 +1,45 @@
+import { DecoraftError } from '#base';
+import { DEFAULT_GROUP } from '#protocol';
+import type { StateMachine } from '#state-machine';
+
+/** The code of a group, as in the options of `startNode`. */
+export interface GroupMachines {
+  /** New instances, by name. */
+  readonly machines: Readonly<Record<string, StateMachine>>;
+  readonly membership?: boolean;
+}
+
+/** The code of the main group, and of further ones. The options of `startNode` have this type. */
+export interface NodeMachines extends Partial<GroupMachines> {
+  /** By name. A function also covers groups that the program starts later. */
+  readonly groups?: Readonly<Record<string, GroupMachines>> | ((name: string) => GroupMachines | undefined);
+}
+
+/** @throws DecoraftError `InvalidArgument` if the group is unknown. */
+export function findMachines({ groups = {}, machines, membership = false }: NodeMachines, group: string): GroupMachines {
+  const findOther = (): GroupMachines | undefined =>
+    typeof groups === 'function' ? groups(group) : new Map(Object.entries(groups)).get(group);
+  const found = group === DEFAULT_GROUP ? machines && { machines, membership } : findOther();
+  if (found) return { machines: found.machines, membership: found.membership ?? false };
+  const option = group === DEFAULT_GROUP ? 'machines' : 'groups';
+  throw new DecoraftError(
+    'InvalidArgument',
+    `replaying group ${group} needs its machines; pass \`${option}\`, or export it from the module of --app`,
+  );
+}
+
+/** Global, because the program may use another copy of Decoraft than the command line. */
+const RECEIVER = Symbol.for('decoraft.receiveMachines');
+const globals = globalThis as { [RECEIVER]?: ((node: NodeMachines) => void) | undefined };
+
+/** Makes `startNode` pass its options to `receive` and never settle. `undefined` lets nodes start again. */
+export function interceptStartNode(receive: ((node: NodeMachines) => void) | undefined): void {
+  globals[RECEIVER] = receive;
+}
+
+/** Returns whether {@link interceptStartNode} has taken the machines, so that the node must not start. */
+export function offerMachines(node: NodeMachines): boolean {
+  const receive = globals[RECEIVER];
+  receive?.(node);
+  return receive !== undefined;
+}

@@ -1,0 +1,288 @@
+import { afterEventLoopTurn, createMemoryTable, type CreateScratchTable, DecoraftError, getErrorMessageWithoutCode, hasCode, noopLogger } from '#base';
+import { readNodeSnapshot } from '#host';
+import { MEMBER_REGISTRY_NAME, MemberRegistry } from '#membership/server';
+import {
+  type Call,
+  CONFIGURATION_MACHINE,
+  decodeTimestampedProposal,
+  type MachineHash,
+  type MachineId,
+  machineId,
+  MASTER_MACHINE,
+  type OperationId,
+  type Outcome,
+} from '#protocol';
+import type { Entry } from '#raft';
+import { decodeValue, encodeValue } from '#rpc';
+import {
+  type CommandPosition,
+  decodeCall,
+  hashSnapshot,
+  type RegisteredMachine,
+  Replica,
+} from '#state-machine';
+import { prepareScratchFiles } from '#storage';
+import type { Chain, Start } from './history.js';
+import type { GroupMachines } from './machines.js';
+import { type Comparison, RecordedHashes } from './recorded-hashes.js';
+
+export interface ReplayOptions extends GroupMachines {
+  readonly chain: Chain;
+  /** A new directory for idle entities. The caller removes it after {@link Replay.close}. */
+  readonly scratchDirectory: string;
+  /** Compares the state with every snapshot and logged hash on the way. */
+  readonly verifies?: boolean;
+  readonly signal?: AbortSignal | undefined;
+  readonly onProgress?: (progress: ReplayProgress) => void;
+}
+
+/** Bytes of a snapshot while reading, and entries while replaying. */
+export interface ReplayProgress {
+  readonly step: 'reading' | 'replaying';
+  readonly done: number;
+  readonly total: number;
+}
+
+/** A command of a client or timer that has run. Retries do not run. */
+export interface ReplayedCommand extends Pick<CommandPosition, 'index' | 'principal' | 'session' | 'time'> {
+  /** `machine.method` */
+  readonly name: string;
+  /** Starts with the key for an entity. `undefined` if the arguments do not fit the method. */
+  readonly readArgs: () => readonly unknown[] | undefined;
+  readonly outcome: Outcome;
+  /** Returns `undefined` after an error. */
+  readonly readResult: () => unknown;
+}
+
+export interface ReplayedEntry {
+  readonly index: number;
+  readonly commands: readonly ReplayedCommand[];
+}
+
+/** Stands for all state outside of machines, in place of the name of a machine. */
+const OTHER_STATE = 'sessions, subscriptions and timers';
+const CODEC = { encode: encodeValue, decode: decodeValue };
+const ignore = async (): Promise<void> => {};
+
+/**
+ * Runs a chain through the user's machines, with the `Replica` that nodes use. Holds the state and one batch
+ * of entries in memory, and changes nothing in the chain.
+ */
+export class Replay {
+  readonly replica: Replica;
+  /** Receives the machine, and the key of an entity, before each command. Must not throw. */
+  beforeChange: ((machine: MachineId, key: string | undefined) => void) | undefined;
+  /** The number of comparisons with the cluster's hashes. */
+  comparisons = 0;
+  /** The term of the last applied entry. */
+  term = 0;
+  readonly #options: ReplayOptions;
+  readonly #recorded = new RecordedHashes();
+  #commands: ReplayedCommand[] = [];
+  /** The last index at which the state was that of the cluster. */
+  #equalIndex = 0;
+  #emptyState: readonly Uint8Array[] = [];
+  #createScratchTable: CreateScratchTable | undefined;
+
+  /**
+   * Registers the machines. Call {@link startAt} next.
+   *
+   * @throws DecoraftError `InvalidArgument` for an invalid machine.
+   */
+  static async open(options: ReplayOptions): Promise<Replay> {
+    const replay = new Replay(options);
+    const { machines, membership, scratchDirectory } = options;
+    for (const [name, machine] of Object.entries(machines)) replay.replica.register(name, machine);
+    if (membership) replay.replica.register(MEMBER_REGISTRY_NAME, new MemberRegistry());
+    if (replay.replica.machines.entities.size > 0)
+      replay.#createScratchTable = await prepareScratchFiles(scratchDirectory, noopLogger);
+    replay.#emptyState = await collect(replay.replica.view().chunks());
+    return replay;
+  }
+
+  private constructor(options: ReplayOptions) {
+    this.#options = options;
+    this.replica = new Replica(CODEC, {
+      createScratchTable: () => (this.#createScratchTable ?? createMemoryTable)(),
+      beforeChange: (machine, key) => this.beforeChange?.(machine, key),
+      onCommand: (call, position, outcome) => this.#commands.push(this.#describe(call, position, outcome)),
+    });
+  }
+
+  /**
+   * Replaces the state, also by an earlier one.
+   *
+   * @throws DecoraftError `SchemaMismatch` if the machines cannot take the snapshot; errors of the chain.
+   */
+  async startAt({ index, open }: Start): Promise<void> {
+    const { replica } = this;
+    this.#equalIndex = index;
+    // A snapshot does not reset the machines that the group had not activated yet.
+    if (replica.appliedIndex > 0) await replica.restoreFrom(countBytes(this.#emptyState), ignore, { mayRewind: true });
+    const snapshot = await open?.();
+    this.term = snapshot?.term ?? 0;
+    if (!snapshot) return;
+    const { onProgress, signal } = this.#options;
+    const onRead = (done: number): void => onProgress?.({ step: 'reading', done, total: snapshot.dataBytes });
+    const { replica: chunks } = await readNodeSnapshot(countBytes(snapshot.chunks(), onRead, signal));
+    await replica.restoreFrom(chunks).catch((thrown: unknown) => {
+      throw this.#explain(thrown, index);
+    });
+  }
+
+  /**
+   * Applies the entries up to `last`. Between two steps, the state is that after the yielded entry.
+   *
+   * @throws DecoraftError `SchemaMismatch` if the machines cannot run an entry, or with `verifies` if the
+   *   state differs from the cluster's; errors of the chain; the signal's reason.
+   */
+  async *run(last: number): AsyncGenerator<ReplayedEntry> {
+    const { chain, onProgress, signal, verifies } = this.#options;
+    const first = this.replica.appliedIndex + 1;
+    if (first > last) return;
+    const snapshots = new Map(verifies ? chain.starts.map(({ index, open }) => [index, open]) : []);
+    for await (const entries of chain.entries(first, last)) {
+      for (const entry of entries) {
+        const { index } = entry;
+        this.#commands = [];
+        this.term = entry.term;
+        const checking = this.#apply(entry);
+        if (checking) await checking;
+        const open = snapshots.get(index);
+        if (open) await this.#compareWithSnapshot(index, (await open()).chunks());
+        yield { index, commands: this.#commands };
+      }
+      onProgress?.({ step: 'replaying', done: this.replica.appliedIndex + 1 - first, total: last + 1 - first });
+      // A local log is read synchronously, and would keep Ctrl+C from being handled.
+      await new Promise<void>((resolve) => afterEventLoopTurn(resolve));
+      signal?.throwIfAborted();
+    }
+  }
+
+  /** Like {@link run}, without the steps. */
+  async runTo(last: number): Promise<void> {
+    for await (const _ of this.run(last)) void _;
+  }
+
+  /** Hashes the state of each machine, and the other state. As expensive as a snapshot. */
+  hashes(): Promise<readonly MachineHash[]> {
+    return this.replica.view().hashes(ignore);
+  }
+
+  /** Returns the names of the machines whose hashes differ. */
+  findDifferent(own: readonly MachineHash[], others: readonly MachineHash[]): readonly string[] {
+    const [ours, theirs] = [own, others].map((all) => new Map(all.map(({ hash, machine }) => [machine, hash])));
+    const different = [...new Set([...ours!.keys(), ...theirs!.keys()])].filter(
+      (machine) => machine !== CONFIGURATION_MACHINE && ours!.get(machine) !== theirs!.get(machine),
+    );
+    return different
+      .toSorted((left, right) => right - left)
+      .map((id) => (id === MASTER_MACHINE ? OTHER_STATE : (this.replica.machines.findName(id) ?? `#${id}`)));
+  }
+
+  /** The classes that answer queries now, which may be older versions than the registered ones. */
+  listMachines(): readonly RegisteredMachine[] {
+    const { machines } = this.replica;
+    return Array.from(machines.registered(), (newest) => {
+      const version = machines.activations.of(newest.id)?.activated.version ?? newest.version;
+      return [...machines.runnable()].find((one) => one.id === newest.id && one.version >= version) ?? newest;
+    });
+  }
+
+  /** Runs a query on the current state. Throws its error. */
+  query(machine: string, operation: number, args: readonly unknown[]): unknown {
+    const call = { machine: machineId(machine), operation: operation as OperationId, args: encodeValue(args) };
+    return decodeValue(this.replica.machines.query(call));
+  }
+
+  /** Frees the files of entities. */
+  close(): void {
+    this.replica.machines.close();
+  }
+
+  /** Returns a promise if the state must be hashed before the next entry. */
+  #apply(entry: Entry): Promise<void> | undefined {
+    const { replica } = this;
+    if (entry.kind !== 'normal' || entry.data.length === 0) return void replica.skip(entry.index);
+    let due;
+    try {
+      due = replica.apply(entry).effects?.find((effect) => effect.kind === 'state-check-due');
+    } catch (thrown) {
+      throw this.#explain(thrown, entry.index);
+    }
+    const view = replica.takeCheck(entry.index);
+    if (!this.#options.verifies) return void view?.close();
+    if (due && view) return view.hashes(ignore).then((own) => this.#recorded.begin(due.index, due.nodes, own));
+    if (!this.#recorded.isWaiting) return undefined;
+    const { proposal } = decodeTimestampedProposal(entry.data);
+    const comparison = proposal.kind === 'state-hashes' && this.#recorded.add(proposal);
+    if (comparison) this.#compare(comparison);
+    return undefined;
+  }
+
+  async #compareWithSnapshot(index: number, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    const recorded = await hashSnapshot((await readNodeSnapshot(chunks)).replica);
+    this.#compare({ index, own: await this.hashes(), recorded });
+  }
+
+  #compare({ index, own, recorded }: Comparison): void {
+    const different = this.findDifferent(own, recorded);
+    if (different.length > 0) {
+      throw new DecoraftError(
+        'SchemaMismatch',
+        `this build does not reproduce group ${this.#options.chain.group}: the state of ${different.join(' and ')} ` +
+          `equals the cluster's after entry ${Math.min(this.#equalIndex, index - 1)}, but differs after entry ${index}; ` +
+          'find the command with `decoraft replay --against` and the build that the cluster ran',
+        { data: { index, different } },
+      );
+    }
+    this.comparisons++;
+    this.#equalIndex = Math.max(this.#equalIndex, index);
+  }
+
+  #describe(call: Call, position: CommandPosition, outcome: Outcome): ReplayedCommand {
+    const { index, principal, session, time } = position;
+    const { machines } = this.replica;
+    const table =
+      machines.activations.of(call.machine) ?? this.listMachines().find(({ id }) => id === call.machine);
+    const method = table?.operations.get(call.operation)?.name ?? `#${call.operation}`;
+    const readArgs = (): readonly unknown[] | undefined => {
+      try {
+        return table && decodeCall('cmd', table, call, { codec: CODEC, ignoresContract: true });
+      } catch {
+        // The outcome has the reason.
+        return undefined;
+      }
+    };
+    const readResult = (): unknown => (outcome.kind === 'value' ? decodeValue(outcome.value) : undefined);
+    const name = `${table?.name ?? `#${call.machine}`}.${method}`;
+    return { index, time, session, principal, name, outcome, readArgs, readResult };
+  }
+
+  #explain(cause: unknown, index: number): unknown {
+    if (!hasCode(cause, 'SchemaMismatch')) return cause;
+    const place = `this build cannot replay group ${this.#options.chain.group} at entry ${index}`;
+    return new DecoraftError('SchemaMismatch', `${place}: ${getErrorMessageWithoutCode(cause)}`, { cause });
+  }
+}
+
+async function collect(chunks: AsyncIterable<Uint8Array>): Promise<readonly Uint8Array[]> {
+  const all: Uint8Array[] = [];
+  for await (const chunk of chunks) all.push(chunk);
+  return all;
+}
+
+/** Passes chunks on, reports their total size so far, and throws the signal's reason. */
+export async function* countBytes(
+  chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  onRead?: (bytes: number) => void,
+  signal?: AbortSignal,
+): AsyncGenerator<Uint8Array> {
+  let bytes = 0;
+  for await (const chunk of chunks) {
+    yield chunk;
+    bytes += chunk.length;
+    onRead?.(bytes);
+    signal?.throwIfAborted();
+  }
+}

@@ -1,0 +1,207 @@
+import { DecoraftError, getErrorMessageWithoutCode, hasCode, type Random, systemRandom } from '#base';
+import { chooseRestoredIndex, createRestoredClusterId, createRestoredSnapshot, readNodeSnapshot } from '#host';
+import { DEFAULT_GROUP, memberRecord } from '#protocol';
+import { createConfiguration, NO_NODE, nodeId, toIndex, toTerm } from '#raft';
+import { verifySnapshot } from '#state-machine';
+import {
+  assertDirectoryIsUnused,
+  computeLengthAndChecksum,
+  durableStorage,
+  getGroupDirectory,
+  makeDirectory,
+  MIN_SEGMENT_BYTES,
+} from '#storage';
+import { chooseHistory, findStart, locate, type Position } from './history.js';
+import { findMachines, type NodeMachines } from './machines.js';
+import { countBytes, Replay } from './replay.js';
+import { openSource, select, type Selection, type Source, type SourceOptions } from './sources.js';
+
+/** The machines are needed unless a snapshot has exactly the chosen state, as in a backup file. */
+export interface RestoreOptions extends Selection, SourceOptions, NodeMachines {
+  /** The URL of a continuous backup, or the path of one, of a backup file, or of a data directory. */
+  readonly from: string;
+  /** Data directory for the first node of the new cluster. Must be missing or empty. */
+  readonly directory: string;
+  readonly id: string;
+  /** Future address of the node, `host:port`. */
+  readonly address: string;
+  /** Groups to leave out, such as those that were created after the moment. */
+  readonly skip?: readonly string[] | undefined;
+  /** Continues if the replayed state differs from the hashes that the cluster has logged. */
+  readonly ignoresHashes?: boolean | undefined;
+  readonly onProgress?: (progress: RestoreProgress) => void;
+  readonly random?: Random;
+}
+
+/** Each group passes through the steps in this order. */
+export interface RestoreProgress {
+  readonly group: string;
+  readonly step: 'reading' | 'replaying' | 'writing';
+  /** Entries while replaying, and bytes otherwise. */
+  readonly done: number;
+  readonly total: number;
+}
+
+export interface RestoreResult {
+  /** ID of the new cluster. */
+  readonly clusterId: string;
+  /** ID of the cluster that was backed up. */
+  readonly sourceClusterId: string;
+  readonly groups: readonly RestoredGroup[];
+}
+
+export interface RestoredGroup {
+  readonly group: string;
+  /** The last entry of the old cluster that the state includes. */
+  readonly sourceIndex: number;
+  /** The log time of that entry, in milliseconds since 1970. For a backup file, when it was taken. */
+  readonly timeMs: number;
+  /** Index after which the log of the new cluster starts. */
+  readonly index: number;
+}
+
+/**
+ * Creates the first node of a NEW cluster from a backup, with all its groups, one member and a new cluster
+ * ID. Start it as usual; others join it with empty disks. The old cluster is not changed, and the two
+ * clusters ignore each other's members.
+ *
+ * Restores the state `at` a log time, `before` an entry, or the latest. Other groups than that of the entry
+ * are restored to just before its time: groups have separate logs, so there is no exact cut across them.
+ *
+ * Sessions are not restored. The log of the new cluster starts beyond every index that the old one can reach.
+ * A client of the old cluster that reaches the new one, even at the same address, receives `SessionExpired`
+ * for every request in its session. So no command is executed by both clusters, and no subscription continues
+ * with a gap. Its queries are answered from the restored state.
+ *
+ * The directory is created completely and flushed, or not at all.
+ *
+ * @throws DecoraftError `InvalidArgument` if the directory is not empty, `from` is not a backup, or machines
+ *   are missing; `NotFound` if the backup does not include the moment; `SchemaMismatch` if the machines cannot
+ *   replay it, or reach another state than the cluster; `Corrupted` for a damaged backup, `Unimplemented` for
+ *   one of a newer release; `DiskFull`, `PermissionDenied`, `DiskFailed`, `Unavailable`; the signal's reason.
+ */
+export async function restoreBackup(options: RestoreOptions): Promise<RestoreResult> {
+  const { directory, from, random = systemRandom, signal } = options;
+  try {
+    await assertDirectoryIsUnused(directory);
+    const { positions, sourceClusterId } = await planRestore(await openSource(from, options), options);
+    const clusterId = createRestoredClusterId(sourceClusterId, random);
+    const groups: RestoredGroup[] = [];
+    await makeDirectory(directory, async (temporary) => {
+      for (const position of positions) {
+        const { chain, index: sourceIndex, timeMs } = position;
+        const index = chooseRestoredIndex(sourceIndex, random);
+        const target = { clusterId, index, directory: getGroupDirectory(temporary, chain.group) };
+        await restoreGroup(position, target, options);
+        groups.push({ group: chain.group, sourceIndex, timeMs, index });
+      }
+    });
+    return { clusterId, sourceClusterId, groups };
+  } catch (thrown) {
+    if (signal?.aborted) throw signal.reason;
+    throw DecoraftError.from(thrown);
+  }
+}
+
+/** Finds the state of every group, so that a moment that is missing in one is reported before any work. */
+async function planRestore(
+  source: Source,
+  options: RestoreOptions,
+): Promise<{ readonly positions: readonly Position[]; readonly sourceClusterId: string }> {
+  const { at, before, group = DEFAULT_GROUP, skip = [] } = options;
+  const { histories, history, position } = await select(source, options);
+  if (position.timeMs === 0) {
+    const message = `group ${group} had no state yet after entry ${position.index}; choose a later moment`;
+    throw new DecoraftError('NotFound', message);
+  }
+  const cutMs = position.nextTimeMs === undefined ? position.timeMs : position.nextTimeMs - 1;
+  const moment = before === undefined ? { at } : { at: new Date(cutMs) };
+  const foreign = histories.map(({ clusterId }) => clusterId).filter((id) => id !== history.clusterId);
+  const positions = [position];
+  const missing = new Map<string, unknown>();
+  for (const other of source.kind === 'file' ? [] : source.groups) {
+    if (other === group || skip.includes(other)) continue;
+    // A group that began with other members than the selected one has another cluster ID.
+    const own = (await source.readHistories(other)).filter(({ clusterId }) => !foreign.includes(clusterId));
+    if (own.length === 0) continue;
+    try {
+      const found = await locate(chooseHistory(own, { at: moment.at ?? new Date(cutMs) }), moment);
+      if (found.timeMs > 0) positions.push(found);
+    } catch (thrown) {
+      if (!hasCode(thrown, 'NotFound')) throw thrown;
+      missing.set(other, thrown);
+    }
+  }
+  if (missing.size === 0) return { positions, sourceClusterId: history.clusterId };
+  const [cause] = missing.values();
+  const message = `${getErrorMessageWithoutCode(cause)}; or leave out groups with --skip ${[...skip, ...missing.keys()].join(',')}`;
+  throw new DecoraftError('NotFound', message, { cause });
+}
+
+interface Target {
+  readonly directory: string;
+  readonly clusterId: string;
+  readonly index: number;
+}
+
+/** The state of a replica, which can be read repeatedly. */
+interface State {
+  readonly term: number;
+  readonly read: () => AsyncIterable<Uint8Array>;
+}
+
+async function restoreGroup({ chain, index }: Position, target: Target, options: RestoreOptions): Promise<void> {
+  const { ignoresHashes, onProgress, signal } = options;
+  const { group } = chain;
+  const start = findStart(chain, index);
+  if (start.open && start.index === index) {
+    const snapshot = await start.open();
+    const onRead = (done: number): void => onProgress?.({ group, step: 'reading', done, total: snapshot.dataBytes });
+    // Finds damage by the checksum, before anything is decoded.
+    for await (const _ of countBytes(snapshot.chunks(), onRead, signal)) void _;
+    async function* read(): AsyncGenerator<Uint8Array> {
+      yield* (await readNodeSnapshot(snapshot.chunks())).replica;
+    }
+    return writeGroup(group, { term: snapshot.term, read }, target, options);
+  }
+  const replay = await Replay.open({
+    ...findMachines(options, group),
+    chain,
+    scratchDirectory: `${target.directory}/scratch`,
+    verifies: !ignoresHashes,
+    signal,
+    onProgress: (progress) => onProgress?.({ group, ...progress }),
+  });
+  try {
+    await replay.startAt(start);
+    await replay.runTo(index);
+    const read = (): AsyncIterable<Uint8Array> => verifySnapshot(replay.replica.view().chunks());
+    await writeGroup(group, { term: replay.term, read }, target, options);
+  } finally {
+    replay.close();
+  }
+}
+
+/** Writes a log that begins with the state, as if a leader had sent it. */
+async function writeGroup(group: string, state: State, target: Target, options: RestoreOptions): Promise<void> {
+  const { address, id, onProgress, signal } = options;
+  // The node chooses the size of its further segments.
+  const storage = durableStorage(target.directory, { segmentBytes: MIN_SEGMENT_BYTES });
+  const log = await storage.open({ nodeId: nodeId(id) });
+  try {
+    const member = { ...memberRecord({ id, address }), disk: log.diskId };
+    const read = (onRead?: (bytes: number) => void): AsyncIterable<Uint8Array> =>
+      countBytes(createRestoredSnapshot(state.read(), { ...target, member }), onRead, signal);
+    const [index, term] = [toIndex(target.index), toTerm(state.term)];
+    const metadata = { index, term, configuration: createConfiguration({ voters: [nodeId(id)] }) };
+    const { checksum, dataBytes } = await computeLengthAndChecksum(read());
+    const incoming = await log.receiveSnapshot({ ...metadata, checksum, dataBytes });
+    for await (const chunk of read((done) => onProgress?.({ group, step: 'writing', done, total: dataBytes })))
+      await incoming.write(chunk);
+    if (!(await incoming.finish()))
+      throw new DecoraftError('Corrupted', `the data written to ${target.directory} differs from the backup`);
+    await log.append({ snapshot: metadata, entries: [], hardState: { term, vote: NO_NODE, commit: index } });
+  } finally {
+    await log.close();
+  }
+}

@@ -1,0 +1,179 @@
+import { advanceLogTime, type Catalog, openArchive, readCatalog } from '#archive';
+import { DecoraftError } from '#base';
+import { readNodeSnapshot, readStoredCluster } from '#host';
+import { decodeMembershipSnapshot, DEFAULT_GROUP } from '#protocol';
+import { type Entry, type LogReader, toIndex } from '#raft';
+import { readSnapshotHead } from '#state-machine';
+import {
+  getGroupDirectory,
+  isDataDirectory,
+  isDirectory,
+  listStoredGroups,
+  openBackupFile,
+  readLog,
+} from '#storage';
+import { pathToFileURL } from 'node:url';
+import { type Chain, chooseHistory, type History, locate, type Moment, type Position, type Start } from './history.js';
+
+/** A continuous backup, a backup file or a data directory. Only read, and holds no file open. */
+export interface Source {
+  readonly kind: 'archive' | 'file' | 'directory';
+  readonly name: string;
+  /** The main group first. */
+  readonly groups: readonly string[];
+  /** One history for each cluster that has data of this group here. */
+  readHistories(group: string): Promise<readonly History[]>;
+}
+
+export interface SourceOptions {
+  /** The keys of an encrypted continuous backup. Default: `DECORAFT_BACKUP_KEY`. */
+  readonly key?: string | readonly string[] | undefined;
+  /** Cancels the operation and removes partial files. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Selects a state of one group in a source. */
+export interface Selection extends Moment {
+  /** The group whose index `before` is; `main` by default. */
+  readonly group?: string | undefined;
+  /** One of the IDs that `decoraft backups` lists. Needed if several clusters have backed up the moment. */
+  readonly cluster?: string | undefined;
+}
+
+const READ_BYTES = 1 << 20;
+
+/**
+ * @param name `s3://BUCKET/PREFIX`, `file:///DIRECTORY` or a path.
+ * @throws DecoraftError `InvalidArgument` if there is no such source; `Corrupted`, `Unimplemented`; errors of
+ *   the store.
+ */
+export async function openSource(name: string, { key, signal }: SourceOptions = {}): Promise<Source> {
+  const isUrl = /^\w+:\/\//.test(name);
+  if (!isUrl && !(await isDirectory(name))) return openFile(name);
+  if (!isUrl && (await isDataDirectory(name))) {
+    const groups = [DEFAULT_GROUP, ...(await listStoredGroups(name))];
+    const readHistories = async (group: string): Promise<readonly History[]> =>
+      groups.includes(group) ? [await readDirectory(getGroupDirectory(name, group), group)] : [];
+    return { kind: 'directory', name, groups, readHistories };
+  }
+  const archive = openArchive(isUrl ? name : pathToFileURL(name).href, { key });
+  const groups = (await archive.listGroups(signal)).toSorted(
+    (left, right) => Number(right === DEFAULT_GROUP) - Number(left === DEFAULT_GROUP),
+  );
+  async function readHistories(group: string): Promise<readonly History[]> {
+    const catalogs: Catalog[] = [];
+    for (const history of await archive.listHistories(group, signal)) catalogs.push(await readCatalog(history));
+    return catalogs.filter(({ ranges }) => ranges.length > 0).map(toHistory);
+  }
+  return { kind: 'archive', name, groups, readHistories };
+}
+
+/** A position, with the history that it belongs to and all others of its group. */
+export interface Selected {
+  readonly position: Position;
+  readonly history: History;
+  readonly histories: readonly History[];
+}
+
+/** @throws DecoraftError `NotFound` for an unknown group or cluster; like `chooseHistory` and `locate`. */
+export async function select(source: Source, selection: Selection): Promise<Selected> {
+  const { at, before, cluster, group = DEFAULT_GROUP } = selection;
+  if (at ? before !== undefined || Number.isNaN(+at) : !Number.isSafeInteger(before ?? 1)) {
+    const message = `select either a valid date with at, or an index with before, got ${String(at)} and ${before}`;
+    throw new DecoraftError('InvalidArgument', message);
+  }
+  const histories = await source.readHistories(group);
+  if (histories.length === 0) {
+    const others = source.groups.filter((other) => other !== group).join(', ');
+    const next = others ? `it has the folders ${others}` : 'check the location';
+    throw new DecoraftError('NotFound', `${source.name} has no backup of group ${group}; ${next}`);
+  }
+  const named = histories.filter(({ clusterId, id }) => [undefined, clusterId, id].includes(cluster));
+  if (named.length === 0) {
+    const ids = histories.map(({ id }) => id).join(' or ');
+    throw new DecoraftError('NotFound', `${source.name} has no backup of cluster ${cluster}; choose ${ids}`);
+  }
+  const history = chooseHistory(named, selection);
+  return { position: await locate(history, selection), history, histories };
+}
+
+function toHistory(catalog: Catalog): History {
+  const { history, ranges, segments, snapshots } = catalog;
+  const chains = ranges.map(({ firstIndex, lastIndex, lastTimeMs }): Chain => {
+    const isWithin = ({ index }: Start): boolean => firstIndex <= index && index <= lastIndex;
+    const starts = snapshots.map((snapshot) => ({ ...snapshot, open: () => history.readSnapshot(snapshot) }));
+    const marks = segments.map((segment) => ({ index: segment.lastIndex, timeMs: segment.lastTimeMs }));
+    return {
+      group: history.group,
+      starts: starts.filter(isWithin) as Start[] as [Start, ...Start[]],
+      end: { index: lastIndex, timeMs: lastTimeMs },
+      marks: marks.filter(isWithin),
+      entries: (first, last) => catalog.readEntries(first - 1, last),
+    };
+  });
+  return { id: history.id, clusterId: history.clusterId, chains };
+}
+
+/** A file does not name its group, so it serves as any. Its time is that at which it was taken. */
+async function openFile(path: string): Promise<Source> {
+  const file = await openBackupFile(path);
+  await file.close();
+  const { clusterId, dataBytes, index, term, timeMs } = file.description;
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    const opened = await openBackupFile(path);
+    try {
+      yield* opened.chunks();
+    } finally {
+      await opened.close();
+    }
+  }
+  const start = { index, timeMs, open: () => Promise.resolve({ term, dataBytes, chunks }) };
+  const readHistories = async (group: string): Promise<readonly History[]> => [
+    { id: clusterId, clusterId, chains: [{ group, starts: [start], end: start, async *entries() {} }] },
+  ];
+  return { kind: 'file', name: path, groups: [DEFAULT_GROUP], readHistories };
+}
+
+/** Includes the last entries, whose commit the node may not have recorded, or never seen. */
+async function readDirectory(directory: string, group: string): Promise<History> {
+  const { log, snapshots } = await readLog(directory);
+  const starts: Start[] = log.firstIndex() === 1 ? [{ index: 0, timeMs: 0 }] : [];
+  let clusterId: string | undefined;
+  for (const snapshot of snapshots) {
+    const { members, replica } = await readNodeSnapshot(snapshot.chunks());
+    ({ clusterId } = decodeMembershipSnapshot(members));
+    const { time } = await readSnapshotHead(replica);
+    starts.push({ index: snapshot.index, timeMs: time, open: () => Promise.resolve(snapshot) });
+  }
+  const [oldest, ...later] = starts;
+  if (!oldest) throw new DecoraftError('Corrupted', `${directory} has lost its snapshot; use another node's`);
+  const index = log.lastIndex();
+  if (clusterId === undefined) {
+    const [entries = []] = readEntries(log, 1, Math.min(index, 1));
+    ({ clusterId } = await readStoredCluster({ configuration: undefined, snapshotBeginning: undefined, entries }));
+  }
+  const chain: Chain = {
+    group,
+    starts: [oldest, ...later],
+    end: { index, timeMs: readLastTime(log, later.at(-1) ?? oldest) },
+    async *entries(first, last) {
+      yield* readEntries(log, first, last);
+    },
+  };
+  return { id: clusterId, clusterId, chains: [chain] };
+}
+
+function readLastTime(log: LogReader, newest: Start): number {
+  let timeMs = 0;
+  for (let index = log.lastIndex(); timeMs === 0 && index > newest.index; index--)
+    for (const [entry] of readEntries(log, index, index)) timeMs = advanceLogTime(0, entry!);
+  return Math.max(timeMs, newest.timeMs);
+}
+
+function* readEntries(log: LogReader, first: number, last: number): Generator<readonly Entry[]> {
+  for (let next = first; next <= last;) {
+    const entries = log.entries(toIndex(next), toIndex(last + 1), READ_BYTES);
+    yield entries;
+    next += entries.length;
+  }
+}

@@ -1,0 +1,87 @@
+import { DecoraftError } from '#base';
+import type { LogReader, StoredSnapshot } from '#raft';
+import { stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { systemCode, toStorageError } from '../errors.js';
+import { LogView } from '../log/log-view.js';
+import { createEntryReader } from '../log/read-entries.js';
+import { recoverLog } from '../log/recovery.js';
+import { METADATA_FILE, readMetadata } from '../metadata.js';
+import { readOnlyDisk as disk } from '../node-disk.js';
+import { openSnapshotFile, parseSnapshotName, type SnapshotPosition } from '../snapshots/snapshot-file.js';
+
+/** A log as it was when it was read. If its node runs, files may vanish, and reads throw `Corrupted`. */
+export interface ReadOnlyLog {
+  readonly log: LogReader;
+  /** The snapshots from which the log continues, oldest first. */
+  readonly snapshots: readonly Pick<StoredSnapshot, 'chunks' | 'dataBytes' | 'index' | 'term'>[];
+}
+
+/**
+ * Opens the log in a directory without locking or changing it. Holds no file open.
+ *
+ * @throws DecoraftError `InvalidArgument` if it has no log, `Corrupted`, `Unimplemented`, `PermissionDenied`.
+ */
+export async function readLog(directory: string): Promise<ReadOnlyLog> {
+  try {
+    const metadata = await readMetadata(disk, directory);
+    if (!metadata) throw new DecoraftError('InvalidArgument', `${directory} is not a data directory`);
+    const source = { disk, directory, salt: metadata.salt };
+    const { content, index } = await recoverLog(source);
+    const log = new LogView(content, createEntryReader({ ...source, index }));
+    const positions = (await disk.list(directory))
+      .flatMap((name) => parseSnapshotName(name) ?? [])
+      .filter((position) => log.term(position.index) === position.term)
+      .toSorted((left, right) => left.index - right.index);
+    const snapshots = positions.map(async (position) => {
+      const file = await openSnapshotFile(disk, directory, position, true);
+      await file.close();
+      return { ...position, dataBytes: file.dataBytes, chunks: () => readSnapshot(directory, position) };
+    });
+    return { log, snapshots: await Promise.all(snapshots) };
+  } catch (thrown) {
+    throw toStorageError(thrown, `could not read ${directory}`);
+  }
+}
+
+async function* readSnapshot(directory: string, position: SnapshotPosition): AsyncGenerator<Uint8Array> {
+  const file = await openSnapshotFile(disk, directory, position, true);
+  try {
+    yield* file.chunks();
+  } finally {
+    await file.close();
+  }
+}
+
+const GROUPS_DIRECTORY = 'groups';
+
+/** The main group uses the data directory itself. */
+export function getGroupDirectory(directory: string, group: string): string {
+  return group === 'main' ? directory : `${directory}/${GROUPS_DIRECTORY}/${group}`;
+}
+
+/** Returns the names of the additional groups in a data directory. */
+export async function listStoredGroups(directory: string): Promise<readonly string[]> {
+  const parent = join(directory, GROUPS_DIRECTORY);
+  const groups: string[] = [];
+  for (const name of await listNames(parent)) if (await isDataDirectory(join(parent, name))) groups.push(name);
+  return groups.toSorted();
+}
+
+export function isDirectory(path: string): Promise<boolean> {
+  return stat(path).then(
+    (stats) => stats.isDirectory(),
+    () => false,
+  );
+}
+
+export async function isDataDirectory(path: string): Promise<boolean> {
+  return (await listNames(path)).includes(METADATA_FILE);
+}
+
+function listNames(path: string): Promise<readonly string[]> {
+  return disk.list(path).catch((thrown: unknown) => {
+    if (systemCode(thrown) === 'ENOENT' || systemCode(thrown) === 'ENOTDIR') return [];
+    throw toStorageError(thrown, `could not read ${path}`);
+  });
+}
