@@ -15,6 +15,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   rpc: ['base'],
   'state-machine': ['base', 'protocol'],
   storage: ['base', 'raft'],
+  archive: ['base', 'protocol', 'raft', 'storage'],
   client: ['base', 'protocol', 'rpc'],
   codegen: ['base', 'protocol'],
   host: ['base', 'protocol', 'raft', 'rpc', 'state-machine'],
@@ -24,7 +25,17 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   dashboard: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service'],
   console: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service', 'dashboard'],
   http: ['base', 'protocol', 'rpc', 'client', 'service'],
-  server: [...BELOW_HOST, 'console', 'http', 'dashboard', 'host', 'service', 'membership', 'sharding'],
+  server: [
+    ...BELOW_HOST,
+    'archive',
+    'console',
+    'http',
+    'dashboard',
+    'host',
+    'service',
+    'membership',
+    'sharding',
+  ],
   testing: [...BELOW_HOST, 'client', 'http', 'host', 'service', 'membership', 'sharding', 'server'],
   entries: [
     'base',
@@ -64,14 +75,14 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   jose: ['rpc'],
   'node:tls': ['rpc'],
   // The CLI and the HTTP middleware hash uploads, and the server compares the monitor token.
-  'node:crypto': ['rpc', 'cli', 'server', 'collections'],
+  'node:crypto': ['rpc', 'archive', 'cli', 'server', 'collections'],
   // Fastify reports the end of a handler there.
   'node:diagnostics_channel': ['collections'],
   'socket.io-adapter': ['collections'],
   // Its timers can be unreferenced, so that the Socket.IO adapter keeps no process alive.
   'node:timers/promises': ['collections'],
   eventemitter3: ['base'],
-  aws4fetch: ['cli'],
+  aws4fetch: ['storage', 'cli'],
   commander: ['cli'],
   '@opentelemetry/api': ['entries'],
   'ts-morph': ['codegen'],
@@ -85,7 +96,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   // `rpc` reads certificate files.
   'node:fs/promises': ['rpc', 'storage', 'codegen', 'cli'],
   // CRC-32 of records and of messages between nodes.
-  'node:zlib': ['storage', 'host'],
+  'node:zlib': ['storage', 'archive', 'host'],
   'node:v8': ['server'],
   'node:vm': ['server'],
   'node:worker_threads': ['server'],
@@ -93,7 +104,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:dns/promises': ['server'],
   'node:os': ['cli', 'storage', 'server'],
   'node:path': ['storage', 'codegen', 'cli', 'entries'],
-  'node:url': ['codegen', 'cli', 'entries'],
+  'node:url': ['storage', 'codegen', 'cli', 'entries'],
   'node:util': ['cli', 'storage'],
   'node:module': ['cli', 'entries'],
   // Runs `git show` to read released lock files, `npx` to fetch the CLI, and `flock`.

@@ -65,6 +65,7 @@ export {
   countCommands,
   decodeProposal,
   decodeTimestampedProposal,
+  readEntryTime,
   encodeClientProposal,
   encodeProposal,
   encodeTimestampedProposal,

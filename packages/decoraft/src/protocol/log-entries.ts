@@ -477,6 +477,11 @@ export function decodeTimestampedProposal(data: Uint8Array): TimestampedProposal
   return { time: reader.f64(), proposal: decodeProposal(reader.raw(reader.remaining)) };
 }
 
+/** Returns the time of an encoded {@link TimestampedProposal}, without decoding the rest. */
+export function readEntryTime(data: Uint8Array): number {
+  return new ByteReader(data.subarray(1)).f64();
+}
+
 export function writePrincipal(writer: ByteWriter, { id, roles }: Principal): void {
   writer.text(id).u32(roles.length);
   for (const role of roles) writer.text(role);

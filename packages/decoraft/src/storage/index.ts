@@ -10,6 +10,7 @@
  * - `log/log-index.ts` and `log/read-entries.ts`: finding and reading old entries.
  * - `log/recovery.ts` and `log/segment-reader.ts`: opening a log after a crash.
  * - `snapshots/`: snapshots and backups. `inspection/`: a read-only report for operators.
+ * - `objects/`: the port to buckets and directories of backups, and its two implementations.
  * - `scratch-files.ts`: sleeping entities, in lmdb.
  * - `disk.ts`: the port to the file system, implemented by `node-disk.ts` and, for tests, `simulated.ts`.
  *
@@ -45,6 +46,8 @@ export type {
   LockState,
   SegmentState,
 } from './inspection/inspect-directory.js';
+export type { ObjectStore } from './objects/object-store.js';
+export { type ObjectStoreOptions, openObjectStore } from './objects/open-store.js';
 export { memoryStorage } from './memory-storage.js';
 export { assertDirectoryIsUnused, makeDirectory, nodeDisk } from './node-disk.js';
 export {

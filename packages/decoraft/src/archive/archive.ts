@@ -1,0 +1,63 @@
+import type { Random } from '#base';
+import { type ObjectStore, type ObjectStoreOptions, openObjectStore } from '#storage';
+import { Envelope } from './envelope.js';
+import { History } from './history.js';
+
+export interface ArchiveOptions extends ObjectStoreOptions {
+  /** The first key encrypts, and all decrypt. Default: `DECORAFT_BACKUP_KEY`, separated by commas. */
+  readonly key?: string | readonly string[] | undefined;
+}
+
+const HISTORY_FOLDER = /^(?:[\w.!~*'()-]|%[\dA-F]{2})+-[\da-f]{8}\/$/;
+
+/**
+ * Opens the archive at `s3://BUCKET/PREFIX` or `file:///DIRECTORY`, without any I/O.
+ *
+ * @throws DecoraftError `InvalidArgument` for another URL, missing credentials or a short key.
+ */
+export function openArchive(location: string | ObjectStore, options: ArchiveOptions = {}): Archive {
+  const { variables = process.env } = options;
+  const { key = variables['DECORAFT_BACKUP_KEY']?.match(/[^\s,]+/g) ?? [] } = options;
+  const store = typeof location === 'string' ? openObjectStore(location, options) : location;
+  return new Archive(store, new Envelope([key].flat()));
+}
+
+/**
+ * The continuous backups of any number of groups and clusters. A `signal` also cancels all later calls of the
+ * returned histories.
+ */
+export class Archive {
+  readonly url: string;
+  readonly #store: ObjectStore;
+  readonly #envelope: Envelope;
+
+  constructor(store: ObjectStore, envelope: Envelope) {
+    this.url = store.url;
+    this.#store = store;
+    this.#envelope = envelope;
+  }
+
+  /** Returns the sorted names of the top folders. A folder that is not a group has no histories. */
+  async listGroups(signal?: AbortSignal): Promise<readonly string[]> {
+    const names = await this.#store.list('', signal);
+    return names.filter((name) => name.endsWith('/')).map((name) => name.slice(0, -1));
+  }
+
+  /** Returns one history for each cluster that has backed up this group here, sorted by ID. */
+  async listHistories(group: string, signal?: AbortSignal): Promise<readonly History[]> {
+    const names = await this.#store.list(`${group}/`, signal);
+    return names
+      .filter((name) => HISTORY_FOLDER.test(name))
+      .map((name) => this.#openHistory(group, name.slice(0, -1), signal));
+  }
+
+  /** Names a new history. It exists once it has an object. */
+  createHistory(group: string, clusterId: string, random: Random, signal?: AbortSignal): History {
+    const suffix = Math.floor(random() * 2 ** 32).toString(16);
+    return this.#openHistory(group, `${encodeURIComponent(clusterId)}-${suffix.padStart(8, '0')}`, signal);
+  }
+
+  #openHistory(group: string, id: string, signal: AbortSignal | undefined): History {
+    return new History({ store: this.#store, envelope: this.#envelope, group, id, signal });
+  }
+}

@@ -1,0 +1,193 @@
+import { ByteReader, ByteWriter, concatBytes } from '#base';
+import { readEntryTime } from '#protocol';
+import { type Entry, type SnapshotDescription, type StoredSnapshot, toIndex, toTerm } from '#raft';
+import type { ObjectStore } from '#storage';
+import type { Envelope } from './envelope.js';
+import {
+  getHourFolder,
+  getSegmentKey,
+  getSnapshotKey,
+  LOG_FOLDER,
+  parseSegmentName,
+  parseSnapshotName,
+  type SegmentObject,
+  type SnapshotObject,
+  SNAPSHOTS_FOLDER,
+} from './layout.js';
+
+/** The first frame of every object, as JSON. */
+export interface ObjectOrigin {
+  /** The node that uploaded the object. */
+  readonly nodeId: string;
+  /** Random IDs of the members' disks. They tell apart clusters that have the same ID. */
+  readonly disks: readonly number[];
+}
+
+/** A snapshot in an archive. `chunks()` downloads it again at each call, always from its first byte. */
+export interface ArchivedSnapshot extends StoredSnapshot, ObjectOrigin {
+  /** Log time at its index, in milliseconds since 1970. */
+  readonly timeMs: number;
+}
+
+export interface ArchivedSegment extends ObjectOrigin {
+  readonly entries: readonly Entry[];
+}
+
+export interface HistoryOptions {
+  readonly store: ObjectStore;
+  readonly envelope: Envelope;
+  readonly group: string;
+  readonly id: string;
+  readonly signal: AbortSignal | undefined;
+}
+
+const PARALLEL_LISTINGS = 8;
+/** The byte of an entry's kind. Never renumber. */
+const KINDS = ['normal', 'configuration'] as const;
+
+/**
+ * The objects of one group of one cluster: a folder in which an index always means the same entry. Methods
+ * reject like {@link ObjectStore}; those that read also like `Envelope.unwrap`.
+ */
+export class History {
+  readonly group: string;
+  /** The name of the folder: the cluster's ID, a dash and eight random hexadecimal digits. */
+  readonly id: string;
+  readonly clusterId: string;
+  readonly url: string;
+  readonly #options: HistoryOptions;
+  readonly #folder: string;
+
+  constructor(options: HistoryOptions) {
+    this.group = options.group;
+    this.id = options.id;
+    this.clusterId = decodeURIComponent(options.id.slice(0, options.id.lastIndexOf('-')));
+    this.url = `${options.store.url}/${options.group}/${options.id}`;
+    this.#options = options;
+    this.#folder = `${options.group}/${options.id}/`;
+  }
+
+  /** Sorted by index. */
+  async listSnapshots(): Promise<readonly SnapshotObject[]> {
+    return (await this.#list(SNAPSHOTS_FOLDER)).flatMap((name) => parseSnapshotName(name) ?? []);
+  }
+
+  /** Lists at least the segments that end within the given log times, sorted by first index. */
+  async listSegments({ fromMs = 0, untilMs = Infinity } = {}): Promise<readonly SegmentObject[]> {
+    const hours = (await this.#list(LOG_FOLDER)).filter(
+      (hour) => hour >= getHourFolder(fromMs) && (untilMs === Infinity || hour <= getHourFolder(untilMs)),
+    );
+    const segments: SegmentObject[][] = [];
+    for (let at = 0; at < hours.length; at += PARALLEL_LISTINGS) {
+      const listings = hours.slice(at, at + PARALLEL_LISTINGS).map((hour) => this.#list(LOG_FOLDER + hour));
+      for (const names of await Promise.all(listings))
+        segments.push(names.flatMap((name) => parseSegmentName(name) ?? []));
+    }
+    return segments.flat().toSorted((left, right) => left.firstIndex - right.firstIndex);
+  }
+
+  /** @param timeMs Log time at the snapshot's index. */
+  async writeSnapshot(
+    snapshot: StoredSnapshot,
+    timeMs: number,
+    origin: ObjectOrigin,
+  ): Promise<SnapshotObject> {
+    const { checksum, configuration, dataBytes, index, term } = snapshot;
+    const object = { index, timeMs, dataBytes };
+    await this.#write(
+      getSnapshotKey(object),
+      { ...origin, term, configuration, checksum },
+      snapshot.chunks(),
+    );
+    return object;
+  }
+
+  /** Downloads only the beginning. */
+  async readSnapshot(object: SnapshotObject): Promise<ArchivedSnapshot> {
+    const read = (): AsyncGenerator<Uint8Array> => this.#read(getSnapshotKey(object));
+    const frames = read();
+    const head = await readHead<SnapshotDescription>(frames);
+    await frames.return(undefined);
+    return {
+      ...head,
+      ...object,
+      index: toIndex(object.index),
+      async *chunks() {
+        const all = read();
+        await all.next();
+        yield* all;
+      },
+      close: () => Promise.resolve(),
+    };
+  }
+
+  /**
+   * @param entries At least one; committed and consecutive.
+   * @param timeMs Log time before the first entry.
+   */
+  async writeSegment(
+    entries: readonly Entry[],
+    timeMs: number,
+    origin: ObjectOrigin,
+  ): Promise<SegmentObject> {
+    const dataBytes = entries.reduce((sum, { data }) => sum + data.length, 0);
+    const object = {
+      firstIndex: entries[0]!.index,
+      lastIndex: entries.at(-1)!.index,
+      firstTimeMs: advanceLogTime(timeMs, entries[0]!),
+      lastTimeMs: entries.reduce(advanceLogTime, timeMs),
+      dataBytes,
+    };
+    const writer = new ByteWriter(dataBytes + 13 * entries.length);
+    for (const { data, kind, term } of entries) writer.u53(term).u8(KINDS.indexOf(kind)).bytes(data);
+    await this.#write(getSegmentKey(object), origin, [writer.finish()]);
+    return object;
+  }
+
+  async readSegment(object: SegmentObject): Promise<ArchivedSegment> {
+    const frames = this.#read(getSegmentKey(object));
+    const origin = await readHead(frames);
+    const chunks: Uint8Array[] = [];
+    for await (const frame of frames) chunks.push(frame);
+    const reader = new ByteReader(concatBytes(chunks));
+    const entries: Entry[] = [];
+    for (let index = object.firstIndex; index <= object.lastIndex; index++) {
+      const [term, kind] = [toTerm(reader.u53()), KINDS[reader.u8()]!];
+      entries.push({ index: toIndex(index), term, kind, data: reader.bytes() });
+    }
+    reader.end();
+    return { ...origin, entries };
+  }
+
+  delete(object: SnapshotObject | SegmentObject): Promise<void> {
+    const key = 'index' in object ? getSnapshotKey(object) : getSegmentKey(object);
+    return this.#options.store.delete(this.#folder + key, this.#options.signal);
+  }
+
+  #list(folder: string): Promise<readonly string[]> {
+    return this.#options.store.list(this.#folder + folder, this.#options.signal);
+  }
+
+  #write(key: string, head: object, data: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<void> {
+    const { envelope, signal, store } = this.#options;
+    async function* getChunks(): AsyncGenerator<Uint8Array> {
+      yield new TextEncoder().encode(JSON.stringify(head));
+      yield* data;
+    }
+    return store.put(this.#folder + key, envelope.wrap(this.#folder + key, getChunks()), { signal });
+  }
+
+  #read(key: string): AsyncGenerator<Uint8Array> {
+    const { envelope, signal, store } = this.#options;
+    return envelope.unwrap(this.#folder + key, `${this.url}/${key}`, store.get(this.#folder + key, signal));
+  }
+}
+
+async function readHead<Fields>(frames: AsyncIterator<Uint8Array>): Promise<ObjectOrigin & Fields> {
+  return JSON.parse(new TextDecoder().decode((await frames.next()).value)) as ObjectOrigin & Fields;
+}
+
+/** Returns the log time after `entry`, given the time before it. Raft's own entries have no time. */
+export function advanceLogTime(timeMs: number, { data, kind }: Entry): number {
+  return kind === 'normal' && data.length > 0 ? Math.max(timeMs, Math.ceil(readEntryTime(data))) : timeMs;
+}

@@ -1,0 +1,18 @@
+/**
+ * # Archive
+ *
+ * Continuous backups: the snapshots and committed entries of groups, as objects in a bucket or a directory.
+ * FORMAT.md describes them. In reading order:
+ *
+ * - `layout.ts` names the objects. Names alone tell which indexes and times can be restored.
+ * - `envelope.ts` protects their content with checksums or encryption.
+ * - `archive.ts` finds the histories of a group; `history.ts` writes and reads the objects of one.
+ * - `catalog.ts` finds the snapshot and the entries that lead to an index or a time.
+ *
+ * Not used: conditional writes, which several providers lack. Committed entries are equal on all nodes, so
+ * uploads of two leaders may overlap.
+ */
+export { type Archive, type ArchiveOptions, openArchive } from './archive.js';
+export { type Catalog, readCatalog } from './catalog.js';
+export { advanceLogTime, type ArchivedSnapshot, type History } from './history.js';
+export type { RestorableRange, SegmentObject, SnapshotObject } from './layout.js';
