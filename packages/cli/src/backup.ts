@@ -1,4 +1,4 @@
-import { restoreBackup, type RestoreResult, takeBackup } from 'decoraft/server';
+import { takeBackup } from 'decoraft/server';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -90,78 +90,4 @@ async function runBackup(
   } finally {
     if (temporary) await rm(temporary, { recursive: true, force: true });
   }
-}
-
-interface RestoreOptions {
-  readonly to: string;
-  readonly id: string;
-  readonly address: string;
-}
-
-/** `decoraft restore`: creates the first node of a new cluster from a backup. */
-export const restoreCommand: CliCommand<RestoreOptions> = {
-  define: (command) =>
-    command
-      .description(
-        'Creates the data directory of the first node of a NEW cluster, with a new cluster id and the ' +
-          'machines of the backup. Start the node as usual; other nodes join it with empty directories. ' +
-          'The old cluster is not affected and can keep running: members of different clusters ignore ' +
-          'each other.\n\n' +
-          'Sessions and subscriptions are not restored: clients of the old cluster get SessionExpired. ' +
-          'The log begins at an index far above that of the backup, so that entries of the two clusters ' +
-          'cannot be confused.\n\n' +
-          'The directory must be empty or not exist. It appears only when it is complete, flushed and ' +
-          'verified; Ctrl+C leaves no partial directory. Restore only one node: the others receive all ' +
-          'data from it.\n\n' +
-          'Exits with 0 on success, 1 on failure, 2 for invalid arguments.',
-      )
-      .argument('<file>', 'The backup.')
-      .requiredOption('--to <dir>', 'The data directory of the first node.', parseText)
-      .requiredOption('--id <id>', 'The id of the node.', parseText)
-      .requiredOption('--address <host:port>', 'The address of the node.', parseAddress),
-  run: runRestore,
-};
-
-async function runRestore(
-  [file = '']: readonly string[],
-  { address, id, to }: RestoreOptions,
-  terminal: Terminal,
-): Promise<ExitCode> {
-  const progress = new Map<string, ByteProgress>();
-  try {
-    const restored = await restoreBackup({
-      file: resolve(terminal.cwd, file),
-      directory: resolve(terminal.cwd, to),
-      id,
-      address,
-      signal: createInterruptSignal(terminal),
-      onProgress: ({ doneBytes, step, totalBytes }) => {
-        // Each step measures its own speed.
-        const shown = progress.get(step) ?? new ByteProgress(terminal, step);
-        progress.set(step, shown);
-        shown.show(doneBytes, totalBytes);
-      },
-    });
-    terminal.printOver?.('');
-    printRestored(restored, { address, file, id, to }, terminal);
-    return EXIT.done;
-  } catch (error) {
-    terminal.printOver?.('');
-    if (!(error instanceof Interrupted)) throw error;
-    terminal.printError('decoraft: interrupted; nothing was restored');
-    return EXIT.failed;
-  }
-}
-
-function printRestored(
-  { backup, clusterId, index }: RestoreResult,
-  { address, file, id, to }: RestoreOptions & { readonly file: string },
-  { print }: Terminal,
-): void {
-  for (const line of describeBackup(file, backup)) print(line);
-  print('');
-  print(`Restored ${to} as the new cluster ${clusterId}. Its log begins after entry ${formatNumber(index)}.`);
-  print(
-    `Start node ${id} on it with the peers { ${id}: '${address}' }. Other nodes join it with empty directories.`,
-  );
 }

@@ -54,14 +54,15 @@ export class ByteProgress {
     this.#shownMs = this.#startedMs;
   }
 
-  show(doneBytes: number, totalBytes: number): void {
+  /** @param format Formats another unit than bytes. */
+  show(doneBytes: number, totalBytes: number, format = formatBytes): void {
     const { print, printOver } = this.#terminal;
     const nowMs = this.#clock.monotonicMs();
     const isLast = doneBytes >= totalBytes;
     if (nowMs - this.#shownMs < (printOver ? BAR_INTERVAL_MS : LINE_INTERVAL_MS) && !(printOver && isLast))
       return;
     this.#shownMs = nowMs;
-    const message = `${this.#label} ${this.#describe(doneBytes, totalBytes)}`;
+    const message = `${this.#label} ${this.#describe(doneBytes, totalBytes, format)}`;
     if (printOver) printOver(`${progressBar(doneBytes, totalBytes)} ${message}`);
     else print(message);
   }
@@ -71,10 +72,10 @@ export class ByteProgress {
     this.#terminal.printOver?.('');
   }
 
-  #describe(doneBytes: number, totalBytes: number): string {
+  #describe(doneBytes: number, totalBytes: number, format: (amount: number) => string): string {
     const elapsedMs = Math.max(1, this.#clock.monotonicMs() - this.#startedMs);
-    const speed = formatBytes(Math.round((doneBytes * SECOND_MS) / elapsedMs));
-    return `${formatBytes(doneBytes)} of ${formatBytes(totalBytes)}, ${percent(doneBytes, totalBytes)} %, ${speed}/s`;
+    const speed = format(Math.round((doneBytes * SECOND_MS) / elapsedMs));
+    return `${format(doneBytes)} of ${format(totalBytes)}, ${percent(doneBytes, totalBytes)} %, ${speed}/s`;
   }
 }
 

@@ -63,31 +63,40 @@ export function findStart({ starts }: Chain, index: number): Start {
   return starts.findLast((start) => start.index <= index) ?? starts[0];
 }
 
-const getEnd = ({ chains }: History): Mark => chains.at(-1)!.end;
+export function getEnd({ chains }: History): Mark {
+  return chains.at(-1)!.end;
+}
 
 function findChain({ chains }: History, { at, before }: Moment): Chain | undefined {
   if (at) return chains.findLast(({ end, starts }) => starts[0].timeMs <= +at && +at <= end.timeMs);
-  if (before !== undefined) return chains.findLast(({ end, starts }) => starts[0].index < before && before <= end.index + 1);
+  if (before !== undefined)
+    return chains.findLast(({ end, starts }) => starts[0].index < before && before <= end.index + 1);
   return undefined;
 }
 
 /**
- * Chooses among the clusters that have backed up a group: the one that includes the moment, and otherwise the
- * last one before it.
+ * Chooses among the clusters that have backed up a group: the named one, or the only one that includes the
+ * moment. Never prefers the newest, which may be the empty cluster that started after all disks were lost.
  *
  * @param histories At least one.
- * @throws DecoraftError `InvalidArgument` if several include the moment.
+ * @param named IDs of histories, also of other groups.
+ * @throws DecoraftError `InvalidArgument` that lists the choices.
  */
-export function chooseHistory(histories: readonly History[], moment: Moment): History {
+export function chooseHistory(
+  histories: readonly History[],
+  moment: Moment,
+  named: readonly string[],
+): History {
   const including = histories.filter((history) => findChain(history, moment));
-  if (including.length > 1) {
-    const ids = including.map(({ id }) => id).join(' or ');
-    const message = `several clusters have backed up ${describeMoment(including[0]!, moment)}; choose ${ids} with --cluster`;
-    throw new DecoraftError('InvalidArgument', message);
-  }
-  const byEnd = histories.toSorted((left, right) => getEnd(left).timeMs - getEnd(right).timeMs);
-  const atMs = moment.at?.getTime() ?? Infinity;
-  return including[0] ?? byEnd.findLast(({ chains }) => chains[0]!.starts[0].timeMs <= atMs) ?? byEnd[0]!;
+  const candidates = including.length > 0 ? including : histories;
+  const chosen = histories.find(({ id }) => named.includes(id)) ?? (candidates.length === 1 && candidates[0]);
+  if (chosen) return chosen;
+  const choices = candidates.map(
+    ({ chains, id }) =>
+      `\n  --cluster ${[...named, id].join(',')}  has ${chains.map(describeChain).join(', and ')}`,
+  );
+  const message = `several clusters have backed up group ${histories[0]!.chains[0]!.group}; choose one:`;
+  throw new DecoraftError('InvalidArgument', message + choices.join(''));
 }
 
 /**

@@ -8,13 +8,28 @@
  * - `sources.ts`: presents continuous backups, backup files and data directories as histories.
  * - `replay.ts`: applies a history, and compares the state with the cluster's; uses `recorded-hashes.ts`.
  * - `restore.ts`: writes a state as the first node of a new cluster.
- * - `machines.ts`: takes the machines from the user's program.
+ * - `machines.ts`: the code of each group. `program.ts` takes it from the user's program.
  *
  * Not supported: stopping within an entry. No replica ever stores a state between two of its commands.
  */
-export { type Chain, findStart, formatTime, type History, locate, type Position, type Start } from './history.js';
-export { findMachines, type GroupMachines, interceptStartNode, type NodeMachines, offerMachines } from './machines.js';
-export { Replay, type ReplayedCommand, type ReplayedEntry, type ReplayOptions } from './replay.js';
+export {
+  type Chain,
+  findStart,
+  formatTime,
+  type History,
+  locate,
+  type Position,
+  type Start,
+} from './history.js';
+export { findMachines, type GroupMachines, type NodeMachines } from './machines.js';
+export { interceptStartNode, offerProgram, type Program, toProgram } from './program.js';
+export {
+  Replay,
+  type ReplayedCommand,
+  type ReplayedEntry,
+  type ReplayOptions,
+  type ReplayProgress,
+} from './replay.js';
 export {
   restoreBackup,
   type RestoredGroup,

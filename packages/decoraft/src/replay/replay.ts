@@ -1,4 +1,12 @@
-import { afterEventLoopTurn, createMemoryTable, type CreateScratchTable, DecoraftError, getErrorMessageWithoutCode, hasCode, noopLogger } from '#base';
+import {
+  afterEventLoopTurn,
+  createMemoryTable,
+  type CreateScratchTable,
+  DecoraftError,
+  getErrorMessageWithoutCode,
+  hasCode,
+  noopLogger,
+} from '#base';
 import { readNodeSnapshot } from '#host';
 import { MEMBER_REGISTRY_NAME, MemberRegistry } from '#membership/server';
 import {
@@ -74,13 +82,13 @@ export class Replay {
   beforeChange: ((machine: MachineId, key: string | undefined) => void) | undefined;
   /** The number of comparisons with the cluster's hashes. */
   comparisons = 0;
+  /** The last index at which the state is known to be that of the cluster. */
+  equalIndex = 0;
   /** The term of the last applied entry. */
   term = 0;
   readonly #options: ReplayOptions;
   readonly #recorded = new RecordedHashes();
   #commands: ReplayedCommand[] = [];
-  /** The last index at which the state was that of the cluster. */
-  #equalIndex = 0;
   #emptyState: readonly Uint8Array[] = [];
   #createScratchTable: CreateScratchTable | undefined;
 
@@ -116,9 +124,9 @@ export class Replay {
    */
   async startAt({ index, open }: Start): Promise<void> {
     const { replica } = this;
-    this.#equalIndex = index;
+    this.equalIndex = index;
     // A snapshot does not reset the machines that the group had not activated yet.
-    if (replica.appliedIndex > 0) await replica.restoreFrom(countBytes(this.#emptyState), ignore, { mayRewind: true });
+    await this.#reset();
     const snapshot = await open?.();
     this.term = snapshot?.term ?? 0;
     if (!snapshot) return;
@@ -152,7 +160,11 @@ export class Replay {
         if (open) await this.#compareWithSnapshot(index, (await open()).chunks());
         yield { index, commands: this.#commands };
       }
-      onProgress?.({ step: 'replaying', done: this.replica.appliedIndex + 1 - first, total: last + 1 - first });
+      onProgress?.({
+        step: 'replaying',
+        done: this.replica.appliedIndex + 1 - first,
+        total: last + 1 - first,
+      });
       // A local log is read synchronously, and would keep Ctrl+C from being handled.
       await new Promise<void>((resolve) => afterEventLoopTurn(resolve));
       signal?.throwIfAborted();
@@ -171,7 +183,9 @@ export class Replay {
 
   /** Returns the names of the machines whose hashes differ. */
   findDifferent(own: readonly MachineHash[], others: readonly MachineHash[]): readonly string[] {
-    const [ours, theirs] = [own, others].map((all) => new Map(all.map(({ hash, machine }) => [machine, hash])));
+    const [ours, theirs] = [own, others].map(
+      (all) => new Map(all.map(({ hash, machine }) => [machine, hash])),
+    );
     const different = [...new Set([...ours!.keys(), ...theirs!.keys()])].filter(
       (machine) => machine !== CONFIGURATION_MACHINE && ours!.get(machine) !== theirs!.get(machine),
     );
@@ -191,13 +205,25 @@ export class Replay {
 
   /** Runs a query on the current state. Throws its error. */
   query(machine: string, operation: number, args: readonly unknown[]): unknown {
-    const call = { machine: machineId(machine), operation: operation as OperationId, args: encodeValue(args) };
+    const call = {
+      machine: machineId(machine),
+      operation: operation as OperationId,
+      args: encodeValue(args),
+    };
     return decodeValue(this.replica.machines.query(call));
   }
 
-  /** Frees the files of entities. */
-  close(): void {
+  /** Frees the state and the files of entities. The machines can be passed to another replay afterwards. */
+  async close(): Promise<void> {
+    // An error here would hide the one that has ended the replay.
+    await this.#reset().catch(() => undefined);
     this.replica.machines.close();
+  }
+
+  async #reset(): Promise<void> {
+    const { replica } = this;
+    if (replica.appliedIndex > 0)
+      await replica.restoreFrom(countBytes(this.#emptyState), ignore, { mayRewind: true });
   }
 
   /** Returns a promise if the state must be hashed before the next entry. */
@@ -212,7 +238,8 @@ export class Replay {
     }
     const view = replica.takeCheck(entry.index);
     if (!this.#options.verifies) return void view?.close();
-    if (due && view) return view.hashes(ignore).then((own) => this.#recorded.begin(due.index, due.nodes, own));
+    if (due && view)
+      return view.hashes(ignore).then((own) => this.#recorded.begin(due.index, due.nodes, own));
     if (!this.#recorded.isWaiting) return undefined;
     const { proposal } = decodeTimestampedProposal(entry.data);
     const comparison = proposal.kind === 'state-hashes' && this.#recorded.add(proposal);
@@ -231,13 +258,13 @@ export class Replay {
       throw new DecoraftError(
         'SchemaMismatch',
         `this build does not reproduce group ${this.#options.chain.group}: the state of ${different.join(' and ')} ` +
-          `equals the cluster's after entry ${Math.min(this.#equalIndex, index - 1)}, but differs after entry ${index}; ` +
+          `equals the cluster's after entry ${Math.min(this.equalIndex, index - 1)}, but differs after entry ${index}; ` +
           'find the command with `decoraft replay --against` and the build that the cluster ran',
         { data: { index, different } },
       );
     }
     this.comparisons++;
-    this.#equalIndex = Math.max(this.#equalIndex, index);
+    this.equalIndex = Math.max(this.equalIndex, index);
   }
 
   #describe(call: Call, position: CommandPosition, outcome: Outcome): ReplayedCommand {

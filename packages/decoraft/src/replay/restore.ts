@@ -1,5 +1,10 @@
 import { DecoraftError, getErrorMessageWithoutCode, hasCode, type Random, systemRandom } from '#base';
-import { chooseRestoredIndex, createRestoredClusterId, createRestoredSnapshot, readNodeSnapshot } from '#host';
+import {
+  chooseRestoredIndex,
+  createRestoredClusterId,
+  createRestoredSnapshot,
+  readNodeSnapshot,
+} from '#host';
 import { DEFAULT_GROUP, memberRecord } from '#protocol';
 import { createConfiguration, NO_NODE, nodeId, toIndex, toTerm } from '#raft';
 import { verifySnapshot } from '#state-machine';
@@ -92,7 +97,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
         const { chain, index: sourceIndex, timeMs } = position;
         const index = chooseRestoredIndex(sourceIndex, random);
         const target = { clusterId, index, directory: getGroupDirectory(temporary, chain.group) };
-        await restoreGroup(position, target, options);
+        await restoreGroup(position, { ...target, scratchDirectory: `${temporary}/scratch` }, options);
         groups.push({ group: chain.group, sourceIndex, timeMs, index });
       }
     });
@@ -108,7 +113,7 @@ async function planRestore(
   source: Source,
   options: RestoreOptions,
 ): Promise<{ readonly positions: readonly Position[]; readonly sourceClusterId: string }> {
-  const { at, before, group = DEFAULT_GROUP, skip = [] } = options;
+  const { at, before, cluster = [], group = DEFAULT_GROUP, skip = [] } = options;
   const { histories, history, position } = await select(source, options);
   if (position.timeMs === 0) {
     const message = `group ${group} had no state yet after entry ${position.index}; choose a later moment`;
@@ -117,6 +122,7 @@ async function planRestore(
   const cutMs = position.nextTimeMs === undefined ? position.timeMs : position.nextTimeMs - 1;
   const moment = before === undefined ? { at } : { at: new Date(cutMs) };
   const foreign = histories.map(({ clusterId }) => clusterId).filter((id) => id !== history.clusterId);
+  const namesakes = histories.filter(({ clusterId }) => clusterId === history.clusterId);
   const positions = [position];
   const missing = new Map<string, unknown>();
   for (const other of source.kind === 'file' ? [] : source.groups) {
@@ -124,8 +130,11 @@ async function planRestore(
     // A group that began with other members than the selected one has another cluster ID.
     const own = (await source.readHistories(other)).filter(({ clusterId }) => !foreign.includes(clusterId));
     if (own.length === 0) continue;
+    // A cluster that starts again with empty disks has the same ID, and one more history in every group.
+    const isPaired = own.length === namesakes.length && !own.some(({ id }) => cluster.includes(id));
+    const chosen = isPaired ? own[namesakes.indexOf(history)]! : chooseHistory(own, moment, cluster);
     try {
-      const found = await locate(chooseHistory(own, { at: moment.at ?? new Date(cutMs) }), moment);
+      const found = await locate(chosen, moment);
       if (found.timeMs > 0) positions.push(found);
     } catch (thrown) {
       if (!hasCode(thrown, 'NotFound')) throw thrown;
@@ -140,6 +149,7 @@ async function planRestore(
 
 interface Target {
   readonly directory: string;
+  readonly scratchDirectory: string;
   readonly clusterId: string;
   readonly index: number;
 }
@@ -150,13 +160,18 @@ interface State {
   readonly read: () => AsyncIterable<Uint8Array>;
 }
 
-async function restoreGroup({ chain, index }: Position, target: Target, options: RestoreOptions): Promise<void> {
+async function restoreGroup(
+  { chain, index }: Position,
+  target: Target,
+  options: RestoreOptions,
+): Promise<void> {
   const { ignoresHashes, onProgress, signal } = options;
   const { group } = chain;
   const start = findStart(chain, index);
   if (start.open && start.index === index) {
     const snapshot = await start.open();
-    const onRead = (done: number): void => onProgress?.({ group, step: 'reading', done, total: snapshot.dataBytes });
+    const onRead = (done: number): void =>
+      onProgress?.({ group, step: 'reading', done, total: snapshot.dataBytes });
     // Finds damage by the checksum, before anything is decoded.
     for await (const _ of countBytes(snapshot.chunks(), onRead, signal)) void _;
     async function* read(): AsyncGenerator<Uint8Array> {
@@ -167,7 +182,7 @@ async function restoreGroup({ chain, index }: Position, target: Target, options:
   const replay = await Replay.open({
     ...findMachines(options, group),
     chain,
-    scratchDirectory: `${target.directory}/scratch`,
+    scratchDirectory: target.scratchDirectory,
     verifies: !ignoresHashes,
     signal,
     onProgress: (progress) => onProgress?.({ group, ...progress }),
@@ -178,12 +193,17 @@ async function restoreGroup({ chain, index }: Position, target: Target, options:
     const read = (): AsyncIterable<Uint8Array> => verifySnapshot(replay.replica.view().chunks());
     await writeGroup(group, { term: replay.term, read }, target, options);
   } finally {
-    replay.close();
+    await replay.close();
   }
 }
 
 /** Writes a log that begins with the state, as if a leader had sent it. */
-async function writeGroup(group: string, state: State, target: Target, options: RestoreOptions): Promise<void> {
+async function writeGroup(
+  group: string,
+  state: State,
+  target: Target,
+  options: RestoreOptions,
+): Promise<void> {
   const { address, id, onProgress, signal } = options;
   // The node chooses the size of its further segments.
   const storage = durableStorage(target.directory, { segmentBytes: MIN_SEGMENT_BYTES });
@@ -196,7 +216,9 @@ async function writeGroup(group: string, state: State, target: Target, options: 
     const metadata = { index, term, configuration: createConfiguration({ voters: [nodeId(id)] }) };
     const { checksum, dataBytes } = await computeLengthAndChecksum(read());
     const incoming = await log.receiveSnapshot({ ...metadata, checksum, dataBytes });
-    for await (const chunk of read((done) => onProgress?.({ group, step: 'writing', done, total: dataBytes })))
+    for await (const chunk of read((done) =>
+      onProgress?.({ group, step: 'writing', done, total: dataBytes }),
+    ))
       await incoming.write(chunk);
     if (!(await incoming.finish()))
       throw new DecoraftError('Corrupted', `the data written to ${target.directory} differs from the backup`);

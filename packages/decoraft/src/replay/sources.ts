@@ -13,7 +13,16 @@ import {
   readLog,
 } from '#storage';
 import { pathToFileURL } from 'node:url';
-import { type Chain, chooseHistory, type History, locate, type Moment, type Position, type Start } from './history.js';
+import {
+  type Chain,
+  chooseHistory,
+  getEnd,
+  type History,
+  locate,
+  type Moment,
+  type Position,
+  type Start,
+} from './history.js';
 
 /** A continuous backup, a backup file or a data directory. Only read, and holds no file open. */
 export interface Source {
@@ -21,7 +30,7 @@ export interface Source {
   readonly name: string;
   /** The main group first. */
   readonly groups: readonly string[];
-  /** One history for each cluster that has data of this group here. */
+  /** One history for each cluster that has data of this group here, by the time of their ends. */
   readHistories(group: string): Promise<readonly History[]>;
 }
 
@@ -36,8 +45,8 @@ export interface SourceOptions {
 export interface Selection extends Moment {
   /** The group whose index `before` is; `main` by default. */
   readonly group?: string | undefined;
-  /** One of the IDs that `decoraft backups` lists. Needed if several clusters have backed up the moment. */
-  readonly cluster?: string | undefined;
+  /** IDs as `decoraft backups` lists them, at most one per group. Needed if several clusters could be meant. */
+  readonly cluster?: readonly string[] | undefined;
 }
 
 const READ_BYTES = 1 << 20;
@@ -62,14 +71,16 @@ export async function openSource(name: string, { key, signal }: SourceOptions = 
   );
   async function readHistories(group: string): Promise<readonly History[]> {
     const catalogs: Catalog[] = [];
-    for (const history of await archive.listHistories(group, signal)) catalogs.push(await readCatalog(history));
-    return catalogs.filter(({ ranges }) => ranges.length > 0).map(toHistory);
+    for (const history of await archive.listHistories(group, signal))
+      catalogs.push(await readCatalog(history));
+    const histories = catalogs.filter(({ ranges }) => ranges.length > 0).map(toHistory);
+    return histories.toSorted((left, right) => getEnd(left).timeMs - getEnd(right).timeMs);
   }
   return { kind: 'archive', name, groups, readHistories };
 }
 
 /** A position, with the history that it belongs to and all others of its group. */
-export interface Selected {
+interface Selected {
   readonly position: Position;
   readonly history: History;
   readonly histories: readonly History[];
@@ -77,7 +88,7 @@ export interface Selected {
 
 /** @throws DecoraftError `NotFound` for an unknown group or cluster; like `chooseHistory` and `locate`. */
 export async function select(source: Source, selection: Selection): Promise<Selected> {
-  const { at, before, cluster, group = DEFAULT_GROUP } = selection;
+  const { at, before, cluster = [], group = DEFAULT_GROUP } = selection;
   if (at ? before !== undefined || Number.isNaN(+at) : !Number.isSafeInteger(before ?? 1)) {
     const message = `select either a valid date with at, or an index with before, got ${String(at)} and ${before}`;
     throw new DecoraftError('InvalidArgument', message);
@@ -88,12 +99,11 @@ export async function select(source: Source, selection: Selection): Promise<Sele
     const next = others ? `it has the folders ${others}` : 'check the location';
     throw new DecoraftError('NotFound', `${source.name} has no backup of group ${group}; ${next}`);
   }
-  const named = histories.filter(({ clusterId, id }) => [undefined, clusterId, id].includes(cluster));
-  if (named.length === 0) {
-    const ids = histories.map(({ id }) => id).join(' or ');
-    throw new DecoraftError('NotFound', `${source.name} has no backup of cluster ${cluster}; choose ${ids}`);
+  if (cluster.length > 0 && !histories.some(({ id }) => cluster.includes(id))) {
+    const message = `${source.name} has no backup of group ${group} by cluster ${cluster.join(',')}`;
+    throw new DecoraftError('NotFound', `${message}; choose ${histories.map(({ id }) => id).join(' or ')}`);
   }
-  const history = chooseHistory(named, selection);
+  const history = chooseHistory(histories, selection, cluster);
   return { position: await locate(history, selection), history, histories };
 }
 
@@ -150,7 +160,11 @@ async function readDirectory(directory: string, group: string): Promise<History>
   const index = log.lastIndex();
   if (clusterId === undefined) {
     const [entries = []] = readEntries(log, 1, Math.min(index, 1));
-    ({ clusterId } = await readStoredCluster({ configuration: undefined, snapshotBeginning: undefined, entries }));
+    ({ clusterId } = await readStoredCluster({
+      configuration: undefined,
+      snapshotBeginning: undefined,
+      entries,
+    }));
   }
   const chain: Chain = {
     group,

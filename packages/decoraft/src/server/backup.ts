@@ -1,16 +1,5 @@
-import {
-  type Clock,
-  DecoraftError,
-  hasCode,
-  NO_BYTES,
-  retry,
-  systemClock,
-  systemRandom,
-} from '#base';
-import {
-  listMembers,
-  type RaftNode,
-} from '#host';
+import { type Clock, DecoraftError, hasCode, NO_BYTES, retry, systemClock, systemRandom } from '#base';
+import { listMembers, type RaftNode } from '#host';
 import { DEFAULT_GROUP, groupServiceName } from '#protocol';
 import type { LogStore, StoredSnapshot } from '#raft';
 import {

@@ -9,9 +9,15 @@ import {
   systemClock,
   systemRandom,
 } from '#base';
-import { offerMachines } from '#replay';
+import { offerProgram } from '#replay';
 import { hasAuthentication } from '#rpc/server';
-import { durableStorage, type DurableStorageOptions, getGroupDirectory, memoryStorage, type Storage } from '#storage';
+import {
+  durableStorage,
+  type DurableStorageOptions,
+  getGroupDirectory,
+  memoryStorage,
+  type Storage,
+} from '#storage';
 import { assembleNode, type DecoraftNode } from './assemble-node.js';
 import { checkNodeOptions } from './check-options.js';
 import { addConsole, resolveConsoleMode } from './console.js';
@@ -33,7 +39,7 @@ const IN_MEMORY = ':memory:';
  */
 export async function startNode(options: NodeOptions): Promise<DecoraftNode> {
   // The command line runs a program up to here, to replay a backup through its machines.
-  if (offerMachines(options)) return new Promise(() => undefined);
+  if (offerProgram(options)) return new Promise(() => undefined);
   checkNodeOptions(options);
   const starting = assembleWithSystem({ ...options, ...resolvePlacement(options, readEnvironment()) });
   return options.handleSignals === false ? starting : withSignals(starting, options);

@@ -104,7 +104,8 @@ export class CommandRunner {
     const { onNondeterminism } = listeners;
     this.#options = options;
     this.#verifier =
-      onNondeterminism && new DoubleExecutionVerifier(codec, onNondeterminism, (copy) => this.bindEvents(copy));
+      onNondeterminism &&
+      new DoubleExecutionVerifier(codec, onNondeterminism, (copy) => this.bindEvents(copy));
   }
 
   /** Connects the events of a machine to this runner. */

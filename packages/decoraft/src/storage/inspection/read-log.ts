@@ -64,7 +64,8 @@ export function getGroupDirectory(directory: string, group: string): string {
 export async function listStoredGroups(directory: string): Promise<readonly string[]> {
   const parent = join(directory, GROUPS_DIRECTORY);
   const groups: string[] = [];
-  for (const name of await listNames(parent)) if (await isDataDirectory(join(parent, name))) groups.push(name);
+  for (const name of await listNames(parent))
+    if (await isDataDirectory(join(parent, name))) groups.push(name);
   return groups.toSorted();
 }
 
