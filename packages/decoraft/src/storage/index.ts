@@ -11,7 +11,7 @@
  * - `log/recovery.ts` and `log/segment-reader.ts`: opening a log after a crash.
  * - `snapshots/`: snapshots and backups. `inspection/`: a read-only report for operators.
  * - `objects/`: the port to buckets and directories of backups, and its two implementations.
- * - `scratch-files.ts`: sleeping entities, in lmdb.
+ * - `scratch-files.ts`: sleeping entities, in lmdb. `file-store.ts`: the files of `sendFile`.
  * - `disk.ts`: the port to the file system, implemented by `node-disk.ts` and, for tests, `simulated.ts`.
  *
  * Not supported: encryption.
@@ -32,6 +32,7 @@ export {
 export type { DirectoryLock, Disk, DiskFile } from './disk.js';
 export { MIN_SEGMENT_BYTES } from './log/segment.js';
 export { type DurableStorage, durableStorage, type DurableStorageOptions } from './durable-storage.js';
+export { type FileId, FileStore, hashFile, readFilePart } from './file-store.js';
 export { inspectDirectory } from './inspection/inspect-directory.js';
 export type {
   Check,
