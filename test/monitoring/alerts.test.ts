@@ -14,6 +14,7 @@ import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CronJobsClient } from '../../packages/collections/src/generated/cron-jobs.client.js';
 import { createAuthority } from '../../packages/decoraft/src/rpc/security/certificates.js';
 import { deriveKeys } from '../../packages/decoraft/src/rpc/security/keys.js';
+import { Bucket } from '../backup/bucket.js';
 import { failItem, runJob, SCHEDULE } from '../dashboards/support.js';
 import { PAGES } from '../support/documentation.js';
 import { IDS, type MonitoredCluster, startMonitored } from './monitored-cluster.js';
@@ -232,6 +233,20 @@ it('a backup is old after 25 hours, even if its node no longer reports it', asyn
   recording.expectAlerts(context, ['DecoraftBackupOld'], 26 * 60);
 });
 
+it('a continuous backup is behind while its bucket is down, but not while the group is idle', async (context) => {
+  const bucket = new Bucket();
+  const world = await startMonitored({}, { backup: () => ({ to: bucket }) });
+  await world.cluster.pass(62_000, 100);
+  (await new Recording().scrape(world, 3)).expectAlerts(context, []);
+  bucket.isDown = true;
+  await world.cluster.during(world.counter.add(1));
+  await world.cluster.pass(62_000, 100);
+  (await new Recording().scrape(world, 3)).expectAlerts(context, ['DecoraftBackupBehind']);
+  bucket.isDown = false;
+  await world.cluster.pass(6_000, 100);
+  (await new Recording().scrape(world, 3)).expectAlerts(context, []);
+});
+
 it.for([
   { days: 8, alerts: [] },
   { days: 6, alerts: ['DecoraftCertificateExpiring'] },
@@ -338,7 +353,8 @@ it('every alert has a test and instructions', () => {
 });
 
 it('every query of the dashboard returns data', async (context) => {
-  const world = await startWithJobs();
+  const bucket = new Bucket();
+  const world = await startWithJobs({ backup: () => ({ to: bucket }) });
   await backUp(world);
   const recording = await new Recording().scrape(world, 3, () =>
     Promise.all([world.counter.add(1), world.cluster.pass(300)]),

@@ -165,7 +165,7 @@ it('uploads a backup with its hash, and replaces no object', async () => {
   vi.stubEnv('AWS_ACCESS_KEY_ID', 'id');
   expect(await decoraft('backup --to s3://bucket/db/a#1')).toMatch(/^0: .*uploaded and verified/s);
   expect(await decoraft('backup --to s3://bucket/db/a#1')).toMatch(/^1: .*already exists/s);
-  expect(await decoraft('backup --to s3://bucket/../other/a')).toMatch(/^2: .*must name an object/);
+  expect(await decoraft('backup --to s3://bucket/../other/a')).toMatch(/^2: .*must be s3:/);
   const file = join(createDirectory(), 'backup');
   writeFileSync(file, objects.get('/bucket/db/a%231') ?? '');
   expect(await inspectBackup(file, { verify: true })).toMatchObject({ kind: 'backup' });

@@ -41,6 +41,8 @@ export interface VirtualOptions {
   readonly dialer?: (id: string, network: Dialer) => Dialer;
   /** Wraps the clock of a node. */
   readonly clock?: (id: string, clock: Clock) => Clock;
+  /** Returns the continuous backup of a node. */
+  readonly backup?: (id: string) => NodeDescription['backup'];
   readonly random?: Random;
   readonly logger?: Logger;
   /** Returns the hosts to which a node resolves a DNS name in its peers. */
@@ -223,6 +225,7 @@ export class VirtualCluster {
       machines: { counter: machine(), ...machines?.() },
       groups: Object.fromEntries(groups.map((name) => [name, { machines: { counter: machine() } }])),
       settings: this.settings,
+      backup: this.#options.backup?.(id),
       ...(rpcLimits && { limits: rpcLimits(id) }),
       ...(limits && { groupLimits: limits(id) }),
       // Tests that expect a failure listen to the group's event `failed`.

@@ -51,7 +51,18 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'server',
     'testing',
   ],
-  cli: ['base', 'protocol', 'client', 'codegen', 'service', 'dashboard', 'server', 'testing', 'entries'],
+  cli: [
+    'base',
+    'protocol',
+    'storage',
+    'client',
+    'codegen',
+    'service',
+    'dashboard',
+    'server',
+    'testing',
+    'entries',
+  ],
   // These import only the public API, like users.
   collections: ['entries'],
   react: ['entries'],
@@ -76,15 +87,15 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   react: ['react'],
   jose: ['rpc'],
   'node:tls': ['rpc'],
-  // Storage, the CLI and the HTTP middleware hash files, and the server compares the monitor token.
-  'node:crypto': ['rpc', 'storage', 'archive', 'cli', 'server', 'collections'],
+  // Hashes of files and uploads, encrypted backups, and the comparison of the monitor token.
+  'node:crypto': ['rpc', 'storage', 'archive', 'server', 'collections'],
   // Fastify reports the end of a handler there.
   'node:diagnostics_channel': ['collections'],
   'socket.io-adapter': ['collections'],
   // Its timers can be unreferenced, so that the Socket.IO adapter keeps no process alive.
   'node:timers/promises': ['collections'],
   eventemitter3: ['base'],
-  aws4fetch: ['storage', 'cli'],
+  aws4fetch: ['storage'],
   commander: ['cli'],
   '@opentelemetry/api': ['entries'],
   'ts-morph': ['codegen'],

@@ -1,4 +1,7 @@
+import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
+import { type ObjectStore, openObjectStore } from 'decoraft/internal/storage';
 import { restoreBackup, type RestoreResult, takeBackup } from 'decoraft/server';
+import { createReadStream } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -6,8 +9,15 @@ import { createAddressesOption, parseAddressList } from './cluster/cluster-comma
 import { CREDENTIALS_HELP, readCredentials } from './credentials.js';
 import { describeBackup } from './inspect.js';
 import { ByteProgress, createInterruptSignal, formatNumber, Interrupted } from './output.js';
-import { type CliCommand, EXIT, type ExitCode, parseAddress, parseText, type Terminal } from './command.js';
-import { parseS3Target, uploadToS3 } from './s3.js';
+import {
+  type CliCommand,
+  EXIT,
+  type ExitCode,
+  parseAddress,
+  parseText,
+  type Terminal,
+  UsageError,
+} from './command.js';
 
 interface BackupOptions {
   readonly addresses?: string;
@@ -45,13 +55,25 @@ function checkAddresses(list: string): string {
   return list;
 }
 
+/** Splits `s3://BUCKET/KEY` into a store and the name of an object. @throws UsageError */
+function openTarget(to: string): { readonly store: ObjectStore; readonly key: string } {
+  const [, folder, key] = /^(s3:\/\/.+)\/(?!\.{1,2}$)([^/]+)$/.exec(to) ?? [];
+  if (!folder || !key)
+    throw new UsageError(`--to must name an object, such as s3://bucket/folder/file, got ${to}`);
+  try {
+    return { store: openObjectStore(folder), key };
+  } catch (thrown) {
+    throw new UsageError(getErrorMessageWithoutCode(thrown));
+  }
+}
+
 async function runBackup(
   _: readonly string[],
   { addresses, group, to }: BackupOptions,
   terminal: Terminal,
 ): Promise<ExitCode> {
   const from = parseAddressList(addresses);
-  const target = to.startsWith('s3://') ? parseS3Target(to, process.env) : undefined;
+  const target = to.startsWith('s3://') ? openTarget(to) : undefined;
   const temporary = target && (await mkdtemp(join(tmpdir(), 'decoraft-backup-')));
   const file = temporary ? join(temporary, 'backup') : resolve(terminal.cwd, to);
   const signal = createInterruptSignal(terminal);
@@ -76,8 +98,8 @@ async function runBackup(
     });
     terminal.printOver?.('');
     if (target) {
-      terminal.print(`Uploading to ${target.url}`);
-      await uploadToS3(file, target, signal);
+      terminal.print(`Uploading to ${to}`);
+      await target.store.put(target.key, createReadStream(file), { signal, onlyNew: true });
     }
     for (const line of describeBackup(to, description)) terminal.print(line);
     terminal.print(`The backup was ${target ? 'uploaded' : 'flushed to disk'} and verified.`);

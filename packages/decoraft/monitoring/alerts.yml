@@ -134,6 +134,15 @@ groups:
           summary: 'The last backup of group {{ $labels.group }} is older than 25 hours.'
           description: 'Run `decoraft backup`, and repair the scheduled job. Watch its exit code too: nodes cannot tell whether a backup was stored.'
 
+      - alert: DecoraftBackupBehind
+        expr: max without (instance, pod) (decoraft_backup_age_seconds) > 60
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The continuous backup of group {{ $labels.group }} is {{ $value | humanizeDuration }} old.'
+          description: 'Commands still work, but a restore would lack the latest ones. The log of the leader has the reason: check the bucket, the credentials and the network. The backup continues by itself.'
+
       - alert: DecoraftCertificateExpiring
         expr: decoraft_certificate_remaining_seconds{source="file"} < 7 * 86400 or decoraft_certificate_remaining_seconds < 6 * 3600
         for: 5m

@@ -152,11 +152,12 @@ function toStatus({ nodes, view }: ClusterSurvey) {
     members,
     machines: view.machines,
     upgradesHeld: view.areUpgradesHeld,
+    backup: view.backup ?? null,
   };
 }
 
 function describeStatus(status: Status): readonly string[] {
-  const { failureTolerance, healthy, leader, machines, members, upgradesHeld } = status;
+  const { backup, failureTolerance, healthy, leader, machines, members, upgradesHeld } = status;
   const columns = [
     ...['ID', 'ADDRESS', 'STATE'].map((title) => ({ title })),
     ...['TERM', 'APPLIED', 'BEHIND'].map((title) => ({ title, align: 'right' as const })),
@@ -174,6 +175,10 @@ function describeStatus(status: Status): readonly string[] {
       if (wait.waitedMs >= MIN_SHOWN_WAIT_MS) lines.push(`${id}: ${describeWait(wait)}`);
   }
   lines.push(`Machines: ${machines.map(({ name, version }) => `${name} v${version}`).join(', ') || 'none'}`);
+  if (backup) {
+    const age = `${formatNumber(Math.round(backup.ageMs / 1_000))} s`;
+    lines.push(`Backup: ${age} old, ${backup.problem ?? `up to entry ${formatNumber(backup.index)}`}.`);
+  }
   if (upgradesHeld) lines.push(describeHold(true));
   if (leader && failureTolerance === 0)
     lines.push('The group cannot survive a failure: commands stop if one more voter fails.');

@@ -56,6 +56,9 @@ export const Groups = ({ node }: Pick<ViewProps, 'node'>) => (
             'Members up': `${group.members.filter(isUp).length} of ${group.members.length}`,
             'Committed entries': group.commitIndex,
             Term: group.term,
+            ...(group.backupAgeMs !== undefined && {
+              'Age of the backup': `${formatNumber(Math.round(group.backupAgeMs / 1_000))} s`,
+            }),
           }}
         />
         <Table

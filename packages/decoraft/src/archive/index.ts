@@ -8,6 +8,8 @@
  * - `envelope.ts` protects their content with checksums or encryption.
  * - `archive.ts` finds the histories of a group; `history.ts` writes and reads the objects of one.
  * - `catalog.ts` finds the snapshot and the entries that lead to an index or a time.
+ * - `uploader.ts` copies a group's log and snapshots; `resume.ts` finds where to continue, and
+ *   `retention.ts` deletes old chains.
  *
  * Not used: conditional writes, which several providers lack. Committed entries are equal on all nodes, so
  * uploads of two leaders may overlap.
@@ -16,3 +18,5 @@ export { type Archive, type ArchiveOptions, openArchive } from './archive.js';
 export { type Catalog, readCatalog } from './catalog.js';
 export { advanceLogTime, type ArchivedSnapshot, type History } from './history.js';
 export type { RestorableRange, SegmentObject, SnapshotObject } from './layout.js';
+export type { BackupSource } from './resume.js';
+export { Uploader, UploadLimits } from './uploader.js';

@@ -126,3 +126,25 @@ export function assertSynchronous(result: unknown): unknown {
   result.catch(() => undefined);
   throw new TypeError('it returned a promise, but must be synchronous');
 }
+
+/** Limits how many tasks run at the same time. The others wait in order. */
+export class Semaphore {
+  readonly #waiting: (() => void)[] = [];
+  #free: number;
+
+  constructor(count: number) {
+    this.#free = count;
+  }
+
+  async run<Result>(task: () => Promise<Result>): Promise<Result> {
+    if (this.#free > 0) this.#free -= 1;
+    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    try {
+      return await task();
+    } finally {
+      const next = this.#waiting.shift();
+      if (next) next();
+      else this.#free += 1;
+    }
+  }
+}

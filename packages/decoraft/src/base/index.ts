@@ -27,6 +27,7 @@ export {
   rejectOnAbort,
   type Resolvers,
   scheduleWrite,
+  Semaphore,
   withTimeout,
 } from './async.js';
 export {

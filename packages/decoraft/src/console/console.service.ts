@@ -1,7 +1,7 @@
 import { compareText, DecoraftError, describeWait, withTimeout } from '#base';
 import { findDashboard } from '#dashboard';
 import type { GroupMeters, HostPorts, PendingUpgrade, RaftNode } from '#host';
-import { type Call, getNodeName, type GroupMember } from '#protocol';
+import { type BackupState, type Call, getNodeName, type GroupMember } from '#protocol';
 import type { RpcServer } from '#rpc/server';
 import { rpc, RpcService } from '#service';
 import type { Replica } from '#state-machine';
@@ -31,6 +31,7 @@ export interface ConsoleGroup {
   readonly history: CommandHistory;
   readonly ports: HostPorts;
   readonly pendingUpgrades: readonly PendingUpgrade[];
+  readonly backup: { readState(): Promise<BackupState> } | undefined;
   readonly failure: DecoraftError | undefined;
   readonly outOfService: DecoraftError | undefined;
 }
@@ -217,15 +218,17 @@ function createHousekeepingFilter({ machines }: Replica) {
 async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {
   const { meters, node, ports } = group;
   const ownCommit = node?.status().commit ?? 0;
-  const members = await Promise.all(
-    group.members.map(async (member) => ({ ...member, appliedIndex: await probe(group, member) })),
-  );
+  const [backup, ...members] = await Promise.all([
+    group.backup?.readState(),
+    ...group.members.map(async (member) => ({ ...member, appliedIndex: await probe(group, member) })),
+  ]);
   // If this node lags, so does its commit index.
   const commitIndex = Math.max(ownCommit, ...members.map(({ appliedIndex = 0 }) => appliedIndex));
   const stop = group.failure ?? group.outOfService;
   const waits = ports.waits.list().filter(({ waitedMs }) => waitedMs >= MIN_SHOWN_WAIT_MS);
   const problems = stop ? [stop.message] : waits.map(describeWait);
   if (meters.hasDiverged) problems.push('replicas have diverged; see the log of this node');
+  if (backup?.problem) problems.push(`backup: ${backup.problem}`);
   const { leader = '', term = 0 } = node?.state ?? {};
   return {
     name: group.group,
@@ -233,6 +236,7 @@ async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {
     term,
     commitIndex,
     members,
+    backupAgeMs: backup?.ageMs,
     problems,
   };
 }

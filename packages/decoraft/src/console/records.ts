@@ -18,6 +18,8 @@ export interface GroupRecord {
   readonly term: number;
   readonly commitIndex: number;
   readonly members: readonly MemberProgress[];
+  /** See `BackupState.ageMs`; `undefined` without a continuous backup. */
+  readonly backupAgeMs: number | undefined;
   /** The reason why the node has stopped, or its long waits. */
   readonly problems: readonly string[];
 }

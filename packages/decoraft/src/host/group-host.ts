@@ -1,4 +1,5 @@
 import type { DecoraftError } from '#base';
+import type { BackupState } from '#protocol';
 import type { BootstrappingNode } from './bootstrap.js';
 import type { Discovery } from './discovery.js';
 import { createNotLeaderError, createStartingError } from './errors.js';
@@ -20,6 +21,8 @@ export interface GroupHost {
   readonly bootstrap: BootstrappingNode | undefined;
   readonly discovery: Discovery;
   readonly ports: HostPorts;
+  /** Set if the group has a continuous backup. */
+  readonly backup: { readonly state: BackupState } | undefined;
   /** Called when this server is no longer a member; may be called repeatedly. */
   handleRemoval(reason: DecoraftError): void;
 }

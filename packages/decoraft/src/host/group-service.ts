@@ -211,6 +211,7 @@ export class GroupService implements Service {
       machines: node.replica.machines.activations.all.map(({ name, version }) => ({ name, version })),
       areUpgradesHeld: node.replica.machines.activations.isHeld,
       waiting: this.#host.ports.waits.list(),
+      ...(node.isLeader && this.#host.backup && { backup: this.#host.backup.state }),
     };
   }
 }

@@ -49,6 +49,8 @@ export interface RaftNodeOptions {
   readonly ports: HostPorts;
   readonly shared: SharedServerParts;
   readonly meters: GroupMeters;
+  /** See `SnapshotSchedulerOptions.limitCompaction`. */
+  readonly limitCompaction?: ((through: number) => Promise<number>) | undefined;
   /** Called after role, leader or term has changed. */
   readonly onState: (state: NodeState, previous: NodeState) => void;
   /** Called after a new configuration has taken effect. */

@@ -139,7 +139,7 @@ export class RaftNode implements NodeView {
       checker: this.#checker,
       transfers: this.#transfers,
     };
-    this.#snapshots = new SnapshotScheduler({ ...common, ...parts, onFatal: fail });
+    this.#snapshots = new SnapshotScheduler({ ...options, ...common, ...parts, onFatal: fail });
     this.#applyLoop = new ApplyLoop({ ...common, ...parts, listener: this.#createApplyListener() });
 
     // The loop that drives all of them.

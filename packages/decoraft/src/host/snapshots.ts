@@ -73,6 +73,8 @@ export interface SnapshotSchedulerOptions {
   readonly group: Pick<GroupState, 'appliedIndex' | 'readInTurn' | 'snapshotBytes' | 'view'>;
   readonly checker: Pick<DivergenceChecker, 'viewToCompare'>;
   readonly transfers: Pick<SnapshotTransfers, 'oldestSent'>;
+  /** Returns the last index to remove instead of `through`, to keep entries for a backup. Never rejects. */
+  readonly limitCompaction?: ((through: number) => Promise<number>) | undefined;
   /** Called after a disk error. */
   readonly onFatal: (error: unknown) => void;
 }
@@ -256,10 +258,15 @@ export class SnapshotScheduler {
   }
 
   async #compact(): Promise<void> {
-    const { log } = this.#options;
+    const { limitCompaction, log } = this.#options;
     const newest = log.snapshot()?.index ?? 0;
     this.#bytes.forget(newest - this.#options.settings.snapshotTailEntries);
-    const through = this.#compactThrough(newest);
+    let through = this.#compactThrough(newest);
+    if (limitCompaction && through >= log.firstIndex()) {
+      const cancelled = this.#cancelled;
+      through = await limitCompaction(through);
+      if (cancelled !== this.#cancelled) return;
+    }
     if (through >= log.firstIndex()) await log.compact(through as Index);
   }
 

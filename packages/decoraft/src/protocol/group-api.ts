@@ -330,6 +330,18 @@ export interface GroupInfo {
   readonly areUpgradesHeld: boolean;
   /** Operations that the server is waiting for. */
   readonly waiting?: readonly PendingWait[];
+  /** Only from a leader with a continuous backup. */
+  readonly backup?: BackupState;
+}
+
+/** The state of a group's continuous backup. */
+export interface BackupState {
+  /** The last uploaded entry; 0 if unknown. */
+  readonly index: number;
+  /** Everything that was applied this many milliseconds ago can be restored. */
+  readonly ageMs: number;
+  /** Set while uploads fail. */
+  readonly problem?: string;
 }
 
 /**

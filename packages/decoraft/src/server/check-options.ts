@@ -41,6 +41,7 @@ const NODE = is.options<NodeOptions>(
     ...GROUP_TYPES,
     groups: is.recordOf(is.object, 'an object of groups by name, each with its machines'),
     services: is.recordOf(is.object, 'an object of services by name'),
+    backup: is.matching("an object, such as { to: 's3://bucket/prefix' }", isObject),
     health: is.boolean,
     console: is.oneOf(true, false, 'open'),
     reflection: is.boolean,

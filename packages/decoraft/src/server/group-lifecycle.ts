@@ -58,6 +58,7 @@ import { type NondeterministicCommand, Replica } from '#state-machine';
 import type { NodeLog } from '#storage';
 import { BackupService } from './backup.js';
 import { ClusterBootstrap } from './cluster-bootstrap.js';
+import { GroupBackup } from './continuous-backup.js';
 import type { StartupContext } from './join-cluster.js';
 import type { RaftServiceOptions } from './options.js';
 import { processHeap } from './process-heap.js';
@@ -121,6 +122,7 @@ export class GroupLifecycle implements GroupHost {
   /** Listeners for events in this process. */
   readonly observers: LocalEventObservers;
   readonly meters: GroupMeters;
+  readonly backup: GroupBackup | undefined;
   /** ID of the group's RPC service. */
   readonly service: number;
   readonly #options: GroupLifecycleOptions;
@@ -158,6 +160,7 @@ export class GroupLifecycle implements GroupHost {
     this.service = serviceId(name);
     const { server, transport } = options;
     checkMaxMessageBytes(server.limits.maxMessageBytes);
+    this.backup = options.backup && new GroupBackup(this, { server, clock }, options.backup);
     this.#links = new GroupPeerLinks(
       { server, node: id, clock, random, logger, soon, transport },
       this.service,
@@ -340,7 +343,9 @@ export class GroupLifecycle implements GroupHost {
     const wasRunning = this.#phase === 'running';
     this.#phase = 'closed';
     if (wasRunning && handOver) await this.#prepareStop();
+    if (this.backup && wasRunning && handOver) await this.backup.flush();
     this.#stop();
+    if (this.backup) await this.backup.close();
     // If the log is still opening, wait for it; otherwise its directory would stay locked.
     const log = this.#log ?? (await this.#opening?.catch(() => undefined));
     this.replica.machines.close();
@@ -439,6 +444,7 @@ export class GroupLifecycle implements GroupHost {
       ports: this.ports,
       shared: this.#links.shared(this.#settings),
       meters: this.meters,
+      limitCompaction: this.backup?.limitCompaction.bind(this.backup),
       onState: (state, previous) => this.#emitStateChange(state, previous),
       onConfiguration: () => {
         this.#service.membersChanged();
@@ -473,6 +479,7 @@ export class GroupLifecycle implements GroupHost {
     const { events } = this.#options;
     if (state.role !== previous.role) {
       this.#service.leadershipChanged();
+      this.backup?.leadershipChanged();
       emitSafely(() => events.emit('roleChanged', { role: state.role, previous: previous.role }));
     }
     if (state.leader !== previous.leader) {

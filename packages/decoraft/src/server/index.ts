@@ -14,6 +14,7 @@
  * - `cluster-admin.ts` inspects and changes a running group from outside.
  * - `monitoring/` serves probes and metrics: `monitor.ts`, `metrics.ts`, `prometheus.ts`. `console.ts` serves
  *   the console.
+ * - `continuous-backup.ts` uploads a group to an archive while this node leads.
  * - `backup.ts` takes, restores and inspects backups; `maintenance.ts` inspects data directories and survives
  *   the loss of a majority. `audit.ts` lists the calls of a principal.
  */
@@ -86,6 +87,7 @@ export {
   type InspectOptions,
   memoryStorage,
   type NodeLog,
+  type ObjectStore,
   type Storage,
 } from '#storage';
 export {
@@ -115,6 +117,7 @@ export {
   type ClusterSurvey,
   type NodeReport,
 } from './cluster-admin.js';
+export type { BackupOptions } from './continuous-backup.js';
 export type { JoinOptions, JoinTarget } from './join-cluster.js';
 export {
   forceNewCluster,

@@ -140,6 +140,7 @@ export class NodeGroups {
       advertise: node.advertise ?? findListedAddress(parsePeers(group.peers ?? node.peers), node.id),
       resolveHost: ports.resolveHost,
       group: name,
+      backup: node.backup,
       clock,
       random,
       logger,

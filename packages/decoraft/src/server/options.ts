@@ -5,6 +5,7 @@ import type { Dialer, Listener, RpcLimits, Service } from '#rpc';
 import type { RpcServer, SecurityOptions, ServerInterceptor, ServiceOptions } from '#rpc/server';
 import type { StateMachine } from '#state-machine';
 import type { DurableStorageOptions, Storage } from '#storage';
+import type { BackupOptions } from './continuous-backup.js';
 import type { JoinTarget } from './join-cluster.js';
 import type { Peers, ResolveHost } from './peers.js';
 
@@ -74,6 +75,10 @@ export interface NodeDescription extends SecurityOptions {
    * arrive before the node has started wait within their deadlines.
    */
   readonly services?: Readonly<Record<string, Service | ServiceRegistration>>;
+  /**
+   * Continuously backs up all groups to S3 or a directory. `startNode` also does if `DECORAFT_BACKUP` is set.
+   */
+  readonly backup?: BackupOptions | undefined;
   /** Whether to serve the health of the node; true by default. See `HealthClient` of `decoraft/client`. */
   readonly health?: boolean;
   /**
@@ -209,6 +214,8 @@ export interface RaftServiceOptions {
    * leader.
    */
   readonly priority?: number;
+  /** Groups of one server share their limits if they receive the same object. */
+  readonly backup?: BackupOptions | undefined;
   /** Connects to other nodes; uses WebSockets by default. */
   readonly transport?: Dialer;
   readonly clock?: Clock;

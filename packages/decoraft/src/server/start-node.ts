@@ -27,8 +27,8 @@ const IN_MEMORY = ':memory:';
 /**
  * Starts a node in this process, with the system clock, files and WebSockets. {@link assembleNode} accepts
  * other ones. Omitted options come from `DECORAFT_ID`, `DECORAFT_PEERS`, `DECORAFT_DATA`, `DECORAFT_LISTEN`,
- * `DECORAFT_ADVERTISE`, `DECORAFT_SECRET` and `DECORAFT_INSECURE`. With `NODE_ENV=production`, the node needs
- * authentication or `insecure: true`.
+ * `DECORAFT_ADVERTISE`, `DECORAFT_SECRET`, `DECORAFT_INSECURE` and `DECORAFT_BACKUP`. With
+ * `NODE_ENV=production`, the node needs authentication or `insecure: true`.
  *
  * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`, `Unavailable` if the port is in use,
  *   `SchemaMismatch` if the stored data does not fit the machines.
@@ -69,6 +69,7 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
   const { secret = options.tls?.ca === undefined ? process.env['DECORAFT_SECRET'] : undefined } = options;
   const { monitorToken = process.env['DECORAFT_MONITOR_TOKEN']?.trim() || undefined } = options;
   const { insecure = process.env['DECORAFT_INSECURE']?.trim() === 'true' } = options;
+  const { backup = process.env['DECORAFT_BACKUP']?.trim() ? {} : undefined } = options;
   if (process.env['NODE_ENV'] === 'production' && !insecure && !hasAuthentication({ ...options, secret })) {
     throw new DecoraftError(
       'InvalidArgument',
@@ -78,7 +79,7 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
   }
   const mode = resolveConsoleMode(options);
   const node = await assembleNode(
-    { ...description, insecure, monitorToken, onFatal, secret },
+    { ...description, backup, insecure, monitorToken, onFatal, secret },
     {
       clock: systemClock,
       random: systemRandom,

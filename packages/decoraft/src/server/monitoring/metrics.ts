@@ -48,6 +48,7 @@ export async function writeGroupMetrics(out: MetricsWriter, group: GroupLifecycl
   await Promise.all([
     node && writeMembers(out, group, node),
     node && writeDashboards(out, group),
+    node && writeBackup(out, group),
     writeDisk(out, group),
   ]);
   writeConsensus(out, group);
@@ -105,6 +106,13 @@ async function writeMembers(out: MetricsWriter, { ports }: GroupLifecycle, node:
       .with({ peer: getNodeName(id) })
       .gauge('decoraft_peer_lag_entries', 'Committed entries that a member lacks.', lag);
   }
+}
+
+async function writeBackup(out: MetricsWriter, { backup }: GroupLifecycle): Promise<void> {
+  if (!backup) return;
+  const { ageMs } = await backup.readState();
+  out.gauge('decoraft_backup_age_seconds', 'Since the continuous backup was last complete.', ageMs / 1_000);
+  out.counter('decoraft_backup_errors_total', 'Failed uploads and deletions.', backup.errorCount);
 }
 
 async function writeDisk(out: MetricsWriter, { log, meters, ports }: GroupLifecycle): Promise<void> {

@@ -1,0 +1,96 @@
+import { areEqualBytes, getErrorMessage, hasCode, type Logger } from '#base';
+import { type Entry, type LogStore, toIndex } from '#raft';
+import type { History } from './history.js';
+import { followChain, type SegmentObject, type SnapshotObject } from './layout.js';
+
+/** A group on this node, as far as its backup needs it. */
+export interface BackupSource {
+  readonly group: string;
+  readonly nodeId: string;
+  readonly log: LogStore;
+  /** The state after the last applied entry. */
+  read(): {
+    readonly clusterId: string;
+    readonly appliedIndex: number;
+    readonly appliedTimeMs: number;
+    /** See `ObjectOrigin.disks`. */
+    readonly disks: readonly number[];
+  };
+  /** The current log time, which also advances without entries. */
+  now(): number;
+  /** Resolves when this node has applied everything that was committed before the call. */
+  linearize(): Promise<void>;
+  takeSnapshot(): Promise<unknown>;
+}
+
+/** The end of a history. */
+export interface HistoryEnd {
+  readonly history: History;
+  /** The newest snapshot; `undefined` if the first one has not arrived. */
+  readonly snapshot: SnapshotObject | undefined;
+  /** The segments that follow `snapshot` without a gap. */
+  readonly segments: readonly SegmentObject[];
+}
+
+const HOUR_MS = 3_600_000;
+
+/**
+ * Finds the history that earlier leaders of this group have written.
+ *
+ * The cluster's ID does not suffice, because it is derived from the peers: a cluster that has lost all disks
+ * starts again with the same ID, and must neither overwrite nor expire the backup that could save it.
+ */
+export async function findOwnHistory(
+  histories: readonly History[],
+  source: BackupSource,
+  logger: Logger,
+): Promise<HistoryEnd | undefined> {
+  let found: HistoryEnd | undefined;
+  let foundIndex = 0;
+  for (const history of histories) {
+    if (history.clusterId !== source.read().clusterId) continue;
+    const snapshot = (await history.listSnapshots()).at(-1);
+    // The time of a snapshot may be slightly late.
+    const segments = await history.listSegments({ fromMs: Math.max(0, (snapshot?.timeMs ?? 0) - HOUR_MS) });
+    const segment = segments.at(-1);
+    const last = segment && segment.lastIndex >= (snapshot?.index ?? 0) ? segment : snapshot;
+    if (!last) continue;
+    const index = 'index' in last ? last.index : last.lastIndex;
+    if (index <= foundIndex || !(await isOwn(history, last, source, logger))) continue;
+    found = { history, snapshot, segments: snapshot ? followChain(segments, snapshot.index) : [] };
+    foundIndex = index;
+  }
+  return found;
+}
+
+/** Whether an object comes from a disk of this group, and agrees with its log. */
+async function isOwn(
+  history: History,
+  object: SnapshotObject | SegmentObject,
+  source: BackupSource,
+  logger: Logger,
+): Promise<boolean> {
+  let read;
+  try {
+    read = await ('index' in object ? history.readSnapshot(object) : history.readSegment(object));
+  } catch (thrown) {
+    if (!hasCode(thrown, 'Corrupted', 'Unauthenticated', 'Unimplemented')) throw thrown;
+    logger.log('warn', `not continuing the backup ${history.url}`, { reason: getErrorMessage(thrown) });
+    return false;
+  }
+  const { disks } = source.read();
+  if (!read.disks.some((disk) => disks.includes(disk))) return false;
+  const { index, term } = 'entries' in read ? read.entries.at(-1)! : read;
+  // Either a newer leader has written it, or all disks were reset to older copies.
+  if (index > source.read().appliedIndex) await source.linearize();
+  if (index > source.read().appliedIndex || (source.log.term(index) ?? term) !== term) return false;
+  // After such a reset, a term may repeat. The time in an entry does not.
+  const timed = 'entries' in read ? read.entries.findLast(({ data }) => data.length > 0) : undefined;
+  const own = timed && readEntry(source.log, timed.index);
+  return !own || areEqualBytes(own.data, timed.data);
+}
+
+/** Returns `undefined` if the entry was compacted. */
+export function readEntry(log: LogStore, index: number): Entry | undefined {
+  return index < log.firstIndex() ? undefined : log.entries(toIndex(index), toIndex(index + 1), 0)[0];
+}

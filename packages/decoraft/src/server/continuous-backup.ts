@@ -1,0 +1,266 @@
+import { type Archive, type BackupSource, openArchive, Uploader, UploadLimits } from '#archive';
+import { type Clock, DecoraftError, is, NO_BYTES, parseOptions, withTimeout } from '#base';
+import { callPeer, type GroupMeters, type HostPorts, type RaftNode } from '#host';
+import { type BackupState, getNodeName, GROUP_METHOD, type GroupInfo } from '#protocol';
+import { toIndex } from '#raft';
+import { decodeValue } from '#rpc';
+import type { NodeLog, ObjectStore } from '#storage';
+
+/** The continuous backup of all groups of a node. Must be the same on all nodes. */
+export interface BackupOptions {
+  /**
+   * `s3://BUCKET/PREFIX`, `file:///DIRECTORY`, or a store of your own. S3 uses `AWS_ACCESS_KEY_ID`,
+   * `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN`, `AWS_REGION` and `AWS_ENDPOINT_URL`. Default:
+   * `DECORAFT_BACKUP`.
+   */
+  readonly to?: string | ObjectStore;
+  /**
+   * Encrypts the backup: at least 32 random characters, without which nothing can be restored. Of several
+   * keys, the first encrypts and all decrypt. Default: `DECORAFT_BACKUP_KEY`, separated by commas.
+   */
+  readonly key?: string | readonly string[];
+  /** Milliseconds between two uploads of new entries; 1,000 by default. An idle group uploads nothing. */
+  readonly intervalMs?: number;
+  /** Every moment within this many milliseconds stays restorable; 7 days by default. */
+  readonly retentionMs?: number;
+  /**
+   * Milliseconds after which a changed state is uploaded as a snapshot; 24 hours by default. Many entries
+   * cause one earlier.
+   */
+  readonly snapshotIntervalMs?: number;
+  /**
+   * Approximate disk space in bytes for entries that are only kept until they are uploaded, for all groups of
+   * the node together; 1 GiB by default. Beyond it they are dropped, and the backup has a gap.
+   */
+  readonly maxBacklogBytes?: number;
+}
+
+const DAY_MS = 86_400_000;
+/** Time for the last uploads of a node that no longer leads. */
+const FLUSH_TIMEOUT_MS = 2_000;
+const LEADER_TIMEOUT_MS = 1_000;
+/** A failure that continues is logged again after this time. */
+const LOG_INTERVAL_MS = 60_000;
+
+const OPTIONS = is.options<BackupOptions>(
+  {
+    to: is.either(
+      's3://BUCKET/PREFIX or file:///DIRECTORY, here or in DECORAFT_BACKUP',
+      is.text,
+      is.withMethod('put'),
+    ),
+    // An error of `parseOptions` would show the value.
+    key: is.checkedLater,
+    intervalMs: is.withDefault(is.delayMs, 1_000),
+    retentionMs: is.withDefault(is.integer(1), 7 * DAY_MS),
+    snapshotIntervalMs: is.withDefault(is.integer(1), DAY_MS),
+    maxBacklogBytes: is.withDefault(is.integer(0), 2 ** 30),
+  },
+  ['to'],
+);
+
+/** The part of a backup that the groups of a server share. */
+interface Destination extends Required<BackupOptions> {
+  readonly archive: Archive;
+  readonly limits: UploadLimits;
+  /** Bytes that each group has kept for the backup at its last compaction. */
+  readonly backlogs: Map<GroupBackup, number>;
+}
+
+/** By server, then by options. */
+const destinations = new WeakMap<object, WeakMap<BackupOptions, Destination>>();
+
+function getDestination(server: object, given: BackupOptions): Destination {
+  const known = destinations.get(server) ?? new WeakMap<BackupOptions, Destination>();
+  destinations.set(server, known);
+  if (known.has(given)) return known.get(given)!;
+  const { to = process.env['DECORAFT_BACKUP']?.trim() || undefined } = given;
+  const options = parseOptions('backup', OPTIONS, { ...given, to }) as Required<BackupOptions>;
+  const keys = [given.key ?? 'default'].flat();
+  if (keys.length === 0 || keys.some((key) => typeof key !== 'string'))
+    throw new DecoraftError('InvalidArgument', 'backup: key must be a string, or a list of at least one');
+  const archive = openArchive(options.to, { key: given.key });
+  known.set(given, { ...options, archive, limits: new UploadLimits(), backlogs: new Map() });
+  return known.get(given)!;
+}
+
+/** The group that is backed up. Implemented by `GroupLifecycle`. */
+interface BackedUpGroup {
+  readonly group: string;
+  readonly service: number;
+  readonly node: RaftNode | undefined;
+  readonly log: NodeLog | undefined;
+  readonly ports: HostPorts;
+  readonly meters: GroupMeters;
+}
+
+/**
+ * The continuous backup of one group on one node. Uploads while the node leads. In every role, keeps the
+ * entries that are not uploaded yet in the log, so that the next leader can continue without a gap.
+ */
+export class GroupBackup {
+  /** Failed uploads and deletions of this node. */
+  errorCount = 0;
+  readonly #group: BackedUpGroup;
+  readonly #destination: Destination;
+  #uploader: Uploader | undefined;
+  /** The last uploads of earlier terms. */
+  #finishing: Promise<unknown> = Promise.resolve();
+  /** The last uploaded entry, as far as this node is informed. */
+  #index = 0;
+  /** Monotonic time at which the backup was last known to be complete; at first, that of the start. */
+  #completeAtMs: number;
+  /** Why the uploads of this node fail. */
+  #error: DecoraftError | undefined;
+  /** Why the leader's backup is incomplete. */
+  #leaderProblem: string | undefined;
+  #loggedAtMs = -Infinity;
+
+  /** @throws DecoraftError `InvalidArgument` for invalid options or missing credentials. */
+  constructor(
+    group: BackedUpGroup,
+    { clock, server }: { clock: Clock; server: object },
+    options: BackupOptions,
+  ) {
+    this.#group = group;
+    this.#destination = getDestination(server, options);
+    this.#completeAtMs = clock.monotonicMs();
+  }
+
+  /** Does not name the location, because every client may read it. */
+  get state(): BackupState {
+    const { node, ports } = this.#group;
+    const own = this.#error && `uploads fail with ${this.#error.code}; read the log of the leader`;
+    const problem = node?.isLeader ? own : this.#leaderProblem;
+    return {
+      index: this.#uploader?.index ?? this.#index,
+      ageMs: Math.round(ports.clock.monotonicMs() - this.#completeAtMs),
+      ...(problem && { problem }),
+    };
+  }
+
+  /** Returns the leader's {@link state}, or the last known one if it does not respond within a second. */
+  async readState(): Promise<BackupState> {
+    const { node, ports, service } = this.#group;
+    const address = node?.leaderAddress;
+    if (!node || node.isLeader || address === undefined) return this.state;
+    const call = {
+      address,
+      service,
+      method: GROUP_METHOD.info,
+      payload: NO_BYTES,
+      timeoutMs: LEADER_TIMEOUT_MS,
+    };
+    const response = await callPeer(ports, call).catch(() => undefined);
+    const info = response && (decodeValue(response) as GroupInfo);
+    if (info?.cluster !== node.cluster) return this.state;
+    const { backup, id } = info;
+    this.#leaderProblem = backup
+      ? backup.problem
+      : `the leader ${id} lacks the option backup; set it on all nodes`;
+    if (backup) {
+      this.#index = Math.max(this.#index, backup.index);
+      this.#completeAtMs = Math.max(this.#completeAtMs, ports.clock.monotonicMs() - backup.ageMs);
+    }
+    return this.state;
+  }
+
+  /** Must be called after this node has gained or lost leadership. */
+  leadershipChanged(): void {
+    const { log, node } = this.#group;
+    const previous = this.#uploader;
+    if (previous) {
+      this.#index = Math.max(this.#index, previous.index ?? 0);
+      const finishing = this.#flush(previous).then(() => previous.stop());
+      this.#finishing = this.#finishing.then(() => finishing);
+    }
+    this.#error = undefined;
+    this.#uploader = node?.isLeader && log ? this.#startUploader(node, log) : undefined;
+  }
+
+  /** Uploads what this node has applied as leader. Waits at most 2 s, and not at all if uploads fail. */
+  async flush(): Promise<void> {
+    await Promise.all([this.#finishing, this.#uploader && this.#flush(this.#uploader)]);
+  }
+
+  /** Must be called after the node has stopped, and before its log is closed. */
+  async close(): Promise<void> {
+    await this.#finishing;
+    this.#destination.backlogs.delete(this);
+  }
+
+  /** Returns the index up to which the log may be compacted, instead of `through`. */
+  async limitCompaction(through: number): Promise<number> {
+    const { backlogs, maxBacklogBytes } = this.#destination;
+    const log = this.#group.log!;
+    const kept = Math.max((await this.readState()).index, log.firstIndex() - 1);
+    backlogs.delete(this);
+    if (kept >= through) return through;
+    const bytes = await measureEntries(log, kept, through);
+    if ([...backlogs.values()].reduce((sum, other) => sum + other, bytes) > maxBacklogBytes) return through;
+    backlogs.set(this, bytes);
+    return kept;
+  }
+
+  async #flush(uploader: Uploader): Promise<void> {
+    if (this.#error) return;
+    const { clock, logger } = this.#group.ports;
+    await withTimeout(clock, FLUSH_TIMEOUT_MS, uploader.flush(), () => new Error('timed out')).catch(() => {
+      logger.log('info', 'left the last entries to the backup of the next leader');
+      uploader.stop();
+    });
+  }
+
+  #startUploader(node: RaftNode, log: NodeLog): Uploader {
+    const { group, meters, ports } = this.#group;
+    const { clock, logger } = ports;
+    const uploader = new Uploader({
+      ...this.#destination,
+      ...ports,
+      source: createSource(group, node, log),
+      onComplete: (atMs) => {
+        this.#completeAtMs = Math.max(this.#completeAtMs, atMs);
+        meters.lastBackupMs = clock.now() - (clock.monotonicMs() - atMs);
+        if (this.#error) logger.log('info', 'the backup is complete again');
+        this.#error = undefined;
+      },
+      onError: (step, error) => {
+        if (uploader !== this.#uploader) return;
+        this.errorCount += 1;
+        if (step === 'upload') this.#error = error;
+        if (clock.monotonicMs() < this.#loggedAtMs + LOG_INTERVAL_MS) return;
+        this.#loggedAtMs = clock.monotonicMs();
+        const failed = step === 'upload' ? 'upload the backup' : 'delete expired backups';
+        logger.log('error', `could not ${failed}; retrying`, { reason: error.message });
+      },
+    });
+    return uploader;
+  }
+}
+
+function createSource(group: string, node: RaftNode, log: NodeLog): BackupSource {
+  const { members, replica } = node;
+  return {
+    group,
+    nodeId: getNodeName(node.id),
+    log,
+    read: () => ({
+      clusterId: members.clusterId,
+      appliedIndex: replica.appliedIndex,
+      appliedTimeMs: replica.time,
+      disks: [...new Set([node.disk, ...members.all.map(({ disk }) => disk).filter((disk) => disk > 0)])],
+    }),
+    now: () => node.logClock.now(),
+    linearize: () => node.linearize(),
+    takeSnapshot: () => node.takeSnapshot(),
+  };
+}
+
+/** Estimates the size of the entries after `after` up to `through`, without reading them from a disk. */
+async function measureEntries(log: NodeLog, after: number, through: number): Promise<number> {
+  const usage = await log.measureUsage?.().catch(() => undefined);
+  if (usage) return (usage.logBytes * (through - after)) / (log.lastIndex() + 1 - log.firstIndex());
+  const from = Math.max(after + 1, log.firstIndex());
+  const entries = from > through ? [] : log.entries(toIndex(from), toIndex(through + 1), Infinity);
+  return entries.reduce((sum, { data }) => sum + data.length, 0);
+}
