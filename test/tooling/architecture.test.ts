@@ -24,6 +24,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   sharding: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'service', 'membership'],
   dashboard: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service'],
   console: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service', 'dashboard'],
+  files: ['base', 'storage', 'client', 'service'],
   http: ['base', 'protocol', 'rpc', 'client', 'service'],
   replay: [...BELOW_HOST, 'archive', 'host', 'membership'],
   server: [
@@ -46,6 +47,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'client',
     'service',
     'dashboard',
+    'files',
     'membership',
     'sharding',
     'server',
@@ -54,6 +56,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   cli: [
     'base',
     'protocol',
+    'storage',
     'client',
     'codegen',
     'service',
@@ -87,15 +90,15 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   react: ['react'],
   jose: ['rpc'],
   'node:tls': ['rpc'],
-  // The CLI and the HTTP middleware hash uploads, and the server compares the monitor token.
-  'node:crypto': ['rpc', 'archive', 'cli', 'server', 'collections'],
+  // Hashes of files and uploads, encrypted backups, and the comparison of the monitor token.
+  'node:crypto': ['rpc', 'storage', 'archive', 'server', 'collections'],
   // Fastify reports the end of a handler there.
   'node:diagnostics_channel': ['collections'],
   'socket.io-adapter': ['collections'],
   // Its timers can be unreferenced, so that the Socket.IO adapter keeps no process alive.
   'node:timers/promises': ['collections'],
   eventemitter3: ['base'],
-  aws4fetch: ['storage', 'cli'],
+  aws4fetch: ['storage'],
   commander: ['cli'],
   '@opentelemetry/api': ['entries'],
   'ts-morph': ['codegen'],
