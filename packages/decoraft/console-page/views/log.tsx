@@ -24,7 +24,33 @@ function Result({ command: { hasFailed, name, result } }: { command: CommandReco
   );
 }
 
-export function Log({ group, service }: ViewProps) {
+/** Quotes a word for a POSIX shell, if it needs that. */
+const quote = (word: string): string =>
+  /^[\w%./:-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
+
+/** The command lines that examine an entry, and that restore the state just before it. */
+function WayBack({ group, index, node }: Pick<ViewProps, 'group' | 'node'> & { index: number }) {
+  const source =
+    quote(group.backupUrl ?? 'DATA_DIR') + (group.name === 'main' ? '' : ` --group ${group.name}`);
+  const { address = 'HOST:PORT' } = group.members.find(({ id }) => id === node.id) ?? {};
+  return (
+    <>
+      <p>See what this entry changed:</p>
+      <pre class="command">{`npx decoraft replay ${source} --show ${index}`}</pre>
+      <p>Create a new cluster with the state just before it:</p>
+      <pre class="command">
+        {`npx decoraft restore ${source} --before ${index} --to restored --id ${quote(node.id)} --address ${quote(address)}`}
+      </pre>
+      {!group.backupUrl && (
+        <p class="muted">
+          There is no continuous backup. Copy the data directory of a node now: it keeps only recent entries.
+        </p>
+      )}
+    </>
+  );
+}
+
+export function Log({ group, node, service }: ViewProps) {
   const [text, setText] = useState('');
   const [onlyFailed, setOnlyFailed] = useState(false);
   const [showsHousekeeping, setShowsHousekeeping] = useState(false);
@@ -114,6 +140,7 @@ export function Log({ group, service }: ViewProps) {
             <b>{opened.name}</b>({opened.args})
           </pre>
           <pre class={opened.hasFailed ? 'bad' : ''}>{opened.result}</pre>
+          <WayBack group={group} node={node} index={opened.index} />
         </Dialog>
       )}
     </>

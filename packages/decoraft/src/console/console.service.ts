@@ -31,7 +31,7 @@ export interface ConsoleGroup {
   readonly history: CommandHistory;
   readonly ports: HostPorts;
   readonly pendingUpgrades: readonly PendingUpgrade[];
-  readonly backup: { readState(): Promise<BackupState> } | undefined;
+  readonly backup: { readonly url: string; readState(): Promise<BackupState> } | undefined;
   readonly failure: DecoraftError | undefined;
   readonly outOfService: DecoraftError | undefined;
 }
@@ -237,6 +237,7 @@ async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {
     commitIndex,
     members,
     backupAgeMs: backup?.ageMs,
+    backupUrl: group.backup?.url,
     problems,
   };
 }

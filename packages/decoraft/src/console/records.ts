@@ -20,6 +20,7 @@ export interface GroupRecord {
   readonly members: readonly MemberProgress[];
   /** See `BackupState.ageMs`; `undefined` without a continuous backup. */
   readonly backupAgeMs: number | undefined;
+  readonly backupUrl: string | undefined;
   /** The reason why the node has stopped, or its long waits. */
   readonly problems: readonly string[];
 }

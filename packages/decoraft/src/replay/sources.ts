@@ -4,14 +4,7 @@ import { readNodeSnapshot, readStoredCluster } from '#host';
 import { decodeMembershipSnapshot, DEFAULT_GROUP } from '#protocol';
 import { type Entry, type LogReader, toIndex } from '#raft';
 import { readSnapshotHead } from '#state-machine';
-import {
-  getGroupDirectory,
-  isDataDirectory,
-  isDirectory,
-  listStoredGroups,
-  openBackupFile,
-  readLog,
-} from '#storage';
+import { getGroupDirectory, isDirectory, listStoredGroups, openBackupFile, readLog } from '#storage';
 import { pathToFileURL } from 'node:url';
 import {
   type Chain,
@@ -59,11 +52,11 @@ const READ_BYTES = 1 << 20;
 export async function openSource(name: string, { key, signal }: SourceOptions = {}): Promise<Source> {
   const isUrl = /^\w+:\/\//.test(name);
   if (!isUrl && !(await isDirectory(name))) return openFile(name);
-  if (!isUrl && (await isDataDirectory(name))) {
-    const groups = [DEFAULT_GROUP, ...(await listStoredGroups(name))];
+  const stored = isUrl ? [] : await listStoredGroups(name);
+  if (stored.length > 0) {
     const readHistories = async (group: string): Promise<readonly History[]> =>
-      groups.includes(group) ? [await readDirectory(getGroupDirectory(name, group), group)] : [];
-    return { kind: 'directory', name, groups, readHistories };
+      stored.includes(group) ? [await readDirectory(getGroupDirectory(name, group), group)] : [];
+    return { kind: 'directory', name, groups: stored, readHistories };
   }
   const archive = openArchive(isUrl ? name : pathToFileURL(name).href, { key });
   const groups = (await archive.listGroups(signal)).toSorted(

@@ -53,20 +53,20 @@ async function* readSnapshot(directory: string, position: SnapshotPosition): Asy
   }
 }
 
+const MAIN_GROUP = 'main';
 const GROUPS_DIRECTORY = 'groups';
 
 /** The main group uses the data directory itself. */
 export function getGroupDirectory(directory: string, group: string): string {
-  return group === 'main' ? directory : `${directory}/${GROUPS_DIRECTORY}/${group}`;
+  return group === MAIN_GROUP ? directory : `${directory}/${GROUPS_DIRECTORY}/${group}`;
 }
 
-/** Returns the names of the additional groups in a data directory. */
+/** Returns the groups that have a log in a data directory, the main group first. */
 export async function listStoredGroups(directory: string): Promise<readonly string[]> {
-  const parent = join(directory, GROUPS_DIRECTORY);
   const groups: string[] = [];
-  for (const name of await listNames(parent))
-    if (await isDataDirectory(join(parent, name))) groups.push(name);
-  return groups.toSorted();
+  for (const group of [MAIN_GROUP, ...(await listNames(join(directory, GROUPS_DIRECTORY))).toSorted()])
+    if ((await listNames(getGroupDirectory(directory, group))).includes(METADATA_FILE)) groups.push(group);
+  return groups;
 }
 
 export function isDirectory(path: string): Promise<boolean> {
@@ -74,10 +74,6 @@ export function isDirectory(path: string): Promise<boolean> {
     (stats) => stats.isDirectory(),
     () => false,
   );
-}
-
-export async function isDataDirectory(path: string): Promise<boolean> {
-  return (await listNames(path)).includes(METADATA_FILE);
 }
 
 function listNames(path: string): Promise<readonly string[]> {
