@@ -272,9 +272,10 @@ it.for([
 
 /** Also has a queue with a completed item, and a schedule with a successful run. */
 async function startWithJobs() {
+  const backup = { to: new Bucket() };
   const world = await startMonitored(
     { tickMs: 1_000 },
-    { machines: () => ({ queues: new Queues(), cron: new CronJobs() }) },
+    { machines: () => ({ queues: new Queues(), cron: new CronJobs() }), backup: () => backup },
   );
   const { cluster } = world;
   const client = await cluster.connect({ sessionTimeoutMs: 3_600_000 });
@@ -353,8 +354,7 @@ it('every alert has a test and instructions', () => {
 });
 
 it('every query of the dashboard returns data', async (context) => {
-  const bucket = new Bucket();
-  const world = await startWithJobs({ backup: () => ({ to: bucket }) });
+  const world = await startWithJobs();
   await backUp(world);
   const recording = await new Recording().scrape(world, 3, () =>
     Promise.all([world.counter.add(1), world.cluster.pass(300)]),

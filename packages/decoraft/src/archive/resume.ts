@@ -1,5 +1,6 @@
 import { areEqualBytes, getErrorMessage, hasCode, type Logger } from '#base';
 import { type Entry, type LogStore, toIndex } from '#raft';
+import type { NodeLog } from '#storage';
 import type { History } from './history.js';
 import { followChain, type SegmentObject, type SnapshotObject } from './layout.js';
 
@@ -7,13 +8,13 @@ import { followChain, type SegmentObject, type SnapshotObject } from './layout.j
 export interface BackupSource {
   readonly group: string;
   readonly nodeId: string;
-  readonly log: LogStore;
+  readonly log: NodeLog;
   /** The state after the last applied entry. */
   read(): {
     readonly clusterId: string;
     readonly appliedIndex: number;
     readonly appliedTimeMs: number;
-    /** See `ObjectOrigin.disks`. */
+    /** The registered disks of the members. A new cluster registers them just after its first election. */
     readonly disks: readonly number[];
   };
   /** The current log time, which also advances without entries. */

@@ -3,7 +3,7 @@ import { type StoredSnapshot, toIndex } from '#raft';
 import type { Archive } from './archive.js';
 import { advanceLogTime, type History, type ObjectOrigin } from './history.js';
 import type { SegmentObject, SnapshotObject } from './layout.js';
-import { type BackupSource, findOwnHistory, readEntry } from './resume.js';
+import { type BackupSource, findOwnHistory, type HistoryEnd, readEntry } from './resume.js';
 import { deleteExpired } from './retention.js';
 
 /** Limits the requests and the memory of all groups of a node together. */
@@ -46,6 +46,7 @@ const MAX_SEGMENT_BYTES = 4 << 20;
 const MIN_COST_BYTES = 64 << 20;
 /** Lists the archive again after this time, in case objects were removed, and deletes expired ones. */
 const REVIEW_MS = 3_600_000;
+const REGISTRATION_POLL_MS = 50;
 const MAX_RETRY_MS = 5_000;
 /** Each attempt reads the whole file. */
 const SNAPSHOT_BACKOFF = { baseMs: 2_000, maxMs: 60_000 } as const;
@@ -153,17 +154,11 @@ export class Uploader {
 
   /** Continues the newest chain in the archive if the log reaches back to it, or else begins a new one. */
   async #review(): Promise<void> {
-    const { archive, clock, limits, logger, random, retentionMs, source } = this.#options;
-    const { signal } = this.#stopping;
-    const end = await this.#inTurn(limits.segments, async () => {
-      const histories = await archive.listHistories(source.group, signal);
-      await source.linearize();
-      return findOwnHistory(histories, source, logger);
-    });
-    const history =
-      end?.history ?? archive.createHistory(source.group, source.read().clusterId, random, signal);
-    if (!end) logger.log('info', `starting the backup ${history.url}`);
-    const { segments = [], snapshot } = end ?? {};
+    const { clock, limits, logger, retentionMs, source } = this.#options;
+    // Later leaders recognise the history by this disk.
+    while (!source.read().disks.includes(source.log.diskId) && !this.#stopping.signal.aborted)
+      await sleep(clock, REGISTRATION_POLL_MS, this.#stopping.signal);
+    const { history, segments, snapshot } = await this.#inTurn(limits.segments, () => this.#findEnd());
     const { lastIndex: index = snapshot?.index ?? 0, lastTimeMs: timeMs = snapshot?.timeMs ?? 0 } =
       segments.at(-1) ?? {};
     if (snapshot && !this.#hasGap(index)) {
@@ -182,6 +177,22 @@ export class Uploader {
     this.#deleting ??= this.#attempt('retention', limits.deletions, expire).then(() => {
       this.#deleting = undefined;
     });
+  }
+
+  async #findEnd(): Promise<HistoryEnd> {
+    const { archive, logger, random, source } = this.#options;
+    const { signal } = this.#stopping;
+    const histories = await archive.listHistories(source.group, signal);
+    if (!this.#chain) await source.linearize();
+    const own = await findOwnHistory(histories, source, logger);
+    if (own) return own;
+    const { clusterId, disks } = source.read();
+    const create = (draw: Random): History => archive.createHistory(source.group, clusterId, draw, signal);
+    // The first upload of the previous leader may still be in flight. It has chosen the same name.
+    let history = create(() => Math.min(...disks) / 2 ** 32);
+    if (histories.some(({ id }) => id === history.id)) history = create(random);
+    logger.log('info', `starting the backup ${history.url}`);
+    return { history, snapshot: undefined, segments: [] };
   }
 
   /** The entries follow at once, while the snapshot is still being uploaded. */
@@ -206,12 +217,13 @@ export class Uploader {
     chain.costBytes += getCost(segment);
   }
 
-  #isSnapshotDue({ costBytes, index, snapshot }: Chain): boolean {
-    const { clock, snapshotIntervalMs, source } = this.#options;
+  #isSnapshotDue({ costBytes, snapshot, timeMs }: Chain): boolean {
+    const { clock, snapshotIntervalMs } = this.#options;
     if (clock.monotonicMs() < this.#snapshotRetryAtMs) return false;
     if (!snapshot) return true;
     if (costBytes >= Math.max(MIN_COST_BYTES, snapshot.dataBytes)) return true;
-    return index > snapshot.index && source.now() - snapshot.timeMs >= snapshotIntervalMs;
+    // Not the current time: a snapshot causes a few entries itself, so an idle group would never rest.
+    return timeMs - snapshot.timeMs >= snapshotIntervalMs;
   }
 
   async #uploadSnapshot(chain: Chain): Promise<void> {

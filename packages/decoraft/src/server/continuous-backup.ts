@@ -24,8 +24,8 @@ export interface BackupOptions {
   /** Every moment within this many milliseconds stays restorable; 7 days by default. */
   readonly retentionMs?: number;
   /**
-   * Milliseconds after which a changed state is uploaded as a snapshot; 24 hours by default. Many entries
-   * cause one earlier.
+   * A snapshot is uploaded when the entries since the last one span this many milliseconds; 24 hours by
+   * default. Many entries cause one earlier.
    */
   readonly snapshotIntervalMs?: number;
   /**
@@ -248,7 +248,7 @@ function createSource(group: string, node: RaftNode, log: NodeLog): BackupSource
       clusterId: members.clusterId,
       appliedIndex: replica.appliedIndex,
       appliedTimeMs: replica.time,
-      disks: [...new Set([node.disk, ...members.all.map(({ disk }) => disk).filter((disk) => disk > 0)])],
+      disks: members.all.map(({ disk }) => disk).filter((disk) => disk > 0),
     }),
     now: () => node.logClock.now(),
     linearize: () => node.linearize(),

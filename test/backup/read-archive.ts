@@ -1,0 +1,28 @@
+import type { StateMachine } from 'decoraft';
+import { type Catalog, openArchive, readCatalog } from 'decoraft/internal/archive';
+import { GroupState, MemberDirectory } from 'decoraft/internal/host';
+import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
+import { Replica } from 'decoraft/internal/state-machine';
+import type { BackupOptions } from 'decoraft/server';
+
+/** Lists all histories of a group. */
+export async function readCatalogs({ key, to }: BackupOptions, group = 'main'): Promise<Catalog[]> {
+  return Promise.all((await openArchive(to!, { key }).listHistories(group)).map(readCatalog));
+}
+
+/** Brings a machine to its state after `index`, by default after the last entry of the archive. */
+export async function replayInto<Machine extends StateMachine>(
+  catalog: Catalog,
+  name: string,
+  machine: Machine,
+  index = catalog.ranges.at(-1)?.lastIndex ?? 0,
+): Promise<Machine> {
+  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  replica.register(name, machine);
+  const group = new GroupState(new MemberDirectory(), replica);
+  const snapshot = await catalog.readSnapshot(index);
+  await group.restore(snapshot, () => Promise.resolve());
+  for await (const entries of catalog.readEntries(snapshot.index, index))
+    for (const entry of entries) group.apply(entry);
+  return machine;
+}
