@@ -127,6 +127,10 @@ export class GroupBackup {
     this.#completeAtMs = clock.monotonicMs();
   }
 
+  get url(): string {
+    return this.#destination.archive.url;
+  }
+
   /** Does not name the location, because every client may read it. */
   get state(): BackupState {
     const { node, ports } = this.#group;
