@@ -8,7 +8,7 @@ import { snapshotDirectory } from '../../packages/cli/test/node-directory.js';
 import { Room } from '../entities/generated/operations.js';
 import { RoomClient } from '../entities/generated/room.client.js';
 import { freePeers } from '../support/node-process.js';
-import { createCounter, createMachines, recordHistory, saveBucket } from './history.js';
+import { createCounter, createMachines, getHistory, saveBucket } from './history.js';
 
 /** Node loads these modules itself, and cannot import the TypeScript of the tests. */
 const FILES = {
@@ -19,10 +19,10 @@ throw new Error('the program continued');`,
   'broken.mjs': `throw new Error('no database');`,
 };
 
-let recorded: Awaited<ReturnType<typeof recordHistory>>;
+let recorded: Awaited<ReturnType<typeof getHistory>>;
 
 beforeAll(async () => {
-  recorded = await recordHistory();
+  recorded = await getHistory();
   return () => vi.unstubAllGlobals();
 });
 

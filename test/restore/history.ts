@@ -51,7 +51,7 @@ export function saveBucket({ objects }: Bucket, directory: string): void {
  *
  * @returns The backup, and the states that nodes had in the main group, by index.
  */
-export async function recordHistory() {
+async function recordHistory() {
   const bucket = new Bucket();
   let account: typeof Account | typeof CentAccount = Account;
   const cluster = await VirtualCluster.start(
@@ -116,4 +116,11 @@ export async function recordHistory() {
   const lastIndex = cluster.node(await cluster.leader()).appliedIndex;
   await cluster.close();
   return { bucket, states, terms, lastIndex };
+}
+
+let recording: ReturnType<typeof recordHistory> | undefined;
+
+/** Test files in one process share the history, and must not change it. */
+export function getHistory(): ReturnType<typeof recordHistory> {
+  return (recording ??= recordHistory());
 }

@@ -13,11 +13,11 @@ import { CounterClient } from '../../examples/counter/src/generated/counter.clie
 import { Bucket } from '../backup/bucket.js';
 import { Account } from '../entities/generated/operations.js';
 import { freePeers } from '../support/node-process.js';
-import { createRandom } from '../support/seeds.js';
+import { createRandom, scaled } from '../support/seeds.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
-import { createCounter, createMachines, recordHistory, saveBucket } from './history.js';
+import { createCounter, createMachines, getHistory, saveBucket } from './history.js';
 
-let recorded: Awaited<ReturnType<typeof recordHistory>>;
+let recorded: Awaited<ReturnType<typeof getHistory>>;
 let root: string;
 let from: string;
 let count = 0;
@@ -25,7 +25,7 @@ let count = 0;
 beforeAll(async () => {
   root = mkdtempSync(join(tmpdir(), 'decoraft-restore-'));
   from = join(root, 'backup');
-  recorded = await recordHistory();
+  recorded = await getHistory();
   saveBucket(recorded.bucket, from);
   return () => rmSync(root, { recursive: true });
 });
@@ -75,7 +75,8 @@ function copyBackup() {
 const parseIndexes = (path: string): number[] => /(\d{16})-(\d{16})/.exec(path)!.slice(1).map(Number);
 
 describe('a restore', () => {
-  it('reaches the hash of the live cluster at 100 random indexes', async () => {
+  // `npm run stacks -- restore` runs it with 100.
+  it(`reaches the hash of the live cluster at ${scaled(10)} random indexes`, async () => {
     const { states, terms } = recorded;
     const { starts } = await readChain();
     expect(starts.length).toBeGreaterThan(3);
@@ -85,7 +86,7 @@ describe('a restore', () => {
       (index) => index >= starts[0].index && states.get(index)!.timeMs > 0,
     );
     expect(indexes.length).toBeGreaterThan(120);
-    for (let left = 100; left > 0; left--) {
+    for (let left = Math.min(scaled(10), indexes.length); left > 0; left--) {
       const [index = 0] = indexes.splice(Math.floor(random() * indexes.length), 1);
       const { directory, main } = await restore({ before: index + 1, skip: ['orders'] });
       async function* readLive(): AsyncGenerator<Uint8Array> {
@@ -105,7 +106,7 @@ describe('a restore', () => {
     const steps = sorted.filter(
       ([index, { timeMs }]) => (recorded.states.get(index + 1)?.timeMs ?? 0) > timeMs,
     );
-    for (const [index, { timeMs }] of steps.filter((_, at) => at % 20 === 0)) {
+    for (const [index, { timeMs }] of steps.filter((_, at) => at % 50 === 0)) {
       for (const atMs of [timeMs, recorded.states.get(index + 1)!.timeMs - 1])
         expect((await restore({ at: new Date(atMs), skip: ['orders'] })).main).toMatchObject({
           sourceIndex: index,

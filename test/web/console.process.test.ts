@@ -340,7 +340,7 @@ describe('the console in Chromium', () => {
     await press('Escape', '3');
     await see(/console queues.retryFailed/);
     await click('button.row');
-    await see(/Entry (\d+) .*restore DATA_DIR --group zz --before \1 --to restored --id a --address 127/);
+    await see(/Entry (\d+) .*restore DATA_DIR --before \1 --to restored --id a --address 127/);
     end.abort();
     await working;
     expect(page.console).toEqual([]);
