@@ -108,7 +108,9 @@ check('after leader kills and the loss of all disks, only the last 2 s are missi
     });
     for (let kill = 0; kill < 4; kill++) {
       cluster.startAll();
-      await Promise.all(cluster.nodes.map((node) => node.whenReady()));
+      await Promise.all(cluster.nodes.map((node) => node.whenReady())).catch((error) =>
+        assert.fail(`${error}\n${cluster.output}`),
+      );
       await pause(1_000 + randomInt(1_000));
       await (await cluster.leader()).kill();
     }
