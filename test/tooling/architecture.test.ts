@@ -26,9 +26,11 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   console: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service', 'dashboard'],
   files: ['base', 'storage', 'client', 'service'],
   http: ['base', 'protocol', 'rpc', 'client', 'service'],
+  replay: [...BELOW_HOST, 'archive', 'host', 'membership'],
   server: [
     ...BELOW_HOST,
     'archive',
+    'replay',
     'console',
     'http',
     'dashboard',
@@ -59,6 +61,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'codegen',
     'service',
     'dashboard',
+    'replay',
     'server',
     'testing',
     'entries',
@@ -117,7 +120,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:dns/promises': ['server'],
   'node:os': ['cli', 'storage', 'server'],
   'node:path': ['storage', 'codegen', 'cli', 'entries'],
-  'node:url': ['storage', 'codegen', 'cli', 'entries'],
+  'node:url': ['storage', 'replay', 'codegen', 'cli', 'entries'],
   'node:util': ['cli', 'storage'],
   'node:module': ['cli', 'entries'],
   // Runs `git show` to read released lock files, `npx` to fetch the CLI, and `flock`.

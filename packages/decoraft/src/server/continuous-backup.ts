@@ -127,6 +127,7 @@ export class GroupBackup {
     this.#completeAtMs = clock.monotonicMs();
   }
 
+  /** The location of the archive, for administrators. */
   get url(): string {
     return this.#destination.archive.url;
   }

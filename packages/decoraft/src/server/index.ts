@@ -15,7 +15,7 @@
  * - `monitoring/` serves probes and metrics: `monitor.ts`, `metrics.ts`, `prometheus.ts`. `console.ts` serves
  *   the console.
  * - `continuous-backup.ts` uploads a group to an archive while this node leads.
- * - `backup.ts` takes, restores and inspects backups; `maintenance.ts` inspects data directories and survives
+ * - `backup.ts` takes and inspects backups; `maintenance.ts` inspects data directories and survives
  *   the loss of a majority. `audit.ts` lists the calls of a principal.
  */
 export type { Logger, LogLevel, Principal, RequestedCall } from '#base';
@@ -39,6 +39,14 @@ export {
 } from '#membership/server';
 export { DEFAULT_GROUP_LIMITS, type GroupLimits } from '#protocol';
 export type { LogStore } from '#raft';
+export {
+  type GroupMachines,
+  restoreBackup,
+  type RestoredGroup,
+  type RestoreOptions,
+  type RestoreProgress,
+  type RestoreResult,
+} from '#replay';
 export {
   type CallContext,
   createFunctionService,
@@ -104,10 +112,6 @@ export {
   type BackupProgress,
   inspectBackup,
   type InspectBackupOptions,
-  restoreBackup,
-  type RestoreOptions,
-  type RestoreProgress,
-  type RestoreResult,
   takeBackup,
   type TakeBackupOptions,
 } from './backup.js';

@@ -47,6 +47,8 @@ export type {
   LockState,
   SegmentState,
 } from './inspection/inspect-directory.js';
+export { getGroupDirectory, isDirectory, listStoredGroups, readLog } from './inspection/read-log.js';
+export { prepareScratchFiles } from './scratch-files.js';
 export type { ObjectStore } from './objects/object-store.js';
 export { type ObjectStoreOptions, openObjectStore } from './objects/open-store.js';
 export { memoryStorage } from './memory-storage.js';

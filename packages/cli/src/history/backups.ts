@@ -1,0 +1,141 @@
+import { getErrorMessage } from 'decoraft/internal/base';
+import { MASTER_MACHINE, type MachineHash } from 'decoraft/internal/protocol';
+import {
+  type Chain,
+  findStart,
+  formatTime,
+  type History,
+  openSource,
+  type Program,
+  select,
+} from 'decoraft/internal/replay';
+import { rm } from 'node:fs/promises';
+import { EXIT } from '../command.js';
+import { formatCount, formatNumber, formatTable } from '../output.js';
+import { loadApp } from './app.js';
+import { defineHistoryCommand, type Invocation, withReplay } from './history-command.js';
+
+interface BackupsFlags {
+  readonly verify?: true;
+  readonly json?: true;
+}
+
+/** `decoraft backups`: lists and verifies what can be restored. */
+export const backupsCommand = defineHistoryCommand<BackupsFlags>({
+  description:
+    'Lists what `decoraft restore` can restore: one line for each range without a gap, by group and cluster. ' +
+    'Reads only the names of objects, and needs no key.',
+  define: (command) =>
+    command
+      .option(
+        '--verify',
+        'Read everything, and run it through your classes. Compare the state with each snapshot and each hash ' +
+          'that the cluster has logged. Restore the end of each range into a temporary directory, and compare ' +
+          'that too.',
+      )
+      .option('--json', 'Print the list as one line of JSON.'),
+  async run(invocation) {
+    const { from, options, signal, terminal } = invocation;
+    const source = await openSource(from, { signal });
+    const ranges: Range[] = [];
+    for (const group of source.groups) {
+      for (const history of await source.readHistories(group))
+        ranges.push(...history.chains.map((chain) => ({ history, chain, groups: source.groups })));
+    }
+    if (ranges.length === 0)
+      throw new Error(`${from} has no backup; check the location, and the option backup of the nodes`);
+    for (const line of options.json ? [JSON.stringify(ranges.map(toRecord))] : formatRanges(ranges))
+      terminal.print(line);
+    if (!options.verify) return EXIT.done;
+    const program = await loadApp(options.app, terminal.cwd);
+    let failures = 0;
+    for (const range of ranges) {
+      const { end, group, starts } = range.chain;
+      const name = `${group}, entries ${formatNumber(starts[0].index)} to ${formatNumber(end.index)}`;
+      try {
+        const comparisons = await verify(invocation, program, range);
+        if (!options.json)
+          terminal.print(`Verified ${name}: ${formatCount(comparisons, 'comparison')} of hashes.`);
+      } catch (thrown) {
+        signal.throwIfAborted();
+        failures++;
+        terminal.printError(`decoraft: ${name}: ${getErrorMessage(thrown)}`);
+      }
+    }
+    return failures > 0 ? EXIT.failed : EXIT.done;
+  },
+});
+
+interface Range {
+  readonly history: History;
+  readonly chain: Chain;
+  /** All groups of the source. */
+  readonly groups: readonly string[];
+}
+
+function toRecord({ chain: { end, group, starts }, history }: Range) {
+  return {
+    group,
+    cluster: history.id,
+    from: formatTime(starts[0].timeMs),
+    to: formatTime(end.timeMs),
+    firstIndex: starts[0].index,
+    lastIndex: end.index,
+    snapshots: starts.filter(({ open }) => open).length,
+  };
+}
+
+function formatRanges(ranges: readonly Range[]): readonly string[] {
+  const titles = ['group', 'cluster', 'from', 'to', 'entries', 'snapshots'];
+  return formatTable(
+    titles.map((title) => ({ title })),
+    ranges
+      .map(toRecord)
+      .map(({ cluster, firstIndex, from, group, lastIndex, snapshots, to }) => [
+        group,
+        cluster,
+        from,
+        to,
+        `${formatNumber(firstIndex)} to ${formatNumber(lastIndex)}`,
+        formatNumber(snapshots),
+      ]),
+  );
+}
+
+/** Returns the number of comparisons. */
+async function verify(invocation: Invocation<BackupsFlags>, program: Program, range: Range): Promise<number> {
+  const { createTemporaryDirectory, from, showProgress, signal } = invocation;
+  const { chain, groups, history } = range;
+  const { end, group } = chain;
+  const { comparisons, hashes } = await withReplay(
+    invocation,
+    program,
+    { chain, verifies: true },
+    async (replay) => {
+      await replay.startAt(chain.starts[0]);
+      await replay.runTo(end.index);
+      return { comparisons: replay.comparisons, hashes: await replay.hashes() };
+    },
+  );
+  if (end.timeMs === 0) return comparisons;
+  const parent = await createTemporaryDirectory();
+  const directory = `${parent}/node`;
+  await program.restore({
+    ...{ from, group, cluster: [history.id], before: end.index + 1, skip: groups },
+    ...{ directory, id: 'verify', address: '127.0.0.1:1', signal, onProgress: showProgress },
+  });
+  const { position } = await select(await openSource(directory), { group });
+  const different = await withReplay(invocation, program, { chain: position.chain }, async (replay) => {
+    await replay.startAt(findStart(position.chain, position.index));
+    return replay.findDifferent(onlyMachines(await replay.hashes()), onlyMachines(hashes));
+  });
+  await rm(parent, { recursive: true });
+  if (different.length > 0)
+    throw new Error(`the restored state of ${different.join(' and ')} differs from the replayed one`);
+  return comparisons + 1;
+}
+
+/** A restore changes the other state: it ends all sessions. */
+function onlyMachines(hashes: readonly MachineHash[]): readonly MachineHash[] {
+  return hashes.filter(({ machine }) => machine !== MASTER_MACHINE);
+}

@@ -1,0 +1,283 @@
+import { Option } from 'commander';
+import { toJson } from 'decoraft/internal/protocol';
+import {
+  type Chain,
+  findStart,
+  formatTime,
+  locate,
+  openSource,
+  type Program,
+  type Replay,
+  type ReplayedCommand,
+  select,
+  type Selection,
+} from 'decoraft/internal/replay';
+import { formatValue, selectChoice, toCall } from '../cluster/machines.js';
+import { EXIT, type ExitCode, parseText } from '../command.js';
+import { escapeControls, formatCount, formatNumber } from '../output.js';
+import { loadApp } from './app.js';
+import { findDifference } from './compare-builds.js';
+import {
+  addSelection,
+  defineHistoryCommand,
+  type Invocation,
+  parseIndex,
+  parseTime,
+  withReplay,
+} from './history-command.js';
+import { formatInline, recordChanges, shorten } from './state-changes.js';
+
+interface ReplayFlags extends Selection {
+  readonly from?: Date | number;
+  readonly grep?: string;
+  readonly json?: true;
+  readonly show?: number;
+  readonly get?: readonly string[];
+  readonly check?: true;
+  readonly against?: string;
+}
+
+type Run = Invocation<ReplayFlags> & { readonly program: Program };
+
+/** The entries of a chain after the index `after`, up to `last`. */
+interface Span {
+  readonly chain: Chain;
+  readonly after: number;
+  readonly last: number;
+}
+
+/** `decoraft replay`: runs a history through the user's classes. */
+export const replayCommand = defineHistoryCommand<ReplayFlags>({
+  description:
+    'Runs the history of a group through your own classes, in this process, and changes nothing. Lists its ' +
+    'commands with index, time, caller, arguments and result, unless an option selects another task. Ends at ' +
+    'the latest state, or where --at or --before says.\n\n' +
+    'To debug a command: node --inspect-brk node_modules/decoraft/dist/entries/bin.js replay SOURCE --show INDEX',
+  define: (command) =>
+    addSelection(command)
+      .option('--from <index|time>', 'Begin with this entry, or at this time. Default: the oldest.', (text) =>
+        text.includes('-') ? parseTime(text) : parseIndex(text),
+      )
+      .option(
+        '--grep <text>',
+        'List only the commands whose line contains this text, ignoring case.',
+        parseText,
+      )
+      .option('--json', 'List each command as one line of JSON, with complete values.')
+      .addOption(
+        new Option(
+          '--show <index>',
+          'Print the commands of an entry, and what they changed. A debugger pauses before it.',
+        )
+          .argParser(parseIndex)
+          .conflicts(['at', 'before', 'from', 'grep', 'json', 'get', 'check', 'against']),
+      )
+      .addOption(
+        new Option(
+          '--get <machine.query...>',
+          'Print the result of a query, with arguments as for `decoraft get`.',
+        ).conflicts(['from', 'grep', 'check', 'against']),
+      )
+      .addOption(
+        new Option(
+          '--check',
+          'Compare the state with every snapshot and every hash that the cluster has logged.',
+        ).conflicts(['grep', 'json', 'against']),
+      )
+      .addOption(
+        new Option(
+          '--against <module>',
+          'Compare with another build, and name the first command that differs.',
+        )
+          .argParser(parseText)
+          .conflicts(['grep', 'json']),
+      ),
+  async run(invocation) {
+    const { options, terminal } = invocation;
+    const spans = await findSpans(invocation);
+    const run = { ...invocation, program: await loadApp(options.app, terminal.cwd) };
+    if (options.show !== undefined) return show(run, spans.at(-1)!.chain, options.show);
+    if (options.get) return get(run, spans.at(-1)!, options.get);
+    if (options.against !== undefined) return compareBuilds(run, spans, options.against);
+    return options.check ? check(run, spans) : list(run, spans);
+  },
+});
+
+/** Returns one span for each chain that the options select. */
+async function findSpans({ from: name, options, signal }: Invocation<ReplayFlags>): Promise<readonly Span[]> {
+  const { from, show: shown } = options;
+  const selection = shown === undefined ? options : { ...options, before: shown };
+  const { history, position } = await select(await openSource(name, { signal }), selection);
+  const [oldest] = history.chains[0]!.starts;
+  const isEarly = from instanceof Date ? +from <= oldest.timeMs : (from ?? 0) <= oldest.index;
+  const moment = from instanceof Date ? { at: new Date(+from - 1) } : { before: from };
+  const after = isEarly ? oldest.index : (await locate(history, moment)).index;
+  if (after > position.index)
+    throw new Error(`--from selects entry ${after + 1}, but the replay ends at entry ${position.index}`);
+  return history.chains
+    .map((chain) => ({
+      chain,
+      after: Math.max(after, chain.starts[0].index),
+      last: Math.min(position.index, chain.end.index),
+    }))
+    .filter((span) => span.after <= span.last);
+}
+
+async function seek(replay: Replay, chain: Chain, index: number): Promise<void> {
+  await replay.startAt(findStart(chain, index));
+  await replay.runTo(index);
+}
+
+function describeSpan({ after, chain, last }: Span): string {
+  const entries =
+    after < last
+      ? `entries ${formatNumber(after + 1)} to ${formatNumber(last)}`
+      : `only the state after entry ${formatNumber(last)}`;
+  return `${entries} of group ${chain.group}`;
+}
+
+async function list(run: Run, spans: readonly Span[]): Promise<void> {
+  const { options, program, terminal } = run;
+  const wanted = options.grep?.toLowerCase() ?? '';
+  for (const span of spans) {
+    const { after, chain, last } = span;
+    terminal.printError(`Replaying ${describeSpan(span)}.`);
+    await withReplay(run, program, { chain }, async (replay) => {
+      await seek(replay, chain, after);
+      for await (const { commands } of replay.run(last)) {
+        for (const command of commands) {
+          if (wanted && !formatCommand(command, String).toLowerCase().includes(wanted)) continue;
+          terminal.print(options.json ? toJson(toRecord(command)) : formatCommand(command));
+        }
+      }
+    });
+  }
+}
+
+function toRecord({
+  index,
+  name,
+  outcome,
+  principal,
+  readArgs,
+  readResult,
+  session,
+  time,
+}: ReplayedCommand): object {
+  const end =
+    outcome.kind === 'value'
+      ? { result: readResult() }
+      : { error: { code: outcome.code, message: outcome.message } };
+  return {
+    index,
+    time: formatTime(time),
+    principal: principal?.id,
+    session,
+    command: name,
+    args: readArgs(),
+    ...end,
+  };
+}
+
+/** @param cut Shortens the arguments and the result. */
+function formatCommand(command: ReplayedCommand, cut: (text: string) => string = shorten): string {
+  const { index, name, outcome, principal, readArgs, readResult, session, time } = command;
+  const timer = principal ? `timer of ${principal.id}` : 'timer';
+  const caller = session === undefined ? timer : (principal?.id ?? `session ${session}`);
+  const args = readArgs()?.map(formatInline).join(', ') ?? '<invalid>';
+  const result = readResult();
+  const end =
+    outcome.kind === 'error'
+      ? ` ✕ ${outcome.message}`
+      : result === undefined
+        ? ''
+        : ` → ${formatInline(result)}`;
+  return escapeControls(`${index}  ${formatTime(time)}  ${caller}  ${name}(${cut(args)})${cut(end)}`);
+}
+
+function show(run: Run, chain: Chain, index: number): Promise<void> {
+  const { print } = run.terminal;
+  if (index > chain.end.index)
+    throw new Error(`entry ${index} is not in the history; choose one up to ${chain.end.index}`);
+  return withReplay(run, run.program, { chain }, async (replay) => {
+    await seek(replay, chain, index - 1);
+    const listChanges = recordChanges(replay);
+    // The next entry is the chosen one: set breakpoints in your machines now, and continue.
+    // oxlint-disable-next-line no-debugger
+    debugger;
+    for await (const { commands } of replay.run(index)) {
+      for (const command of commands) print(formatCommand(command, String));
+      if (commands.length === 0)
+        print(`Entry ${index} has no command: it belongs to Raft or a session, or is a retry.`);
+    }
+    let count = 0;
+    for (const line of listChanges()) print(count++ === 0 ? `\n${line}` : line);
+    if (count === 0) print('\nNo field has changed.');
+  });
+}
+
+function get(run: Run, { chain, last }: Span, [name = '', ...texts]: readonly string[]): Promise<void> {
+  const { options, program, terminal } = run;
+  return withReplay(run, program, { chain }, async (replay) => {
+    await seek(replay, chain, last);
+    const choices = replay.listMachines().flatMap(({ name: own, operations, types }) =>
+      Array.from(operations.values(), (operation) => ({
+        name: `${own}.${operation.name}`,
+        machine: { group: chain.group, name: own, types },
+        operation,
+      })),
+    );
+    const queries = choices.filter(({ operation }) => operation.kind === 'qry');
+    const { args, machine, operation } = toCall(selectChoice(queries, 'qry', name), texts);
+    const value = replay.query(machine, operation, args);
+    terminal.print(options.json ? toJson(value) : formatValue(value));
+  });
+}
+
+async function check(run: Run, spans: readonly Span[]): Promise<void> {
+  let total = 0;
+  for (const span of spans) {
+    const { after, chain, last } = span;
+    await withReplay(run, run.program, { chain, verifies: true }, async (replay) => {
+      await seek(replay, chain, after);
+      await replay.runTo(last);
+      const { comparisons, equalIndex } = replay;
+      total += comparisons;
+      const result = `${formatCount(comparisons, 'comparison')} with the cluster found no difference up to entry ${formatNumber(equalIndex)}`;
+      run.terminal.print(`Replayed ${describeSpan(span)}${comparisons > 0 ? `: ${result}` : ''}.`);
+    });
+  }
+  if (total === 0)
+    throw new Error(
+      'the history has no later snapshot or hash to compare with; use --against with the build that the cluster ran',
+    );
+}
+
+async function compareBuilds(run: Run, spans: readonly Span[], against: string): Promise<ExitCode> {
+  const { cwd, print } = run.terminal;
+  const other = await loadApp(against, cwd);
+  for (const span of spans) {
+    const { after, chain, last } = span;
+    const difference = await withReplay(run, run.program, { chain }, (ours) =>
+      withReplay({ ...run, showProgress: () => undefined }, other, { chain }, (theirs) =>
+        findDifference([ours, theirs], findStart(chain, after), last),
+      ),
+    );
+    if (!difference) {
+      print(`Both builds give the same results and state for ${describeSpan(span)}.`);
+      continue;
+    }
+    const { commands, index, machines, ordinal } = difference;
+    print(
+      `The builds first differ at entry ${index}, in ${ordinal < 0 ? `the state of ${machines.join(' and ')}` : 'a result'}.`,
+    );
+    for (const [at, title] of ['This build:', `${against}:`].entries()) {
+      print(title);
+      for (const command of ordinal < 0 ? commands[at]! : commands[at]!.slice(ordinal, ordinal + 1))
+        print(`  ${formatCommand(command)}`);
+    }
+    print(`See what each changes with --show ${index}.`);
+    return EXIT.failed;
+  }
+  return EXIT.done;
+}
