@@ -12,7 +12,7 @@ export class Bucket implements ObjectStore {
   hangs: RegExp | undefined;
   requestCount = 0;
 
-  /** @param objects Those of another bucket, to give a node its own faults. */
+  /** @param objects The objects of another bucket, to give a node its own faults. */
   constructor(objects = new Map<string, Uint8Array>()) {
     this.objects = objects;
   }

@@ -1,5 +1,7 @@
 import { openArchive } from 'decoraft/internal/archive';
+import { readNodeSnapshot } from 'decoraft/internal/host';
 import { toIndex } from 'decoraft/internal/raft';
+import { readSnapshotHead } from 'decoraft/internal/state-machine';
 import type { BackupOptions, HostSettings } from 'decoraft/server';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
@@ -68,24 +70,23 @@ async function start(options: BackupOptions = {}, settings = COMPACTING) {
 }
 
 describe('a continuous backup', () => {
-  it('restores the state after each command, by index and by time', async () => {
-    const { catalogs, cluster, counter, pass } = await start({ snapshotIntervalMs: 2_000 });
-    const moments: { value: number; index: number; timeMs: number }[] = [];
+  it('restores the state after each command, and names the log time of each snapshot', async () => {
+    const { catalogs, cluster, counter, pass } = await start({ snapshotIntervalMs: 2_000 }, {});
+    const moments: { value: number; index: number }[] = [];
     for (let round = 0; round < 30; round++) {
       const value = await cluster.during(counter.add(1));
-      moments.push({ value, index: cluster.node('a').appliedIndex, timeMs: cluster.clock.now() + 100 });
+      moments.push({ value, index: cluster.node('a').appliedIndex });
       await pass(200);
     }
     await pass(1_000);
     const [catalog] = await catalogs();
     expect(catalog!.snapshots.length).toBeGreaterThan(2);
-    for (const { index, timeMs, value } of moments) {
-      for (const at of [index, await catalog!.findIndexAt(timeMs)])
-        expect((await replayInto(catalog!, 'counter', new Counter(), at)).current()).toBe(value);
+    for (const { index, value } of moments)
+      expect((await replayInto(catalog!, 'counter', new Counter(), index)).current()).toBe(value);
+    for (const snapshot of catalog!.snapshots) {
+      const { replica } = await readNodeSnapshot((await catalog!.history.readSnapshot(snapshot)).chunks());
+      expect(snapshot.timeMs).toBe((await readSnapshotHead(replica)).time);
     }
-    await expect(catalog!.findIndexAt(1)).rejects.toThrow(
-      /NotFound.*does not include the time 1970.*choose from/,
-    );
   });
 
   it('makes no requests while the group is idle', async () => {
@@ -189,7 +190,7 @@ describe('a continuous backup', () => {
     expect(bucket.keys(/\.snapshot$/).length).toBeGreaterThan(length);
   });
 
-  it('starts again if somebody empties the bucket', async () => {
+  it('starts again if the bucket is emptied', async () => {
     const { add, bucket, pass, restored } = await start({ retentionMs: 3_000 });
     await add(2);
     bucket.objects.clear();
@@ -226,8 +227,8 @@ describe('a bucket that is down', () => {
     await pass(6_000);
     expect(await restored()).toEqual([{ value: 200, ranges: 2 }]);
     expect(logged.join('\n')).toMatch(/^error the backup has a gap: .* raise maxBacklogBytes/m);
-    await expect((await catalogs())[0]!.readSnapshot(50)).rejects.toThrow(
-      /NotFound.*index 50; choose from .*, or /,
+    await expect((await catalogs())[0]!.readEntries(50, 51).next()).rejects.toThrow(
+      /NotFound.*lacks entry 51/,
     );
   });
 

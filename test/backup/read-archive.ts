@@ -20,7 +20,9 @@ export async function replayInto<Machine extends StateMachine>(
   const replica = new Replica({ encode: encodeValue, decode: decodeValue });
   replica.register(name, machine);
   const group = new GroupState(new MemberDirectory(), replica);
-  const snapshot = await catalog.readSnapshot(index);
+  const snapshot = await catalog.history.readSnapshot(
+    catalog.snapshots.findLast((each) => each.index <= index)!,
+  );
   await group.restore(snapshot, () => Promise.resolve());
   for await (const entries of catalog.readEntries(snapshot.index, index))
     for (const entry of entries) group.apply(entry);

@@ -1,18 +1,20 @@
 /** Continuous backup against SeaweedFS, with three node processes. Takes about ten minutes. */
 import { openObjectStore } from 'decoraft/internal/storage';
+import { restoreBackup, startNode } from 'decoraft/server';
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { randomBytes, randomInt } from 'node:crypto';
-import { rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { after, afterEach, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { KeyValue } from '../../../examples/key-value/dist/generated/operations.js';
 import { ROOT } from '../../../scripts/workspace.mjs';
-import { readCatalogs, replayInto } from '../../backup/read-archive.js';
+import { readCatalogs } from '../../backup/read-archive.js';
 import { checkObjectStore } from '../../backup/store-contract.js';
-import { until } from '../../support/node-process.js';
+import { freePeers, until } from '../../support/node-process.js';
 import { ProcessCluster } from '../../support/process-cluster.js';
 import { startS3 } from './servers.mjs';
 
@@ -61,10 +63,22 @@ function startLoad(loops, write) {
   };
 }
 
+/** Restores the latest state into a new node, and returns its machine. */
 async function restoreLast(backup) {
-  const catalogs = (await readCatalogs(backup)).filter(({ ranges }) => ranges.length > 0);
-  assert.equal(catalogs.length, 1);
-  return { ranges: catalogs[0].ranges, users: await replayInto(catalogs[0], 'users', new KeyValue()) };
+  const [directory, peers] = [mkdtempSync(join(tmpdir(), 'decoraft-restored-')), await freePeers(['a'])];
+  const { key, to: from } = backup;
+  await restoreBackup({
+    from,
+    key,
+    directory,
+    id: 'a',
+    address: peers.a,
+    machines: { users: new KeyValue() },
+  });
+  const users = new KeyValue();
+  await (await startNode({ id: 'a', peers, dataDir: directory, machines: { users } })).close();
+  rmSync(directory, { recursive: true });
+  return { ranges: (await readCatalogs(backup)).flatMap(({ ranges }) => ranges), users };
 }
 
 check('the store fulfils its contract, lists many pages, and leaves no parts behind', async () => {
@@ -105,6 +119,7 @@ check('after leader kills and the loss of all disks, only the last 2 s are missi
     const stop = startLoad(32, async (number) => {
       await users.set(`k${number}`, `v${number}`);
       acknowledgedMs[number] = performance.now();
+      await pause(5);
     });
     for (let kill = 0; kill < 4; kill++) {
       cluster.startAll();

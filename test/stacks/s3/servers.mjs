@@ -22,7 +22,7 @@ function findWeed() {
   return join(prefix, 'bin/weed');
 }
 
-/** Starts SeaweedFS with the bucket `backups` behind a {@link FaultProxy}, and sets the AWS variables. */
+/** Starts SeaweedFS with the bucket `backups` and a {@link FaultProxy}, and sets the AWS variables. */
 export async function startS3() {
   const directory = mkdtempSync(join(tmpdir(), 'decoraft-s3-'));
   const addresses = await freePeers(PORTS);

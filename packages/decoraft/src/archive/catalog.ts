@@ -1,6 +1,6 @@
 import { DecoraftError } from '#base';
 import type { Entry } from '#raft';
-import { advanceLogTime, type ArchivedSegment, type ArchivedSnapshot, type History } from './history.js';
+import type { ArchivedSegment, History } from './history.js';
 import {
   findRanges,
   followChain,
@@ -17,10 +17,7 @@ export async function readCatalog(history: History): Promise<Catalog> {
   return new Catalog(history, await history.listSnapshots(), await history.listSegments());
 }
 
-/**
- * The content of a history when it was listed, and the way to each state in it. Methods reject with
- * `NotFound` for a moment outside of {@link ranges}, and like {@link History}.
- */
+/** The content of a history when it was listed. */
 export class Catalog {
   readonly history: History;
   /** Sorted by index. */
@@ -38,34 +35,21 @@ export class Catalog {
   }
 
   /**
-   * Returns the last index whose log time is at most `timeMs`; for a time after the last range, its last
-   * index. Downloads at most one segment.
+   * Yields the verified entries from `after + 1` to `through` in order, in batches that are not empty.
+   *
+   * @throws DecoraftError `NotFound` if they are not within one of the {@link ranges}; like {@link History}.
    */
-  async findIndexAt(timeMs: number): Promise<number> {
-    const range = this.ranges.findLast(({ firstTimeMs }) => firstTimeMs <= timeMs);
-    if (!range || (timeMs > range.lastTimeMs && range !== this.ranges.at(-1)))
-      throw this.#createMissingError(`the time ${formatTime(timeMs)}`);
-    const chain = followChain(this.segments, range.firstIndex);
-    const segment = chain.findLast(({ firstTimeMs }) => firstTimeMs <= timeMs);
-    if (!segment || segment.lastTimeMs <= timeMs) return segment?.lastIndex ?? range.firstIndex;
-    const { entries } = await this.history.readSegment(segment);
-    const later = entries.find((entry) => advanceLogTime(0, entry) > timeMs)!;
-    return Math.max(range.firstIndex, later.index - 1);
-  }
-
-  /** Opens the newest snapshot at or before `index`. The entries from there to `index` exist. */
-  async readSnapshot(index: number): Promise<ArchivedSnapshot> {
-    if (!this.ranges.some(({ firstIndex, lastIndex }) => firstIndex <= index && index <= lastIndex))
-      throw this.#createMissingError(`index ${index}`);
-    return this.history.readSnapshot(this.snapshots.findLast((snapshot) => snapshot.index <= index)!);
-  }
-
-  /** Yields the verified entries from `after + 1` to `through` in order, in batches that are not empty. */
   async *readEntries(after: number, through: number): AsyncGenerator<readonly Entry[]> {
     if (through <= after) return;
     const all = followChain(this.segments, after);
     const chain = all.slice(0, all.findIndex(({ lastIndex }) => lastIndex >= through) + 1);
-    if (chain.length === 0) throw this.#createMissingError(`entry ${(all.at(-1)?.lastIndex ?? after) + 1}`);
+    if (chain.length === 0) {
+      const missing = (all.at(-1)?.lastIndex ?? after) + 1;
+      throw new DecoraftError(
+        'NotFound',
+        `the backup ${this.history.url} lacks entry ${missing}; choose an earlier moment`,
+      );
+    }
     const downloads: Promise<ArchivedSegment>[] = [];
     for (let done = after, next = 0; done < through;) {
       while (next < chain.length && downloads.length < PARALLEL_DOWNLOADS) {
@@ -81,15 +65,4 @@ export class Catalog {
       yield batch;
     }
   }
-
-  #createMissingError(what: string): DecoraftError {
-    const ranges = this.ranges.map(
-      ({ firstIndex, firstTimeMs, lastIndex, lastTimeMs }) =>
-        `${firstIndex} (${formatTime(firstTimeMs)}) to ${lastIndex} (${formatTime(lastTimeMs)})`,
-    );
-    const next = ranges.length > 0 ? `choose from ${ranges.join(', or ')}` : 'it has no complete snapshot';
-    return new DecoraftError('NotFound', `the backup ${this.history.url} does not include ${what}; ${next}`);
-  }
 }
-
-const formatTime = (timeMs: number): string => new Date(timeMs).toISOString();

@@ -109,7 +109,7 @@ export class Envelope {
     if (key) return createCipherSeal(key.secret, salt, name);
     const isPlain = areEqualBytes(keyId, NO_KEY_ID);
     if (isPlain && this.#keys.length === 0) return createChecksumSeal(name);
-    // Everyone who can write to the bucket can forge an object that is not encrypted.
+    // Write access to the bucket suffices to forge an object that is not encrypted.
     const problem = isPlain
       ? 'is not encrypted, but a key was given; if you trust the object, unset DECORAFT_BACKUP_KEY'
       : `is encrypted${this.#keys.length > 0 ? ' with another key' : ''}; set DECORAFT_BACKUP_KEY to its key`;

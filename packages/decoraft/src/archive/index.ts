@@ -7,7 +7,7 @@
  * - `layout.ts` names the objects. Names alone tell which indexes and times can be restored.
  * - `envelope.ts` protects their content with checksums or encryption.
  * - `archive.ts` finds the histories of a group; `history.ts` writes and reads the objects of one.
- * - `catalog.ts` finds the snapshot and the entries that lead to an index or a time.
+ * - `catalog.ts` lists what a history can restore, and reads its entries in order.
  * - `uploader.ts` copies a group's log and snapshots; `resume.ts` finds where to continue, and
  *   `retention.ts` deletes old chains.
  *

@@ -33,7 +33,8 @@ export interface HistoryEnd {
   readonly segments: readonly SegmentObject[];
 }
 
-const HOUR_MS = 3_600_000;
+/** The time of a snapshot may be slightly late. */
+const MARGIN_MS = 300_000;
 
 /**
  * Finds the history that earlier leaders of this group have written.
@@ -51,8 +52,7 @@ export async function findOwnHistory(
   for (const history of histories) {
     if (history.clusterId !== source.read().clusterId) continue;
     const snapshot = (await history.listSnapshots()).at(-1);
-    // The time of a snapshot may be slightly late.
-    const segments = await history.listSegments({ fromMs: Math.max(0, (snapshot?.timeMs ?? 0) - HOUR_MS) });
+    const segments = await history.listSegments({ fromMs: Math.max(0, (snapshot?.timeMs ?? 0) - MARGIN_MS) });
     const segment = segments.at(-1);
     const last = segment && segment.lastIndex >= (snapshot?.index ?? 0) ? segment : snapshot;
     if (!last) continue;

@@ -37,7 +37,7 @@ interface Chain {
   timeMs: number;
   /** The newest snapshot. Until there is one, nothing of the chain can be restored. */
   snapshot: SnapshotObject | undefined;
-  /** What a restore downloads after `snapshot`, see {@link getCost}. */
+  /** The cost of the segments after `snapshot`, see {@link getCost}. */
   costBytes: number;
 }
 

@@ -15,8 +15,8 @@ export interface BackupOptions {
    */
   readonly to?: string | ObjectStore;
   /**
-   * Encrypts the backup: at least 32 random characters, without which nothing can be restored. Of several
-   * keys, the first encrypts and all decrypt. Default: `DECORAFT_BACKUP_KEY`, separated by commas.
+   * Encrypts the backup: at least 32 random characters, without which nothing can be restored. In a list,
+   * the first key encrypts and all decrypt. Default: `DECORAFT_BACKUP_KEY`, separated by commas.
    */
   readonly key?: string | readonly string[];
   /** Milliseconds between two uploads of new entries; 1,000 by default. An idle group uploads nothing. */
@@ -183,7 +183,7 @@ export class GroupBackup {
     this.#uploader = node?.isLeader && log ? this.#startUploader(node, log) : undefined;
   }
 
-  /** Uploads what this node has applied as leader. Waits at most 2 s, and not at all if uploads fail. */
+  /** Uploads what this node has applied as leader. Waits at most 2 s. */
   async flush(): Promise<void> {
     await Promise.all([this.#finishing, this.#uploader && this.#flush(this.#uploader)]);
   }
@@ -208,7 +208,6 @@ export class GroupBackup {
   }
 
   async #flush(uploader: Uploader): Promise<void> {
-    if (this.#error) return;
     const { clock, logger } = this.#group.ports;
     await withTimeout(clock, FLUSH_TIMEOUT_MS, uploader.flush(), () => new Error('timed out')).catch(() => {
       logger.log('info', 'left the last entries to the backup of the next leader');

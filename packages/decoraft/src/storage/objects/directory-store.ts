@@ -36,7 +36,8 @@ export class DirectoryStore implements ObjectStore {
     if (options.onlyNew && (await call(() => ifExists(access(path).then(() => true)))))
       throw new DecoraftError('InvalidArgument', `${this.url}/${key} already exists; choose another name`);
     const temporaryPath = `${path}.${Math.floor(systemRandom() * 1e9)}.partial`;
-    const file = await call(async () => {
+    // Without the signal, which would leave the file open.
+    const file = await this.#call(key, async () => {
       await nodeDisk.createDirectory(dirname(path));
       return nodeDisk.open(temporaryPath, 'create');
     });
@@ -65,7 +66,7 @@ export class DirectoryStore implements ObjectStore {
 
   async *get(key: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     const path = join(this.#root, key);
-    const file = await this.#call(key, () => ifExists(readOnlyDisk.open(path, 'existing')), signal);
+    const file = await this.#call(key, () => ifExists(readOnlyDisk.open(path, 'existing')));
     if (!file) throw new DecoraftError('NotFound', `${this.url}/${key} does not exist`);
     try {
       const bytes = await this.#call(key, () => file.size(), signal);
