@@ -176,6 +176,20 @@ describe('a restore changes nothing', () => {
     expect((await restore({ from: copy, before: first })).main.sourceIndex).toBe(first - 1);
   });
 
+  it('for the latest state, if an object after the last snapshot is missing', async () => {
+    const { copy, objects } = copyBackup();
+    for (const key of recorded.bucket.keys(/^main.*\.snapshot$/).slice(1)) rmSync(join(copy, key));
+    const [first = 0] = parseIndexes(objects[2]!);
+    for (const path of objects)
+      if (parseIndexes(path)[0]! <= first && first <= parseIndexes(path)[1]!) rmSync(path);
+    await expectRefusal(
+      { from: copy },
+      'NotFound',
+      new RegExp(`entry ${first} is missing; .* --before ${first}$`),
+    );
+    expect((await restore({ from: copy, before: first })).main.sourceIndex).toBe(first - 1);
+  });
+
   it('for a damaged object', async () => {
     const { copy, objects } = copyBackup();
     for (const path of objects)

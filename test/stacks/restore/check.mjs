@@ -21,6 +21,7 @@ const APP = ['--app', join(import.meta.dirname, 'app.ts')];
 const COMMANDS = 400_000;
 const HEAP_MEBIBYTES = 96;
 
+let counterTime;
 const directory = mkdtempSync(join(tmpdir(), 'decoraft-restore-'));
 const backup = pathToFileURL(join(directory, 'backup')).href;
 after(() => rmSync(directory, { recursive: true }));
@@ -57,6 +58,7 @@ test('a history that is four times the heap is replayed, verified and restored',
   const [map, counter] = [new ReplicatedMapClient(cluster, 'map'), new CounterClient(cluster, 'counter')];
   for (let done = 0; done < COMMANDS; done += 100)
     await Promise.all(Array.from({ length: 100 }, (_, at) => map.set(`key-${at}`, `${done}`.padEnd(1_000))));
+  counterTime = new Date(Date.now() - 1_000).toISOString();
   for (const amount of [1, 41]) await counter.add(amount);
   await cluster.close();
   await node.close();
@@ -81,7 +83,7 @@ test('a history that is four times the heap is replayed, verified and restored',
 });
 
 test('a debugger pauses before the chosen entry, and at a breakpoint in the TypeScript class', async (context) => {
-  const { stdout } = await run([BIN, 'replay', backup, '--grep', 'add(41)', ...APP]);
+  const { stdout } = await run([BIN, 'replay', backup, '--from', counterTime, '--grep', 'add(41)', ...APP]);
   const args = ['--inspect-brk=127.0.0.1:0', BIN, 'replay', backup, '--show', stdout.split(' ')[0], ...APP];
   const child = spawn(process.execPath, args, { cwd: ROOT });
   context.after(() => child.kill('SIGKILL'));

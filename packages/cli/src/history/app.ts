@@ -1,4 +1,4 @@
-import { getErrorMessage } from 'decoraft/internal/base';
+import { getErrorMessage, rejectOnAbort } from 'decoraft/internal/base';
 import { interceptStartNode, type NodeMachines, type Program } from 'decoraft/internal/replay';
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -24,7 +24,7 @@ let loads = 0;
  *
  * @throws UsageError if the module is missing or has no machines; an Error if it throws.
  */
-export async function loadApp(given: string | undefined, cwd: string): Promise<Program> {
+export async function loadApp(given: string | undefined, cwd: string, signal: AbortSignal): Promise<Program> {
   const name = given ?? DEFAULT_APP;
   const path = resolve(cwd, name);
   if (!existsSync(path))
@@ -53,7 +53,7 @@ export async function loadApp(given: string | undefined, cwd: string): Promise<P
     return ended;
   });
   try {
-    const program = await Promise.race([intercepted, exported]);
+    const program = await rejectOnAbort(Promise.race([intercepted, exported, ended]), signal);
     if (program) return program;
     throw new UsageError(
       `${name} neither calls startNode nor exports \`machines\`; choose another module with --app`,

@@ -1,6 +1,7 @@
 import { getErrorMessage } from 'decoraft/internal/base';
 import { MASTER_MACHINE, type MachineHash } from 'decoraft/internal/protocol';
 import {
+  assertComplete,
   type Chain,
   findStart,
   formatTime,
@@ -46,9 +47,17 @@ export const backupsCommand = defineHistoryCommand<BackupsFlags>({
       throw new Error(`${from} has no backup; check the location, and the option backup of the nodes`);
     for (const line of options.json ? [JSON.stringify(ranges.map(toRecord))] : formatRanges(ranges))
       terminal.print(line);
-    if (!options.verify) return EXIT.done;
-    const program = await loadApp(options.app, terminal.cwd);
     let failures = 0;
+    for (const history of new Set(ranges.map((range) => range.history))) {
+      try {
+        assertComplete(history);
+      } catch (thrown) {
+        failures++;
+        terminal.printError(`decoraft: ${getErrorMessage(thrown)}`);
+      }
+    }
+    if (!options.verify) return failures > 0 ? EXIT.failed : EXIT.done;
+    const program = await loadApp(options.app, terminal.cwd, signal);
     for (const range of ranges) {
       const { end, group, starts } = range.chain;
       const name = `${group}, entries ${formatNumber(starts[0].index)} to ${formatNumber(end.index)}`;

@@ -95,7 +95,7 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
   async run(invocation) {
     const { options, terminal } = invocation;
     const spans = await findSpans(invocation);
-    const run = { ...invocation, program: await loadApp(options.app, terminal.cwd) };
+    const run = { ...invocation, program: await loadApp(options.app, terminal.cwd, invocation.signal) };
     if (options.show !== undefined) return show(run, spans.at(-1)!.chain, options.show);
     if (options.get) return get(run, spans.at(-1)!, options.get);
     if (options.against !== undefined) return compareBuilds(run, spans, options.against);
@@ -255,7 +255,7 @@ async function check(run: Run, spans: readonly Span[]): Promise<void> {
 
 async function compareBuilds(run: Run, spans: readonly Span[], against: string): Promise<ExitCode> {
   const { cwd, print } = run.terminal;
-  const other = await loadApp(against, cwd);
+  const other = await loadApp(against, cwd, run.signal);
   for (const span of spans) {
     const { after, chain, last } = span;
     const difference = await withReplay(run, run.program, { chain }, (ours) =>

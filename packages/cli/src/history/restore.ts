@@ -44,7 +44,7 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
   async run({ from, options, showProgress, signal, terminal: { cwd, print } }) {
     const { address, app, id, ignoreHashes, to } = options;
     const needsApp = from.includes('://') || statSync(from, { throwIfNoEntry: false })?.isDirectory();
-    const program = needsApp ? await loadApp(app, cwd) : { restore: restoreBackup };
+    const program = needsApp ? await loadApp(app, cwd, signal) : { restore: restoreBackup };
     const { clusterId, groups, sourceClusterId } = await program.restore({
       ...options,
       from,

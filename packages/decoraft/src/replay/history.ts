@@ -41,6 +41,8 @@ export interface History {
   readonly clusterId: string;
   /** At least one; oldest first, with a gap between each two. */
   readonly chains: readonly Chain[];
+  /** Set if entries exist after the last chain, but neither the entries nor a snapshot that lead to them. */
+  readonly unreachableIndex?: number | undefined;
 }
 
 /** Selects a state in a history. Without `at` and `before`, the latest. */
@@ -104,23 +106,36 @@ export function chooseHistory(
  * entries.
  *
  * @throws DecoraftError `NotFound` for a moment before the oldest chain or within a gap, and for an index
- *   after the end. The message lists what exists.
+ *   after the end: the message lists what exists. Also like {@link assertComplete}.
  */
 export async function locate(history: History, moment: Moment): Promise<Position> {
   const { at, before } = moment;
   const end = getEnd(history);
-  if (at ? +at >= end.timeMs : before === undefined)
+  if (at ? +at >= end.timeMs : before === undefined) {
+    assertComplete(history);
     return { ...end, chain: history.chains.at(-1)!, nextTimeMs: undefined };
+  }
   const limit = { index: (before ?? Infinity) - 1, timeMs: at?.getTime() ?? Infinity };
   const chain = findChain(history, moment);
   if (chain) return scan(chain, limit);
   const [oldest] = history.chains[0]!.starts;
   const isEarly = limit.index < oldest.index || limit.timeMs < oldest.timeMs;
-  const isLate = !at && limit.index > end.index;
+  const isLate = !at && limit.index > (history.unreachableIndex ?? end.index);
   const place = isEarly ? 'before the oldest' : isLate ? 'after the latest' : 'in a gap of the';
   throw new DecoraftError(
     'NotFound',
     `${describeMoment(history, moment)} is ${place} backup; choose from ${history.chains.map(describeChain).join(', or from ')}`,
+  );
+}
+
+/** @throws DecoraftError `NotFound` if the end of the last chain is not the latest state. */
+export function assertComplete({ chains, unreachableIndex }: History): void {
+  if (unreachableIndex === undefined) return;
+  const { end, group } = chains.at(-1)!;
+  throw new DecoraftError(
+    'NotFound',
+    `the backup of group ${group} has entries up to ${unreachableIndex}, but entry ${end.index + 1} is missing; ` +
+      `put its object back, or accept the state of ${formatTime(end.timeMs)} with --group ${group} --before ${end.index + 1}`,
   );
 }
 

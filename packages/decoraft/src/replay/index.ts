@@ -13,6 +13,7 @@
  * Not supported: stopping within an entry. No replica ever stores a state between two of its commands.
  */
 export {
+  assertComplete,
   type Chain,
   findStart,
   formatTime,

@@ -114,7 +114,9 @@ function toHistory(catalog: Catalog): History {
       entries: (first, last) => catalog.readEntries(first - 1, last),
     };
   });
-  return { id: history.id, clusterId: history.clusterId, chains };
+  const lastIndex = segments.at(-1)?.lastIndex ?? 0;
+  const unreachableIndex = lastIndex > ranges.at(-1)!.lastIndex ? lastIndex : undefined;
+  return { id: history.id, clusterId: history.clusterId, chains, unreachableIndex };
 }
 
 /** A file does not name its group, so it serves as any. Its time is that at which it was taken. */
