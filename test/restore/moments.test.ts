@@ -58,7 +58,9 @@ async function hash(chunks: AsyncIterable<Uint8Array>): Promise<string> {
 async function hashDirectory(directory: string): Promise<string> {
   const log = await durableStorage(directory, { segmentBytes: 4_096 }).open({ nodeId: nodeId('r') });
   const snapshot = (await log.readSnapshot())!;
-  return hash((await readNodeSnapshot(snapshot.chunks())).replica).finally(() => log.close());
+  const result = await hash((await readNodeSnapshot(snapshot.chunks())).replica);
+  await log.close();
+  return result;
 }
 
 async function readChain(group = 'main') {

@@ -28,7 +28,7 @@ after(() => rmSync(directory, { recursive: true }));
 const run = (args, env) =>
   promisify(execFile)(process.execPath, args, { cwd: ROOT, env: { ...process.env, ...env } });
 
-test('100 random indexes each restore to the hash that the live cluster had there', async (context) => {
+void test('100 random indexes each restore to the hash that the live cluster had there', async (context) => {
   const vitest = [
     'node_modules/vitest/vitest.mjs',
     'run',
@@ -41,7 +41,7 @@ test('100 random indexes each restore to the hash that the live cluster had ther
   context.diagnostic(/^ *Duration.*/m.exec(stdout)[0]);
 });
 
-test('a history that is four times the heap is replayed, verified and restored', async (context) => {
+void test('a history that is four times the heap is replayed, verified and restored', async (context) => {
   const peers = await freePeers(['a']);
   // The check of determinism would run every command twice.
   process.env.NODE_ENV = 'production';
@@ -82,7 +82,7 @@ test('a history that is four times the heap is replayed, verified and restored',
   }
 });
 
-test('a debugger pauses before the chosen entry, and at a breakpoint in the TypeScript class', async (context) => {
+void test('a debugger pauses before the chosen entry, and at a breakpoint in the TypeScript class', async (context) => {
   const { stdout } = await run([BIN, 'replay', backup, '--from', counterTime, '--grep', 'add(41)', ...APP]);
   const args = ['--inspect-brk=127.0.0.1:0', BIN, 'replay', backup, '--show', stdout.split(' ')[0], ...APP];
   const child = spawn(process.execPath, args, { cwd: ROOT });

@@ -1,5 +1,10 @@
-import { getErrorMessage, rejectOnAbort } from 'decoraft/internal/base';
-import { interceptStartNode, type NodeMachines, type Program } from 'decoraft/internal/replay';
+import { createDeferred, getErrorMessage, rejectOnAbort } from 'decoraft/internal/base';
+import {
+  interceptStartNode,
+  type NodeMachines,
+  type Program,
+  type toProgram,
+} from 'decoraft/internal/replay';
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { resolve } from 'node:path';
@@ -12,8 +17,9 @@ const DEFAULT_APP = 'src/node.ts';
 const START_TIMEOUT_MS = 30_000;
 
 export const APP_HELP =
-  `The program that calls startNode, in JavaScript or TypeScript. It runs up to that call, and no node starts. ` +
-  `Or a module that exports \`machines\`, and perhaps \`groups\` and \`membership\`. Default: ${DEFAULT_APP}.`;
+  'The program that calls startNode, in JavaScript or TypeScript. It runs up to that call, and no node ' +
+  'starts. Or a module that exports `machines`, and perhaps `groups` and `membership`. ' +
+  `Default: ${DEFAULT_APP}.`;
 
 /** A module runs only once per URL. */
 let loads = 0;
@@ -37,23 +43,20 @@ export async function loadApp(given: string | undefined, cwd: string, signal: Ab
   const importing = (import(url) as Promise<NodeMachines>).catch((cause: unknown) => {
     throw new Error(`cannot load ${name}: ${getErrorMessage(cause)}`, { cause });
   });
-  let end = (): void => undefined;
-  const ended = new Promise<undefined>((done) => (end = () => done(undefined)));
+  const ended = createDeferred<undefined>();
+  const end = (): void => ended.resolve(undefined);
   let timer: NodeJS.Timeout | undefined;
   process.once('beforeExit', end);
   const exported = importing.then(async (module) => {
     if (module.machines ?? module.groups) {
-      const own = (await importFrom(
-        path,
-        'decoraft/internal/replay',
-      )) as typeof import('decoraft/internal/replay');
+      const own = (await importFrom(path, 'decoraft/internal/replay')) as { toProgram: typeof toProgram };
       return own.toProgram(module);
     }
     timer = setTimeout(end, START_TIMEOUT_MS).unref();
-    return ended;
+    return ended.promise;
   });
   try {
-    const program = await rejectOnAbort(Promise.race([intercepted, exported, ended]), signal);
+    const program = await rejectOnAbort(Promise.race([intercepted, exported, ended.promise]), signal);
     if (program) return program;
     throw new UsageError(
       `${name} neither calls startNode nor exports \`machines\`; choose another module with --app`,

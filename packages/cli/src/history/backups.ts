@@ -129,10 +129,9 @@ async function verify(invocation: Invocation<BackupsFlags>, program: Program, ra
   if (end.timeMs === 0) return comparisons;
   const parent = await createTemporaryDirectory();
   const directory = `${parent}/node`;
-  await program.restore({
-    ...{ from, group, cluster: [history.id], before: end.index + 1, skip: groups },
-    ...{ directory, id: 'verify', address: '127.0.0.1:1', signal, onProgress: showProgress },
-  });
+  const selection = { from, group, cluster: [history.id], before: end.index + 1, skip: groups };
+  const node = { directory, id: 'verify', address: '127.0.0.1:1' };
+  await program.restore({ ...selection, ...node, signal, onProgress: showProgress });
   const { position } = await select(await openSource(directory), { group });
   const different = await withReplay(invocation, program, { chain: position.chain }, async (replay) => {
     await replay.startAt(findStart(position.chain, position.index));

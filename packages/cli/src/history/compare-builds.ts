@@ -19,7 +19,7 @@ type Builds = readonly [Replay, Replay];
 
 /**
  * Runs two builds side by side, and compares the result of every command. A difference of state is narrowed
- * down in further passes. One that disappears again between two comparisons is not found.
+ * down in further passes. A difference that disappears between two comparisons is not found.
  */
 export async function findDifference(
   builds: Builds,

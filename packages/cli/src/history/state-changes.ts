@@ -60,8 +60,10 @@ function copy(value: unknown): unknown {
 function* compare(path: string, before: unknown, after: unknown, visited: Set<unknown>): Iterable<string> {
   if (visited.has(before) || isDeepStrictEqual(before, after)) return;
   if (typeof before === 'object' && before !== null) visited.add(before);
-  if (Array.isArray(before) && Array.isArray(after) && before.length !== after.length)
-    return yield* compareLists(path, before, after);
+  if (Array.isArray(before) && Array.isArray(after) && before.length !== after.length) {
+    yield* compareLists(path, before, after);
+    return;
+  }
   const [old, now] = [listParts(before), listParts(after)];
   if (!old || !now || before?.constructor !== after?.constructor) {
     if (before !== ABSENT) yield `- ${path}: ${shorten(formatInline(before))}`;
@@ -101,7 +103,9 @@ function listParts(value: unknown): ReadonlyMap<string, unknown> | undefined {
     return new Map(Array.from(value.entries(), ([key, item]) => [`[${formatInline(key)}]`, item]));
   if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) !== Object.prototype)
     return undefined;
-  const toSuffix = (name: string): string =>
-    /^[a-z_$][\w$]*$/i.test(name) ? `.${name}` : `[${formatInline(name)}]`;
   return new Map(Object.entries(value).map(([name, item]) => [toSuffix(name), item]));
+}
+
+function toSuffix(name: string): string {
+  return /^[a-z_$][\w$]*$/i.test(name) ? `.${name}` : `[${formatInline(name)}]`;
 }

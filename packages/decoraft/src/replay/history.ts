@@ -34,7 +34,7 @@ export interface Chain {
   entries(first: number, last: number): AsyncIterable<readonly Entry[]>;
 }
 
-/** All that remains of one group of one cluster. An index always means the same entry in it. */
+/** The chains of one group of one cluster. An index means the same entry in each. */
 export interface History {
   /** Unique within the group and its source. Begins with the ID of the cluster. */
   readonly id: string;

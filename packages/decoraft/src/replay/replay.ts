@@ -28,6 +28,7 @@ import {
   hashSnapshot,
   type RegisteredMachine,
   Replica,
+  type StateCheckDue,
 } from '#state-machine';
 import { prepareScratchFiles } from '#storage';
 import type { Chain, Start } from './history.js';
@@ -154,8 +155,8 @@ export class Replay {
         const { index } = entry;
         this.#commands = [];
         this.term = entry.term;
-        const checking = this.#apply(entry);
-        if (checking) await checking;
+        const due = this.#apply(entry);
+        if (due) await this.#beginCheck(due);
         const open = snapshots.get(index);
         if (open) await this.#compareWithSnapshot(index, (await open()).chunks());
         yield { index, commands: this.#commands };
@@ -226,25 +227,32 @@ export class Replay {
       await replica.restoreFrom(countBytes(this.#emptyState), ignore, { mayRewind: true });
   }
 
-  /** Returns a promise if the state must be hashed before the next entry. */
-  #apply(entry: Entry): Promise<void> | undefined {
-    const { replica } = this;
-    if (entry.kind !== 'normal' || entry.data.length === 0) return void replica.skip(entry.index);
-    let due;
+  /** Returns the state check that the entry begins, if any. */
+  #apply(entry: Entry): StateCheckDue | undefined {
+    if (entry.kind !== 'normal' || entry.data.length === 0) {
+      this.replica.skip(entry.index);
+      return undefined;
+    }
+    let effects;
     try {
-      due = replica.apply(entry).effects?.find((effect) => effect.kind === 'state-check-due');
+      effects = this.replica.apply(entry).effects;
     } catch (thrown) {
       throw this.#explain(thrown, entry.index);
     }
-    const view = replica.takeCheck(entry.index);
-    if (!this.#options.verifies) return void view?.close();
-    if (due && view)
-      return view.hashes(ignore).then((own) => this.#recorded.begin(due.index, due.nodes, own));
-    if (!this.#recorded.isWaiting) return undefined;
-    const { proposal } = decodeTimestampedProposal(entry.data);
+    if (this.#recorded.isWaiting) this.#readReport(entry);
+    return effects?.find((effect) => effect.kind === 'state-check-due');
+  }
+
+  async #beginCheck({ index, nodes }: StateCheckDue): Promise<void> {
+    const view = this.replica.takeCheck(index);
+    if (view && this.#options.verifies) this.#recorded.begin(index, nodes, await view.hashes(ignore));
+    view?.close();
+  }
+
+  #readReport({ data }: Entry): void {
+    const { proposal } = decodeTimestampedProposal(data);
     const comparison = proposal.kind === 'state-hashes' && this.#recorded.add(proposal);
     if (comparison) this.#compare(comparison);
-    return undefined;
   }
 
   async #compareWithSnapshot(index: number, chunks: AsyncIterable<Uint8Array>): Promise<void> {

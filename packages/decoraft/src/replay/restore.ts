@@ -80,10 +80,11 @@ export interface RestoredGroup {
  *
  * The directory is created completely and flushed, or not at all.
  *
- * @throws DecoraftError `InvalidArgument` if the directory is not empty, `from` is not a backup, or machines
- *   are missing; `NotFound` if the backup does not include the moment; `SchemaMismatch` if the machines cannot
- *   replay it, or reach another state than the cluster; `Corrupted` for a damaged backup, `Unimplemented` for
- *   one of a newer release; `DiskFull`, `PermissionDenied`, `DiskFailed`, `Unavailable`; the signal's reason.
+ * @throws DecoraftError `InvalidArgument` if the directory is not empty, `from` is not a backup, machines are
+ *   missing, or several clusters could be meant; `NotFound` if the backup does not include the moment;
+ *   `SchemaMismatch` if the machines cannot replay it, or reach another state than the cluster; `Corrupted`
+ *   for a damaged backup, `Unauthenticated` for a wrong key, `Unimplemented` for a backup of a newer release;
+ *   `DiskFull`, `PermissionDenied`, `DiskFailed`, `Unavailable`; the signal's reason.
  */
 export async function restoreBackup(options: RestoreOptions): Promise<RestoreResult> {
   const { directory, from, random = systemRandom, signal } = options;

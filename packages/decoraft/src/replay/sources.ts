@@ -38,7 +38,7 @@ export interface SourceOptions {
 export interface Selection extends Moment {
   /** The group whose index `before` is; `main` by default. */
   readonly group?: string | undefined;
-  /** IDs as `decoraft backups` lists them, at most one per group. Needed if several clusters could be meant. */
+  /** IDs from `decoraft backups`, at most one per group. Needed if several clusters could be meant. */
   readonly cluster?: readonly string[] | undefined;
 }
 
@@ -62,14 +62,14 @@ export async function openSource(name: string, { key, signal }: SourceOptions = 
   const groups = (await archive.listGroups(signal)).toSorted(
     (left, right) => Number(right === DEFAULT_GROUP) - Number(left === DEFAULT_GROUP),
   );
-  async function readHistories(group: string): Promise<readonly History[]> {
+  async function readArchive(group: string): Promise<readonly History[]> {
     const catalogs: Catalog[] = [];
     for (const history of await archive.listHistories(group, signal))
       catalogs.push(await readCatalog(history));
     const histories = catalogs.filter(({ ranges }) => ranges.length > 0).map(toHistory);
     return histories.toSorted((left, right) => getEnd(left).timeMs - getEnd(right).timeMs);
   }
-  return { kind: 'archive', name, groups, readHistories };
+  return { kind: 'archive', name, groups, readHistories: readArchive };
 }
 
 /** A position, with the history that it belongs to and all others of its group. */
