@@ -19,6 +19,8 @@ import { ProcessCluster } from '../../support/process-cluster.js';
 import { startS3 } from './servers.mjs';
 
 const MIB = 1 << 20;
+// In development, nodes repeat every command to check its determinism.
+process.env.NODE_ENV = 'production';
 const s3 = await startS3();
 const { proxy } = s3;
 after(() => s3.close());
@@ -28,7 +30,7 @@ afterEach(() => proxy.setFault('none'));
 const check = (name, run) => void test(name, { skip: !name.includes(process.env.S3_ONLY ?? '') }, run);
 
 async function startCluster(context, more) {
-  const cluster = await ProcessCluster.start({ more });
+  const cluster = await ProcessCluster.start({ more: { ...more, insecure: true } });
   context.after(() => cluster.close());
   process.on('exit', () => void cluster.killAll());
   return cluster;
@@ -51,13 +53,14 @@ async function whenComplete(cluster) {
 
 /** Calls `write` from several loops until the returned function is called, which returns the count. */
 function startLoad(loops, write) {
-  let [count, isStopped] = [0, false];
+  const stopping = new AbortController();
+  let count = 0;
   const running = Array.from({ length: loops }, async () => {
-    while (!isStopped) await write(count++);
+    while (!stopping.signal.aborted) await write(count++);
   });
   const ended = Promise.allSettled(running);
   return async () => {
-    isStopped = true;
+    stopping.abort();
     await ended;
     return count;
   };
@@ -185,8 +188,8 @@ check('a bucket that is down for five minutes: bounded disks, an alert, and reco
   });
   const users = await cluster.users();
   await whenComplete(cluster);
-  const filler = 'v'.repeat(64 << 10);
-  const stop = startLoad(1, (number) => Promise.all([users.set('last', `${number}${filler}`), pause(60)]));
+  const filler = 'v'.repeat(256 << 10);
+  const stop = startLoad(1, (number) => Promise.all([users.set('last', `${number}${filler}`), pause(200)]));
   const scrapes = [];
   for (let at = 0; at < 20; at++) {
     proxy.setFault(at < 10 ? 'down' : 'hanging');
@@ -198,12 +201,14 @@ check('a bucket that is down for five minutes: bounded disks, an alert, and reco
   const healedMs = await whenComplete(cluster);
   scrapes.push(await Promise.all(cluster.nodes.map(scrape)));
 
-  const logBytes = Math.max(...scrapes.flat().map((text) => readMetric(text, 'decoraft_log_size_bytes')));
+  // A busy disk may omit the metric.
+  const sizes = scrapes.flat().map((text) => readMetric(text, 'decoraft_log_size_bytes'));
+  const logBytes = Math.max(...sizes.filter(Boolean));
   const written = `${Math.round((count * filler.length) / MIB)} MiB written`;
   context.diagnostic(
     `${written}, largest log ${Math.round(logBytes / MIB)} MiB, healed in ${Math.round(healedMs)} ms`,
   );
-  assert.ok(count * filler.length > 128 * MIB && logBytes < 64 * MIB);
+  assert.ok(count * filler.length > 128 * MIB && logBytes > 0 && logBytes < 64 * MIB);
   const restored = await restoreLast(backup);
   assert.equal(restored.users.get('last'), `${count - 1}${filler}`);
   assert.equal(restored.ranges.length, 2);

@@ -89,17 +89,21 @@ class FaultProxy {
   }
 
   async #handle(request, response) {
-    const { headers, method, url } = request;
-    const number = this.requests.push(`${method} ${url}`);
-    if (this.#fault === 'down') return void response.destroy();
-    if (this.#fault === 'hanging') return void this.#hanging.add(response);
-    if (this.#fault === 'slow') await pause(SLOW_MS);
+    const [fault, number] = [this.#fault, this.requests.push(`${request.method} ${request.url}`)];
+    if (fault === 'slow') await pause(SLOW_MS);
     // Failures alternate: a refusal, and a lost response to a request that the store has executed.
-    const failure = this.#fault === 'flaky' ? { 0: 'refuse', 3: 'cut' }[number % 6] : undefined;
-    if (failure === 'refuse') return void request.resume().on('end', () => response.writeHead(503).end());
+    const failure = fault === 'flaky' ? { 0: 'refused', 3: 'lost' }[number % 6] : undefined;
+    if (fault === 'down') response.destroy();
+    else if (fault === 'hanging') this.#hanging.add(response);
+    else if (failure === 'refused') request.resume().on('end', () => response.writeHead(503).end());
+    else this.#forward(request, response, failure === 'lost');
+  }
+
+  #forward(request, response, losesReply) {
+    const { headers, method, url } = request;
     const forwarded = send(`http://${this.#target}${url}`, { headers, method }, (reply) => {
-      if (failure === 'cut') return void reply.resume().on('end', () => response.destroy());
-      reply.pipe(response.writeHead(reply.statusCode, reply.headers));
+      if (losesReply) reply.resume().on('end', () => response.destroy());
+      else reply.pipe(response.writeHead(reply.statusCode, reply.headers));
     });
     response.on('close', () => forwarded.destroy());
     request.pipe(forwarded.on('error', () => response.destroy()));

@@ -123,6 +123,7 @@ export function createDamageError(url: string, problem: string): DecoraftError {
 }
 
 const encodeU32 = (value: number): Uint8Array => new ByteWriter(4).u32(value).finish();
+const getNonce = (number: number): Uint8Array => new ByteWriter(12).u53(number).u32(0).finish();
 
 function derive(secret: string, salt: Uint8Array, purpose: string, bytes: number): Uint8Array {
   return new Uint8Array(hkdfSync('sha256', secret, salt, `decoraft archive ${purpose}`, bytes));
@@ -144,7 +145,6 @@ function createChecksumSeal(name: string): Seal {
 /** Each object has a key of its own, so the number of a frame is a unique nonce. */
 function createCipherSeal(secret: string, salt: Uint8Array, name: string): Seal {
   const key = derive(secret, salt, 'object', 32);
-  const getNonce = (number: number): Uint8Array => new ByteWriter(12).u53(number).u32(0).finish();
   return {
     tagBytes: 16,
     close(data, number) {

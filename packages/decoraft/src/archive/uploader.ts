@@ -73,7 +73,7 @@ export class Uploader {
   /** A retry uploads the stored snapshot again, unless it is older than this index. */
   #snapshotIndex: number | undefined;
   #snapshotting: Promise<void> | undefined;
-  #deleting: Promise<void> | undefined;
+  #isDeleting = false;
 
   constructor(options: UploaderOptions) {
     this.#options = options;
@@ -172,11 +172,16 @@ export class Uploader {
       }
     }
     this.#reviewAtMs = clock.monotonicMs() + Math.min(REVIEW_MS, retentionMs);
-    if (!snapshot) return;
-    const expire = (): Promise<void> => deleteExpired(history, source.now() - retentionMs);
-    this.#deleting ??= this.#attempt('retention', limits.deletions, expire).then(() => {
-      this.#deleting = undefined;
-    });
+    if (snapshot && !this.#isDeleting) void this.#deleteExpired(history);
+  }
+
+  async #deleteExpired(history: History): Promise<void> {
+    const { limits, retentionMs, source } = this.#options;
+    this.#isDeleting = true;
+    await this.#attempt('retention', limits.deletions, () =>
+      deleteExpired(history, source.now() - retentionMs),
+    );
+    this.#isDeleting = false;
   }
 
   async #findEnd(): Promise<HistoryEnd> {
@@ -235,7 +240,11 @@ export class Uploader {
         await source.takeSnapshot();
       const stored = await source.log.readSnapshot();
       if (!stored) throw new DecoraftError('Unavailable', 'the snapshot on this node is damaged');
-      await this.#writeSnapshot(chain, stored).finally(() => stored.close());
+      try {
+        await this.#writeSnapshot(chain, stored);
+      } finally {
+        await stored.close();
+      }
     };
     if (await this.#attempt('upload', limits.snapshots, upload)) {
       [this.#snapshotIndex, this.#snapshotFailures] = [undefined, 0];

@@ -71,8 +71,10 @@ export class S3Store implements ObjectStore {
     const parts: string[] = [];
     try {
       for await (const { body, isLast } of splitIntoParts(data)) {
-        if (isLast && !uploadId)
-          return void (await this.#send({ method: 'PUT', key, headers, body, signal }));
+        if (isLast && !uploadId) {
+          await this.#send({ method: 'PUT', key, headers, body, signal });
+          return;
+        }
         uploadId ??= await this.#beginUpload(key, signal);
         const partNumber = String(parts.length + 1);
         const sent = await this.#send({ method: 'PUT', key, query: { partNumber, uploadId }, body, signal });
@@ -196,7 +198,7 @@ export class S3Store implements ObjectStore {
     const path = key === undefined ? [] : (prefix + key).split('/').map(encodeURIComponent);
     const search = Object.entries(query ?? {}).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
     // The store verifies this hash. It is computed off the event loop.
-    const hash = await crypto.subtle.digest('SHA-256', (body ?? new Uint8Array()) as Uint8Array<ArrayBuffer>);
+    const hash = await crypto.subtle.digest('SHA-256', body ?? new Uint8Array());
     const signed = await new AwsV4Signer({
       ...credentials,
       url: [endpoint, bucket, ...path].join('/') + (query ? `?${search.join('&')}` : ''),
@@ -208,7 +210,7 @@ export class S3Store implements ObjectStore {
     return fetch(signed.url, {
       method,
       headers: signed.headers,
-      ...(body && { body: body as Uint8Array<ArrayBuffer> }),
+      ...(body && { body }),
       signal,
       redirect: 'manual',
     });
