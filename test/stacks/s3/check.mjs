@@ -1,4 +1,4 @@
-/** Continuous backup against SeaweedFS, with three node processes. Takes about ten minutes. */
+/** Continuous backup against SeaweedFS, with three node processes. Takes about twelve minutes. */
 import { openObjectStore } from 'decoraft/internal/storage';
 import { restoreBackup, startNode } from 'decoraft/server';
 import assert from 'node:assert/strict';
@@ -79,7 +79,9 @@ async function restoreLast(backup) {
     machines: { users: new KeyValue() },
   });
   const users = new KeyValue();
-  await (await startNode({ id: 'a', peers, dataDir: directory, machines: { users } })).close();
+  await (
+    await startNode({ id: 'a', peers, dataDir: directory, insecure: true, machines: { users } })
+  ).close();
   rmSync(directory, { recursive: true });
   return { ranges: (await readCatalogs(backup)).flatMap(({ ranges }) => ranges), users };
 }
@@ -155,22 +157,25 @@ check('throughput is reported for each fault of the bucket, and none leaves a ga
   const measure = async (users, fault) => {
     proxy.setFault(fault);
     const stop = startLoad(256, (number) => users.set(`k${number % 1_000}`, 'v'.repeat(100)));
-    await pause(2_500);
+    await pause(2_000);
     const count = await stop();
     proxy.setFault('none');
     await whenComplete(clusters[1]);
-    return count / 2.5;
+    return count / 2;
   };
   const rates = { 'no backup': [], none: [], down: [], hanging: [], slow: [], flaky: [] };
   for (const users of [plain, backedUp]) await measure(users, 'none');
-  for (let round = 0; round < 7; round++) {
-    const names = Object.keys(rates);
-    for (const name of [...names.slice(round), ...names.slice(0, round)])
+  for (let round = 0; round < 11; round++) {
+    for (const names = Object.keys(rates); names.length > 0;) {
+      const [name] = names.splice(randomInt(names.length), 1);
       rates[name].push(await (name === 'no backup' ? measure(plain, 'none') : measure(backedUp, name)));
+    }
   }
   const median = (values) => values.toSorted((left, right) => left - right)[values.length >> 1];
   for (const [name, values] of Object.entries(rates)) {
-    const ratios = ['none', 'no backup'].map((base) => (median(values) / median(rates[base])).toFixed(2));
+    const ratios = ['none', 'no backup'].map((base) =>
+      median(values.map((value, round) => value / rates[base][round])).toFixed(2),
+    );
     const compared = `${ratios[0]} of a healthy bucket, ${ratios[1]} of no backup`;
     context.diagnostic(
       `${name === 'none' ? 'healthy' : name}: ${Math.round(median(values))} commands/s, ${compared}`,
