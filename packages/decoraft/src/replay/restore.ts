@@ -129,7 +129,9 @@ async function planRestore(
   for (const other of source.kind === 'file' ? [] : source.groups) {
     if (other === group || skip.includes(other)) continue;
     // A group that began with other members than the selected one has another cluster ID.
-    const own = (await source.readHistories(other)).filter(({ clusterId }) => !foreign.includes(clusterId));
+    const all = (await source.readHistories(other)).filter(({ clusterId }) => !foreign.includes(clusterId));
+    const same = all.filter(({ clusterId }) => clusterId === history.clusterId);
+    const own = same.length > 0 ? same : all;
     if (own.length === 0) continue;
     // A cluster that starts again with empty disks has the same ID, and one more history in every group.
     const isPaired = own.length === namesakes.length && !own.some(({ id }) => cluster.includes(id));
