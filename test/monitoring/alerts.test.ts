@@ -15,6 +15,7 @@ import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CronJobsClient } from '../../packages/collections/src/generated/cron-jobs.client.js';
 import { createAuthority } from '../../packages/decoraft/src/rpc/security/certificates.js';
 import { deriveKeys } from '../../packages/decoraft/src/rpc/security/keys.js';
+import { Bucket } from '../backup/bucket.js';
 import { failItem, runJob, SCHEDULE } from '../dashboards/support.js';
 import { PAGES } from '../support/documentation.js';
 import { IDS, type MonitoredCluster, startMonitored } from './monitored-cluster.js';
@@ -233,6 +234,20 @@ it('a backup is old after 25 hours, even if its node no longer reports it', asyn
   recording.expectAlerts(context, ['DecoraftBackupOld'], 26 * 60);
 });
 
+it('a continuous backup is behind while its bucket is down, but not while the group is idle', async (context) => {
+  const bucket = new Bucket();
+  const world = await startMonitored({}, { backup: () => ({ to: bucket }) });
+  await world.cluster.pass(62_000, 100);
+  (await new Recording().scrape(world, 3)).expectAlerts(context, []);
+  bucket.isDown = true;
+  await world.cluster.during(world.counter.add(1));
+  await world.cluster.pass(62_000, 100);
+  (await new Recording().scrape(world, 3)).expectAlerts(context, ['DecoraftBackupBehind']);
+  bucket.isDown = false;
+  await world.cluster.pass(6_000, 100);
+  (await new Recording().scrape(world, 3)).expectAlerts(context, []);
+});
+
 it.for([
   { days: 8, alerts: [] },
   { days: 6, alerts: ['DecoraftCertificateExpiring'] },
@@ -258,9 +273,10 @@ it.for([
 
 /** Also has a queue with a completed item, and a schedule with a successful run. */
 async function startWithJobs() {
+  const backup = { to: new Bucket() };
   const world = await startMonitored(
     { tickMs: 1_000 },
-    { machines: () => ({ queues: new Queues(), cron: new CronJobs() }) },
+    { machines: () => ({ queues: new Queues(), cron: new CronJobs() }), backup: () => backup },
   );
   const { cluster } = world;
   const client = await cluster.connect({ sessionTimeoutMs: 3_600_000 });

@@ -15,6 +15,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   rpc: ['base'],
   'state-machine': ['base', 'protocol'],
   storage: ['base', 'raft'],
+  archive: ['base', 'protocol', 'raft', 'storage'],
   client: ['base', 'protocol', 'rpc'],
   codegen: ['base', 'protocol'],
   host: ['base', 'protocol', 'raft', 'rpc', 'state-machine'],
@@ -25,7 +26,19 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   console: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service', 'dashboard'],
   files: ['base', 'storage', 'client', 'service'],
   http: ['base', 'protocol', 'rpc', 'client', 'service'],
-  server: [...BELOW_HOST, 'console', 'http', 'dashboard', 'host', 'service', 'membership', 'sharding'],
+  replay: [...BELOW_HOST, 'archive', 'host', 'membership'],
+  server: [
+    ...BELOW_HOST,
+    'archive',
+    'replay',
+    'console',
+    'http',
+    'dashboard',
+    'host',
+    'service',
+    'membership',
+    'sharding',
+  ],
   testing: [...BELOW_HOST, 'client', 'http', 'host', 'service', 'membership', 'sharding', 'server'],
   entries: [
     'base',
@@ -40,7 +53,19 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'server',
     'testing',
   ],
-  cli: ['base', 'protocol', 'client', 'codegen', 'service', 'dashboard', 'server', 'testing', 'entries'],
+  cli: [
+    'base',
+    'protocol',
+    'storage',
+    'client',
+    'codegen',
+    'service',
+    'dashboard',
+    'replay',
+    'server',
+    'testing',
+    'entries',
+  ],
   // These import only the public API, like users.
   collections: ['entries'],
   react: ['entries'],
@@ -65,15 +90,15 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   react: ['react'],
   jose: ['rpc'],
   'node:tls': ['rpc'],
-  // Storage, the CLI and the HTTP middleware hash files, and the server compares the monitor token.
-  'node:crypto': ['rpc', 'storage', 'cli', 'server', 'collections'],
+  // Hashes of files and uploads, encrypted backups, and the comparison of the monitor token.
+  'node:crypto': ['rpc', 'storage', 'archive', 'server', 'collections'],
   // Fastify reports the end of a handler there.
   'node:diagnostics_channel': ['collections'],
   'socket.io-adapter': ['collections'],
   // Its timers can be unreferenced, so that the Socket.IO adapter keeps no process alive.
   'node:timers/promises': ['collections'],
   eventemitter3: ['base'],
-  aws4fetch: ['cli'],
+  aws4fetch: ['storage'],
   commander: ['cli'],
   '@opentelemetry/api': ['entries'],
   'ts-morph': ['codegen'],
@@ -87,7 +112,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   // `rpc` reads certificate files.
   'node:fs/promises': ['rpc', 'storage', 'codegen', 'cli'],
   // CRC-32 of records and of messages between nodes.
-  'node:zlib': ['storage', 'host'],
+  'node:zlib': ['storage', 'archive', 'host'],
   'node:v8': ['server'],
   'node:vm': ['server'],
   'node:worker_threads': ['server'],
@@ -95,7 +120,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:dns/promises': ['server'],
   'node:os': ['cli', 'storage', 'server'],
   'node:path': ['storage', 'codegen', 'cli', 'entries'],
-  'node:url': ['codegen', 'cli', 'entries'],
+  'node:url': ['storage', 'replay', 'codegen', 'cli', 'entries'],
   'node:util': ['cli', 'storage'],
   'node:module': ['cli', 'entries'],
   // Runs `git show` to read released lock files, `npx` to fetch the CLI, and `flock`.

@@ -19,3 +19,6 @@ process.exitCode = await run(process.argv.slice(2), {
       process.once('SIGTERM', () => resolve());
     }),
 });
+
+// The user's program may have opened connections before its machines were taken: see history/app.ts.
+setTimeout(() => process.stdout.write('', () => process.exit()), 500).unref();

@@ -162,9 +162,17 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Back up a running cluster to a file or to S3.',
     load: async () => (await import('./backup.js')).backupCommand,
   },
+  backups: {
+    summary: 'List what a continuous backup can restore, and verify it.',
+    load: async () => (await import('./history/backups.js')).backupsCommand,
+  },
   restore: {
-    summary: 'Create the first node of a new cluster from a backup.',
-    load: async () => (await import('./backup.js')).restoreCommand,
+    summary: 'Create the first node of a new cluster from a backup, at any moment.',
+    load: async () => (await import('./history/restore.js')).restoreCommand,
+  },
+  replay: {
+    summary: 'Run the history through your classes: find a command, see its changes, check a build.',
+    load: async () => (await import('./history/replay.js')).replayCommand,
   },
   'force-new-cluster': {
     summary: 'Recover from a single survivor after a permanent loss of the majority.',

@@ -229,22 +229,22 @@ describe('decoraft restore', () => {
     await workspace.run('backup', '--addresses', address, '--to', 'backup');
     const results = await Promise.all([restore(workspace, address, 'x'), restore(workspace, address, 'y')]);
     const matches = results.map(({ output }) =>
-      /new cluster (\w+)\. Its log begins after entry ([\d,]+)/.exec(output),
+      /([\d,]+)\n\nRestored \w+ as the new cluster (\w+)\./.exec(output),
     );
-    const [clusters, indexes] = [1, 2].map((group) => matches.map((found) => found?.[group]));
+    const [indexes, clusters] = [1, 2].map((group) => matches.map((found) => found?.[group]));
     expect(new Set(clusters).size).toBe(2);
     expect(new Set(indexes).size).toBe(2);
     for (const index of indexes ?? []) expect(Number(index?.replaceAll(',', ''))).toBeGreaterThan(1e12);
   });
 
-  test('removes the partial directory when interrupted while verifying or restoring', async () => {
+  test('removes the partial directory when interrupted while reading or writing', async () => {
     const workspace = new Workspace();
     const { address } = await startFilledNode(workspace);
     await workspace.run('backup', '--addresses', address, '--to', 'backup');
-    for (const interruptedAt of ['verifying', 'restoring']) {
+    for (const interruptedAt of ['reading', 'writing']) {
       const controller = new AbortController();
       const restoring = restoreBackup({
-        file: workspace.path('backup'),
+        from: workspace.path('backup'),
         directory: workspace.path('restored'),
         id: 'r',
         address,

@@ -82,13 +82,17 @@ function addCallArguments(command: Command, noun: string): Command {
 }
 
 function printValue({ report }: Invocation, value: unknown): void {
-  report(value, [typeof value === 'string' || value === undefined ? String(value) : toJson(value, 2)]);
+  report(value, [formatValue(value)]);
+}
+
+export function formatValue(value: unknown): string {
+  return typeof value === 'string' || value === undefined ? String(value) : toJson(value, 2);
 }
 
 /** An operation of a machine, under its name on the command line. */
-interface Choice {
+export interface Choice {
   readonly name: string;
-  readonly machine: ReflectedMachine;
+  readonly machine: Pick<ReflectedMachine, 'group' | 'name' | 'types'>;
   readonly operation: Operation;
 }
 
@@ -104,7 +108,7 @@ function withCall(
     const listed = choices.filter(({ machine }) => machine.name === (name ?? machine.name));
     if (name === undefined || (listed.length > 0 && texts.length === 0))
       return printChoices(invocation, kind, listed);
-    const choice = select(choices, kind, name);
+    const choice = selectChoice(choices, kind, name);
     await work(cluster.group(choice.machine.group), toCall(choice, texts));
   });
 }
@@ -142,7 +146,7 @@ function describeChoice({ machine: { group, name }, operation }: Choice): string
   return `${name}.${describeOperation(operation)}${group === DEFAULT_GROUP ? '' : `  (--group ${group})`}`;
 }
 
-function select(choices: readonly Choice[], kind: OperationKind, name: string): Choice {
+export function selectChoice(choices: readonly Choice[], kind: OperationKind, name: string): Choice {
   const named = choices.filter((choice) => choice.name === name);
   const [choice] = named;
   if (!choice) {
@@ -160,7 +164,7 @@ function select(choices: readonly Choice[], kind: OperationKind, name: string): 
   throw new UsageError(`${name} is a @${actual}; run \`decoraft ${COMMAND_BY_KIND[actual]} ${name}\``);
 }
 
-function toCall(choice: Choice, texts: readonly string[]): MachineCall {
+export function toCall(choice: Choice, texts: readonly string[]): MachineCall {
   const { machine, name, operation } = choice;
   const args = texts.map((text, at) => {
     const parameter = operation.parameters[at] ?? operation.rest;

@@ -14,7 +14,8 @@
  * - `cluster-admin.ts` inspects and changes a running group from outside.
  * - `monitoring/` serves probes and metrics: `monitor.ts`, `metrics.ts`, `prometheus.ts`. `console.ts` serves
  *   the console.
- * - `backup.ts` takes, restores and inspects backups; `maintenance.ts` inspects data directories and survives
+ * - `continuous-backup.ts` uploads a group to an archive while this node leads.
+ * - `backup.ts` takes and inspects backups; `maintenance.ts` inspects data directories and survives
  *   the loss of a majority. `audit.ts` lists the calls of a principal.
  */
 export type { Logger, LogLevel, Principal, RequestedCall } from '#base';
@@ -38,6 +39,14 @@ export {
 } from '#membership/server';
 export { DEFAULT_GROUP_LIMITS, type GroupLimits } from '#protocol';
 export type { LogStore } from '#raft';
+export {
+  type GroupMachines,
+  restoreBackup,
+  type RestoredGroup,
+  type RestoreOptions,
+  type RestoreProgress,
+  type RestoreResult,
+} from '#replay';
 export {
   type CallContext,
   createFunctionService,
@@ -86,6 +95,7 @@ export {
   type InspectOptions,
   memoryStorage,
   type NodeLog,
+  type ObjectStore,
   type Storage,
 } from '#storage';
 export {
@@ -102,10 +112,6 @@ export {
   type BackupProgress,
   inspectBackup,
   type InspectBackupOptions,
-  restoreBackup,
-  type RestoreOptions,
-  type RestoreProgress,
-  type RestoreResult,
   takeBackup,
   type TakeBackupOptions,
 } from './backup.js';
@@ -115,6 +121,7 @@ export {
   type ClusterSurvey,
   type NodeReport,
 } from './cluster-admin.js';
+export type { BackupOptions } from './continuous-backup.js';
 export type { JoinOptions, JoinTarget } from './join-cluster.js';
 export {
   forceNewCluster,

@@ -9,9 +9,15 @@ import {
   systemClock,
   systemRandom,
 } from '#base';
-import { DEFAULT_GROUP } from '#protocol';
+import { offerProgram } from '#replay';
 import { hasAuthentication } from '#rpc/server';
-import { durableStorage, type DurableStorageOptions, memoryStorage, type Storage } from '#storage';
+import {
+  durableStorage,
+  type DurableStorageOptions,
+  getGroupDirectory,
+  memoryStorage,
+  type Storage,
+} from '#storage';
 import { assembleNode, type DecoraftNode } from './assemble-node.js';
 import { checkNodeOptions } from './check-options.js';
 import { addConsole, resolveConsoleMode } from './console.js';
@@ -20,20 +26,20 @@ import type { NodeOptions } from './options.js';
 import { closeOnSignal } from './signals.js';
 import { stderrLogger } from './stderr-logger.js';
 
-/** Subdirectory for additional groups. The main group uses `dataDir` itself. */
-const GROUPS_DIRECTORY = 'groups';
 const IN_MEMORY = ':memory:';
 
 /**
  * Starts a node in this process, with the system clock, files and WebSockets. {@link assembleNode} accepts
  * other ones. Omitted options come from `DECORAFT_ID`, `DECORAFT_PEERS`, `DECORAFT_DATA`, `DECORAFT_LISTEN`,
- * `DECORAFT_ADVERTISE`, `DECORAFT_SECRET` and `DECORAFT_INSECURE`. With `NODE_ENV=production`, the node needs
- * authentication or `insecure: true`.
+ * `DECORAFT_ADVERTISE`, `DECORAFT_SECRET`, `DECORAFT_INSECURE` and `DECORAFT_BACKUP`. With
+ * `NODE_ENV=production`, the node needs authentication or `insecure: true`.
  *
  * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`, `Unavailable` if the port is in use,
  *   `SchemaMismatch` if the stored data does not fit the machines.
  */
 export async function startNode(options: NodeOptions): Promise<DecoraftNode> {
+  // The command line runs a program up to here, to replay a backup through its machines.
+  if (offerProgram(options)) return new Promise(() => undefined);
   checkNodeOptions(options);
   const starting = assembleWithSystem({ ...options, ...resolvePlacement(options, readEnvironment()) });
   return options.handleSignals === false ? starting : withSignals(starting, options);
@@ -69,6 +75,7 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
   const { secret = options.tls?.ca === undefined ? process.env['DECORAFT_SECRET'] : undefined } = options;
   const { monitorToken = process.env['DECORAFT_MONITOR_TOKEN']?.trim() || undefined } = options;
   const { insecure = process.env['DECORAFT_INSECURE']?.trim() === 'true' } = options;
+  const { backup = process.env['DECORAFT_BACKUP']?.trim() ? {} : undefined } = options;
   if (process.env['NODE_ENV'] === 'production' && !insecure && !hasAuthentication({ ...options, secret })) {
     throw new DecoraftError(
       'InvalidArgument',
@@ -78,7 +85,7 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
   }
   const mode = resolveConsoleMode(options);
   const node = await assembleNode(
-    { ...description, insecure, monitorToken, onFatal, secret },
+    { ...description, backup, insecure, monitorToken, onFatal, secret },
     {
       clock: systemClock,
       random: systemRandom,
@@ -108,8 +115,7 @@ function storageAt(dataDir: string, options: DurableStorageOptions): Storage {
 }
 
 function getDirectory(dataDir: string, group: string): string {
-  if (dataDir === IN_MEMORY || group === DEFAULT_GROUP) return dataDir;
-  return `${dataDir}/${GROUPS_DIRECTORY}/${group}`;
+  return dataDir === IN_MEMORY ? dataDir : getGroupDirectory(dataDir, group);
 }
 
 /**

@@ -92,7 +92,7 @@ export class Replica {
   readonly #checkView = new DivergenceCheckView();
 
   constructor(codec: ValueCodec, options: ReplicaOptions = {}) {
-    const { getExternalHashes = () => [], verifyQueries = false, onNondeterminism } = options;
+    const { getExternalHashes = () => [], verifyQueries = false } = options;
     const { createScratchTable = createMemoryTable, onLargeEntity } = options;
     this.#codec = codec;
     this.#getExternalHashes = getExternalHashes;
@@ -114,8 +114,7 @@ export class Replica {
       subscriptions: this.subscriptions,
       timers,
       effects: this.#effects,
-      onCommand: options.onCommand,
-      onDiffered: onNondeterminism,
+      listeners: options,
     });
   }
 
@@ -301,6 +300,7 @@ export class Replica {
   async restoreFrom(
     chunks: AsyncIterable<Uint8Array>,
     yieldToEventLoop: YieldToEventLoop = async () => {},
+    { mayRewind = false } = {},
   ): Promise<void> {
     const reader = this.machines.createReader();
     for await (const chunk of chunks) {
@@ -309,7 +309,7 @@ export class Replica {
         if (at + PIECE_BYTES <= chunk.length) await yieldToEventLoop();
       }
     }
-    const read = this.#readReplicaSnapshot(reader);
+    const read = mayRewind ? reader.end() : this.#readReplicaSnapshot(reader);
     await this.machines.whenInitial();
     const machines = this.machines.decode(read);
     await this.machines.installLater(machines, yieldToEventLoop);

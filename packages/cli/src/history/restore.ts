@@ -1,0 +1,76 @@
+import { formatTime, type Selection } from 'decoraft/internal/replay';
+import { restoreBackup } from 'decoraft/server';
+import { statSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { parseAddress, parseText } from '../command.js';
+import { formatNumber, formatTable } from '../output.js';
+import { loadApp } from './app.js';
+import { addSelection, defineHistoryCommand, parseList } from './history-command.js';
+
+interface RestoreFlags extends Selection {
+  readonly to: string;
+  readonly id: string;
+  readonly address: string;
+  readonly skip?: readonly string[];
+  readonly ignoreHashes?: true;
+}
+
+/** `decoraft restore`: creates the first node of a new cluster from a backup. */
+export const restoreCommand = defineHistoryCommand<RestoreFlags>({
+  description:
+    'Creates the data directory of the first node of a NEW cluster, with a new cluster id and all groups of ' +
+    'the backup: in their latest state, at a time, or before an entry. Start the node as usual; other nodes ' +
+    'join it with empty directories. The old cluster is not affected and can keep running: members of ' +
+    'different clusters ignore each other.\n\n' +
+    'The entries after the nearest snapshot run through your classes, which must still serve the versions of ' +
+    'that time. A backup file needs no classes. Other groups than that of the entry are restored to just ' +
+    'before its time.\n\n' +
+    'Sessions and subscriptions are not restored: clients of the old cluster get SessionExpired. The log ' +
+    'begins at an index far above that of the backup, so that entries of the two clusters cannot be ' +
+    'confused.\n\n' +
+    'The directory must be empty or not exist. It appears only when it is complete, flushed and verified; ' +
+    'Ctrl+C leaves no partial directory. Restore only one node: the others receive all data from it.',
+  define: (command) =>
+    addSelection(command)
+      .requiredOption('--to <dir>', 'The data directory of the first node.', parseText)
+      .requiredOption('--id <id>', 'The id of the node.', parseText)
+      .requiredOption('--address <host:port>', 'The address of the node.', parseAddress)
+      .option(
+        '--skip <group,…>',
+        'Leave out these groups, such as those created after the moment.',
+        parseList,
+      )
+      .option('--ignore-hashes', 'Continue if the replay reaches another state than the cluster had.'),
+  async run({ from, options, showProgress, signal, terminal: { cwd, print } }) {
+    const { address, app, id, ignoreHashes, to } = options;
+    const needsApp = from.includes('://') || statSync(from, { throwIfNoEntry: false })?.isDirectory();
+    const program = needsApp ? await loadApp(app, cwd, signal) : { restore: restoreBackup };
+    const { clusterId, groups, sourceClusterId } = await program.restore({
+      ...options,
+      from,
+      directory: resolve(cwd, to),
+      ignoresHashes: ignoreHashes,
+      signal,
+      onProgress: showProgress,
+    });
+    const table = formatTable(
+      [
+        { title: 'group' },
+        { title: 'up to entry', align: 'right' },
+        { title: 'time' },
+        { title: 'new log begins after', align: 'right' },
+      ],
+      groups.map(({ group, index, sourceIndex, timeMs }) => [
+        group,
+        formatNumber(sourceIndex),
+        formatTime(timeMs),
+        formatNumber(index),
+      ]),
+    );
+    for (const line of table) print(line);
+    print(`\nRestored ${to} as the new cluster ${clusterId}. The backup is of cluster ${sourceClusterId}.`);
+    print(
+      `Start node ${id} on it with the peers { ${id}: '${address}' }. Other nodes join it with empty directories.`,
+    );
+  },
+});

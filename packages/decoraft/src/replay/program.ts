@@ -1,0 +1,37 @@
+import { findMachines, type NodeMachines } from './machines.js';
+import { Replay, type ReplayOptions } from './replay.js';
+import { restoreBackup, type RestoreOptions, type RestoreResult } from './restore.js';
+
+/**
+ * The machines of a user's program, with the copy of Decoraft that the program has loaded. Only that copy
+ * knows their classes, and the command line may have its own.
+ */
+export interface Program {
+  /** Close each replay before the next one of its group: they share the instances. */
+  openReplay(options: Omit<ReplayOptions, 'machines' | 'membership'>): Promise<Replay>;
+  restore(options: RestoreOptions): Promise<RestoreResult>;
+}
+
+export function toProgram({ groups, machines, membership }: NodeMachines): Program {
+  const node = { groups, machines, membership };
+  return {
+    openReplay: (options) => Replay.open({ ...options, ...findMachines(node, options.chain.group) }),
+    restore: (options) => restoreBackup({ ...options, ...node }),
+  };
+}
+
+const RECEIVER = Symbol.for('decoraft.receiveProgram');
+/** Shared by all copies of Decoraft in the process. */
+const globals = globalThis as { [RECEIVER]?: ((program: Program) => void) | undefined };
+
+/** Makes `startNode` pass its machines to `receive` and never settle. `undefined` lets nodes start again. */
+export function interceptStartNode(receive: ((program: Program) => void) | undefined): void {
+  globals[RECEIVER] = receive;
+}
+
+/** Returns whether {@link interceptStartNode} has taken the machines, so that the node must not start. */
+export function offerProgram(node: NodeMachines): boolean {
+  const receive = globals[RECEIVER];
+  receive?.(toProgram(node));
+  return receive !== undefined;
+}
