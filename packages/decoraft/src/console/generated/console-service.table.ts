@@ -18,7 +18,8 @@ type CallRecord = { key: string; name: string; args: string; principal: string |
 type CommandRecord = { index: number; term: number; session: number | undefined; hasFailed: boolean;
   result: string; key: string; name: string; args: string; principal: string | undefined; timeMs: number }
 type GroupRecord = { name: string; leader: string | undefined; term: number; commitIndex: number;
-  members: MemberProgress[]; problems: string[] }
+  members: MemberProgress[]; backupAgeMs: number | undefined; backupUrl: string | undefined;
+  problems: string[] }
 type MemberProgress = { appliedIndex: number | undefined; id: string; address: string; role: MemberRole }
 type MemberRole = "voter" | "learner" | "joining" | "leaving"
 type MethodRecord = { name: string; kind: "cmd" | "qry" | "rpc"; count: number; failures: number | undefined;
