@@ -6,7 +6,11 @@ import '../../examples/key-value/src/generated/operations.js';
 process.env['NODE_ENV'] ??= 'production';
 process.env['DECORAFT_INSECURE'] ??= 'true';
 const [id = '', dataDir = '', peers = '', more = '{}'] = process.argv.slice(2);
-const { listed = 0, placed, ...options } = JSON.parse(more) as Partial<NodeOptions> & { listed?: number; placed?: number };
+const {
+  listed = 0,
+  placed,
+  ...options
+} = JSON.parse(more) as Partial<NodeOptions> & { listed?: number; placed?: number };
 
 const describe = () => ({ machines: { users: new KeyValue() } });
 const createGroups = <Group>(count: number, create: () => Group) =>

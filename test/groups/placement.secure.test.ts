@@ -1,12 +1,14 @@
-import { mkdirSync, readdirSync, rmSync } from 'node:fs';
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { PLACEMENT_NAME, PlacementServiceClient, PlacementTableClient } from 'decoraft/internal/placement';
-import { restoreBackup, takeBackup } from 'decoraft/server';
+import { ClusterAdmin, restoreBackup } from 'decoraft/server';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { Counter } from '../../examples/counter/src/generated/operations.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { run } from '../../packages/cli/src/run.js';
 import { createRequest, EventReader, readReply, STREAM } from '../http/support.js';
+import { Vault } from '../security/generated/operations.js';
 import { PATIENT, POLL, SecureCluster } from '../security/secure-cluster.js';
 
 const placement = { groups: { 'tenant-*': () => ({ machines: { counter: new Counter() } }) }, zone: 'north' };
@@ -79,28 +81,38 @@ it('drains a node from the command line; it then relays calls and HTTP with the 
   expect(await new CounterClient(user.group('tenant-1'), 'counter', PATIENT).add(1)).toBe(6);
 
   mkdirSync(join(cluster.directory, 'a/groups/tenant-old'), { recursive: true });
+  writeFileSync(join(cluster.directory, 'a/groups/tenant-old/metadata'), '');
   await expect(cluster.start('a', { placement })).rejects.toThrow('holds a group that is not placed');
 });
 
-it('restores main and a placed group on one node, from which the group spreads again', async () => {
+it('restores a continuous backup onto one node, from which its placed group spreads again', async () => {
   const cluster = new SecureCluster();
   onTestFinished(() => cluster.close());
-  await cluster.startAll({ placement });
-  const [address = '', dataDir] = [cluster.peers['a'], join(cluster.directory, 'a')];
+  const from = pathToFileURL(join(cluster.directory, 'backup')).href;
+  await cluster.startAll({ placement, backup: { to: from } });
   const add = async () => {
     await using client = (await cluster.connect({ secret: cluster.secret })).client;
     return await new CounterClient(client.group('tenant-1'), 'counter', PATIENT).add(1);
   };
   await cluster.nodes.get('a')!.createGroup('tenant-1');
   await add();
-  const directories = { main: dataDir, 'tenant-1': join(dataDir, 'placed/tenant-1') };
-  const getFile = (group: string): string => join(cluster.directory, `${group}.backup`);
-  for (const group of Object.keys(directories))
-    await takeBackup({ from: [address], secret: cluster.secret, group, to: getFile(group) });
+  for (const group of ['main', 'tenant-1']) {
+    const admin = new ClusterAdmin({
+      addresses: Object.values(cluster.peers),
+      secret: cluster.secret,
+      group,
+    });
+    const getLag = async () => {
+      const { appliedIndex, backup } = (await admin.survey()).view;
+      return appliedIndex - (backup?.index ?? 0);
+    };
+    await expect.poll(getLag, POLL).toBe(0);
+    admin.close();
+  }
   await Promise.all(Array.from(cluster.nodes.values(), (node) => node.close()));
   for (const id of cluster.nodes.keys()) rmSync(join(cluster.directory, id), { recursive: true });
-  for (const [group, to] of Object.entries(directories))
-    await restoreBackup({ file: getFile(group), directory: to, id: 'a', address });
+  const first = { id: 'a', address: cluster.peers['a']!, directory: join(cluster.directory, 'a') };
+  await restoreBackup({ ...first, from, machines: { vault: new Vault() }, placement });
   for (const id of ['a', 'b', 'c']) await cluster.start(id, { placement });
   const listRoles = () =>
     cluster.nodes

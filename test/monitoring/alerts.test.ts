@@ -4,6 +4,7 @@
  */
 import { CronJobs, Queues, ReplicatedMap } from '@decoraft/collections';
 import { Queue, ReplicatedMapClient } from '@decoraft/collections/client';
+import { NamedSubscription } from 'decoraft/client';
 import { VirtualClock } from 'decoraft/internal/base';
 import { addMonitor, createSecret, RpcServer, takeBackup } from 'decoraft/server';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -14,6 +15,7 @@ import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CronJobsClient } from '../../packages/collections/src/generated/cron-jobs.client.js';
 import { createAuthority } from '../../packages/decoraft/src/rpc/security/certificates.js';
 import { deriveKeys } from '../../packages/decoraft/src/rpc/security/keys.js';
+import { Bucket } from '../backup/bucket.js';
 import { failItem, runJob, SCHEDULE } from '../dashboards/support.js';
 import { PAGES } from '../support/documentation.js';
 import { IDS, type MonitoredCluster, startMonitored } from './monitored-cluster.js';
@@ -232,6 +234,20 @@ it('a backup is old after 25 hours, even if its node no longer reports it', asyn
   recording.expectAlerts(context, ['DecoraftBackupOld'], 26 * 60);
 });
 
+it('a continuous backup is behind while its bucket is down, but not while the group is idle', async (context) => {
+  const bucket = new Bucket();
+  const world = await startMonitored({}, { backup: () => ({ to: bucket }) });
+  await world.cluster.pass(62_000, 100);
+  (await new Recording().scrape(world, 3)).expectAlerts(context, []);
+  bucket.isDown = true;
+  await world.cluster.during(world.counter.add(1));
+  await world.cluster.pass(62_000, 100);
+  (await new Recording().scrape(world, 3)).expectAlerts(context, ['DecoraftBackupBehind']);
+  bucket.isDown = false;
+  await world.cluster.pass(6_000, 100);
+  (await new Recording().scrape(world, 3)).expectAlerts(context, []);
+});
+
 it.for([
   { days: 8, alerts: [] },
   { days: 6, alerts: ['DecoraftCertificateExpiring'] },
@@ -257,9 +273,10 @@ it.for([
 
 /** Also has a queue with a completed item, and a schedule with a successful run. */
 async function startWithJobs() {
+  const backup = { to: new Bucket() };
   const world = await startMonitored(
     { tickMs: 1_000 },
-    { machines: () => ({ queues: new Queues(), cron: new CronJobs() }) },
+    { machines: () => ({ queues: new Queues(), cron: new CronJobs() }), backup: () => backup },
   );
   const { cluster } = world;
   const client = await cluster.connect({ sessionTimeoutMs: 3_600_000 });
@@ -319,6 +336,21 @@ it('a schedule without a process is late, and has then missed runs', async (cont
   const plan = { schedule: SCHEDULE, dueMs, runMs: undefined, nextDueMs: dueMs + 86_400_000 };
   await cluster.during(cron.advance('orphan', plan));
   await expectAlerts(context, ['DecoraftCronMissedRuns']);
+});
+
+it('a named subscription that fills up fires a warning, then the alert of lost events', async (context) => {
+  const world = await startMonitored({}, { limits: () => ({ pendingEvents: 3 }) });
+  const { cluster, counter, leader, monitor } = world;
+  const changes = new NamedSubscription(counter, { name: 'changes', events: ['onChanged'], whenFull: 'end' });
+  await cluster.during(changes.create());
+  await cluster.during(Promise.all([counter.add(1), counter.add(1)]));
+  await cluster.pass(2_000);
+  expect(await cluster.during(monitor(leader).collectMetrics())).toMatch(
+    /_lag_events\{.*subscription="changes"\} 2\n[^]*_lag_bytes\{.*\} \d\d\n[^]*_lag_seconds\{.*\} 2[.\n]/,
+  );
+  (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftSubscriptionBehind']);
+  await cluster.during(Promise.all([counter.add(1), counter.add(1)]));
+  (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftSubscriptionOverflowed']);
 });
 
 it('a dashboard that throws fires its alert', async (context) => {

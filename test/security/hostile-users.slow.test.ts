@@ -68,7 +68,7 @@ async function start(options: Partial<NodeOptions> = {}) {
   const restart = async (): Promise<void> => {
     const file = join(cluster.directory, 'backup');
     await takeBackup({ from: [address], to: file, secret: cluster.secret });
-    await restoreBackup({ file, directory: join(cluster.directory, 'restored'), id: 'r', address });
+    await restoreBackup({ from: file, directory: join(cluster.directory, 'restored'), id: 'r', address });
     await cluster.start('a', { machines: createMachines(), ...options });
   };
   return { address, cluster, dial, listSessions, raft: cluster.nodes.get('a')!.raft, restart, signIn };

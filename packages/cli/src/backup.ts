@@ -1,4 +1,7 @@
-import { restoreBackup, type RestoreResult, takeBackup } from 'decoraft/server';
+import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
+import { type ObjectStore, openObjectStore } from 'decoraft/internal/storage';
+import { takeBackup } from 'decoraft/server';
+import { createReadStream } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -6,8 +9,15 @@ import { createAddressesOption, parseAddressList } from './cluster/cluster-comma
 import { CREDENTIALS_HELP, readCredentials } from './credentials.js';
 import { describeBackup } from './inspect.js';
 import { ByteProgress, createInterruptSignal, formatNumber, Interrupted } from './output.js';
-import { type CliCommand, EXIT, type ExitCode, parseAddress, parseText, type Terminal } from './command.js';
-import { parseS3Target, uploadToS3 } from './s3.js';
+import {
+  type CliCommand,
+  EXIT,
+  type ExitCode,
+  parseAddress,
+  parseText,
+  type Terminal,
+  UsageError,
+} from './command.js';
 
 interface BackupOptions {
   readonly addresses?: string;
@@ -45,13 +55,25 @@ function checkAddresses(list: string): string {
   return list;
 }
 
+/** Splits `s3://BUCKET/KEY` into a store and the name of an object. @throws UsageError */
+function openTarget(to: string): { readonly store: ObjectStore; readonly key: string } {
+  const [, folder, key] = /^(s3:\/\/.+)\/(?!\.{1,2}$)([^/]+)$/.exec(to) ?? [];
+  if (!folder || !key)
+    throw new UsageError(`--to must name an object, such as s3://bucket/folder/file, got ${to}`);
+  try {
+    return { store: openObjectStore(folder), key };
+  } catch (thrown) {
+    throw new UsageError(getErrorMessageWithoutCode(thrown));
+  }
+}
+
 async function runBackup(
   _: readonly string[],
   { addresses, group, to }: BackupOptions,
   terminal: Terminal,
 ): Promise<ExitCode> {
   const from = parseAddressList(addresses);
-  const target = to.startsWith('s3://') ? parseS3Target(to, process.env) : undefined;
+  const target = to.startsWith('s3://') ? openTarget(to) : undefined;
   const temporary = target && (await mkdtemp(join(tmpdir(), 'decoraft-backup-')));
   const file = temporary ? join(temporary, 'backup') : resolve(terminal.cwd, to);
   const signal = createInterruptSignal(terminal);
@@ -76,8 +98,8 @@ async function runBackup(
     });
     terminal.printOver?.('');
     if (target) {
-      terminal.print(`Uploading to ${target.url}`);
-      await uploadToS3(file, target, signal);
+      terminal.print(`Uploading to ${to}`);
+      await target.store.put(target.key, createReadStream(file), { signal, onlyNew: true });
     }
     for (const line of describeBackup(to, description)) terminal.print(line);
     terminal.print(`The backup was ${target ? 'uploaded' : 'flushed to disk'} and verified.`);
@@ -90,78 +112,4 @@ async function runBackup(
   } finally {
     if (temporary) await rm(temporary, { recursive: true, force: true });
   }
-}
-
-interface RestoreOptions {
-  readonly to: string;
-  readonly id: string;
-  readonly address: string;
-}
-
-/** `decoraft restore`: creates the first node of a new cluster from a backup. */
-export const restoreCommand: CliCommand<RestoreOptions> = {
-  define: (command) =>
-    command
-      .description(
-        'Creates the data directory of the first node of a NEW cluster, with a new cluster id and the ' +
-          'machines of the backup. Start the node as usual; other nodes join it with empty directories. ' +
-          'The old cluster is not affected and can keep running: members of different clusters ignore ' +
-          'each other.\n\n' +
-          'Sessions and subscriptions are not restored: clients of the old cluster get SessionExpired. ' +
-          'The log begins at an index far above that of the backup, so that entries of the two clusters ' +
-          'cannot be confused.\n\n' +
-          'The directory must be empty or not exist. It appears only when it is complete, flushed and ' +
-          'verified; Ctrl+C leaves no partial directory. Restore only one node: the others receive all ' +
-          'data from it.\n\n' +
-          'Exits with 0 on success, 1 on failure, 2 for invalid arguments.',
-      )
-      .argument('<file>', 'The backup.')
-      .requiredOption('--to <dir>', 'The data directory of the first node.', parseText)
-      .requiredOption('--id <id>', 'The id of the node.', parseText)
-      .requiredOption('--address <host:port>', 'The address of the node.', parseAddress),
-  run: runRestore,
-};
-
-async function runRestore(
-  [file = '']: readonly string[],
-  { address, id, to }: RestoreOptions,
-  terminal: Terminal,
-): Promise<ExitCode> {
-  const progress = new Map<string, ByteProgress>();
-  try {
-    const restored = await restoreBackup({
-      file: resolve(terminal.cwd, file),
-      directory: resolve(terminal.cwd, to),
-      id,
-      address,
-      signal: createInterruptSignal(terminal),
-      onProgress: ({ doneBytes, step, totalBytes }) => {
-        // Each step measures its own speed.
-        const shown = progress.get(step) ?? new ByteProgress(terminal, step);
-        progress.set(step, shown);
-        shown.show(doneBytes, totalBytes);
-      },
-    });
-    terminal.printOver?.('');
-    printRestored(restored, { address, file, id, to }, terminal);
-    return EXIT.done;
-  } catch (error) {
-    terminal.printOver?.('');
-    if (!(error instanceof Interrupted)) throw error;
-    terminal.printError('decoraft: interrupted; nothing was restored');
-    return EXIT.failed;
-  }
-}
-
-function printRestored(
-  { backup, clusterId, index }: RestoreResult,
-  { address, file, id, to }: RestoreOptions & { readonly file: string },
-  { print }: Terminal,
-): void {
-  for (const line of describeBackup(file, backup)) print(line);
-  print('');
-  print(`Restored ${to} as the new cluster ${clusterId}. Its log begins after entry ${formatNumber(index)}.`);
-  print(
-    `Start node ${id} on it with the peers { ${id}: '${address}' }. Other nodes join it with empty directories.`,
-  );
 }

@@ -1,7 +1,7 @@
 import { compareText, DecoraftError, describeWait, withTimeout } from '#base';
 import { findDashboard } from '#dashboard';
 import type { GroupMeters, HostPorts, PendingUpgrade, RaftNode } from '#host';
-import { type Call, getNodeName, type GroupMember } from '#protocol';
+import { type BackupState, type Call, getNodeName, type GroupMember } from '#protocol';
 import type { RpcServer } from '#rpc/server';
 import { rpc, RpcService } from '#service';
 import type { Replica } from '#state-machine';
@@ -20,6 +20,8 @@ import {
 /** Shorter waits are part of normal work. */
 const MIN_SHOWN_WAIT_MS = 1_000;
 const PROBE_TIMEOUT_MS = 2_000;
+/** The thresholds of the shipped alert for named subscriptions. */
+const HIGH_LAG = { ageMs: 300_000, usedFraction: 0.5 } as const;
 
 /** One group on this node. Implemented by `GroupLifecycle`. */
 export interface ConsoleGroup {
@@ -31,6 +33,7 @@ export interface ConsoleGroup {
   readonly history: CommandHistory;
   readonly ports: HostPorts;
   readonly pendingUpgrades: readonly PendingUpgrade[];
+  readonly backup: { readonly url: string; readState(): Promise<BackupState> } | undefined;
   readonly failure: DecoraftError | undefined;
   readonly outOfService: DecoraftError | undefined;
 }
@@ -218,15 +221,18 @@ function createHousekeepingFilter({ machines }: Replica) {
 async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {
   const { meters, node, ports } = group;
   const ownCommit = node?.status().commit ?? 0;
-  const members = await Promise.all(
-    group.members.map(async (member) => ({ ...member, appliedIndex: await probe(group, member) })),
-  );
+  const [backup, ...members] = await Promise.all([
+    group.backup?.readState(),
+    ...group.members.map(async (member) => ({ ...member, appliedIndex: await probe(group, member) })),
+  ]);
   // If this node lags, so does its commit index.
   const commitIndex = Math.max(ownCommit, ...members.map(({ appliedIndex = 0 }) => appliedIndex));
   const stop = group.failure ?? group.outOfService;
   const waits = ports.waits.list().filter(({ waitedMs }) => waitedMs >= MIN_SHOWN_WAIT_MS);
   const problems = stop ? [stop.message] : waits.map(describeWait);
   if (meters.hasDiverged) problems.push('replicas have diverged; see the log of this node');
+  problems.push(...findLaggingSubscriptions(group));
+  if (backup?.problem) problems.push(`backup: ${backup.problem}`);
   const { leader = '', term = 0 } = node?.state ?? {};
   return {
     name: group.group,
@@ -234,8 +240,20 @@ async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {
     term,
     commitIndex,
     members,
+    backupAgeMs: backup?.ageMs,
+    backupUrl: group.backup?.url,
     problems,
   };
+}
+
+function findLaggingSubscriptions({ node, replica }: ConsoleGroup): readonly string[] {
+  const nowMs = node?.logClock.now() ?? replica.time;
+  return replica.subscriptions.named.list().flatMap((record) => {
+    const { hasOverflowed, name, oldestTimeMs = nowMs, pendingEvents, usedFraction } = record;
+    if (hasOverflowed) return `subscription ${name} has lost events; see Sessions`;
+    const isBehind = nowMs - oldestTimeMs > HIGH_LAG.ageMs || usedFraction > HIGH_LAG.usedFraction;
+    return isBehind ? `subscription ${name} lags by ${pendingEvents} events; see Sessions` : [];
+  });
 }
 
 /** Returns the applied index of a member, if it responds in time. */

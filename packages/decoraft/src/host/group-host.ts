@@ -1,4 +1,5 @@
 import type { DecoraftError } from '#base';
+import type { BackupState } from '#protocol';
 import type { BootstrappingNode } from './bootstrap.js';
 import type { Discovery } from './discovery.js';
 import { createNotLeaderError, createStartingError } from './errors.js';
@@ -24,6 +25,8 @@ export interface GroupHost {
    * Set for a placed group. Returns addresses of probable members, which this server's log may not name yet.
    */
   readonly findHosts?: (() => readonly string[]) | undefined;
+  /** Set if the group has a continuous backup. */
+  readonly backup: { readonly state: BackupState } | undefined;
   /** Called when this server is no longer a member; may be called repeatedly. */
   handleRemoval(reason: DecoraftError): void;
 }

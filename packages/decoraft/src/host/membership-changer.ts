@@ -89,7 +89,7 @@ export class MembershipChanger {
   }
 
   /**
-   * Gives a learner a vote, takes that of a voter, or both in one joint change. Proposes it before it
+   * Promotes a learner, demotes a voter, or does both in one joint change. Proposes it before it
    * returns, and never repeats it. Rejects like {@link MembershipChangerOptions.change}.
    */
   changeVoters({ demote, promote }: { readonly promote?: string; readonly demote?: string }): Promise<void> {

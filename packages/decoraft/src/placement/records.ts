@@ -3,7 +3,7 @@ import type { MemberAddress } from '#protocol';
 /** The name of the table in the group `main`, and of the service on each node. */
 export const PLACEMENT_NAME = 'decoraft.placement';
 
-/** Where a group should run. Its own log decides who its members are. */
+/** The nodes on which a group should run. Its own log decides on its members. */
 export interface GroupPlacement {
   readonly name: string;
   /** Increases with each change, so that a change that was planned before is ignored. */
@@ -101,4 +101,17 @@ export function selectGroups(groups: readonly GroupOverview[], limit: number): r
     .toSorted((left, right) => rank(right) - rank(left) || right.commandsPerSecond - left.commandsPerSecond)
     .slice(0, limit)
     .toSorted((left, right) => left.name.localeCompare(right.name, 'en', { numeric: true }));
+}
+
+/** Returns the value for a group in `placement.groups`: by its name, or else by its longest prefix. */
+export function findDeclaration<Value>(
+  groups: Readonly<Record<string, Value>>,
+  name: string,
+): Value | undefined {
+  const prefixes = Array.from(
+    { length: name.length + 1 },
+    (_, cut) => `${name.slice(0, name.length - cut)}*`,
+  );
+  const key = [name, ...prefixes].find((each) => Object.hasOwn(groups, each));
+  return key === undefined ? undefined : groups[key];
 }

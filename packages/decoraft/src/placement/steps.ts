@@ -1,6 +1,6 @@
 /**
  * Takes a group from its members to the nodes in the table, one change at a time. Pure. The leader of the
- * group runs it, because only that node knows the members for certain. Whatever the table says:
+ * group runs it, because only that node knows the members for certain. For any table:
  *
  * - Only a learner that has caught up receives a vote.
  * - The number of voters that work never falls, unless all remaining voters work.

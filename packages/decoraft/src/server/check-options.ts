@@ -66,6 +66,7 @@ const NODE = is.options<NodeOptions>(
     groups: is.recordOf(is.object, 'an object of groups by name, each with its machines'),
     placement: PLACEMENT,
     services: is.recordOf(is.object, 'an object of services by name'),
+    backup: is.matching("an object, such as { to: 's3://bucket/prefix' }", isObject),
     health: is.boolean,
     console: is.oneOf(true, false, 'open'),
     reflection: is.boolean,

@@ -4,17 +4,21 @@ import {
   describeUnfinished,
   getErrorMessageWithoutCode,
   hasCode,
+  type Logger,
   processWorkers,
   SHUTDOWN_TIMEOUT_MS,
   systemClock,
   systemRandom,
 } from '#base';
 import { DEFAULT_GROUP } from '#protocol';
+import { offerProgram } from '#replay';
 import { hasAuthentication } from '#rpc/server';
 import {
   durableReplicaStore,
   durableStorage,
-  type DurableStorageOptions,
+  getGroupDirectory,
+  getPlacedDirectory,
+  listStoredGroups,
   memoryReplicaStore,
   memoryStorage,
   type Storage,
@@ -23,27 +27,25 @@ import { assembleNode, type DecoraftNode } from './assemble-node.js';
 import { checkNodeOptions } from './check-options.js';
 import { addConsole, resolveConsoleMode } from './console.js';
 import { type Placement, readEnvironment, resolvePlacement } from './environment.js';
-import type { NodeOptions, PlacementOptions } from './options.js';
+import type { NodeOptions, NodePorts, PlacementOptions } from './options.js';
 import { Declarations } from './placement/declarations.js';
 import { closeOnSignal } from './signals.js';
 import { stderrLogger } from './stderr-logger.js';
 
-/** Subdirectory for additional groups. The main group uses `dataDir` itself. */
-const GROUPS_DIRECTORY = 'groups';
-/** Separate, because the node deletes directories in it. */
-const PLACED_DIRECTORY = 'placed';
 const IN_MEMORY = ':memory:';
 
 /**
  * Starts a node in this process, with the system clock, files and WebSockets. {@link assembleNode} accepts
  * other ones. Omitted options come from `DECORAFT_ID`, `DECORAFT_PEERS`, `DECORAFT_DATA`, `DECORAFT_LISTEN`,
- * `DECORAFT_ADVERTISE`, `DECORAFT_SECRET` and `DECORAFT_INSECURE`. With `NODE_ENV=production`, the node needs
- * authentication or `insecure: true`.
+ * `DECORAFT_ADVERTISE`, `DECORAFT_SECRET`, `DECORAFT_INSECURE` and `DECORAFT_BACKUP`. With
+ * `NODE_ENV=production`, the node needs authentication or `insecure: true`.
  *
  * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`, `Unavailable` if the port is in use,
  *   `SchemaMismatch` if the stored data does not fit the machines.
  */
 export async function startNode(options: NodeOptions): Promise<DecoraftNode> {
+  // The command line runs a program up to here, to replay a backup through its machines.
+  if (offerProgram(options)) return new Promise(() => undefined);
   checkNodeOptions(options);
   const starting = assembleWithSystem({ ...options, ...resolvePlacement(options, readEnvironment()) });
   return options.handleSignals === false ? starting : withSignals(starting, options);
@@ -79,6 +81,7 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
   const { secret = options.tls?.ca === undefined ? process.env['DECORAFT_SECRET'] : undefined } = options;
   const { monitorToken = process.env['DECORAFT_MONITOR_TOKEN']?.trim() || undefined } = options;
   const { insecure = process.env['DECORAFT_INSECURE']?.trim() === 'true' } = options;
+  const { backup = process.env['DECORAFT_BACKUP']?.trim() ? {} : undefined } = options;
   if (process.env['NODE_ENV'] === 'production' && !insecure && !hasAuthentication({ ...options, secret })) {
     throw new DecoraftError(
       'InvalidArgument',
@@ -93,16 +96,16 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
   };
   if (placement && dataDir !== IN_MEMORY) await assertNoDataIsHidden(dataDir, placement);
   const node = await assembleNode(
-    { ...description, insecure, monitorToken, onFatal, secret, ...(placement && { placement }) },
+    { ...description, backup, insecure, monitorToken, onFatal, secret, ...(placement && { placement }) },
     {
       clock: systemClock,
       random: systemRandom,
       logger,
-      storage: (group, log) => storageAt(getDirectory(dataDir, group), { ...log, logger }),
+      storage: dataDir === IN_MEMORY ? () => memoryStorage() : createStorages(dataDir, logger),
       replicas:
         dataDir === IN_MEMORY
           ? memoryReplicaStore()
-          : durableReplicaStore(`${dataDir}/${PLACED_DIRECTORY}`, { isNested: true, logger }),
+          : durableReplicaStore(getPlacedDirectory(dataDir), { isNested: true, logger }),
       soon: afterEventLoopTurn,
     },
   ).catch((thrown: unknown) => {
@@ -116,10 +119,11 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
 /** A placed group with the name of an existing one would start empty. */
 async function assertNoDataIsHidden(dataDir: string, { groups }: PlacementOptions): Promise<void> {
   const declarations = new Declarations(groups);
-  const directory = `${dataDir}/${GROUPS_DIRECTORY}`;
-  const name = (await durableReplicaStore(directory).list()).find((each) => declarations.covers(each));
+  const name = (await listStoredGroups(dataDir)).find(
+    (each) => each !== DEFAULT_GROUP && declarations.covers(each),
+  );
   if (name === undefined) return;
-  const message = `placement.groups covers ${name}, but ${directory}/${name} holds a group that is not placed; keep that group in the option groups, and give the placed one another name`;
+  const message = `placement.groups covers ${name}, but ${getGroupDirectory(dataDir, name)} holds a group that is not placed; keep that group in the option groups, or, if it was restored from a placed group, move it to ${getPlacedDirectory(dataDir)}/`;
   throw new DecoraftError('InvalidArgument', message);
 }
 
@@ -132,13 +136,24 @@ function offerReset(thrown: unknown, dataDir: string): unknown {
   return new DecoraftError('SchemaMismatch', `${getErrorMessageWithoutCode(thrown)}\n    ${reset}`, { data });
 }
 
-function storageAt(dataDir: string, options: DurableStorageOptions): Storage {
-  return dataDir === IN_MEMORY ? memoryStorage() : durableStorage(dataDir, options);
-}
-
-function getDirectory(dataDir: string, group: string): string {
-  if (dataDir === IN_MEMORY || group === DEFAULT_GROUP) return dataDir;
-  return `${dataDir}/${GROUPS_DIRECTORY}/${group}`;
+/** Further groups wait for the lock of the main group, whose directory encloses theirs. */
+function createStorages(dataDir: string, logger: Logger): NodePorts['storage'] {
+  let isLocked = Promise.resolve(false);
+  return (group, sizes) => {
+    const create = (isNested: boolean): Storage =>
+      durableStorage(getGroupDirectory(dataDir, group), { ...sizes, isNested, logger });
+    const storage = create(false);
+    const openMain: Storage['open'] = (owner) => {
+      const opening = storage.open(owner);
+      isLocked = opening.then(
+        () => true,
+        () => false,
+      );
+      return opening;
+    };
+    const openNested: Storage['open'] = async (owner) => create(await isLocked).open(owner);
+    return { ...storage, open: group === DEFAULT_GROUP ? openMain : openNested };
+  };
 }
 
 /**

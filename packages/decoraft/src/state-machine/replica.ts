@@ -13,7 +13,6 @@ import {
   type CommandProposal,
   getSession,
   type MachineHash,
-  type OperationId,
   type Outcome,
   type Proposal,
   type Reply,
@@ -44,8 +43,7 @@ import { encodeHead, type ReplicaSnapshotHeader, withoutErrorTexts } from './sna
 import { ReplicaView } from './snapshot/replica-view.js';
 import type { ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
 import { PIECE_BYTES } from './snapshot/state-source.js';
-import { subscriptionKey, Subscriptions } from './subscriptions.js';
-import { findEventMismatch } from './table-changes.js';
+import { Subscriptions } from './subscriptions.js';
 import { Timers } from './timers.js';
 
 /**
@@ -78,7 +76,7 @@ export class Replica {
   readonly machines: MachineDispatcher;
   readonly limits = new AgreedLimits();
   readonly sessions = new Sessions(this.limits);
-  readonly subscriptions = new Subscriptions(this.limits);
+  readonly subscriptions: Subscriptions;
   readonly timers = new Timers(this.limits);
   readonly #codec: ValueCodec;
   #time = 0;
@@ -94,11 +92,11 @@ export class Replica {
   readonly #checkView = new DivergenceCheckView();
 
   constructor(codec: ValueCodec, options: ReplicaOptions = {}) {
-    const { getExternalHashes = () => [], verifyQueries = false, onNondeterminism } = options;
+    const { getExternalHashes = () => [], verifyQueries = false } = options;
     const { createScratchTable = createMemoryTable, onLargeEntity } = options;
     this.#codec = codec;
     this.#getExternalHashes = getExternalHashes;
-    const { subscriptions, timers } = this;
+    const { limits, timers } = this;
     const guard = verifyQueries ? new ReadOnlyQueryVerifier() : trustQueries;
     const bindEvents = (machine: RegisteredMachine): void => this.#commands.bindEvents(machine);
     this.machines = new MachineDispatcher({
@@ -109,14 +107,14 @@ export class Replica {
       createScratchTable,
       onLargeEntity,
     });
+    this.subscriptions = new Subscriptions({ codec, limits, activations: this.machines.activations });
     this.#commands = new CommandRunner({
       codec,
       machines: this.machines,
-      subscriptions,
+      subscriptions: this.subscriptions,
       timers,
       effects: this.#effects,
-      onCommand: options.onCommand,
-      onDiffered: onNondeterminism,
+      listeners: options,
     });
   }
 
@@ -302,6 +300,7 @@ export class Replica {
   async restoreFrom(
     chunks: AsyncIterable<Uint8Array>,
     yieldToEventLoop: YieldToEventLoop = async () => {},
+    { mayRewind = false } = {},
   ): Promise<void> {
     const reader = this.machines.createReader();
     for await (const chunk of chunks) {
@@ -310,7 +309,7 @@ export class Replica {
         if (at + PIECE_BYTES <= chunk.length) await yieldToEventLoop();
       }
     }
-    const read = this.#readReplicaSnapshot(reader);
+    const read = mayRewind ? reader.end() : this.#readReplicaSnapshot(reader);
     await this.machines.whenInitial();
     const machines = this.machines.decode(read);
     await this.machines.installLater(machines, yieldToEventLoop);
@@ -397,7 +396,7 @@ export class Replica {
    *
    * @param onRejected Receives the error of each invalid call. By default, the first one is thrown.
    * @returns The proposal to log: `proposal` itself, unless arguments have schemas or undeclared properties.
-   * @throws DecoraftError Like `MachineDispatcher.check`.
+   * @throws DecoraftError Like `CallChecker.check`.
    */
   check(
     proposal: Proposal,
@@ -408,7 +407,7 @@ export class Replica {
     const check = <Checked extends Call>(kind: 'cmd' | 'sub', call: Checked, isApplied = false): Checked => {
       try {
         const isRepeated = isApplied || this.#commands.hasKnownKey(call, owner?.principal);
-        return this.machines.check(kind, call, checkAccess, isRepeated);
+        return this.machines.checker.check(kind, call, checkAccess, isRepeated);
       } catch (thrown) {
         if (!onRejected) throw thrown;
         onRejected(call, thrown);
@@ -555,22 +554,14 @@ export class Replica {
     const { activations } = this.machines;
     const tables = proposal.machines.flatMap(({ machine }) => activations.of(machine) ?? []);
     this.#effects.addEffects(this.machines.activate(proposal, { index, isFresh }));
-    for (const before of tables) {
-      const { machine } = before.activated;
-      const after = activations.of(machine) ?? before;
-      for (const event of before.operations.values()) {
-        const error = event.kind === 'sub' && findEventMismatch(event, before, after);
-        if (error)
-          this.#effects.addNotices(this.subscriptions.endAll(machine, event.id as OperationId, error));
-      }
-    }
+    for (const before of tables) this.#effects.addNotices(this.subscriptions.endMismatched(before));
+    this.subscriptions.named.updateEvents();
   }
 
   #subscribe(proposal: SubscribeProposal, id: SubscriptionId): Outcome {
     try {
       const parameters = this.machines.resolve('sub', proposal).read(proposal.args);
-      const key = subscriptionKey(proposal.machine, proposal.operation, parameters);
-      this.subscriptions.add(id, proposal.origin.session, key);
+      this.subscriptions.subscribe(id, proposal, parameters);
       return EMPTY_OUTCOME;
     } catch (thrown) {
       return toErrorOutcome(this.#codec, thrown);

@@ -1,12 +1,17 @@
 import { ANONYMOUS, DecoraftError, NO_BYTES, type Principal, seededRandom, stableHash } from '#base';
 import {
   type Call,
+  CREATE_NAMED,
   KEYS_MACHINE,
+  type MachineId,
   type Operation,
   type OperationId,
   type Outcome,
   readKeyedCall,
   type SessionId,
+  splitNamedArguments,
+  SUBSCRIPTIONS_MACHINE,
+  type WhenFull,
 } from '#protocol';
 import {
   type CommandExecution,
@@ -17,6 +22,7 @@ import {
 import { type ApplyEffects, detachError, type LogEntry, toErrorOutcome } from './entry-result.js';
 import type { EntityStore } from './entities/entity-store.js';
 import { bindEvent } from './event.js';
+import { subscriptionKey } from './event-keys.js';
 import type { IdempotencyKeys } from './idempotency-keys.js';
 import { GrowthObserver } from './growth.js';
 import { type CommandContext, type Running, setRunning, type ValueCodec } from './machine.js';
@@ -25,7 +31,7 @@ import type { ActivatedVersions, RunnableVersion } from './machine-versions.js';
 import { type BoundOperation, callSessionEnded, type CommandMethod, getMachineMember } from './operation.js';
 import type { RegisteredMachine } from './registration.js';
 import type { Session } from './sessions.js';
-import { subscriptionKey, type Subscriptions } from './subscriptions.js';
+import type { Subscriptions } from './subscriptions.js';
 import type { Timer, Timers } from './timers.js';
 import { type ChangeObservers, combineObservers, runTransaction } from './transaction.js';
 import { ABORTED, UndoLog } from './undo-log.js';
@@ -66,9 +72,19 @@ export interface CommandRunnerOptions {
   readonly subscriptions: Subscriptions;
   readonly timers: Timers;
   readonly effects: ApplyEffects;
-  readonly onCommand: CommandListener | undefined;
-  /** If given, commands run twice where possible, and differences are reported here. */
-  readonly onDiffered: ((differed: NondeterministicCommand) => void) | undefined;
+  readonly listeners: CommandListeners;
+}
+
+export interface CommandListeners {
+  readonly onCommand?: CommandListener;
+  /** Called before a command runs on a machine, or on its entity with this key. Must not throw. */
+  readonly beforeChange?: (machine: MachineId, key: string | undefined) => void;
+  /**
+   * Runs every command a second time on a copy of its machine and reports differences. For development:
+   * commands take at least four times as long, more for large states, but their effects do not change. Must
+   * not throw. See `determinism-check.ts`.
+   */
+  readonly onNondeterminism?: (differed: NondeterministicCommand) => void;
 }
 
 /**
@@ -89,10 +105,12 @@ export class CommandRunner {
   #running: RunningCommand | undefined;
 
   constructor(options: CommandRunnerOptions) {
-    const { codec, onDiffered } = options;
+    const { codec, listeners } = options;
+    const { onNondeterminism } = listeners;
     this.#options = options;
     this.#verifier =
-      onDiffered && new DoubleExecutionVerifier(codec, onDiffered, (copy) => this.bindEvents(copy));
+      onNondeterminism &&
+      new DoubleExecutionVerifier(codec, onNondeterminism, (copy) => this.bindEvents(copy));
   }
 
   /** Connects the events of a machine to this runner. */
@@ -120,20 +138,43 @@ export class CommandRunner {
   /** Runs the command of a client or timer. Its errors are part of the outcome. */
   run(call: Call, session: SessionId | undefined, principal: Principal | undefined, seed?: number): Outcome {
     if (call.machine === KEYS_MACHINE) return this.#runOnce(call, session, principal);
-    const { codec, machines, onCommand } = this.#options;
+    const { codec, listeners, machines } = this.#options;
     const position = this.#nextPosition(session, principal, seed);
     let outcome: Outcome;
     try {
       const bound = machines.resolve('cmd', call);
-      const { result } = bound.entities
-        ? this.#callEntity(bound.entities, bound, call.args, position)
-        : this.#execute(bound, call.args, position);
-      outcome = { kind: 'value', value: result };
+      outcome = { kind: 'value', value: this.#call(bound, call.args, position) };
     } catch (thrown) {
       outcome = toErrorOutcome(codec, thrown);
     }
-    onCommand?.(call, position, outcome);
+    listeners.onCommand?.(call, position, outcome);
     return outcome;
+  }
+
+  #call(bound: BoundOperation, args: Uint8Array, position: CommandPosition): Uint8Array {
+    const { entities, machine, name } = bound;
+    if (machine.id === SUBSCRIPTIONS_MACHINE) return this.#changeNamed(bound, args);
+    if (!machine.isTransactional && this.#mayRefuse(position))
+      this.#options.subscriptions.named.assertRoom(machine, name);
+    return (
+      entities ? this.#callEntity(entities, bound, args, position) : this.#execute(bound, args, position)
+    ).result;
+  }
+
+  /** Whether a full named subscription would refuse the command. Only a client can repeat one. */
+  #mayRefuse({ seed }: CommandPosition): boolean {
+    return seed === undefined && this.#options.subscriptions.named.isActive;
+  }
+
+  /** Creates or deletes a named subscription. */
+  #changeNamed(bound: BoundOperation, args: Uint8Array): Uint8Array {
+    const { codec, effects, subscriptions } = this.#options;
+    const [selection, whenFull] = splitNamedArguments<WhenFull | null>(bound.read(args));
+    if (bound.operation.id === CREATE_NAMED.id)
+      return codec.encode(subscriptions.named.create(selection, whenFull));
+    const notices = subscriptions.named.delete(selection);
+    effects.addNotices(notices ?? []);
+    return codec.encode(notices !== undefined);
   }
 
   /** Runs a command with an idempotency key, or returns the outcome that its first run had. */
@@ -353,6 +394,7 @@ export class CommandRunner {
     args: Uint8Array,
     position: CommandPosition,
   ): CommandExecution {
+    if (typeof key === 'string') this.#options.listeners.beforeChange?.(store.machine.id, key);
     const entity = store.load(key);
     const machine = store.wake(entity);
     store.prepareChange(entity);
@@ -369,8 +411,9 @@ export class CommandRunner {
 
   /** Runs a command, updates the live queries that it affects, and publishes its events. */
   #execute(method: CommandMethod, args: Uint8Array, position: CommandPosition): CommandExecution {
-    const { effects, machines, subscriptions } = this.#options;
-    const { key: entity } = method.machine;
+    const { effects, listeners, machines, subscriptions } = this.#options;
+    const { id, key: entity } = method.machine;
+    if (entity === undefined) listeners.beforeChange?.(id, undefined);
     const { views, watched } = machines.prepareChange(method.machine);
     if (entity !== undefined) watched?.invalidateEntity(entity);
     const execution =
@@ -379,8 +422,11 @@ export class CommandRunner {
             this.#transact(method, args, position, { views, writes }),
           )
         : this.#transact(method, args, position, { views });
-    for (const { key, ordinal, value } of execution.notifications) {
-      effects.addNotices(subscriptions.publish(key, { index: position.index, ordinal }, value));
+    for (const event of execution.notifications) {
+      const at = { index: position.index, ordinal: event.ordinal };
+      effects.addNotices(subscriptions.publish(event.key, at, event.value));
+      if (subscriptions.named.isActive)
+        effects.addNotices(subscriptions.named.publish(event, at, position.time));
     }
     return execution;
   }
@@ -448,7 +494,11 @@ export class CommandRunner {
     setRunning(run.machine.instance, (this.#running = running));
     try {
       const result = method.run(run.machine, args);
-      return { result, notifications: running.notifications, isDestroyed: running.isDestroyed };
+      const { isDestroyed, notifications } = running;
+      // After the method, which could catch the error.
+      if (notifications.length > 0 && run.machine.isTransactional && this.#mayRefuse(run.position))
+        this.#options.subscriptions.named.assertRoom(run.machine, method.name, notifications);
+      return { result, notifications, isDestroyed };
     } finally {
       setRunning(run.machine.instance, (this.#running = undefined));
     }

@@ -25,6 +25,11 @@ export interface ReplicaStore {
 /** The metadata file has this name while the other files are deleted. */
 const REMOVED_FILE = 'removed';
 
+/** The part of a data directory that holds placed groups. Separate, because a node deletes directories in it. */
+export function getPlacedDirectory(dataDir: string): string {
+  return `${dataDir}/placed`;
+}
+
 /** Keeps each group in a subdirectory of `directory`. */
 export function durableReplicaStore(directory: string, options: DurableStorageOptions = {}): ReplicaStore {
   const { disk = nodeDisk, isNested = false } = options;

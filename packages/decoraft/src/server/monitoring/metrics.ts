@@ -54,12 +54,14 @@ export async function writeGroupMetrics(out: MetricsWriter, group: GroupLifecycl
   await Promise.all([
     node && writeMembers(out, group, node),
     node && writeDashboards(out, group),
+    node && writeBackup(out, group),
     writeDisk(out, group),
   ]);
   writeConsensus(out, group);
   writeSpace(out, group);
   writeMachines(out, group);
   writeClients(out, group);
+  writeNamedSubscriptions(out, group);
 }
 
 function writeConsensus(out: MetricsWriter, { meters, node, replica }: GroupLifecycle): void {
@@ -111,6 +113,13 @@ async function writeMembers(out: MetricsWriter, { ports }: GroupLifecycle, node:
       .with({ peer: getNodeName(id) })
       .gauge('decoraft_peer_lag_entries', 'Committed entries that a member lacks.', lag);
   }
+}
+
+async function writeBackup(out: MetricsWriter, { backup }: GroupLifecycle): Promise<void> {
+  if (!backup) return;
+  const { ageMs } = await backup.readState();
+  out.gauge('decoraft_backup_age_seconds', 'Since the continuous backup was last complete.', ageMs / 1_000);
+  out.counter('decoraft_backup_errors_total', 'Failed uploads and deletions.', backup.errorCount);
 }
 
 async function writeDisk(out: MetricsWriter, { log, meters, ports }: GroupLifecycle): Promise<void> {
@@ -184,4 +193,18 @@ function writeClients(out: MetricsWriter, { readCounts, replica }: GroupLifecycl
   out.gauge('decoraft_sessions', 'Open sessions.', [...replica.sessions.alive()].length);
   out.gauge('decoraft_subscriptions', 'Open subscriptions.', subscriptions.length);
   out.gauge('decoraft_subscription_backlog_events', 'Events that the slowest subscriber lacks.', backlog);
+}
+
+function writeNamedSubscriptions(out: MetricsWriter, { node, replica }: GroupLifecycle): void {
+  const nowMs = node?.logClock.now() ?? replica.time;
+  for (const { name, oldestTimeMs = nowMs, ...lag } of replica.subscriptions.named.list()) {
+    const own = out.with({ subscription: name });
+    const ageSeconds = Math.max(0, nowMs - oldestTimeMs) / 1_000;
+    own.gauge('decoraft_named_subscription_lag_events', 'Unacknowledged events.', lag.pendingEvents);
+    own.gauge('decoraft_named_subscription_lag_bytes', 'Size of unacknowledged events.', lag.pendingBytes);
+    own.gauge('decoraft_named_subscription_lag_seconds', 'Age of the oldest of them.', ageSeconds);
+    own.gauge('decoraft_named_subscription_used_ratio', 'Used part of the nearer limit.', lag.usedFraction);
+    own.gauge('decoraft_named_subscription_consumers', 'Active and waiting consumers.', lag.consumers);
+    own.gauge('decoraft_named_subscription_overflowed', 'Whether it has lost events.', lag.hasOverflowed);
+  }
 }

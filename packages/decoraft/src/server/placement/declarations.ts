@@ -1,4 +1,5 @@
 import { DecoraftError } from '#base';
+import { findDeclaration } from '#placement';
 import { checkGroupName } from '#protocol';
 import { checkPlacedGroup } from '../check-options.js';
 import type { PlacedGroup, PlacementOptions } from '../options.js';
@@ -10,20 +11,17 @@ export class Declarations {
   /** The groups that are declared by name. */
   readonly names: readonly string[];
   readonly #groups: PlacementOptions['groups'];
-  /** The longest first. */
-  readonly #patterns: readonly string[];
 
   /** @throws DecoraftError `InvalidArgument` for an invalid key. */
   constructor(groups: PlacementOptions['groups']) {
     const keys = Object.keys(groups);
     this.#groups = groups;
     this.names = keys.filter((key) => !isPattern(key)).map(checkGroupName);
-    this.#patterns = keys.filter(isPattern).toSorted((left, right) => right.length - left.length);
-    for (const pattern of this.#patterns) if (pattern !== '*') checkGroupName(pattern.slice(0, -1));
+    for (const pattern of keys.filter(isPattern)) if (pattern !== '*') checkGroupName(pattern.slice(0, -1));
   }
 
   covers(name: string): boolean {
-    return this.#findKey(name) !== undefined;
+    return findDeclaration(this.#groups, name) !== undefined;
   }
 
   /**
@@ -32,18 +30,13 @@ export class Declarations {
    * @throws DecoraftError `InvalidArgument` if no key covers the name, or the description is invalid.
    */
   describe(name: string): PlacedGroup {
-    const key = this.#findKey(checkGroupName(name));
-    if (key === undefined) {
+    const create = findDeclaration(this.#groups, checkGroupName(name));
+    if (!create) {
       const message = `no key of placement.groups covers the group ${name}; add '${name}' or a prefix with *, on all nodes`;
       throw new DecoraftError('InvalidArgument', message);
     }
-    const group = this.#groups[key]!(name);
+    const group = create(name);
     checkPlacedGroup(name, group);
     return group;
-  }
-
-  #findKey(name: string): string | undefined {
-    if (Object.hasOwn(this.#groups, name)) return name;
-    return this.#patterns.find((pattern) => name.startsWith(pattern.slice(0, -1)));
   }
 }

@@ -1,0 +1,111 @@
+import type { MachineId } from 'decoraft/internal/protocol';
+import type { Replay } from 'decoraft/internal/replay';
+import { inspect, isDeepStrictEqual } from 'node:util';
+import { escapeControls } from '../output.js';
+
+const MAX_VALUE_LENGTH = 200;
+/** The value of a property or key that does not exist. */
+const ABSENT = Symbol('absent');
+
+/** Formats any value on one line. */
+export function formatInline(value: unknown): string {
+  const limits = { depth: Infinity, maxArrayLength: Infinity, maxStringLength: Infinity };
+  return escapeControls(inspect(value, { ...limits, breakLength: Infinity, compact: true }));
+}
+
+export function shorten(text: string): string {
+  return text.length > MAX_VALUE_LENGTH ? `${text.slice(0, MAX_VALUE_LENGTH)}…` : text;
+}
+
+/**
+ * Copies each machine and entity before a command first runs on it.
+ *
+ * @returns A function that lists the changes since then, as lines of `-` and `+`.
+ */
+export function recordChanges(replay: Replay): () => Iterable<string> {
+  const touched = new Map<string, { readonly before: unknown; readonly read: () => unknown }>();
+  replay.beforeChange = (machine, key) => {
+    const name = replay.replica.machines.findName(machine) ?? '';
+    const path = key === undefined ? name : `${name}[${formatInline(key)}]`;
+    const read = (): unknown => copyFields(replay, machine, key);
+    if (!touched.has(path)) touched.set(path, { before: read(), read });
+  };
+  return function* () {
+    for (const [path, { before, read }] of touched) yield* compare(path, before, read(), new Set());
+  };
+}
+
+function copyFields({ replica }: Replay, machine: MachineId, key: string | undefined): unknown {
+  try {
+    const fields = replica.machines.inspect(machine)?.readFields(key);
+    return fields
+      ? Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, copy(value)]))
+      : ABSENT;
+  } catch {
+    // The key is invalid, and the command fails for the same reason.
+    return ABSENT;
+  }
+}
+
+/** A machine with its own `snapshot()` may hold values that are not data. */
+function copy(value: unknown): unknown {
+  try {
+    return structuredClone(value);
+  } catch {
+    return formatInline(value);
+  }
+}
+
+/** @param visited Ends cycles, and lists the change of a shared object once. */
+function* compare(path: string, before: unknown, after: unknown, visited: Set<unknown>): Iterable<string> {
+  if (visited.has(before) || isDeepStrictEqual(before, after)) return;
+  if (typeof before === 'object' && before !== null) visited.add(before);
+  if (Array.isArray(before) && Array.isArray(after) && before.length !== after.length) {
+    yield* compareLists(path, before, after);
+    return;
+  }
+  const [old, now] = [listParts(before), listParts(after)];
+  if (!old || !now || before?.constructor !== after?.constructor) {
+    if (before !== ABSENT) yield `- ${path}: ${shorten(formatInline(before))}`;
+    if (after !== ABSENT) yield `+ ${path}: ${shorten(formatInline(after))}`;
+    return;
+  }
+  for (const part of new Set([...old.keys(), ...now.keys()])) {
+    const [left, right] = [old, now].map((parts) => (parts.has(part) ? parts.get(part) : ABSENT));
+    yield* compare(path + part, left, right, visited);
+  }
+}
+
+/** Leaves out the common beginning and end, so that one removal does not list every later element. */
+function* compareLists(
+  path: string,
+  before: readonly unknown[],
+  after: readonly unknown[],
+): Iterable<string> {
+  const shorter = Math.min(before.length, after.length);
+  let [head, tail] = [0, 0];
+  while (head < shorter && isDeepStrictEqual(before[head], after[head])) head++;
+  while (head + tail < shorter && isDeepStrictEqual(before.at(-1 - tail), after.at(-1 - tail))) tail++;
+  for (const [sign, list] of [
+    ['-', before],
+    ['+', after],
+  ] as const) {
+    for (let at = head; at < list.length - tail; at++)
+      yield `${sign} ${path}[${at}]: ${shorten(formatInline(list[at]))}`;
+  }
+}
+
+/** Returns the parts of a container by the suffix of their paths; `undefined` for other values. */
+function listParts(value: unknown): ReadonlyMap<string, unknown> | undefined {
+  if (value instanceof Set)
+    return new Map(Array.from(value, (item) => [`.has(${formatInline(item)})`, true]));
+  if (value instanceof Map || Array.isArray(value))
+    return new Map(Array.from(value.entries(), ([key, item]) => [`[${formatInline(key)}]`, item]));
+  if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) !== Object.prototype)
+    return undefined;
+  return new Map(Object.entries(value).map(([name, item]) => [toSuffix(name), item]));
+}
+
+function toSuffix(name: string): string {
+  return /^[a-z_$][\w$]*$/i.test(name) ? `.${name}` : `[${formatInline(name)}]`;
+}
