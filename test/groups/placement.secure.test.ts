@@ -10,6 +10,7 @@ import { run } from '../../packages/cli/src/run.js';
 import { createRequest, EventReader, readReply, STREAM } from '../http/support.js';
 import { Vault } from '../security/generated/operations.js';
 import { PATIENT, POLL, SecureCluster } from '../security/secure-cluster.js';
+import { freePeers } from '../support/node-process.js';
 
 const placement = { groups: { 'tenant-*': () => ({ machines: { counter: new Counter() } }) }, zone: 'north' };
 
@@ -32,13 +33,14 @@ async function decoraft(line: string): Promise<string> {
 it('drains a node from the command line; it then relays calls and HTTP with the rights of their callers', async () => {
   const cluster = new SecureCluster();
   onTestFinished(() => cluster.close());
-  await cluster.startAll({ placement }, ['a', 'b', 'c', 'd']);
+  await cluster.startAll({ placement });
   const address = cluster.peers['a']!;
   vi.stubEnv('DECORAFT_SECRET', cluster.secret);
   vi.stubEnv('DECORAFT_ADDRESSES', address);
   expect(await decoraft('create-group tenant-1')).toBe('0: Created the group tenant-1.');
   await expect.poll(() => readdirSync(join(cluster.directory, 'a/placed')), POLL).toEqual(['tenant-1']);
-  expect(await decoraft('drain a')).toMatch(/^0: .*a is empty/s);
+  await cluster.start('d', { placement, peers: await freePeers(['d']), join: [address] });
+  expect(await decoraft('drain a --timeout 100')).toMatch(/^0: .*a is empty/s);
   await expect.poll(() => readdirSync(join(cluster.directory, 'a/placed')), POLL).toEqual([]);
   await expect
     .poll(() => decoraft('status'), POLL)

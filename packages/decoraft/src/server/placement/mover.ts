@@ -7,6 +7,8 @@ import { findReadyMembers, type Goal, guessStep, takeStep } from './take-step.js
 
 /** The number of groups that one node changes at the same time. */
 const MAX_STEPS = 16;
+/** While more groups need a leader, those that have one keep it: a transfer is another election. */
+const MAX_LEADERLESS = 32;
 
 const toGoal = ({ nodes }: GroupPlacement): Goal => ({ target: nodes, preferred: nodes[0] });
 
@@ -19,13 +21,19 @@ export class Mover {
    * The applied index and the revision at which each group was in its place. Spares idle groups the check.
    */
   readonly #checked = new WeakMap<RaftNode, readonly [number, number]>();
+  #leaderless = 0;
 
   constructor(view: ClusterView) {
     this.#view = view;
   }
 
-  /** Must be called regularly, for each replica. */
-  maintain(group: GroupLifecycle): void {
+  /** Must be called regularly. */
+  maintain(replicas: readonly GroupLifecycle[]): void {
+    this.#leaderless = replicas.filter(({ node }) => !node?.state.leader).length;
+    for (const replica of replicas) this.#maybeMove(replica);
+  }
+
+  #maybeMove(group: GroupLifecycle): void {
     const node = group.servingNode;
     if (!node?.isLeader || this.#busy.has(group) || !this.#hasWork(group, node)) return;
     this.#busy.add(group);
@@ -48,6 +56,7 @@ export class Mover {
     const { kind } = guessStep(node, group.ports, toGoal(entry));
     if (kind === 'done' && !isMoving(entry) && entry.nodes[0] === main.id)
       this.#checked.set(node, [node.replica.appliedIndex, entry.revision]);
+    if (kind === 'transfer') return isMoving(entry) || this.#leaderless <= MAX_LEADERLESS;
     return kind === 'done' ? isMoving(entry) : kind !== 'wait';
   }
 

@@ -213,15 +213,14 @@ export class NodePlacement implements PlacementHost {
     this.#timer = clock.after(ROUND_MS, () => this.#maintain());
     this.#replicas.maintain();
     this.#coordinator.maintain();
-    const isSampling = ++this.#rounds % SAMPLE_ROUNDS === 0;
-    for (const replica of this.#replicas.running.values()) {
-      this.#mover.maintain(replica);
-      if (isSampling)
-        this.#samples.set(replica, [
-          ...(this.#samples.get(replica) ?? []).slice(-1),
-          this.#takeSample(replica),
-        ]);
-    }
+    const replicas = [...this.#replicas.running.values()];
+    this.#mover.maintain(replicas);
+    if (++this.#rounds % SAMPLE_ROUNDS !== 0) return;
+    for (const replica of replicas)
+      this.#samples.set(replica, [
+        ...(this.#samples.get(replica) ?? []).slice(-1),
+        this.#takeSample(replica),
+      ]);
   }
 
   /** Fails now instead of on the nodes that receive the group. */
