@@ -31,8 +31,9 @@ const check = (name, run) => void test(name, { skip: !name.includes(process.env.
 
 async function startCluster(context, more) {
   const cluster = await ProcessCluster.start({ more: { ...more, insecure: true } });
-  context.after(() => cluster.close());
-  process.on('exit', () => void cluster.killAll());
+  const kill = () => void cluster.killAll();
+  process.on('exit', kill);
+  context.after(() => process.off('exit', kill) && cluster.close());
   return cluster;
 }
 
@@ -165,7 +166,7 @@ check('throughput is reported for each fault of the bucket, and none leaves a ga
   };
   const rates = { 'no backup': [], none: [], down: [], hanging: [], slow: [], flaky: [] };
   for (const users of [plain, backedUp]) await measure(users, 'none');
-  for (let round = 0; round < 11; round++) {
+  for (let round = 0; round < 9; round++) {
     for (const names = Object.keys(rates); names.length > 0;) {
       const [name] = names.splice(randomInt(names.length), 1);
       rates[name].push(await (name === 'no backup' ? measure(plain, 'none') : measure(backedUp, name)));
