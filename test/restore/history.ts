@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { getLifecycle } from '../../packages/decoraft/src/server/raft-service.js';
+import { getLifecycle } from '../../packages/decoraft/dist/server/raft-service.js';
 import { Bucket } from '../backup/bucket.js';
 import { AccountClient } from '../entities/generated/account.client.js';
 import { Account, CentAccount, Room } from '../entities/generated/operations.js';
@@ -51,7 +51,7 @@ export function saveBucket({ objects }: Bucket, directory: string): void {
  *
  * @returns The backup, and the states that nodes had in the main group, by index.
  */
-export async function recordHistory() {
+async function recordHistory() {
   const bucket = new Bucket();
   let account: typeof Account | typeof CentAccount = Account;
   const cluster = await VirtualCluster.start(
@@ -116,4 +116,11 @@ export async function recordHistory() {
   const lastIndex = cluster.node(await cluster.leader()).appliedIndex;
   await cluster.close();
   return { bucket, states, terms, lastIndex };
+}
+
+let recording: ReturnType<typeof recordHistory> | undefined;
+
+/** Test files in one process share the history, and must not change it. */
+export function getHistory(): ReturnType<typeof recordHistory> {
+  return (recording ??= recordHistory());
 }

@@ -307,7 +307,9 @@ it('every built-in method has the documented permissions for every role', async 
   for (const { prototype } of [Master, Configuration, MemberRegistry]) {
     const machine = Object.create(prototype) as Vault;
     const table = getOperations(machine);
-    const roles = new Set(table.operations.map(({ name }) => String(getRoles(machine, name))));
+    // `test/export` checks the one query that `backend` may call.
+    const operations = table.operations.filter(({ name }) => name !== 'namedSubscriptions');
+    const roles = new Set(operations.map(({ name }) => String(getRoles(machine, name))));
     expect([table.machine, ...roles]).toEqual([table.machine, 'admin']);
   }
   const { client } = await cluster.connect({ token: await cluster.createToken('eve', 'editor') });
@@ -487,7 +489,7 @@ it('authorize receives byte arguments as the command does, not as views of the r
   )!;
   const args = encode(['key', Uint8Array.of(1, 2), undefined])!;
   let seen: unknown;
-  replica.machines.check(
+  replica.machines.checker.check(
     'cmd',
     { machine: machineId('map'), operation: operationId('set'), args },
     (_access, _call, readArguments) => {

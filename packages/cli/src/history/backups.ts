@@ -1,6 +1,7 @@
 import { getErrorMessage } from 'decoraft/internal/base';
 import { MASTER_MACHINE, type MachineHash } from 'decoraft/internal/protocol';
 import {
+  assertComplete,
   type Chain,
   findStart,
   formatTime,
@@ -46,9 +47,17 @@ export const backupsCommand = defineHistoryCommand<BackupsFlags>({
       throw new Error(`${from} has no backup; check the location, and the option backup of the nodes`);
     for (const line of options.json ? [JSON.stringify(ranges.map(toRecord))] : formatRanges(ranges))
       terminal.print(line);
-    if (!options.verify) return EXIT.done;
-    const program = await loadApp(options.app, terminal.cwd);
     let failures = 0;
+    for (const history of new Set(ranges.map((range) => range.history))) {
+      try {
+        assertComplete(history);
+      } catch (thrown) {
+        failures++;
+        terminal.printError(`decoraft: ${getErrorMessage(thrown)}`);
+      }
+    }
+    if (!options.verify) return failures > 0 ? EXIT.failed : EXIT.done;
+    const program = await loadApp(options.app, terminal.cwd, signal);
     for (const range of ranges) {
       const { end, group, starts } = range.chain;
       const name = `${group}, entries ${formatNumber(starts[0].index)} to ${formatNumber(end.index)}`;
@@ -120,10 +129,9 @@ async function verify(invocation: Invocation<BackupsFlags>, program: Program, ra
   if (end.timeMs === 0) return comparisons;
   const parent = await createTemporaryDirectory();
   const directory = `${parent}/node`;
-  await program.restore({
-    ...{ from, group, cluster: [history.id], before: end.index + 1, skip: groups },
-    ...{ directory, id: 'verify', address: '127.0.0.1:1', signal, onProgress: showProgress },
-  });
+  const selection = { from, group, cluster: [history.id], before: end.index + 1, skip: groups };
+  const node = { directory, id: 'verify', address: '127.0.0.1:1' };
+  await program.restore({ ...selection, ...node, signal, onProgress: showProgress });
   const { position } = await select(await openSource(directory), { group });
   const different = await withReplay(invocation, program, { chain: position.chain }, async (replay) => {
     await replay.startAt(findStart(position.chain, position.index));

@@ -80,10 +80,11 @@ export interface RestoredGroup {
  *
  * The directory is created completely and flushed, or not at all.
  *
- * @throws DecoraftError `InvalidArgument` if the directory is not empty, `from` is not a backup, or machines
- *   are missing; `NotFound` if the backup does not include the moment; `SchemaMismatch` if the machines cannot
- *   replay it, or reach another state than the cluster; `Corrupted` for a damaged backup, `Unimplemented` for
- *   one of a newer release; `DiskFull`, `PermissionDenied`, `DiskFailed`, `Unavailable`; the signal's reason.
+ * @throws DecoraftError `InvalidArgument` if the directory is not empty, `from` is not a backup, machines are
+ *   missing, or several clusters could be meant; `NotFound` if the backup does not include the moment;
+ *   `SchemaMismatch` if the machines cannot replay it, or reach another state than the cluster; `Corrupted`
+ *   for a damaged backup, `Unauthenticated` for a wrong key, `Unimplemented` for a backup of a newer release;
+ *   `DiskFull`, `PermissionDenied`, `DiskFailed`, `Unavailable`; the signal's reason.
  */
 export async function restoreBackup(options: RestoreOptions): Promise<RestoreResult> {
   const { directory, from, random = systemRandom, signal } = options;
@@ -128,7 +129,9 @@ async function planRestore(
   for (const other of source.kind === 'file' ? [] : source.groups) {
     if (other === group || skip.includes(other)) continue;
     // A group that began with other members than the selected one has another cluster ID.
-    const own = (await source.readHistories(other)).filter(({ clusterId }) => !foreign.includes(clusterId));
+    const all = (await source.readHistories(other)).filter(({ clusterId }) => !foreign.includes(clusterId));
+    const same = all.filter(({ clusterId }) => clusterId === history.clusterId);
+    const own = same.length > 0 ? same : all;
     if (own.length === 0) continue;
     // A cluster that starts again with empty disks has the same ID, and one more history in every group.
     const isPaired = own.length === namesakes.length && !own.some(({ id }) => cluster.includes(id));
