@@ -141,7 +141,7 @@ it('a restored backup has the pending events at their positions, and later posit
   await expect.poll(() => before.texts, POLL).toHaveLength(2);
   await admin.close();
   const dataDir = join(cluster.directory, 'restored');
-  await restoreBackup({ file, directory: dataDir, id: 'a', address });
+  await restoreBackup({ from: file, directory: dataDir, id: 'a', address });
   await cluster.start('a', { dataDir, machines: createMachines() });
   const { client } = await cluster.connect({ secret: cluster.secret });
   await new LedgerClient(client, 'ledger').book('restored');
