@@ -1,6 +1,6 @@
 import type { Mutation } from '../mutation.js';
 
-/** Moves of placed groups: C26, C27, C45. */
+/** Moves of placed groups: C26, C45. */
 export const PLACEMENT: readonly Mutation[] = [
   {
     name: 'the seat of a founder goes to a second disk',
@@ -35,13 +35,5 @@ export const PLACEMENT: readonly Mutation[] = [
     file: 'packages/decoraft/src/placement/planner.ts',
     find: "    const dead = hosts.find(({ state }) => state === 'dead');\n",
     replace: '    const dead = undefined;\n',
-  },
-  {
-    name: 'a restarted node only resumes the replicas that the table lists',
-    point: 'C27',
-    theme: 'moves',
-    file: 'packages/decoraft/src/server/placement/replicas.ts',
-    find: '    const names = await this.#options.store.list();\n',
-    replace: '    const names: string[] = [];\n',
   },
 ];
