@@ -27,7 +27,7 @@ export class PlacementTableClient extends MachineClient {
   }
 
   /**
-   * Gives groups new nodes. The first nodes of a group are its founders. Ignores outdated assignments.
+   * Sets the nodes of groups. The first nodes of a group are its founders. Ignores outdated assignments.
    *
    * @param members Contains the addresses of the founders.
    * @see {@link PlacementTable.assign}
