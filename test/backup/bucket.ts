@@ -10,6 +10,8 @@ export class Bucket implements ObjectStore {
   isDown = false;
   /** Requests for matching keys never return. */
   hangs: RegExp | undefined;
+  /** Objects with matching keys are stored without their last byte. */
+  cuts: RegExp | undefined;
   requestCount = 0;
 
   /** @param objects The objects of another bucket, to give a node its own faults. */
@@ -25,7 +27,7 @@ export class Bucket implements ObjectStore {
     await this.#request(key, options?.signal);
     const chunks: Uint8Array[] = [];
     for await (const chunk of data) chunks.push(chunk);
-    this.objects.set(key, Buffer.concat(chunks));
+    this.objects.set(key, Buffer.concat(chunks).subarray(0, this.cuts?.test(key) ? -1 : undefined));
   }
 
   async *get(key: string, signal?: AbortSignal) {

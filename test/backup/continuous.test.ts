@@ -2,8 +2,11 @@ import { openArchive } from 'decoraft/internal/archive';
 import { readNodeSnapshot } from 'decoraft/internal/host';
 import { toIndex } from 'decoraft/internal/raft';
 import { readSnapshotHead } from 'decoraft/internal/state-machine';
-import type { BackupOptions, HostSettings } from 'decoraft/server';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { type BackupOptions, type HostSettings, restoreBackup } from 'decoraft/server';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { parseMetrics } from '../monitoring/promtool.js';
@@ -271,18 +274,116 @@ describe('retention', () => {
   });
 
   it('deletes nothing before a damaged snapshot', async () => {
-    const { add, bucket, logged, pass } = await start({ ...EXPIRING, retentionMs: 8_000 });
+    const { add, bucket, links, logged, pass } = await start({ ...EXPIRING, retentionMs: 8_000 });
+    links.a.cuts = /\.snapshot$/;
     for (let round = 0; round < 2; round++) await add(1).then(() => pass(2_000));
     const keys = bucket.keys(/./);
-    const newest = bucket.objects.get(bucket.keys(/\.snapshot$/).at(-1)!)!;
-    newest[newest.length - 20]! ^= 1;
     await pass(20_000);
-    expect(bucket.keys(/./)).toEqual(keys);
+    expect(bucket.keys(/./)).toEqual(expect.arrayContaining(keys));
     expect(logged.join('\n')).toMatch(/could not delete expired backups.*\.snapshot is damaged/);
   });
 });
 
+describe('the newest snapshot', () => {
+  it.for([60, -1])('is replaced if it was cut at byte %i', async (end) => {
+    const { add, bucket, logged, pass, restored } = await start({ retentionMs: 4_000 });
+    await add(2).then(() => pass(1_100));
+    const [key = ''] = bucket.keys(/\.snapshot$/);
+    bucket.objects.set(key, bucket.objects.get(key)!.subarray(0, end));
+    await pass(5_000);
+    expect(await restored()).toEqual([{ value: 2, ranges: 1 }]);
+    expect(logged.join('\n')).toMatch(/^error the backup cannot be restored.*ends too early/m);
+  });
+
+  it('lets the age grow while it is damaged', async () => {
+    const { add, ageSeconds, bucket, cluster, links, pass } = await start();
+    await add(2).then(() => pass(1_100));
+    const [key = ''] = bucket.keys(/\.snapshot$/);
+    bucket.objects.set(key, bucket.objects.get(key)!.subarray(0, -1));
+    const put = links.b.put.bind(links.b);
+    links.b.put = (name, ...rest) =>
+      name.endsWith('.snapshot') ? Promise.reject(new Error('refused')) : put(name, ...rest);
+    await cluster.leadBy('b');
+    await pass(8_000);
+    expect(await ageSeconds('b')).toBeGreaterThan(6);
+  });
+
+  it.for([false, true])(
+    'is replaced once after a change of the key; old key dropped: %s',
+    async (isDropped) => {
+      const { add, bucket, cluster, pass, restored } = await start({ key: KEY });
+      const newKey = 'n'.repeat(32);
+      const lead = async (id: string, to: Bucket, key: string[]) => {
+        await cluster.closeNode(id);
+        await cluster.startNode(id, { backup: { to, key } });
+        await cluster.leadBy(id);
+        await pass(2_000);
+      };
+      await add(3).then(() => pass(1_100));
+      // If the key is dropped too early, only the entries have the new one.
+      const link = new Bucket(bucket.objects);
+      const put = link.put.bind(link);
+      link.put = (name, ...rest) =>
+        isDropped && name.endsWith('.snapshot') ? Promise.reject(new Error('refused')) : put(name, ...rest);
+      await lead('b', link, [newKey, KEY]);
+      await lead('c', bucket, isDropped ? [newKey] : [newKey, KEY]);
+      expect(await restored('main', newKey)).toEqual([{ value: 3, ranges: 1 }]);
+      expect(bucket.keys(/\.snapshot$/)).toHaveLength(2);
+    },
+  );
+});
+
+describe('a store of your own', () => {
+  it.for(['put', 'get', 'list'] as const)('is retried if %s hangs and ignores its signal', async (method) => {
+    const { add, cluster, links, logged, pass, restored } = await start();
+    const never = new Promise<never>(() => undefined);
+    const chunks = { [Symbol.asyncIterator]: () => ({ next: () => never, return: () => never }) };
+    vi.spyOn(links.b, method).mockReturnValueOnce(method === 'get' ? (chunks as never) : never);
+    await cluster.leadBy('b');
+    await add(1).then(() => pass(33_000));
+    expect(logged.join('\n')).toMatch(/could not upload.*no progress within 30000 ms/);
+    expect(await restored()).toEqual([{ value: 1, ranges: 1 }]);
+  });
+
+  it('can be restored, unlike any other object', async () => {
+    const { add, bucket, catalogs, pass } = await start();
+    await add(3).then(() => pass(1_100));
+    const directory = mkdtempSync(join(tmpdir(), 'decoraft-store-'));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const restore = (from: unknown) =>
+      restoreBackup({
+        from: from as string,
+        directory,
+        id: 'a',
+        address: 'host:1',
+        machines: { counter: new Counter() },
+      });
+    await expect(restore(undefined)).rejects.toThrow(/^InvalidArgument: from must be.*file is now from/);
+    for (const from of ['', 7, { url: bucket.url }])
+      await expect(restore(from)).rejects.toThrow('InvalidArgument: from must be');
+    const { lastIndex } = (await catalogs())[0]!.ranges[0]!;
+    expect((await restore(bucket)).groups).toMatchObject([{ group: 'main', sourceIndex: lastIndex }]);
+  });
+});
+
 describe('encryption', () => {
+  it.for([`${KEY}\n`, ` ${KEY}, ${'n'.repeat(32)}`])(
+    'reads %j alike in the option and the variable',
+    async (key) => {
+      const { bucket } = await start({ key });
+      const [history] = await openArchive(bucket, { variables: { DECORAFT_BACKUP_KEY: key } }).listHistories(
+        'main',
+      );
+      expect(await history!.readSnapshot((await history!.listSnapshots())[0]!)).toMatchObject({
+        nodeId: expect.any(String),
+      });
+    },
+  );
+
+  it.for([`${KEY} kkk`, `${KEY},kkk`, `${KEY}\0`, '\n'])('refuses %j without showing it', (key) => {
+    expect(() => openArchive(new Bucket(), { key })).toThrow(/^InvalidArgument: a backup key(?!.*kkk)/);
+  });
+
   it('hides the content, and needs the key', async () => {
     const { add, bucket, pass, restored } = await start({ key: KEY });
     await add(3).then(() => pass(1_100));

@@ -1,5 +1,5 @@
-import type { Random } from '#base';
-import { type ObjectStore, type ObjectStoreOptions, openObjectStore } from '#storage';
+import { DecoraftError, type Random, systemClock } from '#base';
+import { type ObjectStore, type ObjectStoreOptions, openObjectStore, TimedStore } from '#storage';
 import { Envelope } from './envelope.js';
 import { History } from './history.js';
 
@@ -11,15 +11,25 @@ export interface ArchiveOptions extends ObjectStoreOptions {
 const HISTORY_FOLDER = /^(?:[\w.!~*'()-]|%[\dA-F]{2})+-[\da-f]{8}\/$/;
 
 /**
- * Opens the archive at `s3://BUCKET/PREFIX` or `file:///DIRECTORY`, without any I/O.
+ * Opens the archive at `s3://BUCKET/PREFIX` or `file:///DIRECTORY`, or in a user's store, without any I/O.
  *
- * @throws DecoraftError `InvalidArgument` for another URL, missing credentials or a short key.
+ * @throws DecoraftError `InvalidArgument` for another URL, missing credentials or an invalid key.
  */
 export function openArchive(location: string | ObjectStore, options: ArchiveOptions = {}): Archive {
-  const { variables = process.env } = options;
-  const { key = variables['DECORAFT_BACKUP_KEY']?.match(/[^\s,]+/g) ?? [] } = options;
-  const store = typeof location === 'string' ? openObjectStore(location, options) : location;
-  return new Archive(store, new Envelope([key].flat()));
+  const { clock = systemClock, variables = process.env } = options;
+  const { key = variables['DECORAFT_BACKUP_KEY']?.trim() || [] } = options;
+  const store =
+    typeof location === 'string' ? openObjectStore(location, options) : new TimedStore(location, clock);
+  return new Archive(store, new Envelope([key].flat().flatMap(parseKeys)));
+}
+
+/** The option and the variable are parsed alike, so that the command line can read what a node writes. */
+function parseKeys(text: unknown): readonly string[] {
+  const parts = typeof text === 'string' ? text.split(',') : [];
+  const keys = parts.map((part) => part.trim()).filter((part) => part !== '');
+  if (keys.length > 0 && !keys.some((key) => /[\s\p{Cc}]/u.test(key))) return keys;
+  const message = 'a backup key must be a string that is not empty, without spaces or control characters';
+  throw new DecoraftError('InvalidArgument', `${message}; create one with \`openssl rand -hex 32\``);
 }
 
 /**

@@ -37,9 +37,14 @@ export class Envelope {
     this.#keys = keys.map((secret) => {
       if (secret.length >= MIN_KEY_LENGTH)
         return { id: derive(secret, NO_BYTES, 'id', KEY_ID_BYTES), secret };
-      const message = `a backup key needs at least ${MIN_KEY_LENGTH} characters, got ${secret.length}`;
+      const message = `a backup key needs at least ${MIN_KEY_LENGTH} characters, got ${secret.length} (commas separate keys)`;
       throw new DecoraftError('InvalidArgument', `${message}; create one with \`openssl rand -hex 32\``);
     });
+  }
+
+  /** Returns an envelope that opens only what this one writes. */
+  withFirstKeyOnly(): Envelope {
+    return new Envelope(this.#keys.slice(0, 1).map(({ secret }) => secret));
   }
 
   /** Encodes an object. A chunk of up to 256 KiB becomes one frame. */

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, concatBytes } from '#base';
+import { ByteReader, ByteWriter, concatBytes, hasCode } from '#base';
 import { readEntryTime } from '#protocol';
 import { type Entry, type SnapshotDescription, type StoredSnapshot, toIndex, toTerm } from '#raft';
 import type { ObjectStore } from '#storage';
@@ -159,9 +159,30 @@ export class History {
     return { ...origin, entries };
   }
 
+  /** Downloads a whole snapshot, and rejects if it is unreadable. */
+  async verifySnapshot(object: SnapshotObject): Promise<void> {
+    for await (const _ of this.#read(getSnapshotKey(object)));
+  }
+
+  /** Whether an object needs another key than the first. Reads its beginning, and rejects if that fails. */
+  async needsOldKey(object: SnapshotObject | SegmentObject): Promise<boolean> {
+    const open = async (envelope: Envelope): Promise<void> => {
+      const frames = this.#read(getKey(object), envelope);
+      await frames.next();
+      await frames.return(undefined);
+    };
+    try {
+      await open(this.#options.envelope.withFirstKeyOnly());
+      return false;
+    } catch (thrown) {
+      if (!hasCode(thrown, 'Unauthenticated')) throw thrown;
+      await open(this.#options.envelope);
+      return true;
+    }
+  }
+
   delete(object: SnapshotObject | SegmentObject): Promise<void> {
-    const key = 'index' in object ? getSnapshotKey(object) : getSegmentKey(object);
-    return this.#options.store.delete(this.#folder + key, this.#options.signal);
+    return this.#options.store.delete(this.#folder + getKey(object), this.#options.signal);
   }
 
   #list(folder: string): Promise<readonly string[]> {
@@ -177,10 +198,19 @@ export class History {
     return store.put(this.#folder + key, envelope.wrap(this.#folder + key, getChunks()), { signal });
   }
 
-  #read(key: string): AsyncGenerator<Uint8Array> {
-    const { envelope, signal, store } = this.#options;
+  #read(key: string, envelope = this.#options.envelope): AsyncGenerator<Uint8Array> {
+    const { signal, store } = this.#options;
     return envelope.unwrap(this.#folder + key, `${this.url}/${key}`, store.get(this.#folder + key, signal));
   }
+}
+
+/** Whether a read has failed because of the object, so that a retry would fail too. */
+export function isUnreadable(thrown: unknown): boolean {
+  return hasCode(thrown, 'Corrupted', 'Unauthenticated', 'Unimplemented');
+}
+
+function getKey(object: SnapshotObject | SegmentObject): string {
+  return 'index' in object ? getSnapshotKey(object) : getSegmentKey(object);
 }
 
 async function readHead<Fields>(frames: AsyncIterator<Uint8Array>): Promise<ObjectOrigin & Fields> {

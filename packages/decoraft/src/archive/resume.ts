@@ -1,7 +1,7 @@
-import { areEqualBytes, getErrorMessage, hasCode, type Logger } from '#base';
+import { areEqualBytes, getErrorMessage, type Logger } from '#base';
 import { type Entry, type LogStore, toIndex } from '#raft';
 import type { NodeLog } from '#storage';
-import type { History } from './history.js';
+import { type History, isUnreadable } from './history.js';
 import { followChain, type SegmentObject, type SnapshotObject } from './layout.js';
 
 /** A group on this node, as far as its backup needs it. */
@@ -75,7 +75,7 @@ async function isOwn(
   try {
     read = await ('index' in object ? history.readSnapshot(object) : history.readSegment(object));
   } catch (thrown) {
-    if (!hasCode(thrown, 'Corrupted', 'Unauthenticated', 'Unimplemented')) throw thrown;
+    if (!isUnreadable(thrown)) throw thrown;
     logger.log('warn', `not continuing the backup ${history.url}`, { reason: getErrorMessage(thrown) });
     return false;
   }

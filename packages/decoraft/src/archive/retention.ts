@@ -16,6 +16,6 @@ export async function deleteExpired(history: History, keepFromMs: number): Promi
     ...segments.filter(({ lastIndex }) => lastIndex <= base.index),
   ];
   if (expired.length === 0) return;
-  for await (const _ of (await history.readSnapshot(base)).chunks());
+  await history.verifySnapshot(base);
   for (const object of expired) await history.delete(object);
 }

@@ -1,8 +1,17 @@
-import { backoff, type Clock, DecoraftError, type Logger, type Random, Semaphore, sleep } from '#base';
+import {
+  backoff,
+  type Clock,
+  DecoraftError,
+  getErrorMessage,
+  type Logger,
+  type Random,
+  Semaphore,
+  sleep,
+} from '#base';
 import { type StoredSnapshot, toIndex } from '#raft';
 import type { Archive } from './archive.js';
-import { advanceLogTime, type History, type ObjectOrigin } from './history.js';
-import type { SegmentObject, SnapshotObject } from './layout.js';
+import { advanceLogTime, type History, isUnreadable, type ObjectOrigin } from './history.js';
+import { getSnapshotKey, type SegmentObject, type SnapshotObject } from './layout.js';
 import { type BackupSource, findOwnHistory, type HistoryEnd, readEntry } from './resume.js';
 import { deleteExpired } from './retention.js';
 
@@ -10,8 +19,11 @@ import { deleteExpired } from './retention.js';
 export class UploadLimits {
   readonly segments = new Semaphore(16);
   readonly snapshots = new Semaphore(2);
-  readonly deletions = new Semaphore(2);
+  /** Verifications and deletions, which both download snapshots. */
+  readonly maintenance = new Semaphore(2);
 }
+
+type Step = 'upload' | 'verification' | 'retention';
 
 export interface UploaderOptions {
   readonly archive: Archive;
@@ -26,7 +38,7 @@ export interface UploaderOptions {
   /** Everything that was applied at this monotonic time can now be restored. */
   readonly onComplete: (atMs: number) => void;
   /** A step has failed, and will be repeated. */
-  readonly onError: (step: 'upload' | 'retention', error: DecoraftError) => void;
+  readonly onError: (step: Step, error: DecoraftError) => void;
 }
 
 /** Consecutive entries in the archive, to which this node appends. */
@@ -37,6 +49,8 @@ interface Chain {
   timeMs: number;
   /** The newest snapshot. Until there is one, nothing of the chain can be restored. */
   snapshot: SnapshotObject | undefined;
+  /** Why `snapshot` must be followed by a new one. */
+  flaw?: 'unreadable' | 'oldKey' | undefined;
   /** The cost of the segments after `snapshot`, see {@link getCost}. */
   costBytes: number;
 }
@@ -46,6 +60,8 @@ const MAX_SEGMENT_BYTES = 4 << 20;
 const MIN_COST_BYTES = 64 << 20;
 /** Lists the archive again after this time, in case objects were removed, and deletes expired ones. */
 const REVIEW_MS = 3_600_000;
+/** A snapshot up to this size is verified at each review, and a larger one once per uploader. */
+const SMALL_SNAPSHOT_BYTES = 256 << 10;
 const REGISTRATION_POLL_MS = 50;
 const MAX_RETRY_MS = 5_000;
 /** Each attempt reads the whole file. */
@@ -53,11 +69,12 @@ const SNAPSHOT_BACKOFF = { baseMs: 2_000, maxMs: 60_000 } as const;
 
 /** A request takes about as long as 16 KiB. */
 const getCost = ({ dataBytes }: SegmentObject): number => dataBytes + (16 << 10);
+const isRestorable = (chain: Chain | undefined): boolean => !!chain?.snapshot && chain.flaw !== 'unreadable';
 
 /**
  * Copies the applied entries of a group from its log to the archive, with a snapshot from time to time. Has
- * no queue, and commands never wait for it. Snapshots and deletions run in the background, so that they do
- * not delay entries.
+ * no queue, and commands never wait for it. Snapshots, verifications and deletions run in the background,
+ * so that they do not delay entries.
  *
  * Everything it writes is committed, so it is correct on any node and in addition to another uploader.
  */
@@ -73,7 +90,9 @@ export class Uploader {
   /** A retry uploads the stored snapshot again, unless it is older than this index. */
   #snapshotIndex: number | undefined;
   #snapshotting: Promise<void> | undefined;
-  #isDeleting = false;
+  #isMaintaining = false;
+  /** The last snapshot that was downloaded completely. */
+  #verified: { readonly key: string; readonly isIntact: boolean } | undefined;
 
   constructor(options: UploaderOptions) {
     this.#options = options;
@@ -88,7 +107,7 @@ export class Uploader {
   /** Uploads everything that has been applied, in one attempt. Never rejects. */
   async flush(): Promise<void> {
     await this.#tryRound();
-    if (!this.#chain?.snapshot) await this.#snapshotting;
+    if (!isRestorable(this.#chain)) await this.#snapshotting;
   }
 
   /** Cancels all requests. */
@@ -115,11 +134,7 @@ export class Uploader {
   }
 
   /** Reports a failure, and returns whether the work has succeeded. */
-  async #attempt(
-    step: 'upload' | 'retention',
-    limit: Semaphore,
-    work: () => Promise<void>,
-  ): Promise<boolean> {
+  async #attempt(step: Step, limit: Semaphore, work: () => Promise<void>): Promise<boolean> {
     try {
       await this.#inTurn(limit, work);
       return true;
@@ -143,7 +158,7 @@ export class Uploader {
     const chain = this.#chain!;
     const [startedMs, { appliedIndex }] = [clock.monotonicMs(), source.read()];
     while (chain.index < appliedIndex) await this.#inTurn(limits.segments, () => this.#append(chain));
-    if (chain.snapshot) onComplete(startedMs);
+    if (isRestorable(chain)) onComplete(startedMs);
     if (this.#isSnapshotDue(chain))
       this.#snapshotting ??= this.#uploadSnapshot(chain).finally(() => (this.#snapshotting = undefined));
   }
@@ -163,7 +178,10 @@ export class Uploader {
       segments.at(-1) ?? {};
     if (snapshot && !this.#hasGap(index)) {
       const costBytes = segments.reduce((sum, segment) => sum + getCost(segment), 0);
-      this.#chain = { history, index, timeMs, snapshot, costBytes };
+      const flaw = await this.#inTurn(limits.segments, () =>
+        this.#findFlaw(history, snapshot, segments.at(-1)),
+      );
+      this.#chain = { history, index, timeMs, snapshot, flaw, costBytes };
     } else {
       this.#chain = await this.#beginChain(history);
       if (snapshot) {
@@ -172,16 +190,53 @@ export class Uploader {
       }
     }
     this.#reviewAtMs = clock.monotonicMs() + Math.min(REVIEW_MS, retentionMs);
-    if (snapshot && !this.#isDeleting) void this.#deleteExpired(history);
+    if (snapshot && !this.#isMaintaining) void this.#maintain(this.#chain);
   }
 
-  async #deleteExpired(history: History): Promise<void> {
+  /** Reads the beginnings of the newest snapshot, and of the last segment after it. */
+  async #findFlaw(history: History, snapshot: SnapshotObject, last?: SegmentObject): Promise<Chain['flaw']> {
+    if (this.#verified?.key === getSnapshotKey(snapshot) && !this.#verified.isIntact) return 'unreadable';
+    try {
+      const needsOldKey =
+        (await history.needsOldKey(snapshot)) || (last && (await history.needsOldKey(last)));
+      if (!needsOldKey) return undefined;
+    } catch (thrown) {
+      return this.#reportUnreadable(thrown);
+    }
+    this.#options.logger.log('info', 'the backup still needs an old key; uploading a new snapshot');
+    return 'oldKey';
+  }
+
+  /** Downloads the newest snapshot, to detect damage after its beginning. */
+  async #verify({ flaw, history, snapshot }: Chain): Promise<void> {
+    if (!snapshot || flaw) return;
+    const key = getSnapshotKey(snapshot);
+    if (this.#verified?.key === key && snapshot.dataBytes > SMALL_SNAPSHOT_BYTES) return;
+    const found = await history
+      .verifySnapshot(snapshot)
+      .catch((thrown: unknown) => this.#reportUnreadable(thrown));
+    this.#verified = { key, isIntact: !found };
+    // A review or an upload may have happened in the meantime.
+    const chain = this.#chain!;
+    if (found && chain.snapshot && getSnapshotKey(chain.snapshot) === key) chain.flaw = found;
+  }
+
+  /** Throws again if the store has failed, and not the object. */
+  #reportUnreadable(thrown: unknown): 'unreadable' {
+    if (!isUnreadable(thrown)) throw thrown;
+    const reason = getErrorMessage(thrown);
+    this.#options.logger.log('error', 'the backup cannot be restored; uploading a new snapshot', { reason });
+    return 'unreadable';
+  }
+
+  async #maintain(chain: Chain): Promise<void> {
     const { limits, retentionMs, source } = this.#options;
-    this.#isDeleting = true;
-    await this.#attempt('retention', limits.deletions, () =>
-      deleteExpired(history, source.now() - retentionMs),
+    this.#isMaintaining = true;
+    await this.#attempt('verification', limits.maintenance, () => this.#verify(chain));
+    await this.#attempt('retention', limits.maintenance, () =>
+      deleteExpired(chain.history, source.now() - retentionMs),
     );
-    this.#isDeleting = false;
+    this.#isMaintaining = false;
   }
 
   async #findEnd(): Promise<HistoryEnd> {
@@ -222,10 +277,10 @@ export class Uploader {
     chain.costBytes += getCost(segment);
   }
 
-  #isSnapshotDue({ costBytes, snapshot, timeMs }: Chain): boolean {
+  #isSnapshotDue({ costBytes, flaw, snapshot, timeMs }: Chain): boolean {
     const { clock, snapshotIntervalMs } = this.#options;
     if (clock.monotonicMs() < this.#snapshotRetryAtMs) return false;
-    if (!snapshot) return true;
+    if (!snapshot || flaw) return true;
     if (costBytes >= Math.max(MIN_COST_BYTES, snapshot.dataBytes)) return true;
     // Not the current time: a snapshot causes a few entries itself, so an idle group would never rest.
     return timeMs - snapshot.timeMs >= snapshotIntervalMs;
@@ -248,7 +303,7 @@ export class Uploader {
     };
     if (await this.#attempt('upload', limits.snapshots, upload)) {
       [this.#snapshotIndex, this.#snapshotFailures] = [undefined, 0];
-      if (chain.snapshot && chain.index === source.read().appliedIndex) onComplete(clock.monotonicMs());
+      if (isRestorable(chain) && chain.index === source.read().appliedIndex) onComplete(clock.monotonicMs());
     } else {
       this.#snapshotRetryAtMs =
         clock.monotonicMs() + backoff(this.#snapshotFailures++, SNAPSHOT_BACKOFF, random);
@@ -256,7 +311,9 @@ export class Uploader {
   }
 
   async #writeSnapshot(chain: Chain, stored: StoredSnapshot): Promise<void> {
-    const timeMs = this.#findTime(stored.index);
+    // A snapshot that replaces one of the same index must not sort before it.
+    const replacedMs = chain.snapshot?.index === stored.index ? chain.snapshot.timeMs : 0;
+    const timeMs = Math.max(replacedMs, this.#findTime(stored.index));
     // The next leader continues after the newest snapshot, so the entries before it must arrive first.
     if (chain.index < stored.index) await this.#tryRound();
     if (chain.index < stored.index)
@@ -264,6 +321,8 @@ export class Uploader {
     const { costBytes } = chain;
     chain.snapshot = await chain.history.writeSnapshot(stored, timeMs, this.#getOrigin());
     chain.costBytes -= costBytes;
+    chain.flaw = undefined;
+    this.#verified = undefined;
   }
 
   /** Returns the log time at `index`; a later one if the log no longer has an entry with that time. */

@@ -4,7 +4,15 @@ import { readNodeSnapshot, readStoredCluster } from '#host';
 import { decodeMembershipSnapshot, DEFAULT_GROUP } from '#protocol';
 import { type Entry, type LogReader, toIndex } from '#raft';
 import { readSnapshotHead } from '#state-machine';
-import { getGroupDirectory, isDirectory, listStoredGroups, openBackupFile, readLog } from '#storage';
+import {
+  getGroupDirectory,
+  isDirectory,
+  isObjectStore,
+  listStoredGroups,
+  type ObjectStore,
+  openBackupFile,
+  readLog,
+} from '#storage';
 import { pathToFileURL } from 'node:url';
 import {
   type Chain,
@@ -45,12 +53,22 @@ export interface Selection extends Moment {
 const READ_BYTES = 1 << 20;
 
 /**
- * @param name `s3://BUCKET/PREFIX`, `file:///DIRECTORY` or a path.
+ * @param from `s3://BUCKET/PREFIX`, `file:///DIRECTORY`, a path, or the store of a continuous backup.
  * @throws DecoraftError `InvalidArgument` if there is no such source; `Corrupted`, `Unimplemented`; errors of
  *   the store.
  */
-export async function openSource(name: string, { key, signal }: SourceOptions = {}): Promise<Source> {
-  const isUrl = /^\w+:\/\//.test(name);
+export async function openSource(
+  from: string | ObjectStore,
+  { key, signal }: SourceOptions = {},
+): Promise<Source> {
+  if (typeof from === 'string' ? from === '' : !isObjectStore(from)) {
+    // Only the type: an object may hold credentials.
+    const got = from === '' ? 'an empty string' : typeof from;
+    const message = `from must be a URL, a path, or an ObjectStore with url, put, get, list and delete, got ${got}`;
+    throw new DecoraftError('InvalidArgument', from ? message : `${message}; the option file is now from`);
+  }
+  const name = typeof from === 'string' ? from : from.url;
+  const isUrl = typeof from !== 'string' || /^\w+:\/\//.test(name);
   if (!isUrl && !(await isDirectory(name))) return openFile(name);
   const stored = isUrl ? [] : await listStoredGroups(name);
   if (stored.length > 0) {
@@ -58,7 +76,7 @@ export async function openSource(name: string, { key, signal }: SourceOptions = 
       stored.includes(group) ? [await readDirectory(getGroupDirectory(name, group), group)] : [];
     return { kind: 'directory', name, groups: stored, readHistories };
   }
-  const archive = openArchive(isUrl ? name : pathToFileURL(name).href, { key });
+  const archive = openArchive(isUrl ? from : pathToFileURL(name).href, { key });
   const groups = (await archive.listGroups(signal)).toSorted(
     (left, right) => Number(right === DEFAULT_GROUP) - Number(left === DEFAULT_GROUP),
   );

@@ -15,8 +15,9 @@ export interface BackupOptions {
    */
   readonly to?: string | ObjectStore;
   /**
-   * Encrypts the backup: at least 32 random characters, without which nothing can be restored. In a list,
-   * the first key encrypts and all decrypt. Default: `DECORAFT_BACKUP_KEY`, separated by commas.
+   * Encrypts the backup: at least 32 random characters, without which nothing can be restored. Commas
+   * separate keys, and white space is ignored around a key and refused within one. The first key encrypts and
+   * all decrypt. Default: `DECORAFT_BACKUP_KEY`.
    */
   readonly key?: string | readonly string[];
   /** Milliseconds between two uploads of new entries; 1,000 by default. An idle group uploads nothing. */
@@ -41,6 +42,12 @@ const FLUSH_TIMEOUT_MS = 2_000;
 const LEADER_TIMEOUT_MS = 1_000;
 /** A failure that continues is logged again after this time. */
 const LOG_INTERVAL_MS = 60_000;
+
+const STEPS = {
+  upload: 'upload the backup',
+  verification: 'verify the backup',
+  retention: 'delete expired backups',
+} as const;
 
 const OPTIONS = is.options<BackupOptions>(
   {
@@ -70,7 +77,7 @@ interface Destination extends Required<BackupOptions> {
 /** By server, then by options. */
 const destinations = new WeakMap<object, WeakMap<BackupOptions, Destination>>();
 
-function getDestination(server: object, given: BackupOptions): Destination {
+function getDestination(server: object, clock: Clock, given: BackupOptions): Destination {
   const known = destinations.get(server) ?? new WeakMap<BackupOptions, Destination>();
   destinations.set(server, known);
   if (known.has(given)) return known.get(given)!;
@@ -79,7 +86,8 @@ function getDestination(server: object, given: BackupOptions): Destination {
   const keys = [given.key ?? 'default'].flat();
   if (keys.length === 0 || keys.some((key) => typeof key !== 'string'))
     throw new DecoraftError('InvalidArgument', 'backup: key must be a string, or a list of at least one');
-  const archive = openArchive(options.to, { key: given.key });
+  // S3 and directories respond in real time, also to a node in virtual time.
+  const archive = openArchive(options.to, { key: given.key, ...(typeof to !== 'string' && { clock }) });
   known.set(given, { ...options, archive, limits: new UploadLimits(), backlogs: new Map() });
   return known.get(given)!;
 }
@@ -99,7 +107,7 @@ interface BackedUpGroup {
  * entries that are not uploaded yet in the log, so that the next leader can continue without a gap.
  */
 export class GroupBackup {
-  /** Failed uploads and deletions of this node. */
+  /** Failed uploads, verifications and deletions of this node. */
   errorCount = 0;
   readonly #group: BackedUpGroup;
   readonly #destination: Destination;
@@ -123,7 +131,7 @@ export class GroupBackup {
     options: BackupOptions,
   ) {
     this.#group = group;
-    this.#destination = getDestination(server, options);
+    this.#destination = getDestination(server, clock, options);
     this.#completeAtMs = clock.monotonicMs();
   }
 
@@ -234,8 +242,7 @@ export class GroupBackup {
         if (step === 'upload') this.#error = error;
         if (clock.monotonicMs() < this.#loggedAtMs + LOG_INTERVAL_MS) return;
         this.#loggedAtMs = clock.monotonicMs();
-        const failed = step === 'upload' ? 'upload the backup' : 'delete expired backups';
-        logger.log('error', `could not ${failed}; retrying`, { reason: error.message });
+        logger.log('error', `could not ${STEPS[step]}; retrying`, { reason: error.message });
       },
     });
     return uploader;

@@ -49,8 +49,9 @@ export type {
 } from './inspection/inspect-directory.js';
 export { getGroupDirectory, isDirectory, listStoredGroups, readLog } from './inspection/read-log.js';
 export { prepareScratchFiles } from './scratch-files.js';
-export type { ObjectStore } from './objects/object-store.js';
+export { isObjectStore, type ObjectStore } from './objects/object-store.js';
 export { type ObjectStoreOptions, openObjectStore } from './objects/open-store.js';
+export { TimedStore } from './objects/timed-store.js';
 export { memoryStorage } from './memory-storage.js';
 export { assertDirectoryIsUnused, makeDirectory, nodeDisk } from './node-disk.js';
 export {

@@ -119,7 +119,7 @@ async function writeBackup(out: MetricsWriter, { backup }: GroupLifecycle): Prom
   if (!backup) return;
   const { ageMs } = await backup.readState();
   out.gauge('decoraft_backup_age_seconds', 'Since the continuous backup was last complete.', ageMs / 1_000);
-  out.counter('decoraft_backup_errors_total', 'Failed uploads and deletions.', backup.errorCount);
+  out.counter('decoraft_backup_errors_total', 'Failed uploads, checks and deletions.', backup.errorCount);
 }
 
 async function writeDisk(out: MetricsWriter, { log, meters, ports }: GroupLifecycle): Promise<void> {

@@ -2,9 +2,12 @@
  * Named, immutable objects in a bucket or a directory, as a port. A key is a path below the store's URL,
  * with `/` between its parts.
  *
- * Calls may overlap. Each step of a call has a time limit, and rejects with the reason of `signal` when that
- * aborts. Failures are DecoraftErrors that name the object: `Unavailable` if a retry may succeed,
- * `PermissionDenied`, `InvalidArgument` for a wrong location, `DiskFull`, `DiskFailed`.
+ * Calls may overlap, and reject with the reason of `signal` when that aborts. Failures are DecoraftErrors
+ * that name the object: `Unavailable` if a retry may succeed, `PermissionDenied`, `InvalidArgument` for a
+ * wrong location, `DiskFull`, `DiskFailed`.
+ *
+ * A call to a store of your own is aborted after 30 s without a result or a chunk. An upload may pause 1 s
+ * longer for each 128 KiB that it has read, but at most 5 minutes.
  */
 export interface ObjectStore {
   /** The location for messages, without a slash at its end and without credentials. */
@@ -33,3 +36,11 @@ export interface PutOptions {
 
 /** Time limit of one request, or of the wait for the next bytes of an object. */
 export const REQUEST_TIMEOUT_MS = 30_000;
+/** An upload may take one second longer for each this many bytes. */
+export const MIN_BYTES_PER_SECOND = 128 << 10;
+
+export function isObjectStore(value: unknown): value is ObjectStore {
+  const store = value as Readonly<Record<string, unknown>> | null | undefined;
+  const methods = ['put', 'get', 'list', 'delete'];
+  return typeof store?.['url'] === 'string' && methods.every((name) => typeof store[name] === 'function');
+}

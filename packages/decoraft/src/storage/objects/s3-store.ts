@@ -11,7 +11,12 @@ import {
   systemRandom,
 } from '#base';
 import { AwsV4Signer } from 'aws4fetch';
-import { type ObjectStore, type PutOptions, REQUEST_TIMEOUT_MS } from './object-store.js';
+import {
+  MIN_BYTES_PER_SECOND,
+  type ObjectStore,
+  type PutOptions,
+  REQUEST_TIMEOUT_MS,
+} from './object-store.js';
 
 /** A folder in S3 or a compatible store, with the credentials to use it. */
 export interface S3Location {
@@ -43,12 +48,12 @@ interface S3Response {
 
 /** Size of the parts of an upload and the ranges of a download. S3 requires at least 5 MiB. */
 const PART_BYTES = 8 << 20;
+/** The first range is short, because many readers need only the beginning. */
+const FIRST_RANGE_BYTES = 256 << 10;
 /** S3 allows 10,000 parts. Their size doubles after this many, which allows 240 GiB. */
 const PARTS_PER_SIZE = 2_000;
 const MAX_ATTEMPTS = 5;
 const BACKOFF = { baseMs: 50, maxMs: 1_000 } as const;
-/** A request with a body may take one second longer for each this many bytes. */
-const MIN_BYTES_PER_SECOND = 128 << 10;
 
 /** Objects in a bucket. Every request is short, limited in time, and retried a few times on its own. */
 export class S3Store implements ObjectStore {
@@ -93,7 +98,7 @@ export class S3Store implements ObjectStore {
   async *get(key: string, signal?: AbortSignal): AsyncGenerator<Uint8Array> {
     let version: string | null | undefined;
     for (let at = 0, bytes = 1; at < bytes;) {
-      const range = `bytes=${at}-${at + PART_BYTES - 1}`;
+      const range = `bytes=${at}-${at + (at === 0 ? FIRST_RANGE_BYTES : PART_BYTES) - 1}`;
       const { body, headers } = await this.#send({ method: 'GET', key, headers: { range }, signal });
       version ??= headers.get('etag');
       if (version !== headers.get('etag'))
