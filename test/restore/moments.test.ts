@@ -64,7 +64,7 @@ async function hashDirectory(directory: string): Promise<string> {
 }
 
 async function readChain(group = 'main') {
-  return (await (await openSource(from)).readHistories(group))[0]!.chains[0]!;
+  return (await (await openSource(from)).readHistories(group)).histories[0]!.chains[0]!;
 }
 
 /** Copies the backup. `objects` are the paths of the main group's entries, in order. */

@@ -134,6 +134,14 @@ describe('sendFile', () => {
     expect(getStoredHash()).toBe(HASH);
   });
 
+  it('replaces a stored copy that was cut', async () => {
+    const { cluster } = await start();
+    await sendFile(cluster, source);
+    truncateSync(join(directory, 'a', HASH), 3);
+    await sendFile(cluster, source);
+    expect(getStoredHash()).toBe(HASH);
+  });
+
   it('completes the other nodes before it names the one that is unreachable', async () => {
     const { address, cluster } = await start();
     const { dead = '' } = await freePeers(['dead']);

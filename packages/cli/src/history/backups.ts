@@ -2,6 +2,7 @@ import { getErrorMessage } from 'decoraft/internal/base';
 import { MASTER_MACHINE, type MachineHash } from 'decoraft/internal/protocol';
 import {
   assertComplete,
+  assertSnapshots,
   type Chain,
   findStart,
   formatTime,
@@ -39,23 +40,27 @@ export const backupsCommand = defineHistoryCommand<BackupsFlags>({
     const { from, options, signal, terminal } = invocation;
     const source = await openSource(from, { signal });
     const ranges: Range[] = [];
+    let failures = 0;
+    const check = (assert: () => void): void => {
+      try {
+        assert();
+      } catch (thrown) {
+        failures++;
+        terminal.printError(`decoraft: ${getErrorMessage(thrown)}`);
+      }
+    };
     for (const group of source.groups) {
-      for (const history of await source.readHistories(group))
+      const found = await source.readHistories(group);
+      check(() => assertSnapshots({ ...found, histories: [] }, []));
+      for (const history of found.histories) {
+        check(() => assertComplete(history));
         ranges.push(...history.chains.map((chain) => ({ history, chain, groups: source.groups })));
+      }
     }
     if (ranges.length === 0)
       throw new Error(`${from} has no backup; check the location, and the option backup of the nodes`);
     for (const line of options.json ? [JSON.stringify(ranges.map(toRecord))] : formatRanges(ranges))
       terminal.print(line);
-    let failures = 0;
-    for (const history of new Set(ranges.map((range) => range.history))) {
-      try {
-        assertComplete(history);
-      } catch (thrown) {
-        failures++;
-        terminal.printError(`decoraft: ${getErrorMessage(thrown)}`);
-      }
-    }
     if (!options.verify) return failures > 0 ? EXIT.failed : EXIT.done;
     const program = await loadApp(options.app, terminal.cwd, signal);
     for (const range of ranges) {

@@ -21,6 +21,8 @@ export interface ObjectOrigin {
   readonly nodeId: string;
   /** Random IDs of the members' disks. They tell apart clusters that have the same ID. */
   readonly disks: readonly number[];
+  /** Those of the main group. They tell which histories of different groups belong to one cluster. */
+  readonly mainDisks: readonly number[];
 }
 
 /** A snapshot in an archive. `chunks()` downloads it again at each call, always from its first byte. */

@@ -17,6 +17,8 @@ export interface BackupSource {
     /** The registered disks of the members. A new cluster registers them just after its first election. */
     readonly disks: readonly number[];
   };
+  /** See `ObjectOrigin.mainDisks`. */
+  getMainDisks(): readonly number[];
   /** The current log time, which also advances without entries. */
   now(): number;
   /** Resolves when this node has applied everything that was committed before the call. */

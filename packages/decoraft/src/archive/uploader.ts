@@ -278,6 +278,6 @@ export class Uploader {
 
   #getOrigin(): ObjectOrigin {
     const { source } = this.#options;
-    return { nodeId: source.nodeId, disks: source.read().disks };
+    return { nodeId: source.nodeId, disks: source.read().disks, mainDisks: source.getMainDisks() };
   }
 }

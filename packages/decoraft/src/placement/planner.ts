@@ -142,8 +142,10 @@ class Draft {
       if (dead) this.#replace(group, dead);
       return;
     }
-    // The group cannot change now, and needs no change if its nodes return.
-    if (2 * hosts.filter(({ state }) => state === 'up').length <= hosts.length) return;
+    // The group cannot change now, and needs no change if its nodes return. After a restore, however, the
+    // table names nodes of the old cluster, and the group runs without them.
+    const hasMajority = 2 * hosts.filter(({ state }) => state === 'up').length > hosts.length;
+    if (!hasMajority && hosts.every(({ id }) => this.#input.nodes.some((node) => node.id === id))) return;
     const unusable = dead ?? hosts.find(({ isDraining }) => isDraining);
     if (hosts.length < this.#input.replicas) this.#replace(group, dead);
     else if (hosts.length > this.#input.replicas) this.#shrink(group, unusable);

@@ -43,6 +43,8 @@ export interface History {
   readonly chains: readonly Chain[];
   /** Set if entries exist after the last chain, but neither the entries nor a snapshot that lead to them. */
   readonly unreachableIndex?: number | undefined;
+  /** Returns the disks of the cluster's main group, as far as the objects can be read. Only in an archive. */
+  readonly readMainDisks?: () => Promise<readonly number[]>;
 }
 
 /** Selects a state in a history. Without `at` and `before`, the latest. */
@@ -69,36 +71,11 @@ export function getEnd({ chains }: History): Mark {
   return chains.at(-1)!.end;
 }
 
-function findChain({ chains }: History, { at, before }: Moment): Chain | undefined {
+export function findChain({ chains }: History, { at, before }: Moment): Chain | undefined {
   if (at) return chains.findLast(({ end, starts }) => starts[0].timeMs <= +at && +at <= end.timeMs);
   if (before !== undefined)
     return chains.findLast(({ end, starts }) => starts[0].index < before && before <= end.index + 1);
   return undefined;
-}
-
-/**
- * Chooses among the clusters that have backed up a group: the named one, or the only one that includes the
- * moment. Never prefers the newest, which may be the empty cluster that started after all disks were lost.
- *
- * @param histories At least one.
- * @param named IDs of histories, also of other groups.
- * @throws DecoraftError `InvalidArgument` that lists the choices.
- */
-export function chooseHistory(
-  histories: readonly History[],
-  moment: Moment,
-  named: readonly string[],
-): History {
-  const including = histories.filter((history) => findChain(history, moment));
-  const candidates = including.length > 0 ? including : histories;
-  const chosen = histories.find(({ id }) => named.includes(id)) ?? (candidates.length === 1 && candidates[0]);
-  if (chosen) return chosen;
-  const choices = candidates.map(
-    ({ chains, id }) =>
-      `\n  --cluster ${[...named, id].join(',')}  has ${chains.map(describeChain).join(', and ')}`,
-  );
-  const message = `several clusters have backed up group ${histories[0]!.chains[0]!.group}; choose one:`;
-  throw new DecoraftError('InvalidArgument', message + choices.join(''));
 }
 
 /**
@@ -160,7 +137,7 @@ function describeMoment({ chains }: History, { at, before }: Moment): string {
   return `group ${chains[0]!.group} ${at ? `at ${at.toISOString()}` : `before entry ${before}`}`;
 }
 
-function describeChain({ end, starts: [start] }: Chain): string {
+export function describeChain({ end, starts: [start] }: Chain): string {
   return `${formatTime(start.timeMs)} to ${formatTime(end.timeMs)} (before entry ${start.index + 1} to ${end.index + 1})`;
 }
 

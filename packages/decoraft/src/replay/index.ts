@@ -6,12 +6,14 @@
  *
  * - `history.ts`: snapshots and entries, and how a time or an index is found in them.
  * - `sources.ts`: presents continuous backups, backup files and data directories as histories.
+ * - `choose-history.ts`: tells apart the clusters that share a backup.
  * - `replay.ts`: applies a history, and compares the state with the cluster's; uses `recorded-hashes.ts`.
  * - `restore.ts`: writes a state as the first node of a new cluster.
  * - `machines.ts`: the code of each group. `program.ts` takes it from the user's program.
  *
  * Not supported: stopping within an entry. No replica ever stores a state between two of its commands.
  */
+export { assertSnapshots } from './choose-history.js';
 export {
   assertComplete,
   type Chain,

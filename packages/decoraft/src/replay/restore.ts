@@ -17,7 +17,8 @@ import {
   makeDirectory,
   MIN_SEGMENT_BYTES,
 } from '#storage';
-import { chooseHistory, findStart, locate, type Position } from './history.js';
+import { type ChosenHistory, findRelatedHistory } from './choose-history.js';
+import { findStart, locate, type Position } from './history.js';
 import { findMachines, isPlaced, type NodeMachines } from './machines.js';
 import { countBytes, Replay } from './replay.js';
 import { openSource, select, type Selection, type Source, type SourceOptions } from './sources.js';
@@ -119,28 +120,25 @@ async function planRestore(
   options: RestoreOptions,
 ): Promise<{ readonly positions: readonly Position[]; readonly sourceClusterId: string }> {
   const { at, before, cluster = [], group = DEFAULT_GROUP, skip = [] } = options;
-  const { histories, history, position } = await select(source, options);
+  const { history, others, position } = await select(source, options);
   if (position.timeMs === 0) {
     const message = `group ${group} had no state yet after entry ${position.index}; choose a later moment`;
     throw new DecoraftError('NotFound', message);
   }
   const cutMs = position.nextTimeMs === undefined ? position.timeMs : position.nextTimeMs - 1;
   const moment = before === undefined ? { at } : { at: new Date(cutMs) };
-  const foreign = histories.map(({ clusterId }) => clusterId).filter((id) => id !== history.clusterId);
-  const namesakes = histories.filter(({ clusterId }) => clusterId === history.clusterId);
+  let reference: ChosenHistory = { history, others };
   const positions = [position];
   const missing = new Map<string, unknown>();
   for (const other of source.kind === 'file' ? [] : source.groups) {
     if (other === group || skip.includes(other)) continue;
-    // A group that began with other members than the selected one has another cluster ID.
-    const all = (await source.readHistories(other)).filter(({ clusterId }) => !foreign.includes(clusterId));
-    const same = all.filter(({ clusterId }) => clusterId === history.clusterId);
-    const own = same.length > 0 ? same : all;
-    if (own.length === 0) continue;
-    // A cluster that starts again with empty disks has the same ID, and one more history in every group.
-    const isPaired = own.length === namesakes.length && !own.some(({ id }) => cluster.includes(id));
-    const chosen = isPaired ? own[namesakes.indexOf(history)]! : chooseHistory(own, moment, cluster);
+    const candidates = await source.readHistories(other);
     try {
+      const chosen = await findRelatedHistory(candidates, reference, moment, [...cluster, history.id]);
+      if (!chosen) continue;
+      // The main group comes first, and every cluster has one.
+      if (other === DEFAULT_GROUP)
+        reference = { history: chosen, others: candidates.histories.filter((one) => one !== chosen) };
       const found = await locate(chosen, moment);
       if (found.timeMs > 0) positions.push(found);
     } catch (thrown) {

@@ -1,14 +1,14 @@
 import { advanceLogTime, type Catalog, openArchive, readCatalog } from '#archive';
-import { DecoraftError } from '#base';
+import { DecoraftError, hasCode } from '#base';
 import { readNodeSnapshot, readStoredCluster } from '#host';
 import { decodeMembershipSnapshot, DEFAULT_GROUP } from '#protocol';
 import { type Entry, type LogReader, toIndex } from '#raft';
 import { readSnapshotHead } from '#state-machine';
 import { getGroupDirectory, isDirectory, listStoredGroups, openBackupFile, readLog } from '#storage';
 import { pathToFileURL } from 'node:url';
+import { assertSnapshots, chooseHistory, type ChosenHistory, type GroupHistories } from './choose-history.js';
 import {
   type Chain,
-  chooseHistory,
   getEnd,
   type History,
   locate,
@@ -23,8 +23,8 @@ export interface Source {
   readonly name: string;
   /** The main group first. */
   readonly groups: readonly string[];
-  /** One history for each cluster that has data of this group here, by the time of their ends. */
-  readHistories(group: string): Promise<readonly History[]>;
+  /** One history for each cluster that has data of this group here. */
+  readHistories(group: string): Promise<GroupHistories>;
 }
 
 export interface SourceOptions {
@@ -54,39 +54,45 @@ export async function openSource(name: string, { key, signal }: SourceOptions = 
   if (!isUrl && !(await isDirectory(name))) return openFile(name);
   const stored = isUrl ? [] : await listStoredGroups(name);
   if (stored.length > 0) {
-    const readHistories = async (group: string): Promise<readonly History[]> =>
-      stored.includes(group) ? [await readDirectory(getGroupDirectory(name, group), group)] : [];
+    const readHistories = async (group: string): Promise<GroupHistories> => ({
+      group,
+      histories: stored.includes(group) ? [await readDirectory(getGroupDirectory(name, group), group)] : [],
+      incomplete: [],
+    });
     return { kind: 'directory', name, groups: stored, readHistories };
   }
   const archive = openArchive(isUrl ? name : pathToFileURL(name).href, { key });
   const groups = (await archive.listGroups(signal)).toSorted(
     (left, right) => Number(right === DEFAULT_GROUP) - Number(left === DEFAULT_GROUP),
   );
-  async function readArchive(group: string): Promise<readonly History[]> {
+  async function readArchive(group: string): Promise<GroupHistories> {
     const catalogs: Catalog[] = [];
     for (const history of await archive.listHistories(group, signal))
       catalogs.push(await readCatalog(history));
     const histories = catalogs.filter(({ ranges }) => ranges.length > 0).map(toHistory);
-    return histories.toSorted((left, right) => getEnd(left).timeMs - getEnd(right).timeMs);
+    const incomplete = catalogs.filter(({ ranges, segments }) => ranges.length === 0 && segments.length > 0);
+    return {
+      group,
+      histories: histories.toSorted((left, right) => getEnd(left).timeMs - getEnd(right).timeMs),
+      incomplete: incomplete.map(({ history }) => history.url),
+    };
   }
   return { kind: 'archive', name, groups, readHistories: readArchive };
 }
 
-/** A position, with the history that it belongs to and all others of its group. */
-interface Selected {
-  readonly position: Position;
-  readonly history: History;
-  readonly histories: readonly History[];
-}
-
 /** @throws DecoraftError `NotFound` for an unknown group or cluster; like `chooseHistory` and `locate`. */
-export async function select(source: Source, selection: Selection): Promise<Selected> {
+export async function select(
+  source: Source,
+  selection: Selection,
+): Promise<ChosenHistory & { readonly position: Position }> {
   const { at, before, cluster = [], group = DEFAULT_GROUP } = selection;
   if (at ? before !== undefined || Number.isNaN(+at) : !Number.isSafeInteger(before ?? 1)) {
     const message = `select either a valid date with at, or an index with before, got ${String(at)} and ${before}`;
     throw new DecoraftError('InvalidArgument', message);
   }
-  const histories = await source.readHistories(group);
+  const found = await source.readHistories(group);
+  assertSnapshots(found, cluster);
+  const { histories } = found;
   if (histories.length === 0) {
     const others = source.groups.filter((other) => other !== group).join(', ');
     const next = others ? `it has the folders ${others}` : 'check the location';
@@ -97,7 +103,8 @@ export async function select(source: Source, selection: Selection): Promise<Sele
     throw new DecoraftError('NotFound', `${message}; choose ${histories.map(({ id }) => id).join(' or ')}`);
   }
   const history = chooseHistory(histories, selection, cluster);
-  return { position: await locate(history, selection), history, histories };
+  const others = histories.filter((other) => other !== history);
+  return { position: await locate(history, selection), history, others };
 }
 
 function toHistory(catalog: Catalog): History {
@@ -116,7 +123,21 @@ function toHistory(catalog: Catalog): History {
   });
   const lastIndex = segments.at(-1)?.lastIndex ?? 0;
   const unreachableIndex = lastIndex > ranges.at(-1)!.lastIndex ? lastIndex : undefined;
-  return { id: history.id, clusterId: history.clusterId, chains, unreachableIndex };
+  let reading: Promise<readonly number[]> | undefined;
+  const readMainDisks = (): Promise<readonly number[]> => (reading ??= readOrigins(catalog));
+  return { id: history.id, clusterId: history.clusterId, chains, unreachableIndex, readMainDisks };
+}
+
+/** Reads the oldest and the newest object, because members may have been replaced between them. */
+async function readOrigins({ history, segments, snapshots }: Catalog): Promise<readonly number[]> {
+  const last = segments.at(-1);
+  const reads = [history.readSnapshot(snapshots[0]!), ...(last ? [history.readSegment(last)] : [])];
+  return (await Promise.allSettled(reads)).flatMap((read) => {
+    if (read.status === 'fulfilled') return read.value.mainDisks;
+    // Such as the history of an earlier cluster with another key.
+    if (hasCode(read.reason, 'Corrupted', 'Unauthenticated', 'Unimplemented')) return [];
+    throw read.reason;
+  });
 }
 
 /** A file does not name its group, so it serves as any. Its time is that at which it was taken. */
@@ -133,9 +154,10 @@ async function openFile(path: string): Promise<Source> {
     }
   }
   const start = { index, timeMs, open: () => Promise.resolve({ term, dataBytes, chunks }) };
-  const readHistories = async (group: string): Promise<readonly History[]> => [
-    { id: clusterId, clusterId, chains: [{ group, starts: [start], end: start, async *entries() {} }] },
-  ];
+  const readHistories = async (group: string): Promise<GroupHistories> => {
+    const chain: Chain = { group, starts: [start], end: start, async *entries() {} };
+    return { group, histories: [{ id: clusterId, clusterId, chains: [chain] }], incomplete: [] };
+  };
   return { kind: 'file', name: path, groups: [DEFAULT_GROUP], readHistories };
 }
 

@@ -1,7 +1,7 @@
 import { type Archive, type BackupSource, openArchive, Uploader, UploadLimits } from '#archive';
 import { type Clock, DecoraftError, is, NO_BYTES, parseOptions, withTimeout } from '#base';
 import { callPeer, type GroupMeters, type HostPorts, type RaftNode } from '#host';
-import { type BackupState, getNodeName, GROUP_METHOD, type GroupInfo } from '#protocol';
+import { type BackupState, DEFAULT_GROUP, getNodeName, GROUP_METHOD, type GroupInfo } from '#protocol';
 import { toIndex } from '#raft';
 import { decodeValue } from '#rpc';
 import type { NodeLog, ObjectStore } from '#storage';
@@ -65,6 +65,7 @@ interface Destination extends Required<BackupOptions> {
   readonly limits: UploadLimits;
   /** Bytes that each group has kept for the backup at its last compaction. */
   readonly backlogs: Map<GroupBackup, number>;
+  main?: BackedUpGroup;
 }
 
 /** By server, then by options. */
@@ -124,6 +125,7 @@ export class GroupBackup {
   ) {
     this.#group = group;
     this.#destination = getDestination(server, options);
+    if (group.group === DEFAULT_GROUP) this.#destination.main = group;
     this.#completeAtMs = clock.monotonicMs();
   }
 
@@ -221,7 +223,7 @@ export class GroupBackup {
     const uploader = new Uploader({
       ...this.#destination,
       ...ports,
-      source: createSource(group, node, log),
+      source: createSource(group, node, log, this.#destination),
       onComplete: (atMs) => {
         this.#completeAtMs = Math.max(this.#completeAtMs, atMs);
         meters.lastBackupMs = clock.now() - (clock.monotonicMs() - atMs);
@@ -242,7 +244,7 @@ export class GroupBackup {
   }
 }
 
-function createSource(group: string, node: RaftNode, log: NodeLog): BackupSource {
+function createSource(group: string, node: RaftNode, log: NodeLog, destination: Destination): BackupSource {
   const { members, replica } = node;
   return {
     group,
@@ -252,12 +254,20 @@ function createSource(group: string, node: RaftNode, log: NodeLog): BackupSource
       clusterId: members.clusterId,
       appliedIndex: replica.appliedIndex,
       appliedTimeMs: replica.time,
-      disks: members.all.map(({ disk }) => disk).filter((disk) => disk > 0),
+      disks: listDisks(node),
     }),
+    getMainDisks() {
+      const { main } = destination;
+      return [...new Set([...(main?.log ? [main.log.diskId] : []), ...listDisks(main?.node)])];
+    },
     now: () => node.logClock.now(),
     linearize: () => node.linearize(),
     takeSnapshot: () => node.takeSnapshot(),
   };
+}
+
+function listDisks(node: RaftNode | undefined): readonly number[] {
+  return node?.members.all.map(({ disk }) => disk).filter((disk) => disk > 0) ?? [];
 }
 
 /** Estimates the size of the entries after `after` up to `through`, without reading them from a disk. */

@@ -57,7 +57,7 @@ export class FileStore {
     }
     this.#lock(file.hash);
     try {
-      if (await this.has(file.hash)) return file.bytes;
+      if (await this.#isStored(file)) return file.bytes;
       const size = await findSize(path);
       if (offset !== (size ?? 0)) return size ?? 0;
       if (size === undefined) await this.#prepareDirectory();
@@ -78,7 +78,7 @@ export class FileStore {
     const path = this.#getPartialPath(file);
     this.#lock(file.hash);
     try {
-      if (await this.has(file.hash)) return;
+      if (await this.#isStored(file)) return;
       if ((await findSize(path)) !== file.bytes)
         throw new DecoraftError('Unavailable', `file ${file.hash} is incomplete; send its other parts`);
       const { hash } = yield* hashFile(path);
@@ -94,6 +94,11 @@ export class FileStore {
     } finally {
       this.#locked.delete(file.hash);
     }
+  }
+
+  /** A copy that was cut afterwards is replaced. */
+  async #isStored({ bytes, hash }: FileId): Promise<boolean> {
+    return (await findSize(this.getPath(hash))) === bytes;
   }
 
   #lock(hash: string): void {

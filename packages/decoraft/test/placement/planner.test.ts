@@ -162,3 +162,8 @@ describe('the voters of main', () => {
     );
   });
 });
+
+it('a restored group receives new nodes in place of those of the old cluster', () => {
+  const groups = [createGroup('orders', ['a', 'b', 'c'])];
+  expect(plan({ nodes: createNodes('ax'), groups, replicas: 3 })).toMatchObject([{ nodes: ['a', 'x', 'c'] }]);
+});
