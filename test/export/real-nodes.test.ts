@@ -11,6 +11,7 @@ import { openChannel } from 'decoraft/internal/rpc';
 import { type NodeOptions, restoreBackup, takeBackup } from 'decoraft/server';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { Workspace } from '../../packages/cli/test/command.js';
 import { RawUser, toCall } from '../security/raw-user.js';
 import { POLL, SecureCluster } from '../security/secure-cluster.js';
 import { LedgerClient } from './generated/ledger.client.js';
@@ -52,6 +53,19 @@ it('creating, consuming and deleting need the role backend and that of each even
     whenFull: 'end',
   });
   expect(await getCode(audits.create())).toBe(DENIED);
+});
+
+it('the command line shows the lag of a subscription, and deletes it', async () => {
+  const { admin, cluster, ledger } = await start();
+  await subscribeToBookings(admin).create();
+  await Promise.all([ledger.book('tea'), ledger.book('milk')]);
+  const workspace = new Workspace({ '.env': `DECORAFT_SECRET=${cluster.secret}` });
+  const { address } = (await admin.info()).members[0]!;
+  const run = async (...args: string[]) =>
+    (await workspace.run('subscriptions', ...args, '--addresses', address)).output;
+  expect(await run()).toMatch(/\nbookings +ledger +refuse +0 +2 /);
+  expect(await run('bookings', '--delete')).toBe('Deleted bookings.\n');
+  expect(await run()).toBe('No named subscriptions.\n');
 });
 
 it('authorize decides on the subscription, and on the arguments of each event', async () => {

@@ -18,9 +18,13 @@ export const CREDENTIALS_HELP =
  */
 export function readCredentials({ cwd }: Pick<Terminal, 'cwd'>): ClientCredentials {
   const own = toCredentials(process.env);
+  return Object.values(own).some(Boolean) ? own : toCredentials(readEnvFile(cwd));
+}
+
+/** Returns the variables in `.env`; none without that file. */
+export function readEnvFile(cwd: string): NodeJS.ProcessEnv {
   const path = join(cwd, '.env');
-  if (Object.values(own).some(Boolean) || !statSync(path, { throwIfNoEntry: false })?.isFile()) return own;
-  return toCredentials(parseEnv(readFileSync(path, 'utf8')));
+  return statSync(path, { throwIfNoEntry: false })?.isFile() ? parseEnv(readFileSync(path, 'utf8')) : {};
 }
 
 function toCredentials(variables: NodeJS.ProcessEnv): ClientCredentials {

@@ -110,6 +110,10 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'List the sessions of each principal, or end those of one.',
     load: async () => (await import('./cluster/sessions.js')).sessionsCommand,
   },
+  subscriptions: {
+    summary: 'List the named subscriptions with their lag, or delete one.',
+    load: async () => (await import('./cluster/subscriptions.js')).subscriptionsCommand,
+  },
   queues: {
     summary: 'Show queues and their items; retry, remove or pause.',
     load: async () => (await import('./cluster/dashboards.js')).queuesCommand,

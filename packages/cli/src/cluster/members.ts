@@ -195,7 +195,8 @@ function describeStatus(status: Status): readonly string[] {
   if (leader && failureTolerance === 0)
     lines.push('The group cannot survive a failure: commands stop if one more voter fails.');
   else if (leader) lines.push(`The group survives the failure of ${failureTolerance} more voter(s).`);
-  if (healthy) lines.push(`Healthy: all members follow ${leader}.`);
+  if (healthy && backup?.problem) lines.push(`All members follow ${leader}, but the backup fails.`);
+  else if (healthy) lines.push(`Healthy: all members follow ${leader}.`);
   else if (leader) lines.push(`Degraded: not all members follow ${leader}. Start them, or read their logs.`);
   else lines.push('No leader: commands fail. Start or reconnect a majority of the voters.');
   return lines;

@@ -68,8 +68,11 @@ export const backupsCommand = defineHistoryCommand<BackupsFlags>({
       const name = `${group}, entries ${formatNumber(starts[0].index)} to ${formatNumber(end.index)}`;
       try {
         const comparisons = await verify(invocation, program, range);
-        if (!options.json)
-          terminal.print(`Verified ${name}: ${formatCount(comparisons, 'comparison')} of hashes.`);
+        const compared =
+          comparisons > 0
+            ? `${formatCount(comparisons, 'comparison')} of hashes`
+            : 'readable, but there is no hash yet to compare your classes with the cluster';
+        if (!options.json) terminal.print(`Verified ${name}: ${compared}.`);
       } catch (thrown) {
         signal.throwIfAborted();
         failures++;
@@ -116,7 +119,7 @@ function formatRanges(ranges: readonly Range[]): readonly string[] {
   );
 }
 
-/** Returns the number of comparisons. */
+/** Returns the number of comparisons with the cluster's hashes. */
 async function verify(invocation: Invocation<BackupsFlags>, program: Program, range: Range): Promise<number> {
   const { createTemporaryDirectory, from, showProgress, signal } = invocation;
   const { chain, groups, history } = range;
@@ -145,7 +148,7 @@ async function verify(invocation: Invocation<BackupsFlags>, program: Program, ra
   await rm(parent, { recursive: true });
   if (different.length > 0)
     throw new Error(`the restored state of ${different.join(' and ')} differs from the replayed one`);
-  return comparisons + 1;
+  return comparisons;
 }
 
 /** A restore changes the other state: it ends all sessions. */

@@ -10,6 +10,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { type CliCommand, EXIT, type ExitCode, parseText, type Terminal } from '../command.js';
+import { readEnvFile } from '../credentials.js';
 import { ByteProgress, createInterruptSignal, formatBytes, formatNumber, Interrupted } from '../output.js';
 import { APP_HELP } from './app.js';
 
@@ -48,7 +49,7 @@ export function defineHistoryCommand<Options>(
       command
         .description(
           `${own.description}\n\nReads DECORAFT_BACKUP_KEY, and for S3 AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, ` +
-            'AWS_REGION and AWS_ENDPOINT_URL.\n\nExits with 0 on success, 1 on failure, 2 for invalid arguments.',
+            'AWS_REGION and AWS_ENDPOINT_URL, from the environment or the file .env.\n\nExits with 0 on success, 1 on failure, 2 for invalid arguments.',
         )
         .argument(
           '<source>',
@@ -64,6 +65,7 @@ export function defineHistoryCommand<Options>(
         directories.push(await mkdtemp(join(tmpdir(), 'decoraft-replay-')));
         return directories.at(-1)!;
       }
+      loadBackupVariables(terminal.cwd);
       const from = source.includes('://') ? source : resolve(terminal.cwd, source);
       const signal = createInterruptSignal(terminal);
       try {
@@ -82,6 +84,12 @@ export function defineHistoryCommand<Options>(
       }
     },
   };
+}
+
+/** Into the environment, because the user's program may read the backup with its own copy of Decoraft. */
+function loadBackupVariables(cwd: string): void {
+  for (const [name, value] of Object.entries(readEnvFile(cwd)))
+    if (name === 'DECORAFT_BACKUP_KEY' || name.startsWith('AWS_')) process.env[name] ??= value;
 }
 
 /** Outside of a terminal, progress goes to standard error, so that the output can be piped. */

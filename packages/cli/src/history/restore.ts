@@ -25,7 +25,7 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
     'The entries after the nearest snapshot run through your classes, which must still serve the versions of ' +
     'that time. A backup file needs no classes. Other groups than that of the entry are restored to just ' +
     'before its time.\n\n' +
-    'Sessions and subscriptions are not restored: clients of the old cluster get SessionExpired. The log ' +
+    'Sessions are not restored, but named subscriptions are: clients of the old cluster get SessionExpired. The log ' +
     'begins at an index far above that of the backup, so that entries of the two clusters cannot be ' +
     'confused.\n\n' +
     'The directory must be empty or not exist. It appears only when it is complete, flushed and verified; ' +
@@ -69,8 +69,8 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
     );
     for (const line of table) print(line);
     print(`\nRestored ${to} as the new cluster ${clusterId}. The backup is of cluster ${sourceClusterId}.`);
-    print(
-      `Start node ${id} on it with the peers { ${id}: '${address}' }. Other nodes join it with empty directories.`,
-    );
+    if (groups.some(({ sourceIndex, verifiedIndex }) => verifiedIndex < sourceIndex))
+      print('No hash covers the last entries: the state is only right if your classes run them as the cluster did.');
+    print(`Start node ${id} on it. Empty the directories of the other nodes first: with their data, they remain the old cluster.`);
   },
 });

@@ -52,7 +52,7 @@ export interface RestoreProgress {
 export interface RestoreResult {
   /** ID of the new cluster. */
   readonly clusterId: string;
-  /** ID of the cluster that was backed up. */
+  /** ID of the cluster that was backed up, as the option `cluster` takes it. */
   readonly sourceClusterId: string;
   readonly groups: readonly RestoredGroup[];
 }
@@ -61,7 +61,9 @@ export interface RestoredGroup {
   readonly group: string;
   /** The last entry of the old cluster that the state includes. */
   readonly sourceIndex: number;
-  /** The log time of that entry, in milliseconds since 1970. For a backup file, when it was taken. */
+  /** Up to this entry, a snapshot or hash proves the state. Later ones rely on the machines being the same. */
+  readonly verifiedIndex: number;
+  /** The log time of `sourceIndex`, in milliseconds since 1970. For a backup file, when it was taken. */
   readonly timeMs: number;
   /** Index after which the log of the new cluster starts. */
   readonly index: number;
@@ -102,9 +104,9 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
         const own = isPlaced(options, chain.group)
           ? `${getPlacedDirectory(temporary)}/${chain.group}`
           : getGroupDirectory(temporary, chain.group);
-        const target = { clusterId, index, directory: own };
-        await restoreGroup(position, { ...target, scratchDirectory: `${temporary}/scratch` }, options);
-        groups.push({ group: chain.group, sourceIndex, timeMs, index });
+        const target = { clusterId, index, directory: own, scratchDirectory: `${temporary}/scratch` };
+        const verifiedIndex = await restoreGroup(position, target, options);
+        groups.push({ group: chain.group, sourceIndex, verifiedIndex, timeMs, index });
       }
     });
     return { clusterId, sourceClusterId, groups };
@@ -146,7 +148,7 @@ async function planRestore(
       missing.set(other, thrown);
     }
   }
-  if (missing.size === 0) return { positions, sourceClusterId: history.clusterId };
+  if (missing.size === 0) return { positions, sourceClusterId: history.id };
   const [cause] = missing.values();
   const message = `${getErrorMessageWithoutCode(cause)}; or leave out groups with --skip ${[...skip, ...missing.keys()].join(',')}`;
   throw new DecoraftError('NotFound', message, { cause });
@@ -165,11 +167,12 @@ interface State {
   readonly read: () => AsyncIterable<Uint8Array>;
 }
 
+/** Returns {@link RestoredGroup.verifiedIndex}. */
 async function restoreGroup(
   { chain, index }: Position,
   target: Target,
   options: RestoreOptions,
-): Promise<void> {
+): Promise<number> {
   const { ignoresHashes, onProgress, signal } = options;
   const { group } = chain;
   const start = findStart(chain, index);
@@ -182,7 +185,8 @@ async function restoreGroup(
     async function* read(): AsyncGenerator<Uint8Array> {
       yield* (await readNodeSnapshot(snapshot.chunks())).replica;
     }
-    return writeGroup(group, { term: snapshot.term, read }, target, options);
+    await writeGroup(group, { term: snapshot.term, read }, target, options);
+    return index;
   }
   const replay = await Replay.open({
     ...findMachines(options, group),
@@ -197,6 +201,7 @@ async function restoreGroup(
     await replay.runTo(index);
     const read = (): AsyncIterable<Uint8Array> => verifySnapshot(replay.replica.view().chunks());
     await writeGroup(group, { term: replay.term, read }, target, options);
+    return replay.equalIndex;
   } finally {
     await replay.close();
   }
