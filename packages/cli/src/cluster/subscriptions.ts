@@ -20,7 +20,9 @@ export const subscriptionsCommand = defineClusterCommand({
       const cluster = group ? main.group(group) : main;
       if (options['delete']) {
         const deleted = await deleteNamedSubscription(cluster, name!);
-        return report({ name, deleted }, [deleted ? `Deleted ${name}.` : `There is no subscription ${name}.`]);
+        return report({ name, deleted }, [
+          deleted ? `Deleted ${name}.` : `There is no subscription ${name}.`,
+        ]);
       }
       const all = await listNamedSubscriptions(cluster);
       const listed = all.filter((one) => name === undefined || one.name === name);

@@ -42,7 +42,7 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
       )
       .option('--ignore-hashes', 'Continue if the replay reaches another state than the cluster had.'),
   async run({ from, options, showProgress, signal, terminal: { cwd, print } }) {
-    const { address, app, id, ignoreHashes, to } = options;
+    const { app, id, ignoreHashes, to } = options;
     const needsApp = from.includes('://') || statSync(from, { throwIfNoEntry: false })?.isDirectory();
     const program = needsApp ? await loadApp(app, cwd, signal) : { restore: restoreBackup };
     const { clusterId, groups, sourceClusterId } = await program.restore({
@@ -70,7 +70,11 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
     for (const line of table) print(line);
     print(`\nRestored ${to} as the new cluster ${clusterId}. The backup is of cluster ${sourceClusterId}.`);
     if (groups.some(({ sourceIndex, verifiedIndex }) => verifiedIndex < sourceIndex))
-      print('No hash covers the last entries: the state is only right if your classes run them as the cluster did.');
-    print(`Start node ${id} on it. Empty the directories of the other nodes first: with their data, they remain the old cluster.`);
+      print(
+        'No hash covers the last entries: the state is only right if your classes run them as the cluster did.',
+      );
+    print(
+      `Start node ${id} on it. Empty the directories of the other nodes first: with their data, they remain the old cluster.`,
+    );
   },
 });

@@ -92,7 +92,7 @@ function showValue(
   let position = -1;
   for (const [key, part] of reader.listEntries(value)) {
     if (++position < first) continue;
-    const name = typeof key === 'object' ? `#${position}` : String(key as string | number);
+    const name = typeof key === 'object' ? `#${position}` : `${key as string | number}`;
     if (!name.includes(search)) continue;
     const values = {
       name,

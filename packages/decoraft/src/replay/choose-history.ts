@@ -85,12 +85,12 @@ async function filterRelated(
   histories: readonly History[],
   references: readonly History[],
 ): Promise<readonly History[]> {
-  const readDisks = (history: History): Promise<readonly number[]> | undefined => history.readMainDisks?.();
   const disks = new Set<number>();
-  for (const reference of references) for (const disk of (await readDisks(reference)) ?? []) disks.add(disk);
+  for (const reference of references)
+    for (const disk of (await reference.readMainDisks?.()) ?? []) disks.add(disk);
   const related: History[] = [];
   for (const history of histories)
-    if ((await readDisks(history))?.some((disk) => disks.has(disk))) related.push(history);
+    if ((await history.readMainDisks?.())?.some((disk) => disks.has(disk))) related.push(history);
   return related;
 }
 

@@ -82,7 +82,7 @@ export class ClusterAdmin {
     const { cluster, members } = selectView(given);
     const foreign = given.find(({ info }) => info && info.cluster !== cluster);
     if (foreign) {
-      const message = 
+      const message =
         `${foreign.address} belongs to another cluster than the other addresses; correct the list. ` +
         'After a restore, stop the nodes of the old cluster, and start them with empty directories';
       throw new DecoraftError('ClusterMismatch', message);

@@ -3,7 +3,7 @@ import { createReadStream } from 'node:fs';
 import { readdir, rename, rm, stat, statfs } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { DecoraftError } from '#base';
-import { readAll, writeAllDurably } from './disk.js';
+import { type DiskFile, readAll, writeAllDurably } from './disk.js';
 import { systemCode, toStorageError } from './errors.js';
 import { nodeDisk, readOnlyDisk } from './node-disk.js';
 
@@ -62,9 +62,9 @@ export class FileStore {
       if (offset !== (size ?? 0)) return size ?? 0;
       if (size === undefined) await this.#prepareDirectory();
       await this.#assertSpace(file.bytes - offset);
-      const partial = await nodeDisk.open(path, size === undefined ? 'create' : 'existing');
+      const opening = nodeDisk.open(path, size === undefined ? 'create' : 'existing');
       // One flush of the whole file at its end would delay the flushes of the log.
-      await writeAllDurably(partial, part, offset).finally(() => partial.close());
+      await withFile(opening, (partial) => writeAllDurably(partial, part, offset));
       return offset + part.length;
     } catch (thrown) {
       return this.#throwStorageError(thrown);
@@ -168,12 +168,23 @@ export async function* hashFile(path: string, signal?: AbortSignal): AsyncGenera
 export async function readFilePart(path: string, { bytes }: FileId, offset: number): Promise<Uint8Array> {
   const count = Math.min(PART_BYTES, bytes - offset);
   try {
-    const file = await readOnlyDisk.open(path, 'existing');
-    const part = await readAll(file, offset, count).finally(() => file.close());
+    const part = await withFile(readOnlyDisk.open(path, 'existing'), (file) => readAll(file, offset, count));
     if (part.length === count) return part;
     throw new DecoraftError('Corrupted', `${path} became shorter while it was sent; send it again`);
   } catch (thrown) {
     throw toReadError(thrown, path);
+  }
+}
+
+async function withFile<Result>(
+  opening: Promise<DiskFile>,
+  work: (file: DiskFile) => Promise<Result>,
+): Promise<Result> {
+  const file = await opening;
+  try {
+    return await work(file);
+  } finally {
+    await file.close();
   }
 }
 
