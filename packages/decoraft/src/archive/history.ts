@@ -21,7 +21,7 @@ export interface ObjectOrigin {
   readonly nodeId: string;
   /** Random IDs of the members' disks. They tell apart clusters that have the same ID. */
   readonly disks: readonly number[];
-  /** Those of the main group. They tell which histories of different groups belong to one cluster. */
+  /** The disks of the main group. They tell which histories of different groups belong to one cluster. */
   readonly mainDisks: readonly number[];
 }
 

@@ -158,7 +158,7 @@ export class Consumer<Event> {
     }
   }
 
-  /** @param controller Of the context's signal. Aborts at the timeout. */
+  /** @param controller Aborts the context's signal at the timeout. */
   #callHandler(
     batch: readonly QueuedEvent[],
     context: EventBatchContext,

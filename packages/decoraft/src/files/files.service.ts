@@ -4,7 +4,7 @@ import { type FileId, FileStore } from '#storage';
 
 /** Options of {@link Files}. */
 export interface FilesOptions {
-  /** Where the files are stored; created if missing. Each node needs its own. */
+  /** The directory of the files; created if missing. Each node needs its own. */
   readonly directory: string;
   /** A file is refused if it would leave less disk space than this, which the log may need. Default: 1 GiB. */
   readonly minFreeBytes?: number;

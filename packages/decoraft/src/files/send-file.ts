@@ -93,7 +93,7 @@ async function sendToNode(
   let furthest = -1;
   let progressMs = systemClock.monotonicMs();
   const report = (step: FileProgress['step'], doneBytes: number): void => {
-    // Repeated work is no progress: a node that always fails at the same byte must time out.
+    // Repeated work does not count: a node that always fails at the same byte must time out.
     const position = step === 'sending' ? doneBytes : file.bytes + doneBytes;
     if (position > furthest) [furthest, progressMs] = [position, systemClock.monotonicMs()];
     onProgress?.({ address, step, doneBytes, totalBytes: file.bytes });
