@@ -6,7 +6,10 @@ import {
   NamedSubscription,
 } from 'decoraft/client';
 import { createDeferred } from 'decoraft/internal/base';
+import { decodeSnapshotHead, hashSnapshot } from 'decoraft/internal/state-machine';
+import { Readable } from 'node:stream';
 import { describe, expect, expectTypeOf, it } from 'vitest';
+import { getLifecycle } from '../../packages/decoraft/dist/server/raft-service.js';
 import { ClosingLedgerClient } from './generated/closing-ledger.client.js';
 import { LedgerClient } from './generated/ledger.client.js';
 import { ClosingLedger, TextLedger } from './generated/operations.js';
@@ -265,6 +268,53 @@ describe('a full subscription', () => {
     await book('4');
     await cluster.until('the new subscription delivers', () => next.texts.length > 0);
     expect(next.texts).toEqual(['4']);
+  });
+});
+
+describe('many subscriptions', () => {
+  const subscribe = (ledger: LedgerClient, name: string, event: 'onBooked' | 'onTagged' = 'onBooked') =>
+    new NamedSubscription(ledger, { name, events: [event], whenFull: 'refuse' });
+
+  it('have equal shares of a total, whatever the others hold', async () => {
+    const { book, cluster, ledger } = await startLedgers({ pendingEvents: 4 });
+    for (const name of 'abcdefg') await cluster.during(subscribe(ledger, name).create());
+    await cluster.during(subscribe(ledger, 'tags', 'onTagged').create());
+    expect(await book('1', '2', '3')).toEqual(['ok', 'ok', 'Overloaded']);
+    const tags = ['1', '2', '3'].map((tag) => getCode(ledger.tag(tag)));
+    expect(await cluster.during(Promise.all(tags))).toEqual(['ok', 'ok', 'Overloaded']);
+  });
+
+  it('admit no other that would push one over its share', async () => {
+    const { book, cluster, ledger } = await startLedgers({ pendingEvents: 5 });
+    await cluster.during(subscribe(ledger, 'full').create());
+    await book('1', '2', '3', '4', '5');
+    for (const name of 'abc') await cluster.during(subscribe(ledger, name).create());
+    const fifth = subscribe(ledger, 'fifth');
+    await expect(cluster.during(fifth.create())).rejects.toThrow('full would exceed its share among 5');
+    await cluster.during(subscribe(ledger, 'a').delete());
+    await cluster.during(fifth.create());
+  });
+
+  it('stream their events into a snapshot while commands continue', async () => {
+    const { book, client, cluster, ledger } = await startLedgers();
+    const texts = ['1', '2', '3', '4', '5'].map((text) => text.repeat(20_000));
+    for (const name of ['audit', 'bookings']) await cluster.during(subscribe(ledger, name).create());
+    await book(...texts);
+    const { replica } = getLifecycle(cluster.node(await cluster.leader()));
+    const [expected, view] = [replica.snapshot(), replica.view()];
+    expect(decodeSnapshotHead(expected.subarray(0, 10_000)).subscriptions.named).toHaveLength(2);
+    await cluster.during(subscribe(ledger, 'audit').delete());
+    for (let left = 12; left > 0; left--) await book('later');
+    expect(Buffer.concat([...view.chunksNow()]).equals(expected)).toBe(true);
+    // As `decoraft replay --check` compares them.
+    expect(view.hashesNow()).toEqual(
+      expect.arrayContaining([...(await hashSnapshot(Readable.from([expected])))]),
+    );
+    await cluster.closeNode(...IDS);
+    for (const id of IDS) await cluster.startNode(id);
+    const consumer = consumeBookings(client);
+    await cluster.until('all arrive', () => consumer.texts.length === 17);
+    expect(consumer.texts.slice(0, 5)).toEqual(texts);
   });
 });
 

@@ -137,7 +137,8 @@ export class NamedSubscription<
    *
    * @throws DecoraftError `InvalidArgument` if the name has other events; `SubscriptionOverflow` if it has lost
    *   events; `SchemaMismatch` if the events do not fit this client, or a member runs an older release;
-   *   `Overloaded` if the group has 64 others; `PermissionDenied`; the errors of commands.
+   *   `Overloaded` if the group has 64 others, or if one of them holds more than its new share of the
+   *   limits; `PermissionDenied`; the errors of commands.
    */
   async create(options?: CallOptions): Promise<void> {
     await this.#create(options);

@@ -508,9 +508,10 @@ function canSendMore(delivery: Delivery): boolean {
 }
 
 /** Whether a subscriber has used an eighth of its limit since its last logged position. */
-function isNearLimit(subscription: Subscription, number: number, { limits }: Replica): boolean {
-  const { pendingEventBytes, pendingEvents } = limits.current;
+function isNearLimit(subscription: Subscription, number: number, replica: Replica): boolean {
   const { seen, topic } = subscription;
+  const { named } = replica.subscriptions;
+  const { pendingEventBytes, pendingEvents } = named.topic(topic.key) ? named.share : replica.limits.current;
   return (
     (number - seen) * 8 >= pendingEvents ||
     (topic.bytesFrom(seen) - topic.bytesFrom(number)) * 8 >= pendingEventBytes

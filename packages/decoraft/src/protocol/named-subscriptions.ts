@@ -14,13 +14,14 @@ import type { Operation, OperationKind, Schema } from './schema.js';
 export const SUBSCRIPTIONS_NAME = 'decoraft.subscriptions';
 export const SUBSCRIPTIONS_MACHINE = /* @__PURE__ */ machineId(SUBSCRIPTIONS_NAME);
 
-/** Per group. Each may keep as many events as the group's limits allow. */
+/** Per group. */
 export const MAX_NAMED_SUBSCRIPTIONS = 64;
 const MAX_EVENTS = 64;
 const NAME = /^[\w.-]{1,128}$/;
 
 /**
- * The behaviour of a named subscription at the group's limits `pendingEvents` and `pendingEventBytes`.
+ * The behaviour of a named subscription at the group's limits `pendingEvents` and `pendingEventBytes`. More
+ * than four subscriptions share four times these limits equally.
  *
  * - `refuse`: commands that would add an event fail with `Overloaded`, until a consumer has caught up.
  * - `end`: the subscription ends with `SubscriptionOverflow`, and drops its events.

@@ -37,6 +37,7 @@ import {
   VersionedMachine,
   VersionUpgrade,
 } from './machine-versions.js';
+import { NamedBacklogs } from './named-backlogs.js';
 import { SubscriptionsMachine } from './named-subscriptions.js';
 import { BoundOperation, type CommandObserver, getOperation } from './operation.js';
 import type { QueryVerifier } from './read-only-check.js';
@@ -81,6 +82,7 @@ export class MachineDispatcher {
   #entities: ReadonlyMap<MachineId, EntityStore> = new Map();
   readonly #machines = new Map<MachineId, VersionedMachine>();
   readonly activations = new ActivatedVersions();
+  readonly backlogs = new NamedBacklogs();
   readonly #versions: VersionUpgrade;
   /** Built-in machines, which have no state and only handle queries. */
   readonly #builtIn = new Map<MachineId, RunnableVersion>();
@@ -124,7 +126,7 @@ export class MachineDispatcher {
       resolve: (kind, call) => this.resolve(kind, call),
     });
     this.register(KEYS_NAME, new IdempotencyKeys());
-    this.register(SUBSCRIPTIONS_NAME, new SubscriptionsMachine());
+    this.register(SUBSCRIPTIONS_NAME, new SubscriptionsMachine(this.backlogs));
   }
 
   get entities(): ReadonlyMap<MachineId, EntityStore> {

@@ -31,10 +31,10 @@ import { event } from './event.js';
 import { eventPrefix, getEventPrefix, parseEventPrefix, subscriptionKey } from './event-keys.js';
 import { StateMachine, type ValueCodec } from './machine.js';
 import type { ActivatedOperations, ActivatedVersions } from './machine-versions.js';
-import { NamedTopic } from './named-topic.js';
+import { NamedBacklogs } from './named-backlogs.js';
+import { NamedTopic, type PendingLimits } from './named-topic.js';
 import { defineOperations, type RegisteredMachine } from './registration.js';
 import type { AgreedLimits } from './sessions.js';
-import type { EventSnapshot } from './subscriptions.js';
 import type { PublishedEvent, Subscription } from './topic.js';
 
 /**
@@ -43,13 +43,34 @@ import type { PublishedEvent, Subscription } from './topic.js';
  */
 const MAX_USED_FRACTION = 2;
 
-/** Declares the operations and their roles. `NamedSubscriptions` runs them, and has the state. */
+/** So many subscriptions may each use the group's limits in full. More share this total equally. */
+const FULL_SHARES = 4;
+
+/** Declares the operations and their roles, and streams the events. `NamedSubscriptions` does the rest. */
 export class SubscriptionsMachine extends StateMachine {
   static override readonly roles = ['backend'];
+  /** A full node must admit both: consuming begins with `create`, and frees memory. */
+  static override readonly commandsThatAddData = [];
+
+  readonly #backlogs: NamedBacklogs;
 
   @sub consume = event<() => unknown>();
+
+  constructor(backlogs = new NamedBacklogs()) {
+    super();
+    this.#backlogs = backlogs;
+  }
+
   @cmd create(): void {}
   @cmd delete(): void {}
+
+  override snapshot(): Generator<Uint8Array> {
+    return this.#backlogs.write();
+  }
+
+  override restore(chunks: Iterable<Uint8Array>): void {
+    this.#backlogs.read(chunks);
+  }
 }
 
 defineOperations(SubscriptionsMachine, {
@@ -59,11 +80,11 @@ defineOperations(SubscriptionsMachine, {
   types: {},
 });
 
+/** A subscription without its events: see {@link NamedBacklogs}. */
 export interface NamedSnapshot extends Pick<
   NamedTopic,
   'acknowledged' | 'hasOverflowed' | 'selection' | 'whenFull'
 > {
-  readonly events: readonly EventSnapshot[];
   /** By ID. */
   readonly consumers: readonly { readonly id: SubscriptionId; readonly session: SessionId }[];
 }
@@ -72,6 +93,7 @@ export interface NamedSubscriptionsOptions {
   readonly codec: ValueCodec;
   readonly limits: AgreedLimits;
   readonly activations: ActivatedVersions;
+  readonly backlogs: NamedBacklogs;
   /** Ends the consumers of a topic. */
   readonly endConsumers: (topic: NamedTopic, error: DecoraftError) => readonly DeliveryNotice[];
 }
@@ -86,8 +108,6 @@ interface NewEvent {
 /** The named subscriptions of a group. Part of the replicated state: only `apply` changes it. */
 export class NamedSubscriptions {
   readonly #options: NamedSubscriptionsOptions;
-  /** Sorted by name: the order must be the same on every replica. */
-  #all: readonly NamedTopic[] = [];
   #byKey = new Map<string, NamedTopic>();
   /** By {@link eventPrefix}, without those that have overflowed. */
   #byEvent = new Map<string, NamedTopic[]>();
@@ -97,7 +117,12 @@ export class NamedSubscriptions {
   }
 
   get all(): readonly NamedTopic[] {
-    return this.#all;
+    return this.#options.backlogs.topics;
+  }
+
+  /** The limits of each subscription. They do not depend on what the others hold. */
+  get share(): PendingLimits {
+    return this.#getShare(this.all.length);
   }
 
   topic(key: string): NamedTopic | undefined {
@@ -118,20 +143,17 @@ export class NamedSubscriptions {
    * Runs {@link CREATE_NAMED}.
    *
    * @throws DecoraftError `InvalidArgument` if the name has other events; `SubscriptionOverflow`; `NotFound`;
-   *   `Unimplemented` for an unknown event; `Overloaded` if the group has too many.
+   *   `Unimplemented` for an unknown event; `Overloaded` if the group has no room for another.
    */
   create(selection: NamedSelection, whenFull: WhenFull | null): EventContracts {
     checkNamedSelection(selection);
     const known = this.#findOpen(selection);
     if (!known && !whenFull) throw createDeletedError(selection);
     const table = this.#getTable(selection);
-    if (!known && this.#all.length >= MAX_NAMED_SUBSCRIPTIONS) {
-      const message = `the group has reached its limit of ${MAX_NAMED_SUBSCRIPTIONS} named subscriptions`;
-      throw new DecoraftError('Overloaded', `${message}; delete one`);
-    }
+    if (!known) this.#assertRoomForAnother();
     const topic = known ?? createTopic(selection);
     topic.whenFull = whenFull ?? topic.whenFull;
-    if (!known) this.#replaceAll([...this.#all, topic]);
+    if (!known) this.#replaceAll([...this.all, topic]);
     const contracts = selection[2].map((id) => createContract(table.operations.get(id)!, table.types));
     return { version: table.activated.version, contracts };
   }
@@ -140,7 +162,7 @@ export class NamedSubscriptions {
   delete(selection: NamedSelection): readonly DeliveryNotice[] | undefined {
     const topic = this.#find(selection);
     if (!topic) return undefined;
-    this.#replaceAll(this.#all.filter((other) => other !== topic));
+    this.#replaceAll(this.all.filter((other) => other !== topic));
     return this.#options.endConsumers(topic, createDeletedError(selection));
   }
 
@@ -160,19 +182,14 @@ export class NamedSubscriptions {
    * @throws DecoraftError `Overloaded`
    */
   assertRoom(machine: RegisteredMachine, method: string, events?: readonly NewEvent[]): void {
-    const limits = this.#options.limits.current;
-    for (const topic of this.#all) {
+    const { share } = this;
+    for (const topic of this.all) {
       if (topic.machine !== machine.id || topic.whenFull !== 'refuse' || topic.hasOverflowed) continue;
       const own = events?.filter(({ key }) => this.ofEvent(key).includes(topic));
       if (own?.length === 0) continue;
       const bytes = own?.reduce((sum, { key, value }) => sum + key.length + value.length, 0) ?? 1;
-      if (topic.getUsedFraction(limits, own?.length ?? 1, bytes) <= 1) continue;
-      throw new DecoraftError(
-        'Overloaded',
-        `${machine.name}.${method}: subscription ${topic.name} is full, with ${topic.count} events of ` +
-          `${topic.bytes} bytes; start its consumer, raise the limits pendingEvents and pendingEventBytes, or delete it`,
-        { data: { subscription: topic.name } },
-      );
+      if (topic.getUsedFraction(share, own?.length ?? 1, bytes) <= 1) continue;
+      throw createFullError(topic, 'is full', `${machine.name}.${method}: `);
     }
   }
 
@@ -180,15 +197,14 @@ export class NamedSubscriptions {
   publish({ key, value }: NewEvent, position: EventPosition, timeMs: number): readonly DeliveryNotice[] {
     const topics = this.ofEvent(key);
     if (topics.length === 0) return [];
-    const { activations, codec, limits } = this.#options;
+    const { activations, codec } = this.#options;
     const { machine, operation } = parseEventPrefix(key);
     const parameters = keyToBytes(key.slice(getEventPrefix(key).length));
     const { version } = activations.of(machine)!.activated;
     const stored = codec.encode([timeMs, version, operation, parameters, value] satisfies StoredEvent);
     return topics.flatMap((topic): readonly DeliveryNotice[] => {
       topic.publish(position, stored);
-      const isFull =
-        topic.getUsedFraction(limits.current) > (topic.whenFull === 'end' ? 1 : MAX_USED_FRACTION);
+      const isFull = topic.getUsedFraction(this.share) > (topic.whenFull === 'end' ? 1 : MAX_USED_FRACTION);
       return isFull ? this.#overflow(topic) : [{ kind: 'events', key: topic.key }];
     });
   }
@@ -199,7 +215,7 @@ export class NamedSubscriptions {
    */
   updateEvents(): void {
     this.#byEvent = new Map();
-    for (const topic of this.#all.filter(({ hasOverflowed }) => !hasOverflowed)) {
+    for (const topic of this.all.filter(({ hasOverflowed }) => !hasOverflowed)) {
       const table = this.#options.activations.of(topic.machine);
       for (const id of topic.selection[2].filter((one) => table?.operations.has(one))) {
         const prefix = eventPrefix(topic.machine, id);
@@ -215,8 +231,8 @@ export class NamedSubscriptions {
   }
 
   list(): readonly NamedSubscriptionRecord[] {
-    const { activations, limits } = this.#options;
-    return this.#all.map((topic) => {
+    const { activations } = this.#options;
+    return this.all.map((topic) => {
       const { acknowledged, first, hasOverflowed, name, selection, whenFull } = topic;
       const operations = activations.of(topic.machine)?.operations;
       return {
@@ -230,29 +246,48 @@ export class NamedSubscriptions {
         pendingEvents: topic.count,
         pendingBytes: topic.bytes,
         ...(first && { oldestTimeMs: this.#decode(first)[0] }),
-        usedFraction: topic.getUsedFraction(limits.current),
+        usedFraction: topic.getUsedFraction(this.share),
       };
     });
   }
 
   snapshot(): readonly NamedSnapshot[] {
-    return this.#all.map((topic) => {
+    return this.all.map((topic) => {
       const { acknowledged, hasOverflowed, selection, subscriptions, whenFull } = topic;
       const consumers = Array.from(subscriptions, ({ id, session }) => ({ id, session }));
-      return { selection, whenFull, hasOverflowed, acknowledged, events: topic.from(0), consumers };
+      return { selection, whenFull, hasOverflowed, acknowledged, consumers };
     });
   }
 
-  /** Replaces all subscriptions. Returns their consumers. */
+  /** Replaces all subscriptions, after `SubscriptionsMachine` was restored. Returns their consumers. */
   restore(snapshots: readonly NamedSnapshot[]): readonly Subscription[] {
-    const topics = snapshots.map(({ consumers, events, selection, ...state }) => {
+    const topics = snapshots.map(({ consumers, selection, ...state }) => {
       const topic = Object.assign(createTopic(selection), state);
-      for (const { position, value } of events) topic.publish(position, value);
       for (const { id, session } of consumers) topic.subscribe(id, session);
       return topic;
     });
     this.#replaceAll(topics);
+    this.#options.backlogs.install();
     return topics.flatMap(({ subscriptions }) => [...subscriptions]);
+  }
+
+  #getShare(count: number): PendingLimits {
+    const { pendingEventBytes, pendingEvents } = this.#options.limits.current;
+    const divide = (limit: number) => Math.ceil((limit * FULL_SHARES) / Math.max(count, FULL_SHARES));
+    return { pendingEvents: divide(pendingEvents), pendingEventBytes: divide(pendingEventBytes) };
+  }
+
+  /** A new subscription must not push another over its share: that one would lose events, or refuse. */
+  #assertRoomForAnother(): void {
+    const count = this.all.length + 1;
+    if (count > MAX_NAMED_SUBSCRIPTIONS) {
+      const message = `the group has reached its limit of ${MAX_NAMED_SUBSCRIPTIONS} named subscriptions`;
+      throw new DecoraftError('Overloaded', `${message}; delete one`);
+    }
+    if (count <= FULL_SHARES) return;
+    const share = this.#getShare(count);
+    const full = this.all.find((topic) => topic.getUsedFraction(share) > 1);
+    if (full) throw createFullError(full, `would exceed its share among ${count} named subscriptions`);
   }
 
   #decode({ value }: PublishedEvent): StoredEvent {
@@ -268,7 +303,7 @@ export class NamedSubscriptions {
 
   #find(selection: NamedSelection): NamedTopic | undefined {
     const [name] = selection;
-    const topic = this.#all.find((other) => other.name === name);
+    const topic = this.all.find((other) => other.name === name);
     if (!topic || topic.key === getKey(selection)) return topic;
     const message = `subscription ${name} exists with another machine or other events`;
     throw new DecoraftError('InvalidArgument', `${message}; choose another name, or delete it by its name`);
@@ -291,7 +326,7 @@ export class NamedSubscriptions {
   }
 
   #replaceAll(topics: readonly NamedTopic[]): void {
-    this.#all = topics.toSorted((left, right) => compareText(left.name, right.name));
+    this.#options.backlogs.topics = topics.toSorted((left, right) => compareText(left.name, right.name));
     this.#byKey = new Map(topics.map((topic) => [topic.key, topic]));
     this.updateEvents();
   }
@@ -309,11 +344,20 @@ function createDeletedError([name]: NamedSelection): DecoraftError {
   return new DecoraftError('NotFound', `subscription ${name} was deleted, with its events`);
 }
 
+function createFullError({ bytes, count, name }: NamedTopic, problem: string, place = ''): DecoraftError {
+  return new DecoraftError(
+    'Overloaded',
+    `${place}subscription ${name} ${problem}, with ${count} events of ${bytes} bytes; ` +
+      'start its consumer, raise the limits pendingEvents and pendingEventBytes, or delete it',
+    { data: { subscription: name } },
+  );
+}
+
 function createOverflowError({ acknowledged, name }: NamedTopic): DecoraftError {
   const lost = acknowledged ? `the events after ${formatPosition(acknowledged)}` : 'all its events';
   return new DecoraftError(
     'SubscriptionOverflow',
-    `subscription ${name} has exceeded the limit pendingEvents or pendingEventBytes, and has lost ${lost}; ` +
+    `subscription ${name} has exceeded its share of pendingEvents or pendingEventBytes, and has lost ${lost}; ` +
       'delete it, create it again, and copy the current state to its receiver',
   );
 }

@@ -10,6 +10,8 @@ import {
 } from '#protocol';
 import { type Subscription, Topic } from './topic.js';
 
+export type PendingLimits = Pick<GroupLimits, 'pendingEventBytes' | 'pendingEvents'>;
+
 /**
  * The events of a named subscription, which stay without subscribers. Its subscriptions are its consumers:
  * they share one position, and only the oldest receives and acknowledges events. So the IDs of active
@@ -46,7 +48,7 @@ export class NamedTopic extends Topic {
   }
 
   /** Returns the used part of the nearer limit, after further events of this number and total size. */
-  getUsedFraction({ pendingEventBytes, pendingEvents }: GroupLimits, count = 0, bytes = 0): number {
+  getUsedFraction({ pendingEventBytes, pendingEvents }: PendingLimits, count = 0, bytes = 0): number {
     return Math.max((this.count + count) / pendingEvents, (this.bytes + bytes) / pendingEventBytes);
   }
 

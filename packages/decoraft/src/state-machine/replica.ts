@@ -107,7 +107,8 @@ export class Replica {
       createScratchTable,
       onLargeEntity,
     });
-    this.subscriptions = new Subscriptions({ codec, limits, activations: this.machines.activations });
+    const { activations, backlogs } = this.machines;
+    this.subscriptions = new Subscriptions({ codec, limits, activations, backlogs });
     this.#commands = new CommandRunner({
       codec,
       machines: this.machines,

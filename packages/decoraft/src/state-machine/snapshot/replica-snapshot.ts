@@ -253,8 +253,8 @@ function readEndedSubscriptions(
   });
 }
 
-/** The format of a named subscription, and its flags. */
-const NAMED_FORMAT = 1;
+/** The format of a named subscription and of its events in `NamedBacklogs`, and its flags. */
+const NAMED_FORMAT = 2;
 const [REFUSES, HAS_OVERFLOWED] = [1, 2];
 
 function writeNamed(writer: ByteWriter, named: NamedSnapshot): void {
@@ -263,7 +263,6 @@ function writeNamed(writer: ByteWriter, named: NamedSnapshot): void {
   const flags = (named.whenFull === 'refuse' ? REFUSES : 0) | (named.hasOverflowed ? HAS_OVERFLOWED : 0);
   writer.u8(NAMED_FORMAT).u8(flags).text(name).text(machine).u53(index).u32(ordinal);
   writeList(writer, events, (to, id) => to.u32(id));
-  writeEvents(writer, named.events);
   writeList(writer, named.consumers, (to, { id, session }) => to.u53(id).u53(session));
 }
 
@@ -281,7 +280,6 @@ function readNamed(reader: ByteReader, before: SubscriptionReadContext): NamedSn
     hasOverflowed: (flags & HAS_OVERFLOWED) !== 0,
     acknowledged: position.index > 0 ? position : undefined,
     selection: [name, machine, readList(reader, () => reader.u32() as OperationId)],
-    events: readEvents(reader, before),
     consumers: readAscending(reader, readConsumer, ({ id }) => id, before.index),
   };
 }
