@@ -2,6 +2,7 @@ import { getErrorMessage } from 'decoraft/internal/base';
 import { MASTER_MACHINE, type MachineHash } from 'decoraft/internal/protocol';
 import {
   assertComplete,
+  assertSnapshots,
   type Chain,
   findStart,
   formatTime,
@@ -39,23 +40,27 @@ export const backupsCommand = defineHistoryCommand<BackupsFlags>({
     const { from, options, signal, terminal } = invocation;
     const source = await openSource(from, { signal });
     const ranges: Range[] = [];
+    let failures = 0;
+    const check = (assert: () => void): void => {
+      try {
+        assert();
+      } catch (thrown) {
+        failures++;
+        terminal.printError(`decoraft: ${getErrorMessage(thrown)}`);
+      }
+    };
     for (const group of source.groups) {
-      for (const history of await source.readHistories(group))
+      const found = await source.readHistories(group);
+      check(() => assertSnapshots({ ...found, histories: [] }, []));
+      for (const history of found.histories) {
+        check(() => assertComplete(history));
         ranges.push(...history.chains.map((chain) => ({ history, chain, groups: source.groups })));
+      }
     }
     if (ranges.length === 0)
       throw new Error(`${from} has no backup; check the location, and the option backup of the nodes`);
     for (const line of options.json ? [JSON.stringify(ranges.map(toRecord))] : formatRanges(ranges))
       terminal.print(line);
-    let failures = 0;
-    for (const history of new Set(ranges.map((range) => range.history))) {
-      try {
-        assertComplete(history);
-      } catch (thrown) {
-        failures++;
-        terminal.printError(`decoraft: ${getErrorMessage(thrown)}`);
-      }
-    }
     if (!options.verify) return failures > 0 ? EXIT.failed : EXIT.done;
     const program = await loadApp(options.app, terminal.cwd, signal);
     for (const range of ranges) {
@@ -63,8 +68,11 @@ export const backupsCommand = defineHistoryCommand<BackupsFlags>({
       const name = `${group}, entries ${formatNumber(starts[0].index)} to ${formatNumber(end.index)}`;
       try {
         const comparisons = await verify(invocation, program, range);
-        if (!options.json)
-          terminal.print(`Verified ${name}: ${formatCount(comparisons, 'comparison')} of hashes.`);
+        const compared =
+          comparisons > 0
+            ? `${formatCount(comparisons, 'comparison')} of hashes`
+            : 'readable, but there is no hash yet to compare your classes with the cluster';
+        if (!options.json) terminal.print(`Verified ${name}: ${compared}.`);
       } catch (thrown) {
         signal.throwIfAborted();
         failures++;
@@ -111,7 +119,7 @@ function formatRanges(ranges: readonly Range[]): readonly string[] {
   );
 }
 
-/** Returns the number of comparisons. */
+/** Returns the number of comparisons with the cluster's hashes. */
 async function verify(invocation: Invocation<BackupsFlags>, program: Program, range: Range): Promise<number> {
   const { createTemporaryDirectory, from, showProgress, signal } = invocation;
   const { chain, groups, history } = range;
@@ -140,7 +148,7 @@ async function verify(invocation: Invocation<BackupsFlags>, program: Program, ra
   await rm(parent, { recursive: true });
   if (different.length > 0)
     throw new Error(`the restored state of ${different.join(' and ')} differs from the replayed one`);
-  return comparisons + 1;
+  return comparisons;
 }
 
 /** A restore changes the other state: it ends all sessions. */

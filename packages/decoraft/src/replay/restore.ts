@@ -17,7 +17,8 @@ import {
   makeDirectory,
   MIN_SEGMENT_BYTES,
 } from '#storage';
-import { chooseHistory, findStart, locate, type Position } from './history.js';
+import { type ChosenHistory, findRelatedHistory } from './choose-history.js';
+import { findStart, locate, type Position } from './history.js';
 import { findMachines, isPlaced, type NodeMachines } from './machines.js';
 import { countBytes, Replay } from './replay.js';
 import { openSource, select, type Selection, type Source, type SourceOptions } from './sources.js';
@@ -51,7 +52,7 @@ export interface RestoreProgress {
 export interface RestoreResult {
   /** ID of the new cluster. */
   readonly clusterId: string;
-  /** ID of the cluster that was backed up. */
+  /** ID of the cluster that was backed up, as the option `cluster` takes it. */
   readonly sourceClusterId: string;
   readonly groups: readonly RestoredGroup[];
 }
@@ -60,7 +61,9 @@ export interface RestoredGroup {
   readonly group: string;
   /** The last entry of the old cluster that the state includes. */
   readonly sourceIndex: number;
-  /** The log time of that entry, in milliseconds since 1970. For a backup file, when it was taken. */
+  /** Up to this entry, a snapshot or hash proves the state. Later ones rely on the machines being the same. */
+  readonly verifiedIndex: number;
+  /** The log time of `sourceIndex`, in milliseconds since 1970. For a backup file, when it was taken. */
   readonly timeMs: number;
   /** Index after which the log of the new cluster starts. */
   readonly index: number;
@@ -101,9 +104,9 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
         const own = isPlaced(options, chain.group)
           ? `${getPlacedDirectory(temporary)}/${chain.group}`
           : getGroupDirectory(temporary, chain.group);
-        const target = { clusterId, index, directory: own };
-        await restoreGroup(position, { ...target, scratchDirectory: `${temporary}/scratch` }, options);
-        groups.push({ group: chain.group, sourceIndex, timeMs, index });
+        const target = { clusterId, index, directory: own, scratchDirectory: `${temporary}/scratch` };
+        const verifiedIndex = await restoreGroup(position, target, options);
+        groups.push({ group: chain.group, sourceIndex, verifiedIndex, timeMs, index });
       }
     });
     return { clusterId, sourceClusterId, groups };
@@ -119,28 +122,25 @@ async function planRestore(
   options: RestoreOptions,
 ): Promise<{ readonly positions: readonly Position[]; readonly sourceClusterId: string }> {
   const { at, before, cluster = [], group = DEFAULT_GROUP, skip = [] } = options;
-  const { histories, history, position } = await select(source, options);
+  const { history, others, position } = await select(source, options);
   if (position.timeMs === 0) {
     const message = `group ${group} had no state yet after entry ${position.index}; choose a later moment`;
     throw new DecoraftError('NotFound', message);
   }
   const cutMs = position.nextTimeMs === undefined ? position.timeMs : position.nextTimeMs - 1;
   const moment = before === undefined ? { at } : { at: new Date(cutMs) };
-  const foreign = histories.map(({ clusterId }) => clusterId).filter((id) => id !== history.clusterId);
-  const namesakes = histories.filter(({ clusterId }) => clusterId === history.clusterId);
+  let reference: ChosenHistory = { history, others };
   const positions = [position];
   const missing = new Map<string, unknown>();
   for (const other of source.kind === 'file' ? [] : source.groups) {
     if (other === group || skip.includes(other)) continue;
-    // A group that began with other members than the selected one has another cluster ID.
-    const all = (await source.readHistories(other)).filter(({ clusterId }) => !foreign.includes(clusterId));
-    const same = all.filter(({ clusterId }) => clusterId === history.clusterId);
-    const own = same.length > 0 ? same : all;
-    if (own.length === 0) continue;
-    // A cluster that starts again with empty disks has the same ID, and one more history in every group.
-    const isPaired = own.length === namesakes.length && !own.some(({ id }) => cluster.includes(id));
-    const chosen = isPaired ? own[namesakes.indexOf(history)]! : chooseHistory(own, moment, cluster);
+    const candidates = await source.readHistories(other);
     try {
+      const chosen = await findRelatedHistory(candidates, reference, moment, [...cluster, history.id]);
+      if (!chosen) continue;
+      // The main group comes first, and every cluster has one.
+      if (other === DEFAULT_GROUP)
+        reference = { history: chosen, others: candidates.histories.filter((one) => one !== chosen) };
       const found = await locate(chosen, moment);
       if (found.timeMs > 0) positions.push(found);
     } catch (thrown) {
@@ -148,7 +148,7 @@ async function planRestore(
       missing.set(other, thrown);
     }
   }
-  if (missing.size === 0) return { positions, sourceClusterId: history.clusterId };
+  if (missing.size === 0) return { positions, sourceClusterId: history.id };
   const [cause] = missing.values();
   const message = `${getErrorMessageWithoutCode(cause)}; or leave out groups with --skip ${[...skip, ...missing.keys()].join(',')}`;
   throw new DecoraftError('NotFound', message, { cause });
@@ -167,11 +167,12 @@ interface State {
   readonly read: () => AsyncIterable<Uint8Array>;
 }
 
+/** Returns {@link RestoredGroup.verifiedIndex}. */
 async function restoreGroup(
   { chain, index }: Position,
   target: Target,
   options: RestoreOptions,
-): Promise<void> {
+): Promise<number> {
   const { ignoresHashes, onProgress, signal } = options;
   const { group } = chain;
   const start = findStart(chain, index);
@@ -184,7 +185,8 @@ async function restoreGroup(
     async function* read(): AsyncGenerator<Uint8Array> {
       yield* (await readNodeSnapshot(snapshot.chunks())).replica;
     }
-    return writeGroup(group, { term: snapshot.term, read }, target, options);
+    await writeGroup(group, { term: snapshot.term, read }, target, options);
+    return index;
   }
   const replay = await Replay.open({
     ...findMachines(options, group),
@@ -199,6 +201,7 @@ async function restoreGroup(
     await replay.runTo(index);
     const read = (): AsyncIterable<Uint8Array> => verifySnapshot(replay.replica.view().chunks());
     await writeGroup(group, { term: replay.term, read }, target, options);
+    return replay.equalIndex;
   } finally {
     await replay.close();
   }

@@ -43,7 +43,7 @@ import type { PublishedEvent, Subscription } from './topic.js';
  */
 const MAX_USED_FRACTION = 2;
 
-/** So many subscriptions may each use the group's limits in full. More share this total equally. */
+/** How many subscriptions may each use the limits in full. More share this total equally. */
 const FULL_SHARES = 4;
 
 /** Declares the operations and their roles, and streams the events. `NamedSubscriptions` does the rest. */
