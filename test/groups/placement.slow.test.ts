@@ -2,6 +2,8 @@ import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { PLACEMENT_NAME, PlacementServiceClient, PlacementTableClient } from 'decoraft/internal/placement';
+import { GROUP_METHOD, groupServiceName } from 'decoraft/internal/protocol';
+import { methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
 import { ClusterAdmin, restoreBackup } from 'decoraft/server';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { Counter } from '../../examples/counter/src/generated/operations.js';
@@ -123,4 +125,23 @@ it('restores a continuous backup onto one node, from which its placed group spre
       ?.members.map(({ role }) => role);
   await expect.poll(listRoles, POLL).toEqual(['voter', 'voter', 'voter']);
   expect(await add()).toBe(2);
+});
+
+it('passes on more streams than one connection of a client may open', async () => {
+  const cluster = new SecureCluster();
+  onTestFinished(() => cluster.close());
+  await cluster.startAll({ placement, limits: { maxStreams: 2 } }, ['a', 'b', 'c', 'd']);
+  const node = cluster.nodes.get('a')!;
+  await node.createGroup('tenant-1');
+  const readGroup = async () => (await node.getPlacement()).groups[0];
+  await expect.poll(async () => (await readGroup())?.leader, POLL).toBeTruthy();
+  const { nodes } = (await readGroup())!;
+  const relay = cluster.peers[['a', 'b', 'c', 'd'].find((id) => !nodes.includes(id))!]!;
+  const [service, method] = [serviceId(groupServiceName('tenant-1')), methodId(GROUP_METHOD.live)];
+  for (const user of ['eve', 'mallory', 'ada']) {
+    const channel = await openChannel(relay, { token: await cluster.createToken(user) });
+    onTestFinished(() => void channel.close());
+    const items = channel.stream(service, method, new Uint8Array())[Symbol.asyncIterator]();
+    expect(await items.next()).toMatchObject({ done: false });
+  }
 });

@@ -38,8 +38,8 @@ export function plan(input: PlannerInput): readonly Assignment[] {
 }
 
 /**
- * Returns the nodes that should vote in `main`: five if there are that many, or else three. Keeps the current
- * voters as far as the zones allow, earlier ones first.
+ * Returns the nodes that should vote in `main`: five if there are that many, unless only three would survive
+ * the loss of any zone. Keeps the current voters as far as the zones allow, earlier ones first.
  */
 export function chooseVoters(nodes: readonly PlannedNode[], voters: readonly string[]): readonly string[] {
   const rank = ({ id }: PlannedNode): number => (voters.includes(id) ? voters.indexOf(id) : voters.length);
@@ -55,7 +55,13 @@ export function chooseVoters(nodes: readonly PlannedNode[], voters: readonly str
     ];
     chosen.push(findCheapest(others, getCosts)!);
   }
-  return chosen.map(({ id }) => id);
+  const first = chosen.slice(0, 3);
+  return (survivesZones(first) && !survivesZones(chosen) ? first : chosen).map(({ id }) => id);
+}
+
+/** Whether a majority remains after the loss of any one zone. */
+function survivesZones(voters: readonly PlannedNode[]): boolean {
+  return voters.every((voter) => 2 * (countNeighbours(voter, voters) + 1) < voters.length);
 }
 
 /** Whether a node may keep its replicas. */

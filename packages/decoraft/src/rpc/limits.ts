@@ -133,6 +133,14 @@ export const defaultLimits: RpcLimits = {
  */
 export const MAX_BATCH_BYTES = 262_144;
 
+/**
+ * Returns `maxStreams` for a connection. That of an authenticated node carries the streams of all its clients,
+ * which count towards their own quotas.
+ */
+export function getMaxStreams({ maxServerCalls, maxStreams }: RpcLimits, isNode: boolean): number {
+  return isNode ? Math.max(maxStreams, maxServerCalls) : maxStreams;
+}
+
 const LIMITS = is.numbers<RpcLimits>(defaultLimits, is.integer(1, MAX_INT32));
 
 /**

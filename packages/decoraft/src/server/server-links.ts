@@ -1,4 +1,12 @@
-import { type Clock, DecoraftError, getErrorMessage, type Logger, type Random, ThrottledLogger } from '#base';
+import {
+  type Clock,
+  DecoraftError,
+  getErrorMessage,
+  type Logger,
+  MAX_INT32,
+  type Random,
+  ThrottledLogger,
+} from '#base';
 import {
   decodeGroupMessages,
   decodeQuiescenceResponse,
@@ -60,7 +68,9 @@ export class SharedPeerLinks {
     const transport = server.dialAsNode(node, options.transport);
     this.#options = options;
     this.#rejections = new ThrottledLogger(logger, clock);
-    this.channels = new ChannelPool({ clock, random, backoff: PEER_BACKOFF, transport });
+    // Forwarded streams are limited by the peer alone.
+    const limits = { maxStreams: MAX_INT32 };
+    this.channels = new ChannelPool({ clock, random, backoff: PEER_BACKOFF, limits, transport });
     this.connections = new PeerConnections({ channels: this.channels, clock, logger, soon });
     this.pacer = new ElectionPacer(clock);
     server.register(PEER_SERVICE_NAME, { methods: this.#methods(), ignoresContext: true });

@@ -146,6 +146,12 @@ describe('the planner', () => {
 });
 
 describe('the voters of main', () => {
+  it('are three if five would put the majority into one zone', () => {
+    const inZones = (zones: string) => zones.split('').map((zone, at) => createNode(IDS[at]!, { zone }));
+    expect(chooseVoters(inZones('xxxyz'), ['a', 'b', 'c'])).toEqual(['a', 'd', 'e']);
+    expect(chooseVoters(inZones('xxyyz'), ['a', 'b', 'c'])).toHaveLength(5);
+  });
+
   it('are three or five, usable if possible, and stay once they are chosen', () => {
     fc.assert(
       fc.property(anyNodes, fc.shuffledSubarray(IDS, { minLength: 3 }), (nodes, before) => {
@@ -154,7 +160,9 @@ describe('the voters of main', () => {
         const unusable = nodes.filter(
           ({ id, isDraining, state }) => voters.includes(id) && (state === 'dead' || isDraining),
         );
-        expect(open.length >= 5 ? [5] : [3, 5]).toContain(voters.length);
+        expect(open.length >= 5 && nodes.every(({ zone }) => zone === '') ? [5] : [3, 5]).toContain(
+          voters.length,
+        );
         expect(open.length >= 3 ? unusable : []).toEqual([]);
         expect(chooseVoters(nodes, voters.toReversed()).toSorted()).toEqual(voters.toSorted());
       }),

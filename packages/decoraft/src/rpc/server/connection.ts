@@ -31,6 +31,7 @@ import type { AuthenticatedCaller, Identity } from '../security/access.js';
 import type { Authenticator } from '../security/authenticator.js';
 import type { Account } from '../security/quotas.js';
 import type { ConnectionInfo } from '../service.js';
+import { getMaxStreams } from '../limits.js';
 import { Dispatcher, type ServerScope, SHUTTING_DOWN } from './dispatcher.js';
 
 /** Estimates of work that no handler measures: sockets, TLS, and the verification of a token. */
@@ -332,7 +333,12 @@ export class ServerConnection implements ConnectionEvents {
     const { clock, limits } = this.#scope;
     const expiresAtMs = this.#identity?.expiresAtMs ?? Infinity;
     const expiresInMs = expiresAtMs === Infinity ? undefined : Math.max(1, expiresAtMs - clock.now());
-    writeHello(this.#batcher, { ...limits, maxMessageBytes: this.#maxMessageBytes }, { expiresInMs });
+    const maxStreams = getMaxStreams(limits, this.#identity?.node !== undefined);
+    writeHello(
+      this.#batcher,
+      { ...limits, maxMessageBytes: this.#maxMessageBytes, maxStreams },
+      { expiresInMs },
+    );
     this.#batcher.flush();
   }
 

@@ -17,7 +17,7 @@ import {
 } from '#base';
 import { decodeMetadata, type Metadata, NO_METADATA } from '../channel.js';
 import type { RequestFrame } from '../frames.js';
-import type { RpcLimits } from '../limits.js';
+import { getMaxStreams, type RpcLimits } from '../limits.js';
 import type { AuthenticatedCaller } from '../security/access.js';
 import type { Authenticator } from '../security/authenticator.js';
 import { type Account, type Accounts, withoutReserve } from '../security/quotas.js';
@@ -215,7 +215,8 @@ export class Dispatcher {
     if (method.kind === 'unary' || method.kind === 'one-way' || method.kind !== METHOD_KIND[frame.kind]) {
       throw createWrongKindError(METHOD_KIND[frame.kind], method.kind, fullName);
     }
-    const { callerWindowBytes, maxStreams } = this.#scope.limits;
+    const { callerWindowBytes } = this.#scope.limits;
+    const maxStreams = getMaxStreams(this.#scope.limits, this.#caller?.node !== undefined);
     checkBelowLimit('streams', this.#streams.size, this.#streamCount, maxStreams);
     const nowMs = this.#scope.clock.monotonicMs();
     const call = this.#createContext(frame, registered, nowMs);

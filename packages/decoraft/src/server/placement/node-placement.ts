@@ -128,9 +128,10 @@ export class NodePlacement implements PlacementHost {
         'NotFound',
         `no node has the id ${JSON.stringify(node)}; the nodes are ${ids.join(', ')}`,
       );
-    const remaining = ids.filter((id) => id !== node && !draining.includes(id)).length;
+    const { nodes } = await this.getOverview();
+    const remaining = nodes.filter(({ id, isUp }) => isUp && id !== node && !draining.includes(id)).length;
     if (isDraining && remaining < this.#replicaCount) {
-      const message = `without ${node}, ${remaining} nodes would remain for ${this.#replicaCount} replicas of each group; add a node first`;
+      const message = `without ${node}, ${remaining} nodes would remain for ${this.#replicaCount} replicas of each group; add or start a node first`;
       throw new DecoraftError('InvalidArgument', message);
     }
     await table.setDraining(node, isDraining);
