@@ -16,6 +16,7 @@ import {
   getPlacedDirectory,
   makeDirectory,
   MIN_SEGMENT_BYTES,
+  type ObjectStore,
 } from '#storage';
 import { type ChosenHistory, findRelatedHistory } from './choose-history.js';
 import { findStart, locate, type Position } from './history.js';
@@ -25,8 +26,8 @@ import { openSource, select, type Selection, type Source, type SourceOptions } f
 
 /** The machines are needed unless a snapshot has exactly the chosen state, as in a backup file. */
 export interface RestoreOptions extends Selection, SourceOptions, NodeMachines {
-  /** The URL of a continuous backup, or the path of one, of a backup file, or of a data directory. */
-  readonly from: string;
+  /** The URL, store or path of a continuous backup, or the path of a backup file or a data directory. */
+  readonly from: string | ObjectStore;
   /** Data directory for the first node of the new cluster. Must be missing or empty. */
   readonly directory: string;
   readonly id: string;
