@@ -1,4 +1,4 @@
-import { createRefusal } from 'decoraft/internal/base';
+import { createRefusal, DecoraftError } from 'decoraft/internal/base';
 import type { Dialer } from 'decoraft/internal/rpc';
 import type { NodeDescription, PlacementOptions, PlacementOverview } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -51,6 +51,7 @@ const describeNodes = ({ nodes }: PlacementOverview): string =>
   nodes.map(({ id, replicas, votesInMain }) => `${votesInMain ? id.toUpperCase() : id}${replicas}`).join(' ');
 const settleAt = (nodes: string) => settle((overview) => describeNodes(overview) === nodes);
 const listStored = (id: string) => cluster.replicaStores.get(id)!.list();
+const checkReadiness = (id: string) => cluster.during(cluster.assembled(id).monitor.checkReadiness());
 
 /** Like a client behind a load balancer, which cannot reach the addresses that replies name. */
 function connectOnlyTo(id: string) {
@@ -171,5 +172,41 @@ describe('placed groups', () => {
     await expect(node.createGroup('other')).rejects.toThrow(
       'no key of placement.groups covers the group other',
     );
+  });
+});
+
+describe('a node with placed groups', () => {
+  it('is only ready when it votes again after the loss of its disk', async () => {
+    await createCluster('abc');
+    await settle();
+    await cluster.stopNode('c');
+    cluster.loseDisk('c');
+    await start('c');
+    while ((await checkReadiness('c')).length > 0) await cluster.pass(10);
+    expect(cluster.node('c', 'orders').status?.configuration.voters).toContain('c#2');
+  });
+
+  it('is not ready if a replica cannot start', async () => {
+    await createCluster('abc');
+    await settle();
+    await cluster.closeNode('c');
+    const open = () => Promise.reject(new DecoraftError('Corrupted', 'wrong checksum'));
+    cluster.replicaStores.set('c', { ...cluster.replicaStores.get('c')!, get: () => ({ open }) });
+    await start('c');
+    await cluster.pass(2_000, 50);
+    expect(await checkReadiness('c')).toEqual([expect.stringContaining('group orders')]);
+  });
+
+  it('stays ready while a group is created', async () => {
+    await createCluster('abc');
+    await settle();
+    await cluster.pass(1_000, 50);
+    const creating = cluster.assembled('a').createGroup('tenant-1');
+    while (!cluster.assembled('c').groups.get('tenant-1')?.leader) {
+      // Another group may be handing over its leadership.
+      expect((await checkReadiness('c')).join()).not.toContain('tenant-1');
+      await cluster.pass(10);
+    }
+    await cluster.during(creating);
   });
 });

@@ -209,7 +209,8 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   };
   const standard = { server, groups: listStaying, clock };
   const health = node.health === false ? undefined : addHealth(standard);
-  const monitor = addMonitor({ ...standard, health, token: node.monitorToken });
+  const findProblems = () => placement?.findProblems() ?? [];
+  const monitor = addMonitor({ ...standard, health, findProblems, token: node.monitorToken });
   if (node.reflection !== false) reflect(server, listServed);
   server.register(DASHBOARD_SERVICE, new Dashboards(() => Array.from(groups.all.values(), getLifecycle)));
   const http = createHttpApi({

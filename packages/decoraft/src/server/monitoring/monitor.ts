@@ -31,6 +31,8 @@ export interface MonitorOptions {
   readonly groups: () => Iterable<RaftService>;
   /** The node is only ready while the status of the whole server is `serving`. */
   readonly health?: Health | undefined;
+  /** Returns further reasons to be unready. Called after the groups have been checked for lag. */
+  readonly findProblems?: () => readonly string[];
   /** See `NodeDescription.monitorToken`. */
   readonly token?: string | undefined;
 }
@@ -111,13 +113,13 @@ function checkLiveness({ groups }: MonitorOptions): readonly string[] {
   });
 }
 
-async function checkReadiness({ groups, health }: MonitorOptions): Promise<readonly string[]> {
+async function checkReadiness({ findProblems, groups, health }: MonitorOptions): Promise<readonly string[]> {
   const checks = [...groups()].map(async (raft) => {
     const group = getLifecycle(raft);
     const problem = findLocalProblem(group) ?? (await findLag(group)) ?? findMissingVote(group);
     return problem === undefined ? [] : `group ${raft.group}: ${problem}`;
   });
-  const problems = (await Promise.all(checks)).flat();
+  const problems = [...(await Promise.all(checks)).flat(), ...(findProblems?.() ?? [])];
   if (problems.length > 0 || health?.check() !== 'not-serving') return problems;
   return ['the node is shutting down, or its health was set to not-serving'];
 }

@@ -108,6 +108,11 @@ export class NodePlacement implements PlacementHost {
     return this.#replicas.isPassing(group);
   }
 
+  /** Returns the reasons to be unready that no running group shows. */
+  findProblems(): readonly string[] {
+    return this.#replicas.findProblems();
+  }
+
   /** Lists all placed groups, also those on other nodes, in the same order on every node. */
   listServed(): readonly ServedGroup[] {
     const names = [...this.#view.table.groups.keys()].filter((name) => this.#declarations.covers(name));

@@ -54,6 +54,8 @@ export class Replicas {
   /** New replicas that may be founders, until their group has its first leader. */
   readonly #founding = new Set<string>();
   #seen: TableCopy | undefined;
+  /** `done` once the table has been up to date. Until then, an entry that looks new may be an old one. */
+  #catchUp: 'due' | 'running' | 'done' = 'due';
 
   constructor(options: ReplicasOptions) {
     this.#options = options;
@@ -72,13 +74,14 @@ export class Replicas {
   /** Must be called regularly. */
   maintain(): void {
     const { main, table } = this.#options.view;
+    if (this.#catchUp === 'due' && main.isServing) void this.#catchUpOnce();
     if (table === this.#seen) return;
     this.#seen = table;
     for (const { name, nodes } of table.groups.values()) {
       if (this.#isShadowed(name)) continue;
       this.#getRelay(name);
       if (!nodes.includes(main.id) || this.#tasks.has(name)) continue;
-      this.#founding.add(name);
+      if (this.#catchUp === 'done') this.#founding.add(name);
       this.#host(name);
     }
   }
@@ -95,9 +98,34 @@ export class Replicas {
     return !replica.isVoter && (entry.joining.includes(main.id) || !entry.nodes.includes(main.id));
   }
 
+  /** Returns a line for each group that counts on a vote which this node cannot cast. */
+  findProblems(): readonly string[] {
+    const { declarations, view } = this.#options;
+    const { id } = view.main;
+    return [...view.table.groups.values()].flatMap(({ joining, name, nodes }) => {
+      if (!nodes.includes(id) || joining.includes(id) || this.running.get(name)?.isVoter) return [];
+      const isNew = this.#founding.has(name) || (this.#catchUp === 'done' && !this.#tasks.has(name));
+      // A rolling update that adds or removes a declaration must be able to continue.
+      if (isNew || !declarations.covers(name)) return [];
+      return `group ${name}: this node has no replica that votes; if that lasts, see its log`;
+    });
+  }
+
   /** Resolves when no storage is in use. The view and the groups must be closing. */
   async close(): Promise<void> {
     await Promise.all(this.#tasks.values());
+  }
+
+  async #catchUpOnce(): Promise<void> {
+    const { view } = this.#options;
+    this.#catchUp = 'running';
+    try {
+      await view.catchUp();
+      if (!view.closed.aborted) this.maintain();
+      this.#catchUp = 'done';
+    } catch {
+      this.#catchUp = 'due';
+    }
   }
 
   /** Whether this build runs a group of that name outside of placement. */
@@ -106,7 +134,11 @@ export class Replicas {
   }
 
   #host(name: string, onResumed: () => void = () => undefined): void {
-    this.#tasks.set(name, this.#keepHosting(name, onResumed).finally(onResumed));
+    const hosting = this.#keepHosting(name, onResumed).finally(() => {
+      this.#founding.delete(name);
+      onResumed();
+    });
+    this.#tasks.set(name, hosting);
   }
 
   /** Never rejects. */
@@ -213,6 +245,7 @@ export class Replicas {
       throw new DecoraftError('NotFound', `${id} is not a node of ${group}`, { data: { isUnwanted: true } });
     if (admission.kind === 'found') {
       const { clusterId, founders } = admission;
+      this.#founding.add(group);
       await bootstrapLog(log, founders, { clusterId });
       return createStartupContext(clusterId, founders);
     }
