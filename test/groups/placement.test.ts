@@ -210,3 +210,42 @@ describe('a node with placed groups', () => {
     await cluster.during(creating);
   });
 });
+
+describe('a name', () => {
+  const TENANTS = { groups: { 'tenant-*': describeGroup } };
+
+  it('of a placed group is refused for a static one, with or without a replica', async () => {
+    await createCluster('abcd');
+    const { nodes } = (await settle()).groups[0]!;
+    const [host, spare] = [nodes[0]!, [...cluster.nodes.keys()].find((id) => !nodes.includes(id))!];
+    const getStatic = (id: string) => ({
+      groups: { orders: { ...describeGroup(), peers: { [id]: cluster.address(id) } } },
+    });
+    await cluster.closeNode(host);
+    await expect(start(host, TENANTS, getStatic(host))).rejects.toThrow('orders is a placed group');
+    await start(host);
+    await cluster.closeNode(spare);
+    await start(spare, TENANTS, getStatic(spare));
+    await cluster.pass(2_000, 50);
+    const node = cluster.assembled(spare);
+    expect([...node.groups.keys()]).toEqual(['main']);
+    expect(await checkReadiness(spare)).toEqual([expect.stringContaining('orders is a placed group')]);
+    await expect(node.startGroup('orders', describeGroup())).rejects.toThrow('orders is a placed group');
+  });
+
+  it('of a static group is not founded as a placed one', async () => {
+    const messages: string[] = [];
+    const logger = { log: (_: string, message: string) => void messages.push(message) };
+    cluster = new VirtualCluster({}, { groups: ['orders'], logger });
+    await start('abc', TENANTS);
+    await start('d', {}, { groups: {} });
+    await cluster.during(cluster.assembled('d').setDraining('a', true));
+    await cluster.during(cluster.assembled('d').createGroup('orders'));
+    await cluster.until('d votes', () => cluster.node('d').status?.configuration.voters.includes('d'));
+    await cluster.leadBy('d', ['main']);
+    await cluster.pass(2_000, 50);
+    expect(await listStored('d')).toEqual([]);
+    expect(cluster.node('b', 'orders').isServing).toBe(true);
+    expect(messages).toContainEqual(expect.stringContaining('not founding the placed group orders'));
+  });
+});

@@ -51,6 +51,12 @@ export interface NodeLabel {
   readonly zone: string;
 }
 
+/** What the leader of `main` must know about a node. */
+export interface NodeReport extends NodeLabel {
+  /** The groups that it runs outside of placement. No placed group of such a name is founded. */
+  readonly staticGroups: readonly string[];
+}
+
 /** The figures of a group, from its leader. */
 export interface LeaderReport {
   readonly name: string;

@@ -21,6 +21,7 @@ import { addMonitor, type Monitor } from './monitoring/monitor.js';
 import { NodeGroups, type ServedGroup } from './node-groups.js';
 import type { GroupDescription, NodeDescription, NodePorts, ServiceRegistration } from './options.js';
 import { findListedAddress, parsePeers, type Peers } from './peers.js';
+import { createPlacedError } from './placement/declarations.js';
 import { NodePlacement } from './placement/node-placement.js';
 import { getLifecycle, type RaftService } from './raft-service.js';
 
@@ -180,6 +181,9 @@ const DRAIN_MS = 2_000;
  * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`, `Unavailable` if the port is in use.
  */
 export async function assembleNode(node: NodeDescription, ports: NodePorts): Promise<DecoraftNode> {
+  const storedReplicas = (await ports.replicas?.list()) ?? [];
+  const hidden = storedReplicas.find((name) => Object.hasOwn(node.groups ?? {}, name));
+  if (hidden !== undefined) throw createPlacedError(hidden);
   const server = createServer(node, ports);
   const groups = new NodeGroups({ node, ports, server });
   const raft = groups.addMain();
@@ -198,6 +202,7 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   };
   const startGroup = async (name: string, group: GroupDescription): Promise<RaftService> => {
     placement?.assertNotPlaced(name);
+    if (storedReplicas.includes(name)) throw createPlacedError(name);
     return groups.start(name, group);
   };
   const usePlacement = (): NodePlacement => {

@@ -4,7 +4,7 @@
 /** The operations of `PlacementService` and their types, for its client and for nodes. */
 export const TABLE = `
 service PlacementService
-rpc label(): NodeLabel
+rpc label(): NodeReport
 rpc leaders(): LeaderReport[]
 rpc overview(): PlacementOverview
 rpc createGroup(name: string): boolean
@@ -12,8 +12,8 @@ rpc setDraining(node: string, isDraining: boolean): void
 type GroupOverview = { leader: string; diskBytes: number; commandsPerSecond: number; joining: string[];
   leaving: string[]; name: string; nodes: string[] }
 type LeaderReport = { name: string; term: number; diskBytes: number; commandsPerSecond: number }
-type NodeLabel = { id: string; zone: string }
 type NodeOverview = { address: string; isUp: boolean; isDraining: boolean; votesInMain: boolean;
   replicas: number; leaders: number; id: string; zone: string }
+type NodeReport = { staticGroups: string[]; id: string; zone: string }
 type PlacementOverview = { nodes: NodeOverview[]; groups: GroupOverview[] }
 `;

@@ -19,6 +19,7 @@ export interface CoordinatorOptions {
 
 interface Contact {
   readonly zone: string;
+  readonly staticGroups: readonly string[];
   /** Set while the node does not respond. */
   readonly downSinceMs: number | undefined;
   readonly isDead: boolean;
@@ -31,10 +32,12 @@ export class Coordinator {
   readonly #logger: Logger;
   /** Empty in each new term, so a node is only dead after one leader has missed it for the whole time. */
   #contacts = new Map<string, Contact>();
+  /** The groups for which the log says why they are not founded. */
+  readonly #reported = new Set<string>();
   #term = 0;
   #nextPollMs = 0;
   /** The last input for which the planner had nothing to do. */
-  #planned: { readonly table: TableCopy; readonly nodes: string } | undefined;
+  #planned: { readonly table: TableCopy; readonly key: string } | undefined;
   #isBusy = false;
 
   constructor(options: CoordinatorOptions) {
@@ -66,16 +69,17 @@ export class Coordinator {
       await view.catchUp();
       [this.#term, this.#contacts, this.#nextPollMs] = [term, new Map(), 0];
     }
-    const missing = names.filter((name) => !view.table.groups.has(name));
+    // Until then, members may run a build without placement, and would count as down.
+    const isActive = PLACEMENT_NAME in view.main.versions;
+    const { members } = view.main;
+    const isDue = this.#ports.clock.monotonicMs() >= this.#nextPollMs;
+    if (isActive && (isDue || members.some(({ id }) => !this.#contacts.has(id)))) await this.#poll(members);
+    const missing = names.filter((name) => !view.table.groups.has(name) && this.#mayFound(name));
     if (missing.length > 0) {
       const table = await view.connectToTable();
       await Promise.all(missing.map((name) => table.create(name)));
     }
-    // Until then, members may run a build without placement, and would count as down.
-    if (!(PLACEMENT_NAME in view.main.versions)) return;
-    const { members } = view.main;
-    const isDue = this.#ports.clock.monotonicMs() >= this.#nextPollMs;
-    if (isDue || members.some(({ id }) => !this.#contacts.has(id))) await this.#poll(members);
+    if (!isActive) return;
     const nodes = members.map(({ id }) => this.#describe(id));
     await this.#assign(nodes, members);
     await this.#changeVoters(node, nodes);
@@ -91,15 +95,33 @@ export class Coordinator {
     const { clock, logger } = this.#ports;
     const contacts = members.map(async ({ address, id }): Promise<readonly [string, Contact]> => {
       const label = await (await view.connectToNode(address, POLL_MS)).label().catch(() => undefined);
-      if (label?.id === id) return [id, { zone: label.zone, downSinceMs: undefined, isDead: false }];
-      const { downSinceMs = clock.monotonicMs(), isDead: wasDead, zone = '' } = this.#contacts.get(id) ?? {};
+      if (label?.id === id) return [id, { ...label, downSinceMs: undefined, isDead: false }];
+      const known = this.#contacts.get(id);
+      const {
+        downSinceMs = clock.monotonicMs(),
+        isDead: wasDead,
+        staticGroups = [],
+        zone = '',
+      } = known ?? {};
       const isDead = clock.monotonicMs() - downSinceMs >= replaceAfterMs;
       if (isDead && !wasDead)
         logger.log('warn', `node ${id} has been down for ${replaceAfterMs} ms; replacing its replicas`);
-      return [id, { zone, downSinceMs, isDead }];
+      return [id, { zone, staticGroups, downSinceMs, isDead }];
     });
     this.#contacts = new Map(await Promise.all(contacts));
     this.#nextPollMs = clock.monotonicMs() + POLL_MS;
+  }
+
+  /** Logs the reason if not. */
+  #mayFound(name: string): boolean {
+    const [host] = [...this.#contacts].find(([, { staticGroups }]) => staticGroups.includes(name)) ?? [];
+    if (host === undefined) return true;
+    if (!this.#reported.has(name)) {
+      const message = `not founding the placed group ${name}: node ${host} runs a group of that name that is not placed; keep it in the option groups on all nodes, or choose another name`;
+      this.#ports.logger.log('error', message);
+    }
+    this.#reported.add(name);
+    return false;
   }
 
   #describe(id: string): PlannedNode {
@@ -110,9 +132,13 @@ export class Coordinator {
 
   async #assign(nodes: readonly PlannedNode[], members: readonly GroupMember[]): Promise<void> {
     const { replicas, view } = this.#options;
-    const input = { table: view.table, nodes: JSON.stringify(nodes) };
-    if (input.table === this.#planned?.table && input.nodes === this.#planned.nodes) return;
-    const assignments = plan({ nodes, groups: [...input.table.groups.values()], replicas });
+    const { table } = view;
+    const groups = [...table.groups.values()].filter(
+      (group) => group.nodes.length > 0 || this.#mayFound(group.name),
+    );
+    const input = { table, key: JSON.stringify([nodes, groups.length]) };
+    if (table === this.#planned?.table && input.key === this.#planned.key) return;
+    const assignments = plan({ nodes, groups, replicas });
     if (assignments.length === 0) return void (this.#planned = input);
     await (
       await view.connectToTable()

@@ -6,6 +6,12 @@ import type { PlacedGroup, PlacementOptions } from '../options.js';
 
 const isPattern = (key: string): boolean => key.endsWith('*');
 
+/** For a group outside of placement that has the name of a placed one. */
+export function createPlacedError(name: string): DecoraftError {
+  const message = `${name} is a placed group, and a second group of that name would not have its data; declare it in placement.groups, or choose another name`;
+  return new DecoraftError('InvalidArgument', message);
+}
+
 /** The groups that the option `placement` declares, by name or by prefix. */
 export class Declarations {
   /** The groups that are declared by name. */

@@ -2,7 +2,7 @@ import { DecoraftError, getErrorMessage, type Timer, withTimeout } from '#base';
 import {
   type GroupOverview,
   type LeaderReport,
-  type NodeLabel,
+  type NodeReport,
   PLACEMENT_NAME,
   type PlacementHost,
   type PlacementOverview,
@@ -19,7 +19,7 @@ import type { NodePorts, PlacementOptions } from '../options.js';
 import { getLifecycle, type RaftService } from '../raft-service.js';
 import { ClusterView } from './cluster-view.js';
 import { Coordinator } from './coordinator.js';
-import { Declarations } from './declarations.js';
+import { createPlacedError, Declarations } from './declarations.js';
 import { Mover } from './mover.js';
 import { Replicas } from './replicas.js';
 
@@ -46,7 +46,6 @@ interface Sample {
 
 /** The part of one node in the placement of groups. `placement/index.ts` has the overview. */
 export class NodePlacement implements PlacementHost {
-  readonly label: NodeLabel;
   readonly #options: NodePlacementOptions;
   readonly #replicaCount: number;
   readonly #declarations: Declarations;
@@ -63,13 +62,12 @@ export class NodePlacement implements PlacementHost {
   /** @throws DecoraftError `InvalidArgument` */
   constructor(options: NodePlacementOptions) {
     const { groups, main, placement, ports, server } = options;
-    const { replaceAfterMs = DEFAULT_REPLACE_AFTER_MS, replicas = 3, zone = '' } = placement;
+    const { replaceAfterMs = DEFAULT_REPLACE_AFTER_MS, replicas = 3 } = placement;
     const { replicas: store } = ports;
     if (!store) throw new DecoraftError('InvalidArgument', 'the option placement needs the port replicas');
     const table = new PlacementTable();
     const declarations = new Declarations(placement.groups);
     const view = new ClusterView({ main, table, server, ports });
-    this.label = { id: main.id, zone };
     this.#options = options;
     this.#replicaCount = replicas;
     this.#declarations = declarations;
@@ -80,6 +78,11 @@ export class NodePlacement implements PlacementHost {
     for (const name of declarations.names) this.#check(name);
     main.register(PLACEMENT_NAME, table);
     server.register(PLACEMENT_NAME, new PlacementService(this));
+  }
+
+  get label(): NodeReport {
+    const { main, placement } = this.#options;
+    return { id: main.id, zone: placement.zone ?? '', staticGroups: this.#replicas.listStatic() };
   }
 
   /** Resolves when the replicas on disk run. Call it when `main` has started, or waits for its peers. */
@@ -98,9 +101,11 @@ export class NodePlacement implements PlacementHost {
 
   /** @throws DecoraftError `InvalidArgument` if the cluster decides where this group runs. */
   assertNotPlaced(name: string): void {
-    if (name === this.#view.main.group || !this.#declarations.covers(name)) return;
-    const message = `placement.groups covers the group ${name}, so the cluster decides where it runs; use createGroup, or another name`;
-    throw new DecoraftError('InvalidArgument', message);
+    if (name !== this.#view.main.group && this.#declarations.covers(name)) {
+      const message = `placement.groups covers the group ${name}, so the cluster decides where it runs; use createGroup, or another name`;
+      throw new DecoraftError('InvalidArgument', message);
+    }
+    if (this.#view.table.groups.get(name)?.nodes.length) throw createPlacedError(name);
   }
 
   /** Whether a replica is on its way to or from this node, and so says nothing about its health. */

@@ -9,7 +9,7 @@ import {
   sleep,
 } from '#base';
 import { bootstrapLog, GroupRelay } from '#host';
-import { groupServiceName } from '#protocol';
+import { DEFAULT_GROUP, groupServiceName } from '#protocol';
 import { serviceId } from '#rpc';
 import type { RpcServer } from '#rpc/server';
 import type { NodeLog, ReplicaStore } from '#storage';
@@ -20,7 +20,7 @@ import type { NodeGroups } from '../node-groups.js';
 import type { PlacedGroup } from '../options.js';
 import { getLifecycle, type RaftService } from '../raft-service.js';
 import type { ClusterView, TableCopy } from './cluster-view.js';
-import type { Declarations } from './declarations.js';
+import { createPlacedError, type Declarations } from './declarations.js';
 
 const RETRY_MS = 1_000;
 /** After this time, the table may name other members, or no longer this node. */
@@ -53,6 +53,8 @@ export class Replicas {
   readonly #entering = new Semaphore(MAX_ENTERING);
   /** New replicas that may be founders, until their group has its first leader. */
   readonly #founding = new Set<string>();
+  /** Static groups that were stopped, because a placed group has their name. */
+  readonly #refused = new Set<string>();
   #seen: TableCopy | undefined;
   /** `done` once the table has been up to date. Until then, an entry that looks new may be an old one. */
   #catchUp: 'due' | 'running' | 'done' = 'due';
@@ -64,21 +66,20 @@ export class Replicas {
   /** Starts the replicas on disk. Resolves when those with a log run, or have failed. Needs no leader. */
   async resume(): Promise<void> {
     const names = await this.#options.store.list();
-    await Promise.all(
-      names
-        .filter((name) => !this.#isShadowed(name))
-        .map((name) => new Promise<void>((resolve) => this.#host(name, resolve))),
-    );
+    await Promise.all(names.map((name) => new Promise<void>((resolve) => this.#host(name, resolve))));
   }
 
   /** Must be called regularly. */
   maintain(): void {
-    const { main, table } = this.#options.view;
+    const { declarations, view } = this.#options;
+    const { main, table } = view;
     if (this.#catchUp === 'due' && main.isServing) void this.#catchUpOnce();
     if (table === this.#seen) return;
     this.#seen = table;
     for (const { name, nodes } of table.groups.values()) {
-      if (this.#isShadowed(name)) continue;
+      if (nodes.length > 0 && this.#isStatic(name)) this.#refuse(name);
+      // A group without nodes may never be founded, because its name is that of a static group.
+      if (this.#refused.has(name) || (nodes.length === 0 && !declarations.covers(name))) continue;
       this.#getRelay(name);
       if (!nodes.includes(main.id) || this.#tasks.has(name)) continue;
       if (this.#catchUp === 'done') this.#founding.add(name);
@@ -98,11 +99,17 @@ export class Replicas {
     return !replica.isVoter && (entry.joining.includes(main.id) || !entry.nodes.includes(main.id));
   }
 
-  /** Returns a line for each group that counts on a vote which this node cannot cast. */
+  /** Lists the additional groups that this node runs outside of placement. */
+  listStatic(): readonly string[] {
+    return [...this.#options.groups.all.keys()].filter((name) => this.#isStatic(name));
+  }
+
+  /** Returns a line for each refused group, and each that counts on a vote which this node cannot cast. */
   findProblems(): readonly string[] {
     const { declarations, view } = this.#options;
     const { id } = view.main;
     return [...view.table.groups.values()].flatMap(({ joining, name, nodes }) => {
+      if (this.#refused.has(name)) return `group ${name}: ${createPlacedError(name).message}`;
       if (!nodes.includes(id) || joining.includes(id) || this.running.get(name)?.isVoter) return [];
       const isNew = this.#founding.has(name) || (this.#catchUp === 'done' && !this.#tasks.has(name));
       // A rolling update that adds or removes a declaration must be able to continue.
@@ -128,9 +135,18 @@ export class Replicas {
     }
   }
 
-  /** Whether this build runs a group of that name outside of placement. */
-  #isShadowed(name: string): boolean {
-    return !this.#relays.has(name) && this.#options.groups.all.has(name);
+  #isStatic(name: string): boolean {
+    return name !== DEFAULT_GROUP && !this.#relays.has(name) && this.#options.groups.all.has(name);
+  }
+
+  /** Stops a static group that started before this node had the table. Its directory stays. */
+  #refuse(name: string): void {
+    if (this.#refused.has(name)) return;
+    const { groups, view } = this.#options;
+    this.#refused.add(name);
+    const fields = { node: view.main.id, group: name, reason: createPlacedError(name).message };
+    groups.logger.log('error', 'stopped a group', fields);
+    groups.stop(name).catch(() => undefined);
   }
 
   #host(name: string, onResumed: () => void = () => undefined): void {
