@@ -249,3 +249,45 @@ describe('a name', () => {
     expect(messages).toContainEqual(expect.stringContaining('not founding the placed group orders'));
   });
 });
+
+describe('groups that a new node cannot run', () => {
+  const placement = { replaceAfterMs: 2_000 };
+  const withOld = { ...placement, groups: { ...GROUPS, 'old-*': describeGroup } };
+  const findOrders = async () =>
+    (await cluster.during(cluster.assembled('a').getPlacement())).groups.find(
+      ({ name }) => name === 'orders',
+    );
+
+  async function createOldGroups(): Promise<void> {
+    await createCluster('abc', { ...placement, groups: { 'old-*': describeGroup } });
+    for (const at of '123456') await cluster.during(cluster.assembled('a').createGroup(`old-${at}`));
+    await settle();
+  }
+
+  async function restart(options: Partial<PlacementOptions>): Promise<void> {
+    await cluster.closeNode('a', 'b', 'c');
+    await start('abc', options);
+    await cluster.until('orders runs', () => cluster.assembled('a').groups.get('orders')?.leader);
+  }
+
+  it('stay where they are if no node declares them', async () => {
+    await createOldGroups();
+    await restart(placement);
+    await start('d', placement);
+    await cluster.pass(2_000, 50);
+    const { groups } = await cluster.during(cluster.assembled('a').getPlacement());
+    expect(groups.flatMap(({ joining }) => joining)).toEqual([]);
+    expect(await checkReadiness('a')).toEqual([]);
+  });
+
+  it('do not block the repair of others with their moves', async () => {
+    await createOldGroups();
+    await restart(withOld);
+    await start('d', placement);
+    await cluster.pass(2_000, 50);
+    expect((await findOrders())?.nodes).not.toContain('d');
+    await cluster.stopNode('c');
+    await cluster.pass(12_000, 50);
+    expect((await findOrders())?.nodes.toSorted()).toEqual(['a', 'b', 'd']);
+  });
+});

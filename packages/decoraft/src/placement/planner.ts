@@ -17,6 +17,8 @@ export interface PlannerInput {
   readonly groups: readonly GroupPlacement[];
   /** The number of nodes that each group should have. */
   readonly replicas: number;
+  /** The groups whose move takes too long. They do not delay the replacement of dead nodes. */
+  readonly stalled?: ReadonlySet<string>;
 }
 
 /** The number of groups that a node receives at the same time. Each may send it a snapshot. */
@@ -93,7 +95,11 @@ interface Host extends PlannedNode {
   replicas: number;
   leaders: number;
   joining: number;
+  /** The part of `joining` that has stalled. */
+  stalled: number;
 }
+
+const NO_COUNTS = { replicas: 0, leaders: 0, joining: 0, stalled: 0 };
 
 /** The table with the changes planned so far. */
 class Draft {
@@ -106,14 +112,14 @@ class Draft {
 
   constructor(input: PlannerInput) {
     this.#input = input;
-    for (const node of input.nodes)
-      this.#hosts.set(node.id, { ...node, replicas: 0, leaders: 0, joining: 0 });
+    for (const node of input.nodes) this.#hosts.set(node.id, { ...node, ...NO_COUNTS });
     for (const group of input.groups) {
       this.#count(
         group,
         group.nodes.map((id) => this.#getHost(id)),
       );
       for (const id of group.joining) this.#getHost(id).joining += 1;
+      if (input.stalled?.has(group.name)) for (const id of group.joining) this.#getHost(id).stalled += 1;
       if (isMoving(group)) this.#moving.add(group);
     }
   }
@@ -228,7 +234,7 @@ class Draft {
    */
   #replace(group: GroupPlacement, from: Host | undefined): void {
     const to = this.#findReceiver(group, from);
-    if (!to || to.joining >= MAX_JOINING) return;
+    if (!to || to.joining - (from?.state === 'dead' ? to.stalled : 0) >= MAX_JOINING) return;
     to.joining += 1;
     this.#moving.add(group);
     const hosts = this.#getHosts(group);
@@ -268,7 +274,7 @@ class Draft {
 
   #getHost(id: string): Host {
     let host = this.#hosts.get(id);
-    host ??= { id, zone: '', state: 'dead', isDraining: false, replicas: 0, leaders: 0, joining: 0 };
+    host ??= { id, zone: '', state: 'dead', isDraining: false, ...NO_COUNTS };
     this.#hosts.set(id, host);
     return host;
   }

@@ -1,9 +1,17 @@
 import { getErrorMessage, type Logger, ThrottledLogger } from '#base';
 import type { HostPorts, RaftNode } from '#host';
-import { chooseVoters, PLACEMENT_NAME, plan, type PlannedNode } from '#placement';
+import {
+  chooseVoters,
+  type GroupPlacement,
+  isMoving,
+  PLACEMENT_NAME,
+  plan,
+  type PlannedNode,
+} from '#placement';
 import type { GroupMember } from '#protocol';
 import { getLifecycle } from '../raft-service.js';
 import type { ClusterView, TableCopy } from './cluster-view.js';
+import type { Declarations } from './declarations.js';
 import { findReadyMembers, guessStep, takeStep } from './take-step.js';
 
 /** The interval and the timeout of the calls that find the nodes that are up. */
@@ -11,8 +19,7 @@ const POLL_MS = 1_000;
 
 export interface CoordinatorOptions {
   readonly view: ClusterView;
-  /** The groups that must exist. */
-  readonly names: readonly string[];
+  readonly declarations: Declarations;
   readonly replicas: number;
   readonly replaceAfterMs: number;
 }
@@ -34,6 +41,8 @@ export class Coordinator {
   #contacts = new Map<string, Contact>();
   /** The groups for which the log says why they are not founded. */
   readonly #reported = new Set<string>();
+  /** When this node first saw the current revision of each moving group. */
+  #moves = new Map<string, { readonly revision: number; readonly sinceMs: number }>();
   #term = 0;
   #nextPollMs = 0;
   /** The last input for which the planner had nothing to do. */
@@ -63,7 +72,7 @@ export class Coordinator {
   }
 
   async #coordinate(node: RaftNode): Promise<void> {
-    const { names, view } = this.#options;
+    const { declarations, view } = this.#options;
     if (node.state.term !== this.#term) {
       const { term } = node.state;
       await view.catchUp();
@@ -74,7 +83,7 @@ export class Coordinator {
     const { members } = view.main;
     const isDue = this.#ports.clock.monotonicMs() >= this.#nextPollMs;
     if (isActive && (isDue || members.some(({ id }) => !this.#contacts.has(id)))) await this.#poll(members);
-    const missing = names.filter((name) => !view.table.groups.has(name) && this.#mayFound(name));
+    const missing = declarations.names.filter((name) => !view.table.groups.has(name) && this.#mayFound(name));
     if (missing.length > 0) {
       const table = await view.connectToTable();
       await Promise.all(missing.map((name) => table.create(name)));
@@ -131,14 +140,17 @@ export class Coordinator {
   }
 
   async #assign(nodes: readonly PlannedNode[], members: readonly GroupMember[]): Promise<void> {
-    const { replicas, view } = this.#options;
+    const { declarations, replicas, view } = this.#options;
     const { table } = view;
     const groups = [...table.groups.values()].filter(
       (group) => group.nodes.length > 0 || this.#mayFound(group.name),
     );
-    const input = { table, key: JSON.stringify([nodes, groups.length]) };
+    const stalled = this.#findStalled(groups);
+    const input = { table, key: JSON.stringify([nodes, groups.length, stalled.size]) };
     if (table === this.#planned?.table && input.key === this.#planned.key) return;
-    const assignments = plan({ nodes, groups, replicas });
+    // No node could run the others, so their moves would never end.
+    const declared = groups.filter(({ name }) => declarations.covers(name));
+    const assignments = plan({ nodes, groups: declared, replicas, stalled });
     if (assignments.length === 0) return void (this.#planned = input);
     await (
       await view.connectToTable()
@@ -146,6 +158,21 @@ export class Coordinator {
       assignments,
       members.map(({ address, id }) => ({ id, address })),
     );
+  }
+
+  /** Returns the groups whose move has lasted for `replaceAfterMs`. */
+  #findStalled(groups: readonly GroupPlacement[]): ReadonlySet<string> {
+    const nowMs = this.#ports.clock.monotonicMs();
+    this.#moves = new Map(
+      groups.filter(isMoving).map(({ name, revision }) => {
+        const known = this.#moves.get(name);
+        return [name, known?.revision === revision ? known : { revision, sinceMs: nowMs }];
+      }),
+    );
+    const stalled = [...this.#moves].filter(
+      ([, move]) => nowMs - move.sinceMs >= this.#options.replaceAfterMs,
+    );
+    return new Set(stalled.map(([name]) => name));
   }
 
   async #changeVoters(node: RaftNode, nodes: readonly PlannedNode[]): Promise<void> {

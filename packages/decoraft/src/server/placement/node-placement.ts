@@ -74,7 +74,7 @@ export class NodePlacement implements PlacementHost {
     this.#view = view;
     this.#replicas = new Replicas({ view, groups, server, store, declarations });
     this.#mover = new Mover(view);
-    this.#coordinator = new Coordinator({ view, names: declarations.names, replicas, replaceAfterMs });
+    this.#coordinator = new Coordinator({ view, declarations, replicas, replaceAfterMs });
     for (const name of declarations.names) this.#check(name);
     main.register(PLACEMENT_NAME, table);
     server.register(PLACEMENT_NAME, new PlacementService(this));
