@@ -150,6 +150,18 @@ describe('placed groups', () => {
     expect(await listStored(dead)).toEqual([]);
   });
 
+  it('leave a leader that was removed from main without a drain, and still runs', async () => {
+    await createCluster('abcd');
+    const { leader, nodes } = (await settle()).groups[0]!;
+    const other = nodes[1]!;
+    await cluster.during(cluster.node(other).remove(leader));
+    await cluster.pass(8_000, 50);
+    const { members } = cluster.node(other, 'orders');
+    expect(members.map(({ id, role }) => `${id} ${role}`).toSorted()).toEqual(
+      ['a', 'b', 'c', 'd'].filter((id) => id !== leader).map((id) => `${id} voter`),
+    );
+  });
+
   it('can be added to a running cluster, whose own groups stay where they are', async () => {
     cluster = await VirtualCluster.start({}, { groups: ['old'] });
     await cluster.during(new CounterClient((await cluster.connect()).group('old'), 'counter').add(5));

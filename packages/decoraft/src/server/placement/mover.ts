@@ -1,7 +1,9 @@
 import { getErrorMessage, Semaphore } from '#base';
 import type { RaftNode } from '#host';
 import { type GroupPlacement, isMoving } from '#placement';
+import { getNodeName } from '#protocol';
 import type { GroupLifecycle } from '../group-lifecycle.js';
+import { getLifecycle } from '../raft-service.js';
 import type { ClusterView } from './cluster-view.js';
 import { findReadyMembers, type Goal, guessStep, takeStep } from './take-step.js';
 
@@ -35,10 +37,12 @@ export class Mover {
 
   #maybeMove(group: GroupLifecycle): void {
     const node = group.servingNode;
-    if (!node?.isLeader || this.#busy.has(group) || !this.#hasWork(group, node)) return;
+    if (!node?.isLeader || this.#busy.has(group)) return;
+    const hasLeftMain = getLifecycle(this.#view.main).outOfService !== undefined;
+    if (!hasLeftMain && !this.#hasWork(group, node)) return;
     this.#busy.add(group);
     void this.#steps
-      .run(() => this.#move(group, node))
+      .run(() => (hasLeftMain ? this.#handOver(group, node) : this.#move(group, node)))
       .catch((thrown: unknown) =>
         group.ports.logger.log('debug', 'could not move the group; retrying', {
           reason: getErrorMessage(thrown),
@@ -58,6 +62,17 @@ export class Mover {
       this.#checked.set(node, [node.replica.appliedIndex, entry.revision]);
     if (kind === 'transfer') return isMoving(entry) || this.#leaderless <= MAX_LEADERLESS;
     return kind === 'done' ? isMoving(entry) : kind !== 'wait';
+  }
+
+  /** A node outside of `main` no longer receives the table, so its groups need another leader to move. */
+  async #handOver(group: GroupLifecycle, node: RaftNode): Promise<void> {
+    // Without the nodes that were removed earlier, which would hand the group back.
+    const members = new Set(this.#view.main.members.map(({ id }) => id));
+    const candidates = node.voters.filter((id) => id !== node.id && members.has(getNodeName(id)));
+    if (candidates.length === 0) return;
+    const ready = await findReadyMembers(node, group.ports);
+    const successor = candidates.find((id) => ready.has(id));
+    if (successor !== undefined) await node.transferLeadership(successor);
   }
 
   async #move(group: GroupLifecycle, node: RaftNode): Promise<void> {
