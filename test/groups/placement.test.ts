@@ -253,7 +253,9 @@ describe('a name', () => {
     await start('d', {}, { groups: {} });
     await cluster.during(cluster.assembled('d').setDraining('a', true));
     await cluster.during(cluster.assembled('d').createGroup('orders'));
-    await cluster.until('d votes', () => cluster.node('d').status?.configuration.voters.includes('d'));
+    await cluster.until('d votes', () =>
+      cluster.node('d').members.some(({ id, role }) => id === 'd' && role === 'voter'),
+    );
     await cluster.leadBy('d', ['main']);
     await cluster.pass(2_000, 50);
     expect(await listStored('d')).toEqual([]);

@@ -297,7 +297,7 @@ export class SimulatedNode {
           random: this.#random,
           logger: world.logger(id),
           storage: () => storage,
-          replicas: { ...replicas, remove },
+          ...(onDeleting && { replicas: { ...replicas, remove } }),
           soon: afterEventLoopTurn,
           dialer: world.network.dialer(id, process),
           listener: world.network.listener(process),
