@@ -51,7 +51,7 @@ export interface NodeLabel {
   readonly zone: string;
 }
 
-/** What the leader of `main` must know about a node. */
+/** The response of a node to the poll of the leader of `main`. */
 export interface NodeReport extends NodeLabel {
   /** The groups that it runs outside of placement. No placed group of such a name is founded. */
   readonly staticGroups: readonly string[];
