@@ -1,4 +1,4 @@
-import { createRefusal } from 'decoraft/internal/base';
+import { createRefusal, DecoraftError } from 'decoraft/internal/base';
 import type { Dialer } from 'decoraft/internal/rpc';
 import type { NodeDescription, PlacementOptions, PlacementOverview } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -51,6 +51,7 @@ const describeNodes = ({ nodes }: PlacementOverview): string =>
   nodes.map(({ id, replicas, votesInMain }) => `${votesInMain ? id.toUpperCase() : id}${replicas}`).join(' ');
 const settleAt = (nodes: string) => settle((overview) => describeNodes(overview) === nodes);
 const listStored = (id: string) => cluster.replicaStores.get(id)!.list();
+const checkReadiness = (id: string) => cluster.during(cluster.assembled(id).monitor.checkReadiness());
 
 /** Like a client behind a load balancer, which cannot reach the addresses that replies name. */
 function connectOnlyTo(id: string) {
@@ -149,6 +150,18 @@ describe('placed groups', () => {
     expect(await listStored(dead)).toEqual([]);
   });
 
+  it('leave a leader that was removed from main without a drain, and still runs', async () => {
+    await createCluster('abcd');
+    const { leader, nodes } = (await settle()).groups[0]!;
+    const other = nodes[1]!;
+    await cluster.during(cluster.node(other).remove(leader));
+    await cluster.pass(8_000, 50);
+    const { members } = cluster.node(other, 'orders');
+    expect(members.map(({ id, role }) => `${id} ${role}`).toSorted()).toEqual(
+      ['a', 'b', 'c', 'd'].filter((id) => id !== leader).map((id) => `${id} voter`),
+    );
+  });
+
   it('can be added to a running cluster, whose own groups stay where they are', async () => {
     cluster = await VirtualCluster.start({}, { groups: ['old'] });
     await cluster.during(new CounterClient((await cluster.connect()).group('old'), 'counter').add(5));
@@ -171,5 +184,124 @@ describe('placed groups', () => {
     await expect(node.createGroup('other')).rejects.toThrow(
       'no key of placement.groups covers the group other',
     );
+  });
+});
+
+describe('a node with placed groups', () => {
+  it('is only ready when it votes again after the loss of its disk', async () => {
+    await createCluster('abc');
+    await settle();
+    await cluster.stopNode('c');
+    cluster.loseDisk('c');
+    await start('c');
+    while ((await checkReadiness('c')).length > 0) await cluster.pass(10);
+    expect(cluster.node('c', 'orders').status?.configuration.voters).toContain('c#2');
+  });
+
+  it('is not ready if a replica cannot start', async () => {
+    await createCluster('abc');
+    await settle();
+    await cluster.closeNode('c');
+    const open = () => Promise.reject(new DecoraftError('Corrupted', 'wrong checksum'));
+    cluster.replicaStores.set('c', { ...cluster.replicaStores.get('c')!, get: () => ({ open }) });
+    await start('c');
+    await cluster.pass(2_000, 50);
+    expect(await checkReadiness('c')).toEqual([expect.stringContaining('group orders')]);
+  });
+
+  it('stays ready while a group is created', async () => {
+    await createCluster('abc');
+    await settle();
+    await cluster.pass(1_000, 50);
+    const creating = cluster.assembled('a').createGroup('tenant-1');
+    while (!cluster.assembled('c').groups.get('tenant-1')?.leader) {
+      // Another group may be handing over its leadership.
+      expect((await checkReadiness('c')).join()).not.toContain('tenant-1');
+      await cluster.pass(10);
+    }
+    await cluster.during(creating);
+  });
+});
+
+describe('a name', () => {
+  const TENANTS = { groups: { 'tenant-*': describeGroup } };
+
+  it('of a placed group is refused for a static one, with or without a replica', async () => {
+    await createCluster('abcd');
+    const { nodes } = (await settle()).groups[0]!;
+    const [host, spare] = [nodes[0]!, [...cluster.nodes.keys()].find((id) => !nodes.includes(id))!];
+    const getStatic = (id: string) => ({
+      groups: { orders: { ...describeGroup(), peers: { [id]: cluster.address(id) } } },
+    });
+    await cluster.closeNode(host);
+    await expect(start(host, TENANTS, getStatic(host))).rejects.toThrow('orders is a placed group');
+    await start(host);
+    await cluster.closeNode(spare);
+    await start(spare, TENANTS, getStatic(spare));
+    await cluster.pass(2_000, 50);
+    const node = cluster.assembled(spare);
+    expect([...node.groups.keys()]).toEqual(['main']);
+    expect(await checkReadiness(spare)).toEqual([expect.stringContaining('orders is a placed group')]);
+    await expect(node.startGroup('orders', describeGroup())).rejects.toThrow('orders is a placed group');
+  });
+
+  it('of a static group is not founded as a placed one', async () => {
+    const messages: string[] = [];
+    const logger = { log: (_: string, message: string) => void messages.push(message) };
+    cluster = new VirtualCluster({}, { groups: ['orders'], logger });
+    await start('abc', TENANTS);
+    await start('d', {}, { groups: {} });
+    await cluster.during(cluster.assembled('d').setDraining('a', true));
+    await cluster.during(cluster.assembled('d').createGroup('orders'));
+    await cluster.until('d votes', () =>
+      cluster.node('d').members.some(({ id, role }) => id === 'd' && role === 'voter'),
+    );
+    await cluster.leadBy('d', ['main']);
+    await cluster.pass(2_000, 50);
+    expect(await listStored('d')).toEqual([]);
+    expect(cluster.node('b', 'orders').isServing).toBe(true);
+    expect(messages).toContainEqual(expect.stringContaining('not founding the placed group orders'));
+  });
+});
+
+describe('groups that a new node cannot run', () => {
+  const placement = { replaceAfterMs: 2_000 };
+  const withOld = { ...placement, groups: { ...GROUPS, 'old-*': describeGroup } };
+  const findOrders = async () =>
+    (await cluster.during(cluster.assembled('a').getPlacement())).groups.find(
+      ({ name }) => name === 'orders',
+    );
+
+  async function createOldGroups(): Promise<void> {
+    await createCluster('abc', { ...placement, groups: { 'old-*': describeGroup } });
+    for (const at of '123456') await cluster.during(cluster.assembled('a').createGroup(`old-${at}`));
+    await settle();
+  }
+
+  async function restart(options: Partial<PlacementOptions>): Promise<void> {
+    await cluster.closeNode('a', 'b', 'c');
+    await start('abc', options);
+    await cluster.until('orders runs', () => cluster.assembled('a').groups.get('orders')?.leader);
+  }
+
+  it('stay where they are if no node declares them', async () => {
+    await createOldGroups();
+    await restart(placement);
+    await start('d', placement);
+    await cluster.pass(2_000, 50);
+    const { groups } = await cluster.during(cluster.assembled('a').getPlacement());
+    expect(groups.flatMap(({ joining }) => joining)).toEqual([]);
+    expect(await checkReadiness('a')).toEqual([]);
+  });
+
+  it('do not block the repair of others with their moves', async () => {
+    await createOldGroups();
+    await restart(withOld);
+    await start('d', placement);
+    await cluster.pass(2_000, 50);
+    expect((await findOrders())?.nodes).not.toContain('d');
+    await cluster.stopNode('c');
+    await cluster.pass(12_000, 50);
+    expect((await findOrders())?.nodes.toSorted()).toEqual(['a', 'b', 'd']);
   });
 });

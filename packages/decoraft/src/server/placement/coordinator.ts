@@ -1,9 +1,17 @@
 import { getErrorMessage, type Logger, ThrottledLogger } from '#base';
 import type { HostPorts, RaftNode } from '#host';
-import { chooseVoters, PLACEMENT_NAME, plan, type PlannedNode } from '#placement';
+import {
+  chooseVoters,
+  type GroupPlacement,
+  isMoving,
+  PLACEMENT_NAME,
+  plan,
+  type PlannedNode,
+} from '#placement';
 import type { GroupMember } from '#protocol';
 import { getLifecycle } from '../raft-service.js';
 import type { ClusterView, TableCopy } from './cluster-view.js';
+import type { Declarations } from './declarations.js';
 import { findReadyMembers, guessStep, takeStep } from './take-step.js';
 
 /** The interval and the timeout of the calls that find the nodes that are up. */
@@ -11,14 +19,14 @@ const POLL_MS = 1_000;
 
 export interface CoordinatorOptions {
   readonly view: ClusterView;
-  /** The groups that must exist. */
-  readonly names: readonly string[];
+  readonly declarations: Declarations;
   readonly replicas: number;
   readonly replaceAfterMs: number;
 }
 
 interface Contact {
   readonly zone: string;
+  readonly staticGroups: readonly string[];
   /** Set while the node does not respond. */
   readonly downSinceMs: number | undefined;
   readonly isDead: boolean;
@@ -31,10 +39,14 @@ export class Coordinator {
   readonly #logger: Logger;
   /** Empty in each new term, so a node is only dead after one leader has missed it for the whole time. */
   #contacts = new Map<string, Contact>();
+  /** The groups for which the log says why they are not founded. */
+  readonly #reported = new Set<string>();
+  /** When this node first saw the current revision of each moving group. */
+  #moves = new Map<string, { readonly revision: number; readonly sinceMs: number }>();
   #term = 0;
   #nextPollMs = 0;
   /** The last input for which the planner had nothing to do. */
-  #planned: { readonly table: TableCopy; readonly nodes: string } | undefined;
+  #planned: { readonly table: TableCopy; readonly key: string } | undefined;
   #isBusy = false;
 
   constructor(options: CoordinatorOptions) {
@@ -60,22 +72,23 @@ export class Coordinator {
   }
 
   async #coordinate(node: RaftNode): Promise<void> {
-    const { names, view } = this.#options;
+    const { declarations, view } = this.#options;
     if (node.state.term !== this.#term) {
       const { term } = node.state;
       await view.catchUp();
       [this.#term, this.#contacts, this.#nextPollMs] = [term, new Map(), 0];
     }
-    const missing = names.filter((name) => !view.table.groups.has(name));
+    // Until then, members may run a build without placement, and would count as down.
+    const isActive = PLACEMENT_NAME in view.main.versions;
+    const { members } = view.main;
+    const isDue = this.#ports.clock.monotonicMs() >= this.#nextPollMs;
+    if (isActive && (isDue || members.some(({ id }) => !this.#contacts.has(id)))) await this.#poll(members);
+    const missing = declarations.names.filter((name) => !view.table.groups.has(name) && this.#mayFound(name));
     if (missing.length > 0) {
       const table = await view.connectToTable();
       await Promise.all(missing.map((name) => table.create(name)));
     }
-    // Until then, members may run a build without placement, and would count as down.
-    if (!(PLACEMENT_NAME in view.main.versions)) return;
-    const { members } = view.main;
-    const isDue = this.#ports.clock.monotonicMs() >= this.#nextPollMs;
-    if (isDue || members.some(({ id }) => !this.#contacts.has(id))) await this.#poll(members);
+    if (!isActive) return;
     const nodes = members.map(({ id }) => this.#describe(id));
     await this.#assign(nodes, members);
     await this.#changeVoters(node, nodes);
@@ -91,15 +104,33 @@ export class Coordinator {
     const { clock, logger } = this.#ports;
     const contacts = members.map(async ({ address, id }): Promise<readonly [string, Contact]> => {
       const label = await (await view.connectToNode(address, POLL_MS)).label().catch(() => undefined);
-      if (label?.id === id) return [id, { zone: label.zone, downSinceMs: undefined, isDead: false }];
-      const { downSinceMs = clock.monotonicMs(), isDead: wasDead, zone = '' } = this.#contacts.get(id) ?? {};
+      if (label?.id === id) return [id, { ...label, downSinceMs: undefined, isDead: false }];
+      const known = this.#contacts.get(id);
+      const {
+        downSinceMs = clock.monotonicMs(),
+        isDead: wasDead,
+        staticGroups = [],
+        zone = '',
+      } = known ?? {};
       const isDead = clock.monotonicMs() - downSinceMs >= replaceAfterMs;
       if (isDead && !wasDead)
         logger.log('warn', `node ${id} has been down for ${replaceAfterMs} ms; replacing its replicas`);
-      return [id, { zone, downSinceMs, isDead }];
+      return [id, { zone, staticGroups, downSinceMs, isDead }];
     });
     this.#contacts = new Map(await Promise.all(contacts));
     this.#nextPollMs = clock.monotonicMs() + POLL_MS;
+  }
+
+  /** Logs the reason if not. */
+  #mayFound(name: string): boolean {
+    const [host] = [...this.#contacts].find(([, { staticGroups }]) => staticGroups.includes(name)) ?? [];
+    if (host === undefined) return true;
+    if (!this.#reported.has(name)) {
+      const message = `not founding the placed group ${name}: node ${host} runs a group of that name that is not placed; keep it in the option groups on all nodes, or choose another name`;
+      this.#ports.logger.log('error', message);
+    }
+    this.#reported.add(name);
+    return false;
   }
 
   #describe(id: string): PlannedNode {
@@ -109,10 +140,17 @@ export class Coordinator {
   }
 
   async #assign(nodes: readonly PlannedNode[], members: readonly GroupMember[]): Promise<void> {
-    const { replicas, view } = this.#options;
-    const input = { table: view.table, nodes: JSON.stringify(nodes) };
-    if (input.table === this.#planned?.table && input.nodes === this.#planned.nodes) return;
-    const assignments = plan({ nodes, groups: [...input.table.groups.values()], replicas });
+    const { declarations, replicas, view } = this.#options;
+    const { table } = view;
+    const groups = [...table.groups.values()].filter(
+      (group) => group.nodes.length > 0 || this.#mayFound(group.name),
+    );
+    const stalled = this.#findStalled(groups);
+    const input = { table, key: JSON.stringify([nodes, groups.length, stalled.size]) };
+    if (table === this.#planned?.table && input.key === this.#planned.key) return;
+    // No node could run the others, so their moves would never end.
+    const declared = groups.filter(({ name }) => declarations.covers(name));
+    const assignments = plan({ nodes, groups: declared, replicas, stalled });
     if (assignments.length === 0) return void (this.#planned = input);
     await (
       await view.connectToTable()
@@ -120,6 +158,21 @@ export class Coordinator {
       assignments,
       members.map(({ address, id }) => ({ id, address })),
     );
+  }
+
+  /** Returns the groups whose move has lasted for `replaceAfterMs`. */
+  #findStalled(groups: readonly GroupPlacement[]): ReadonlySet<string> {
+    const nowMs = this.#ports.clock.monotonicMs();
+    this.#moves = new Map(
+      groups.filter(isMoving).map(({ name, revision }) => {
+        const known = this.#moves.get(name);
+        return [name, known?.revision === revision ? known : { revision, sinceMs: nowMs }];
+      }),
+    );
+    const stalled = [...this.#moves].filter(
+      ([, move]) => nowMs - move.sinceMs >= this.#options.replaceAfterMs,
+    );
+    return new Set(stalled.map(([name]) => name));
   }
 
   async #changeVoters(node: RaftNode, nodes: readonly PlannedNode[]): Promise<void> {
