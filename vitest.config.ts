@@ -32,7 +32,6 @@ const shared = {
   server,
   isolate: false,
   setupFiles: ['test/support/setup.ts'],
-  maxWorkers: 2,
   // Simulations and compilers create much short-lived garbage: a larger young generation collects it less
   // often.
   execArgv: ['--expose-gc', '--min-semi-space-size=32', '--max-semi-space-size=64'],
@@ -47,10 +46,18 @@ const SLOW = '**/*.{process,slow}.test.ts';
 const LOWER_LAYERS =
   'packages/decoraft/test/{base,protocol,raft,rpc,state-machine,client,host,service,server}';
 
-const project = (name: string, groupOrder: number, include: string[], exclude: string[] = []) => ({
+/** The second group mostly waits for timeouts and other processes, so it has more workers than CI has cores. */
+const project = (name: string, groupOrder: 0 | 1, include: string[], exclude: string[] = []) => ({
   oxc,
   plugins: [runBuiltFiles],
-  test: { ...shared, name, include, exclude: [...defaultExclude, ...exclude], sequence: { groupOrder } },
+  test: {
+    ...shared,
+    name,
+    include,
+    exclude: [...defaultExclude, ...exclude],
+    sequence: { groupOrder },
+    maxWorkers: groupOrder === 0 ? 2 : 3,
+  },
 });
 
 export default defineConfig({

@@ -30,7 +30,7 @@ it('a follower with a small heap makes the leader refuse, restarts, and recovers
 
   let count = 0;
   const fill = async (): Promise<never> => {
-    for (;;) await users.set(`${count++}`, 'x'.repeat(50_000));
+    for (; ; count++) await users.set(`${count}`, 'x'.repeat(50_000));
   };
   await expect(fill()).rejects.toThrow(/NoSpace: users.set adds data, but node b is full: its heap/);
   expect(await users.get('0')).toHaveLength(50_000);
