@@ -140,7 +140,7 @@ it('passes on more streams than one connection of a client may open', async () =
   const [service, method] = [serviceId(groupServiceName('tenant-1')), methodId(GROUP_METHOD.live)];
   for (const user of ['eve', 'mallory', 'ada']) {
     const channel = await openChannel(relay, { token: await cluster.createToken(user) });
-    onTestFinished(() => void channel.close());
+    onTestFinished(() => channel.close());
     const items = channel.stream(service, method, new Uint8Array())[Symbol.asyncIterator]();
     expect(await items.next()).toMatchObject({ done: false });
   }

@@ -147,7 +147,8 @@ describe('the planner', () => {
 
 describe('the voters of main', () => {
   it('are three if five would put the majority into one zone', () => {
-    const inZones = (zones: string) => zones.split('').map((zone, at) => createNode(IDS[at]!, { zone }));
+    const inZones = (zones: string) =>
+      IDS.slice(0, 5).map((id, at) => createNode(id, { zone: zones.charAt(at) }));
     expect(chooseVoters(inZones('xxxyz'), ['a', 'b', 'c'])).toEqual(['a', 'd', 'e']);
     expect(chooseVoters(inZones('xxyyz'), ['a', 'b', 'c'])).toHaveLength(5);
   });
