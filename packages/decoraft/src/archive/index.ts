@@ -16,7 +16,7 @@
  */
 export { type Archive, type ArchiveOptions, openArchive } from './archive.js';
 export { type Catalog, readCatalog } from './catalog.js';
-export { advanceLogTime, type ArchivedSnapshot, type History } from './history.js';
+export { advanceLogTime, isUnreadable, type ArchivedSnapshot, type History } from './history.js';
 export type { RestorableRange, SegmentObject, SnapshotObject } from './layout.js';
 export type { BackupSource } from './resume.js';
 export { Uploader, UploadLimits } from './uploader.js';

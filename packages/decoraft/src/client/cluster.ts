@@ -136,7 +136,7 @@ export interface ClusterParts {
   readonly keepsStandbys: boolean;
   /** Replaces closing the pool: connections from {@link Cluster.group} share the pool of the first one. */
   readonly onClosed?: () => void;
-  /** Of the first connection, whose drain must wait for jobs of all groups before it refuses calls. */
+  /** The workers of the first connection. Its drain waits for the jobs of all groups, then refuses calls. */
   readonly parentWorkers?: Workers;
 }
 

@@ -1,5 +1,5 @@
-import { advanceLogTime, type Catalog, openArchive, readCatalog } from '#archive';
-import { DecoraftError, hasCode } from '#base';
+import { advanceLogTime, type Catalog, isUnreadable, openArchive, readCatalog } from '#archive';
+import { DecoraftError } from '#base';
 import { readNodeSnapshot, readStoredCluster } from '#host';
 import { decodeMembershipSnapshot, DEFAULT_GROUP } from '#protocol';
 import { type Entry, type LogReader, toIndex } from '#raft';
@@ -153,7 +153,7 @@ async function readOrigins({ history, segments, snapshots }: Catalog): Promise<r
   return (await Promise.allSettled(reads)).flatMap((read) => {
     if (read.status === 'fulfilled') return read.value.mainDisks;
     // Such as the history of an earlier cluster with another key.
-    if (hasCode(read.reason, 'Corrupted', 'Unauthenticated', 'Unimplemented')) return [];
+    if (isUnreadable(read.reason)) return [];
     throw read.reason;
   });
 }

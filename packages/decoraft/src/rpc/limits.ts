@@ -134,8 +134,8 @@ export const defaultLimits: RpcLimits = {
 export const MAX_BATCH_BYTES = 262_144;
 
 /**
- * Returns `maxStreams` for a connection. That of an authenticated node carries the streams of all its clients,
- * which count towards their own quotas.
+ * Returns `maxStreams` for a connection. An authenticated node may open more streams, because it forwards
+ * the streams of its clients. Each counts towards the quota of its client.
  */
 export function getMaxStreams({ maxServerCalls, maxStreams }: RpcLimits, isNode: boolean): number {
   return isNode ? Math.max(maxStreams, maxServerCalls) : maxStreams;

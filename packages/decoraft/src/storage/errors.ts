@@ -44,6 +44,16 @@ export function systemCode(thrown: unknown): string | undefined {
   return typeof thrown.code === 'string' ? thrown.code : undefined;
 }
 
+/** Resolves with `undefined` if a file or directory is missing. Other errors stay unchanged. */
+export async function ifExists<Result>(work: Promise<Result>): Promise<Result | undefined> {
+  try {
+    return await work;
+  } catch (thrown) {
+    if (systemCode(thrown) === 'ENOENT') return undefined;
+    throw thrown;
+  }
+}
+
 function toErrorCode(system: string | undefined): ErrorCode {
   switch (system) {
     case 'EACCES':

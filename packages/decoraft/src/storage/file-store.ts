@@ -4,7 +4,7 @@ import { readdir, rename, rm, stat, statfs } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { DecoraftError } from '#base';
 import { type DiskFile, readAll, writeAllDurably } from './disk.js';
-import { systemCode, toStorageError } from './errors.js';
+import { ifExists, systemCode, toStorageError } from './errors.js';
 import { nodeDisk, readOnlyDisk } from './node-disk.js';
 
 /** Identifies a file by its content. */
@@ -195,9 +195,8 @@ function toReadError(thrown: unknown, path: string): DecoraftError {
 
 async function findSize(path: string): Promise<number | undefined> {
   try {
-    return (await stat(path)).size;
+    return (await ifExists(stat(path)))?.size;
   } catch (thrown) {
-    if (systemCode(thrown) === 'ENOENT') return undefined;
     throw toStorageError(thrown, path);
   }
 }

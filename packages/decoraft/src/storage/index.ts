@@ -14,7 +14,7 @@
  * - `scratch-files.ts`: sleeping entities, in lmdb. `file-store.ts`: the files of `sendFile`.
  * - `disk.ts`: the port to the file system, implemented by `node-disk.ts` and, for tests, `simulated.ts`.
  *
- * Not supported: encryption.
+ * Not supported: encryption of a data directory. `#archive` encrypts continuous backups.
  */
 export {
   assertPathIsFree,

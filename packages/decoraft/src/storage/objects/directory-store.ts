@@ -3,7 +3,7 @@ import { access, readdir, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { readAll, writeAll } from '../disk.js';
-import { systemCode, toStorageError } from '../errors.js';
+import { ifExists, systemCode, toStorageError } from '../errors.js';
 import { nodeDisk, readOnlyDisk } from '../node-disk.js';
 import { type ObjectStore, type PutOptions, REQUEST_TIMEOUT_MS } from './object-store.js';
 
@@ -112,14 +112,5 @@ export class DirectoryStore implements ObjectStore {
   /** Runs after the call in flight, even if that has timed out. */
   #cleanUp(act: () => Promise<void>): void {
     this.#last = this.#last.then(act).catch(() => undefined);
-  }
-}
-
-async function ifExists<Result>(work: Promise<Result>): Promise<Result | undefined> {
-  try {
-    return await work;
-  } catch (thrown) {
-    if (systemCode(thrown) === 'ENOENT') return undefined;
-    throw thrown;
   }
 }
