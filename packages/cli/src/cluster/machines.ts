@@ -16,6 +16,7 @@ import {
   type Operation,
   type OperationKind,
   parseValue,
+  takesEntityKey,
   toJson,
 } from 'decoraft/internal/protocol';
 import { createInterruptSignal, Interrupted } from '../output.js';
@@ -175,5 +176,6 @@ export function toCall(choice: Choice, texts: readonly string[]): MachineCall {
   } catch (cause) {
     throw new UsageError(`${getErrorMessageWithoutCode(cause)}\n  ${describeChoice(choice)}`, { cause });
   }
-  return { machine: machine.name, operation: operation.id, name: operation.name, args };
+  const key = takesEntityKey(operation) ? (args[0] as string) : undefined;
+  return { machine: machine.name, operation: operation.id, name: operation.name, args, key };
 }

@@ -20,6 +20,7 @@ export const NEXT_STEP = {
   NotLeader: 'ask another node',
   Behind: 'ask another node',
   NotMember: 'ask another node',
+  Moved: 'ask another node',
   Overloaded: 'try later',
   Unavailable: 'try later',
   NoLeader: 'try later',

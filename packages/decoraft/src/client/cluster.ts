@@ -28,10 +28,8 @@ import {
 } from '#protocol';
 import { type ChannelPool, decodeValue, methodId, serviceId } from '#rpc';
 import { CallTracker, settleWith } from './call-tracker.js';
-import { CommandExecutor } from './command-executor.js';
 import { ConnectionMonitor, type ConnectionStatus, type StatusChange } from './connection-status.js';
 import { ContractNegotiator } from './contracts.js';
-import { EventDispatcher } from './events.js';
 import type { MachineCall } from './group-call.js';
 import { GroupConnections } from './group-connections.js';
 import type { InFlightLimits } from './in-flight-window.js';
@@ -42,10 +40,8 @@ import {
   type Interceptor,
 } from './interceptors.js';
 import type { LiveQuery } from './live-query.js';
-import { LiveStream } from './live-stream.js';
 import { MemberRefresher, NodeRouter } from './nodes.js';
 import { type CallOptions, checkCallOptions, isSignal } from './options.js';
-import { QueryExecutor } from './query-executor.js';
 import type { RetryPorts } from './retry.js';
 import {
   type RemoteService,
@@ -56,6 +52,7 @@ import {
   type ServiceTarget,
 } from './service-calls.js';
 import { LastSeenIndex, type OnSessionExpired, type SessionExpired } from './session.js';
+import { ShardClient } from './shard-client.js';
 import {
   type ClientSubscription,
   createUnsubscribe,
@@ -155,15 +152,13 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   readonly workers: Workers;
   /** @internal */
   readonly ports: RetryPorts;
+  /** @internal */
+  readonly root: ShardClient;
   readonly #closePool: () => void;
   readonly #groups: GroupConnections<Cluster>;
   readonly #nodes: NodeRouter;
   readonly #keepsStandbys: boolean;
   readonly #lastSeen: LastSeenIndex;
-  readonly #commands: CommandExecutor;
-  readonly #queries: QueryExecutor;
-  readonly #live: LiveStream;
-  readonly #events: EventDispatcher;
   readonly #memberRefresher: MemberRefresher;
   readonly #interceptors: readonly Interceptor[];
   readonly #calls: CallTracker;
@@ -176,19 +171,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
 
   constructor(parts: ClusterParts) {
     super();
-    const {
-      addresses,
-      clock,
-      group = DEFAULT_GROUP,
-      interceptors,
-      logger,
-      onSessionExpired,
-      pool,
-      random,
-      sessionTimeoutMs,
-      window,
-      readToken,
-    } = parts;
+    const { addresses, clock, group = DEFAULT_GROUP, interceptors, logger, pool, random, readToken } = parts;
     this.#closePool = parts.onClosed ?? (() => pool.close());
     this.#groups = new GroupConnections((name) =>
       openGroup({ ...parts, parentWorkers: this.workers }, name, () => this.#groups.remove(name)),
@@ -214,17 +197,18 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       closed: this.#closing.signal,
     });
     this.#lastSeen = new LastSeenIndex(service, readToken);
-    const caller = { nodes: this.#nodes, service, ports, seen: this.#lastSeen, contracts };
-    this.#commands = new CommandExecutor({ ...caller, onSessionExpired, sessionTimeoutMs, window });
-    this.#queries = new QueryExecutor(caller);
-    this.#live = new LiveStream(caller, (call, options, start) =>
-      this.#run(createRequest('live', call, options), (request, resolvers) =>
-        resolvers.resolve(start(withArguments(call, request), request.options)),
-      ),
-    );
-    this.#events = new EventDispatcher({ ...caller, commands: this.#commands, logger, sessionTimeoutMs });
-    this.#events.start();
-    this.#commands.onExpired((event) => emitSafely(() => this.emit('sessionExpired', event)));
+    const createNodes = (): NodeRouter => this.#nodes.fork();
+    const seen = this.#lastSeen;
+    this.root = new ShardClient({
+      ...parts,
+      nodes: this.#nodes,
+      createNodes,
+      service,
+      ports,
+      seen,
+      contracts,
+    });
+    this.root.commands.onExpired((event) => emitSafely(() => this.emit('sessionExpired', event)));
     const refresh = async (): Promise<void> => {
       if (this.#nodes.isConnected) await this.#info(undefined, {});
     };
@@ -301,7 +285,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
    *   they if the token refers to entries that the cluster never had or has lost in a restore.
    */
   observeToken(token: string): void {
-    this.#lastSeen.note(this.#lastSeen.read(token));
+    this.#lastSeen.observe(token);
   }
 
   /**
@@ -336,9 +320,10 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
 
   /** Runs a command. Generated clients call this with types. */
   command(call: MachineCall, options: CallOptions = {}): Promise<unknown> {
-    return this.#run(createRequest('command', call, options), (request, resolvers) =>
-      this.#commands.command(withArguments(call, request), request.options, resolvers),
-    );
+    return this.#run(createRequest('command', call, options), (request, resolvers) => {
+      const sent = withArguments(call, request);
+      this.root.find(sent).commands.command(sent, request.options, resolvers);
+    });
   }
 
   /** Runs a query. Generated clients call this with types. */
@@ -347,14 +332,18 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     options: CallOptions & { readonly consistency?: Consistency } = {},
   ): Promise<unknown> {
     return this.#run(createRequest('query', call, options), (request, resolvers) =>
-      this.#queries.query(withArguments(call, request), request.options, resolvers),
+      this.root.query(withArguments(call, request), request.options, resolvers),
     );
   }
 
   /** Returns the live twin of a query. Generated clients call this with types. */
   live(call: MachineCall, options: CallOptions = {}): LiveQuery<unknown> {
     checkCallOptions(options);
-    return this.#live.get(call, options);
+    return this.root.live.get(call, options, (own, given, start) =>
+      this.#run(createRequest('live', own, given), (request, resolvers) =>
+        resolvers.resolve(start(withArguments(own, request), request.options)),
+      ),
+    );
   }
 
   /**
@@ -391,7 +380,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
    *   sessions.
    */
   renewSession(): Promise<void> {
-    return this.#guarded({}, () => this.#commands.renewSession());
+    return this.#guarded({}, () => this.root.commands.renewSession());
   }
 
   /**
@@ -406,7 +395,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
    * @throws DecoraftError `SessionExpired` without a session, `Unavailable` if no leader confirms it in time.
    */
   confirmSession(options: CallOptions = {}): Promise<AbortSignal> {
-    return this.#guarded(options, () => this.#events.confirmSession(options));
+    return this.#guarded(options, () => this.root.events.confirmSession(options));
   }
 
   /**
@@ -445,17 +434,17 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     if (this.#closed) return this.#closed;
     this.#monitor.become('draining');
     await Promise.all([this.#calls.drain(), this.#groups.drain(timeoutMs)]);
-    if (!this.#closed) await this.#events.acknowledge().catch(() => undefined);
+    if (!this.#closed) await Promise.allSettled(this.root.all.map(({ events }) => events.acknowledge()));
     await this.close();
   }
 
   async #close(): Promise<void> {
     this.#calls.close();
     this.#closing.abort();
-    this.#events.close();
+    for (const { events } of this.root.all) events.close();
     this.#memberRefresher.stop();
     this.#waitsTimer?.cancel();
-    const ended = this.#commands.closeSession(CLOSE_TIMEOUT_MS).catch(() => undefined);
+    const ended = this.root.commands.closeSession(CLOSE_TIMEOUT_MS).catch(() => undefined);
     await Promise.all([ended, this.#groups.close()]);
     this.#closePool();
     this.#monitor.become('closed');
@@ -469,7 +458,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   #pendingWaits(): readonly Wait[] {
-    const waits = [...this.#events.waits(), ...this.#live.waits()];
+    const waits = this.root.all.flatMap(({ events, live }) => [...events.waits(), ...live.waits()]);
     if (this.status === 'reconnecting') {
       waits.push({ what: 'a connection to any node', details: this.#nodes.describe() });
     }
@@ -480,11 +469,11 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   async #info(address: string | undefined, options: CallOptions): Promise<ClusterInfo> {
-    const bytes = await this.#queries.callNode(address, INFO, 'info', options);
+    const bytes = await this.root.queries.callNode(address, INFO, 'info', options);
     const info = decodeValue(bytes) as GroupInfo;
     this.#lastSeen.note({ cluster: info.cluster, index: 0 });
     const members = info.members.map((member) => member.address);
-    this.#nodes.noteMembers(members);
+    for (const { nodes } of this.root.all) nodes.noteMembers(members);
     if (this.#keepsStandbys) this.#nodes.connectStandbys(members);
     return toClusterInfo(info);
   }
@@ -493,7 +482,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     // The signal must end the subscription, not only its registration: the group may already have registered
     // it.
     const { signal, ...others } = options;
-    const subscription = this.#events.subscribe(async (register) => {
+    const subscription = this.root.events.subscribe(async (register) => {
       checkCallOptions(options);
       return this.#run(createRequest('subscription', call, others), (request, resolvers) =>
         settleWith(resolvers, rejectOnAbort(register(withArguments(call, request), request.options), signal)),
@@ -536,7 +525,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
 
 /** Returns the call with the arguments that an interceptor may have replaced. */
 function withArguments(call: MachineCall, { args }: ClientRequest): MachineCall {
-  return args === call.args ? call : { ...call, args };
+  return args === call.args ? call : { ...call, args, key: call.key && (args[0] as string) };
 }
 
 /** A token is valid for one group only, so it is not passed on. */

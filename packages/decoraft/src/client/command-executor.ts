@@ -22,9 +22,11 @@ import {
   awaitRoute,
   callGroup,
   createCallArguments,
+  getReplyError,
   type GroupCallContext,
   type MachineCall,
   routeToLeader,
+  type ShardRouter,
 } from './group-call.js';
 import { type InFlightLimits, InFlightWindow } from './in-flight-window.js';
 import type { CallOptions } from './options.js';
@@ -38,6 +40,9 @@ export interface CommandExecutorOptions extends GroupCallContext {
   readonly sessionTimeoutMs: number;
   readonly onSessionExpired: OnSessionExpired;
   readonly window: InFlightLimits;
+  readonly router: ShardRouter<CommandExecutor>;
+  /** For the child of a split group: the executor of the root, whose session it uses. */
+  readonly root: CommandExecutor | undefined;
 }
 
 /**
@@ -56,6 +61,8 @@ export class CommandExecutor {
   /** Sends the commands of the open session, if any. */
   #pipeline: CommandPipeline | undefined;
   #isOpening = false;
+  /** See {@link holdUntil}. */
+  #isHeld = false;
 
   constructor(options: CommandExecutorOptions) {
     const { onSessionExpired: onExpired, ports, sessionTimeoutMs: timeoutMs } = options;
@@ -64,6 +71,7 @@ export class CommandExecutor {
     this.#sessions = new SessionManager({
       timeoutMs,
       onExpired,
+      root: options.root && options.root.#sessions,
       propose: (payload) => this.#propose(payload),
     });
     this.#sessions.onExpired(({ error }) => this.#expire(error));
@@ -74,6 +82,32 @@ export class CommandExecutor {
   /** The open session, if any. */
   get session(): Session | undefined {
     return this.#sessions.session;
+  }
+
+  /** The commands that have not settled. */
+  get pending(): readonly PendingCommand[] {
+    return this.#pending.toArray();
+  }
+
+  /**
+   * Sends nothing until these commands of other groups have settled, and then all in call order. Some of them
+   * will move here, and later commands must not overtake them. Must be called before the first command.
+   */
+  holdUntil(earlier: readonly PendingCommand[]): void {
+    this.#isHeld = true;
+    void Promise.all(earlier.map((command) => command.whenSettled())).then(() => {
+      for (const command of this.#queue.toArray().toSorted((left, right) => left.order - right.order)) {
+        this.#queue.remove(command.queueEntry!);
+        command.queueEntry = this.#queue.add(command);
+      }
+      this.#isHeld = false;
+      return this.#advance();
+    });
+  }
+
+  /** Returns the open session, or opens one. Throws like {@link renewSession}, and `SessionExpired`. */
+  openSession(): Promise<Session> {
+    return this.#sessions.open();
   }
 
   /** Calls `listener` for each session that the cluster has expired. */
@@ -116,7 +150,18 @@ export class CommandExecutor {
   }
 
   #enqueue(request: PendingCommandOptions): void {
-    const command = new PendingCommand(request, this.#options.ports.clock.monotonicMs());
+    this.#add(new PendingCommand(request, this.#options.ports.clock.monotonicMs()));
+  }
+
+  /** `Moved` is the cached reply to this sequence number, so the command can only run in the other group. */
+  #handleReply(command: PendingCommand, reply: Reply): void {
+    const { router } = this.#options;
+    const moved = reply.outcome.kind === 'error' && router.follow(getReplyError(reply), command.call);
+    if (moved) router.find(moved).#add(command.moveTo(moved));
+    else command.resolve(reply);
+  }
+
+  #add(command: PendingCommand): void {
     const { signal } = command.options;
     if (signal?.aborted) return command.reject(signal.reason);
     const closedError = this.#getClosedError(command);
@@ -158,6 +203,7 @@ export class CommandExecutor {
 
   /** Sends queued commands, after opening a session if necessary. */
   #advance(): void {
+    if (this.#isHeld) return;
     if (this.#pipeline) this.#pipeline.advance();
     else if (!this.#isOpening) void this.#openSession();
   }
@@ -196,6 +242,7 @@ export class CommandExecutor {
       window: this.#window,
       queue: this.#queue,
       onSettled: (command) => this.#settle(command),
+      onReply: (command, reply) => this.#handleReply(command, reply),
       onExpired: ({ id }, error) => this.#sessions.expire(id, error),
     });
   }
@@ -219,8 +266,7 @@ export class CommandExecutor {
 
   #settle(command: PendingCommand): void {
     if (command.isSettled) return;
-    command.isSettled = true;
-    command.removeListener?.();
+    command.markSettled();
     this.#window.close(command.bytes);
     this.#pending.remove(command.pendingEntry!);
     this.#queue.remove(command.queueEntry!);

@@ -33,6 +33,8 @@ export interface CommandPipelineOptions extends GroupCallContext {
   readonly queue: WaitQueue<PendingCommand>;
   /** Called when a command settles. */
   readonly onSettled: (command: PendingCommand) => void;
+  /** Receives the reply to a command that has settled. */
+  readonly onReply: (command: PendingCommand, reply: Reply) => void;
   /** Called when the group reports that the session does not exist. */
   readonly onExpired: (session: Session, error: DecoraftError) => void;
 }
@@ -295,7 +297,7 @@ export class CommandPipeline {
     window.grow();
     this.#settle(command);
     this.#options.onSettled(command);
-    command.resolve(reply);
+    this.#options.onReply(command, reply);
   }
 
   #handleFailure(command: PendingCommand, number: number, thrown: unknown): void {

@@ -4,6 +4,7 @@ import {
   getErrorMessage,
   isOutOfService,
   type Logger,
+  MAX_INT32,
   noopLogger,
   sleep,
   throwUncaught,
@@ -11,6 +12,7 @@ import {
 } from '#base';
 import {
   BEFORE_ALL_EVENTS,
+  type ClientProposal,
   compareEventPositions,
   decodeEventRecords,
   encodeSessionPositions,
@@ -18,6 +20,7 @@ import {
   type EventPartRecord,
   type EventRecord,
   GROUP_METHOD,
+  type RequestId,
   type SessionId,
   type SubscriptionId,
   type SubscriptionPosition,
@@ -32,6 +35,7 @@ import {
   type GroupCallContext,
   leaveNode,
   type MachineCall,
+  type ShardRouter,
 } from './group-call.js';
 import type { Route } from './nodes.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
@@ -192,6 +196,11 @@ export interface EventDispatcherOptions extends GroupCallContext {
   readonly commands: CommandExecutor;
   readonly sessionTimeoutMs: number;
   readonly logger: Logger;
+  readonly router: ShardRouter<EventDispatcher>;
+  /** Whether the heartbeats of this group keep the session alive. Otherwise they only acknowledge events. */
+  readonly isRoot: boolean;
+  /** Resolves when the router has all children that the group had at the call. */
+  readonly findChildren: (options: CallOptions) => Promise<unknown>;
 }
 
 /** Registers a subscription; resolves once the group has committed it. */
@@ -214,6 +223,8 @@ export class EventDispatcher implements SubscriptionFeed {
    */
   #registering = 0;
   #early: WholeRecord[] = [];
+  /** Subscriptions to entities that the group does not have. A split may have moved them. */
+  readonly #missing = new Map<SubscriptionId, DecoraftError>();
   #closed = false;
 
   constructor(options: EventDispatcherOptions) {
@@ -231,7 +242,7 @@ export class EventDispatcher implements SubscriptionFeed {
     });
     this.#heartbeats = new SessionKeepAlive({
       ...options,
-      session: () => commands.session?.id,
+      session: () => (options.isRoot || this.#subscriptions.size > 0 ? commands.session?.id : undefined),
       positions: (which) => this.#getConsumedPositions(which),
       onLeader: (address) => this.#reader.follow(address),
       onRelayed: (address) => {
@@ -266,22 +277,32 @@ export class EventDispatcher implements SubscriptionFeed {
    */
   subscribe(around: (register: RegisterSubscription) => Promise<unknown>): ClientSubscription {
     const subscription = new ClientSubscription(this);
-    around((call, options) => this.#register(subscription, call, options)).catch((thrown: unknown) =>
-      subscription.end(DecoraftError.from(thrown)),
+    around((call, options) => this.#options.router.find(call).#register(subscription, call, options)).catch(
+      (thrown: unknown) => subscription.end(DecoraftError.from(thrown)),
     );
     return subscription;
   }
 
-  async unsubscribe(id: SubscriptionId, timeoutMs = DEFAULT_TIMEOUT_MS): Promise<void> {
+  async unsubscribe(
+    id: SubscriptionId,
+    key: string | undefined,
+    timeoutMs = DEFAULT_TIMEOUT_MS,
+  ): Promise<void> {
+    const { commands, findChildren, router } = this.#options;
     this.#forget(id);
     if (this.#subscriptions.size === 0) this.#reader.stop();
     if (this.#closed) return;
     const call: MachineCall = { machine: 'subscription', operation: 0, name: String(id), args: [] };
-    await this.#options.commands.submit(call, { timeoutMs }, (origin) => ({
+    const { outcome } = await commands.submit(call, { timeoutMs }, (origin) => ({
       kind: 'unsubscribe',
       origin,
       subscription: id,
     }));
+    // See `MAY_HAVE_MOVED`.
+    if (key === undefined || outcome.kind !== 'value' || outcome.value.length === 0) return;
+    if (router.find({ key }) === this) await findChildren({ timeoutMs });
+    const owner = router.find({ key });
+    if (owner !== this) await owner.unsubscribe(id, key, timeoutMs);
   }
 
   /** Reopens the stream after the last received position, to fetch events that did not fit into a queue. */
@@ -334,26 +355,20 @@ export class EventDispatcher implements SubscriptionFeed {
   async #register(subscription: ClientSubscription, call: MachineCall, options: CallOptions): Promise<void> {
     const { commands } = this.#options;
     const args = createCallArguments(this.#options, call);
+    let session: SessionId | undefined;
+    const createProposal = (origin: RequestId): ClientProposal => {
+      session = origin.session;
+      return { kind: 'subscribe', origin, ...encodeCall(call, args) };
+    };
+    subscription.key = call.key;
     this.#registering++;
     try {
-      const reply = await commands.submit(
-        call,
-        options,
-        (origin) => ({
-          kind: 'subscribe',
-          origin,
-          ...encodeCall(call, args),
-        }),
-        args,
-      );
+      const reply = await commands.submit(call, options, createProposal, args);
       getReplyValue(reply);
       const id = reply.index as SubscriptionId;
-      // The session expired before this reply arrived. Session and subscription IDs are both log indexes, so
-      // their order tells.
-      if (!(id > (commands.session?.id ?? Infinity))) throw createExpiredError(id);
-      this.#subscriptions.set(id, subscription);
-      subscription.markRegistered(id);
-      if (this.#reader.isLive) subscription.setLive(true);
+      const owner = this.#options.router.find(call);
+      if (owner !== this) return await owner.#adopt(subscription, id, session);
+      this.#add(subscription, id, session);
       for (const record of this.#early) if (record.subscription === id) this.#dispatch(record);
     } catch (thrown) {
       throw addOperationNames(thrown, call);
@@ -361,8 +376,55 @@ export class EventDispatcher implements SubscriptionFeed {
       this.#registering--;
       if (this.#registering === 0) this.#early = [];
     }
-    const { session } = commands;
-    if (session) this.#reader.read(session.id).catch((thrown: unknown) => this.#endAll(thrown));
+  }
+
+  /** @throws DecoraftError `SessionExpired` unless `session` is still open. */
+  #add(subscription: ClientSubscription, id: SubscriptionId, session: SessionId | undefined): void {
+    if (session === undefined || this.#options.commands.session?.id !== session) throw createExpiredError(id);
+    this.#subscriptions.set(id, subscription);
+    subscription.markRegistered(id, this);
+    if (this.#reader.isLive) subscription.setLive(true);
+    this.#reader.read(session).catch((thrown: unknown) => this.#endAll(thrown));
+  }
+
+  /** Takes over a subscription that this group has received from its parent, with its unread events. */
+  async #adopt(
+    subscription: ClientSubscription,
+    id: SubscriptionId,
+    session: SessionId | undefined,
+  ): Promise<void> {
+    await this.#options.commands.openSession();
+    if (this.#closed) return subscription.end();
+    // Its owner has closed it, and ends it in this group too.
+    if (subscription.hasEnded && subscription.id !== undefined) return;
+    // An open stream has skipped its events.
+    this.resume();
+    this.#add(subscription, id, session);
+  }
+
+  /** Moves the missing subscriptions to the children that have them, and ends the others. Never rejects. */
+  async #findMissing(): Promise<void> {
+    const { commands, findChildren, router } = this.#options;
+    // The other records of the same item.
+    await Promise.resolve();
+    while (this.#missing.size > 0) {
+      const missing = [...this.#missing];
+      const session = commands.session?.id;
+      await findChildren({ timeoutMs: MAX_INT32 }).catch(() => undefined);
+      for (const [id, error] of missing) {
+        const subscription = this.#subscriptions.get(id);
+        this.#missing.delete(id);
+        if (!subscription) continue;
+        const owner = router.find(subscription);
+        this.#forget(id);
+        if (owner === this) subscription.end(error);
+        else
+          owner
+            .#adopt(subscription, id, session)
+            .catch((thrown: unknown) => subscription.end(DecoraftError.from(thrown)));
+      }
+      if (this.#subscriptions.size === 0) this.#reader.stop();
+    }
   }
 
   #dispatch(record: WholeRecord): void {
@@ -372,11 +434,16 @@ export class EventDispatcher implements SubscriptionFeed {
       const { position, value } = record;
       this.#options.seen.noteIndex(position.index);
       subscription.push({ position, bytes: value.length, value: () => decodeValue(value) });
+    } else if (record.code === 'NotFound' && subscription.key !== undefined) {
+      if (this.#missing.size === 0) void this.#findMissing();
+      this.#missing.set(record.subscription, new DecoraftError(record.code, record.message));
+      subscription.setLive(false);
     } else {
       this.#forget(record.subscription);
       subscription.end(new DecoraftError(record.code, record.message));
       // The group keeps events for a refused subscription until it is removed.
-      if (record.code === 'PermissionDenied') this.unsubscribe(record.subscription).catch(() => undefined);
+      if (record.code === 'PermissionDenied')
+        this.unsubscribe(record.subscription, subscription.key).catch(() => undefined);
     }
   }
 

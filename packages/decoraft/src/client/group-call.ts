@@ -46,6 +46,8 @@ export interface MachineCall {
   readonly operation: number;
   readonly name: string;
   readonly args: readonly unknown[];
+  /** The key of the entity that is called. It selects the group after a split, and keeps calls in order. */
+  readonly key?: string | undefined;
   /** The contract that the caller was generated from. */
   readonly contract?: Contract | undefined;
   /** The generated encoder of the arguments; without one they are sent as MessagePack. */
@@ -60,6 +62,18 @@ export interface GroupCallContext {
   readonly ports: RetryPorts;
   readonly seen: LastSeenIndex;
   readonly contracts: ContractNegotiator;
+}
+
+/** Finds the counterpart of an executor in another part of a split group. */
+export interface ShardRouter<Part> {
+  /** Returns the one for the group that holds the key of a call, as far as this client is informed. */
+  find(call: Pick<MachineCall, 'key'>): Part;
+  /**
+   * Records the child that a `Moved` error names.
+   *
+   * @returns The call to repeat there, with its key; `undefined` for any other error.
+   */
+  follow(thrown: unknown, call: MachineCall): MachineCall | undefined;
 }
 
 /** @throws DecoraftError `InvalidArgument` */

@@ -34,6 +34,7 @@ import {
   type GroupCallContext,
   isServiceMissing,
   type MachineCall,
+  type ShardRouter,
 } from './group-call.js';
 import { LiveStore } from './live-query.js';
 import type { Route } from './nodes.js';
@@ -49,7 +50,9 @@ const BACKOFF = { baseMs: 20, maxMs: 1_000 } as const;
 /** A live query with subscribers. */
 interface Watch {
   readonly store: LiveStore;
-  readonly call: MachineCall;
+  call: MachineCall;
+  /** The stream of the group that holds its entity. */
+  stream: LiveStream;
   readonly consistency: Consistency;
   readonly args: CallArguments;
   /** Changes with every request, so that results of earlier requests are ignored. */
@@ -59,7 +62,7 @@ interface Watch {
 }
 
 /** Passes a call through the interceptors, and then to `start`. */
-type Intercept = (
+export type Intercept = (
   call: MachineCall,
   options: CallOptions,
   start: (call: MachineCall, options: CallOptions) => void,
@@ -68,7 +71,7 @@ type Intercept = (
 /** Runs all live queries of a connection over one stream, and moves them to another node when it ends. */
 export class LiveStream {
   readonly #caller: GroupCallContext;
-  readonly #intercept: Intercept;
+  readonly #router: ShardRouter<LiveStream>;
   readonly #active = new Map<string, LiveStore>();
   /** The oldest first. */
   readonly #idle = new Map<string, LiveStore>();
@@ -84,9 +87,9 @@ export class LiveStream {
   #failures = 0;
   #wake: (() => void) | undefined;
 
-  constructor(caller: GroupCallContext, intercept: Intercept) {
+  constructor(caller: GroupCallContext, router: ShardRouter<LiveStream>) {
     this.#caller = caller;
-    this.#intercept = intercept;
+    this.#router = router;
   }
 
   waits(): readonly Wait[] {
@@ -95,7 +98,7 @@ export class LiveStream {
   }
 
   /** Returns the store of an equal call, or a new one. */
-  get(call: MachineCall, options: CallOptions): LiveStore {
+  get(call: MachineCall, options: CallOptions, intercept: Intercept): LiveStore {
     const { consistency, metadata, readToken, signal } = options;
     if (signal && !this.#signalIds.has(signal)) this.#signalIds.set(signal, ++this.#lastId);
     const signalId = signal && this.#signalIds.get(signal);
@@ -114,18 +117,18 @@ export class LiveStream {
     return (
       this.#active.get(key) ??
       this.#idle.get(key) ??
-      this.#create(key, { ...call, args: decodeValue(encodeValue(args)) as unknown[] }, options)
+      this.#create(key, { ...call, args: decodeValue(encodeValue(args)) as unknown[] }, options, intercept)
     );
   }
 
-  #create(key: string, call: MachineCall, options: CallOptions): LiveStore {
+  #create(key: string, call: MachineCall, options: CallOptions, intercept: Intercept): LiveStore {
     let watch: Watch | undefined;
     /** A new array for each period with subscribers. */
     let cleanUps: (() => void)[] = [];
     const stop = (): void => {
       for (const cleanUp of cleanUps) cleanUp();
       cleanUps = [];
-      if (watch) this.#remove(watch);
+      if (watch) watch.stream.#remove(watch);
       watch = undefined;
       if (this.#active.get(key) === store) this.#active.delete(key);
       if (this.#idle.set(key, store).size > MAX_IDLE) this.#idle.delete(this.#idle.keys().next().value!);
@@ -140,7 +143,7 @@ export class LiveStream {
       this.#idle.delete(key);
       this.#active.set(key, store);
       const own = (cleanUps = signals.map((signal) => onAbort(signal, end)));
-      this.#intercept(call, options, (...changed) => {
+      intercept(call, options, (...changed) => {
         if (own === cleanUps) this.#request((watch ??= this.#createWatch(store, ...changed)));
       }).catch((thrown: unknown) => own === cleanUps && fail(store, thrown));
     };
@@ -155,17 +158,20 @@ export class LiveStream {
     { consistency = 'session', readToken }: CallOptions,
   ): Watch {
     const { seen } = this.#caller;
-    if (readToken !== undefined) seen.note(seen.read(readToken));
+    if (readToken !== undefined) seen.observe(readToken);
     const args = createCallArguments(this.#caller, call);
-    if (args.bytes.length <= MAX_LIVE_ARGUMENT_BYTES) return { store, call, consistency, args, id: 0 };
+    if (args.bytes.length <= MAX_LIVE_ARGUMENT_BYTES)
+      return { store, call, stream: this, consistency, args, id: 0 };
     const message = `the arguments have ${args.bytes.length} bytes, but a live query allows ${MAX_LIVE_ARGUMENT_BYTES}`;
     throw new DecoraftError('InvalidArgument', `${call.machine}.${call.name}: ${message}`);
   }
 
   #request(watch: Watch): void {
-    this.#remove(watch);
-    this.#unsent.add(watch);
-    if (!this.#isRunning) void this.#run();
+    watch.stream.#remove(watch);
+    const stream = (watch.stream = this.#router.find(watch.call));
+    stream.#unsent.add(watch);
+    if (stream.#isRunning) stream.#wake?.();
+    else void stream.#run();
   }
 
   #remove(watch: Watch): void {
@@ -318,7 +324,9 @@ export class LiveStream {
       watch.store.receive({ status: 'live', value: getReplyValue(reply) });
       watch.args.allowAdaptations();
     } catch (thrown) {
-      if (watch.args.adapt(thrown)) this.#request(watch);
+      const moved = this.#router.follow(thrown, watch.call);
+      if (moved) watch.call = moved;
+      if (moved ?? watch.args.adapt(thrown)) this.#request(watch);
       else fail(watch.store, addOperationNames(thrown, watch.call));
     }
   }

@@ -177,7 +177,15 @@ export abstract class MachineClient {
     const args = this.#leading ? [...this.#leading, ...given] : given;
     const { table } = this.constructor as typeof MachineClient;
     const { id, contract, encode } = getClientOperation(table, name, this.#leading !== undefined);
-    return { machine: this.machineName, operation: id, name, args, contract, encode };
+    return {
+      machine: this.machineName,
+      operation: id,
+      name,
+      args,
+      key: this.#leading?.[0],
+      contract,
+      encode,
+    };
   }
 }
 

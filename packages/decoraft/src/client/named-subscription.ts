@@ -142,6 +142,7 @@ export class NamedSubscription<
    */
   async create(options?: CallOptions): Promise<void> {
     await this.#create(options);
+    if (this.#hasKeys) await this.#cluster.root.awaitSettings(options);
   }
 
   /**

@@ -74,6 +74,14 @@ export class NodeRouter {
     this.#onLeader = onLeader;
   }
 
+  /** Returns a router for another group, which any of the same nodes serves. */
+  fork(): NodeRouter {
+    const other = new NodeRouter(this.#configured, this.#pool, this.#clock);
+    other.#learned = this.#learned;
+    other.#standbys = this.#standbys;
+    return other;
+  }
+
   /** Records the leader named by a response. */
   noteLeader(address: string | undefined): void {
     if (address === undefined || this.#isOutOfService(address)) return;

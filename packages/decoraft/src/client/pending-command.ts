@@ -1,5 +1,7 @@
 import {
   amendError,
+  createDeferred,
+  type Deferred,
   DecoraftError,
   getErrorMessageWithoutCode,
   mayBeInLog,
@@ -29,10 +31,14 @@ export interface PendingCommandOptions {
   readonly resolvers: Resolvers;
 }
 
+let lastOrder = 0;
+
 /** A command, or another proposal of a session such as a subscription, from the call until it settles. */
 export class PendingCommand {
   readonly call: MachineCall;
   readonly options: CallOptions;
+  /** Rises with each call, and stays when the command moves to another group. */
+  readonly order: number;
   /** In monotonic time. */
   readonly deadlineMs: number;
   /** Size of the encoded arguments; counts towards the limits in bytes. */
@@ -57,10 +63,18 @@ export class PendingCommand {
   /** Removes the listener from its signal. */
   removeListener: (() => void) | undefined;
 
-  constructor({ args, call, createProposal, options, resolvers }: PendingCommandOptions, nowMs: number) {
+  #settled: Deferred<void> | undefined;
+
+  /** @param first The same command in the group that it has left. */
+  constructor(
+    { args, call, createProposal, options, resolvers }: PendingCommandOptions,
+    nowMs: number,
+    first?: PendingCommand,
+  ) {
+    this.order = first?.order ?? ++lastOrder;
     this.call = call;
     this.options = options;
-    this.deadlineMs = nowMs + (options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
+    this.deadlineMs = first?.deadlineMs ?? nowMs + (options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
     this.bytes = args?.bytes.length ?? 0;
     this.args = args;
     this.createProposal = createProposal;
@@ -70,6 +84,22 @@ export class PendingCommand {
   /** `machine.method`, for messages. */
   get what(): string {
     return `${this.call.machine}.${this.call.name}`;
+  }
+
+  /** Returns a copy for the group that holds its entity now. This command must never settle its caller. */
+  moveTo(call: MachineCall): PendingCommand {
+    const { args, createProposal, options } = this;
+    return new PendingCommand({ args, call, createProposal, options, resolvers: this.#resolvers }, 0, this);
+  }
+
+  whenSettled(): Promise<void> {
+    return (this.#settled ??= createDeferred()).promise;
+  }
+
+  markSettled(): void {
+    this.isSettled = true;
+    this.removeListener?.();
+    this.#settled?.resolve();
   }
 
   resolve(reply: Reply): void {

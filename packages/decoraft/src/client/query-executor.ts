@@ -34,6 +34,7 @@ import {
   isServiceMissing,
   leaveNode,
   type MachineCall,
+  type ShardRouter,
 } from './group-call.js';
 import type { Route } from './nodes.js';
 import { type CallOptions, isSameMetadata } from './options.js';
@@ -68,11 +69,13 @@ interface QueryBatch {
  */
 export class QueryExecutor {
   readonly #caller: GroupCallContext;
+  readonly #router: ShardRouter<QueryExecutor>;
   /** The batches of this turn. Only the last one takes more queries. */
   readonly #batches: QueryBatch[] = [];
 
-  constructor(caller: GroupCallContext) {
+  constructor(caller: GroupCallContext, router: ShardRouter<QueryExecutor>) {
     this.#caller = caller;
+    this.#router = router;
   }
 
   /** Adds a query to a batch of this turn. */
@@ -92,12 +95,13 @@ export class QueryExecutor {
     batch.bytes += length;
   }
 
-  /** Sends a request without arguments to one node, or to any connected one. */
+  /** Sends a request to one node, or to any connected one. */
   async callNode(
     address: string | undefined,
     method: number,
     what: string,
     options: CallOptions = {},
+    payload: Uint8Array = NO_BYTES,
   ): Promise<Uint8Array> {
     const { nodes, ports, service } = this.#caller;
     return retryCall(
@@ -108,7 +112,7 @@ export class QueryExecutor {
         const routing = address === undefined ? nodes.toAny(signal) : nodes.to(address, signal);
         const route = await awaitRoute(this.#caller, attempt, routing);
         try {
-          return await route.channel.call(service, method, NO_BYTES, getRequestOptions(ports, attempt));
+          return await route.channel.call(service, method, payload, getRequestOptions(ports, attempt));
         } catch (thrown) {
           if (address !== undefined) throw thrown;
           if (isOutOfService(thrown)) throw leaveNode(nodes, route.address, thrown);
@@ -168,7 +172,7 @@ export class QueryExecutor {
     let route = connected ?? (await awaitRoute(this.#caller, attempt, connect()));
     for (const refused: string[] = []; ;) {
       try {
-        return await this.#queryNode(batch, route, send);
+        return await this.#queryNode(batch, route, send, attempt);
       } catch (thrown) {
         if (isOverloaded(thrown))
           batch.maxCalls = Math.ceil(Math.min(batch.maxCalls, batch.queries.length) / 4);
@@ -189,8 +193,9 @@ export class QueryExecutor {
     batch: QueryBatch,
     route: Route,
     send: (route: Route, queries: readonly PendingQuery[]) => Promise<BatchResponse>,
+    { deadlineMs }: RetryAttempt,
   ): Promise<void> {
-    const { nodes, seen } = this.#caller;
+    const { nodes, ports, seen } = this.#caller;
     for (const query of batch.queries) query.refusal = undefined;
     while (batch.queries.length > 0) {
       const { refusal } = batch.queries[0]!;
@@ -198,7 +203,15 @@ export class QueryExecutor {
       const { cluster, leaderAddress, replies } = await send(route, batch.queries.slice(0, batch.maxCalls));
       seen.note({ cluster, index: replies[0]!.index });
       nodes.noteLeader(leaderAddress);
-      batch.queries = batch.queries.filter((query, at) => !settle(query, replies[at]));
+      let options: CallOptions | undefined;
+      const follow = ({ call, resolvers }: PendingQuery, error: DecoraftError): boolean => {
+        const moved = this.#router.follow(error, call);
+        if (!moved) return false;
+        options ??= { ...batch.options, timeoutMs: Math.max(1, deadlineMs! - ports.clock.monotonicMs()) };
+        this.#router.find(moved).query(moved, options, resolvers);
+        return true;
+      };
+      batch.queries = batch.queries.filter((query, at) => !settle(query, replies[at], follow));
       batch.queries.sort((left, right) => Number(!!left.refusal) - Number(!!right.refusal));
     }
   }
@@ -206,10 +219,17 @@ export class QueryExecutor {
 
 /**
  * Passes a reply to its caller. Returns false if the query must be sent again, to this node or to another.
+ *
+ * @param follow Returns true if it has passed the query to another group.
  */
-function settle(query: PendingQuery, reply: Reply | undefined): boolean {
+function settle(
+  query: PendingQuery,
+  reply: Reply | undefined,
+  follow: (query: PendingQuery, error: DecoraftError) => boolean,
+): boolean {
   if (!reply) return false;
   const error = getReplyError(reply);
+  if (error && follow(query, error)) return true;
   if (error && query.args.adapt(error)) return false;
   query.refusal = error && needsOtherBuild(error) ? error : undefined;
   if (!query.refusal) deliverReply(reply, query.call, query.resolvers);

@@ -3,6 +3,8 @@ import {
   decodeToken,
   encodeClientProposal,
   encodeToken,
+  MAX_SHARDS,
+  type ReadToken,
   type Reply,
   type RequestId,
   type SessionId,
@@ -47,6 +49,12 @@ export class Session {
   }
 }
 
+const TOKEN_SEPARATOR = '-';
+
+function decodeParts(token: string): readonly ReadToken[] {
+  return (typeof token === 'string' ? token.split(TOKEN_SEPARATOR, MAX_SHARDS) : [token]).map(decodeToken);
+}
+
 /** A log index and the cluster that it belongs to. */
 export interface SeenPosition {
   readonly cluster: number;
@@ -60,6 +68,8 @@ export interface SeenPosition {
 export class LastSeenIndex {
   /** The ID of the group's RPC service. */
   readonly #service: number;
+  /** For the root of a split group: those of its descendants by their services. `undefined` for a descendant. */
+  readonly #descendants: Map<number, LastSeenIndex> | undefined;
   /** 0 until a reply or token has identified the cluster. */
   #cluster = 0;
   #index = 0;
@@ -68,9 +78,17 @@ export class LastSeenIndex {
    * @param token The initial read token.
    * @throws DecoraftError See {@link read}.
    */
-  constructor(service: number, token?: string) {
+  constructor(service: number, token?: string, isRoot = true) {
     this.#service = service;
-    if (token !== undefined) this.note(this.read(token));
+    this.#descendants = isRoot ? new Map() : undefined;
+    if (token !== undefined) this.observe(token);
+  }
+
+  /** Returns the index of a group that a split of this one has created. */
+  ofDescendant(service: number): LastSeenIndex {
+    const seen = this.#descendants?.get(service) ?? new LastSeenIndex(service, undefined, false);
+    this.#descendants?.set(service, seen);
+    return seen;
   }
 
   get cluster(): number {
@@ -100,7 +118,9 @@ export class LastSeenIndex {
 
   /** Accepts another cluster after the session has expired; indexes of the old one are meaningless there. */
   switchCluster(cluster: number): void {
-    if (cluster !== this.#cluster) this.#index = 0;
+    if (cluster === this.#cluster) return;
+    for (const seen of this.#descendants?.values() ?? []) seen.switchCluster(0);
+    this.#index = 0;
     this.#cluster = cluster;
   }
 
@@ -112,19 +132,32 @@ export class LastSeenIndex {
     return new DecoraftError('ClusterMismatch', message);
   }
 
-  /** Returns the read token for other clients. */
+  /** Returns the read token for other clients. It has a further part for each descendant that was used. */
   token(): string {
-    return encodeToken({ cluster: this.#cluster, service: this.#service, index: this.#index });
+    const used = [...(this.#descendants?.values() ?? [])].filter(({ value }) => value > 0);
+    return [this, ...used]
+      .map((seen) => encodeToken({ cluster: seen.#cluster, service: seen.#service, index: seen.#index }))
+      .join(TOKEN_SEPARATOR);
+  }
+
+  /** Records all parts of a read token. @throws DecoraftError See {@link read}. */
+  observe(token: string): void {
+    this.note(this.read(token));
+    for (const part of this.#descendants ? decodeParts(token).slice(1) : [])
+      this.ofDescendant(part.service).note(part);
   }
 
   /**
-   * Parses a read token.
+   * Returns the part of a read token for this group.
    *
    * @throws DecoraftError `InvalidArgument` for an invalid token, `ClusterMismatch` for one from another
    *   cluster or group.
    */
   read(token: string): SeenPosition {
-    const { cluster, index, service } = decodeToken(token);
+    const parts = decodeParts(token);
+    const own = this.#descendants ? parts[0] : parts.find((part) => part.service === this.#service);
+    if (!own) return { cluster: 0, index: 0 };
+    const { cluster, index, service } = own;
     if (service !== this.#service) {
       throw new DecoraftError('ClusterMismatch', 'the read token belongs to another group');
     }
@@ -154,6 +187,8 @@ export interface SessionExpired {
 export interface SessionManagerOptions {
   readonly timeoutMs: number;
   readonly onExpired: OnSessionExpired;
+  /** For the child of a split group: it numbers its requests itself, but in the session of the root. */
+  readonly root?: SessionManager | undefined;
   /** Commits a proposal outside any session, with retries. */
   readonly propose: (payload: Uint8Array) => Promise<Reply>;
 }
@@ -177,6 +212,7 @@ export class SessionManager {
 
   constructor(options: SessionManagerOptions) {
     this.#options = options;
+    options.root?.onExpired(({ error, session }) => this.#end(session as SessionId, error));
   }
 
   /** The open session, if any. */
@@ -186,7 +222,7 @@ export class SessionManager {
 
   /** The expiry error, while no new session may be opened. */
   get expired(): DecoraftError | undefined {
-    return this.#state.kind === 'expired' ? this.#state.error : undefined;
+    return this.#state.kind === 'expired' ? this.#state.error : this.#options.root?.expired;
   }
 
   /** Calls `listener` for each session that the cluster has expired. */
@@ -218,8 +254,14 @@ export class SessionManager {
 
   /** Handles the expiry of a session, unless it is no longer the current one. */
   expire(session: SessionId, error: DecoraftError): void {
+    this.#options.root?.expire(session, error);
+    this.#end(session, error);
+  }
+
+  #end(session: SessionId, error: DecoraftError): void {
     if (this.session?.id !== session) return;
-    this.#state = this.#options.onExpired === 'fail' ? { kind: 'expired', error } : NONE;
+    const { onExpired, root } = this.#options;
+    this.#state = onExpired === 'fail' && !root ? { kind: 'expired', error } : NONE;
     this.#events.emit('expired', { session, error });
   }
 
@@ -245,7 +287,8 @@ export class SessionManager {
   }
 
   async #requestSession(): Promise<Session> {
-    const { propose, timeoutMs } = this.#options;
+    const { propose, root, timeoutMs } = this.#options;
+    if (root) return new Session((await root.open()).id);
     const proposal = encodeClientProposal({ kind: 'open-session', timeoutMs });
     const reply = await propose(proposal).catch((cause: unknown) => {
       const { code, data: details } = DecoraftError.from(cause);

@@ -92,7 +92,7 @@ export interface QueuedEvent {
 
 /** The event source of a {@link ClientSubscription}. */
 export interface SubscriptionFeed {
-  unsubscribe(id: SubscriptionId, timeoutMs?: number): Promise<void>;
+  unsubscribe(id: SubscriptionId, key: string | undefined, timeoutMs?: number): Promise<void>;
   /** Acknowledges all consumed events now. Never rejects. */
   acknowledge(): Promise<void>;
   /** The queue has space again for events that were left on the cluster. */
@@ -107,7 +107,9 @@ export interface SubscriptionFeed {
 export class ClientSubscription implements Subscription<unknown> {
   readonly #registered = createDeferred<void>();
   readonly #ended = createDeferred<DecoraftError | undefined>();
-  readonly #feed: SubscriptionFeed;
+  /** The key of the entity whose events it receives. Set before its registration. */
+  key: string | undefined;
+  #feed: SubscriptionFeed;
   #id: SubscriptionId | undefined;
   #queue: QueuedEvent[] = [];
   /** Number of consumed events at the start of `#queue`. */
@@ -173,7 +175,9 @@ export class ClientSubscription implements Subscription<unknown> {
     return this.#received;
   }
 
-  markRegistered(id: SubscriptionId): void {
+  /** Also called when a split has moved the subscription to the group of another feed. */
+  markRegistered(id: SubscriptionId, feed = this.#feed): void {
+    this.#feed = feed;
     this.#id = id;
     this.#registered.resolve();
     if (this.#aborted) void this.#unsubscribe(id);
@@ -225,7 +229,7 @@ export class ClientSubscription implements Subscription<unknown> {
 
   /** Never rejects. Outlasts outages, like the session: an abandoned consumer would block all others. */
   async #unsubscribe(id: SubscriptionId): Promise<void> {
-    await this.#feed.unsubscribe(id, MAX_INT32).catch(() => undefined);
+    await this.#feed.unsubscribe(id, this.key, MAX_INT32).catch(() => undefined);
   }
 
   /**
@@ -259,7 +263,7 @@ export class ClientSubscription implements Subscription<unknown> {
     if (this.#end) return;
     this.end();
     await this.#registered.promise.catch(() => undefined);
-    if (this.#id !== undefined) await this.#feed.unsubscribe(this.#id);
+    if (this.#id !== undefined) await this.#feed.unsubscribe(this.#id, this.key);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

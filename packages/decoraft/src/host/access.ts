@@ -1,5 +1,5 @@
 import { type Access, type CheckAccess, DecoraftError, limitNumericKeys } from '#base';
-import { GROUP_METHOD, type SessionId } from '#protocol';
+import { getRootGroup, GROUP_METHOD, type SessionId } from '#protocol';
 import type { CallContext, Method } from '#rpc';
 import type { Replica } from '#state-machine';
 
@@ -19,6 +19,7 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   relayKeepAlive: 'authenticated',
   relayEvents: 'authenticated',
   info: 'authenticated',
+  shard: 'authenticated',
   join: ADMIN,
   joinCheck: ADMIN,
   promote: ADMIN,
@@ -37,6 +38,7 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   memberStatus: 'node',
   checkMembership: 'node',
   noSpace: 'node',
+  deliver: 'node',
 };
 
 const ACCESS_BY_NAME: ReadonlyMap<string, Access> = new Map(
@@ -48,12 +50,15 @@ export function addAccess(method: Method): Method {
   return { ...method, access: ACCESS_BY_NAME.get(method.name) ?? method.access ?? ADMIN };
 }
 
-/** Returns the check for calls of a group's machines; `undefined` on a server without authentication. */
+/**
+ * Returns the check for calls of a group's machines; `undefined` on a server without authentication. The
+ * children of a split group have the rules of their root.
+ */
 export function createAccessCheck({ caller }: CallContext, group: string): CheckAccess | undefined {
   return (
     caller &&
     ((access, { kind, method, target }, readArguments) =>
-      caller.checkAccess(access, { kind, group, target, method }, readArguments))
+      caller.checkAccess(access, { kind, group: getRootGroup(group), target, method }, readArguments))
   );
 }
 

@@ -47,6 +47,9 @@ const LEADER_ONLY: ReadonlySet<Proposal['kind']> = new Set([
   'advance-time',
   'agree-machines',
   'hold-upgrades',
+  'split',
+  'deliver',
+  'delivered',
 ]);
 
 export interface CommandServiceOptions {
@@ -108,6 +111,9 @@ export class CommandService {
     if (LEADER_ONLY.has(proposal.kind)) {
       throw new DecoraftError('PermissionDenied', `only the leader may propose ${proposal.kind}`);
     }
+    const { shard } = node.replica;
+    if (shard.isChild && !('origin' in proposal)) throw shard.createRootError('open or close sessions');
+    shard.assertReady(getSession(proposal));
     assertOwnSession(node.replica, getSession(proposal), call);
     if (call.caller?.account) checkBatchBytes(getCalls(proposal));
     this.#options.space.count(node, payload.length);

@@ -40,7 +40,7 @@ export class GroupRelay {
     this.#options = options;
     this.#forwarder = new LeaderForwarder(options.service, options.ports.channels, { [RELAYED]: '1' });
     const { configure, endSessions, events, info, joinCheck, join, keepAlive, live, promote } = GROUP_METHOD;
-    const { propose, query, relayEvents, relayKeepAlive, remove, transfer, watch } = GROUP_METHOD;
+    const { propose, query, relayEvents, relayKeepAlive, remove, shard, transfer, watch } = GROUP_METHOD;
     const unary = (name: string, sentAs = name): Method => ({
       kind: 'unary',
       name,
@@ -58,9 +58,18 @@ export class GroupRelay {
       { kind: 'unary', name: watch, handle: (payload, call) => this.#watch(payload, call) },
       unary(keepAlive, relayKeepAlive),
       stream(events, relayEvents),
-      ...[relayKeepAlive, info, join, joinCheck, promote, remove, transfer, configure, endSessions].map(
-        (name) => unary(name),
-      ),
+      ...[
+        relayKeepAlive,
+        info,
+        shard,
+        join,
+        joinCheck,
+        promote,
+        remove,
+        transfer,
+        configure,
+        endSessions,
+      ].map((name) => unary(name)),
       ...[relayEvents, ...options.streams].map((name) => stream(name)),
     ];
     this.methods = methods.map(addAccess);

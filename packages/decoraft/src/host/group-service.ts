@@ -17,6 +17,7 @@ import { RaftMessageService } from './raft-message-service.js';
 import { handleMemberStatus, isNotified, RemovalCheck } from './removal.js';
 import { SessionQuotas } from './session-quotas.js';
 import type { HostSettings } from './settings.js';
+import { ShardService } from './shard-service.js';
 import { SpaceQuota, type SpaceUsage } from './space-quota.js';
 import { handleSupportedVersions } from './supported-versions.js';
 
@@ -116,6 +117,7 @@ export class GroupService implements Service {
       { kind: 'unary', name: GROUP_METHOD.endSessions, handle: (payload) => duties.endSessions(payload) },
       { kind: 'unary', name: GROUP_METHOD.info, handle: () => encodeValue(this.#info()) },
       ...this.#live.methods,
+      ...new ShardService(host, this.#queries).methods,
       ...new PeerService(host).methods,
     ];
   }
@@ -211,6 +213,7 @@ export class GroupService implements Service {
       members: listMembers(node.members, configuration),
       machines: node.replica.machines.activations.all.map(({ name, version }) => ({ name, version })),
       areUpgradesHeld: node.replica.machines.activations.isHeld,
+      hasPendingUpgrades: this.#upgrades.waiting.length > 0,
       waiting: this.#host.ports.waits.list(),
       ...(node.isLeader && this.#host.backup && { backup: this.#host.backup.state }),
     };

@@ -57,6 +57,7 @@ export {
 export { type ConfiguredPeers, Discovery, type NodeIdentity, type Survey } from './discovery.js';
 export { ElectionPacer } from './election-pacer.js';
 export { createNotLeaderError } from './errors.js';
+export { beginWithSnapshot, bootstrapChild } from './first-snapshot.js';
 export type { GroupHost } from './group-host.js';
 export { GroupMeters } from './group-meters.js';
 export { GroupRelay } from './group-relay.js';

@@ -114,8 +114,10 @@ export class LeaderDuties {
     const nowMs = this.#nowMs;
     if (nowMs - this.#checkedMs < SESSION_CHECK_MS) return;
     this.#checkedMs = nowMs;
+    // The root decides for all its descendants whether a client is alive.
+    const monitored = node.replica.shard.isChild ? [] : node.replica.sessions.alive();
     const sessions = [
-      ...this.#monitor.expired(node.replica.sessions.alive(), nowMs, this.#options.isRevoked),
+      ...this.#monitor.expired(monitored, nowMs, this.#options.isRevoked),
       ...this.#options.quotas.findExcess(node.replica, nowMs),
     ];
     if (sessions.length === 0) return;

@@ -1,7 +1,6 @@
 import { type CheckAccess, createRefusal, DecoraftError, getErrorMessage } from '#base';
 import {
   type Call,
-  isSystemMachine,
   KEYS_MACHINE,
   type MachineDefinition,
   type MachineId,
@@ -9,12 +8,14 @@ import {
   SUBSCRIPTIONS_MACHINE,
 } from '#protocol';
 import { decodeValue } from '#rpc';
+import type { Replica } from '#state-machine';
 import { getMemberIds } from './members.js';
 import type { RaftNode } from './raft-node.js';
 import {
   getDueVersions,
   getLocalSupportedVersions,
   hashOperationTable,
+  isNeededUnused,
   type LocalSupportedVersion,
   queryMember,
   type QueryMemberOptions,
@@ -242,8 +243,7 @@ export class MachineUpgradeCoordinator {
 
   async #runRound(node: RaftNode, used: ReadonlySet<MachineId>): Promise<void> {
     const { replica } = node;
-    if (isNewGroup(node))
-      return this.#propose(node, true, getNewestVersions(getLocalSupportedVersions(replica)));
+    if (isNewGroup(node)) return this.#propose(node, true, getNewestVersions(replica));
     if (!hasPendingUpgrades(getDueVersions(replica, used), getActivatedVersions(node), this.#hasFailed)) {
       this.#waiting = [];
       return;
@@ -278,8 +278,8 @@ function isNewGroup({ replica }: RaftNode): boolean {
   return replica.time === 0 && replica.machines.activations.isEmpty;
 }
 
-function getNewestVersions(own: readonly LocalSupportedVersion[]): readonly MachineDefinition[] {
-  const due = own.filter(({ machine }) => !isSystemMachine(machine));
+function getNewestVersions(replica: Replica): readonly MachineDefinition[] {
+  const due = getLocalSupportedVersions(replica).filter(({ machine }) => isNeededUnused(replica, machine));
   return [...new Map(due.map(({ activated }) => [activated.machine, activated])).values()];
 }
 

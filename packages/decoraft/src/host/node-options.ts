@@ -56,6 +56,8 @@ export interface RaftNodeOptions {
   readonly limitCompaction?: ((through: number) => Promise<number>) | undefined;
   /** Called after role, leader or term has changed. */
   readonly onState: (state: NodeState, previous: NodeState) => void;
+  /** Called after entries or a snapshot have been applied. Must not throw. */
+  readonly onApplied?: () => void;
   /** Called after a new configuration has taken effect. */
   readonly onConfiguration: (configuration: Configuration) => void;
   /** Called on all servers when their states differ. */

@@ -426,6 +426,7 @@ export class RaftNode implements NodeView {
       entriesApplied: (bytes, batchedCommands) => {
         this.#snapshots.applied(bytes, batchedCommands);
         this.#checker.maybePropose();
+        this.#options.onApplied?.();
         // The core may have more entries to apply.
         this.#loop.turnSoon();
       },

@@ -11,6 +11,7 @@ import {
   getCalls,
   getSession,
   getWeight,
+  MAY_HAVE_MOVED,
   NOT_LOGGED,
   type Outcome,
   type Proposal,
@@ -172,7 +173,7 @@ export class SessionQuotas {
 }
 
 /** Returns the outcome of a proposal that names an unknown session or subscription. */
-function findNoEffect({ sessions, subscriptions }: Replica, proposal: Proposal): Outcome | undefined {
+function findNoEffect({ sessions, shard, subscriptions }: Replica, proposal: Proposal): Outcome | undefined {
   const session = getSession(proposal);
   if (session !== undefined && !sessions.get(session)) {
     const message = `session ${session} has expired; call cluster.renewSession() to open a new one`;
@@ -180,7 +181,8 @@ function findNoEffect({ sessions, subscriptions }: Replica, proposal: Proposal):
   }
   if (proposal.kind !== 'unsubscribe') return undefined;
   const known = subscriptions.get(proposal.subscription) ?? subscriptions.ended(proposal.subscription);
-  return known?.session === session ? undefined : { kind: 'value', value: NO_BYTES };
+  if (known?.session === session) return undefined;
+  return shard.children.length > 0 ? MAY_HAVE_MOVED : { kind: 'value', value: NO_BYTES };
 }
 
 function countKeptBytes(replica: Replica, sessions: readonly Session[]): number {

@@ -85,6 +85,8 @@ interface ApiCall extends Route {
   readonly caller: Caller;
   readonly cluster: Cluster;
   readonly args: readonly unknown[];
+  /** The key of the entity, which is also the first argument. */
+  readonly entity: string | undefined;
 }
 
 const JSON_HEADERS = { 'content-type': 'application/json', 'cache-control': 'no-store' };
@@ -239,7 +241,7 @@ export class HttpApi implements HttpHandlers {
     if (operation === LIST_ENTITIES) args = [args[0] ?? '', args[1] ?? ''];
     if (entity !== undefined) args = [entity, ...args];
     const group = cluster.group(target.group?.group ?? DEFAULT_GROUP);
-    const call = { request, caller, cluster: group, target, operation, methods, args };
+    const call = { request, caller, cluster: group, target, operation, methods, args, entity };
     if (isStream(call)) return openStream(this.#describeStream(call));
     // Starting a call encodes its arguments.
     const result = await caller.work(() => callOnce(call));
@@ -371,7 +373,13 @@ async function runKeyed(call: ApiCall, key: string): Promise<unknown> {
     fingerprint: hash128(canonicalEncode(call.args)),
   });
   try {
-    return await call.cluster.command({ machine: KEYS_NAME, operation: ONCE.id, name: ONCE.name, args });
+    return await call.cluster.command({
+      machine: KEYS_NAME,
+      operation: ONCE.id,
+      name: ONCE.name,
+      args,
+      key: call.entity,
+    });
   } catch (thrown) {
     if (!hasCode(thrown, 'NotFound') || !getErrorMessage(thrown).includes(`id ${KEYS_MACHINE} `))
       throw thrown;
@@ -380,8 +388,8 @@ async function runKeyed(call: ApiCall, key: string): Promise<unknown> {
   }
 }
 
-function toMachineCall({ args, operation: { id, name }, target }: ApiCall): MachineCall {
-  return { machine: target.name, operation: id, name, args };
+function toMachineCall({ args, entity, operation: { id, name }, target }: ApiCall): MachineCall {
+  return { machine: target.name, operation: id, name, args, key: entity };
 }
 
 function encodeCall({ args, operation, target }: ApiCall): Call {

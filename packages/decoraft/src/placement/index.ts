@@ -7,11 +7,12 @@
  * - `records.ts`, `placement-table.machine.ts`: the table in the group `main`.
  * - `planner.ts`: the leader of `main` chooses the nodes of each group, and its own voters.
  * - `steps.ts`: the leader of each group changes its members to those nodes.
+ * - `splits.ts`: the groups that a split adds to the table. `state-machine/shard/` moves their entities.
  * - `placement.service.ts`: the methods for operators and for other nodes.
  *
  * `server/placement/` runs all of this, and starts and deletes replicas.
  *
- * Not implemented: balancing by load or size, and deleting, splitting or merging groups.
+ * Not implemented: balancing by load or size, and deleting or merging groups.
  */
 import './generated/operations.js';
 
@@ -22,3 +23,4 @@ export { type PlacementHost, PlacementService } from './placement.service.js';
 export { chooseVoters, MAX_JOINING, plan, type PlannedNode } from './planner.js';
 export * from './records.js';
 export { findNextStep, type Step, type StepInput, type StepMember } from './steps.js';
+export { chooseParent, getSlots } from './splits.js';

@@ -1,7 +1,14 @@
 import { DecoraftError, stableHash } from '#base';
-import { checkGroupName, DEFAULT_GROUP, groupServiceName, type MemberAddress } from '#protocol';
+import {
+  assertNotChildGroup,
+  checkGroupName,
+  DEFAULT_GROUP,
+  groupServiceName,
+  type MemberAddress,
+} from '#protocol';
 import { cmd, qry, StateMachine } from '#state-machine';
 import type { Admission, Assignment, GroupPlacement, PlacementView } from './records.js';
+import { planSplit } from './splits.js';
 
 /** Every node keeps a route to every group. */
 const MAX_GROUPS = 10_000;
@@ -26,21 +33,29 @@ export class PlacementTable extends StateMachine {
 
   /** Adds a group without nodes. @returns False if it exists. */
   @cmd create(name: string): boolean {
-    const key = toKey(checkGroupName(name));
-    const other = key === toKey(DEFAULT_GROUP) ? DEFAULT_GROUP : this.groups.get(key)?.name;
-    if (other === name) return false;
-    if (other !== undefined)
-      throw new DecoraftError(
-        'InvalidArgument',
-        `groups ${name} and ${other} have the same hash; choose another name`,
-      );
-    if (this.groups.size >= MAX_GROUPS)
-      throw new DecoraftError(
-        'InvalidArgument',
-        `cannot create ${name}: there are ${MAX_GROUPS} groups; use entities`,
-      );
-    this.put({ name, revision: 0, nodes: [], joining: [], leaving: [] });
-    return true;
+    assertNotChildGroup(name);
+    return this.add(name);
+  }
+
+  /**
+   * Adds the children of a split. The leader of `parent` then sends them their entities.
+   *
+   * @param index The current index of the parent's log.
+   * @returns Their names.
+   */
+  @cmd split(parent: string, index: number): string[] {
+    const children = planSplit([...this.groups.values()], parent, index);
+    for (const { name, split } of children) {
+      this.add(name);
+      this.put({ ...this.find(name)!, split });
+    }
+    return children.map(({ name }) => name);
+  }
+
+  /** The leader of a child calls this when its group has received the slots. */
+  @cmd finishSplit(name: string): void {
+    const group = this.find(name);
+    if (group?.split) this.put({ ...group, split: { ...group.split, isDone: true } });
   }
 
   @cmd setDraining(node: string, isDraining: boolean): void {
@@ -85,7 +100,8 @@ export class PlacementTable extends StateMachine {
       clusterId,
       seats: seats.map((each) => (each.id === node ? { ...each, disk } : each)),
     });
-    return { kind: 'found', clusterId, founders: seats.map(({ address, id }) => ({ id, address })) };
+    const founders = seats.map(({ address, id }) => ({ id, address }));
+    return { kind: 'found', clusterId, founders, ...(group.split && { split: group.split }) };
   }
 
   @qry view(): PlacementView {
@@ -95,6 +111,24 @@ export class PlacementTable extends StateMachine {
   /** Changes whenever {@link view} does. */
   @qry changeCount(): number {
     return this.changes;
+  }
+
+  private add(name: string): boolean {
+    const key = toKey(checkGroupName(name));
+    const other = key === toKey(DEFAULT_GROUP) ? DEFAULT_GROUP : this.groups.get(key)?.name;
+    if (other === name) return false;
+    if (other !== undefined)
+      throw new DecoraftError(
+        'InvalidArgument',
+        `groups ${name} and ${other} have the same hash; choose another name`,
+      );
+    if (this.groups.size >= MAX_GROUPS)
+      throw new DecoraftError(
+        'InvalidArgument',
+        `cannot create ${name}: there are ${MAX_GROUPS} groups; use entities`,
+      );
+    this.put({ name, revision: 0, nodes: [], joining: [], leaving: [] });
+    return true;
   }
 
   private find(name: string): GroupPlacement | undefined {
@@ -127,7 +161,7 @@ function toKey(name: string): number {
 export function reassign(group: GroupPlacement, nodes: readonly string[]): GroupPlacement {
   const isNew = (node: string): boolean => group.joining.includes(node) || !group.nodes.includes(node);
   return {
-    name: group.name,
+    ...group,
     revision: group.revision + 1,
     nodes,
     joining: group.nodes.length === 0 ? [] : nodes.filter(isNew),

@@ -7,6 +7,7 @@ export interface PlacementHost {
   reportLeaders(): Promise<readonly LeaderReport[]>;
   getOverview(): Promise<PlacementOverview>;
   createGroup(name: string): Promise<boolean>;
+  startSplit(name: string): Promise<readonly string[]>;
   setDraining(node: string, isDraining: boolean): Promise<void>;
 }
 
@@ -39,6 +40,11 @@ export class PlacementService extends RpcService {
   /** @returns False if the group exists. */
   @rpc createGroup(name: string): Promise<boolean> {
     return this.#host.createGroup(name);
+  }
+
+  /** See `DecoraftNode.splitGroup`, but does not wait for the end. @returns The names of the new groups. */
+  @rpc startSplit(name: string): Promise<readonly string[]> {
+    return this.#host.startSplit(name);
   }
 
   @rpc setDraining(node: string, isDraining: boolean): Promise<void> {

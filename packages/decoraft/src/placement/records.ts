@@ -14,6 +14,20 @@ export interface GroupPlacement {
   readonly joining: readonly string[];
   /** Other nodes that may still be members. */
   readonly leaving: readonly string[];
+  /** Set for a group that a split has created. */
+  readonly split?: SplitRecord;
+}
+
+/** The origin of a group that a split has created. The states of the two groups say who holds a key. */
+export interface SplitRecord {
+  readonly parent: string;
+  /** The group receives the parent's slots from `from` up to, not including, `to`. */
+  readonly from: number;
+  readonly to: number;
+  /** The log of the group starts after this index. */
+  readonly index: number;
+  /** Whether the group has received the slots. */
+  readonly isDone: boolean;
 }
 
 export function isMoving({ joining, leaving }: Pick<GroupPlacement, 'joining' | 'leaving'>): boolean {
@@ -38,7 +52,12 @@ export interface Assignment {
 /** How a node with an empty disk enters a group. */
 export type Admission =
   /** As one of its first members. */
-  | { readonly kind: 'found'; readonly clusterId: string; readonly founders: readonly MemberAddress[] }
+  | {
+      readonly kind: 'found';
+      readonly clusterId: string;
+      readonly founders: readonly MemberAddress[];
+      readonly split?: SplitRecord;
+    }
   /** As a learner. */
   | { readonly kind: 'join' }
   /** Not at all. */

@@ -45,3 +45,10 @@ export function checkEntityKey(machine: string, key: unknown): asserts key is st
   const message = `${machine}: the key of an entity must be a string of 1 to ${MAX_KEY_LENGTH} characters, got ${given}`;
   throw new DecoraftError('InvalidArgument', message);
 }
+
+/** Compares by code points, which is the order of keys in UTF-8. */
+export function compareKeys(left: string, right: string): number {
+  let at = 0;
+  while (at < left.length && left[at] === right[at]) at += 1;
+  return (left.codePointAt(at) ?? -1) - (right.codePointAt(at) ?? -1);
+}

@@ -99,6 +99,10 @@ export const GROUP_METHOD = {
   relayEvents: 'relay-events',
   /** Unary: leader, members and progress of the server. */
   info: 'info',
+  /** Unary: the children of a group, see `ShardInfo`. Takes a {@link Freshness}. */
+  shard: 'shard',
+  /** Unary, between the leaders of two groups: a `deliver` proposal. Returns a `Receipt`. */
+  deliver: 'deliver',
   /** Unary, to the leader: adds a server. Returns the new members. */
   join: 'join',
   /** Unary, to the leader: lets a learner become a voter when it has caught up. */
@@ -247,9 +251,8 @@ function readOutcome(reader: ByteReader): Outcome {
   };
 }
 
-/** A batch of queries that need the same freshness. */
-export interface QueryRequest {
-  readonly calls: readonly Call[];
+/** The state that a read needs. */
+export interface Freshness {
   readonly consistency: Consistency;
   /** The cluster that the client has seen, as in {@link BatchResponse.cluster}; 0 if none. */
   readonly cluster: number;
@@ -257,10 +260,26 @@ export interface QueryRequest {
   readonly minIndex: number;
 }
 
-export function encodeQuery({ calls, cluster, consistency, minIndex }: QueryRequest): Uint8Array {
-  const writer = new ByteWriter(16 + countCallBytes(calls));
-  writeCalls(writer, calls);
-  return writer.u8(CONSISTENCY_CODE[consistency]).u32(cluster).u53(minIndex).finish();
+/** A batch of queries that need the same freshness. */
+export interface QueryRequest extends Freshness {
+  readonly calls: readonly Call[];
+}
+
+export function encodeQuery(request: QueryRequest): Uint8Array {
+  const writer = new ByteWriter(16 + countCallBytes(request.calls));
+  writeCalls(writer, request.calls);
+  return writeFreshness(writer, request).finish();
+}
+
+export function writeFreshness(
+  writer: ByteWriter,
+  { cluster, consistency, minIndex }: Freshness,
+): ByteWriter {
+  return writer.u8(CONSISTENCY_CODE[consistency]).u32(cluster).u53(minIndex);
+}
+
+export function readFreshness(reader: ByteReader): Freshness {
+  return { consistency: decodeConsistency(reader.u8()), cluster: reader.u32(), minIndex: reader.u53() };
 }
 
 /** Returns the number of queries in an encoded request, without decoding them. */
@@ -270,12 +289,7 @@ export function countQueries(request: Uint8Array): number {
 
 export function decodeQuery(bytes: Uint8Array): QueryRequest {
   const reader = new ByteReader(bytes);
-  return {
-    calls: readCalls(reader),
-    consistency: decodeConsistency(reader.u8()),
-    cluster: reader.u32(),
-    minIndex: reader.u53(),
-  };
+  return { calls: readCalls(reader), ...readFreshness(reader) };
 }
 
 /** Request of both `keepAlive` and `events`. */
@@ -328,6 +342,8 @@ export interface GroupInfo {
   /** Activated versions of the group's machines. */
   readonly machines: readonly { readonly name: string; readonly version: number }[];
   readonly areUpgradesHeld: boolean;
+  /** Whether a new version of a machine waits for members or for the end of a hold. */
+  readonly hasPendingUpgrades: boolean;
   /** Operations that the server is waiting for. */
   readonly waiting?: readonly PendingWait[];
   /** Only from a leader with a continuous backup. */

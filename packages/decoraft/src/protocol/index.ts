@@ -137,7 +137,14 @@ export {
 } from './table-text.js';
 export * from './live-queries.js';
 export { fromJson, parseValue, toJson } from './json-values.js';
-export { checkEntityKey, LIST_KEYS, MAX_LISTED_KEYS, takesEntityKey, toEntityTable } from './entities.js';
+export {
+  checkEntityKey,
+  compareKeys,
+  LIST_KEYS,
+  MAX_LISTED_KEYS,
+  takesEntityKey,
+  toEntityTable,
+} from './entities.js';
 export {
   getInputParameters,
   type InputParameter,
@@ -191,3 +198,26 @@ export {
   type WhenFull,
 } from './named-subscriptions.js';
 export { isSystemMachine } from './system-machines.js';
+export {
+  assertNotChildGroup,
+  type ChildGroup,
+  createMovedError,
+  type DeliveredProposal,
+  type DeliverProposal,
+  findMovedTo,
+  getRootGroup,
+  getSlot,
+  hasSlot,
+  isChildGroup,
+  type ItemPart,
+  type Lane,
+  MAX_SHARDS,
+  MAY_HAVE_MOVED,
+  readItemParts,
+  type Receipt,
+  type ShardInfo,
+  type ShardProposal,
+  SLOT_COUNT,
+  type SlotRange,
+  writeItemParts,
+} from './shards.js';

@@ -9,6 +9,7 @@ import {
 } from './group-settings.js';
 import type { MachineId, OperationId, SessionId, SubscriptionId } from './ids.js';
 import { MAX_BATCH_CALLS } from './message-limits.js';
+import { readShardProposal, type ShardProposal, writeShardProposal } from './shards.js';
 
 /**
  * A request that is replicated through the log. Each session numbers its requests by `sequence`, from 1
@@ -28,7 +29,8 @@ export type Proposal =
   | SetGroupLimitsProposal
   | AdvanceTimeProposal
   | UpgradeMachinesProposal
-  | HoldUpgradesProposal;
+  | HoldUpgradesProposal
+  | ShardProposal;
 
 /** The proposals that clients send. Nodes make the others. */
 export type ClientProposal =
@@ -208,6 +210,9 @@ const KIND = /* @__PURE__ */ Object.assign({}, CLIENT_KIND, {
   'advance-time': 11,
   'agree-machines': 13,
   'hold-upgrades': 14,
+  split: 16,
+  deliver: 17,
+  delivered: 18,
 }) satisfies Record<Proposal['kind'], number>;
 
 /** Follows the timeout of a new session: its requests are applied in the order of their sequence numbers. */
@@ -276,6 +281,10 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
       return writer.finish();
     case 'hold-upgrades':
       return writer.u8(Number(proposal.isHeld)).finish();
+    case 'split':
+    case 'deliver':
+    case 'delivered':
+      return writeShardProposal(writer, proposal).finish();
     default:
       return encodeClientProposal(proposal);
   }
@@ -342,7 +351,7 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
     case 'hold-upgrades':
       return { kind, isHeld: reader.u8() === 1 };
     default:
-      return unreachable(kind);
+      return readShardProposal(kind, reader);
   }
 }
 

@@ -1,7 +1,7 @@
 import { DecoraftError } from '#base';
 import { findDeclaration, PLACEMENT_NAME, PlacementTable } from '#placement';
-import { DEFAULT_GROUP } from '#protocol';
-import type { StateMachine } from '#state-machine';
+import { DEFAULT_GROUP, getRootGroup, isChildGroup } from '#protocol';
+import { selectEntities, type StateMachine } from '#state-machine';
 
 /** The code of a group, as in the options of `startNode`. */
 export interface GroupMachines {
@@ -22,19 +22,20 @@ export interface NodeMachines {
     | undefined;
   /** Placed groups, and their table in the main group. */
   readonly placement?:
-    | { readonly groups: Readonly<Record<string, (name: string) => GroupMachines>> }
+    | { readonly groups?: Readonly<Record<string, (name: string) => GroupMachines>> | undefined }
     | undefined;
 }
 
 export function isPlaced({ placement }: NodeMachines, group: string): boolean {
+  if (isChildGroup(group)) return true;
   return group !== DEFAULT_GROUP && findDeclaration(placement?.groups ?? {}, group) !== undefined;
 }
 
 /** @throws DecoraftError `InvalidArgument` if the group is unknown. */
-export function findMachines(
-  { groups = {}, machines, membership = false, placement }: NodeMachines,
-  group: string,
-): GroupMachines {
+export function findMachines(node: NodeMachines, group: string): GroupMachines {
+  if (isChildGroup(group))
+    return { machines: selectEntities(findMachines(node, getRootGroup(group)).machines), membership: false };
+  const { groups = {}, machines, membership = false, placement } = node;
   const findOther = (): GroupMachines | undefined =>
     findDeclaration(placement?.groups ?? {}, group)?.(group) ??
     (typeof groups === 'function' ? groups(group) : new Map(Object.entries(groups)).get(group));

@@ -1,16 +1,16 @@
 import { DecoraftError, getErrorMessageWithoutCode, hasCode, type Random, systemRandom } from '#base';
 import {
+  beginWithSnapshot,
   chooseRestoredIndex,
   createRestoredClusterId,
   createRestoredSnapshot,
   readNodeSnapshot,
 } from '#host';
 import { DEFAULT_GROUP, memberRecord } from '#protocol';
-import { createConfiguration, NO_NODE, nodeId, toIndex, toTerm } from '#raft';
+import { createConfiguration, nodeId, toIndex, toTerm } from '#raft';
 import { verifySnapshot } from '#state-machine';
 import {
   assertDirectoryIsUnused,
-  computeLengthAndChecksum,
   durableStorage,
   getGroupDirectory,
   getPlacedDirectory,
@@ -225,15 +225,9 @@ async function writeGroup(
       countBytes(createRestoredSnapshot(state.read(), { ...target, member }), onRead, signal);
     const [index, term] = [toIndex(target.index), toTerm(state.term)];
     const metadata = { index, term, configuration: createConfiguration({ voters: [nodeId(id)] }) };
-    const { checksum, dataBytes } = await computeLengthAndChecksum(read());
-    const incoming = await log.receiveSnapshot({ ...metadata, checksum, dataBytes });
-    for await (const chunk of read((done) =>
-      onProgress?.({ group, step: 'writing', done, total: dataBytes }),
-    ))
-      await incoming.write(chunk);
-    if (!(await incoming.finish()))
-      throw new DecoraftError('Corrupted', `the data written to ${target.directory} differs from the backup`);
-    await log.append({ snapshot: metadata, entries: [], hardState: { term, vote: NO_NODE, commit: index } });
+    await beginWithSnapshot(log, metadata, (total) =>
+      read(total === undefined ? undefined : (done) => onProgress?.({ group, step: 'writing', done, total })),
+    );
   } finally {
     await log.close();
   }

@@ -3,7 +3,7 @@ import { DASHBOARD_SERVICE } from '#dashboard';
 import { Dashboards } from '#dashboard/server';
 import type { HttpHandlers } from '#http';
 import type { PlacementOverview } from '#placement';
-import { API_PATH, groupServiceName } from '#protocol';
+import { API_PATH, groupServiceName, isChildGroup } from '#protocol';
 import type { Service } from '#rpc';
 import { RpcServer } from '#rpc/server';
 import {
@@ -141,6 +141,18 @@ export interface DecoraftNode {
    */
   createGroup(name: string): Promise<boolean>;
   /**
+   * Divides the entities of a group in two while clients continue. A new placed group receives half of the
+   * keys. `main` runs on every node, so it gives all its entities to two new groups. Groups never merge.
+   *
+   * @param name `main`, a placed group, or the name of its entities. For a group that was split before, splits
+   *   the part with the most keys. The name of such a part, `rooms--2`, selects that one.
+   * @returns The names of the new groups, when they serve their keys. Waits without a limit.
+   * @throws DecoraftError `NotFound`; `InvalidArgument` if the group has no entities, has 64 parts, or is in
+   *   another split or an upgrade; `Cancelled` if this node closes; also like {@link createGroup}. After
+   *   `Cancelled` or `Indeterminate`, {@link getPlacement} shows whether the split continues.
+   */
+  splitGroup(name: string): Promise<readonly string[]>;
+  /**
    * Starts to move all placed groups and the vote in `main` off a node, or lets it receive groups again.
    * Resolves when the table has the change; {@link getPlacement} shows the progress.
    *
@@ -198,7 +210,10 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   const listStaying = () => [...groups.all.values()].filter((group) => !placement?.isPassing(group));
   const listServed = (): readonly ServedGroup[] => {
     const placed = new Set(placement?.listServed());
-    return [...[...groups.all.values()].filter((group) => !placed.has(group)), ...placed];
+    return [
+      ...[...groups.all.values()].filter((raft) => !placed.has(raft) && !isChildGroup(raft.group)),
+      ...placed,
+    ];
   };
   const startGroup = async (name: string, group: GroupDescription): Promise<RaftService> => {
     placement?.assertNotPlaced(name);
@@ -257,6 +272,7 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
       await groups.stop(name);
     },
     createGroup: async (name) => usePlacement().createGroup(name),
+    splitGroup: async (name) => usePlacement().splitGroup(name),
     setDraining: async (id, isDraining) => usePlacement().setDraining(id, isDraining),
     getPlacement: async () => usePlacement().getOverview(),
     server,

@@ -1,5 +1,5 @@
 import { DecoraftError, is, isObject, parseOptions } from '#base';
-import { checkGroupName, DEFAULT_GROUP } from '#protocol';
+import { assertNotChildGroup, checkGroupName, DEFAULT_GROUP } from '#protocol';
 import { MIN_SEGMENT_BYTES } from '#storage';
 import type { JoinOptions } from './join-cluster.js';
 import type { GroupDescription, NodeOptions, PlacedGroup, PlacementOptions } from './options.js';
@@ -44,18 +44,15 @@ const PLACED_GROUP = is.options<PlacedGroup>(
   ['machines'],
 );
 
-const PLACEMENT = is.options<PlacementOptions>(
-  {
-    groups: is.recordOf(
-      is.callback,
-      'an object of functions by name, such as { orders: () => ({ machines }) }',
-    ),
-    replicas: is.matching('3 or 5', (value) => value === 3 || value === 5),
-    zone: is.text,
-    replaceAfterMs: is.number(1_000),
-  },
-  ['groups'],
-);
+const PLACEMENT = is.options<PlacementOptions>({
+  groups: is.recordOf(
+    is.callback,
+    'an object of functions by name, such as { orders: () => ({ machines }) }',
+  ),
+  replicas: is.matching('3 or 5', (value) => value === 3 || value === 5),
+  zone: is.text,
+  replaceAfterMs: is.number(1_000),
+});
 
 /** Options with their own checks elsewhere are only checked roughly. */
 const NODE = is.options<NodeOptions>(
@@ -109,7 +106,7 @@ export function checkPlacedGroup(name: string, group: PlacedGroup): void {
 
 /** @throws DecoraftError `InvalidArgument` that names the group and its invalid option. */
 export function checkGroup(name: string, group: GroupDescription): void {
-  checkGroupName(name);
+  assertNotChildGroup(checkGroupName(name));
   if (name === DEFAULT_GROUP) {
     const message = `group ${name} is the node's main group; pass its machines in the option machines`;
     throw new DecoraftError('InvalidArgument', message);

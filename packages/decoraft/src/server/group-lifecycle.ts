@@ -127,6 +127,8 @@ export class GroupLifecycle implements GroupHost {
   readonly observers: LocalEventObservers;
   readonly meters: GroupMeters;
   readonly backup: GroupBackup | undefined;
+  /** Called after entries or a snapshot have been applied. Must not throw. */
+  onApplied: (() => void) | undefined;
   /** ID of the group's RPC service. */
   readonly service: number;
   readonly #options: GroupLifecycleOptions;
@@ -463,6 +465,7 @@ export class GroupLifecycle implements GroupHost {
       meters: this.meters,
       limitCompaction: this.backup?.limitCompaction.bind(this.backup),
       onState: (state, previous) => this.#emitStateChange(state, previous),
+      onApplied: () => this.onApplied?.(),
       onConfiguration: () => {
         this.#service.membersChanged();
         emitSafely(() => events.emit('membersChanged', { members: this.members }));

@@ -20,6 +20,8 @@ const RETRY_DELAY_MS = 100;
 export class LeaderClient {
   readonly #options: LeaderClientOptions;
   readonly #closing = new AbortController();
+  /** The server that has responded to the last call. The next one goes there first. */
+  #lastLeader: string | undefined;
 
   constructor(options: LeaderClientOptions) {
     this.#options = options;
@@ -50,10 +52,13 @@ export class LeaderClient {
     let turn = 0;
     let hint: string | undefined;
     let reason: DecoraftError | undefined;
-    const attempt = (): Promise<Uint8Array> => {
-      const address = hint ?? addresses[turn++ % addresses.length]!;
+    const attempt = async (): Promise<Uint8Array> => {
+      const address = hint ?? this.#lastLeader ?? addresses[turn++ % addresses.length]!;
+      this.#lastLeader = undefined;
       const leftMs = Math.max(1, deadlineMs - clock.monotonicMs());
-      return this.callOne(address, method, payload, Math.min(ATTEMPT_TIMEOUT_MS, leftMs));
+      const response = await this.callOne(address, method, payload, Math.min(ATTEMPT_TIMEOUT_MS, leftMs));
+      this.#lastLeader = address;
+      return response;
     };
     const getDelayMs = (thrown: unknown): number => {
       reason = DecoraftError.from(thrown);

@@ -205,8 +205,9 @@ export interface PlacementOptions {
    * Describes groups by name; must be the same on all nodes. A key such as `orders` creates that group. A key
    * such as `tenant-*` covers the groups with that prefix, which `DecoraftNode.createGroup` creates; the
    * longest prefix applies. A function may be called at any time, and must return new machines each time.
+   * None by default, which is enough to split the entities of `main`.
    */
-  readonly groups: Readonly<Record<string, (name: string) => PlacedGroup>>;
+  readonly groups?: Readonly<Record<string, (name: string) => PlacedGroup>>;
   /** The number of nodes of each group, if the cluster has that many; 3 by default. */
   readonly replicas?: 3 | 5;
   /**

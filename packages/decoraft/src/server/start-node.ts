@@ -117,8 +117,8 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
 }
 
 /** A placed group with the name of an existing one would start empty. */
-async function assertNoDataIsHidden(dataDir: string, { groups }: PlacementOptions): Promise<void> {
-  const declarations = new Declarations(groups);
+async function assertNoDataIsHidden(dataDir: string, placement: PlacementOptions): Promise<void> {
+  const declarations = new Declarations(placement);
   const name = (await listStoredGroups(dataDir)).find(
     (each) => each !== DEFAULT_GROUP && declarations.covers(each),
   );

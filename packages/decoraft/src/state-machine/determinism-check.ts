@@ -10,7 +10,8 @@ import {
 } from './machine.js';
 import { getClassSources, hasPrivateState } from './private-fields.js';
 import type { RegisteredMachine } from './registration.js';
-import type { CommandPosition, Notification } from './run-command.js';
+import type { CommandPosition } from './run-command.js';
+import type { Notification } from './running-command.js';
 import { describeStep, type Step } from './snapshot/format.js';
 import {
   isState,

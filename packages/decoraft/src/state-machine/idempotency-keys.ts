@@ -20,7 +20,7 @@ const KEY_BYTES = 256;
 /** Per command. Frees more than the largest result takes. */
 const MAX_REMOVALS = 128;
 
-interface Kept {
+export interface Kept {
   readonly principal: string;
   readonly key: string;
   /** Identifies the operation and its arguments. */
@@ -114,9 +114,26 @@ export class IdempotencyKeys extends StateMachine {
 
   /** Keeps the outcome of a new key, unless it tells the caller to repeat the command. */
   keep(command: KeyedCommand, outcome: Outcome, codec: ValueCodec): void {
-    if (outcome.kind === 'error' && ['SchemaMismatch', 'Overloaded'].includes(outcome.code)) return;
+    if (outcome.kind === 'error' && ['SchemaMismatch', 'Overloaded', 'Moved'].includes(outcome.code)) return;
     const { key, principal, time } = command;
-    const kept = { principal, key, request: getRequest(command), time, ...reduce(outcome, codec), next: -1 };
+    this.insert({ principal, key, request: getRequest(command), time, ...reduce(outcome, codec), next: -1 });
+  }
+
+  /** Returns the keys among `limit` numbers from `first` on, and the number after them. */
+  list(first: number, limit: number): { kept: readonly Kept[]; next: number; isComplete: boolean } {
+    const start = Math.max(first, this.oldest);
+    const next = Math.min(start + limit, this.count);
+    const kept = Array.from({ length: next - start }, (_, at) => this.kept.get(start + at) ?? []).flat();
+    return { kept, next, isComplete: next === this.count };
+  }
+
+  /** Keeps a key from the parent of this group: a retry may reach either. */
+  adopt(kept: Kept): void {
+    if (!this.has(kept)) this.insert({ ...kept, next: -1 });
+  }
+
+  private insert(kept: Kept): void {
+    const { principal } = kept;
     const number = this.count++;
     const owner = this.owners.get(principal);
     const bytes = countBytes(kept);

@@ -14,6 +14,7 @@
  * - `transaction.ts`, `undo-log.ts`, `object-graph.ts`, `structured-clone.ts`: roll back a command that
  *   throws.
  * - `entities/`: one instance of a class per key. Start with `entity-store.ts`.
+ * - `shard/`: divides the entities among groups. Start with `split.ts`.
  * - `live-queries.ts`: finds the live queries that a command may have changed.
  * - `snapshot/`: encodes and restores all of it. Start with `replica-view.ts` and `machine-state.ts`.
  * - `determinism-check.ts`, `read-only-check.ts`, `divergence.ts`: find mistakes in machines.
@@ -56,7 +57,13 @@ export {
   type TimerFailed,
   toErrorOutcome,
 } from './entry-result.js';
-export { type Entities, entities, type EntityOptions, getEntityOptions } from './entities/entities.js';
+export {
+  type Entities,
+  entities,
+  type EntityOptions,
+  getEntityOptions,
+  selectEntities,
+} from './entities/entities.js';
 export {
   event,
   type EventName,
@@ -81,6 +88,7 @@ export type { CommandPosition } from './run-command.js';
 export { countReplyBytes, type Session } from './sessions.js';
 export { type ReplicaView, verifySnapshot } from './snapshot/replica-view.js';
 export {
+  createChildSnapshot,
   decodeSnapshotHead,
   hashSnapshot,
   readSnapshotHead,
@@ -93,3 +101,4 @@ export type { LocalEventListener, Subscriptions } from './subscriptions.js';
 export type { PublishedEvent, Subscription, Topic } from './topic.js';
 export type { StateInspector } from './inspector.js';
 export { mustRecordTypes } from './table-changes.js';
+export type { Link, ShardState } from './shard/shard-state.js';

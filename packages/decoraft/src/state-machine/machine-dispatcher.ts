@@ -28,6 +28,7 @@ import { createInspector, type StateInspector } from './inspector.js';
 import { LiveResults, type WatchedResult } from './live-queries.js';
 import type { StateMachine, ValueCodec } from './machine.js';
 import {
+  type ActivatedOperations,
   ActivatedVersions,
   loadMachineVersions,
   type MachineVersion,
@@ -42,6 +43,7 @@ import { SubscriptionsMachine } from './named-subscriptions.js';
 import { BoundOperation, type CommandObserver, getOperation } from './operation.js';
 import type { QueryVerifier } from './read-only-check.js';
 import { type RegisteredMachine, validateBuiltInMachine } from './registration.js';
+import type { Shard } from './shard/shard.js';
 import {
   assertNotPromise,
   callRestoredHook,
@@ -53,13 +55,14 @@ import { type CopyOnWrite, MachineViews, type PartView } from './snapshot/replic
 import { type ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
 import { BytesSource } from './snapshot/state-source.js';
 import { canWaitForUse } from './table-changes.js';
-import { MachineTimerScheduler, type SchedulingGroup } from './timer-scheduler.js';
+import { MachineTimerScheduler, type Receiver, type SchedulingGroup } from './timer-scheduler.js';
 import type { Timers, TimerStore } from './timers.js';
 
 export interface MachineDispatcherOptions {
   readonly codec: ValueCodec;
   /** The timers that commands schedule and cancel. */
   readonly timers: Timers;
+  readonly shard: Shard;
   readonly guard: QueryVerifier;
   /** Connects the events of a machine, see `CommandRunner.bindEvents`. */
   readonly bindEvents: (machine: RegisteredMachine) => void;
@@ -83,6 +86,9 @@ export class MachineDispatcher {
   readonly #machines = new Map<MachineId, VersionedMachine>();
   readonly activations = new ActivatedVersions();
   readonly backlogs = new NamedBacklogs();
+  readonly idempotencyKeys = new IdempotencyKeys();
+  /** In the child of a split group: the single machines of the root. */
+  #remote: ReadonlyMap<MachineId, ActivatedOperations> = new Map();
   readonly #versions: VersionUpgrade;
   /** Built-in machines, which have no state and only handle queries. */
   readonly #builtIn = new Map<MachineId, RunnableVersion>();
@@ -108,8 +114,13 @@ export class MachineDispatcher {
     this.#options = options;
     this.#codec = codec;
     this.scratch = new ScratchGuard(options.createScratchTable);
-    const findActivated = (machine: MachineId) => this.activations.of(machine);
-    this.#group = { codec, timers, findActivated, getReceiver: (name) => this.#getReceiver(name) };
+    this.#group = {
+      codec,
+      timers,
+      findActivated: (machine) => this.findTable(machine),
+      getReceiver: (name) => this.#getReceiver(name),
+      assertCanSend: options.shard.assertCanSend,
+    };
     this.#versions = new VersionUpgrade({
       activations: this.activations,
       machines: this.#machines,
@@ -125,7 +136,7 @@ export class MachineDispatcher {
       activations: this.activations,
       resolve: (kind, call) => this.resolve(kind, call),
     });
-    this.register(KEYS_NAME, new IdempotencyKeys());
+    this.register(KEYS_NAME, this.idempotencyKeys);
     this.register(SUBSCRIPTIONS_NAME, new SubscriptionsMachine(this.backlogs));
   }
 
@@ -181,6 +192,7 @@ export class MachineDispatcher {
       new EntityStore({
         ...entityOptions,
         machine,
+        shard: this.#options.shard,
         createTable: this.scratch.createTable,
         onFatal: this.scratch.fail,
         getVersion: () => this.activations.of(machine.id)?.activated.version ?? 1,
@@ -213,7 +225,20 @@ export class MachineDispatcher {
     return { ...runnable, timers: new MachineTimerScheduler(runnable, this.#group, entity) };
   }
 
-  #getReceiver(name: string): RegisteredMachine {
+  /** Returns the activated operations of a machine, in this group or in the root. */
+  findTable(machine: MachineId): ActivatedOperations | undefined {
+    return this.activations.of(machine) ?? this.#remote.get(machine);
+  }
+
+  /** Sets the machines that only the root runs. Messages to them are timers here until they are forwarded. */
+  setRemote(machines: readonly MachineDefinition[]): void {
+    this.#remote = new Map(machines.map((one) => [one.machine, toActivatedOperations(one)]));
+    for (const { machine } of machines) this.#group.timers.hosted(machine);
+  }
+
+  #getReceiver(name: string): Receiver {
+    const remote = this.#remote.get(machineId(name));
+    if (remote?.name === name) return { ...remote, id: remote.activated.machine };
     const machine = this.#machines.get(machineId(name));
     if (machine?.name === name && !isSystemMachine(machine.id) && this.#isActive(machine.id))
       return machine.active;
@@ -356,9 +381,10 @@ export class MachineDispatcher {
 
   /**
    * Whether the group can wait for a call that needs this class before it activates it: see
-   * {@link canWaitForUse}.
+   * {@link canWaitForUse}. A split group cannot, because its neighbours may send such a call.
    */
   canWaitForUse(own: RegisteredMachine): boolean {
+    if (this.#options.shard.isSplit) return false;
     const activated = this.activations.of(own.id);
     return activated ? canWaitForUse(activated, own) : !this.#isActive(own.id);
   }
@@ -386,6 +412,10 @@ export class MachineDispatcher {
     }
     this.#machinesChanged();
     return effects;
+  }
+
+  invalidateLiveQueries(): void {
+    this.#live.invalidateAll();
   }
 
   /** See {@link VersionUpgrade.assertAcceptable}. */

@@ -99,14 +99,25 @@ export interface NamedSubscriptionsOptions {
 }
 
 /** An event of a command. */
-interface NewEvent {
+export interface NewEvent {
   /** See {@link subscriptionKey}. */
   readonly key: string;
   readonly value: Uint8Array;
 }
 
+/** In the child of a split group: stands in for the named subscriptions of the root. */
+export interface EventRelay {
+  readonly isActive: boolean;
+  takes(prefix: string): boolean;
+  assertRoom(where: string, machine: number, events: readonly NewEvent[] | undefined): void;
+  publish(event: NewEvent, timeMs: number): void;
+}
+
 /** The named subscriptions of a group. Part of the replicated state: only `apply` changes it. */
 export class NamedSubscriptions {
+  relay: EventRelay | undefined;
+  /** Called when the result of {@link listEvents} may have changed, but not by a restore. */
+  onChanged: (() => void) | undefined;
   readonly #options: NamedSubscriptionsOptions;
   #byKey = new Map<string, NamedTopic>();
   /** By {@link eventPrefix}, without those that have overflowed. */
@@ -131,7 +142,19 @@ export class NamedSubscriptions {
 
   /** Whether any subscription takes events. */
   get isActive(): boolean {
-    return this.#byEvent.size > 0;
+    return this.#byEvent.size > 0 || this.relay?.isActive === true;
+  }
+
+  takes(prefix: string): boolean {
+    return this.#byEvent.has(prefix) || this.relay?.takes(prefix) === true;
+  }
+
+  /** Returns the prefixes of all events that are taken, and whether a subscription refuses commands for each. */
+  listEvents(): readonly (readonly [string, boolean])[] {
+    return Array.from(this.#byEvent, ([prefix, topics]) => [
+      prefix,
+      topics.some(({ whenFull }) => whenFull === 'refuse'),
+    ]);
   }
 
   /** The subscriptions that take the events of a key, or of its prefix. */
@@ -154,6 +177,7 @@ export class NamedSubscriptions {
     const topic = known ?? createTopic(selection);
     topic.whenFull = whenFull ?? topic.whenFull;
     if (!known) this.#replaceAll([...this.all, topic]);
+    this.onChanged?.();
     const contracts = selection[2].map((id) => createContract(table.operations.get(id)!, table.types));
     return { version: table.activated.version, contracts };
   }
@@ -163,6 +187,7 @@ export class NamedSubscriptions {
     const topic = this.#find(selection);
     if (!topic) return undefined;
     this.#replaceAll(this.all.filter((other) => other !== topic));
+    this.onChanged?.();
     return this.#options.endConsumers(topic, createDeletedError(selection));
   }
 
@@ -182,6 +207,7 @@ export class NamedSubscriptions {
    * @throws DecoraftError `Overloaded`
    */
   assertRoom(machine: RegisteredMachine, method: string, events?: readonly NewEvent[]): void {
+    if (this.relay?.isActive) this.relay.assertRoom(`${machine.name}.${method}`, machine.id, events);
     const { share } = this;
     for (const topic of this.all) {
       if (topic.machine !== machine.id || topic.whenFull !== 'refuse' || topic.hasOverflowed) continue;
@@ -193,14 +219,36 @@ export class NamedSubscriptions {
     }
   }
 
-  /** Adds an event to the subscriptions that take it. */
-  publish({ key, value }: NewEvent, position: EventPosition, timeMs: number): readonly DeliveryNotice[] {
+  /** Returns a subscription that refuses commands, and has no room for an event from another group. */
+  findFull({ key }: NewEvent): NamedTopic | undefined {
+    return this.ofEvent(key).find(
+      (topic) => topic.whenFull === 'refuse' && topic.getUsedFraction(this.share) >= 1,
+    );
+  }
+
+  /** Ends the subscriptions that take an event which another group has lost. */
+  lose(prefix: string): readonly DeliveryNotice[] {
+    return this.ofEvent(prefix).flatMap((topic) => this.#overflow(topic));
+  }
+
+  /**
+   * Adds an event to the subscriptions that take it.
+   *
+   * @param notifiedBy The version of the machine, if the event comes from another group.
+   */
+  publish(
+    { key, value }: NewEvent,
+    position: EventPosition,
+    timeMs: number,
+    notifiedBy?: number,
+  ): readonly DeliveryNotice[] {
+    if (this.relay?.isActive) this.relay.publish({ key, value }, timeMs);
     const topics = this.ofEvent(key);
     if (topics.length === 0) return [];
     const { activations, codec } = this.#options;
     const { machine, operation } = parseEventPrefix(key);
     const parameters = keyToBytes(key.slice(getEventPrefix(key).length));
-    const { version } = activations.of(machine)!.activated;
+    const version = notifiedBy ?? activations.of(machine)!.activated.version;
     const stored = codec.encode([timeMs, version, operation, parameters, value] satisfies StoredEvent);
     return topics.flatMap((topic): readonly DeliveryNotice[] => {
       topic.publish(position, stored);
@@ -297,6 +345,7 @@ export class NamedSubscriptions {
   #overflow(topic: NamedTopic): readonly DeliveryNotice[] {
     topic.overflow();
     this.updateEvents();
+    this.onChanged?.();
     const error = createOverflowError(topic);
     return [{ kind: 'overflow', reason: error.message }, ...this.#options.endConsumers(topic, error)];
   }

@@ -6,13 +6,13 @@ import {
   DecoraftError,
   hash128,
   type Principal,
-  unreachable,
 } from '#base';
 import {
   type Call,
   type CommandProposal,
   getSession,
   type MachineHash,
+  MAY_HAVE_MOVED,
   type Outcome,
   type Proposal,
   type Reply,
@@ -21,6 +21,7 @@ import {
   type SubscriptionId,
   type UpgradeMachinesProposal,
 } from '#protocol';
+import { checkProposal } from './check-proposal.js';
 import { DivergenceCheckView, DivergenceDetector } from './divergence.js';
 import {
   type Applied,
@@ -37,14 +38,18 @@ import { ReadOnlyQueryVerifier, trustQueries } from './read-only-check.js';
 import type { RegisteredMachine } from './registration.js';
 import { CommandRunner } from './run-command.js';
 import type { ReplicaOptions } from './replica-options.js';
-import { AgreedLimits, checkSequence, Sessions } from './sessions.js';
+import { AgreedLimits, Sessions } from './sessions.js';
+import { ShardExchange } from './shard/exchange.js';
+import type { ShardParts } from './shard/parts.js';
+import { createShardState } from './shard/shard-state.js';
+import { Shard } from './shard/shard.js';
 import type { YieldToEventLoop } from './snapshot/machine-state.js';
 import { encodeHead, type ReplicaSnapshotHeader, withoutErrorTexts } from './snapshot/replica-snapshot.js';
 import { ReplicaView } from './snapshot/replica-view.js';
 import type { ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
 import { PIECE_BYTES } from './snapshot/state-source.js';
 import { Subscriptions } from './subscriptions.js';
-import { Timers } from './timers.js';
+import { type Timer, Timers } from './timers.js';
 
 /**
  * The number of due timers per machine that fire at one entry, and of items that ended sessions release
@@ -78,6 +83,9 @@ export class Replica {
   readonly sessions = new Sessions(this.limits);
   readonly subscriptions: Subscriptions;
   readonly timers = new Timers(this.limits);
+  readonly shard: Shard;
+  readonly exchange: ShardExchange;
+  readonly #parts: ShardParts;
   readonly #codec: ValueCodec;
   #time = 0;
   #applied = 0;
@@ -96,27 +104,27 @@ export class Replica {
     const { createScratchTable = createMemoryTable, onLargeEntity } = options;
     this.#codec = codec;
     this.#getExternalHashes = getExternalHashes;
-    const { limits, timers } = this;
+    const { limits, sessions, timers } = this;
+    const shard = (this.shard = new Shard(codec, limits));
     const guard = verifyQueries ? new ReadOnlyQueryVerifier() : trustQueries;
     const bindEvents = (machine: RegisteredMachine): void => this.#commands.bindEvents(machine);
-    this.machines = new MachineDispatcher({
-      codec,
-      timers,
+    const common = { codec, limits, sessions, shard, timers, effects: this.#effects };
+    const machines = new MachineDispatcher({
+      ...common,
       guard,
       bindEvents,
       createScratchTable,
       onLargeEntity,
     });
-    const { activations, backlogs } = this.machines;
-    this.subscriptions = new Subscriptions({ codec, limits, activations, backlogs });
-    this.#commands = new CommandRunner({
-      codec,
-      machines: this.machines,
-      subscriptions: this.subscriptions,
-      timers,
-      effects: this.#effects,
-      listeners: options,
-    });
+    const { activations, backlogs } = (this.machines = machines);
+    const subscriptions = (this.subscriptions = new Subscriptions({ codec, limits, activations, backlogs }));
+    const forward = (timer: Timer): boolean => this.exchange.messages.forward(timer);
+    this.#commands = new CommandRunner({ ...common, machines, subscriptions, forward, listeners: options });
+    const advanceTime = (timeMs: number): void => void (this.#time = Math.max(this.#time, timeMs));
+    this.#parts = { ...common, machines, subscriptions, commands: this.#commands, advanceTime };
+    const { root } = (this.exchange = new ShardExchange(this.#parts));
+    subscriptions.named.relay = root;
+    subscriptions.named.onChanged = () => root.announceSettings();
   }
 
   get time(): number {
@@ -128,7 +136,9 @@ export class Replica {
    * releases what it holds. Infinity if there is none.
    */
   get nextDueMs(): number {
-    let dueMs = this.sessions.firstEnded ? 0 : this.timers.nextDueMs;
+    if (this.sessions.firstEnded) return 0;
+    if (this.shard.isImporting) return Infinity;
+    let dueMs = Math.min(this.timers.nextDueMs, this.shard.state.purge?.dueMs ?? Infinity);
     for (const { nextDueMs } of this.machines.entities.values()) dueMs = Math.min(dueMs, nextDueMs);
     return dueMs;
   }
@@ -229,6 +239,7 @@ export class Replica {
       timers: this.timers.all(),
       activated: this.machines.activations.all,
       isHeld: this.machines.activations.isHeld,
+      shard: this.shard.isSplit ? this.shard.state : undefined,
     };
   }
 
@@ -326,15 +337,10 @@ export class Replica {
     );
   }
 
-  #finishRestore({
-    index,
-    isHeld = false,
-    limits,
-    sessions,
-    subscriptions,
-    time,
-    timers,
-  }: ReplicaSnapshot): void {
+  #finishRestore(snapshot: ReplicaSnapshot): void {
+    const { index, isHeld = false, limits, sessions, shard, subscriptions, time, timers } = snapshot;
+    this.shard.state = shard ?? createShardState();
+    this.exchange.root.restored();
     this.limits.restore(limits);
     this.machines.activations.isHeld = isHeld;
     this.sessions.restore(sessions);
@@ -392,36 +398,13 @@ export class Replica {
     }
   }
 
-  /**
-   * Authorises and validates the calls of a proposal before it is logged.
-   *
-   * @param onRejected Receives the error of each invalid call. By default, the first one is thrown.
-   * @returns The proposal to log: `proposal` itself, unless arguments have schemas or undeclared properties.
-   * @throws DecoraftError Like `CallChecker.check`.
-   */
+  /** See {@link checkProposal}. */
   check(
     proposal: Proposal,
     checkAccess?: CheckAccess,
     onRejected?: (call: Call, thrown: unknown) => void,
   ): Proposal {
-    const owner = 'origin' in proposal ? this.sessions.get(proposal.origin.session) : undefined;
-    const check = <Checked extends Call>(kind: 'cmd' | 'sub', call: Checked, isApplied = false): Checked => {
-      try {
-        const isRepeated = isApplied || this.#commands.hasKnownKey(call, owner?.principal);
-        return this.machines.checker.check(kind, call, checkAccess, isRepeated);
-      } catch (thrown) {
-        if (!onRejected) throw thrown;
-        onRejected(call, thrown);
-        return call;
-      }
-    };
-    if (proposal.kind === 'subscribe') return check('sub', proposal);
-    if (proposal.kind !== 'command') return proposal;
-    const { sequence } = proposal.origin;
-    checkSequence(sequence + (proposal.calls.length - 1));
-    const lastApplied = owner?.lastApplied ?? -1;
-    const calls = proposal.calls.map((call, at) => check('cmd', call, sequence + at <= lastApplied));
-    return calls.every((call, at) => call === proposal.calls[at]) ? proposal : { ...proposal, calls };
+    return checkProposal(this.#parts, proposal, checkAccess, onRejected);
   }
 
   /** See {@link CommandRunner.findGrowth}. */
@@ -442,9 +425,12 @@ export class Replica {
     this.#principal = principal;
     this.machines.assertAcceptable(proposal, isFresh);
     if (time > this.#time && Number.isFinite(time)) this.#time = time;
-    const limit = proposal.kind === 'advance-time' ? WORK_PER_ENTRY : WORK_PER_COMMAND;
+    const limit =
+      proposal.kind === 'advance-time' || proposal.kind === 'deliver' ? WORK_PER_ENTRY : WORK_PER_COMMAND;
     this.#effects.reset();
-    this.#commands.begin(entry, this.#time, limit);
+    this.#commands.begin(entry, this.#time);
+    if (!this.shard.isImporting) this.#commands.runDue(limit);
+    this.exchange.splitter.purgeSome(this.#time);
     this.#releaseSessions(limit);
     return proposal;
   }
@@ -485,8 +471,9 @@ export class Replica {
     }
   }
 
-  /** Repeats the check of the leader, which may not have applied the entry that opened the session. */
+  /** Repeats the checks of the leader, which may not have applied the entry that opened the session. */
   #assertOwnSession(session: SessionId | undefined): void {
+    if (session !== undefined) this.shard.assertReady(session);
     if (session === undefined || !this.#principal || !this.sessions.isForeign(session, this.#principal))
       return;
     throw new DecoraftError(
@@ -504,7 +491,7 @@ export class Replica {
     const reply = (outcome: Outcome): Reply => ({ index, term, outcome });
     switch (proposal.kind) {
       case 'open-session':
-        this.sessions.open(index as SessionId, proposal, this.#principal);
+        this.exchange.root.sessionOpened(this.sessions.open(index as SessionId, proposal, this.#principal));
         return reply(EMPTY_OUTCOME);
       case 'close-session':
         return reply(this.#endSessions([proposal.session]));
@@ -516,8 +503,11 @@ export class Replica {
         );
       case 'unsubscribe':
         return this.sessions.once(proposal.origin, () => {
-          this.#effects.addNotices(this.subscriptions.remove(proposal.subscription, proposal.origin.session));
-          return reply(EMPTY_OUTCOME);
+          const notices = this.subscriptions.remove(proposal.subscription, proposal.origin.session);
+          this.#effects.addNotices(notices);
+          return reply(
+            notices.length === 0 && this.shard.children.length > 0 ? MAY_HAVE_MOVED : EMPTY_OUTCOME,
+          );
         });
       case 'events-seen':
         for (const { position, subscriptions } of proposal.places) {
@@ -536,17 +526,19 @@ export class Replica {
         return reply(EMPTY_OUTCOME);
       case 'configure':
         this.limits.configure(proposal);
+        this.exchange.root.announceSettings();
         return reply(EMPTY_OUTCOME);
       case 'advance-time':
         return reply(EMPTY_OUTCOME);
       case 'hold-upgrades':
         this.machines.activations.isHeld = proposal.isHeld;
+        this.exchange.root.announceSettings();
         return reply(EMPTY_OUTCOME);
       case 'agree-machines':
         this.#activate(proposal, index, isFresh);
         return reply(EMPTY_OUTCOME);
       default:
-        return unreachable(proposal);
+        return reply({ kind: 'value', value: this.exchange.apply(proposal, this.#time) });
     }
   }
 
@@ -557,6 +549,7 @@ export class Replica {
     this.#effects.addEffects(this.machines.activate(proposal, { index, isFresh }));
     for (const before of tables) this.#effects.addNotices(this.subscriptions.endMismatched(before));
     this.subscriptions.named.updateEvents();
+    this.exchange.root.announceSettings();
   }
 
   #subscribe(proposal: SubscribeProposal, id: SubscriptionId): Outcome {
@@ -582,8 +575,10 @@ export class Replica {
       left -= this.subscriptions.removeSession(session.id, left);
       if (left === 0) return;
       this.#effects.addNotices([{ kind: 'session-over', session: session.id }]);
-      if (!this.#commands.endSession(session, left)) return;
+      // The parent of an importing group has called the entities, and sends their changes.
+      if (!this.shard.isImporting && !this.#commands.endSession(session, left)) return;
       this.sessions.removeEnded();
+      this.exchange.root.sessionRemoved(session.id);
       left -= WORK_PER_SESSION;
     }
   }

@@ -1,9 +1,11 @@
-import { ANONYMOUS, DecoraftError, NO_BYTES, type Principal, seededRandom, stableHash } from '#base';
+import { ANONYMOUS, DecoraftError, NO_BYTES, type Principal, stableHash } from '#base';
 import {
   type Call,
   CREATE_NAMED,
+  type EventPosition,
   KEYS_MACHINE,
   type MachineId,
+  ONCE,
   type Operation,
   type OperationId,
   type Outcome,
@@ -25,11 +27,12 @@ import { bindEvent } from './event.js';
 import { subscriptionKey } from './event-keys.js';
 import type { IdempotencyKeys } from './idempotency-keys.js';
 import { GrowthObserver } from './growth.js';
-import { type CommandContext, type Running, setRunning, type ValueCodec } from './machine.js';
+import { setRunning, type ValueCodec } from './machine.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
-import type { ActivatedVersions, RunnableVersion } from './machine-versions.js';
+import type { RunnableVersion } from './machine-versions.js';
 import { type BoundOperation, callSessionEnded, type CommandMethod, getMachineMember } from './operation.js';
 import type { RegisteredMachine } from './registration.js';
+import { RunningCommand } from './running-command.js';
 import type { Session } from './sessions.js';
 import type { Subscriptions } from './subscriptions.js';
 import type { Timer, Timers } from './timers.js';
@@ -54,15 +57,6 @@ export interface CommandPosition {
 /** Receives each command of a client or timer after its run. Must not throw or touch the state. */
 export type CommandListener = (call: Call, position: CommandPosition, outcome: Outcome) => void;
 
-/** An event notified by a command. */
-export interface Notification {
-  readonly key: string;
-  readonly ordinal: number;
-  readonly value: Uint8Array;
-}
-
-/** Keeps the seeds of one batch far from those of nearby entries: 2³² divided by the golden ratio. */
-const SEED_STRIDE = 0x9e3779b9;
 /** Ends a trial run, so that it is rolled back. */
 const TRIAL_ENDED = new Error('the trial run has ended');
 
@@ -73,6 +67,8 @@ export interface CommandRunnerOptions {
   readonly timers: Timers;
   readonly effects: ApplyEffects;
   readonly listeners: CommandListeners;
+  /** See `MessageRouter.forward`. */
+  readonly forward: (timer: Timer) => boolean;
 }
 
 export interface CommandListeners {
@@ -120,14 +116,28 @@ export class CommandRunner {
     }
   }
 
-  /**
-   * Starts an entry: sets the position for its commands and fires due timers, at most `limit` per machine.
-   */
-  begin({ index, term }: LogEntry, time: number, limit: number): void {
+  /** The index of the entry being applied. */
+  get index(): number {
+    return this.#entry.index;
+  }
+
+  /** Starts an entry: sets the position for its commands. */
+  begin({ index, term }: LogEntry, time: number): void {
     this.#entry = { index, term, time, ordinals: { next: 0 } };
     this.#count = 0;
-    const { machines, timers } = this.#options;
-    if (timers.nextDueMs <= time) for (const timer of timers.takeDue(time, limit)) this.#fire(timer);
+  }
+
+  /** Takes the next position of this entry, for an event from another group. */
+  nextEventPosition(): EventPosition {
+    return { index: this.#entry.index, ordinal: this.#entry.ordinals.next++ };
+  }
+
+  /** Fires due timers, at most `limit` per machine, and continues the migration of entities. */
+  runDue(limit: number): void {
+    const { forward, machines, timers } = this.#options;
+    const { time } = this.#entry;
+    if (timers.nextDueMs <= time)
+      for (const timer of timers.takeDue(time, limit)) if (!forward(timer)) this.#fire(timer);
     for (const store of machines.entities.values()) {
       if (store.nextDueMs > time) continue;
       for (const timer of store.takeDue(time, limit)) this.#fire(timer, `/${timer.key}`);
@@ -182,33 +192,39 @@ export class CommandRunner {
     const { codec, machines } = this.#options;
     const position = this.#nextPosition(session, principal, undefined);
     try {
-      const { machine, name } = machines.resolve('cmd', call);
+      machines.resolve('cmd', call);
       const keyed = readKeyedCall(call, codec);
       const command = { ...keyed, principal: (principal ?? ANONYMOUS).id, time: position.time };
-      const change = (work: (keys: IdempotencyKeys) => void): void => {
-        const run = ({ instance }: RegisteredMachine): Uint8Array => {
-          work(instance as IdempotencyKeys);
-          return NO_BYTES;
-        };
-        this.#execute({ machine, name, observer: undefined, run }, NO_BYTES, position);
-      };
-      change((keys) => keys.makeRoom(command));
-      const first = (machine.instance as IdempotencyKeys).find(command, codec);
+      this.changeIdempotencyKeys((keys) => keys.makeRoom(command), position);
+      const first = machines.idempotencyKeys.find(command, codec);
       if (first) return first;
       const outcome = this.run(keyed.call, session, principal);
-      change((keys) => keys.keep(command, outcome, codec));
+      this.changeIdempotencyKeys((keys) => keys.keep(command, outcome, codec), position);
       return outcome;
     } catch (thrown) {
       return toErrorOutcome(codec, thrown);
     }
   }
 
+  /** Runs `change` as a transaction, which open snapshots do not see. The group must have activated the keys. */
+  changeIdempotencyKeys(
+    change: (keys: IdempotencyKeys) => void,
+    position = this.#nextPosition(undefined, undefined, undefined),
+  ): void {
+    const call = { machine: KEYS_MACHINE, operation: ONCE.id as OperationId, args: NO_BYTES };
+    const { machine, name } = this.#options.machines.resolve('cmd', call);
+    const run = ({ instance }: RegisteredMachine): Uint8Array => {
+      change(instance as IdempotencyKeys);
+      return NO_BYTES;
+    };
+    this.#execute({ machine, name, observer: undefined, run }, NO_BYTES, position);
+  }
+
   /** Whether a call has an idempotency key that the principal has used before. Throws for a malformed one. */
   hasKnownKey(call: Call, principal: Principal = ANONYMOUS): boolean {
     const { codec, machines } = this.#options;
     if (call.machine !== KEYS_MACHINE || !machines.activations.of(KEYS_MACHINE)) return false;
-    const keys = machines.resolve('cmd', call).machine.instance as IdempotencyKeys;
-    return keys.has({ key: readKeyedCall(call, codec).key, principal: principal.id });
+    return machines.idempotencyKeys.has({ key: readKeyedCall(call, codec).key, principal: principal.id });
   }
 
   /**
@@ -290,6 +306,7 @@ export class CommandRunner {
     const keys = store.listOfSession(ended.id, limit);
     const share = Math.ceil(limit / keys.length);
     const unfinished = keys.filter((key) => {
+      if (store.discardIfMoved(key)) return false;
       const hasMore =
         store.machine.instance.sessionEnded !== undefined && this.#release(store.machine, ended, share, key);
       if (!hasMore) store.forgetSession(key, ended.id);
@@ -533,51 +550,5 @@ export class CommandRunner {
       });
       if (notification) notifications.push(notification);
     });
-  }
-}
-
-/** One attempt to run a command, as its machine sees it. */
-class RunningCommand implements Running {
-  readonly run: CommandRun;
-  readonly log: UndoLog | undefined;
-  readonly notifications: Notification[] = [];
-  isDestroyed = false;
-  readonly #activations: ActivatedVersions;
-  #context: CommandContext | undefined;
-
-  constructor(run: CommandRun, activations: ActivatedVersions, log: UndoLog | undefined) {
-    this.run = run;
-    this.log = log;
-    this.#activations = activations;
-  }
-
-  get timers(): Running['timers'] {
-    return this.run.timers;
-  }
-
-  destroy(): void {
-    const { key, name } = this.run.machine;
-    if (key === undefined)
-      throw new DecoraftError(
-        'InvalidArgument',
-        `destroy() removes an entity, but ${name} is a single machine; register it with entities(…)`,
-      );
-    this.isDestroyed = true;
-  }
-
-  /** Created on first use: most commands never read it. */
-  get context(): CommandContext {
-    return (this.#context ??= this.#createContext());
-  }
-
-  #createContext(): CommandContext {
-    const { machine, position } = this.run;
-    const { index, ordinal, session, term, time } = position;
-    const version = this.#activations.of(machine.id)?.activated.version ?? 1;
-    // A copy, because a command may store or change it.
-    const { id, roles } = position.principal ?? ANONYMOUS;
-    const principal = { id, roles: [...roles] };
-    const seed = position.seed ?? index * 31 + term + ordinal * SEED_STRIDE;
-    return { index, ordinal, term, time, version, session, principal, random: seededRandom(seed) };
   }
 }

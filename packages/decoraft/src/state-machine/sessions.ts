@@ -87,6 +87,11 @@ export class Sessions {
         `the group has reached its limit of ${limit} sessions; close some, or raise the limit \`sessions\``,
       );
     }
+    return this.insert(id, timeoutMs, principal);
+  }
+
+  /** Like {@link open}, whatever the limit: for a session that the root of a split group has opened. */
+  insert(id: SessionId, timeoutMs: number, principal: Principal | undefined): Session {
     const session: Session = {
       id,
       timeoutMs: Math.max(timeoutMs, ENDED_SESSION_TIMEOUT_MS + 1),

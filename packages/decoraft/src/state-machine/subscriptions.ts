@@ -169,10 +169,8 @@ export class Subscriptions {
 
   /** Returns all subscriptions as data. Equal states give equal results, whatever has been trimmed. */
   snapshot(): SubscriptionsSnapshot {
-    const topics = new Set<Topic>();
-    for (const { topic } of this.#byId.values()) if (this.#topics.has(topic.key)) topics.add(topic);
     const named = this.named.snapshot();
-    return { topics: Array.from(topics, toSnapshot), ended: [...this.#ended.values()], named };
+    return { topics: this.#listTopics().map(toSnapshot), ended: [...this.#ended.values()], named };
   }
 
   /** Replaces all subscriptions. */
@@ -194,6 +192,33 @@ export class Subscriptions {
     for (const { id, session } of all) this.#own(session, id);
     for (const one of subscriptions.toSorted((left, right) => left.id - right.id)) this.#insert(one);
     for (const one of ended) this.#noteEnded(one);
+  }
+
+  /** Removes the topics whose keys are selected, with their subscriptions, and returns them. */
+  extract(isSelected: (key: string) => boolean): {
+    readonly topics: readonly TopicSnapshot[];
+    readonly notices: readonly DeliveryNotice[];
+  } {
+    const topics = this.#listTopics()
+      .filter(({ key }) => isSelected(key))
+      .map(toSnapshot)
+      .map(({ events, key, subscriptions }) => ({
+        key,
+        subscriptions,
+        events: events.map(({ position: { index, ordinal }, value }) => ({
+          position: { index, ordinal },
+          value,
+        })),
+      }));
+    const all = topics.flatMap(({ subscriptions }) => subscriptions);
+    return { topics, notices: all.flatMap(({ id, session }) => this.remove(id, session)) };
+  }
+
+  /** In order of their first subscriptions, without named ones. */
+  #listTopics(): readonly Topic[] {
+    const topics = new Set<Topic>();
+    for (const { topic } of this.#byId.values()) if (this.#topics.has(topic.key)) topics.add(topic);
+    return [...topics];
   }
 
   /** The number of active subscriptions. */
@@ -245,7 +270,7 @@ export class Subscriptions {
   isObserved(machine: MachineId, operation: OperationId): boolean {
     if (this.#countByEvent.size === 0 && !this.named.isActive) return false;
     const prefix = eventPrefix(machine, operation);
-    return this.#countByEvent.has(prefix) || this.named.ofEvent(prefix).length > 0;
+    return this.#countByEvent.has(prefix) || this.named.takes(prefix);
   }
 
   /**

@@ -4,6 +4,11 @@ import type { RequestedTimer, TimerScheduler, ValueCodec } from './machine.js';
 import type { CallTable, RegisteredMachine } from './registration.js';
 import type { Timer, Timers, TimerStore } from './timers.js';
 
+/** A machine that receives a message, in this group or in the root. */
+export interface Receiver extends CallTable, Pick<RegisteredMachine, 'id'> {
+  readonly entityOptions?: RegisteredMachine['entityOptions'];
+}
+
 /** The parts of a group that its commands need to schedule timers and send messages. */
 export interface SchedulingGroup {
   readonly timers: Timers;
@@ -11,7 +16,9 @@ export interface SchedulingGroup {
   /** Returns the activated operations of a machine, if any. They validate the arguments. */
   readonly findActivated: (machine: MachineId) => CallTable | undefined;
   /** @throws DecoraftError `NotFound` unless the group runs a machine of this name. */
-  readonly getReceiver: (name: string) => RegisteredMachine;
+  readonly getReceiver: (name: string) => Receiver;
+  /** @throws DecoraftError `Overloaded` if too many messages wait for the group of this key, or for the root. */
+  readonly assertCanSend: (key: string | undefined) => void;
 }
 
 /**
@@ -50,6 +57,7 @@ export class MachineTimerScheduler implements TimerScheduler {
       ...this.#createCall(receiver, (to ?? this.#machine).key, request),
       dueMs: nowMs + delayMs,
     };
+    if (to) this.#group.assertCanSend(to.key);
     const store = to ? timers : this.#own;
     const ownCount = store === this.#own ? this.#addedCount - (this.#cancelled?.size ?? 0) : 0;
     store.assertBelowLimit(ownCount + (store === timers ? this.#messages.length : 0), isReserved);
@@ -94,7 +102,7 @@ export class MachineTimerScheduler implements TimerScheduler {
   }
 
   #createCall(
-    receiver: RegisteredMachine,
+    receiver: Receiver,
     key: string | undefined,
     { args, method, to }: RequestedTimer,
   ): Omit<Timer, 'dueMs' | 'id'> {

@@ -94,6 +94,11 @@ export class Timers {
   /** @throws DecoraftError See {@link assertBelowLimit}. */
   add(timer: Omit<Timer, 'id'>): TimerId {
     this.assertBelowLimit(0, true);
+    return this.insert(timer);
+  }
+
+  /** Like {@link add}, whatever the limit: for a message that another group has accepted. */
+  insert(timer: Omit<Timer, 'id'>): TimerId {
     const schedule = this.#getSchedule(timer.machine);
     const id = schedule.nextId;
     schedule.nextId = (id + 1) as TimerId;

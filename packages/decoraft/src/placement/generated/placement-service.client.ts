@@ -44,6 +44,14 @@ export class PlacementServiceClient extends ServiceClient {
     return this.unary('createGroup', [name]);
   }
 
+  /**
+   * See `DecoraftNode.splitGroup`, but does not wait for the end. @returns The names of the new groups.
+   * @see {@link PlacementService.startSplit}
+   */
+  startSplit(name: string): Promise<readonly string[]> {
+    return this.unary('startSplit', [name]);
+  }
+
   /** @see {@link PlacementService.setDraining} */
   setDraining(node: string, isDraining: boolean): Promise<void> {
     return this.unary('setDraining', [node, isDraining]);

@@ -8,12 +8,14 @@ rpc label(): NodeReport
 rpc leaders(): LeaderReport[]
 rpc overview(): PlacementOverview
 rpc createGroup(name: string): boolean
+rpc startSplit(name: string): string[]
 rpc setDraining(node: string, isDraining: boolean): void
 type GroupOverview = { leader: string; diskBytes: number; commandsPerSecond: number; joining: string[];
-  leaving: string[]; name: string; nodes: string[] }
+  leaving: string[]; name: string; split?: SplitRecord; nodes: string[] }
 type LeaderReport = { name: string; term: number; diskBytes: number; commandsPerSecond: number }
 type NodeOverview = { address: string; isUp: boolean; isDraining: boolean; votesInMain: boolean;
   replicas: number; leaders: number; id: string; zone: string }
 type NodeReport = { staticGroups: string[]; id: string; zone: string }
 type PlacementOverview = { nodes: NodeOverview[]; groups: GroupOverview[] }
+type SplitRecord = { parent: string; from: number; to: number; index: number; isDone: boolean }
 `;

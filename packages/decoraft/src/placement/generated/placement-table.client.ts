@@ -21,6 +21,25 @@ export class PlacementTableClient extends MachineClient {
     return this.command('create', [name]);
   }
 
+  /**
+   * Adds the children of a split. The leader of `parent` then sends them their entities.
+   *
+   * @param index The current index of the parent's log.
+   * @returns Their names.
+   * @see {@link PlacementTable.split}
+   */
+  split(parent: string, index: number): Promise<string[]> {
+    return this.command('split', [parent, index]);
+  }
+
+  /**
+   * The leader of a child calls this when its group has received the slots.
+   * @see {@link PlacementTable.finishSplit}
+   */
+  finishSplit(name: string): Promise<void> {
+    return this.command('finishSplit', [name]);
+  }
+
   /** @see {@link PlacementTable.setDraining} */
   setDraining(node: string, isDraining: boolean): Promise<void> {
     return this.command('setDraining', [node, isDraining]);

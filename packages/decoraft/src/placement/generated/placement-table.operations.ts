@@ -13,7 +13,8 @@ export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
   },
   types: {
     Founding: '{ clusterId: string; seats: { id: string; address: string; disk: number }[] }',
-    GroupPlacement: '{ name: string; revision: number; nodes: string[]; joining: string[]; leaving: string[] }',
+    GroupPlacement: '{ name: string; revision: number; nodes: string[]; joining: string[]; leaving: string[]; split?: SplitRecord }',
+    SplitRecord: '{ parent: string; from: number; to: number; index: number; isDone: boolean }',
   },
 });
 export type PlacementTable = Source;

@@ -5,17 +5,20 @@
 export const TABLE = `
 machine PlacementTable
 cmd create(name: string): boolean
+cmd split(parent: string, index: number): string[]
+cmd finishSplit(name: string): void
 cmd setDraining(node: string, isDraining: boolean): void
 cmd assign(assignments: Assignment[], members: MemberAddress[]): void
 cmd settle(name: string, revision: number): void
 cmd claim(name: string, node: string, disk: number): Admission
 qry view(): PlacementView
 qry changeCount(): number
-type Admission = { kind: "found"; clusterId: string; founders: MemberAddress[] } | { kind: "join" } |
-  { kind: "none" }
+type Admission = { kind: "found"; clusterId: string; founders: MemberAddress[]; split?: SplitRecord } |
+  { kind: "join" } | { kind: "none" }
 type Assignment = { name: string; revision: number; nodes: string[] }
-type GroupPlacement = { name: string; revision: number; nodes: string[]; joining: string[];
-  leaving: string[] }
+type GroupPlacement = { name: string; revision: number; nodes: string[]; joining: string[]; leaving: string[];
+  split?: SplitRecord }
 type MemberAddress = { id: string; address: string }
 type PlacementView = { groups: GroupPlacement[]; draining: string[] }
+type SplitRecord = { parent: string; from: number; to: number; index: number; isDone: boolean }
 `;

@@ -1,3 +1,4 @@
+import { DecoraftError } from '#base';
 import { type Cluster, connect } from '#client';
 import {
   type GroupPlacement,
@@ -5,8 +6,12 @@ import {
   PlacementServiceClient,
   type PlacementTable,
   PlacementTableClient,
+  type SplitRecord,
 } from '#placement';
+import { DEFAULT_GROUP, groupServiceName } from '#protocol';
+import { serviceId } from '#rpc';
 import type { RpcServer } from '#rpc/server';
+import { LeaderClient } from '../leader-client.js';
 import type { NodePorts } from '../options.js';
 import { getLifecycle, type RaftService } from '../raft-service.js';
 
@@ -23,6 +28,7 @@ export interface ClusterViewOptions {
 export interface TableCopy {
   readonly groups: ReadonlyMap<string, GroupPlacement>;
   readonly draining: readonly string[];
+  readonly unfinishedSplits: readonly { readonly name: string; readonly split: SplitRecord }[];
 }
 
 /** The table and the other nodes, as one node reaches them. */
@@ -30,7 +36,8 @@ export class ClusterView {
   readonly main: RaftService;
   readonly #options: ClusterViewOptions;
   readonly #closing = new AbortController();
-  #copy: TableCopy = { groups: new Map(), draining: [] };
+  #copy: TableCopy = { groups: new Map(), draining: [], unfinishedSplits: [] };
+  readonly #leaders = new Map<string, LeaderClient>();
   #changeCount = 0;
   /** A client of this node: changes of the table are ordinary commands. */
   #cluster: Promise<Cluster> | undefined;
@@ -52,7 +59,14 @@ export class ClusterView {
     if (!node || node.whenRestored() || table.changeCount() === this.#changeCount) return this.#copy;
     const { draining, groups } = table.view();
     this.#changeCount = table.changeCount();
-    return (this.#copy = { groups: new Map(groups.map((group) => [group.name, group])), draining });
+    const unfinishedSplits = groups.flatMap(({ name, split }) =>
+      split?.isDone === false ? { name, split } : [],
+    );
+    return (this.#copy = {
+      groups: new Map(groups.map((group) => [group.name, group])),
+      draining,
+      unfinishedSplits,
+    });
   }
 
   /** Resolves when {@link table} contains all earlier changes. Rejects without a leader. */
@@ -69,6 +83,28 @@ export class ClusterView {
       .flatMap((id) => members.find((member) => member.id === id)?.address ?? []);
   }
 
+  /** Calls the leader of `main` or of a placed group. Throws like `LeaderClient.call`. */
+  async callLeader(
+    group: string,
+    method: string,
+    payload: Uint8Array,
+    timeoutMs: number,
+  ): Promise<Uint8Array> {
+    const { members } = this.main;
+    const { leaving = [], nodes = [] } = this.table.groups.get(group) ?? {};
+    const ids = group === DEFAULT_GROUP ? members.map(({ id }) => id) : [...nodes, ...leaving];
+    const addresses = ids.flatMap((id) => members.find((member) => member.id === id)?.address ?? []);
+    if (addresses.length === 0 || this.closed.aborted)
+      throw new DecoraftError('Unavailable', `group ${group} does not run on any node yet; retry`);
+    let client = this.#leaders.get(group);
+    client ??= new LeaderClient({
+      ...getLifecycle(this.main).ports,
+      service: serviceId(groupServiceName(group)),
+    });
+    this.#leaders.set(group, client);
+    return client.call(method, payload, { addresses, timeoutMs });
+  }
+
   async connectToTable(timeoutMs = TABLE_TIMEOUT_MS): Promise<PlacementTableClient> {
     return new PlacementTableClient(await this.#connect(), PLACEMENT_NAME, { timeoutMs });
   }
@@ -79,6 +115,7 @@ export class ClusterView {
 
   async close(): Promise<void> {
     this.#closing.abort();
+    for (const client of this.#leaders.values()) client.close();
     const cluster = await this.#cluster?.catch(() => undefined);
     await cluster?.close();
   }

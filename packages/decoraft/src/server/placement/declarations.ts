@@ -1,6 +1,7 @@
 import { DecoraftError } from '#base';
 import { findDeclaration } from '#placement';
-import { checkGroupName } from '#protocol';
+import { assertNotChildGroup, checkGroupName, DEFAULT_GROUP, getRootGroup, isChildGroup } from '#protocol';
+import { selectEntities } from '#state-machine';
 import { checkPlacedGroup } from '../check-options.js';
 import type { PlacedGroup, PlacementOptions } from '../options.js';
 
@@ -12,21 +13,25 @@ export function createPlacedError(name: string): DecoraftError {
   return new DecoraftError('InvalidArgument', message);
 }
 
-/** The groups that the option `placement` declares, by name or by prefix. */
+/** The groups that the option `placement` declares, by name or by prefix, and the children of splits. */
 export class Declarations {
   /** The groups that are declared by name. */
   readonly names: readonly string[];
-  readonly #groups: PlacementOptions['groups'];
+  readonly #groups: NonNullable<PlacementOptions['groups']>;
+  readonly #main: PlacedGroup;
 
   /** @throws DecoraftError `InvalidArgument` for an invalid key. */
-  constructor(groups: PlacementOptions['groups']) {
+  constructor({ groups = {} }: PlacementOptions, main: PlacedGroup = { machines: {} }) {
     const keys = Object.keys(groups);
     this.#groups = groups;
+    this.#main = main;
+    keys.forEach(assertNotChildGroup);
     this.names = keys.filter((key) => !isPattern(key)).map(checkGroupName);
     for (const pattern of keys.filter(isPattern)) if (pattern !== '*') checkGroupName(pattern.slice(0, -1));
   }
 
   covers(name: string): boolean {
+    if (isChildGroup(name)) return getRootGroup(name) === DEFAULT_GROUP || this.covers(getRootGroup(name));
     return findDeclaration(this.#groups, name) !== undefined;
   }
 
@@ -36,6 +41,10 @@ export class Declarations {
    * @throws DecoraftError `InvalidArgument` if no key covers the name, or the description is invalid.
    */
   describe(name: string): PlacedGroup {
+    if (isChildGroup(name)) {
+      const root = getRootGroup(name) === DEFAULT_GROUP ? this.#main : this.describe(getRootGroup(name));
+      return { ...root, machines: selectEntities(root.machines) };
+    }
     const create = findDeclaration(this.#groups, checkGroupName(name));
     if (!create) {
       const message = `no key of placement.groups covers the group ${name}; add '${name}' or a prefix with *, on all nodes`;

@@ -1,4 +1,4 @@
-import { DecoraftError, getErrorMessage, type Timer, withTimeout } from '#base';
+import { DecoraftError, getErrorMessage, sleep, type Timer, withTimeout } from '#base';
 import {
   type GroupOverview,
   type LeaderReport,
@@ -9,7 +9,7 @@ import {
   PlacementService,
   PlacementTable,
 } from '#placement';
-import { DEFAULT_GROUP_LIMITS, type GroupMember } from '#protocol';
+import { DEFAULT_GROUP_LIMITS, type GroupMember, isChildGroup } from '#protocol';
 import type { RpcServer } from '#rpc/server';
 import { Replica } from '#state-machine';
 import { decodeValue, encodeValue } from '#rpc';
@@ -19,9 +19,11 @@ import type { NodePorts, PlacementOptions } from '../options.js';
 import { getLifecycle, type RaftService } from '../raft-service.js';
 import { ClusterView } from './cluster-view.js';
 import { Coordinator } from './coordinator.js';
+import { Courier } from './courier.js';
 import { createPlacedError, Declarations } from './declarations.js';
 import { Mover } from './mover.js';
 import { Replicas } from './replicas.js';
+import { startSplit } from './start-split.js';
 
 const ROUND_MS = 250;
 const SAMPLE_ROUNDS = 20;
@@ -55,6 +57,7 @@ export class NodePlacement implements PlacementHost {
   readonly #coordinator: Coordinator;
   /** The last two samples of each replica, the older one first. */
   readonly #samples = new WeakMap<GroupLifecycle, readonly Sample[]>();
+  readonly #couriers = new WeakMap<GroupLifecycle, Courier>();
   readonly #described = new Map<string, ServedGroup>();
   #timer: Timer | undefined;
   #rounds = 0;
@@ -66,7 +69,7 @@ export class NodePlacement implements PlacementHost {
     const { replicas: store } = ports;
     if (!store) throw new DecoraftError('InvalidArgument', 'the option placement needs the port replicas');
     const table = new PlacementTable();
-    const declarations = new Declarations(placement.groups);
+    const declarations = new Declarations(placement, { machines: Object.fromEntries(main.machines) });
     const view = new ClusterView({ main, table, server, ports });
     this.#options = options;
     this.#replicaCount = replicas;
@@ -118,15 +121,35 @@ export class NodePlacement implements PlacementHost {
     return this.#replicas.findProblems();
   }
 
-  /** Lists all placed groups, also those on other nodes, in the same order on every node. */
+  /** Lists the placed groups that clients name, also those on other nodes, in the same order on every node. */
   listServed(): readonly ServedGroup[] {
-    const names = [...this.#view.table.groups.keys()].filter((name) => this.#declarations.covers(name));
+    const names = [...this.#view.table.groups.keys()].filter(
+      (name) => !isChildGroup(name) && this.#declarations.covers(name),
+    );
     return names.map((name) => this.#options.groups.all.get(name) ?? this.#describe(name));
   }
 
   async createGroup(name: string): Promise<boolean> {
     this.#check(name);
     return (await this.#view.connectToTable(CHANGE_TIMEOUT_MS)).create(name);
+  }
+
+  startSplit(name: string): Promise<readonly string[]> {
+    return startSplit(this.#view, name, () => [this.#view.main, ...this.listServed()]);
+  }
+
+  async splitGroup(name: string): Promise<readonly string[]> {
+    const view = this.#view;
+    const children = await this.startSplit(name);
+    while (!children.every((child) => view.table.groups.get(child)?.split?.isDone)) {
+      if (view.closed.aborted)
+        throw new DecoraftError(
+          'Cancelled',
+          `the node was closed; the split of ${name} continues without it`,
+        );
+      await sleep(this.#options.ports.clock, ROUND_MS, view.closed);
+    }
+    return children;
   }
 
   async setDraining(node: string, isDraining: boolean): Promise<void> {
@@ -162,9 +185,9 @@ export class NodePlacement implements PlacementHost {
           leaders.set(report.name, { ...report, leader: id });
     }
     const { table } = this.#view;
-    const groups = Array.from(table.groups.values(), ({ joining, leaving, name, nodes }): GroupOverview => {
-      const { commandsPerSecond = 0, diskBytes = 0, leader = '' } = leaders.get(name) ?? {};
-      return { name, nodes, joining, leaving, leader, diskBytes, commandsPerSecond };
+    const groups = Array.from(table.groups.values(), ({ revision: _, ...group }): GroupOverview => {
+      const { commandsPerSecond = 0, diskBytes = 0, leader = '' } = leaders.get(group.name) ?? {};
+      return { ...group, leader, diskBytes, commandsPerSecond };
     });
     const nodes = responses.map(({ address, id, reports, role, zone }) => ({
       id,
@@ -226,6 +249,10 @@ export class NodePlacement implements PlacementHost {
     this.#coordinator.maintain();
     const replicas = [...this.#replicas.running.values()];
     this.#mover.maintain(replicas);
+    for (const group of [getLifecycle(this.#view.main), ...replicas]) {
+      if (!this.#couriers.has(group)) this.#couriers.set(group, new Courier(group, this.#view));
+      this.#couriers.get(group)!.maintain();
+    }
     if (++this.#rounds % SAMPLE_ROUNDS !== 0) return;
     for (const replica of replicas)
       this.#samples.set(replica, [

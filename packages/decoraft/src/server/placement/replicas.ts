@@ -8,7 +8,7 @@ import {
   Semaphore,
   sleep,
 } from '#base';
-import { bootstrapLog, GroupRelay } from '#host';
+import { bootstrapChild, bootstrapLog, GroupRelay } from '#host';
 import { DEFAULT_GROUP, groupServiceName } from '#protocol';
 import { serviceId } from '#rpc';
 import type { RpcServer } from '#rpc/server';
@@ -260,9 +260,11 @@ export class Replicas {
     if (admission.kind === 'none')
       throw new DecoraftError('NotFound', `${id} is not a node of ${group}`, { data: { isUnwanted: true } });
     if (admission.kind === 'found') {
-      const { clusterId, founders } = admission;
+      const { clusterId, founders, split } = admission;
       this.#founding.add(group);
-      await bootstrapLog(log, founders, { clusterId });
+      await (split
+        ? bootstrapChild(log, { ...split, clusterId, founders })
+        : bootstrapLog(log, founders, { clusterId }));
       return createStartupContext(clusterId, founders);
     }
     this.#founding.delete(group);

@@ -52,3 +52,14 @@ export function entities<Machine extends StateMachine>(
 export function getEntityOptions(machine: StateMachine): Required<EntityOptions> | undefined {
   return optionsByTemplate.get(machine);
 }
+
+/** Returns new instances of the entities among these machines, for the child of a split. */
+export function selectEntities(
+  machines: Readonly<Record<string, StateMachine>>,
+): Record<string, StateMachine> {
+  const selected = Object.entries(machines).flatMap(([name, machine]) => {
+    const options = getEntityOptions(machine);
+    return options ? [[name, entities(machine.constructor as new () => StateMachine, options)] as const] : [];
+  });
+  return Object.fromEntries(selected);
+}

@@ -3,10 +3,11 @@
  * others are arrays in which keys and records alternate, sorted by key.
  */
 import { type CreateScratchTable, DecoraftError, isObject, NO_BYTES } from '#base';
+import { compareKeys } from '#protocol';
 import type { MachineVersion } from '../machine-versions.js';
 import { PIECE_BYTES } from '../snapshot/state-source.js';
 import { decodeRecord } from './record.js';
-import { compareKeys, EntityRows, NOT_INDEXED } from './rows.js';
+import { EntityRows, NOT_INDEXED } from './rows.js';
 
 const FORMAT = 1;
 const PAGE_KEYS = 256;

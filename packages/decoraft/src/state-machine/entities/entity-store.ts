@@ -18,12 +18,14 @@ import {
   type RunnableVersion,
   type VersionedMachine,
 } from '../machine-versions.js';
+import type { Shard } from '../shard/shard.js';
 import { PartDecoder } from '../snapshot/part-decoder.js';
 import { type MachineStateSource, StreamSource } from '../snapshot/state-source.js';
 import type { Timer } from '../timers.js';
 import { EntityCache } from './entity-cache.js';
 import { EntityView, type Migration, RestoredEntities } from './entity-snapshot.js';
 import { Entity } from './entity.js';
+import { decodeRecord } from './record.js';
 import { EntityRows, NOT_INDEXED } from './rows.js';
 
 /** Waking a larger entity takes more than about 5 ms. */
@@ -41,6 +43,7 @@ export interface LargeEntity {
 
 export interface EntityStoreOptions {
   readonly machine: VersionedMachine;
+  readonly shard: Pick<Shard, 'assertHolds' | 'holds' | 'noteChange' | 'state'>;
   readonly cacheBytes: number;
   readonly createTable: CreateScratchTable;
   /** Must stop the node after the current entry. */
@@ -100,9 +103,10 @@ export class EntityStore {
   /**
    * Returns an entity, which need not exist. Valid until the next call: it may then leave the cache.
    *
-   * @throws DecoraftError `InvalidArgument` for an invalid key.
+   * @throws DecoraftError `InvalidArgument` for an invalid key; like `Shard.assertHolds`.
    */
   load(key: unknown): Entity {
+    if (typeof key === 'string') this.#options.shard.assertHolds(key);
     const cached = this.#cache.get(key as string);
     if (cached) {
       cached.isUsed = true;
@@ -149,6 +153,7 @@ export class EntityStore {
   /** Must be called before an entity or its header may change. */
   prepareChange({ key }: Entity): void {
     for (const view of this.#views) view.preserve(key);
+    this.#options.shard.noteChange(this.machine.id, key);
   }
 
   /** Makes the fields that a command has left part of the record. */
@@ -176,7 +181,45 @@ export class EntityStore {
   /** See `LIST_KEYS`. */
   listKeys(prefix: string, after: string): readonly string[] {
     for (const text of [prefix, after]) if (text !== '') checkEntityKey(this.machine.name, text);
-    return this.#rows.listKeys(after, MAX_LISTED_KEYS, prefix);
+    const { shard } = this.#options;
+    const keys: string[] = [];
+    // Entities that have moved stay stored for a while.
+    for (let last = after; keys.length < MAX_LISTED_KEYS && shard.state.from < shard.state.to;) {
+      const page = this.#rows.listKeys(last, MAX_LISTED_KEYS, prefix);
+      keys.push(...page.filter((key) => shard.holds(key)));
+      if (page.length < MAX_LISTED_KEYS) break;
+      last = page.at(-1)!;
+    }
+    return keys.slice(0, MAX_LISTED_KEYS);
+  }
+
+  /** Returns the first keys that follow `after`, including those that have moved to another group. */
+  listStored(after: string, limit: number): readonly string[] {
+    return this.#rows.listKeys(after, limit);
+  }
+
+  /** Returns `undefined` if the entity does not exist. @throws DecoraftError See {@link Entity.encode}. */
+  readRecord(key: string): Uint8Array | undefined {
+    const entity = this.#cache.get(key);
+    return (entity && this.#save(entity)) ?? this.#rows.get(key);
+  }
+
+  /** Replaces an entity by a record from another group, or removes it. Runs none of its code. */
+  replace(key: string, record: Uint8Array | undefined): void {
+    for (const view of this.#views) view.preserve(key);
+    this.#destroy(this.#cache.get(key) ?? new Entity(key, this.#rows.get(key)));
+    if (!record) return;
+    const { header } = decodeRecord(record);
+    this.#rows.set(key, record);
+    this.#rows.updateIndexes(key, NOT_INDEXED, header);
+    this.#count(header.version, 1);
+  }
+
+  /** Removes an entity that another group holds now. Returns false if it is still here. */
+  discardIfMoved(key: string): boolean {
+    if (this.#options.shard.holds(key)) return false;
+    this.replace(key, undefined);
+    return true;
   }
 
   /** Like `Timers.takeDue`. Entities take turns by their earliest due time, then by key. */
@@ -186,6 +229,7 @@ export class EntityStore {
     let left = limit;
     for (const key of this.#rows.listDue(timeMs, limit)) {
       if (left === 0) break;
+      if (this.discardIfMoved(key)) continue;
       const due = this.load(key).header.timers.filter(({ dueMs }) => dueMs <= timeMs);
       for (const timer of due.toSorted((one, other) => one.dueMs - other.dueMs).slice(0, left)) {
         left -= 1;
@@ -230,6 +274,7 @@ export class EntityStore {
     const count = Math.max(limit, MIN_MIGRATED_PER_STEP);
     const keys = this.#rows.listKeys(this.#migration.after, count);
     for (const key of keys) {
+      if (this.discardIfMoved(key)) continue;
       const entity = this.load(key);
       if (entity.header.version === this.#options.getVersion()) continue;
       try {
@@ -250,7 +295,7 @@ export class EntityStore {
     const { createTable } = this.#options;
     const view = new EntityView({
       rows: this.#rows,
-      read: (key) => this.#read(key),
+      read: (key) => this.readRecord(key),
       migration: this.#migration,
       createTable,
     });
@@ -338,11 +383,6 @@ export class EntityStore {
     if (indexed.timers === header.timers && indexed.sessions === header.sessions) return;
     this.#rows.updateIndexes(key, indexed, header);
     entity.indexed = { sessions: header.sessions, timers: header.timers };
-  }
-
-  #read(key: string): Uint8Array | undefined {
-    const entity = this.#cache.get(key);
-    return (entity && this.#save(entity)) ?? this.#rows.get(key);
   }
 
   /** Writes the row of a changed entity, and returns its record. */

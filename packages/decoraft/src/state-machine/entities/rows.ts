@@ -1,5 +1,5 @@
 import { ByteWriter, type CreateScratchTable, NO_BYTES, type ScratchTable } from '#base';
-import type { SessionId } from '#protocol';
+import { compareKeys, type SessionId } from '#protocol';
 import { type EntityHeader, getNextDueMs } from './record.js';
 
 /** The first byte of each row's key. The key of the entity comes last. */
@@ -82,13 +82,6 @@ export class EntityRows {
     const rows = this.#table?.listKeys(first, limit) ?? [];
     return rows.filter((row) => prefix.every((byte, at) => row[at] === byte));
   }
-}
-
-/** Compares by code points, which is the order of the rows. */
-export function compareKeys(left: string, right: string): number {
-  let at = 0;
-  while (at < left.length && left[at] === right[at]) at += 1;
-  return (left.codePointAt(at) ?? -1) - (right.codePointAt(at) ?? -1);
 }
 
 function toRow(prefix: Uint8Array, key: string): Uint8Array {

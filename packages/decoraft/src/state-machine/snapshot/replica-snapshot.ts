@@ -34,6 +34,7 @@ import {
 } from '#protocol';
 import type { NamedSnapshot } from '../named-subscriptions.js';
 import { countReplyBytes, type Session } from '../sessions.js';
+import { readShardState, type ShardState, writeShardState } from '../shard/shard-state.js';
 import type {
   EndedSubscription,
   EventSnapshot,
@@ -339,10 +340,12 @@ export interface ReplicaSnapshotHeader {
   readonly activated?: readonly MachineDefinition[];
   /** Whether an operator holds upgrades; false by default. */
   readonly isHeld?: boolean;
+  /** `undefined` unless the group is split. */
+  readonly shard?: ShardState | undefined;
 }
 
 /** Flags in the byte before the limits. */
-const [HAS_LIMITS, IS_HELD, HAS_PRINCIPALS, HAS_NAMED] = [1, 2, 4, 8];
+const [HAS_LIMITS, IS_HELD, HAS_PRINCIPALS, HAS_NAMED, HAS_SHARD] = [1, 2, 4, 8, 16];
 
 /** Sessions and timers, in the order of the snapshot. */
 type Owned = readonly { principal?: Principal }[];
@@ -414,6 +417,7 @@ export function encodeHead(head: ReplicaSnapshotHeader): Uint8Array {
   const { named = [] } = head.subscriptions;
   writer.u8(
     (named.length > 0 ? HAS_NAMED : 0) |
+      (head.shard ? HAS_SHARD : 0) |
       (head.limits ? HAS_LIMITS : 0) |
       (head.isHeld ? IS_HELD : 0) |
       (hasPrincipals ? HAS_PRINCIPALS : 0),
@@ -422,6 +426,7 @@ export function encodeHead(head: ReplicaSnapshotHeader): Uint8Array {
   writeTimers(writer, head.timers ?? []);
   if (hasPrincipals) writePrincipals(writer, owned);
   if (named.length > 0) writeList(writer, named, writeNamed);
+  if (head.shard) writeShardState(writer, head.shard);
   writeList(writer, head.activated ?? [], writeMachineDefinition);
   return writer.finish();
 }
@@ -434,7 +439,9 @@ export function encodeHead(head: ReplicaSnapshotHeader): Uint8Array {
 export function decodeHead(bytes: Uint8Array): ReplicaSnapshotHeader {
   const reader = new ByteReader(bytes);
   const { index, time } = readSection('head', () => readPlace(reader));
-  const sessions = readSection('sessions', () => readAscending(reader, readSession, ({ id }) => id, index));
+  const sessions = readSection('sessions', () =>
+    readAscending(reader, readSession, ({ id }) => id, Infinity),
+  );
   const before = { index, sessions: new Set(sessions.map(({ id }) => id)) };
   let subscriptions = readSection('subscriptions', () => readSubscriptions(reader, before));
   readSection('order of the sessions', () => readOrders(reader, sessions));
@@ -447,12 +454,31 @@ export function decodeHead(bytes: Uint8Array): ReplicaSnapshotHeader {
     const named = readSection('named subscriptions', () => readList(reader, () => readNamed(reader, before)));
     subscriptions = { ...subscriptions, named };
   }
+  const shard = flags & HAS_SHARD ? readSection('split', () => readShardState(reader)) : undefined;
+  // The sessions of a child have the indexes of the root.
+  const lastSession = sessions.at(-1)?.id ?? 0;
+  readSection('sessions', () =>
+    assertUncorrupted(
+      Boolean(shard?.parent) || lastSession <= index,
+      `ID ${lastSession} is out of order or above ${index}`,
+    ),
+  );
   const activated = readSection('versions of the machines', () => {
     const read = readAscending(reader, readMachineDefinition, ({ machine }) => machine, MAX_MACHINE_ID);
     reader.end();
     return read;
   });
-  return { index, time, sessions, subscriptions, limits, timers, activated, isHeld: (flags & IS_HELD) !== 0 };
+  return {
+    index,
+    time,
+    sessions,
+    subscriptions,
+    limits,
+    timers,
+    activated,
+    shard,
+    isHeld: (flags & IS_HELD) !== 0,
+  };
 }
 
 function readSection<Result>(name: string, read: () => Result): Result {

@@ -1,6 +1,7 @@
 import { ByteReader, ByteWriter, concatBytes, DecoraftError, Hasher128 } from '#base';
 import { type MachineHash, type MachineId, MASTER_MACHINE } from '#protocol';
 import { toEnded } from '../sessions.js';
+import { createShardState, toRestoredShard } from '../shard/shard-state.js';
 import { PartDecoder } from './part-decoder.js';
 import { decodeHead, encodeHead, type ReplicaSnapshotHeader, withoutErrorTexts } from './replica-snapshot.js';
 
@@ -305,5 +306,12 @@ function convertHead(head: Uint8Array, index: number): Uint8Array {
   const sessions = before.sessions.map(toEnded);
   const named = (before.subscriptions.named ?? []).map((one) => ({ ...one, consumers: [] }));
   const subscriptions = { topics: [], ended: [], named };
-  return headBytes(encodeHead({ ...before, index, sessions, subscriptions }));
+  const shard = before.shard && toRestoredShard(before.shard, index);
+  return headBytes(encodeHead({ ...before, index, sessions, subscriptions, shard }));
+}
+
+/** Returns the state with which the child of a split starts: nothing, at a high index. */
+export function createChildSnapshot(parent: string, index: number): Uint8Array {
+  const empty = { index, time: 0, sessions: [], subscriptions: { topics: [], ended: [] } };
+  return concatBytes([headBytes(encodeHead({ ...empty, shard: createShardState(parent) })), snapshotEnd()]);
 }

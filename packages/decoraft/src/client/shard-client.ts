@@ -1,0 +1,174 @@
+import { ByteWriter, DecoraftError, type Logger, type Resolvers } from '#base';
+import {
+  type ChildGroup,
+  compareKeys,
+  type Consistency,
+  findMovedTo,
+  getSlot,
+  GROUP_METHOD,
+  groupServiceName,
+  hasSlot,
+  LIST_KEYS,
+  MAX_LISTED_KEYS,
+  type ShardInfo,
+  writeFreshness,
+} from '#protocol';
+import { decodeValue, methodId, serviceId } from '#rpc';
+import { settleWith } from './call-tracker.js';
+import { CommandExecutor, type CommandExecutorOptions } from './command-executor.js';
+import { EventDispatcher } from './events.js';
+import type { MachineCall, ShardRouter } from './group-call.js';
+import { LiveStream } from './live-stream.js';
+import type { NodeRouter } from './nodes.js';
+import type { CallOptions } from './options.js';
+import { QueryExecutor } from './query-executor.js';
+import { retryCall } from './retry.js';
+
+const SHARD = methodId(GROUP_METHOD.shard);
+
+export interface ShardClientOptions extends Omit<CommandExecutorOptions, 'root' | 'router'> {
+  readonly logger: Logger;
+  /** Creates the routes for a further group. */
+  readonly createNodes: () => NodeRouter;
+}
+
+/**
+ * Calls the machines of one Raft group. If the group is split, calls of entities go to the client of the child
+ * that holds their key. A client starts at the root, and learns of each child when a reply names it.
+ */
+export class ShardClient {
+  readonly nodes: NodeRouter;
+  readonly commands: CommandExecutor;
+  readonly queries: QueryExecutor;
+  readonly live: LiveStream;
+  readonly events: EventDispatcher;
+  readonly #options: ShardClientOptions;
+  /** From the root down to this client. */
+  readonly #path: readonly ShardClient[];
+  readonly #children: (ChildGroup & { readonly client: ShardClient })[] = [];
+
+  constructor(options: ShardClientOptions, ancestors: readonly ShardClient[] = []) {
+    const [root] = ancestors;
+    const createRouter = <Part>(select: (client: ShardClient) => Part): ShardRouter<Part> => ({
+      find: (call) => select((root ?? this).find(call)),
+      follow: (thrown, call) => this.#follow(thrown, call),
+    });
+    this.#options = options;
+    this.#path = [...ancestors, this];
+    this.nodes = options.nodes;
+    this.commands = new CommandExecutor({
+      ...options,
+      root: root?.commands,
+      router: createRouter(({ commands }) => commands),
+    });
+    this.queries = new QueryExecutor(
+      options,
+      createRouter(({ queries }) => queries),
+    );
+    this.live = new LiveStream(
+      options,
+      createRouter(({ live }) => live),
+    );
+    this.events = new EventDispatcher({
+      ...options,
+      commands: this.commands,
+      isRoot: !root,
+      router: createRouter(({ events }) => events),
+      findChildren: (limits) => this.#describe('linearizable', limits),
+    });
+    if (options.ports.closed.aborted) this.events.close();
+    else this.events.start();
+  }
+
+  /** This client and those of all known descendants. */
+  get all(): readonly ShardClient[] {
+    return [this, ...this.#children.flatMap(({ client }) => client.all)];
+  }
+
+  /** Returns the client of the deepest known group that has received the key of a call. */
+  find({ key }: Pick<MachineCall, 'key'>): ShardClient {
+    return key === undefined || this.#children.length === 0 ? this : this.#findSlot(getSlot(key));
+  }
+
+  query(call: MachineCall, options: CallOptions, resolvers: Resolvers): void {
+    if (call.operation === LIST_KEYS.id) settleWith(resolvers, this.#listKeys(call, options));
+    else this.find(call).queries.query(call, options, resolvers);
+  }
+
+  /** Resolves when all descendants follow the named subscriptions that this client has seen in the root. */
+  async awaitSettings(options: CallOptions = {}, minIndex = 0): Promise<void> {
+    const attempt = async (): Promise<number> => {
+      const { settingsIndex } = await this.#describe('session', options);
+      if (settingsIndex >= minIndex) return settingsIndex;
+      throw new DecoraftError(
+        'Unavailable',
+        'a part of the split group has not received the change yet; retry',
+      );
+    };
+    const index = await retryCall(this.#options.ports, options, attempt, ({ lastError }) =>
+      DecoraftError.from(lastError),
+    );
+    await Promise.all(this.#children.map(({ client }) => client.awaitSettings(options, index)));
+  }
+
+  #findSlot(slot: number): ShardClient {
+    const child = this.#children.find((range) => hasSlot(range, slot));
+    return child ? child.client.#findSlot(slot) : this;
+  }
+
+  /** The children are read after the keys, so a split in between repeats keys, but hides none. */
+  async #listKeys(call: MachineCall, options: CallOptions): Promise<readonly string[]> {
+    const own = await new Promise<string[]>((resolve, reject) =>
+      this.queries.query(call, options, { resolve, reject }),
+    );
+    await this.#describe('session', options);
+    if (this.#children.length === 0) return own;
+    const others = await Promise.all(this.#children.map(({ client }) => client.#listKeys(call, options)));
+    return [...new Set([own, ...others].flat())].toSorted(compareKeys).slice(0, MAX_LISTED_KEYS);
+  }
+
+  /** Learns of the group's children. */
+  async #describe(needed: Consistency, options: CallOptions): Promise<ShardInfo> {
+    const { seen } = this.#options;
+    const consistency = options.consistency === 'local' ? 'local' : needed;
+    const request = writeFreshness(new ByteWriter(), {
+      consistency,
+      cluster: seen.cluster,
+      minIndex: seen.value,
+    });
+    const response = await this.queries.callNode(
+      undefined,
+      SHARD,
+      'find the parts of the group',
+      options,
+      request.finish(),
+    );
+    const info = decodeValue(response) as ShardInfo;
+    seen.note(info);
+    for (const child of info.children) this.#addChild(child);
+    return info;
+  }
+
+  #follow(thrown: unknown, call: MachineCall): MachineCall | undefined {
+    const child = findMovedTo(thrown);
+    const key = call.key ?? call.args[0];
+    if (!child || typeof key !== 'string' || !hasSlot(child, getSlot(key))) return undefined;
+    this.#addChild(child);
+    return { ...call, key };
+  }
+
+  #addChild(child: ChildGroup): void {
+    if (this.#children.some(({ group }) => group === child.group)) return;
+    const service = serviceId(groupServiceName(child.group));
+    const seen = this.#path[0]!.#options.seen.ofDescendant(service);
+    const client = new ShardClient(
+      { ...this.#options, nodes: this.#options.createNodes(), service, seen },
+      this.#path,
+    );
+    const pending = this.#path.flatMap(({ commands }) => commands.pending);
+    client.commands.holdUntil(
+      pending.filter(({ call: { key } }) => key !== undefined && hasSlot(child, getSlot(key))),
+    );
+    this.#children.push({ ...child, client });
+  }
+}

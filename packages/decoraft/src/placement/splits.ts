@@ -1,0 +1,60 @@
+import { DecoraftError } from '#base';
+import { DEFAULT_GROUP, getRootGroup, isChildGroup, MAX_SHARDS, SLOT_COUNT, type SlotRange } from '#protocol';
+import type { GroupPlacement, SplitRecord } from './records.js';
+
+/** More entries than a parent writes during a split. */
+const INDEX_JUMP = 2 ** 40;
+
+type Groups = readonly Pick<GroupPlacement, 'name' | 'split'>[];
+
+/** Returns the slots that a group holds after the splits in the table. */
+export function getSlots(groups: Groups, name: string): SlotRange {
+  const { from = 0, to = SLOT_COUNT } = groups.find((group) => group.name === name)?.split ?? {};
+  const given = groups.flatMap(({ split }) => (split?.parent === name ? split.from : []));
+  return { from, to: Math.min(to, ...given) };
+}
+
+/** Returns the names of the groups that hold the entities of a root, the root first. */
+export function listShards(groups: Groups, root: string): readonly string[] {
+  return [
+    root,
+    ...groups.map(({ name }) => name).filter((name) => name !== root && getRootGroup(name) === root),
+  ];
+}
+
+/** For the name of a root, returns its shard with the most slots. A child stands for itself. */
+export function chooseParent(groups: Groups, name: string): string {
+  if (isChildGroup(name)) return name;
+  const countSlots = (shard: string): number => getSlots(groups, shard).to - getSlots(groups, shard).from;
+  return listShards(groups, name).toSorted((left, right) => countSlots(right) - countSlots(left))[0]!;
+}
+
+/**
+ * Returns the groups that halve the slots of `parent`. Every node runs `main`, so it keeps no slots: its
+ * first child receives them all, and passes half of them on.
+ *
+ * @param index The current index of the parent's log.
+ * @throws DecoraftError `InvalidArgument`
+ */
+export function planSplit(
+  groups: Groups,
+  parent: string,
+  index: number,
+): readonly { readonly name: string; readonly split: SplitRecord }[] {
+  const root = getRootGroup(parent);
+  const shards = listShards(groups, root);
+  const { from, to } = getSlots(groups, parent);
+  const refuse = (problem: string) =>
+    new DecoraftError('InvalidArgument', `cannot split ${parent}: ${problem}`);
+  const running = groups.find(({ name, split }) => split?.isDone === false && getRootGroup(name) === root);
+  if (running) throw refuse(`the split that creates ${running.name} has not finished; see decoraft status`);
+  if (shards.length >= MAX_SHARDS) throw refuse(`${root} has reached the limit of ${MAX_SHARDS} groups`);
+  if (to - from < 2) throw refuse('it holds fewer than two slots; split another group');
+  const middle = (from + to) / 2;
+  const starts = parent === DEFAULT_GROUP ? [from, middle] : [middle];
+  const getName = (at: number): string => (at < 0 ? parent : `${root}--${shards.length + 1 + at}`);
+  return starts.map((start, at) => ({
+    name: getName(at),
+    split: { parent: getName(at - 1), from: start, to, index: index + (at + 1) * INDEX_JUMP, isDone: false },
+  }));
+}

@@ -1,0 +1,151 @@
+/**
+ * A split divides the entities of a group by the hashes of their keys, called slots. The groups form a tree:
+ * each child holds slots that its parent has held before. The root keeps the name that users know, the single
+ * machines, the named subscriptions, and the life cycle of sessions. `state-machine/shard/` has the algorithm.
+ */
+import { type ByteReader, type ByteWriter, DecoraftError, getDetail, hasCode, stableHash } from '#base';
+
+/** The end of the range that an unsplit group holds. */
+export const SLOT_COUNT = 2 ** 32;
+/** The most groups of one tree, including its root. */
+export const MAX_SHARDS = 64;
+
+/** The slots from `from` up to, not including, `to`. */
+export interface SlotRange {
+  readonly from: number;
+  readonly to: number;
+}
+
+/** A group, and the slots that it has received from its parent. Its own children may hold some of them now. */
+export interface ChildGroup extends SlotRange {
+  readonly group: string;
+}
+
+/** Equal keys of different machines have the same slot, so they stay in one group. Never change this. */
+export const getSlot = (key: string): number => stableHash(key);
+
+export const hasSlot = ({ from, to }: SlotRange, slot: number): boolean => from <= slot && slot < to;
+
+const CHILD_SUFFIX = /--\d+$/;
+
+/** Returns `rooms` for `rooms--2`, and for `rooms` itself. */
+export const getRootGroup = (group: string): string => group.replace(CHILD_SUFFIX, '');
+
+export const isChildGroup = (group: string): boolean => CHILD_SUFFIX.test(group);
+
+/** @throws DecoraftError `InvalidArgument` for a name that only a split may give. */
+export function assertNotChildGroup(group: string): void {
+  if (!isChildGroup(group)) return;
+  const message = `the group name ${group} ends with two dashes and a number, like the groups that a split creates; choose another name`;
+  throw new DecoraftError('InvalidArgument', message);
+}
+
+/** The call has had no effect, and never will in this group. Clients repeat it in the child. */
+export function createMovedError({ from, group, to }: ChildGroup): DecoraftError {
+  const message = `the entity has moved to the group ${group}; call it with a generated client, which follows`;
+  return new DecoraftError('Moved', message, { data: { child: { group, from, to } } });
+}
+
+/** Returns the child that an error of {@link createMovedError} names. */
+export function findMovedTo(thrown: unknown): ChildGroup | undefined {
+  return hasCode(thrown, 'Moved') ? (getDetail(thrown, 'child') as ChildGroup | undefined) : undefined;
+}
+
+/** The outcome of ending an unknown subscription, in a group with children. It is `true` in MessagePack. */
+export const MAY_HAVE_MOVED = { kind: 'value', value: /* @__PURE__ */ Uint8Array.of(0xc3) } as const;
+
+/** The response to `GROUP_METHOD.shard`. */
+export interface ShardInfo {
+  /** See `BatchResponse.cluster`. */
+  readonly cluster: number;
+  /** The last entry that the node has applied. */
+  readonly index: number;
+  readonly children: readonly ChildGroup[];
+  /** Rises whenever the limits, machines or named subscriptions of the root change, and reach this group. */
+  readonly settingsIndex: number;
+}
+
+/** The two queues from a group to a neighbour in the tree. Events for named subscriptions have their own. */
+export type Lane = 'messages' | 'events';
+const LANES: readonly Lane[] = ['messages', 'events'];
+
+/** A piece of an item in a queue between two groups. Most items have one. */
+export interface ItemPart {
+  /** Rises with each part that a group sends, perhaps with gaps. */
+  readonly number: number;
+  /** The position of `bytes` in the item. */
+  readonly offset: number;
+  readonly isLast: boolean;
+  readonly bytes: Uint8Array;
+}
+
+/** Proposed by the leader: starts to copy the entities from the slot `from` on to a new group. */
+interface SplitProposal {
+  readonly kind: 'split';
+  readonly group: string;
+  readonly from: number;
+}
+
+/** Proposed by the leader for the leader of the neighbour `group`: the start of its queue. */
+export interface DeliverProposal {
+  readonly kind: 'deliver';
+  readonly group: string;
+  readonly lane: Lane;
+  readonly parts: readonly ItemPart[];
+}
+
+/** The response to a {@link DeliverProposal}. */
+export interface Receipt {
+  /** The number of the last part that the receiver has taken. */
+  readonly through: number;
+  /** A hash of the receiver's versions of the entity classes; empty once it has its slots. */
+  readonly tables: string;
+  /** Set if the next item must be sent again later. */
+  readonly waitsFor?: string | undefined;
+}
+
+/** Proposed by the leader when the neighbour `group` has committed a delivery. */
+export interface DeliveredProposal extends Pick<Receipt, 'tables' | 'through'> {
+  readonly kind: 'delivered';
+  readonly group: string;
+  readonly lane: Lane;
+}
+
+export type ShardProposal = SplitProposal | DeliverProposal | DeliveredProposal;
+
+export function writeShardProposal(writer: ByteWriter, proposal: ShardProposal): ByteWriter {
+  writer.text(proposal.group);
+  if (proposal.kind === 'split') return writer.u53(proposal.from);
+  writer.u8(LANES.indexOf(proposal.lane));
+  return proposal.kind === 'deliver'
+    ? writeItemParts(writer, proposal.parts)
+    : writer.u53(proposal.through).text(proposal.tables);
+}
+
+export function readShardProposal(kind: ShardProposal['kind'], reader: ByteReader): ShardProposal {
+  const group = reader.text();
+  if (kind === 'split') return { kind, group, from: reader.u53() };
+  const code = reader.u8();
+  const lane = LANES[code];
+  if (!lane) throw new DecoraftError('InvalidArgument', `unknown lane number ${code}`);
+  return kind === 'deliver'
+    ? { kind, group, lane, parts: readItemParts(reader) }
+    : { kind, group, lane, through: reader.u53(), tables: reader.text() };
+}
+
+export function writeItemParts(writer: ByteWriter, parts: readonly ItemPart[]): ByteWriter {
+  writer.u32(parts.length);
+  for (const { bytes, isLast, number, offset } of parts)
+    writer.u53(number).u32(offset).u8(Number(isLast)).bytes(bytes);
+  return writer;
+}
+
+/** The result shares no memory with the reader. */
+export function readItemParts(reader: ByteReader): ItemPart[] {
+  const parts: ItemPart[] = [];
+  for (let left = reader.u32(); left > 0; left--) {
+    const [number, offset, isLast] = [reader.u53(), reader.u32(), reader.u8() === 1];
+    parts.push({ number, offset, isLast, bytes: new Uint8Array(reader.bytes()) });
+  }
+  return parts;
+}

@@ -1,0 +1,145 @@
+import { backoff, DecoraftError, getErrorMessage, sleep, type Wait } from '#base';
+import type { RaftNode } from '#host';
+import {
+  encodeProposal,
+  GROUP_METHOD,
+  type ItemPart,
+  type Lane,
+  MAX_PART_BYTES,
+  type Proposal,
+  type Receipt,
+} from '#protocol';
+import { decodeValue } from '#rpc';
+import type { GroupLifecycle } from '../group-lifecycle.js';
+import type { ClusterView } from './cluster-view.js';
+
+/** The limits of one delivery, which is one entry of the receiver. */
+const MAX_PARTS = 1_024;
+const MAX_BYTES = 2 * MAX_PART_BYTES;
+const TIMEOUT_MS = 5_000;
+const BACKOFF = { baseMs: 20, maxMs: 1_000 } as const;
+
+/** The attempts to empty the queue of one lane. */
+interface Run {
+  /** Why the last attempt did not get through; `undefined` if it did. */
+  problem: string | undefined;
+}
+
+/**
+ * While this node leads a split group, carries the items in its queues to the leaders of its neighbours. Has
+ * no state that matters: receivers drop repeated parts, so several leaders may deliver the same ones.
+ */
+export class Courier {
+  readonly #group: GroupLifecycle;
+  readonly #view: ClusterView;
+  /** By neighbour and lane. */
+  readonly #runs = new Map<string, Run>();
+  #isFollowingTable = false;
+
+  constructor(group: GroupLifecycle, view: ClusterView) {
+    this.#group = group;
+    this.#view = view;
+    group.onApplied = () => this.#deliverAll();
+    group.ports.waits.watch(() => this.#listWaits());
+  }
+
+  /** Must be called regularly. */
+  maintain(): void {
+    this.#deliverAll();
+    const node = this.#leader;
+    if (!node || this.#isFollowingTable) return;
+    const step = this.#findStep(node);
+    if (!step) return;
+    this.#isFollowingTable = true;
+    void step()
+      .catch((thrown: unknown) => this.#log('could not follow a split in the table', thrown))
+      .finally(() => (this.#isFollowingTable = false));
+  }
+
+  get #leader(): RaftNode | undefined {
+    const node = this.#group.servingNode;
+    return node?.isLeader && !node.whenRestored() && !this.#view.closed.aborted ? node : undefined;
+  }
+
+  /** Starts a split that the table lists, or reports that this group has received its slots. */
+  #findStep(node: RaftNode): (() => Promise<unknown>) | undefined {
+    const { group } = this.#group;
+    const { machines, shard } = node.replica;
+    const { unfinishedSplits } = this.#view.table;
+    if (shard.isImporting || machines.activations.isEmpty) return undefined;
+    if (unfinishedSplits.some(({ name }) => name === group))
+      return async () => (await this.#view.connectToTable()).finishSplit(group);
+    const child = unfinishedSplits.find(({ split }) => split.parent === group);
+    if (!child || shard.findLink(child.name)) return undefined;
+    return () => propose(node, { kind: 'split', group: child.name, from: child.split.from });
+  }
+
+  #deliverAll(): void {
+    const shard = this.#leader?.replica.shard;
+    for (const { group, lane } of shard?.state.links ?? []) {
+      const key = `${group} (${lane})`;
+      if (this.#runs.has(key) || !this.#findParts(group, lane)) continue;
+      const run = { problem: undefined };
+      this.#runs.set(key, run);
+      void this.#keepDelivering(group, lane, run, () => this.#runs.delete(key));
+    }
+  }
+
+  /** Returns `undefined` if nothing is to be done. A copy needs deliveries even without parts. */
+  #findParts(group: string, lane: Lane): readonly ItemPart[] | undefined {
+    const shard = this.#leader?.replica.shard;
+    const { outgoing = [] } = shard?.findLink(group, lane) ?? {};
+    if (outgoing.length === 0 && shard?.state.copy?.child.group !== group) return undefined;
+    let bytes = 0;
+    return outgoing.slice(0, MAX_PARTS).filter((part) => (bytes += part.bytes.length) <= MAX_BYTES);
+  }
+
+  /** Never rejects. @param onEnded Called in the turn that has found the queue empty. */
+  async #keepDelivering(group: string, lane: Lane, run: Run, onEnded: () => void): Promise<void> {
+    const { clock, random } = this.#group.ports;
+    // The apply loop must not be entered again.
+    await Promise.resolve();
+    for (let failures = 0, parts; (parts = this.#findParts(group, lane));) {
+      try {
+        // A receiver that waits would log each attempt in full.
+        run.problem = await this.#deliver(group, lane, failures > 1 ? parts.slice(0, 1) : parts);
+      } catch (thrown) {
+        run.problem = getErrorMessage(thrown);
+        this.#log(`could not deliver to the group ${group}`, thrown);
+      }
+      if (run.problem === undefined) failures = 0;
+      else await sleep(clock, backoff(failures++, BACKOFF, random), this.#view.closed);
+    }
+    onEnded();
+  }
+
+  /** @returns What the receiver waits for, if there was no progress. */
+  async #deliver(group: string, lane: Lane, parts: readonly ItemPart[]): Promise<string | undefined> {
+    const node = this.#leader!;
+    const request = encodeProposal({ kind: 'deliver', group: this.#group.group, lane, parts });
+    const response = await this.#view.callLeader(group, GROUP_METHOD.deliver, request, TIMEOUT_MS);
+    const { tables, through, waitsFor } = decodeValue(response) as Receipt;
+    if (parts[0] && through < parts[0].number) return `it waits for ${waitsFor}`;
+    await propose(node, { kind: 'delivered', group, lane, through, tables });
+    const { copy } = node.replica.shard.state;
+    const isCopied = copy?.child.group === group && copy.hasBegun && !copy.cursor;
+    return isCopied && tables !== node.replica.exchange.tables
+      ? 'it runs other versions of the entities'
+      : undefined;
+  }
+
+  #listWaits(): readonly Wait[] {
+    return [...this.#runs].flatMap(([key, { problem }]) =>
+      problem === undefined ? [] : { what: `a delivery to the group ${key}`, details: problem },
+    );
+  }
+
+  #log(message: string, thrown: unknown): void {
+    this.#group.ports.logger.log('debug', `${message}; retrying`, { reason: getErrorMessage(thrown) });
+  }
+}
+
+async function propose(node: RaftNode, proposal: Proposal): Promise<void> {
+  const { outcome } = await node.proposeOwn(proposal);
+  if (outcome.kind === 'error') throw new DecoraftError(outcome.code, outcome.message);
+}

@@ -1,0 +1,59 @@
+import { DecoraftError, NO_BYTES } from '#base';
+import { chooseParent } from '#placement';
+import { DEFAULT_GROUP, getRootGroup, GROUP_METHOD, type GroupInfo } from '#protocol';
+import { decodeValue } from '#rpc';
+import { getEntityOptions, type StateMachine } from '#state-machine';
+import type { ClusterView } from './cluster-view.js';
+
+const TIMEOUT_MS = 10_000;
+
+/** The machines of `main` and of each placed group that is not a child. */
+type Roots = readonly { readonly group: string; readonly machines: ReadonlyMap<string, StateMachine> }[];
+
+/**
+ * Adds the children of a split to the table, and returns their names. See `DecoraftNode.splitGroup`.
+ *
+ * @param listRoots Called when this node's table is up to date.
+ */
+export async function startSplit(view: ClusterView, name: string, listRoots: () => Roots): Promise<string[]> {
+  await view.catchUp();
+  const parent = chooseParent([...view.table.groups.values()], findGroup(view, name, listRoots()));
+  const response = await view.callLeader(parent, GROUP_METHOD.info, NO_BYTES, TIMEOUT_MS);
+  const { areUpgradesHeld, hasPendingUpgrades, lastIndex } = decodeValue(response) as GroupInfo;
+  // A new group starts with the newest versions, so the old build could not run it.
+  if (areUpgradesHeld || hasPendingUpgrades) {
+    const message = `cannot split ${parent} during an upgrade; release the upgrades, and wait until all nodes run the same build`;
+    throw new DecoraftError('InvalidArgument', message);
+  }
+  return (await view.connectToTable(TIMEOUT_MS)).split(parent, lastIndex);
+}
+
+/** Finds a group with entities by its own name, or by theirs. */
+function findGroup(view: ClusterView, name: string, roots: Roots): string {
+  const withEntities = roots
+    .map(({ group, machines }) => ({
+      group,
+      names: [...machines].filter(([, one]) => getEntityOptions(one)).map(([key]) => key),
+    }))
+    .filter(({ names }) => names.length > 0);
+  const isGroup = name === DEFAULT_GROUP || view.table.groups.has(name);
+  const found = withEntities.filter(({ group, names }) =>
+    isGroup ? group === getRootGroup(name) : names.includes(name),
+  );
+  if (found.length === 1) return isGroup ? name : found[0]!.group;
+  if (found.length > 1) {
+    const message = `${found.length} groups have the entities ${name}; name one, such as ${found[0]!.group}`;
+    throw new DecoraftError('InvalidArgument', message);
+  }
+  if (isGroup)
+    throw new DecoraftError(
+      'InvalidArgument',
+      `the group ${name} has no entities(…), and only those can be split`,
+    );
+  const known = withEntities.slice(0, 10).map(({ group }) => group);
+  const message = `${JSON.stringify(name)} names neither main, nor a placed group, nor their entities`;
+  throw new DecoraftError(
+    'NotFound',
+    `${message}; the groups with entities are: ${known.join(', ') || 'none'}`,
+  );
+}

@@ -1,0 +1,61 @@
+import { ANONYMOUS, DecoraftError, seededRandom } from '#base';
+import type { CommandRun } from './determinism-check.js';
+import type { CommandContext, Running } from './machine.js';
+import type { ActivatedVersions } from './machine-versions.js';
+import type { UndoLog } from './undo-log.js';
+
+/** An event notified by a command. */
+export interface Notification {
+  readonly key: string;
+  readonly ordinal: number;
+  readonly value: Uint8Array;
+}
+
+/** Keeps the seeds of one batch far from those of nearby entries: 2³² divided by the golden ratio. */
+const SEED_STRIDE = 0x9e3779b9;
+
+/** One attempt to run a command, as its machine sees it. */
+export class RunningCommand implements Running {
+  readonly run: CommandRun;
+  readonly log: UndoLog | undefined;
+  readonly notifications: Notification[] = [];
+  isDestroyed = false;
+  readonly #activations: ActivatedVersions;
+  #context: CommandContext | undefined;
+
+  constructor(run: CommandRun, activations: ActivatedVersions, log: UndoLog | undefined) {
+    this.run = run;
+    this.log = log;
+    this.#activations = activations;
+  }
+
+  get timers(): Running['timers'] {
+    return this.run.timers;
+  }
+
+  destroy(): void {
+    const { key, name } = this.run.machine;
+    if (key === undefined)
+      throw new DecoraftError(
+        'InvalidArgument',
+        `destroy() removes an entity, but ${name} is a single machine; register it with entities(…)`,
+      );
+    this.isDestroyed = true;
+  }
+
+  /** Created on first use: most commands never read it. */
+  get context(): CommandContext {
+    return (this.#context ??= this.#createContext());
+  }
+
+  #createContext(): CommandContext {
+    const { machine, position } = this.run;
+    const { index, ordinal, session, term, time } = position;
+    const version = this.#activations.of(machine.id)?.activated.version ?? 1;
+    // A copy, because a command may store or change it.
+    const { id, roles } = position.principal ?? ANONYMOUS;
+    const principal = { id, roles: [...roles] };
+    const seed = position.seed ?? index * 31 + term + ordinal * SEED_STRIDE;
+    return { index, ordinal, term, time, version, session, principal, random: seededRandom(seed) };
+  }
+}

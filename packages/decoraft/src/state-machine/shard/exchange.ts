@@ -1,0 +1,92 @@
+import { concatBytes, DecoraftError, hash128, NO_BYTES } from '#base';
+import type { DeliveredProposal, DeliverProposal, ItemPart, Receipt, ShardProposal } from '#protocol';
+import type { Item } from './items.js';
+import { MessageRouter } from './messages.js';
+import type { ShardParts } from './parts.js';
+import { RootState } from './root.js';
+import type { Link } from './shard-state.js';
+import { Splitter } from './split.js';
+
+/** Applies the entries through which a group exchanges items with its parent and its children. */
+export class ShardExchange {
+  readonly messages: MessageRouter;
+  readonly root: RootState;
+  readonly splitter: Splitter;
+  readonly #parts: ShardParts;
+
+  constructor(parts: ShardParts) {
+    this.#parts = parts;
+    this.messages = new MessageRouter(parts);
+    this.root = new RootState(parts);
+    this.splitter = new Splitter(parts, this.messages, this.root);
+  }
+
+  /** See `Receipt.tables`. */
+  get tables(): string {
+    const { activations, entities } = this.#parts.machines;
+    const own = activations.all.filter(({ machine }) => entities.has(machine));
+    return hash128(new TextEncoder().encode(own.map(({ table, version }) => `${version}${table}`).join()));
+  }
+
+  /** @returns The encoded result: a {@link Receipt} for a delivery. */
+  apply(proposal: ShardProposal, timeMs: number): Uint8Array {
+    if (proposal.kind === 'deliver') return this.#parts.codec.encode(this.#receive(proposal, timeMs));
+    if (proposal.kind === 'split') this.splitter.start(proposal.group, proposal.from);
+    else this.#confirm(proposal, timeMs);
+    return NO_BYTES;
+  }
+
+  /** Every delivery starts with the first unconfirmed part, so it repeats parts, but never skips one. */
+  #receive({ group, lane, parts }: DeliverProposal, timeMs: number): Receipt {
+    const { codec, shard } = this.#parts;
+    if (group !== shard.state.parent && !shard.children.some((child) => child.group === group))
+      throw new DecoraftError('InvalidArgument', `${group} is neither the parent nor a child of this group`);
+    const link = shard.getLink(group, lane);
+    let waitsFor: string | undefined;
+    for (const part of parts) {
+      if (part.number <= link.received) continue;
+      const joined = join(link, part);
+      if (part.isLast && joined.length > 0)
+        waitsFor = this.#take(codec.decode(concatBytes(joined.map(({ bytes }) => bytes))) as Item, timeMs);
+      if (waitsFor !== undefined) break;
+      link.incomplete = part.isLast ? [] : joined;
+      link.received = part.number;
+    }
+    return { through: link.received, tables: shard.isImporting ? this.tables : '', waitsFor };
+  }
+
+  /** @returns What the item must wait for, if it was not taken. */
+  #take(item: Item, timeMs: number): string | undefined {
+    switch (item.kind) {
+      case 'message':
+        return this.messages.receive(item, timeMs);
+      case 'settings':
+      case 'session-opened':
+      case 'session-ended':
+        return void this.root.receiveFromParent(item);
+      case 'event':
+      case 'event-lost':
+        return this.root.receiveFromChild(item, () => this.#parts.commands.nextEventPosition());
+      default:
+        return this.splitter.receive(item);
+    }
+  }
+
+  #confirm({ group, lane, tables, through }: DeliveredProposal, timeMs: number): void {
+    const { shard } = this.#parts;
+    const link = shard.findLink(group, lane);
+    if (!link) return;
+    const count = link.outgoing.findIndex(({ number }) => number > through);
+    for (const { bytes } of link.outgoing.splice(0, count < 0 ? Infinity : count))
+      link.outgoingBytes -= bytes.length;
+    const { copy } = shard.state;
+    if (copy?.child.group === group) this.splitter.step(copy, tables === this.tables, timeMs);
+  }
+}
+
+/** Returns the parts of an item up to `part`; none if its sender has abandoned it in between. */
+function join({ incomplete }: Link, part: ItemPart): ItemPart[] {
+  if (part.offset === 0) return [part];
+  const last = incomplete.at(-1);
+  return last && last.offset + last.bytes.length === part.offset ? [...incomplete, part] : [];
+}

@@ -1,0 +1,85 @@
+import { checkArguments, type Call, type ChildGroup, getSlot, hasSlot } from '#protocol';
+import type { Timer } from '../timers.js';
+import type { MessageItem } from './items.js';
+import type { ShardParts } from './parts.js';
+
+/** A group takes no further messages while its timers are this late. */
+const MAX_BACKLOG_MS = 250;
+
+/**
+ * Passes messages between groups, only along the edges of the tree. The path between two entities is then
+ * unique, and a split only extends it at one end: so a later message never overtakes an earlier one.
+ */
+export class MessageRouter {
+  readonly #parts: ShardParts;
+
+  constructor(parts: ShardParts) {
+    this.#parts = parts;
+  }
+
+  /** Passes a due message on if its receiver is in another group. Returns false if it must run here. */
+  forward(timer: Timer): boolean {
+    const { shard } = this.#parts;
+    if (!shard.isSplit) return false;
+    const slot = this.#getSlot(timer);
+    const next = shard.findNextHop(slot);
+    if (next !== undefined) shard.send(next, this.#toItem(timer, slot));
+    return next !== undefined;
+  }
+
+  /** Moves the pending messages for a new child to its queue, ahead of those that its entities will send. */
+  sendPending(child: ChildGroup): void {
+    const { machines, shard, timers } = this.#parts;
+    for (const { machine, waiting } of timers.all()) {
+      for (const timer of machines.entities.has(machine) ? waiting : []) {
+        const slot = this.#getSlot(timer)!;
+        if (hasSlot(child, slot) && timers.cancel(machine, timer.id))
+          shard.send(child.group, this.#toItem(timer, slot));
+      }
+    }
+  }
+
+  /** @returns What the message must wait for, if it was not taken. */
+  receive(item: MessageItem, timeMs: number): string | undefined {
+    const { machines, shard, timers } = this.#parts;
+    const { args, machine, operation, principal, slot, version } = item;
+    const next = shard.findNextHop(slot);
+    if (next !== undefined) {
+      if (!shard.hasRoom(next)) return `room in the queue to ${next}`;
+      return void shard.send(next, item);
+    }
+    // Groups upgrade one by one. Within a version, tables only grow.
+    const own = machines.activations.of(machine)?.activated.version ?? 0;
+    if (own < version || (own === version && !this.#isValid(item)))
+      return `the sender's build of the machine ${machines.findName(machine) ?? `with ID ${machine}`}`;
+    if (!shard.isImporting && timers.nextDueMs < timeMs - MAX_BACKLOG_MS) return 'overdue timers to run';
+    const timer = { machine, operation, args: new Uint8Array(args), dueMs: timeMs };
+    timers.insert(principal ? { ...timer, principal } : timer);
+    return undefined;
+  }
+
+  #getSlot({ args, machine }: Timer): number | null {
+    const { codec, machines } = this.#parts;
+    return machines.entities.has(machine) ? getSlot((codec.decode(args) as [string])[0]) : null;
+  }
+
+  #toItem(timer: Timer, slot: number | null): MessageItem {
+    const { args, machine, operation, principal = null } = timer;
+    // A message that an upgrade has made invalid must fail at its receiver, and not block the queue.
+    const version = this.#isValid(timer) ? this.#parts.machines.findTable(machine)!.activated.version : -1;
+    return { kind: 'message', machine, operation, args, slot, version, principal };
+  }
+
+  #isValid({ args, machine, operation: id }: Call): boolean {
+    const { codec, machines } = this.#parts;
+    const table = machines.findTable(machine);
+    const operation = table?.operations.get(id);
+    if (!table || !operation) return false;
+    try {
+      checkArguments(operation, table.types, codec.decode(args), table.name);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+}

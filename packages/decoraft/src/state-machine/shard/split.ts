@@ -1,0 +1,202 @@
+/**
+ * # Splitting a group
+ *
+ * The child is an ordinary new group, on any nodes. All that it receives passes through both logs, as items in
+ * a queue that is part of the parent's state. So a crash, a snapshot or a change of members is no special case.
+ *
+ * 1. **Copy.** The parent serves on, and sends the entities of the upper slots in steps. An entity that changes
+ *    afterwards is sent again.
+ * 2. **Hand-over.** In one entry, the parent sends the last changes, the pending messages and the subscriptions
+ *    with their unread events. From that entry on, it replies `Moved`. The child serves nothing until it has
+ *    applied the last of these items, so no key ever has two owners.
+ * 3. **Purge.** The parent deletes the entities in steps.
+ *
+ * The child's log starts far above the parent's index, so event positions and fencing tokens never go back.
+ *
+ * The queues stay. `messages.ts` passes messages through them, and `root.ts` sessions and settings down, and
+ * the events of named subscriptions up. `exchange.ts` applies the entries. The leader's part, which only carries
+ * bytes, is `server/placement/courier.ts`.
+ *
+ * The numbers in this folder are part of the log's semantics: never change them.
+ */
+import { DecoraftError } from '#base';
+import { type ChildGroup, getSlot, hasSlot, KEYS_MACHINE, type MachineId, MAX_PART_BYTES } from '#protocol';
+import type { EntityStore } from '../entities/entity-store.js';
+import { parseEventParameters, parseEventPrefix } from '../event-keys.js';
+import type { CopyItem } from './items.js';
+import type { MessageRouter } from './messages.js';
+import type { ShardParts } from './parts.js';
+import { type RootState, toOpenedItem } from './root.js';
+import type { Copy, Cursor } from './shard-state.js';
+
+/** The keys that one step of a copy or purge visits. */
+const KEYS_PER_STEP = 500;
+/** Higher, so that a copy keeps up with the commands between two steps. */
+const CHANGES_PER_STEP = 4_096;
+/** A step stops adding changes at this size of the queue, and other entities at twice that. */
+const STEP_BYTES = MAX_PART_BYTES;
+const PURGE_INTERVAL_MS = 20;
+
+const createCursor = (): Cursor => ({ machine: 0 as MachineId, after: '' });
+
+/** Both sides of a split. */
+export class Splitter {
+  readonly #parts: ShardParts;
+  readonly #messages: MessageRouter;
+  readonly #root: RootState;
+
+  constructor(parts: ShardParts, messages: MessageRouter, root: RootState) {
+    this.#parts = parts;
+    this.#messages = messages;
+    this.#root = root;
+  }
+
+  /** Has no effect if the group already has that child. @throws DecoraftError `InvalidArgument` */
+  start(group: string, from: number): void {
+    const { shard } = this.#parts;
+    const { state } = shard;
+    if (state.copy?.child.group === group || state.children.some((child) => child.group === group)) return;
+    if (state.isImporting || state.copy || !hasSlot(state, from)) {
+      const message = `cannot split at slot ${from}: the group holds ${state.from} to ${state.to}, or is in another split`;
+      throw new DecoraftError('InvalidArgument', message);
+    }
+    const child = { group, from, to: state.to };
+    state.copy = { child, hasBegun: false, cursor: undefined, changed: new Set(), nextKept: 0 };
+    shard.getLink(group);
+  }
+
+  /**
+   * Continues the copy after the child has confirmed a delivery.
+   *
+   * @param mayHandOver Whether the child runs the same versions of the classes.
+   * @throws DecoraftError If an entity cannot be encoded. The next step tries again.
+   */
+  step(copy: Copy, mayHandOver: boolean, timeMs: number): void {
+    const { machines, shard } = this.#parts;
+    if (!copy.hasBegun) return this.#begin(copy);
+    const link = shard.getLink(copy.child.group);
+    if (link.outgoingBytes >= STEP_BYTES || link.outgoing.length >= KEYS_PER_STEP) return;
+    this.#sendChanges(copy, CHANGES_PER_STEP, () => link.outgoingBytes < STEP_BYTES);
+    if (copy.cursor) {
+      const hasMore = this.#visit(copy.cursor, (store, key) => {
+        if (hasSlot(copy.child, getSlot(key))) this.#sendEntity(copy.child, store, key);
+        return link.outgoingBytes < 2 * STEP_BYTES;
+      });
+      if (!hasMore) copy.cursor = undefined;
+      return;
+    }
+    const { isComplete, kept, next } = machines.idempotencyKeys.list(copy.nextKept, KEYS_PER_STEP);
+    for (const one of kept) shard.send(copy.child.group, { kind: 'idempotency-key', kept: one });
+    copy.nextKept = next;
+    if (isComplete && mayHandOver) this.#handOver(copy, timeMs);
+  }
+
+  /** Deletes some entities that a child has received, if that is due. */
+  purgeSome(timeMs: number): void {
+    const { state } = this.#parts.shard;
+    if (!state.purge || state.purge.dueMs > timeMs) return;
+    const hasMore = this.#visit(state.purge.cursor, (store, key) => {
+      store.discardIfMoved(key);
+      return true;
+    });
+    if (hasMore) state.purge.dueMs = timeMs + PURGE_INTERVAL_MS;
+    else state.purge = undefined;
+  }
+
+  /** The child's side. @returns What the item must wait for, if it was not taken. */
+  receive(item: CopyItem): string | undefined {
+    const { advanceTime, commands, machines, sessions, shard, subscriptions, timers } = this.#parts;
+    const { state } = shard;
+    if (!state.isImporting) return 'a group that holds no entities, but this one has finished its split';
+    if (item.kind === 'begin') {
+      Object.assign(state, { from: item.from, to: item.to, lastSession: 0 });
+      for (const store of machines.entities.values()) if (store.status.count > 0) store.install(false);
+      sessions.restore([]);
+      timers.restore([]);
+    } else if (item.kind === 'entity') {
+      const store = machines.activations.of(item.machine) && machines.entities.get(item.machine);
+      if (!store) return `a build with the entities of ID ${item.machine}`;
+      store.replace(item.key, item.record ? new Uint8Array(item.record) : undefined);
+    } else if (item.kind === 'idempotency-key') {
+      if (!machines.activations.of(KEYS_MACHINE)) return 'the activation of idempotency keys';
+      commands.changeIdempotencyKeys((keys) => keys.adopt(item.kept));
+    } else {
+      state.isImporting = false;
+      advanceTime(item.timeMs);
+      subscriptions.restore({ topics: item.topics, ended: [] });
+      for (const store of machines.entities.values()) if (store.status.outdated > 0) store.beginMigration();
+    }
+    return undefined;
+  }
+
+  #begin(copy: Copy): void {
+    const { sessions, shard } = this.#parts;
+    const { from, group, to } = copy.child;
+    this.#root.announceSettings();
+    Object.assign(shard.getLink(group), { outgoing: [], outgoingBytes: 0 });
+    Object.assign(copy, { hasBegun: true, cursor: createCursor(), nextKept: 0 });
+    copy.changed.clear();
+    shard.send(group, { kind: 'begin', from, to });
+    shard.send(group, { kind: 'settings', index: shard.state.settingsIndex, settings: shard.state.settings });
+    for (const session of sessions.all()) shard.send(group, toOpenedItem(session));
+  }
+
+  #handOver(copy: Copy, timeMs: number): void {
+    const { effects, machines, shard, subscriptions } = this.#parts;
+    const { child } = copy;
+    // The only part that may throw.
+    this.#sendChanges(copy, Infinity, () => true);
+    this.#messages.sendPending(child);
+    const { notices, topics } = subscriptions.extract((key) => {
+      if (!machines.entities.has(parseEventPrefix(key).machine)) return false;
+      return hasSlot(child, getSlot(parseEventParameters(key)[0] as string));
+    });
+    shard.send(child.group, { kind: 'hand-over', timeMs, topics });
+    shard.state.children.push(child);
+    Object.assign(shard.state, {
+      to: child.from,
+      copy: undefined,
+      purge: { cursor: createCursor(), dueMs: 0 },
+    });
+    effects.addNotices(notices);
+    machines.invalidateLiveQueries();
+  }
+
+  #sendChanges({ changed, child }: Copy, limit: number, hasRoom: () => boolean): void {
+    let left = limit;
+    for (const entity of changed) {
+      if (left-- === 0 || !hasRoom()) return;
+      const end = entity.indexOf('/');
+      const store = this.#parts.machines.entities.get(Number(entity.slice(0, end)) as MachineId)!;
+      this.#sendEntity(child, store, entity.slice(end + 1));
+      changed.delete(entity);
+    }
+  }
+
+  #sendEntity({ group }: ChildGroup, store: EntityStore, key: string): void {
+    const record = store.readRecord(key) ?? null;
+    this.#parts.shard.send(group, { kind: 'entity', machine: store.machine.id, key, record });
+  }
+
+  /**
+   * Advances a cursor over the stored entities, until `visit` returns false or a step is full.
+   *
+   * @returns False at the end.
+   */
+  #visit(cursor: Cursor, visit: (store: EntityStore, key: string) => boolean): boolean {
+    const { activations, entities } = this.#parts.machines;
+    for (const [machine, store] of entities) {
+      // Only some replicas may have a machine that is not activated.
+      if (machine < cursor.machine || !activations.of(machine)) continue;
+      if (machine > cursor.machine) Object.assign(cursor, { machine, after: '' });
+      const keys = store.listStored(cursor.after, KEYS_PER_STEP);
+      for (const key of keys) {
+        const hasRoom = visit(store, key);
+        cursor.after = key;
+        if (!hasRoom) return true;
+      }
+      if (keys.length === KEYS_PER_STEP) return true;
+    }
+    return false;
+  }
+}
