@@ -161,12 +161,6 @@ it('a placed group is created at run time', async () => {
   expect(await runExample('grow.ts')).toBe('visits: 1\n');
 });
 
-it('a key belongs to one of three groups', async () => {
-  expect(await runExample('shards.ts')).toBe(
-    'printer: Ada\ngroups that hold it: 1\nwith a fourth group moves: 0.25\n',
-  );
-});
-
 it('members join and leave, and their group gets a new leader', async () => {
   expect(await runExample('who-is-there.ts')).toBe("ada leads\nbob leads\n[ 'bob true' ]\n");
 });

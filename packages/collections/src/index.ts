@@ -20,8 +20,8 @@
  * - `http/` has the adapters for Express and Fastify. They import neither framework.
  * - `adapters/` has the store for Keyv, and the adapter for Socket.IO, which uses `channels.machine.ts`.
  *
- * Not included: collections across several groups (use sharding), and re-entrant locks (a client has no
- * threads that could own one).
+ * Not included: collections across several groups (no command spans groups), and re-entrant locks (a client
+ * has no threads that could own one).
  */
 import './generated/operations.js';
 

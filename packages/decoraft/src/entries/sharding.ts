@@ -1,4 +1,4 @@
 /**
- * # Decoraft sharding: hash rings, weights, and clients that route by key
+ * # Decoraft sharding: hash rings for processes that divide work
  */
 export * from '#sharding';

@@ -1,13 +1,12 @@
 /**
  * # Sharding
  *
- * Spreads keys over the members of a group, or over several Raft groups. Also runs in browsers. Does not move
- * data, and has no commands across groups.
+ * Spreads keys over processes that divide work. Also runs in browsers. Does not move data, and does not
+ * route calls to Raft groups: a group of entities splits instead.
  *
  * 1. `ring.ts`: maps keys to owners, as a pure function of members and weights.
  * 2. `live-ring.ts`: a ring that follows the membership and weights.
- * 3. `sharded-client.ts`: one client for several Raft groups.
- * 4. `weights/`: the machine that stores weights. Nodes import it from `#sharding/server`.
+ * 3. `weights/`: the machine that stores weights. Nodes import it from `#sharding/server`.
  */
 export {
   countSlots,
@@ -31,13 +30,5 @@ export {
   type ShardRingOptions,
   type SlotOwners,
 } from './live-ring.js';
-export {
-  type ClientClass,
-  createShardedClient,
-  createWeightedShardedClient,
-  type ShardedClient,
-  type ShardedOptions,
-  type WeightedShardedOptions,
-} from './sharded-client.js';
 export { ShardWeightsClient } from './weights/generated/shard-weights.client.js';
 export { type WeightRecord, type WeightsView } from './weights/weights.js';

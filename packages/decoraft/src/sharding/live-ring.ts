@@ -6,7 +6,7 @@ import { type WeightsView, WeightsWatcher, withWeights } from './weights/weights
 
 /** Versions of a ring's inputs. Equal versions mean equal rings. */
 export interface RingVersion {
-  /** Version of the membership; 0 if the members are fixed. */
+  /** Version of the membership. */
   readonly membership: number;
   /** Version of the weights; 0 if there are none. */
   readonly weights: number;

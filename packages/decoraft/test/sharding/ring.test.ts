@@ -3,8 +3,6 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   countSlots,
-  createShardedClient,
-  createWeightedShardedClient,
   getMovedRanges,
   getSlot,
   HashRing,
@@ -228,11 +226,4 @@ describe('invalid arguments', () => {
     expect(call).toThrow(message);
     expect(call).toThrow(/^InvalidArgument: /);
   });
-});
-
-it('a sharded client without groups is refused', async () => {
-  const options = { cluster: {}, machine: 'users', weights: 'weights' };
-  const message = 'InvalidArgument: groups must be an array of group names, got undefined';
-  expect(() => createShardedClient(Object, options as never)).toThrow(message);
-  await expect(createWeightedShardedClient(Object, options as never)).rejects.toThrow(message);
 });

@@ -1,24 +1,12 @@
 import { type Cluster, connect } from 'decoraft/client';
 import { Member } from 'decoraft/membership';
 import { type DecoraftNode, ShardWeights, startNode } from 'decoraft/server';
-import {
-  createWeightedShardedClient,
-  getMovedRanges,
-  type RangeMoved,
-  createShardedClient,
-  ShardRing,
-  ShardWeightsClient,
-  getSlot,
-} from 'decoraft/sharding';
-import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vitest';
-import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
-import '../../examples/key-value/src/generated/operations.js';
-import { KeyValue } from '../../examples/key-value/src/key-value.machine.js';
+import { getSlot, type RangeMoved, ShardRing, ShardWeightsClient } from 'decoraft/sharding';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { freePeers, until } from '../support/node-process.js';
 import { closeAll, later } from '../support/later.js';
 
 const IDS = ['a', 'b', 'c'];
-const GROUPS = ['shard-0', 'shard-1', 'shard-2'];
 const KEYS = Array.from({ length: 90 }, (_, at) => `user:${at}`);
 
 let nodes: readonly DecoraftNode[];
@@ -32,7 +20,6 @@ beforeEach(async () => {
       peers,
       membership: true,
       machines: { weights: new ShardWeights() },
-      groups: Object.fromEntries(GROUPS.map((group) => [group, { machines: { users: new KeyValue() } }])),
     });
   nodes = (await Promise.all(IDS.map(start))).map((node) => later(node));
 });
@@ -42,66 +29,6 @@ afterEach(closeAll);
 async function client(): Promise<Cluster> {
   return later(await connect(nodes.map(({ address }) => address)));
 }
-
-describe('a key space over several Raft groups', () => {
-  it('assigns each key to one group, the same for every client, and leaves no group empty', async () => {
-    const [one, other] = [await client(), await client()].map((cluster) =>
-      createShardedClient(KeyValueClient, { cluster, machine: 'users', groups: GROUPS }),
-    );
-    if (!one || !other) throw new Error('there are two');
-    expectTypeOf(one.for('user:1')).toEqualTypeOf<KeyValueClient>();
-    await Promise.all(KEYS.map((key) => one.for(key).set(key, `of ${key}`)));
-    const found = await Promise.all(
-      KEYS.map((key) => other.for(key).with({ consistency: 'linearizable' }).get(key)),
-    );
-    expect(found).toEqual(KEYS.map((key) => `of ${key}`));
-    for (const group of GROUPS) {
-      const mine = KEYS.filter((key) => one.groupOf(key) === group);
-      expect(mine.length).toBeGreaterThan(10);
-      const held = await Promise.all(KEYS.map((key) => one.of(group).get(key)));
-      expect(KEYS.filter((_, at) => held[at] !== undefined)).toEqual(mine);
-    }
-    expect(one.all()).toHaveLength(3);
-  });
-
-  it('is extended manually: only keys of the new group are copied', async () => {
-    const cluster = await client();
-    const options = { cluster, machine: 'users' };
-    const before = createShardedClient(KeyValueClient, { ...options, groups: GROUPS.slice(0, 2) });
-    const after = createShardedClient(KeyValueClient, { ...options, groups: GROUPS });
-    await Promise.all(KEYS.map((key) => before.for(key).set(key, key)));
-    const copied = KEYS.filter((key) => before.groupOf(key) !== after.groupOf(key));
-    for (const key of copied) await after.for(key).set(key, (await before.for(key).get(key)) ?? 'lost');
-    expect(new Set(copied.map((key) => after.groupOf(key)))).toEqual(new Set(['shard-2']));
-    expect(copied.length).toBeLessThan((KEYS.length / 3) * 1.5);
-    expect(await Promise.all(KEYS.map((key) => after.for(key).get(key)))).toEqual(KEYS);
-  });
-
-  it('follows the weights of its machine equally in all clients', async () => {
-    const open = async (cluster: Cluster) =>
-      later(
-        await createWeightedShardedClient(KeyValueClient, {
-          cluster,
-          machine: 'users',
-          groups: GROUPS,
-          weights: 'weights',
-        }),
-      );
-    const [one, other] = [await open(await client()), await open(await client())];
-    const weights = new ShardWeightsClient(await client(), 'weights');
-    const before = one.state.ring;
-    const version = await weights.setWeight('shard-0', 0);
-    await until('both know', () => [one, other].every((each) => each.version.weights === version));
-    expect(KEYS.map((key) => one.groupOf(key))).toEqual(KEYS.map((key) => other.groupOf(key)));
-    expect(KEYS.some((key) => one.groupOf(key) === 'shard-0')).toBe(false);
-    expect(new Set(getMovedRanges(before, one.state.ring).map(({ from }) => from))).toEqual(
-      new Set(['shard-0']),
-    );
-    await weights.setWeights(GROUPS.map((id) => ({ id, weight: 0 })));
-    await until('all weights are 0', () => one.state.ring.ownerOf('k') === undefined);
-    expect(() => one.for('k')).toThrow(/^Unavailable: /);
-  });
-});
 
 describe('a ring over a membership group', () => {
   it('is identical in every client at the same version, while members join, leave and change weights', async () => {
@@ -184,8 +111,5 @@ describe('a ring over a membership group', () => {
     expect(await weights.setWeight('m', 1)).toBe(1);
     expect(await weights.removeWeight('m')).toBe(2);
     expect(await weights.removeWeight('m')).toBe(2);
-    expect(() => createShardedClient(KeyValueClient, { cluster, machine: 'users', groups: [] })).toThrow(
-      /at least one group name/,
-    );
   });
 });
