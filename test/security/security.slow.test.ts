@@ -1,3 +1,4 @@
+import { PlacementTable } from 'decoraft/internal/placement';
 import { Channels, CronJobs, Queues, RateLimits, ReplicatedMap, ResultStore } from '@decoraft/collections';
 import {
   CONFIGURATION_NAME,
@@ -266,7 +267,10 @@ async function* noItems(): AsyncGenerator<Uint8Array> {}
 
 it('every built-in method has the documented permissions for every role', async () => {
   const cluster = createCluster();
-  await cluster.startAll({ membership: true, services: {}, quotas: { logLines: Infinity } }, ['a']);
+  await cluster.startAll(
+    { membership: true, placement: { groups: {} }, services: {}, quotas: { logLines: Infinity } },
+    ['a'],
+  );
   const { address, server } = await cluster.findLeader();
   const callers = await Promise.all(
     [
@@ -304,7 +308,7 @@ it('every built-in method has the documented permissions for every role', async 
       addRow(service.name, name, allowed);
     }
   }
-  for (const { prototype } of [Master, Configuration, MemberRegistry]) {
+  for (const { prototype } of [Master, Configuration, MemberRegistry, PlacementTable]) {
     const machine = Object.create(prototype) as Vault;
     const table = getOperations(machine);
     // `test/export` checks the one query that `backend` may call.
