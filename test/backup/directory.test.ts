@@ -12,6 +12,7 @@ import '../../examples/counter/src/generated/operations.js';
 import { createDirectory } from '../monitoring/promtool.js';
 import { readCatalogs, replayInto } from './read-archive.js';
 import { checkObjectStore } from './store-contract.js';
+import { Workspace } from '../../packages/cli/test/command.js';
 
 afterEach(() => void vi.unstubAllEnvs());
 
@@ -44,6 +45,24 @@ it('DECORAFT_BACKUP and DECORAFT_BACKUP_KEY back up a node across a restart', as
   const catalogs = await readCatalogs({ to, key });
   expect(catalogs.map(({ ranges }) => ranges.length)).toEqual([1]);
   expect((await replayInto(catalogs[0]!, 'counter', new Counter())).current()).toBe(3);
+});
+
+it('the command line reads the key of a backup from .env', async () => {
+  const [to, key] = [pathToFileURL(createDirectory()).href, 'k'.repeat(32)];
+  {
+    await using node = await start({ dataDir: createDirectory(), backup: { to, key } });
+    await using cluster = await connect([node.address]);
+    await new CounterClient(cluster, 'counter').add(1);
+  }
+  // Also removes the variable that the command sets.
+  vi.stubEnv('DECORAFT_BACKUP_KEY', undefined);
+  vi.stubGlobal('createMachines', () => ({ counter: new Counter() }));
+  onTestFinished(() => void vi.unstubAllGlobals());
+  const app = { 'app.mjs': 'export const machines = globalThis.createMachines();' };
+  const replay = (files = {}) =>
+    new Workspace({ ...app, ...files }).install().run('replay', to, '--app', 'app.mjs');
+  expect((await replay()).errors).toContain('set DECORAFT_BACKUP_KEY');
+  expect(await replay({ '.env': `DECORAFT_BACKUP_KEY=${key}\n` })).toMatchObject({ code: 0 });
 });
 
 it('a node with an unusable directory serves, and reports the problem without the path', async () => {

@@ -89,6 +89,24 @@ it('drains a node from the command line; it then relays calls and HTTP with the 
   await expect(cluster.start('a', { placement })).rejects.toThrow('holds a group that is not placed');
 });
 
+it('names the groups that stay on a draining node, because no node declares them', async () => {
+  const cluster = new SecureCluster();
+  onTestFinished(() => cluster.close());
+  const ids = ['a', 'b', 'c', 'd'];
+  await cluster.startAll({ placement }, ids);
+  await cluster.nodes.get('a')!.createGroup('tenant-1');
+  const readGroup = async () => (await cluster.nodes.get('a')!.getPlacement()).groups[0];
+  await expect.poll(async () => (await readGroup())?.leader, POLL).toBeTruthy();
+  const [host] = (await readGroup())!.nodes;
+  await Promise.all(Array.from(cluster.nodes.values(), (node) => node.close()));
+  await Promise.all(ids.map((id) => cluster.start(id, { placement: { groups: {} } })));
+  vi.stubEnv('DECORAFT_SECRET', cluster.secret);
+  vi.stubEnv('DECORAFT_ADDRESSES', cluster.peers['a']);
+  await expect
+    .poll(() => decoraft(`drain ${host} --timeout 1`), POLL)
+    .toMatch(/^1: .*1 group to leave \w: tenant-1 \(no leader\).*declare it in placement.groups/s);
+});
+
 it('restores a continuous backup onto one node, from which its placed group spreads again', async () => {
   const cluster = new SecureCluster();
   onTestFinished(() => cluster.close());

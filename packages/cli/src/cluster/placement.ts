@@ -1,10 +1,13 @@
 import { DecoraftError } from 'decoraft/client';
 import { sleep, systemClock } from 'decoraft/internal/base';
+import { selectGroups } from 'decoraft/internal/placement';
+import type { PlacementOverview } from 'decoraft/server';
 import { formatCount } from '../output.js';
 import { defineClusterCommand } from './cluster-command.js';
 import { withAdmin } from './members.js';
 
 const POLL_MS = 500;
+const NAMED_GROUPS = 10;
 const NEXT_STEPS = { Unimplemented: 'Start all nodes with the option `placement`.' };
 
 export const createGroupCommand = defineClusterCommand({
@@ -29,15 +32,18 @@ export const drainCommand = defineClusterCommand({
     await admin.setDraining(id, !isUndone);
     if (isUndone) return report({ undrained: id }, [`${id} receives groups again.`]);
     for (let last = { what: '', sinceMs: 0 }; ; await sleep(systemClock, POLL_MS)) {
-      const { replicas = 0, votesInMain } =
-        (await admin.getPlacement()).nodes.find((node) => node.id === id) ?? {};
+      const overview = await admin.getPlacement();
+      const { replicas = 0, votesInMain } = overview.nodes.find((node) => node.id === id) ?? {};
       if (replicas === 0 && !votesInMain) break;
       const what = `${replicas > 0 ? formatCount(replicas, 'group') : 'the vote in main'} to leave ${id}`;
       if (what !== last.what) {
         terminal.printError(`Waiting for ${what}.`);
         last = { what, sinceMs: systemClock.monotonicMs() };
       } else if (systemClock.monotonicMs() - last.sinceMs >= timeoutMs) {
-        throw new DecoraftError('DeadlineExceeded', `timed out waiting for ${what}; the node keeps draining`);
+        throw new DecoraftError(
+          'DeadlineExceeded',
+          `timed out waiting for ${what}${describeRemaining(overview, id)}; the node keeps draining`,
+        );
       }
     }
     report({ drained: id }, [
@@ -45,3 +51,15 @@ export const drainCommand = defineClusterCommand({
     ]);
   }),
 });
+
+/** Names the groups that are still on a node, as the end of a sentence. */
+function describeRemaining({ groups }: PlacementOverview, id: string): string {
+  const remaining = groups.filter(({ leaving, nodes }) => nodes.includes(id) || leaving.includes(id));
+  if (remaining.length === 0) return '';
+  const names = selectGroups(remaining, NAMED_GROUPS).map(({ leader, name }) =>
+    leader ? name : `${name} (no leader)`,
+  );
+  const list = `: ${names.join(', ')}${remaining.length > names.length ? ', …' : ''}`;
+  if (remaining.every(({ leader }) => leader)) return list;
+  return `${list}; a group without a leader cannot move: start a majority of its nodes, or declare it in placement.groups again`;
+}
