@@ -138,13 +138,11 @@ describe('placed groups', () => {
     await cluster.stopNode(wiped);
     cluster.loseDisk(wiped);
     await start(wiped + dead, placement);
-    const { groups, monitor } = cluster.assembled(wiped);
+    const { groups } = cluster.assembled(wiped);
     await cluster.until('it has joined', () => groups.get('orders')?.leader);
-    expect(await cluster.during(monitor.checkReadiness())).toContainEqual(
-      expect.stringContaining('group orders'),
-    );
+    while ((await checkReadiness(wiped)).length > 0) await cluster.pass(10);
     const getVoters = (): readonly string[] => groups.get('orders')?.status?.configuration.voters ?? [];
-    await cluster.until('it votes again', () => getVoters().includes(`${wiped}#2`));
+    expect(getVoters()).toContain(`${wiped}#2`);
     await cluster.until('the old replica has stopped', () => !cluster.assembled(dead).groups.has('orders'));
     expect(await cluster.during(counter.add(1))).toBe(8);
     expect(await listStored(dead)).toEqual([]);
@@ -215,11 +213,47 @@ describe('a node with placed groups', () => {
     await cluster.pass(1_000, 50);
     const creating = cluster.assembled('a').createGroup('tenant-1');
     while (!cluster.assembled('c').groups.get('tenant-1')?.leader) {
-      // Another group may be handing over its leadership.
-      expect((await checkReadiness('c')).join()).not.toContain('tenant-1');
+      expect(await checkReadiness('c')).toEqual([]);
       await cluster.pass(10);
     }
     await cluster.during(creating);
+  });
+
+  it('stays ready while a group hands over its leadership', async () => {
+    await createCluster('abc');
+    const { leader, nodes } = (await settle()).groups[0]!;
+    await cluster.pass(1_000, 50);
+    const transfer = cluster.node(leader, 'orders').transferLeadership(nodes[1]);
+    const state = { isDone: false };
+    void transfer.finally(() => (state.isDone = true));
+    const probe = async (id: string): Promise<readonly string[]> => {
+      const problems: string[] = [];
+      while (!state.isDone) problems.push(...(await cluster.assembled(id).monitor.checkReadiness()));
+      return problems;
+    };
+    expect((await cluster.during(Promise.all(nodes.map(probe)))).flat()).toEqual([]);
+  });
+
+  it('is not ready if a group has no majority', async () => {
+    await createCluster('abc');
+    await settle();
+    await cluster.stopNode('b');
+    await cluster.stopNode('c');
+    await cluster.pass(3_000, 50);
+    const startMs = cluster.clock.monotonicMs();
+    const answer = cluster.assembled('a').monitor.checkReadiness();
+    const tookMs = answer.then(() => cluster.clock.monotonicMs() - startMs);
+    expect(await cluster.during(answer)).toContainEqual(expect.stringContaining('group orders'));
+    expect(await tookMs).toBeLessThanOrEqual(750);
+  });
+
+  it('cannot be drained if too few of the others are up', async () => {
+    await createCluster('abcd');
+    await settle();
+    await cluster.stopNode('d');
+    await expect(cluster.during(cluster.assembled('a').setDraining('b', true))).rejects.toThrow(
+      'without b, 2 nodes would remain for 3 replicas',
+    );
   });
 });
 
@@ -303,5 +337,38 @@ describe('groups that a new node cannot run', () => {
     await cluster.stopNode('c');
     await cluster.pass(12_000, 50);
     expect((await findOrders())?.nodes.toSorted()).toEqual(['a', 'b', 'd']);
+  });
+
+  it.each([
+    ['leaves', 'c'],
+    ['stays', 'b'],
+  ])('are repaired during their stalled move if a node dies that %s', async (_, dead) => {
+    await createCluster('abc', placement);
+    await settle();
+    await start('d', { ...placement, groups: {} });
+    await cluster.pass(2_000, 50);
+    await cluster.during(cluster.assembled('a').setDraining('c', true));
+    await cluster.pass(1_000, 50);
+    expect(await findOrders()).toMatchObject({ joining: ['d'], leaving: ['c'] });
+    await start('e', placement);
+    await cluster.during(cluster.assembled('a').setDraining('c', false));
+    await cluster.pass(1_000, 50);
+    await cluster.stopNode(dead);
+    await cluster.pass(8_000, 50);
+    expect(cluster.node('a', 'orders').status?.configuration.voters.toSorted()).toEqual(
+      ['a', 'b', 'c', 'e'].filter((id) => id !== dead),
+    );
+  });
+
+  it('keep the receiver of a stalled move that replaces a dead node, because it may only be slow', async () => {
+    await createCluster('abc', placement);
+    await settle();
+    await start('d', { ...placement, groups: {} });
+    await cluster.pass(2_000, 50);
+    await cluster.stopNode('c');
+    await cluster.pass(6_000, 50);
+    await start('e', placement);
+    await cluster.pass(4_000, 50);
+    expect(await findOrders()).toMatchObject({ joining: ['d'], leaving: ['c'] });
   });
 });

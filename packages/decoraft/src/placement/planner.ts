@@ -19,6 +19,8 @@ export interface PlannerInput {
   readonly replicas: number;
   /** The groups whose move takes too long. They do not delay the replacement of dead nodes. */
   readonly stalled?: ReadonlySet<string>;
+  /** The groups with a leaving node that has died since their move was planned. */
+  readonly weakened?: ReadonlySet<string>;
 }
 
 /** The number of groups that a node receives at the same time. Each may send it a snapshot. */
@@ -149,11 +151,7 @@ class Draft {
   repair(group: GroupPlacement): void {
     const hosts = this.#getHosts(group);
     const dead = hosts.find(({ state }) => state === 'dead');
-    if (this.#moving.has(group)) {
-      // The move could wait for that node forever.
-      if (dead) this.#replace(group, dead);
-      return;
-    }
+    if (this.#moving.has(group)) return this.#repairMoving(group, dead);
     // The group cannot change now, and needs no change if its nodes return. After a restore, however, the
     // table names nodes of the old cluster, and the group runs without them.
     const hasMajority = 2 * hosts.filter(({ state }) => state === 'up').length > hosts.length;
@@ -162,6 +160,22 @@ class Draft {
     if (hosts.length < this.#input.replicas) this.#replace(group, dead);
     else if (hosts.length > this.#input.replicas) this.#shrink(group, unusable);
     else if (unusable) this.#replace(group, unusable);
+  }
+
+  /**
+   * A move could wait forever for a dead node. A stalled move may never replace a dead voter, and nor can a
+   * leaving node, which still votes: that takes a node from outside the group.
+   */
+  #repairMoving(group: GroupPlacement, dead: Host | undefined): void {
+    const { stalled, weakened } = this.#input;
+    const receiver = stalled?.has(group.name) ? group.joining.find((id) => id !== dead?.id) : undefined;
+    const outsider =
+      receiver === undefined
+        ? undefined
+        : this.#findReceiver(group, dead ?? this.#getHost(receiver), group.leaving);
+    if (dead) this.#replace(group, dead, outsider);
+    else if (receiver !== undefined && outsider && weakened?.has(group.name))
+      this.#replace(group, this.#getHost(receiver), outsider);
   }
 
   /**
@@ -222,19 +236,25 @@ class Draft {
     return false;
   }
 
-  #findReceiver(group: GroupPlacement, from: Host | undefined): Host | undefined {
+  #findReceiver(
+    group: GroupPlacement,
+    from: Host | undefined,
+    except: readonly string[] = [],
+  ): Host | undefined {
     const hosts = this.#getHosts(group);
     const staying = hosts.filter((host) => host !== from);
-    const others = [...this.#hosts.values()].filter((host) => isOpen(host) && !hosts.includes(host));
+    const others = [...this.#hosts.values()].filter(
+      (host) => isOpen(host) && !hosts.includes(host) && !except.includes(host.id),
+    );
     return findCheapest(others, (host) => [countNeighbours(host, staying), host.replicas]);
   }
 
   /**
    * Waits for the best receiver: a worse one would have to pass the group on. @param from None adds a node.
    */
-  #replace(group: GroupPlacement, from: Host | undefined): void {
-    const to = this.#findReceiver(group, from);
-    if (!to || to.joining - (from?.state === 'dead' ? to.stalled : 0) >= MAX_JOINING) return;
+  #replace(group: GroupPlacement, from: Host | undefined, to = this.#findReceiver(group, from)): void {
+    const isUrgent = from?.state === 'dead' || this.#input.weakened?.has(group.name) === true;
+    if (!to || to.joining - (isUrgent ? to.stalled : 0) >= MAX_JOINING) return;
     to.joining += 1;
     this.#moving.add(group);
     const hosts = this.#getHosts(group);

@@ -1,5 +1,5 @@
 import type { DecoraftError } from '#base';
-import { describeWait, getErrorMessage, hasCode, withTimeout } from '#base';
+import { describeWait, getErrorMessage, hasCode, sleep, withTimeout } from '#base';
 import { DEFAULT_GROUP, groupServiceName } from '#protocol';
 import type { HttpRequest, HttpResponse, RpcServer } from '#rpc/server';
 import type { Health } from '#service/standard';
@@ -12,6 +12,8 @@ import { MetricsWriter, PROMETHEUS_CONTENT_TYPE } from './prometheus.js';
 
 /** Below the second after which a probe of Kubernetes times out by default. */
 const READY_TIMEOUT_MS = 750;
+/** The pauses between the checks of a node with placed groups. Together they outlast a transfer. */
+const READY_PAUSES_MS = [50, 100, 200];
 /** A write that takes this long hangs. A restart does not help a disk that is only slow. */
 const MAX_FLUSH_MS = 60_000;
 /** With more groups, quiescent ones are only counted: each has a hundred series, and calls its members. */
@@ -113,10 +115,28 @@ function checkLiveness({ groups }: MonitorOptions): readonly string[] {
   });
 }
 
-async function checkReadiness({ findProblems, groups, health }: MonitorOptions): Promise<readonly string[]> {
+/** Placed groups change their leaders by themselves, which must not take a node out of service. */
+async function checkReadiness(options: MonitorOptions): Promise<readonly string[]> {
+  const clock = [...options.groups()].map(getLifecycle).find(({ findHosts }) => findHosts)?.ports.clock;
+  if (!clock) return checkOnce(options, READY_TIMEOUT_MS);
+  const deadlineMs = clock.monotonicMs() + READY_TIMEOUT_MS;
+  const getRemainingMs = (): number => Math.max(0, deadlineMs - clock.monotonicMs());
+  let problems = await checkOnce(options, READY_TIMEOUT_MS);
+  for (const pauseMs of READY_PAUSES_MS) {
+    if (problems.length === 0 || getRemainingMs() < 2 * pauseMs) break;
+    await sleep(clock, pauseMs);
+    problems = await checkOnce(options, getRemainingMs());
+  }
+  return problems;
+}
+
+async function checkOnce(
+  { findProblems, groups, health }: MonitorOptions,
+  timeoutMs: number,
+): Promise<readonly string[]> {
   const checks = [...groups()].map(async (raft) => {
     const group = getLifecycle(raft);
-    const problem = findLocalProblem(group) ?? (await findLag(group)) ?? findMissingVote(group);
+    const problem = findLocalProblem(group) ?? (await findLag(group, timeoutMs)) ?? findMissingVote(group);
     return problem === undefined ? [] : `group ${raft.group}: ${problem}`;
   });
   const problems = [...(await Promise.all(checks)).flat(), ...(findProblems?.() ?? [])];
@@ -136,12 +156,12 @@ function findLocalProblem(group: GroupLifecycle): string | undefined {
  * Runs an empty linearizable read, like etcd: it proves that a majority works and that this node has caught
  * up.
  */
-async function findLag({ node, ports }: GroupLifecycle): Promise<string | undefined> {
+async function findLag({ node, ports }: GroupLifecycle, timeoutMs: number): Promise<string | undefined> {
   // A quiescent group has applied everything, and wakes by itself if a member fails.
   if (!node || node.isQuiescent) return undefined;
   const caller = { isAwaited: true };
   try {
-    await withTimeout(ports.clock, READY_TIMEOUT_MS, node.linearize('round', caller), timedOut);
+    await withTimeout(ports.clock, timeoutMs, node.linearize('round', caller), timedOut);
     return undefined;
   } catch (thrown) {
     // Taking busy nodes out of service would overload the others.

@@ -32,6 +32,14 @@ interface Contact {
   readonly isDead: boolean;
 }
 
+/** A revision of a moving group, when this node first saw it. */
+interface Move {
+  readonly revision: number;
+  readonly sinceMs: number;
+  /** The number of leaving nodes that were dead. */
+  readonly deadCount: number;
+}
+
 /** Runs the planner on the leader of `main`, and changes the voters of `main`. */
 export class Coordinator {
   readonly #options: CoordinatorOptions;
@@ -41,8 +49,7 @@ export class Coordinator {
   #contacts = new Map<string, Contact>();
   /** The groups for which the log says why they are not founded. */
   readonly #reported = new Set<string>();
-  /** When this node first saw the current revision of each moving group. */
-  #moves = new Map<string, { readonly revision: number; readonly sinceMs: number }>();
+  #moves = new Map<string, Move>();
   #term = 0;
   #nextPollMs = 0;
   /** The last input for which the planner had nothing to do. */
@@ -145,12 +152,12 @@ export class Coordinator {
     const groups = [...table.groups.values()].filter(
       (group) => group.nodes.length > 0 || this.#mayFound(group.name),
     );
-    const stalled = this.#findStalled(groups);
-    const input = { table, key: JSON.stringify([nodes, groups.length, stalled.size]) };
+    const { stalled, weakened } = this.#reviewMoves(groups, nodes);
+    const input = { table, key: JSON.stringify([nodes, groups.length, stalled.size, [...weakened]]) };
     if (table === this.#planned?.table && input.key === this.#planned.key) return;
     // No node could run the others, so their moves would never end.
     const declared = groups.filter(({ name }) => declarations.covers(name));
-    const assignments = plan({ nodes, groups: declared, replicas, stalled });
+    const assignments = plan({ nodes, groups: declared, replicas, stalled, weakened });
     if (assignments.length === 0) return void (this.#planned = input);
     await (
       await view.connectToTable()
@@ -160,19 +167,27 @@ export class Coordinator {
     );
   }
 
-  /** Returns the groups whose move has lasted for `replaceAfterMs`. */
-  #findStalled(groups: readonly GroupPlacement[]): ReadonlySet<string> {
+  /**
+   * A move has stalled after `replaceAfterMs`. A node that was dead from its start does not weaken the group
+   * again: with a new receiver each time, a slow move would never end.
+   */
+  #reviewMoves(
+    groups: readonly GroupPlacement[],
+    nodes: readonly PlannedNode[],
+  ): { stalled: ReadonlySet<string>; weakened: ReadonlySet<string> } {
     const nowMs = this.#ports.clock.monotonicMs();
-    this.#moves = new Map(
-      groups.filter(isMoving).map(({ name, revision }) => {
-        const known = this.#moves.get(name);
-        return [name, known?.revision === revision ? known : { revision, sinceMs: nowMs }];
-      }),
-    );
-    const stalled = [...this.#moves].filter(
-      ([, move]) => nowMs - move.sinceMs >= this.#options.replaceAfterMs,
-    );
-    return new Set(stalled.map(([name]) => name));
+    const living = new Set(nodes.filter(({ state }) => state !== 'dead').map(({ id }) => id));
+    const [moves, stalled, weakened] = [new Map<string, Move>(), new Set<string>(), new Set<string>()];
+    for (const { leaving, name, revision } of groups.filter(isMoving)) {
+      const deadCount = leaving.filter((id) => !living.has(id)).length;
+      const known = this.#moves.get(name);
+      const move = known?.revision === revision ? known : { revision, sinceMs: nowMs, deadCount };
+      moves.set(name, move);
+      if (nowMs - move.sinceMs >= this.#options.replaceAfterMs) stalled.add(name);
+      if (deadCount > move.deadCount) weakened.add(name);
+    }
+    this.#moves = moves;
+    return { stalled, weakened };
   }
 
   async #changeVoters(node: RaftNode, nodes: readonly PlannedNode[]): Promise<void> {
