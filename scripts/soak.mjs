@@ -1,7 +1,8 @@
 /**
  * `npm run soak -- --minutes 30 [--seed N] [--nodes 3,5] [--workers 1] [--hostile]`: runs Decoraft's
  * self-test in the simulator, seed after seed, and prints the totals every minute. Each worker is a separate
- * process; a worker that crashes or hangs counts as a violation.
+ * process; a worker that crashes or hangs counts as a violation. With `--theme splits,hand-overs`, the seeds
+ * take turns with these worlds of `test/mutations/world/themes.ts` instead.
  */
 import { SELF_TEST, SimulationTotals, summarize } from '@decoraft/cli';
 import { simulate, SimulationFailed } from 'decoraft/internal/testing';
@@ -9,6 +10,8 @@ import { fork } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { THEMES } from '../test/mutations/world/themes.ts';
+import { createWorld } from '../test/mutations/world/world.ts';
 
 const MINUTE_MS = 60_000;
 /** A run takes about a second; one that exceeds this limit has hung. */
@@ -29,16 +32,17 @@ function startWorker() {
   process.on('message', (request) => void runSeed(request));
 }
 
-async function runSeed(options) {
+async function runSeed({ theme, ...options }) {
   try {
-    process.send({ report: await simulate({ ...SELF_TEST, ...options }) });
+    const world = theme ? createWorld(theme, options.seed) : { ...SELF_TEST, ...options };
+    process.send({ report: await simulate(world) });
   } catch (error) {
     if (!(error instanceof SimulationFailed)) throw error;
     process.send({ report: error.report, message: error.message });
   }
 }
 
-async function soak({ hostile, minutes, nodes, seed, workers }) {
+async function soak({ hostile, minutes, nodes, seed, themes, workers }) {
   const totals = new SimulationTotals();
   const startedMs = performance.now();
   const endMs = startedMs + minutes * MINUTE_MS;
@@ -46,6 +50,9 @@ async function soak({ hostile, minutes, nodes, seed, workers }) {
     totals,
     hostile,
     nodes,
+    themes,
+    moves: 0,
+    splits: 0,
     nextSeed: seed,
     endMs,
     crashes: 0,
@@ -55,12 +62,12 @@ async function soak({ hostile, minutes, nodes, seed, workers }) {
   const show = () => {
     console.log('');
     for (const line of summarize(totals, performance.now() - startedMs)) console.log(line);
+    if (state.moves > 0) console.log(`placement           ${state.moves} moves, ${state.splits} splits`);
     if (state.crashes > 0) console.log(`crashed workers     ${state.crashes}`);
   };
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => interrupt(state));
-  console.log(
-    `soak: ${minutes} minutes, first seed ${seed}, ${nodes.join(' or ')} nodes, ${workers} workers`,
-  );
+  const worlds = themes?.join(' or ') ?? `${nodes.join(' or ')} nodes`;
+  console.log(`soak: ${minutes} minutes, first seed ${seed}, ${worlds}, ${workers} workers`);
   const interval = setInterval(show, MINUTE_MS);
   await Promise.all(Array.from({ length: workers }, () => keepWorkerRunning(state)));
   clearInterval(interval);
@@ -102,12 +109,15 @@ async function runSeeds(state) {
       const nodes = state.nodes[seed % state.nodes.length];
       const stress = seed % STRESS_EVERY === 0;
       const hostile = state.hostile || seed % HOSTILE_EVERY === 0;
-      const { message, report } = await runInWorker(child, { seed, nodes, stress, hostile });
+      const theme = state.themes?.[seed % state.themes.length];
+      const world = theme ?? `${nodes} nodes${stress ? ', --stress' : ''}${hostile ? ', --hostile' : ''}`;
+      const name = `seed ${seed}, ${world}`;
+      const { message, report } = await runInWorker(child, name, { seed, nodes, stress, hostile, theme });
       state.totals.add(report, message !== undefined);
+      state.moves += report.moves;
+      state.splits += report.splits;
       if (message === undefined) continue;
-      console.log(
-        `VIOLATION, seed ${seed}, ${nodes} nodes${stress ? ', --stress' : ''}${hostile ? ', --hostile' : ''}, trace hash ${report.traceHash}`,
-      );
+      console.log(`VIOLATION, ${name}, trace hash ${report.traceHash}`);
       console.log(message);
     }
   } finally {
@@ -117,14 +127,13 @@ async function runSeeds(state) {
 }
 
 /** Resolves with the result of a run. Rejects if the worker exits first or the run times out. */
-function runInWorker(child, run) {
+function runInWorker(child, name, run) {
   return new Promise((resolve, reject) => {
     const settle = (end, value) => {
       clearTimeout(timeout);
       child.removeAllListeners();
       end(value);
     };
-    const name = `seed ${run.seed} with ${run.nodes} nodes`;
     const timeout = setTimeout(
       () => settle(reject, new Error(`${name} did not finish within ${RUN_TIMEOUT_MS / MINUTE_MS} minutes`)),
       RUN_TIMEOUT_MS,
@@ -148,12 +157,13 @@ function parseOrExit() {
 }
 
 function parse() {
-  const { hostile, minutes, nodes, seed, workers } = parseArgs({
+  const { hostile, minutes, nodes, seed, theme, workers } = parseArgs({
     options: {
       hostile: { type: 'boolean', default: false },
       minutes: { type: 'string', default: '30' },
       seed: { type: 'string', default: String(randomInt(MAX_RANDOM_SEED)) },
       nodes: { type: 'string', default: '3,5' },
+      theme: { type: 'string' },
       workers: { type: 'string', default: '1' },
     },
   }).values;
@@ -162,8 +172,14 @@ function parse() {
     minutes: parseNumber('--minutes', minutes, 0.01, 100_000),
     seed: parseInteger('--seed', seed, 0, Number.MAX_SAFE_INTEGER),
     nodes: nodes.split(',').map((count) => parseInteger('--nodes', count, 1, 9)),
+    themes: theme?.split(',').map(parseTheme),
     workers: parseInteger('--workers', workers, 1, 256),
   };
+}
+
+function parseTheme(name) {
+  if (Object.hasOwn(THEMES, name)) return name;
+  throw new Error(`--theme must list some of ${Object.keys(THEMES).join(', ')}, got '${name}'`);
 }
 
 function parseInteger(option, text, min, max) {

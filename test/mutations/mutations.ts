@@ -6,6 +6,7 @@ import { MEMBERSHIP } from './list/membership.js';
 import { PLACEMENT } from './list/placement.js';
 import { READS } from './list/reads.js';
 import { SNAPSHOTS } from './list/snapshots.js';
+import { SPLITS } from './list/splits.js';
 import { STORAGE } from './list/storage.js';
 import type { Mutation } from './mutation.js';
 
@@ -15,6 +16,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...LOG,
   ...MEMBERSHIP,
   ...PLACEMENT,
+  ...SPLITS,
   ...SNAPSHOTS,
   ...READS,
   ...CLIENTS,

@@ -24,7 +24,9 @@ export type Theme =
   | 'hasty'
   | 'quiet'
   | 'moves'
-  | 'relays';
+  | 'relays'
+  | 'splits'
+  | 'hand-overs';
 
 export interface ThemeOptions {
   /** Weight of each fault kind. Kinds that are not listed have the default weight. */
@@ -39,6 +41,8 @@ export interface ThemeOptions {
   readonly stress: boolean;
   /** See the option of `simulate`. */
   readonly placed: boolean;
+  /** See the option of `simulate`. Above 0, the clients use wallets instead of the ledger. */
+  readonly splits: number;
   /** Number of clients that only read. They stay with a node that has lost its leadership. */
   readonly readers: number;
   /** Number of clients, readers first, that connect to a single node, which may be a follower. */
@@ -69,6 +73,7 @@ const DEFAULTS: ThemeOptions = {
   largeShare: 0,
   stress: false,
   placed: false,
+  splits: 0,
   readers: 0,
   tiedClients: 0,
   refusedShare: 0.03,
@@ -106,6 +111,8 @@ const MOVES: ThemeOptions = {
   faultEveryMs: [500, 1_000, 2_000],
   thinkMs: [40, 150],
 };
+
+const SPLITS: ThemeOptions = { ...MOVES, splits: 3 };
 
 export const THEMES: Readonly<Record<Theme, ThemeOptions>> = {
   everything: { ...DEFAULTS, nodes: [3, 3, 3, 5, 5, 4, 1] },
@@ -285,4 +292,15 @@ export const THEMES: Readonly<Record<Theme, ThemeOptions>> = {
   moves: MOVES,
   // The same with clients that reach one node each, which hosts the ledger at times.
   relays: { ...MOVES, tiedClients: 2, faults: { remove: 0, replace: 0 } },
+  // One group of wallets becomes four, which move from node to node, under all faults.
+  splits: SPLITS,
+  // The same with busy clients and slow groups, so that much is in flight when the keys move.
+  'hand-overs': {
+    ...SPLITS,
+    nodes: [4],
+    durationMs: 6_000,
+    faultEveryMs: [200, 400],
+    thinkMs: [15, 30],
+    faults: only({ 'slow-link': 8, 'slow-disk': 8, 'broken-connection': 10, transfer: 4, snapshot: 2, kill: 1 }),
+  },
 };

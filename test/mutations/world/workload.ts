@@ -217,7 +217,7 @@ class EventOrderBroken extends Error {
 }
 
 /** Runs are too short for a session to expire, so one that ends was lost or ended too early. */
-async function failOnSessionExpiry<Result>(call: Promise<Result>): Promise<Result> {
+export async function failOnSessionExpiry<Result>(call: Promise<Result>): Promise<Result> {
   try {
     return await call;
   } catch (thrown) {

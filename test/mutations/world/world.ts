@@ -8,6 +8,7 @@ import { quorumFacts } from './quorum-facts.js';
 import { readFacts } from './read-facts.js';
 import { storeFacts } from './store-facts.js';
 import { type Theme, THEMES } from './themes.js';
+import { walletWorkload } from './wallet-workload.js';
 import { ledgerWorkload } from './workload.js';
 
 /**
@@ -24,6 +25,7 @@ export function createWorld(theme: Theme, seed: number): SimulationOptions {
     placed,
     settings,
     snapshotEntries,
+    splits,
     stress,
     tiedClients,
     thinkMs,
@@ -46,6 +48,7 @@ export function createWorld(theme: Theme, seed: number): SimulationOptions {
     ...(expectsAllEvents && { lastRound }),
     checks: [quorumFacts, readFacts, storeFacts, () => loyaltyFacts(() => nowMs, loyalForMs), ledgerFacts],
     onEvent: ({ timeMs }) => void (nowMs = timeMs),
+    ...(splits > 0 && { splits, ...walletWorkload(choose([500, work.timeoutMs, work.timeoutMs])) }),
     nodes: choose(nodes),
     clients: choose([3, 5]),
     stress,

@@ -15,6 +15,7 @@ import {
   type EventName,
   type EventParameters,
   type EventValue,
+  type Replica,
   selectEvent,
   type StateMachine,
 } from '#state-machine';
@@ -322,6 +323,11 @@ export class RaftService extends RaftEventEmitter {
   /** Whether this node is running and has a leader, so that it can answer calls to the group's machines. */
   get isServing(): boolean {
     return this.#lifecycle.isRunning && this.leader !== undefined;
+  }
+
+  /** @internal For the checks of the simulator. */
+  get replica(): Replica {
+    return this.#lifecycle.replica;
   }
 
   /** @internal */

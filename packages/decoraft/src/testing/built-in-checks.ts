@@ -1,4 +1,5 @@
 import { hasCode } from '#base';
+import type { SnapshotMetadata } from '#raft';
 import type { NondeterministicCommand } from '#state-machine';
 import { StateHashes } from './checkers/client-guarantees.js';
 import { InvariantViolated, type Operation } from './checkers/history.js';
@@ -8,9 +9,13 @@ import { RaftInvariants } from './checkers/raft-invariants.js';
 import type { NodeObservation } from './checkers/raft-observation.js';
 import type { Check, NodeProbe, SimulationOptions } from './options.js';
 
-/** Checks Raft's guarantees after every step of every node. */
-export function createRaftCheck(): Check {
-  const invariants = new RaftInvariants();
+/**
+ * Checks Raft's guarantees after every step of every node.
+ *
+ * @param founding See {@link RaftInvariants}.
+ */
+export function createRaftCheck(founding?: SnapshotMetadata): Check {
+  const invariants = new RaftInvariants(founding);
   return {
     stepped: (node) => {
       const observation = observe(node);

@@ -2,7 +2,7 @@ import { DecoraftError, getErrorMessage, is, isObject, parseOptions, toPrincipal
 import { resolveSettings } from '#host';
 import { decodeValue, encodeValue, resolveLimits } from '#rpc';
 import type { StateMachine } from '#state-machine';
-import { Replica } from '#state-machine';
+import { getEntityOptions, Replica } from '#state-machine';
 import { FAULT_KINDS } from './faults/schedule.js';
 import type { Deployment, Machines, SimulationOptions } from './options.js';
 
@@ -15,6 +15,7 @@ const OPTIONS = is.options<SimulationOptions>(
     workload: is.callback,
     membership: is.boolean,
     placed: is.boolean,
+    splits: is.integer(0, 7),
     lastRound: is.callback,
     seed: is.integer(0),
     nodes: is.integer(1, 9),
@@ -83,6 +84,9 @@ export function checkOptions(options: SimulationOptions): void {
     throw createOptionError(`principals: ${getErrorMessage(thrown)}`);
   }
   for (const { machines } of [options, ...deployments]) checkMachines(machines);
+  const hasEntities = (): boolean => Object.values(options.machines).some((create) => getEntityOptions(create()));
+  if (options.splits && !(options.placed && hasEntities()))
+    throw createOptionError('splits needs placed: true, and a machine that is created with entities(…)');
 }
 
 /** Creates and registers each machine once, as a node would. */

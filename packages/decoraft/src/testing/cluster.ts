@@ -13,7 +13,7 @@ export interface ClusterOptions {
   readonly machines: Machines;
   readonly membership: boolean;
   /** See the option of `SimulatedNode`. */
-  readonly onDeleting?: ((id: string) => void) | undefined;
+  readonly onDeleting?: ((group: string, id: string) => void) | undefined;
   /** If set, clients need a token: their principal as JSON. */
   readonly access: AccessOptions | undefined;
   readonly settings: Partial<HostSettings>;
@@ -93,9 +93,9 @@ export class SimulatedCluster {
     return this.nodes.map(createProbe).filter((probe) => probe !== undefined);
   }
 
-  /** The replicas of the placed group. */
-  get placedProbes(): readonly NodeProbe[] {
-    return this.nodes.map(createPlacedProbe).filter((probe) => probe !== undefined);
+  /** The replicas of a placed group. */
+  getPlacedProbes(group: string): readonly NodeProbe[] {
+    return this.nodes.flatMap((node) => createPlacedProbe(node.findReplica(group)) ?? []);
   }
 
   node(id: string): SimulatedNode | undefined {
@@ -214,7 +214,7 @@ export function createProbe(node: SimulatedNode): NodeProbe | undefined {
 const placedLives = new WeakMap<RaftService, number>();
 let placedLifeCount = 0;
 
-export function createPlacedProbe({ placed: raft }: SimulatedNode): NodeProbe | undefined {
+export function createPlacedProbe(raft: RaftService | undefined): NodeProbe | undefined {
   const id = raft?.status?.id;
   if (!raft || id === undefined || raft.isClosed) return undefined;
   const life = placedLives.get(raft) ?? ++placedLifeCount;

@@ -104,6 +104,11 @@ export interface SimulationOptions {
    */
   readonly placed?: boolean;
   /**
+   * With `placed`: how often the group is split during the faults, 0 to 7. Its machines must include
+   * `entities(…)`. Your `checks` only see the first group. 0 by default.
+   */
+  readonly splits?: number;
+  /**
    * The last round of each client, after the cluster has recovered. Use it to check that everything promised
    * has arrived. None by default.
    */

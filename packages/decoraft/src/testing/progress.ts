@@ -7,7 +7,7 @@ import type { SimulatedCluster } from './cluster.js';
 import type { Operator } from './operator.js';
 import type { PlacedGroupMonitor } from './placed-group.js';
 import type { SimulatedClient } from './simulated-client.js';
-import type { SimulatedNode } from './simulated-node.js';
+import { PLACED_GROUP, type SimulatedNode } from './simulated-node.js';
 import type { World } from './world.js';
 
 /** Steps that must succeed without faults, each within its own limit. */
@@ -83,7 +83,7 @@ export class Progress {
     await this.#within(sinceMs, LIMITS, 'membership', () => operator.isIdle && operator.pending.length === 0);
     const newest = Math.max(0, ...monitors.map(({ committedIndex }) => committedIndex));
     if (placed) await this.#within(sinceMs, LIMITS, 'placement', () => placed.findUnsettled() === undefined);
-    const getReplicas = () => (placed ? cluster.placedProbes : cluster.nodes);
+    const getReplicas = () => (placed ? cluster.getPlacedProbes(PLACED_GROUP) : cluster.nodes);
     await this.#within(placed ? this.#options.world.nowMs : sinceMs, LIMITS, 'catch-up', () =>
       getReplicas().every(({ raft }) => raft !== undefined && raft.appliedIndex >= newest),
     );
@@ -168,7 +168,7 @@ export class NoProgress extends Violation {
 
   /** @param what The missing progress and its time limit. */
   constructor(what: string, nodes: readonly SimulatedNode[], clients: readonly SimulatedClient[]) {
-    const placed = nodes.flatMap((node) => (node.placed ? `placed: ${describeNode(node, node.placed)}` : []));
+    const placed = nodes.flatMap((node) => node.placed.map((raft) => `${raft.group}: ${describeNode(node, raft)}`));
     const lines = [
       what,
       ...nodes.map((node) => describeNode(node, node.raft)),

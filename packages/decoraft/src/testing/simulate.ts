@@ -36,6 +36,8 @@ export interface SimulationReport {
   readonly endedByDisk: number;
   /** With `placed`: how often the group moved a vote to another node. */
   readonly moves: number;
+  /** With `splits`: how many of them have finished. Faults may prevent some from starting. */
+  readonly splits: number;
   /** The highest index that all nodes had applied at the end. */
   readonly appliedIndex: number;
   /** State hash of all nodes at the end; `undefined` if the run failed before. */

@@ -1,6 +1,7 @@
 import { afterEventLoopTurn, type Principal, type Random, stableHash } from '#base';
 import type { HttpApi } from '#http';
 import type { HostSettings } from '#host';
+import { DEFAULT_GROUP } from '#protocol';
 import { defaultLimits, type RpcLimits } from '#rpc';
 import type { SecurityOptions } from '#rpc/server';
 import { assembleNode, type DecoraftNode, type JoinOptions, type RaftService } from '#server';
@@ -39,7 +40,7 @@ export interface NodeOptions {
   readonly machines: Machines;
   readonly membership: boolean;
   /** Set if the machines run in a placed group. Called before the node deletes the log of a member. */
-  readonly onDeleting?: ((id: string) => void) | undefined;
+  readonly onDeleting?: ((group: string, id: string) => void) | undefined;
   /** If set, clients need a token: their principal as JSON. */
   readonly access: AccessOptions | undefined;
   readonly settings: Partial<HostSettings>;
@@ -78,8 +79,8 @@ export class SimulatedNode {
   #hasForgotten = false;
   #isGone = false;
   #lives = 0;
-  /** The latest replica of the placed group that has opened its log. */
-  #lastPlacedId: string | undefined;
+  /** For each placed group, the ID of the latest replica that has opened its log. */
+  readonly #lastPlacedIds = new Map<string, string>();
 
   constructor(options: NodeOptions) {
     const { address, id, randomness, world } = options;
@@ -135,15 +136,21 @@ export class SimulatedNode {
     return this.#life?.node;
   }
 
-  /** The node's replica of the placed group, if it has one. */
-  get placed(): RaftService | undefined {
-    const raft = this.#life?.node?.groups.get(PLACED_GROUP);
-    this.#lastPlacedId = raft?.status?.id ?? this.#lastPlacedId;
-    return raft;
+  /** The node's replicas of the placed group, and of the groups that splits have created. */
+  get placed(): readonly RaftService[] {
+    const replicas = [...(this.#life?.node?.groups.values() ?? [])].filter(({ group }) => group !== DEFAULT_GROUP);
+    for (const { group, status } of replicas) if (status) this.#lastPlacedIds.set(group, status.id);
+    return replicas;
   }
 
-  get hasPlacedFiles(): boolean {
-    return this.disk.paths.some((path) => path.startsWith(PLACED_DIRECTORY));
+  findReplica(group: string | undefined): RaftService | undefined {
+    return this.placed.find((raft) => raft.group === group);
+  }
+
+  /** The placed groups that have files on the disk. */
+  get storedGroups(): ReadonlySet<string> {
+    const paths = this.disk.paths.filter((path) => path.startsWith(PLACED_DIRECTORY));
+    return new Set(paths.map((path) => path.split('/')[2] ?? ''));
   }
 
   get hasLostDisk(): boolean {
@@ -234,7 +241,7 @@ export class SimulatedNode {
     this.kill('power-cut');
     this.disk.wipe();
     this.#isWiped = true;
-    this.#lastPlacedId = undefined;
+    this.#lastPlacedIds.clear();
   }
 
   /** A node that lost votes or acknowledged entries may only take part as a new generation. */
@@ -267,8 +274,9 @@ export class SimulatedNode {
       const storage = durableStorage(DIRECTORY, storageOptions);
       const replicas = durableReplicaStore(PLACED_DIRECTORY, storageOptions);
       const remove = (group: string): Promise<void> => {
-        if (this.#lastPlacedId !== undefined) onDeleting?.(this.#lastPlacedId);
-        this.#lastPlacedId = undefined;
+        const member = this.#lastPlacedIds.get(group);
+        if (member !== undefined) onDeleting?.(group, member);
+        this.#lastPlacedIds.delete(group);
         return replicas.remove(group);
       };
       const describePlaced = () => ({

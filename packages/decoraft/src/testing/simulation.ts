@@ -1,12 +1,10 @@
 import type { Random } from '#base';
 import { type HostSettings, resolveSettings } from '#host';
-import { DEFAULT_GROUP, groupServiceName } from '#protocol';
-import type { Message } from '#raft';
-import { serviceId } from '#rpc';
+import { DEFAULT_GROUP } from '#protocol';
 import { createEqualStateCheck, createRaftCheck } from './built-in-checks.js';
 import { StateHashes } from './checkers/client-guarantees.js';
 import { HistoryRecorder, Violation } from './checkers/history.js';
-import { createPlacedProbe, createProbe, SimulatedCluster } from './cluster.js';
+import { createProbe, SimulatedCluster } from './cluster.js';
 import { drawSchedule, drawWeights, FaultInjector, type PlannedFault } from './faults/schedule.js';
 import type { FaultKind } from './faults/weights.js';
 import { addHostile, createHostileCheck, HostileClient } from './hostile/index.js';
@@ -67,8 +65,6 @@ export class Simulation {
   readonly #history: HistoryRecorder;
   readonly #checks: readonly Check[];
   readonly #placed: PlacedGroupMonitor | undefined;
-  /** The checks of the placed group. */
-  readonly #placedChecks: readonly Check[];
   readonly #progress: Progress;
   readonly #maintenance: Maintenance;
   readonly #faults: readonly PlannedFault[];
@@ -94,7 +90,7 @@ export class Simulation {
       machines,
       access: principals.length > 0 ? (options.access ?? {}) : undefined,
       membership,
-      onDeleting: options.placed ? (id) => this.#placed?.deleting(id) : undefined,
+      onDeleting: options.placed ? (group, id) => this.#placed?.deleting(group, id) : undefined,
       settings,
       limits,
       nodes,
@@ -107,7 +103,9 @@ export class Simulation {
           world,
           cluster: this.#cluster,
           operator: this.#operator,
-          random: randomness.fork('drains'),
+          randomness,
+          simulation: options,
+          hastenFault: (delayMs) => this.#faultInjector.hasten(delayMs),
         })
       : undefined;
     this.#placed = placed;
@@ -155,9 +153,6 @@ export class Simulation {
       ...(options.hostile ? [createHostileCheck(world, this.#cluster, hashes)] : []),
       ...(placed ? [] : checks.map((create) => create())),
     ];
-    this.#placedChecks = placed
-      ? [placed, createEqualStateCheck(options), createRaftCheck(), ...checks.map((create) => create())]
-      : [];
     this.#observeMessages();
     const weights = drawWeights(randomness.fork('swarm'), options.faults);
     this.#faults = this.#drawFaults(randomness, weights);
@@ -196,7 +191,7 @@ export class Simulation {
       restoreGlobals();
     }
     const history = this.#history.operations();
-    for (const check of [...this.#checks, ...this.#placedChecks]) check.ended?.(history);
+    for (const check of [...this.#checks, ...(this.#placed?.checks ?? [])]) check.ended?.(history);
     return this.report();
   }
 
@@ -217,6 +212,7 @@ export class Simulation {
       lives: this.#cluster.lives,
       endedByDisk: this.#cluster.endedByDisk,
       moves: this.#placed?.moves ?? 0,
+      splits: this.#placed?.splits ?? 0,
       appliedIndex: Math.min(...this.#cluster.probes.map(({ raft }) => raft.appliedIndex)),
       stateHash: this.#stateHash,
     };
@@ -229,17 +225,10 @@ export class Simulation {
 
   #observeMessages(): void {
     const observers = this.#checks.filter((check) => 'sent' in check);
-    const placedObservers = this.#placedChecks.filter((check) => 'sent' in check);
-    const placedService = serviceId(groupServiceName(PLACED_GROUP));
     this.#world.network.onSent = (machine, bytes) => {
       const node = this.#cluster.node(machine);
       try {
-        if (node && this.#placed) {
-          const observe = (message: Message): void => {
-            for (const check of placedObservers) check.sent?.(message);
-          };
-          readRaftMessages(bytes, observe, placedService);
-        }
+        if (node) this.#placed?.sent(bytes);
         if (!node || node.isWiped) return;
         readRaftMessages(bytes, (message) => {
           for (const check of observers) check.sent?.(message);
@@ -268,9 +257,9 @@ export class Simulation {
     const periodMs = durationMs / Math.max(1, Math.round(durationMs / PERIOD_MS));
     for (let fromMs = 0; fromMs < durationMs && scheduler.trace.count < steps; fromMs += periodMs) {
       this.#operator.allowUnfinished();
-      this.#placed?.startDraining();
+      this.#placed?.startChanging();
       await this.#runWithFaults(fromMs, periodMs);
-      this.#placed?.stopDraining();
+      this.#placed?.stopChanging();
       this.#faultInjector.end();
       this.#cluster.startAll();
       this.#operator.finishChanges();
@@ -302,16 +291,17 @@ export class Simulation {
     await this.#waitFor(limitMs, 'every client has stopped', () =>
       this.#clients.every((client) => client.isStopped),
     );
+    await this.#waitFor(limitMs, 'the queues between split groups are empty', () => this.#placed?.isDrained ?? true);
     await this.#waitFor(limitMs, 'all nodes have applied the same log', () => {
-      const { nodes, placedProbes, probes } = this.#cluster;
-      return probes.length === nodes.length && haveAppliedAll(probes) && haveAppliedAll(placedProbes);
+      const { nodes, probes } = this.#cluster;
+      return probes.length === nodes.length && [probes, ...(this.#placed?.probes ?? [])].every(haveAppliedAll);
     });
     if (this.#clients.length > 0 && this.#clients.every(({ monitor }) => monitor.calls === 0))
       throw new IdleWorkload();
     const nodes = this.#cluster.probes;
     this.#stateHash = nodes[0]?.raft.stateHash;
     for (const check of this.#checks) check.healed?.(nodes);
-    for (const check of this.#placedChecks) check.healed?.(this.#cluster.placedProbes);
+    this.#placed?.healed();
   }
 
   async #waitFor(limitMs: number, what: string, isDone: () => boolean): Promise<void> {
@@ -329,8 +319,7 @@ export class Simulation {
       const node = name === undefined ? undefined : this.#cluster.node(name);
       const probe = node && createProbe(node);
       if (probe) for (const check of this.#checks) check.stepped?.(probe);
-      const replica = node && this.#placed && createPlacedProbe(node);
-      if (replica) for (const check of this.#placedChecks) check.stepped?.(replica);
+      if (node) this.#placed?.stepped(node);
       if (node?.isWiped) for (const check of this.#checks) check.steppedUnseen?.(node.id);
       return isDone();
     });

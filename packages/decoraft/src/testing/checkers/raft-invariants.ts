@@ -513,6 +513,13 @@ export class RaftInvariants {
     acknowledgedEntriesSurvive(),
   ];
 
+  /** @param founding The snapshot with which all first members start, if any. */
+  constructor(founding?: { readonly index: number; readonly term: number }) {
+    if (!founding) return;
+    const { index, term } = founding;
+    this.#committed.add(index, { term, hash: 0, node: 'the founders', inTerm: term });
+  }
+
   /** The highest index that any node has committed. */
   get committedIndex(): number {
     return this.#committed.last;

@@ -146,20 +146,22 @@ export interface CommittedEntry extends EntryFingerprint {
 
 /** All entries that any node has committed. */
 export class CommittedLog {
-  readonly #commitments: (CommittedEntry | undefined)[] = [];
+  readonly #commitments = new Map<number, CommittedEntry>();
+  #last = 0;
 
   /** The highest committed index; 0 if there is none. */
   get last(): number {
-    return Math.max(0, this.#commitments.length - 1);
+    return this.#last;
   }
 
   at(index: number): CommittedEntry | undefined {
-    return this.#commitments[index];
+    return this.#commitments.get(index);
   }
 
   /** Records an entry unless the index is known. */
   add(index: number, commitment: CommittedEntry): void {
-    this.#commitments[index] ??= commitment;
+    if (!this.#commitments.has(index)) this.#commitments.set(index, commitment);
+    this.#last = Math.max(this.#last, index);
   }
 }
 

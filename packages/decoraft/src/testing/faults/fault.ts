@@ -32,8 +32,8 @@ const LEADER_SHARE = 0.4;
 
 /** Returns a running node, preferably the leader. */
 export function pickNode({ cluster, placed, random }: FaultContext): SimulatedNode | undefined {
-  const placedLeader =
-    placed && random() < 0.5 ? cluster.up.find((node) => node.placed?.isLeader) : undefined;
+  const group = placed?.pickGroup(random);
+  const placedLeader = cluster.up.find((node) => node.findReplica(group)?.isLeader);
   const leader = placedLeader ?? cluster.leader;
   const isLeader = random() < LEADER_SHARE;
   const up = cluster.up.filter((node) => node.raft !== undefined);

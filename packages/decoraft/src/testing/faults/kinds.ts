@@ -238,7 +238,7 @@ export const transfer: Fault = (context) => {
   const node = pickNode(context);
   if (!node) return undefined;
   const to = context.random() < 0.5 ? undefined : choose(context.random, context.cluster.nodes).id;
-  const placed = context.placed && context.random() < 0.5 ? node.placed : undefined;
+  const placed = node.findReplica(context.placed?.pickGroup(context.random));
   context.operator.request(node, 'transfer', (raft) => (placed ?? raft).transferLeadership(to));
   return noUndo;
 };
@@ -246,7 +246,7 @@ export const transfer: Fault = (context) => {
 export const snapshot: Fault = (context) => {
   const node = pickNode(context);
   if (!node) return undefined;
-  const placed = context.placed && context.random() < 0.5 ? node.placed : undefined;
+  const placed = node.findReplica(context.placed?.pickGroup(context.random));
   context.operator.request(node, 'snapshot', (raft) => (placed ?? raft).takeSnapshot());
   return noUndo;
 };

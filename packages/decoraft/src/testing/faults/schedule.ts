@@ -151,7 +151,8 @@ export class FaultInjector {
   readonly counts = new Map<FaultKind, number>();
   readonly #options: FaultInjectorOptions;
   readonly #running = new Set<Undo>();
-  #period = 0;
+  /** The faults of this period that have not begun, in the order of their times. */
+  #planned = new Set<PlannedFault>();
 
   constructor(options: FaultInjectorOptions) {
     this.#options = options;
@@ -159,19 +160,27 @@ export class FaultInjector {
 
   /** Starts a period with these faults. Their times are relative to `fromMs`. */
   plan(faults: readonly PlannedFault[], fromMs: number): void {
-    const period = ++this.#period;
-    for (const fault of faults) {
-      this.#options.world.after(fault.atMs - fromMs, 'fault', () => {
-        if (period === this.#period) this.#begin(fault);
-      });
-    }
+    this.#planned = new Set(faults);
+    for (const fault of faults) this.#beginAfter(fault.atMs - fromMs, fault);
+  }
+
+  /** Begins the next fault of this period early, to hit a short phase that random times would miss. */
+  hasten(delayMs: number): void {
+    const [next] = this.#planned;
+    if (next) this.#beginAfter(delayMs, next);
   }
 
   /** Ends all active faults, and cancels the rest of this period. */
   end(): void {
-    this.#period += 1;
+    this.#planned.clear();
     for (const undo of this.#running) undo();
     this.#running.clear();
+  }
+
+  #beginAfter(delayMs: number, fault: PlannedFault): void {
+    this.#options.world.after(delayMs, 'fault', () => {
+      if (this.#planned.delete(fault)) this.#begin(fault);
+    });
   }
 
   #begin({ durationMs, id, kind }: PlannedFault): void {

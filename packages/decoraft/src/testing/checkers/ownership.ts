@@ -1,0 +1,46 @@
+import { getSlot, hasSlot, SLOT_COUNT, type SlotRange } from '#protocol';
+import type { Replica } from '#state-machine';
+import { InvariantViolated } from './history.js';
+
+/** A group in the newest state that any of its replicas has reached. */
+interface Owner extends SlotRange {
+  readonly index: number;
+  /** Changes with each phase of a split. */
+  readonly phase: string;
+}
+
+/** Checks that no key of a split group ever has two owners, and that each has one in the end. */
+export class Ownership {
+  readonly #owners = new Map<string, Owner>();
+
+  /** Must be called after each event of a replica. Returns whether a split has entered its next phase. */
+  stepped(group: string, { appliedIndex: index, shard }: Replica): boolean {
+    const before = this.#owners.get(group);
+    if (index <= (before?.index ?? 0)) return false;
+    const { copy, from, isImporting, to } = shard.state;
+    const phase = [from, to, isImporting, copy?.hasBegun, copy?.cursor !== undefined].join();
+    const own = { index, phase, from, to: isImporting ? from : to };
+    this.#owners.set(group, own);
+    for (const [name, other] of this.#owners) {
+      const [first, end] = [Math.max(own.from, other.from), Math.min(own.to, other.to)];
+      if (name !== group && first < end)
+        throw createViolation(`${name} and ${group} both hold the slots from ${first} to ${end}`);
+    }
+    return before !== undefined && before.phase !== phase;
+  }
+
+  /** @param replicas One idle replica of each group, by the name of the group. */
+  healed(replicas: ReadonlyMap<string, Replica>): void {
+    const held = [...this.#owners.values()].reduce((sum, { from, to }) => sum + to - from, 0);
+    if (held !== SLOT_COUNT) throw createViolation(`no group holds ${SLOT_COUNT - held} of the slots`);
+    for (const [group, { machines, shard }] of replicas) {
+      const keys = [...machines.entities.values()].flatMap((store) => store.listStored('', Infinity));
+      const foreign = keys.find((key) => !hasSlot(shard.state, getSlot(key)));
+      if (foreign !== undefined) throw createViolation(`${group} stores ${foreign}, but does not hold it`);
+    }
+  }
+}
+
+function createViolation(finding: string): InvariantViolated {
+  return new InvariantViolated({ fact: 'one-owner', finding, nodes: [], indexes: [] });
+}
