@@ -88,7 +88,9 @@ describe('a split', () => {
     await cluster.during(room.mail('hello'));
     await cluster.pass(6_000, 50);
     expect(await cluster.during(room.list())).toEqual(['left', 'due']);
-    expect(await cluster.during(new Queue(chat, 'queues', 'mail').receive())).toMatchObject([{ item: { text: 'hello' } }]);
+    expect(await cluster.during(new Queue(chat, 'queues', 'mail').receive())).toMatchObject([
+      { item: { text: 'hello' } },
+    ]);
   });
 
   it('copies thousands of entities, one larger than a message, and deletes them in the parent', async () => {

@@ -117,7 +117,7 @@ export class GroupService implements Service {
       { kind: 'unary', name: GROUP_METHOD.endSessions, handle: (payload) => duties.endSessions(payload) },
       { kind: 'unary', name: GROUP_METHOD.info, handle: () => encodeValue(this.#info()) },
       ...this.#live.methods,
-      ...new ShardService(host, this.#queries).methods,
+      ...new ShardService(host, this.#queries, this.#admission).methods,
       ...new PeerService(host).methods,
     ];
   }

@@ -1,19 +1,27 @@
 import { ByteReader, createRefusal, DecoraftError } from '#base';
 import { decodeProposal, GROUP_METHOD, readFreshness, type ShardInfo } from '#protocol';
 import { type CallContext, encodeValue, type Method } from '#rpc';
+import type { AdmissionControllers } from './admission-controller.js';
 import { getLeaderNode, getStartedNode, type GroupHost } from './group-host.js';
 import type { QueryService } from './query-service.js';
 
 /** Tells clients the children of a split group, and takes the deliveries of its neighbours to the log. */
 export class ShardService {
   readonly methods: readonly Method[] = [
-    { kind: 'unary', name: GROUP_METHOD.shard, handle: (payload, call) => this.#describe(payload, call) },
+    {
+      kind: 'unary',
+      name: GROUP_METHOD.shard,
+      handle: (payload, call) =>
+        this.#reads.run({ call, payload, count: 1 }, () => this.#describe(payload, call)),
+    },
     { kind: 'unary', name: GROUP_METHOD.deliver, handle: (payload) => this.#deliver(payload) },
   ];
   readonly #host: GroupHost;
   readonly #queries: QueryService;
+  readonly #reads: AdmissionControllers['reads'];
 
-  constructor(host: GroupHost, queries: QueryService) {
+  constructor(host: GroupHost, queries: QueryService, { reads }: AdmissionControllers) {
+    this.#reads = reads;
     this.#host = host;
     this.#queries = queries;
   }

@@ -65,9 +65,12 @@ export interface ShardInfo {
   readonly settingsIndex: number;
 }
 
-/** The two queues from a group to a neighbour in the tree. Events for named subscriptions have their own. */
-export type Lane = 'messages' | 'events';
-const LANES: readonly Lane[] = ['messages', 'events'];
+/**
+ * The queues from a group to a neighbour in the tree. A message may wait for an upgrade, and an event for a
+ * consumer, so each kind has its own, and neither delays the `state`: entities, sessions and settings.
+ */
+export type Lane = 'state' | 'messages' | 'events';
+const LANES: readonly Lane[] = ['state', 'messages', 'events'];
 
 /** A piece of an item in a queue between two groups. Most items have one. */
 export interface ItemPart {

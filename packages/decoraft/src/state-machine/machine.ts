@@ -412,6 +412,8 @@ export abstract class StateMachine {
    * it throws, the leader logs a warning, and it does not run again.
    *
    * A message is a timer without a delay, and counts towards the group's limit of timers until it has run.
+   * After a split, it reaches all parts of the group, and keeps its order only among the messages from one
+   * sender to one receiver.
    *
    * @param _type The class of the receiver. Only gives the types.
    * @param machine The name under which the receiver is registered.

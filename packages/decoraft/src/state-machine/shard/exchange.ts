@@ -42,8 +42,9 @@ export class ShardExchange {
     if (group !== shard.state.parent && !shard.children.some((child) => child.group === group))
       throw new DecoraftError('InvalidArgument', `${group} is neither the parent nor a child of this group`);
     const link = shard.getLink(group, lane);
-    let waitsFor: string | undefined;
-    for (const part of parts) {
+    // The earlier messages for the same entities come with the hand-over.
+    let waitsFor = shard.isImporting && lane !== 'state' ? 'the end of its split' : undefined;
+    for (const part of waitsFor === undefined ? parts : []) {
       if (part.number <= link.received) continue;
       const joined = join(link, part);
       if (part.isLast && joined.length > 0)
@@ -63,6 +64,7 @@ export class ShardExchange {
       case 'settings':
       case 'session-opened':
       case 'session-ended':
+      case 'sessions':
         return void this.root.receiveFromParent(item);
       case 'event':
       case 'event-lost':
@@ -79,6 +81,7 @@ export class ShardExchange {
     const count = link.outgoing.findIndex(({ number }) => number > through);
     for (const { bytes } of link.outgoing.splice(0, count < 0 ? Infinity : count))
       link.outgoingBytes -= bytes.length;
+    if (link.isOutdated && shard.hasRoom(group, lane)) this.root.update(group);
     const { copy } = shard.state;
     if (copy?.child.group === group) this.splitter.step(copy, tables === this.tables, timeMs);
   }

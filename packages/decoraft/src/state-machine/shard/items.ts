@@ -24,13 +24,12 @@ export type CopyItem =
 /** From the root to all its descendants. */
 export type RootItem =
   | { readonly kind: 'settings'; readonly index: number; readonly settings: Uint8Array }
-  | {
-      readonly kind: 'session-opened';
-      readonly id: SessionId;
-      readonly timeoutMs: number;
-      readonly principal: Principal | null;
-    }
-  | { readonly kind: 'session-ended'; readonly id: SessionId };
+  | { readonly kind: 'session-opened'; readonly session: SharedSession }
+  | { readonly kind: 'session-ended'; readonly id: SessionId }
+  /** All sessions, by ID. The others have ended. */
+  | { readonly kind: 'sessions'; readonly sessions: readonly SharedSession[] };
+
+export type SharedSession = readonly [id: SessionId, timeoutMs: number, principal: Principal | null];
 
 /** The state of the root that its descendants follow. */
 export interface Settings {
@@ -47,7 +46,7 @@ export interface MessageItem extends Call {
   readonly kind: 'message';
   /** `null` for a single machine. */
   readonly slot: number | null;
-  /** The receiving group must run at least this version of the machine. */
+  /** The version of the machine in which the call is valid; -1 if it is not. */
   readonly version: number;
   readonly principal: Principal | null;
 }

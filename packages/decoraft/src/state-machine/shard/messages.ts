@@ -23,7 +23,7 @@ export class MessageRouter {
     if (!shard.isSplit) return false;
     const slot = this.#getSlot(timer);
     const next = shard.findNextHop(slot);
-    if (next !== undefined) shard.send(next, this.#toItem(timer, slot));
+    if (next !== undefined) shard.send(next, this.#toItem(timer, slot), 'messages');
     return next !== undefined;
   }
 
@@ -45,12 +45,12 @@ export class MessageRouter {
     const { args, machine, operation, principal, slot, version } = item;
     const next = shard.findNextHop(slot);
     if (next !== undefined) {
-      if (!shard.hasRoom(next)) return `room in the queue to ${next}`;
-      return void shard.send(next, item);
+      if (!shard.hasRoom(next, 'messages')) return `room in the queue to ${next}`;
+      return void shard.send(next, item, 'messages');
     }
     // Groups upgrade one by one. Within a version, tables only grow.
-    const own = machines.activations.of(machine)?.activated.version ?? 0;
-    if (own < version || (own === version && !this.#isValid(item)))
+    const mayBeOlder = (machines.activations.of(machine)?.activated.version ?? 0) <= version;
+    if (mayBeOlder && !shard.isImporting && this.#check(item) !== args)
       return `the sender's build of the machine ${machines.findName(machine) ?? `with ID ${machine}`}`;
     if (!shard.isImporting && timers.nextDueMs < timeMs - MAX_BACKLOG_MS) return 'overdue timers to run';
     const timer = { machine, operation, args: new Uint8Array(args), dueMs: timeMs };
@@ -64,22 +64,25 @@ export class MessageRouter {
   }
 
   #toItem(timer: Timer, slot: number | null): MessageItem {
-    const { args, machine, operation, principal = null } = timer;
+    const { machine, operation, principal = null } = timer;
+    const checked = this.#check(timer);
     // A message that an upgrade has made invalid must fail at its receiver, and not block the queue.
-    const version = this.#isValid(timer) ? this.#parts.machines.findTable(machine)!.activated.version : -1;
-    return { kind: 'message', machine, operation, args, slot, version, principal };
+    const version = checked ? this.#parts.machines.findTable(machine)!.activated.version : -1;
+    return { kind: 'message', machine, operation, args: checked ?? timer.args, slot, version, principal };
   }
 
-  #isValid({ args, machine, operation: id }: Call): boolean {
+  /** Returns `args` itself if this group declares all of them, their declared part, or `undefined` if invalid. */
+  #check({ args, machine, operation: id }: Call): Uint8Array | undefined {
     const { codec, machines } = this.#parts;
     const table = machines.findTable(machine);
     const operation = table?.operations.get(id);
-    if (!table || !operation) return false;
+    if (!table || !operation) return undefined;
     try {
-      checkArguments(operation, table.types, codec.decode(args), table.name);
-      return true;
+      const given = codec.decode(args);
+      const declared = checkArguments(operation, table.types, given, table.name);
+      return declared === given ? args : new Uint8Array(codec.encode(declared));
     } catch {
-      return false;
+      return undefined;
     }
   }
 }

@@ -3,15 +3,13 @@ import { type EventPosition, isSystemMachine, type SessionId } from '#protocol';
 import { getEventPrefix, parseEventPrefix } from '../event-keys.js';
 import type { EventRelay, NewEvent } from '../named-subscriptions.js';
 import type { Session } from '../sessions.js';
-import type { EventItem, RootItem, Settings } from './items.js';
+import type { EventItem, RootItem, Settings, SharedSession } from './items.js';
 import type { ShardParts } from './parts.js';
 
 /** Like a named subscription, the queue of events loses them at this multiple of its limits. */
 const MAX_USED_FRACTION = 2;
 
-export function toOpenedItem({ id, principal, timeoutMs }: Session): RootItem {
-  return { kind: 'session-opened', id, timeoutMs, principal: principal ?? null };
-}
+const toShared = ({ id, principal, timeoutMs }: Session): SharedSession => [id, timeoutMs, principal ?? null];
 
 /**
  * Shares the state of the root with its descendants, so that clients see one group.
@@ -58,7 +56,8 @@ export class RootState implements EventRelay {
   }
 
   sessionOpened(session: Session): void {
-    if (this.#parts.shard.isSplit) this.#parts.shard.sendDown(toOpenedItem(session));
+    if (this.#parts.shard.isSplit)
+      this.#parts.shard.sendDown({ kind: 'session-opened', session: toShared(session) });
   }
 
   /** Must be called when the entities of this group have released everything that they held for it. */
@@ -66,12 +65,23 @@ export class RootState implements EventRelay {
     if (this.#parts.shard.isSplit) this.#parts.shard.sendDown({ kind: 'session-ended', id });
   }
 
+  /** Sends all settings and sessions to a child, which then follows their changes. */
+  update(child: string): void {
+    const { sessions, shard } = this.#parts;
+    const { settings, settingsIndex: index } = shard.state;
+    shard.getLink(child).isOutdated = false;
+    shard.send(child, { kind: 'settings', index, settings });
+    shard.send(child, { kind: 'sessions', sessions: Array.from(sessions.all(), toShared) });
+  }
+
   receiveFromParent(item: RootItem): void {
-    const { limits, machines, sessions, shard } = this.#parts;
+    const { limits, machines, sessions } = this.#parts;
     if (item.kind === 'session-ended') return sessions.end(item.id);
-    if (item.kind === 'session-opened') {
-      shard.state.lastSession = item.id;
-      return this.sessionOpened(sessions.insert(item.id, item.timeoutMs, item.principal ?? undefined));
+    if (item.kind === 'session-opened') return this.#addSession(item.session);
+    if (item.kind === 'sessions') {
+      const ids = new Set(item.sessions.map(([id]) => id));
+      for (const { id } of Array.from(sessions.alive())) if (!ids.has(id)) sessions.end(id);
+      return item.sessions.forEach((session) => this.#addSession(session));
     }
     this.#keepSettings(item);
     this.restored();
@@ -120,7 +130,7 @@ export class RootState implements EventRelay {
       const { version } = machines.activations.of(parseEventPrefix(key).machine)!.activated;
       return shard.send(parent, { kind: 'event', key, value, timeMs, version }, 'events');
     }
-    // In the other lane, because this one may be blocked.
+    // In another lane, because that of the events may be blocked.
     shard.send(parent, { kind: 'event-lost', prefix });
     const events = [...this.#events].filter(([other]) => other !== prefix);
     shard.state.settings = new Uint8Array(codec.encode({ ...this.#readSettings(), events }));
@@ -133,6 +143,13 @@ export class RootState implements EventRelay {
     const { outgoing = [], outgoingBytes = 0 } = shard.findLink(shard.state.parent, 'events') ?? {};
     const { pendingEventBytes, pendingEvents } = limits.current;
     return Math.max(outgoing.length / pendingEvents, outgoingBytes / pendingEventBytes);
+  }
+
+  #addSession([id, timeoutMs, principal]: SharedSession): void {
+    const { sessions, shard } = this.#parts;
+    if (id <= shard.state.lastSession) return;
+    shard.state.lastSession = id;
+    this.sessionOpened(sessions.insert(id, timeoutMs, principal ?? undefined));
   }
 
   #keepSettings(item: RootItem & { readonly kind: 'settings' }): void {

@@ -37,6 +37,8 @@ export interface Link {
   /** The parts that the neighbour has not confirmed. */
   outgoing: ItemPart[];
   outgoingBytes: number;
+  /** Whether the queue to a child was too long for a change of sessions or settings. It then receives them all. */
+  isOutdated: boolean;
   /** The number of the last part from the neighbour. */
   received: number;
   /** The parts of an item from the neighbour whose last part is missing. */
@@ -106,8 +108,10 @@ export function writeShardState(writer: ByteWriter, state: ShardState): void {
   writeCursor(writer, purge?.cursor);
   if (purge) writer.f64(purge.dueMs);
   writer.u32(links.length);
-  for (const { group, incomplete, lane, outgoing, received } of links)
-    writeItemParts(writeItemParts(writer.text(group).text(lane).u53(received), outgoing), incomplete);
+  for (const { group, incomplete, isOutdated, lane, outgoing, received } of links) {
+    writer.text(group).text(lane).u53(received).u8(Number(isOutdated));
+    writeItemParts(writeItemParts(writer, outgoing), incomplete);
+  }
 }
 
 /** The result shares no memory with the reader. */
@@ -168,7 +172,8 @@ function readPurge(reader: ByteReader): ShardState['purge'] {
 
 function readLink(reader: ByteReader): Link {
   const [group, lane, received] = [reader.text(), reader.text() as Lane, reader.u53()];
+  const isOutdated = reader.u8() === 1;
   const [outgoing, incomplete] = [readItemParts(reader), readItemParts(reader)];
   const outgoingBytes = outgoing.reduce((sum, { bytes }) => sum + bytes.length, 0);
-  return { group, lane, received, outgoing, outgoingBytes, incomplete };
+  return { group, lane, received, isOutdated, outgoing, outgoingBytes, incomplete };
 }

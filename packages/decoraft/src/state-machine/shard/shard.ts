@@ -89,15 +89,15 @@ export class Shard {
     return (slot !== null && this.#findChild(slot)?.group) || this.state.parent || undefined;
   }
 
-  /** Returns whether the queue to a neighbour has room for another message. */
-  hasRoom(group: string): boolean {
-    return (this.findLink(group)?.outgoing.length ?? 0) < this.#limits.current.timers;
+  /** Returns whether the queue to a neighbour has room for another item. */
+  hasRoom(group: string, lane: Lane): boolean {
+    return (this.findLink(group, lane)?.outgoing.length ?? 0) < this.#limits.current.timers;
   }
 
   /** See `SchedulingGroup.assertCanSend`. */
   readonly assertCanSend = (key: string | undefined): void => {
     const next = this.isSplit ? this.findNextHop(key === undefined ? null : getSlot(key)) : undefined;
-    if (next === undefined || this.hasRoom(next)) return;
+    if (next === undefined || this.hasRoom(next, 'messages')) return;
     const message = `send: ${this.#limits.current.timers} messages wait for the group ${next}; check that group, or raise the limit \`timers\``;
     throw new DecoraftError('Overloaded', message);
   };
@@ -113,15 +113,23 @@ export class Shard {
     changed.clear();
   }
 
-  findLink(group: string, lane: Lane = 'messages'): Link | undefined {
+  findLink(group: string, lane: Lane = 'state'): Link | undefined {
     return this.state.links.find((link) => link.group === group && link.lane === lane);
   }
 
   /** Like {@link findLink}, but adds a missing link to the state. */
-  getLink(group: string, lane: Lane = 'messages'): Link {
+  getLink(group: string, lane: Lane = 'state'): Link {
     const known = this.findLink(group, lane);
     if (known) return known;
-    const link = { group, lane, outgoing: [], outgoingBytes: 0, received: 0, incomplete: [] };
+    const link = {
+      group,
+      lane,
+      outgoing: [],
+      outgoingBytes: 0,
+      isOutdated: false,
+      received: 0,
+      incomplete: [],
+    };
     this.state.links.push(link);
     return link;
   }
@@ -141,7 +149,12 @@ export class Shard {
   /** Sends an item to all children, including one that is being copied to. */
   sendDown(item: RootItem): void {
     const { children, copy } = this.state;
-    for (const { group } of copy?.hasBegun ? [...children, copy.child] : children) this.send(group, item);
+    for (const { group } of copy?.hasBegun ? [...children, copy.child] : children) {
+      const link = this.getLink(group);
+      // A child that is down must not fill the memory of its parent.
+      link.isOutdated ||= !this.hasRoom(group, 'state');
+      if (!link.isOutdated) this.send(group, item);
+    }
   }
 
   #findChild(slot: number): ChildGroup | undefined {

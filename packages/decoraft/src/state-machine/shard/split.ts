@@ -26,7 +26,7 @@ import { parseEventParameters, parseEventPrefix } from '../event-keys.js';
 import type { CopyItem } from './items.js';
 import type { MessageRouter } from './messages.js';
 import type { ShardParts } from './parts.js';
-import { type RootState, toOpenedItem } from './root.js';
+import type { RootState } from './root.js';
 import type { Copy, Cursor } from './shard-state.js';
 
 /** The keys that one step of a copy or purge visits. */
@@ -130,15 +130,14 @@ export class Splitter {
   }
 
   #begin(copy: Copy): void {
-    const { sessions, shard } = this.#parts;
+    const { shard } = this.#parts;
     const { from, group, to } = copy.child;
     this.#root.announceSettings();
     Object.assign(shard.getLink(group), { outgoing: [], outgoingBytes: 0 });
     Object.assign(copy, { hasBegun: true, cursor: createCursor(), nextKept: 0 });
     copy.changed.clear();
     shard.send(group, { kind: 'begin', from, to });
-    shard.send(group, { kind: 'settings', index: shard.state.settingsIndex, settings: shard.state.settings });
-    for (const session of sessions.all()) shard.send(group, toOpenedItem(session));
+    this.#root.update(group);
   }
 
   #handOver(copy: Copy, timeMs: number): void {
