@@ -62,6 +62,14 @@ export class SplitCluster extends VirtualCluster {
     return [...this.nodes.values()].flatMap(({ groups }) => groups.get(group) ?? []);
   }
 
+  getLeader(group: string) {
+    return getLifecycle(this.replicas(group).find(({ isLeader }) => isLeader)!).node!;
+  }
+
+  getReplica(group: string) {
+    return this.getLeader(group).replica;
+  }
+
   /** The number of rooms that a replica stores, whether or not its group still holds them. */
   countStored(group: string): number {
     return getLifecycle(this.replicas(group)[0]!).replica.machines.entities.get(machineId('rooms'))!.status

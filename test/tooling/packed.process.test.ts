@@ -158,7 +158,7 @@ it('one port serves several groups, one of which starts at run time', async () =
 });
 
 it('a placed group is created at run time', async () => {
-  expect(await runExample('grow.ts')).toBe('visits: 1\n');
+  expect(await runExample('grow.ts')).toBe('visits: 1\nnew: orders--2\npears: 3\n');
 });
 
 it('members join and leave, and their group gets a new leader', async () => {

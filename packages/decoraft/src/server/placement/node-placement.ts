@@ -134,8 +134,15 @@ export class NodePlacement implements PlacementHost {
     return (await this.#view.connectToTable(CHANGE_TIMEOUT_MS)).create(name);
   }
 
-  startSplit(name: string): Promise<readonly string[]> {
-    return startSplit(this.#view, name, () => [this.#view.main, ...this.listServed()]);
+  async startSplit(name: string): Promise<readonly string[]> {
+    const view = this.#view;
+    // A new cluster first elects a leader, and founds the groups that are declared by name.
+    const isFounded = (group: string): boolean => Boolean(view.table.groups.get(group)?.nodes.length);
+    const isReady = (): boolean => view.main.isServing && this.#declarations.names.every(isFounded);
+    for (let leftMs = CHANGE_TIMEOUT_MS; leftMs > 0 && !isReady() && !view.closed.aborted; leftMs -= ROUND_MS)
+      await sleep(this.#options.ports.clock, ROUND_MS, view.closed);
+    await view.catchUp();
+    return startSplit(view, name, [view.main, ...this.listServed()]);
   }
 
   async splitGroup(name: string): Promise<readonly string[]> {

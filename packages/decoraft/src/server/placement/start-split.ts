@@ -10,14 +10,9 @@ const TIMEOUT_MS = 10_000;
 /** The machines of `main` and of each placed group that is not a child. */
 type Roots = readonly { readonly group: string; readonly machines: ReadonlyMap<string, StateMachine> }[];
 
-/**
- * Adds the children of a split to the table, and returns their names. See `DecoraftNode.splitGroup`.
- *
- * @param listRoots Called when this node's table is up to date.
- */
-export async function startSplit(view: ClusterView, name: string, listRoots: () => Roots): Promise<string[]> {
-  await view.catchUp();
-  const parent = chooseParent([...view.table.groups.values()], findGroup(view, name, listRoots()));
+/** Adds the children of a split to the table, and returns their names. See `DecoraftNode.splitGroup`. */
+export async function startSplit(view: ClusterView, name: string, roots: Roots): Promise<string[]> {
+  const parent = chooseParent([...view.table.groups.values()], findGroup(view, name, roots));
   const response = await view.callLeader(parent, GROUP_METHOD.info, NO_BYTES, TIMEOUT_MS);
   const { areUpgradesHeld, hasPendingUpgrades, lastIndex } = decodeValue(response) as GroupInfo;
   // A new group starts with the newest versions, so the old build could not run it.
