@@ -41,7 +41,9 @@ describe('a client of a split group', () => {
     await cluster.during(subscription.ready);
     // Closes in the turn that reports the subscription as missing, before the client has found the child.
     let closing: Promise<void> | undefined;
-    subscription.onStatusChanged(({ kind }) => kind === 'resuming' && (closing ??= subscription.close()));
+    subscription.onStatusChanged(({ kind }) => {
+      if (kind === 'resuming') closing ??= subscription.close();
+    });
     await cluster.split();
     await cluster.during(closing!);
     await cluster.pass(200);

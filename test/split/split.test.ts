@@ -66,7 +66,7 @@ describe('a split', () => {
     expect(exported.map(({ position }) => position)).toEqual(
       [...new Set(exported.map(({ position }) => position))].toSorted(),
     );
-    const { rooms: fresh } = await cluster.connectToRooms({ readToken: undefined });
+    const { rooms: fresh } = await cluster.connectToRooms();
     for (const [at, key] of keys.entries()) {
       const inbox = fresh.get(`inbox-${at}`).with({ consistency: 'linearizable' });
       expect(await cluster.during(inbox.list())).toEqual(count(rounds).map((text) => `${key}: ${text}`));

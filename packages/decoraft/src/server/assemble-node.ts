@@ -211,7 +211,7 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   const listServed = (): readonly ServedGroup[] => {
     const placed = new Set(placement?.listServed());
     return [
-      ...[...groups.all.values()].filter((raft) => !placed.has(raft) && !isChildGroup(raft.group)),
+      ...[...groups.all.values()].filter((own) => !placed.has(own) && !isChildGroup(own.group)),
       ...placed,
     ];
   };

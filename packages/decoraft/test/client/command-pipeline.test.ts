@@ -36,6 +36,8 @@ function prepare(seed: number, onSessionExpired: OnSessionExpired = 'fail'): voi
     sessionTimeoutMs: 5_000,
     onSessionExpired,
     window: parseOptions('window', WINDOW, {}),
+    root: undefined,
+    router: { find: () => commands, follow: () => undefined },
   });
 }
 

@@ -113,7 +113,7 @@ export class Courier {
     onEnded();
   }
 
-  /** @returns What the receiver waits for, if there was no progress. */
+  /** @returns The reason, if there was no progress. */
   async #deliver(group: string, lane: Lane, parts: readonly ItemPart[]): Promise<string | undefined> {
     const node = this.#leader!;
     const request = encodeProposal({ kind: 'deliver', group: this.#group.group, lane, parts });

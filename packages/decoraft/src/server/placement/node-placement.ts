@@ -192,10 +192,22 @@ export class NodePlacement implements PlacementHost {
           leaders.set(report.name, { ...report, leader: id });
     }
     const { table } = this.#view;
-    const groups = Array.from(table.groups.values(), ({ revision: _, ...group }): GroupOverview => {
-      const { commandsPerSecond = 0, diskBytes = 0, leader = '' } = leaders.get(group.name) ?? {};
-      return { ...group, leader, diskBytes, commandsPerSecond };
-    });
+    const groups = Array.from(
+      table.groups.values(),
+      ({ joining, leaving, name, nodes, split }): GroupOverview => {
+        const { commandsPerSecond = 0, diskBytes = 0, leader = '' } = leaders.get(name) ?? {};
+        return {
+          name,
+          nodes,
+          joining,
+          leaving,
+          ...(split && { split }),
+          leader,
+          diskBytes,
+          commandsPerSecond,
+        };
+      },
+    );
     const nodes = responses.map(({ address, id, reports, role, zone }) => ({
       id,
       address,

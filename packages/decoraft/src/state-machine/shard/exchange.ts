@@ -56,7 +56,7 @@ export class ShardExchange {
     return { through: link.received, tables: shard.isImporting ? this.tables : '', waitsFor };
   }
 
-  /** @returns What the item must wait for, if it was not taken. */
+  /** @returns The condition that the item waits for, if it was not taken. */
   #take(item: Item, timeMs: number): string | undefined {
     switch (item.kind) {
       case 'message':
@@ -65,7 +65,8 @@ export class ShardExchange {
       case 'session-opened':
       case 'session-ended':
       case 'sessions':
-        return void this.root.receiveFromParent(item);
+        this.root.receiveFromParent(item);
+        return undefined;
       case 'event':
       case 'event-lost':
         return this.root.receiveFromChild(item, () => this.#parts.commands.nextEventPosition());

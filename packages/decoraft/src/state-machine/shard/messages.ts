@@ -39,14 +39,15 @@ export class MessageRouter {
     }
   }
 
-  /** @returns What the message must wait for, if it was not taken. */
+  /** @returns The condition that the message waits for, if it was not taken. */
   receive(item: MessageItem, timeMs: number): string | undefined {
     const { machines, shard, timers } = this.#parts;
     const { args, machine, operation, principal, slot, version } = item;
     const next = shard.findNextHop(slot);
     if (next !== undefined) {
       if (!shard.hasRoom(next, 'messages')) return `room in the queue to ${next}`;
-      return void shard.send(next, item, 'messages');
+      shard.send(next, item, 'messages');
+      return undefined;
     }
     // Groups upgrade one by one. Within a version, tables only grow.
     const mayBeOlder = (machines.activations.of(machine)?.activated.version ?? 0) <= version;

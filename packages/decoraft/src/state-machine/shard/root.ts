@@ -90,7 +90,7 @@ export class RootState implements EventRelay {
     machines.activations.isHeld = settings.areUpgradesHeld;
   }
 
-  /** @returns What the item must wait for, if it was not taken. */
+  /** @returns The condition that the item waits for, if it was not taken. */
   receiveFromChild(item: EventItem, nextPosition: () => EventPosition): string | undefined {
     const { effects, shard, subscriptions } = this.#parts;
     const { named } = subscriptions;
@@ -101,7 +101,8 @@ export class RootState implements EventRelay {
     }
     if (shard.isChild) {
       if (this.#usedFraction >= 1) return `room in the queue of events to ${shard.state.parent}`;
-      return void shard.send(shard.state.parent, item, 'events');
+      shard.send(shard.state.parent, item, 'events');
+      return undefined;
     }
     const full = named.findFull(item);
     if (full) return `the consumer of the subscription ${full.name}, which is full`;

@@ -1,8 +1,8 @@
 /**
  * # Splitting a group
  *
- * The child is an ordinary new group, on any nodes. All that it receives passes through both logs, as items in
- * a queue that is part of the parent's state. So a crash, a snapshot or a change of members is no special case.
+ * The child is an ordinary new group, on any nodes. Its state passes through both logs, as items in
+ * a queue that is part of the parent's state. So a crash, a snapshot or a change of members needs no special case.
  *
  * 1. **Copy.** The parent serves on, and sends the entities of the upper slots in steps. An entity that changes
  *    afterwards is sent again.
@@ -103,7 +103,7 @@ export class Splitter {
     else state.purge = undefined;
   }
 
-  /** The child's side. @returns What the item must wait for, if it was not taken. */
+  /** The child's side. @returns The condition that the item waits for, if it was not taken. */
   receive(item: CopyItem): string | undefined {
     const { advanceTime, commands, machines, sessions, shard, subscriptions, timers } = this.#parts;
     const { state } = shard;
