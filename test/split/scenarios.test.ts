@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import type { Dialer } from 'decoraft/internal/rpc';
 import { entities } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -222,5 +223,28 @@ describe('messages arrive once and in order', () => {
     await cluster.pass(2_000);
     expect(await cluster.during(rooms.get(receiver).list())).toEqual(count(4).map((text) => `${sender}: ${text}`));
     expect(['chat', CHILD, 'chat--3', 'chat--4'].map((group) => cluster.countStored(group))).toEqual([0, 0, 1, 1]);
+  });
+
+  it.each([
+    ['in another group', MOVES],
+    ['that moves with it', findKeys(2, 1, 4)[1]!],
+  ])('if their sender moves while many of them are pending, for a receiver %s', async (_title, receiver) => {
+    const { rooms } = await cluster.connectToRooms();
+    const sender = findKeys(1, 1, 4)[0]!;
+    const tell = (text: string) => rooms.get(sender).tell('rooms', receiver, text);
+    await cluster.split();
+    await cluster.splitUntil('copy');
+    const texts = count(1_500);
+    // The clock stands still, so the parent only passes on a few messages with each entry.
+    await Promise.all(texts.slice(0, -1).map(tell));
+    cluster.unblock();
+    while (cluster.getReplica('chat--3').shard.isImporting) await setImmediate();
+    await tell(texts.at(-1)!);
+    await rooms.get(sender).post('passes the message on');
+    await cluster.pass(1, 0.1);
+    await cluster.pass(1_000, 50);
+    const received = await cluster.during(rooms.get(receiver).list());
+    expect(received.findIndex((text, at) => text !== `${sender}: ${at}`)).toBe(-1);
+    expect(received).toHaveLength(texts.length);
   });
 });

@@ -16,17 +16,18 @@ export const CHILD = 'chat--2';
  */
 export type Stage = 'copy' | 'hand-over' | 'done';
 
-/** Stops a split at a chosen stage, by breaking the connections that carry its deliveries. */
+/** Stops a split at a chosen stage, by holding its deliveries back. */
 export class StagedCluster extends SplitCluster {
   /** The outgoing connections of each node. */
   readonly links = new Map<string, FaultyLinks>();
+  readonly #held: (() => void)[] = [];
   #isBlocked: (from: string, toService: number) => boolean = () => false;
 
   constructor() {
     super({ snapshotTailEntries: 0 }, { dialer: (id, network) => this.#createDialer(id, network) });
   }
 
-  /** Starts the first split of `chat`, and resolves when it has stopped. */
+  /** Starts a split of `chat`, and resolves when it has stopped. */
   async splitUntil(stage: Stage): Promise<void> {
     const splitting = [...this.nodes.values()][0]!.splitGroup('chat');
     if (stage === 'done') return void (await this.during(splitting));
@@ -42,9 +43,10 @@ export class StagedCluster extends SplitCluster {
       await this.until('the child serves', () => getStates(CHILD).some(({ parent, isImporting }) => parent && !isImporting) || undefined);
       return;
     }
+    const known = getStates('chat')[0]?.children.length ?? 0;
     const isReached = (): boolean =>
-      getStates('chat').some(({ children, copy }) => (stage === 'copy' ? copy?.hasBegun && !copy.cursor : children.length > 0));
-    this.#isBlocked = isReached;
+      getStates('chat').some(({ children, copy }) => (stage === 'copy' ? copy?.hasBegun && !copy.cursor : children.length > known));
+    this.#setBlocked(isReached);
     await this.until(`the split has reached its ${stage}`, isReached);
     this.#isBlocked = () => true;
   }
@@ -55,7 +57,7 @@ export class StagedCluster extends SplitCluster {
   }
 
   unblock(): void {
-    this.#isBlocked = () => false;
+    this.#setBlocked(() => false);
   }
 
   findLeader(group: string): Promise<RaftService> {
@@ -74,6 +76,11 @@ export class StagedCluster extends SplitCluster {
     for (const raft of [...this.replicas('chat'), ...this.replicas(CHILD)]) await this.during(raft.takeSnapshot());
   }
 
+  #setBlocked(isBlocked: () => boolean): void {
+    this.#isBlocked = isBlocked;
+    for (const send of this.#held.splice(0)) send();
+  }
+
   #createDialer(id: string, network: Dialer): Dialer {
     const links = new FaultyLinks(network, this.clock);
     this.links.set(id, links);
@@ -81,7 +88,7 @@ export class StagedCluster extends SplitCluster {
       dial: async (...args) => {
         const connection = await links.dial(...args);
         const send = (message: Uint8Array): void =>
-          this.#hasBlockedDelivery(message) ? connection.close(1_001, '') : connection.send(message);
+          this.#hasBlockedDelivery(message) ? void this.#held.push(() => send(message)) : connection.send(message);
         return { ...connection, send };
       },
     };

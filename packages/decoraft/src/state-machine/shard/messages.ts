@@ -27,14 +27,18 @@ export class MessageRouter {
     return next !== undefined;
   }
 
-  /** Moves the pending messages for a new child to its queue, ahead of those that its entities will send. */
+  /**
+   * Queues the pending messages for a new child, and those for other groups. Later messages from the entities
+   * of the child would overtake them otherwise.
+   */
   sendPending(child: ChildGroup): void {
-    const { machines, shard, timers } = this.#parts;
+    const { shard, timers } = this.#parts;
     for (const { machine, waiting } of timers.all()) {
-      for (const timer of machines.entities.has(machine) ? waiting : []) {
-        const slot = this.#getSlot(timer)!;
-        if (hasSlot(child, slot) && timers.cancel(machine, timer.id))
-          shard.send(child.group, this.#toItem(timer, slot));
+      for (const timer of waiting) {
+        const slot = this.#getSlot(timer);
+        if (slot !== null && hasSlot(child, slot)) shard.send(child.group, this.#toItem(timer, slot));
+        else if (!this.forward(timer)) continue;
+        timers.cancel(machine, timer.id);
       }
     }
   }
