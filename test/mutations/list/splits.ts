@@ -57,8 +57,8 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C39',
     theme: 'hand-overs',
     file: `${SHARD}/messages.ts`,
-    find: '          shard.send(child.group, this.#toItem(timer, slot));',
-    replace: '          continue;',
+    find: ' shard.send(child.group, this.#toItem(timer, slot));',
+    replace: ' void child;',
   },
   {
     name: 'pending messages stay in the parent at the hand-over',
@@ -129,7 +129,7 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C50',
     theme: 'hand-overs',
     file: `${SHARD}/shard-state.ts`,
-    find: '{ group, lane, received, outgoing, outgoingBytes, incomplete }',
-    replace: '{ group, lane, received: 0, outgoing, outgoingBytes, incomplete }',
+    find: '{ group, lane, received, isOutdated,',
+    replace: '{ group, lane, received: 0, isOutdated,',
   },
 ];

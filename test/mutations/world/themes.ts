@@ -112,7 +112,7 @@ const MOVES: ThemeOptions = {
   thinkMs: [40, 150],
 };
 
-const SPLITS: ThemeOptions = { ...MOVES, splits: 3 };
+const SPLITS: ThemeOptions = { ...MOVES, splits: 3, thinkMs: [4, 8] };
 
 export const THEMES: Readonly<Record<Theme, ThemeOptions>> = {
   everything: { ...DEFAULTS, nodes: [3, 3, 3, 5, 5, 4, 1] },
@@ -294,13 +294,12 @@ export const THEMES: Readonly<Record<Theme, ThemeOptions>> = {
   relays: { ...MOVES, tiedClients: 2, faults: { remove: 0, replace: 0 } },
   // One group of wallets becomes four, which move from node to node, under all faults.
   splits: SPLITS,
-  // The same with busy clients and slow groups, so that much is in flight when the keys move.
+  // The same with mild faults, so that splits follow each other quickly, and replies are lost.
   'hand-overs': {
     ...SPLITS,
     nodes: [4],
     durationMs: 6_000,
-    faultEveryMs: [200, 400],
-    thinkMs: [15, 30],
-    faults: only({ 'slow-link': 8, 'slow-disk': 8, 'broken-connection': 10, transfer: 4, snapshot: 2, kill: 1 }),
+    faultEveryMs: [500, 1_000],
+    faults: only({ 'slow-link': 3, 'slow-disk': 6, 'broken-connection': 10, transfer: 6, snapshot: 2, kill: 1 }),
   },
 };

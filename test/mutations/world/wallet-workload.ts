@@ -11,6 +11,9 @@ const KEYS = Array.from({ length: 12 }, (_, at) => `w${at}`);
 const PAYEES = [BANK, ...KEYS.slice(0, 4)];
 const MAX_HOPS = 5;
 const FLAGS_PER_CLIENT = 4;
+/** Clients are busy for this long after each phase of a split. Otherwise they only use a part of their rounds. */
+const BUSY_MS = 40;
+const CALM_SHARE = 0.04;
 const MAX_TIMER_MS = 3_000;
 const GUEST_TIMEOUT_MS = 5_000;
 const POLL_INTERVAL_MS = 500;
@@ -27,9 +30,14 @@ interface Shared {
   readonly statements: Map<string, Statement>;
 }
 
-/** Clients that use everything that entities have, and check in the end that nothing was lost or repeated. */
+/**
+ * Clients that use everything that entities have, and check in the end that nothing was lost or repeated.
+ *
+ * @param getSinceSplitMs Returns the time since a split has entered another phase.
+ */
 export function walletWorkload(
   timeoutMs: number,
+  getSinceSplitMs: () => number,
 ): Pick<SimulationOptions, 'checks' | 'lastRound' | 'machines' | 'workload'> {
   const shared: Shared = { timeoutMs, users: new Map(), counts: new Map(), statements: new Map() };
   const getUser = (context: WorkloadContext): WalletUser => {
@@ -39,7 +47,10 @@ export function walletWorkload(
   };
   return {
     machines: { wallets: () => entities(Wallet), flags: () => entities(Flag), [BANK]: () => new Wallet() },
-    workload: (context) => getUser(context).round(),
+    workload: async (context) => {
+      const isBusy = getSinceSplitMs() < BUSY_MS;
+      if (isBusy || context.random() < CALM_SHARE) await getUser(context).round(isBusy);
+    },
     lastRound: (context) => getUser(context).lastRound(),
     checks: [() => ({ ended: (history) => assertCommands(shared.statements, history) })],
   };
@@ -71,16 +82,17 @@ class WalletUser {
     this.#flags = FlagClient.entities(context.client, 'flags', { timeoutMs });
   }
 
-  async round(): Promise<void> {
+  async round(isBusy: boolean): Promise<void> {
     if (this.#failure) throw this.#failure.thrown;
-    const ticket = this.#context.random();
-    if (ticket < 0.6) await this.#sendSome();
-    else if (ticket < 0.7) await this.#flip();
-    else if (ticket < 0.8) await this.#read(ticket < 0.75 ? 'session' : 'linearizable');
-    else if (ticket < 0.88) await this.#toggleSubscription(ticket < 0.82);
-    else if (ticket < 0.91) this.#watch();
-    else if (ticket < 0.93) await this.#list();
-    else if (ticket < 0.96) this.#replaceGuest();
+    const { random } = this.#context;
+    const ticket = random();
+    if (ticket < 0.3 || (isBusy && random() < 0.6)) await this.#sendSome();
+    else if (ticket < 0.42) await this.#flip();
+    else if (ticket < 0.52) await this.#read(ticket < 0.47 ? 'session' : 'linearizable');
+    else if (ticket < 0.72) await this.#toggleSubscription(ticket < 0.6);
+    else if (ticket < 0.82) this.#watch();
+    else if (ticket < 0.86) await this.#list();
+    else if (ticket < 0.93) this.#replaceGuest();
     else await this.#consume();
   }
 

@@ -37,6 +37,7 @@ export function createWorld(theme: Theme, seed: number): SimulationOptions {
   const { tickMs = DEFAULT_SETTINGS.tickMs } = settings;
   const loyalForMs = (tickMs * DEFAULT_SETTINGS.electionTicks) / 2;
   let nowMs = 0;
+  let splitPhaseMs = -Infinity;
   const { lastRound, workload } = ledgerWorkload({
     ...work,
     exact: settings.leaseReads === true ? 'lease' : 'linearizable',
@@ -47,8 +48,11 @@ export function createWorld(theme: Theme, seed: number): SimulationOptions {
     workload,
     ...(expectsAllEvents && { lastRound }),
     checks: [quorumFacts, readFacts, storeFacts, () => loyaltyFacts(() => nowMs, loyalForMs), ledgerFacts],
-    onEvent: ({ timeMs }) => void (nowMs = timeMs),
-    ...(splits > 0 && { splits, ...walletWorkload(choose([500, work.timeoutMs, work.timeoutMs])) }),
+    onEvent: ({ kind, timeMs }) => {
+      nowMs = timeMs;
+      if (kind === 'split-phase') splitPhaseMs = timeMs;
+    },
+    ...(splits > 0 && { splits, ...walletWorkload(choose([1_000, work.timeoutMs, work.timeoutMs]), () => nowMs - splitPhaseMs) }),
     nodes: choose(nodes),
     clients: choose([3, 5]),
     stress,

@@ -19,7 +19,7 @@ import type { World } from './world.js';
 
 const REPLICAS = 3;
 const DRAIN_EVERY_MS = [200, 3_000] as const;
-const SPLIT_EVERY_MS = [100, 1_500] as const;
+const SPLIT_EVERY_MS = [100, 1_000] as const;
 /** The phases of a small split last milliseconds. This part of them attracts a fault, within this time. */
 const HIT_SHARE = 0.3;
 const HIT_WITHIN_MS = 5;
@@ -121,8 +121,9 @@ export class PlacedGroupMonitor {
       const group = this.#groups.get(raft.group) ?? this.#add(raft.group, [createRaftCheck(raft.log?.snapshot())]);
       this.#checkVoters(group, raft);
       for (const check of group.checks) check.stepped?.(probe);
-      const hasAdvanced = this.#ownership.stepped(group.name, raft.replica);
-      if (hasAdvanced && this.#splits() < HIT_SHARE)
+      if (!this.#ownership.stepped(group.name, raft.replica)) continue;
+      this.#options.world.scheduler.note(node.id, 'split-phase', group.name);
+      if (this.#splits() < HIT_SHARE)
         this.#options.hastenFault(millisecondsBetween(this.#splits, 0, HIT_WITHIN_MS));
     }
   }
