@@ -299,6 +299,7 @@ export const THEMES: Readonly<Record<Theme, ThemeOptions>> = {
     ...SPLITS,
     nodes: [4],
     durationMs: 6_000,
+    snapshotEntries: [60, 400, 100_000],
     faultEveryMs: [500, 1_000],
     faults: only({ 'slow-link': 3, 'slow-disk': 6, 'broken-connection': 10, transfer: 6, snapshot: 2, kill: 1 }),
   },

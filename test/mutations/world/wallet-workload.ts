@@ -18,7 +18,7 @@ const MAX_TIMER_MS = 3_000;
 const GUEST_TIMEOUT_MS = 5_000;
 const POLL_INTERVAL_MS = 500;
 /** Without faults, only timers and the sessions of killed guests take time. */
-const SETTLE_MS = 30_000;
+const SETTLE_MS = 15_000;
 
 /** The knowledge of all clients of a run. */
 interface Shared {
