@@ -57,12 +57,11 @@ export {
 export { type ConfiguredPeers, Discovery, type NodeIdentity, type Survey } from './discovery.js';
 export { ElectionPacer } from './election-pacer.js';
 export { createNotLeaderError } from './errors.js';
-export { beginWithSnapshot, bootstrapChild } from './first-snapshot.js';
 export type { GroupHost } from './group-host.js';
 export { GroupMeters } from './group-meters.js';
 export { GroupRelay } from './group-relay.js';
 export { GroupService } from './group-service.js';
-export { GroupState, readNodeSnapshot } from './group-state.js';
+export { encodeNodeSnapshotHeader, GroupState, readNodeSnapshot } from './group-state.js';
 export type { ClockJump } from './log-clock.js';
 export type { PendingUpgrade } from './machine-versions.js';
 export { getClusterFingerprint, getMemberIds, listMembers, MemberDirectory } from './members.js';

@@ -1,6 +1,5 @@
 import { DecoraftError, getErrorMessageWithoutCode, hasCode, type Random, systemRandom } from '#base';
 import {
-  beginWithSnapshot,
   chooseRestoredIndex,
   createRestoredClusterId,
   createRestoredSnapshot,
@@ -11,6 +10,7 @@ import { createConfiguration, nodeId, toIndex, toTerm } from '#raft';
 import { verifySnapshot } from '#state-machine';
 import {
   assertDirectoryIsUnused,
+  beginWithSnapshot,
   durableStorage,
   getGroupDirectory,
   getPlacedDirectory,

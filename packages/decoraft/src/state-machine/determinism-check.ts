@@ -10,8 +10,7 @@ import {
 } from './machine.js';
 import { getClassSources, hasPrivateState } from './private-fields.js';
 import type { RegisteredMachine } from './registration.js';
-import type { CommandPosition } from './run-command.js';
-import type { Notification } from './running-command.js';
+import type { CommandRun, Notification } from './running-command.js';
 import { describeStep, type Step } from './snapshot/format.js';
 import {
   isState,
@@ -340,17 +339,6 @@ export interface CommandExecution {
   readonly notifications: readonly Notification[];
   /** Whether the command has destroyed its entity. */
   readonly isDestroyed: boolean;
-}
-
-/** The machine, timers and position that a command runs with. */
-export interface CommandRun {
-  readonly machine: RegisteredMachine;
-  readonly timers: TimerScheduler;
-  readonly position: CommandPosition;
-  /** Called for every notified event, with or without subscribers. */
-  readonly onNotified?: (event: string, parameters: readonly unknown[], value: unknown) => void;
-  /** Called when the command starts again: its events and timer requests so far are discarded. */
-  readonly onRestarted?: () => void;
 }
 
 /** Runs a command; may be called repeatedly. Throws what the command throws. */

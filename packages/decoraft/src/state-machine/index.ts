@@ -84,7 +84,7 @@ export {
 } from './registration.js';
 export { Replica } from './replica.js';
 export type { ReplicaOptions } from './replica-options.js';
-export type { CommandPosition } from './run-command.js';
+export type { CommandPosition } from './running-command.js';
 export { countReplyBytes, type Session } from './sessions.js';
 export { type ReplicaView, verifySnapshot } from './snapshot/replica-view.js';
 export {

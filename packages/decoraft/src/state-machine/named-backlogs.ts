@@ -1,7 +1,7 @@
 import { ByteReader, ByteWriter } from '#base';
 import type { NamedTopic } from './named-topic.js';
 import { PIECE_BYTES } from './snapshot/state-source.js';
-import type { EventSnapshot } from './subscriptions.js';
+import type { EventSnapshot } from './topic.js';
 
 /**
  * The unacknowledged events of named subscriptions in snapshots. They may be many, so they are not in the

@@ -17,7 +17,6 @@ import {
 } from '#protocol';
 import {
   type CommandExecution,
-  type CommandRun,
   DoubleExecutionVerifier,
   type NondeterministicCommand,
 } from './determinism-check.js';
@@ -32,27 +31,12 @@ import type { MachineDispatcher } from './machine-dispatcher.js';
 import type { RunnableVersion } from './machine-versions.js';
 import { type BoundOperation, callSessionEnded, type CommandMethod, getMachineMember } from './operation.js';
 import type { RegisteredMachine } from './registration.js';
-import { RunningCommand } from './running-command.js';
+import { type CommandPosition, type CommandRun, RunningCommand } from './running-command.js';
 import type { Session } from './sessions.js';
 import type { Subscriptions } from './subscriptions.js';
 import type { Timer, Timers } from './timers.js';
 import { type ChangeObservers, combineObservers, runTransaction } from './transaction.js';
 import { ABORTED, UndoLog } from './undo-log.js';
-
-/** The position and identity of a running command. */
-export interface CommandPosition {
-  readonly index: number;
-  /** See `CommandContext.ordinal`. */
-  readonly ordinal: number;
-  readonly term: number;
-  readonly time: number;
-  readonly session: SessionId | undefined;
-  readonly principal: Principal | undefined;
-  /** The seed of its random numbers. A client's command has none: its position is the seed. */
-  readonly seed: number | undefined;
-  /** Numbers the events of an entry across all commands that run at it. */
-  readonly ordinals: { next: number };
-}
 
 /** Receives each command of a client or timer after its run. Must not throw or touch the state. */
 export type CommandListener = (call: Call, position: CommandPosition, outcome: Outcome) => void;

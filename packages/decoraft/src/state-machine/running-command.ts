@@ -1,8 +1,35 @@
-import { ANONYMOUS, DecoraftError, seededRandom } from '#base';
-import type { CommandRun } from './determinism-check.js';
-import type { CommandContext, Running } from './machine.js';
+import { ANONYMOUS, DecoraftError, type Principal, seededRandom } from '#base';
+import type { SessionId } from '#protocol';
+import type { CommandContext, Running, TimerScheduler } from './machine.js';
 import type { ActivatedVersions } from './machine-versions.js';
+import type { RegisteredMachine } from './registration.js';
 import type { UndoLog } from './undo-log.js';
+
+/** The position and identity of a running command. */
+export interface CommandPosition {
+  readonly index: number;
+  /** See `CommandContext.ordinal`. */
+  readonly ordinal: number;
+  readonly term: number;
+  readonly time: number;
+  readonly session: SessionId | undefined;
+  readonly principal: Principal | undefined;
+  /** The seed of its random numbers. A client's command has none: its position is the seed. */
+  readonly seed: number | undefined;
+  /** Numbers the events of an entry across all commands that run at it. */
+  readonly ordinals: { next: number };
+}
+
+/** The machine, timers and position that a command runs with. */
+export interface CommandRun {
+  readonly machine: RegisteredMachine;
+  readonly timers: TimerScheduler;
+  readonly position: CommandPosition;
+  /** Called for every notified event, with or without subscribers. */
+  readonly onNotified?: (event: string, parameters: readonly unknown[], value: unknown) => void;
+  /** Called when the command starts again: its events and timer requests so far are discarded. */
+  readonly onRestarted?: () => void;
+}
 
 /** An event notified by a command. */
 export interface Notification {

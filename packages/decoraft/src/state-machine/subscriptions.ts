@@ -20,7 +20,7 @@ import {
 } from './named-subscriptions.js';
 import type { AgreedLimits } from './sessions.js';
 import { findEventMismatch } from './table-changes.js';
-import { type Subscription, Topic } from './topic.js';
+import { type Subscription, Topic, type TopicSnapshot } from './topic.js';
 
 /**
  * Observes the events of this replica only. Not part of the state and without influence on it. Called while
@@ -61,31 +61,11 @@ export interface SubscriptionsSnapshot {
   readonly named?: readonly NamedSnapshot[];
 }
 
-export interface TopicSnapshot {
-  readonly key: string;
-  /** Events that some subscriber has not acknowledged. */
-  readonly events: readonly EventSnapshot[];
-  readonly subscriptions: readonly SubscriptionSnapshot[];
-}
-
 /** The number of subscriptions to an event, across all parameters. */
 export interface EventCount {
   readonly machine: MachineId;
   readonly operation: OperationId;
   readonly count: number;
-}
-
-export interface EventSnapshot {
-  readonly position: EventPosition;
-  /** The encoded value. */
-  readonly value: Uint8Array;
-}
-
-export interface SubscriptionSnapshot {
-  readonly id: SubscriptionId;
-  readonly session: SessionId;
-  /** How many of the topic's events its client has acknowledged. */
-  readonly seen: number;
 }
 
 const NO_NOTICES: readonly DeliveryNotice[] = [];

@@ -7,6 +7,26 @@ import {
   getEventValue,
 } from '#protocol';
 
+export interface TopicSnapshot {
+  readonly key: string;
+  /** Events that some subscriber has not acknowledged. */
+  readonly events: readonly EventSnapshot[];
+  readonly subscriptions: readonly SubscriptionSnapshot[];
+}
+
+export interface EventSnapshot {
+  readonly position: EventPosition;
+  /** The encoded value. */
+  readonly value: Uint8Array;
+}
+
+export interface SubscriptionSnapshot {
+  readonly id: SubscriptionId;
+  readonly session: SessionId;
+  /** How many of the topic's events its client has acknowledged. */
+  readonly seen: number;
+}
+
 /** An event, shared and encoded once for all subscribers. */
 export class PublishedEvent {
   readonly position: EventPosition;

@@ -68,3 +68,4 @@ export {
   getStatistics,
   type Storage,
 } from './storage.js';
+export { beginWithSnapshot } from './snapshots/first-snapshot.js';

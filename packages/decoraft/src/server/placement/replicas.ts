@@ -8,7 +8,7 @@ import {
   Semaphore,
   sleep,
 } from '#base';
-import { bootstrapChild, bootstrapLog, GroupRelay } from '#host';
+import { bootstrapLog, GroupRelay } from '#host';
 import { DEFAULT_GROUP, groupServiceName } from '#protocol';
 import { serviceId } from '#rpc';
 import type { RpcServer } from '#rpc/server';
@@ -19,6 +19,7 @@ import { ClusterJoiner, createStartupContext, isEmptyLog, type StartupContext } 
 import type { NodeGroups } from '../node-groups.js';
 import type { PlacedGroup } from '../options.js';
 import { getLifecycle, type RaftService } from '../raft-service.js';
+import { bootstrapChild } from './bootstrap-child.js';
 import type { ClusterView, TableCopy } from './cluster-view.js';
 import { createPlacedError, type Declarations } from './declarations.js';
 
@@ -263,7 +264,7 @@ export class Replicas {
       const { clusterId, founders, split } = admission;
       this.#founding.add(group);
       await (split
-        ? bootstrapChild(log, { ...split, clusterId, founders })
+        ? bootstrapChild(log, founders, { ...split, clusterId })
         : bootstrapLog(log, founders, { clusterId }));
       return createStartupContext(clusterId, founders);
     }

@@ -2,7 +2,7 @@
 import type { Principal } from '#base';
 import type { Call, GroupLimits, MachineDefinition, MachineId, SessionId, SlotRange } from '#protocol';
 import type { Kept } from '../idempotency-keys.js';
-import type { TopicSnapshot } from '../subscriptions.js';
+import type { TopicSnapshot } from '../topic.js';
 
 export type Item = CopyItem | RootItem | MessageItem | EventItem;
 

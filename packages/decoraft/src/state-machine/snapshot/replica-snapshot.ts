@@ -35,14 +35,9 @@ import {
 import type { NamedSnapshot } from '../named-subscriptions.js';
 import { countReplyBytes, type Session } from '../sessions.js';
 import { readShardState, type ShardState, writeShardState } from '../shard/shard-state.js';
-import type {
-  EndedSubscription,
-  EventSnapshot,
-  SubscriptionSnapshot,
-  SubscriptionsSnapshot,
-  TopicSnapshot,
-} from '../subscriptions.js';
+import type { EndedSubscription, SubscriptionsSnapshot } from '../subscriptions.js';
 import type { PendingMachineTimers, Timer } from '../timers.js';
+import type { EventSnapshot, SubscriptionSnapshot, TopicSnapshot } from '../topic.js';
 import { readText, writeText } from './format.js';
 
 /** Writes the number of items, then each item. */

@@ -1,0 +1,21 @@
+import { BOOTSTRAP_TERM, encodeNodeSnapshotHeader } from '#host';
+import type { SplitRecord } from '#placement';
+import { encodeMembershipSnapshot, type MemberAddress, memberRecord } from '#protocol';
+import { createConfiguration, type LogStore, nodeId, toIndex } from '#raft';
+import { createChildSnapshot } from '#state-machine';
+import { beginWithSnapshot } from '#storage';
+
+/** Like `bootstrapLog`, for a group that a split creates. Every founder writes the same bytes. */
+export function bootstrapChild(
+  log: LogStore,
+  founders: readonly MemberAddress[],
+  { clusterId, index, parent }: SplitRecord & { readonly clusterId: string },
+): Promise<void> {
+  const configuration = createConfiguration({ voters: founders.map(({ id }) => nodeId(id)) });
+  const members = encodeMembershipSnapshot({ clusterId, members: founders.map(memberRecord), retired: [] });
+  async function* read(): AsyncGenerator<Uint8Array> {
+    yield encodeNodeSnapshotHeader(members);
+    yield createChildSnapshot(parent, index);
+  }
+  return beginWithSnapshot(log, { index: toIndex(index), term: BOOTSTRAP_TERM, configuration }, read);
+}
