@@ -11,7 +11,9 @@ import { collect, count, createMachines, findKeys, MOVES, STAYS } from './suppor
 
 const PATIENT = { timeoutMs: 60_000 };
 const NEW_BUILD = {
-  placement: { groups: { chat: () => ({ machines: { ...createMachines(), accounts: entities(CentAccount) } }) } },
+  placement: {
+    groups: { chat: () => ({ machines: { ...createMachines(), accounts: entities(CentAccount) } }) },
+  },
 };
 
 let cluster: StagedCluster;
@@ -76,7 +78,9 @@ describe('a split', () => {
     await cluster.leadBy('c', ['chat', CHILD]);
 
     const { rooms: fresh } = await cluster.connectToRooms({}, [cluster.address('c')]);
-    expect(await cluster.during(Promise.all([STAYS, MOVES].map((key) => fresh.get(key).post('led by c'))))).toEqual([3, 3]);
+    expect(
+      await cluster.during(Promise.all([STAYS, MOVES].map((key) => fresh.get(key).post('led by c')))),
+    ).toEqual([3, 3]);
     expect(await cluster.during(collect(fresh.keys()))).toEqual([STAYS, MOVES].toSorted());
   });
 
@@ -84,10 +88,13 @@ describe('a split', () => {
     const { rooms } = await cluster.connectToRooms();
     await cluster.during(Promise.all([STAYS, MOVES].map((key) => rooms.get(key).post('before'))));
     await cluster.startAll('d');
-    const getMembers = async () => (await cluster.findLeader('chat')).members.map(({ id, role }) => `${id} ${role}`);
+    const getMembers = async () =>
+      (await cluster.findLeader('chat')).members.map(({ id, role }) => `${id} ${role}`);
     const leader = await cluster.findLeader('chat');
     // The learner then never catches up.
-    leader.once('membersChanged', () => cluster.links.get('d')!.silence(...Array.from('abc', (id) => cluster.address(id))));
+    leader.once('membersChanged', () =>
+      cluster.links.get('d')!.silence(...Array.from('abc', (id) => cluster.address(id))),
+    );
     await cluster.during(cluster.assembled('a').setDraining('c', true));
     await cluster.until('d is a member', () => leader.members.length === 4);
 
@@ -106,7 +113,11 @@ describe('a split', () => {
     let isDeaf = false;
     const transport: Dialer = {
       dial: (address, events, options) =>
-        cluster.network.dial(address, { ...events, message: (message) => isDeaf || events.message(message) }, options),
+        cluster.network.dial(
+          address,
+          { ...events, message: (message) => isDeaf || events.message(message) },
+          options,
+        ),
     };
     const [{ rooms }, other] = [await cluster.connectToRooms({ transport }), await cluster.connectToRooms()];
     const room = rooms.get(MOVES).with(PATIENT);
@@ -164,14 +175,18 @@ describe('an upgrade', () => {
     cluster.unblock();
     if (isHeld) {
       await cluster.pass(3_000, 50);
-      expect((await cluster.findLeader('chat')).waiting.map(({ details }) => details)).toContain('it runs other versions of the entities');
+      expect((await cluster.findLeader('chat')).waiting.map(({ details }) => details)).toContain(
+        'it runs other versions of the entities',
+      );
       await cluster.during((await cluster.findLeader('chat')).releaseUpgrades());
     }
     await cluster.continueUntil('done');
 
     await cluster.during(accounts.get(MOVES).transfer(STAYS, 1));
     await cluster.pass(500);
-    expect(await cluster.during(Promise.all([STAYS, MOVES].map((key) => accounts.get(key).getBalance())))).toEqual([76, 124]);
+    expect(
+      await cluster.during(Promise.all([STAYS, MOVES].map((key) => accounts.get(key).getBalance()))),
+    ).toEqual([76, 124]);
     expect(['chat', CHILD].map((group) => cluster.node('a', group).versions['accounts'])).toEqual([2, 2]);
     expect(await cluster.findDiverged('chat', CHILD)).toEqual([]);
   });
@@ -193,15 +208,18 @@ describe('the session of an idle client', () => {
     expect(await cluster.during(rooms.get(MOVES).list())).toEqual(['left']);
   });
 
-  it.each(['copy', 'hand-over'] as const)('ends once in an entity if it ends during the %s', async (stage) => {
-    const [guest, { rooms }] = [await cluster.connectToRooms(), await cluster.connectToRooms()];
-    await cluster.during(guest.rooms.get(MOVES).enter());
-    await cluster.splitUntil(stage);
-    await cluster.during(guest.chat.close());
-    await cluster.continueUntil('done');
-    await cluster.pass(500);
-    expect(await cluster.during(rooms.get(MOVES).list())).toEqual(['left']);
-  });
+  it.each(['copy', 'hand-over'] as const)(
+    'ends once in an entity if it ends during the %s',
+    async (stage) => {
+      const [guest, { rooms }] = [await cluster.connectToRooms(), await cluster.connectToRooms()];
+      await cluster.during(guest.rooms.get(MOVES).enter());
+      await cluster.splitUntil(stage);
+      await cluster.during(guest.chat.close());
+      await cluster.continueUntil('done');
+      await cluster.pass(500);
+      expect(await cluster.during(rooms.get(MOVES).list())).toEqual(['left']);
+    },
+  );
 });
 
 describe('messages arrive once and in order', () => {
@@ -221,8 +239,12 @@ describe('messages arrive once and in order', () => {
 
     cluster.unblock();
     await cluster.pass(2_000);
-    expect(await cluster.during(rooms.get(receiver).list())).toEqual(count(4).map((text) => `${sender}: ${text}`));
-    expect(['chat', CHILD, 'chat--3', 'chat--4'].map((group) => cluster.countStored(group))).toEqual([0, 0, 1, 1]);
+    expect(await cluster.during(rooms.get(receiver).list())).toEqual(
+      count(4).map((text) => `${sender}: ${text}`),
+    );
+    expect(['chat', CHILD, 'chat--3', 'chat--4'].map((group) => cluster.countStored(group))).toEqual([
+      0, 0, 1, 1,
+    ]);
   });
 
   it.each([

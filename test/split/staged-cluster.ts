@@ -37,15 +37,21 @@ export class StagedCluster extends SplitCluster {
   }
 
   async continueUntil(stage: Stage): Promise<void> {
-    const getStates = (group: string) => this.replicas(group).map((raft) => getLifecycle(raft).replica.shard.state);
+    const getStates = (group: string) =>
+      this.replicas(group).map((raft) => getLifecycle(raft).replica.shard.state);
     if (stage === 'done') {
       this.unblock();
-      await this.until('the child serves', () => getStates(CHILD).some(({ parent, isImporting }) => parent && !isImporting) || undefined);
+      await this.until(
+        'the child serves',
+        () => getStates(CHILD).some(({ parent, isImporting }) => parent && !isImporting) || undefined,
+      );
       return;
     }
     const known = getStates('chat')[0]?.children.length ?? 0;
     const isReached = (): boolean =>
-      getStates('chat').some(({ children, copy }) => (stage === 'copy' ? copy?.hasBegun && !copy.cursor : children.length > known));
+      getStates('chat').some(({ children, copy }) =>
+        stage === 'copy' ? copy?.hasBegun && !copy.cursor : children.length > known,
+      );
     this.#setBlocked(isReached);
     await this.until(`the split has reached its ${stage}`, isReached);
     this.#isBlocked = () => true;
@@ -73,7 +79,8 @@ export class StagedCluster extends SplitCluster {
   }
 
   async takeSnapshots(): Promise<void> {
-    for (const raft of [...this.replicas('chat'), ...this.replicas(CHILD)]) await this.during(raft.takeSnapshot());
+    for (const raft of [...this.replicas('chat'), ...this.replicas(CHILD)])
+      await this.during(raft.takeSnapshot());
   }
 
   #setBlocked(isBlocked: () => boolean): void {
@@ -88,7 +95,9 @@ export class StagedCluster extends SplitCluster {
       dial: async (...args) => {
         const connection = await links.dial(...args);
         const send = (message: Uint8Array): void =>
-          this.#hasBlockedDelivery(message) ? void this.#held.push(() => send(message)) : connection.send(message);
+          this.#hasBlockedDelivery(message)
+            ? void this.#held.push(() => send(message))
+            : connection.send(message);
         return { ...connection, send };
       },
     };

@@ -301,6 +301,13 @@ export const THEMES: Readonly<Record<Theme, ThemeOptions>> = {
     durationMs: 6_000,
     snapshotEntries: [60, 400, 100_000],
     faultEveryMs: [500, 1_000],
-    faults: only({ 'slow-link': 3, 'slow-disk': 6, 'broken-connection': 10, transfer: 6, snapshot: 2, kill: 1 }),
+    faults: only({
+      'slow-link': 3,
+      'slow-disk': 6,
+      'broken-connection': 10,
+      transfer: 6,
+      snapshot: 2,
+      kill: 1,
+    }),
   },
 };

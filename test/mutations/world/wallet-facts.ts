@@ -36,16 +36,23 @@ export function findUnsettled(statements: ReadonlyMap<string, Statement>): Invar
 }
 
 /** Checks that each command ran at most once, in call order, and as its reply said. */
-export function assertCommands(statements: ReadonlyMap<string, Statement>, history: readonly Operation[]): void {
+export function assertCommands(
+  statements: ReadonlyMap<string, Statement>,
+  history: readonly Operation[],
+): void {
   for (const { process: client, input, outcome } of history) {
     const { key, number } = input as WalletInput;
     const ran = statements.get(key)?.received[client] ?? [];
     const times = ran.filter((other) => other === number).length;
     const what = `command ${number} of ${client} in ${key}`;
     if (times > Number(outcome.kind !== 'failed') || times < Number(outcome.kind === 'returned'))
-      throw createViolation('commands-once', `${what} has the outcome ${outcome.kind}, and ran ${times} times`);
+      throw createViolation(
+        'commands-once',
+        `${what} has the outcome ${outcome.kind}, and ran ${times} times`,
+      );
     const before = ran[ran.indexOf(number) - 1] ?? 0;
-    if (before > number) throw createViolation('commands-in-order', `${what} ran after its command ${before}`);
+    if (before > number)
+      throw createViolation('commands-in-order', `${what} ran after its command ${before}`);
   }
 }
 

@@ -153,7 +153,8 @@ class WalletUser {
     const count = await record({ key, number }, () => failOnSessionExpiry(call()));
     if (count === undefined) return;
     for (const events of sequences) events.expect(count);
-    for (const counts of [this.#counts, this.#shared.counts]) counts.set(key, Math.max(count, counts.get(key) ?? 0));
+    for (const counts of [this.#counts, this.#shared.counts])
+      counts.set(key, Math.max(count, counts.get(key) ?? 0));
   }
 
   async #flip(): Promise<void> {
@@ -161,7 +162,8 @@ class WalletUser {
     const wasSet = this.#isSet.get(key);
     this.#isSet.delete(key);
     const isSet = await this.#flags.get(key).flip();
-    if (isSet === wasSet) throw createViolation('commands-once', `the flag ${key} was ${isSet} twice in a row`);
+    if (isSet === wasSet)
+      throw createViolation('commands-once', `the flag ${key} was ${isSet} twice in a row`);
     this.#isSet.set(key, isSet);
   }
 
@@ -178,7 +180,10 @@ class WalletUser {
     const known = (consistency === 'session' ? this.#counts : this.#shared.counts).get(key) ?? 0;
     const count = await this.#get(key).with({ consistency }).count();
     if (count < known)
-      throw createViolation('fresh-reads', `a ${consistency} read of ${key} returned ${count} after ${known}`);
+      throw createViolation(
+        'fresh-reads',
+        `a ${consistency} read of ${key} returned ${count} after ${known}`,
+      );
     this.#counts.set(key, Math.max(count, this.#counts.get(key) ?? 0));
   }
 
@@ -199,7 +204,8 @@ class WalletUser {
     const query = this.#get(key).live.count();
     let last = 0;
     query.subscribe(({ value = last }) => {
-      if (value < last) this.#failure ??= { thrown: createViolation('fresh-reads', `live: ${value} after ${last}`) };
+      if (value < last)
+        this.#failure ??= { thrown: createViolation('fresh-reads', `live: ${value} after ${last}`) };
       last = value;
     });
     this.#live.set(key, query);
@@ -251,7 +257,9 @@ class WalletUser {
 
   #get(key: string): WalletClient {
     const { timeoutMs } = this.#shared;
-    return key === BANK ? new WalletClient(this.#context.client, BANK, { timeoutMs }) : this.#wallets.get(key);
+    return key === BANK
+      ? new WalletClient(this.#context.client, BANK, { timeoutMs })
+      : this.#wallets.get(key);
   }
 
   #pick(keys: readonly string[]): string {

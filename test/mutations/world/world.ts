@@ -52,7 +52,10 @@ export function createWorld(theme: Theme, seed: number): SimulationOptions {
       nowMs = timeMs;
       if (kind === 'split-phase') splitPhaseMs = timeMs;
     },
-    ...(splits > 0 && { splits, ...walletWorkload(choose([1_000, work.timeoutMs, work.timeoutMs]), () => nowMs - splitPhaseMs) }),
+    ...(splits > 0 && {
+      splits,
+      ...walletWorkload(choose([1_000, work.timeoutMs, work.timeoutMs]), () => nowMs - splitPhaseMs),
+    }),
     nodes: choose(nodes),
     clients: choose([3, 5]),
     stress,

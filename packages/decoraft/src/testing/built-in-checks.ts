@@ -57,7 +57,10 @@ const ALWAYS_HASHED_INDEX = 4_096;
 const HASH_INTERVAL = 16;
 
 /** Checks that nodes with the same applied index have the same state, by a hash over all replicated state. */
-export function createEqualStateCheck({ splits, stress }: SimulationOptions, hashes = new StateHashes()): Check {
+export function createEqualStateCheck(
+  { splits, stress }: SimulationOptions,
+  hashes = new StateHashes(),
+): Check {
   // Large events, many timers and many entities make every hash expensive.
   const alwaysHashedIndex = stress || splits ? 0 : ALWAYS_HASHED_INDEX;
   const checkedIndexes = new Map<string, number>();

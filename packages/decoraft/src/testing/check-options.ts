@@ -84,7 +84,8 @@ export function checkOptions(options: SimulationOptions): void {
     throw createOptionError(`principals: ${getErrorMessage(thrown)}`);
   }
   for (const { machines } of [options, ...deployments]) checkMachines(machines);
-  const hasEntities = (): boolean => Object.values(options.machines).some((create) => getEntityOptions(create()));
+  const hasEntities = (): boolean =>
+    Object.values(options.machines).some((create) => getEntityOptions(create()));
   if (options.splits && !(options.placed && hasEntities()))
     throw createOptionError('splits needs placed: true, and a machine that is created with entities(…)');
 }

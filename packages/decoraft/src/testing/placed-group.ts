@@ -1,6 +1,12 @@
 import type { Random } from '#base';
 import { getMemberIds } from '#host';
-import { type GroupPlacement, isMoving, PLACEMENT_NAME, type PlacementTable, type PlacementView } from '#placement';
+import {
+  type GroupPlacement,
+  isMoving,
+  PLACEMENT_NAME,
+  type PlacementTable,
+  type PlacementView,
+} from '#placement';
 import { getNodeName, groupServiceName } from '#protocol';
 import type { Configuration, Message } from '#raft';
 import { serviceId } from '#rpc';
@@ -82,7 +88,8 @@ export class PlacedGroupMonitor {
     const founded = cluster.nodes.flatMap((node) => readTable(node).groups.map(({ name }) => name));
     return [...new Set([...this.#groups.keys(), ...founded])].every((name) => {
       const { voters = [], votersOutgoing = [] } = this.#groups.get(name)?.newest?.configuration ?? {};
-      const hasLog = (id: string): boolean => cluster.node(getNodeName(id))?.findReplica(name)?.status?.id === id;
+      const hasLog = (id: string): boolean =>
+        cluster.node(getNodeName(id))?.findReplica(name)?.status?.id === id;
       return voters.length >= REPLICAS && [...voters, ...votersOutgoing].every(hasLog);
     });
   }
@@ -105,7 +112,8 @@ export class PlacedGroupMonitor {
   startChanging(): void {
     this.#period += 1;
     this.#repeat('drain', this.#drains, DRAIN_EVERY_MS, () => this.#drainAnother());
-    if (this.#options.simulation.splits) this.#repeat('split', this.#splits, SPLIT_EVERY_MS, () => this.#maybeSplit());
+    if (this.#options.simulation.splits)
+      this.#repeat('split', this.#splits, SPLIT_EVERY_MS, () => this.#maybeSplit());
   }
 
   stopChanging(): void {
@@ -118,7 +126,8 @@ export class PlacedGroupMonitor {
       const probe = createPlacedProbe(raft);
       if (!probe) continue;
       // The first replica of a child that starts is a founder.
-      const group = this.#groups.get(raft.group) ?? this.#add(raft.group, [createRaftCheck(raft.log?.snapshot())]);
+      const group =
+        this.#groups.get(raft.group) ?? this.#add(raft.group, [createRaftCheck(raft.log?.snapshot())]);
       this.#checkVoters(group, raft);
       for (const check of group.checks) check.stepped?.(probe);
       if (!this.#ownership.stepped(group.name, raft.replica)) continue;
@@ -168,7 +177,8 @@ export class PlacedGroupMonitor {
     const usable = all.filter(({ id }) => !draining.includes(id));
     const expected = usable.length >= REPLICAS ? usable : all;
     for (const { name, nodes } of groups) {
-      if (!nodes.every((id) => expected.some((node) => node.id === id))) return `${name} stays on ${nodes.join(' ')}`;
+      if (!nodes.every((id) => expected.some((node) => node.id === id)))
+        return `${name} stays on ${nodes.join(' ')}`;
       if (!all.some((node) => node.id === nodes[0] && node.findReplica(name)?.isLeader))
         return `${nodes[0]} does not lead ${name}`;
     }

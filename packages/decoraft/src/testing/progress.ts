@@ -168,7 +168,9 @@ export class NoProgress extends Violation {
 
   /** @param what The missing progress and its time limit. */
   constructor(what: string, nodes: readonly SimulatedNode[], clients: readonly SimulatedClient[]) {
-    const placed = nodes.flatMap((node) => node.placed.map((raft) => `${raft.group}: ${describeNode(node, raft)}`));
+    const placed = nodes.flatMap((node) =>
+      node.placed.map((raft) => `${raft.group}: ${describeNode(node, raft)}`),
+    );
     const lines = [
       what,
       ...nodes.map((node) => describeNode(node, node.raft)),

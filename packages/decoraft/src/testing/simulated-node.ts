@@ -138,7 +138,9 @@ export class SimulatedNode {
 
   /** The node's replicas of the placed group, and of the groups that splits have created. */
   get placed(): readonly RaftService[] {
-    const replicas = [...(this.#life?.node?.groups.values() ?? [])].filter(({ group }) => group !== DEFAULT_GROUP);
+    const replicas = [...(this.#life?.node?.groups.values() ?? [])].filter(
+      ({ group }) => group !== DEFAULT_GROUP,
+    );
     for (const { group, status } of replicas) if (status) this.#lastPlacedIds.set(group, status.id);
     return replicas;
   }

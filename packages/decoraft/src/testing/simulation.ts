@@ -291,10 +291,16 @@ export class Simulation {
     await this.#waitFor(limitMs, 'every client has stopped', () =>
       this.#clients.every((client) => client.isStopped),
     );
-    await this.#waitFor(limitMs, 'the queues between split groups are empty', () => this.#placed?.isDrained ?? true);
+    await this.#waitFor(
+      limitMs,
+      'the queues between split groups are empty',
+      () => this.#placed?.isDrained ?? true,
+    );
     await this.#waitFor(limitMs, 'all nodes have applied the same log', () => {
       const { nodes, probes } = this.#cluster;
-      return probes.length === nodes.length && [probes, ...(this.#placed?.probes ?? [])].every(haveAppliedAll);
+      return (
+        probes.length === nodes.length && [probes, ...(this.#placed?.probes ?? [])].every(haveAppliedAll)
+      );
     });
     if (this.#clients.length > 0 && this.#clients.every(({ monitor }) => monitor.calls === 0))
       throw new IdleWorkload();
