@@ -257,7 +257,7 @@ describe('messages arrive once and in order', () => {
     await cluster.split();
     await cluster.splitUntil('copy');
     const texts = count(1_500);
-    // The clock stands still, so the parent only passes on a few messages with each entry.
+    // The clock does not advance, so the parent only passes on a few messages with each entry.
     await Promise.all(texts.slice(0, -1).map(tell));
     cluster.unblock();
     while (cluster.getReplica('chat--3').shard.isImporting) await setImmediate();

@@ -56,6 +56,29 @@ export function assertCommands(
   }
 }
 
+interface Reply {
+  readonly client: string;
+  readonly number: number;
+  /** The position of the command among the changes of its wallet. */
+  readonly count: number;
+}
+
+/** Checks at once that the replies of a wallet fit one sequence of changes, with each client in call order. */
+export class Replies {
+  readonly #byKey = new Map<string, Reply[]>();
+
+  add(key: string, reply: Reply): void {
+    const { client, count, number } = reply;
+    const known = this.#byKey.get(key) ?? [];
+    const other = known.find(
+      (one) => one.count === count || (one.client === client && one.number < number !== one.count < count),
+    );
+    if (other) throw createViolation('commands-in-order', `${key} replied ${JSON.stringify([other, reply])}`);
+    known.push(reply);
+    this.#byKey.set(key, known);
+  }
+}
+
 /** Checks that the numbered events of one wallet arrive once, in order and without gaps. */
 export class EventSequence {
   readonly #name: string;

@@ -2,7 +2,7 @@ import { type LiveQuery, NamedSubscription, type Unsubscribe } from 'decoraft/cl
 import { hasCode } from 'decoraft/internal/base';
 import type { InvariantViolated, SimulationOptions, WorkloadContext } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { assertCommands, createViolation, EventSequence, findUnsettled } from './wallet-facts.js';
+import { assertCommands, createViolation, EventSequence, findUnsettled, Replies } from './wallet-facts.js';
 import { BANK, Flag, FlagClient, type Statement, Wallet, WalletClient } from './wallet.js';
 import { failOnSessionExpiry } from './workload.js';
 
@@ -26,6 +26,7 @@ interface Shared {
   readonly users: Map<string, WalletUser>;
   /** The highest count that any reply has shown, by key. */
   readonly counts: Map<string, number>;
+  readonly replies: Replies;
   /** The final state of the wallets. */
   readonly statements: Map<string, Statement>;
 }
@@ -39,7 +40,13 @@ export function walletWorkload(
   timeoutMs: number,
   getSinceSplitMs: () => number,
 ): Pick<SimulationOptions, 'checks' | 'lastRound' | 'machines' | 'workload'> {
-  const shared: Shared = { timeoutMs, users: new Map(), counts: new Map(), statements: new Map() };
+  const shared: Shared = {
+    timeoutMs,
+    users: new Map(),
+    counts: new Map(),
+    replies: new Replies(),
+    statements: new Map(),
+  };
   const getUser = (context: WorkloadContext): WalletUser => {
     const user = shared.users.get(context.name) ?? new WalletUser(context, shared);
     shared.users.set(context.name, user);
@@ -84,6 +91,9 @@ class WalletUser {
 
   async round(isBusy: boolean): Promise<void> {
     if (this.#failure) throw this.#failure.thrown;
+    for (const [key, { unsubscribe }] of this.#subscriptions)
+      if (unsubscribe.status.kind === 'ended')
+        throw createViolation('gapless-events', `the subscription to ${key} has ended`);
     const { random } = this.#context;
     const ticket = random();
     if (ticket < 0.3 || (isBusy && random() < 0.6)) await this.#sendSome();
@@ -152,6 +162,7 @@ class WalletUser {
     };
     const count = await record({ key, number }, () => failOnSessionExpiry(call()));
     if (count === undefined) return;
+    this.#shared.replies.add(key, { client: name, number, count });
     for (const events of sequences) events.expect(count);
     for (const counts of [this.#counts, this.#shared.counts])
       counts.set(key, Math.max(count, counts.get(key) ?? 0));

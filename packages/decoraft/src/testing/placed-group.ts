@@ -171,7 +171,6 @@ export class PlacedGroupMonitor {
   findUnsettled(): string | undefined {
     const { nodes: all, leader } = this.#options.cluster;
     const { draining, groups } = readTable(leader);
-    const isBusy = (group: GroupPlacement): boolean => isMoving(group) || group.split?.isDone === false;
     if (groups.length === 0 || groups.some(isBusy) || !this.isComplete)
       return `the groups are at ${JSON.stringify(groups)}`;
     const usable = all.filter(({ id }) => !draining.includes(id));
@@ -253,6 +252,8 @@ export class PlacedGroupMonitor {
     });
   }
 }
+
+const isBusy = (group: GroupPlacement): boolean => isMoving(group) || group.split?.isDone === false;
 
 function readTable(node: SimulatedNode | undefined): PlacementView {
   const table = node?.raft?.machines.get(PLACEMENT_NAME) as PlacementTable | undefined;
