@@ -554,7 +554,9 @@ export class Replica {
 
   #subscribe(proposal: SubscribeProposal, id: SubscriptionId): Outcome {
     try {
-      const parameters = this.machines.resolve('sub', proposal).read(proposal.args);
+      const event = this.machines.resolve('sub', proposal);
+      const parameters = event.read(proposal.args);
+      if (event.entities) this.shard.assertHolds(parameters[0] as string);
       this.subscriptions.subscribe(id, proposal, parameters);
       return EMPTY_OUTCOME;
     } catch (thrown) {

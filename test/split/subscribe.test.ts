@@ -1,0 +1,16 @@
+import { expect, it, onTestFinished } from 'vitest';
+import { MOVES, SplitCluster } from './support.js';
+
+it('a client whose first call after a split is a subscription receives the events of the child', async () => {
+  const cluster = await SplitCluster.create();
+  onTestFinished(() => cluster.close());
+  const { rooms } = await cluster.connectToRooms();
+  await cluster.during(rooms.get(MOVES).post('before'));
+  await cluster.split();
+  const { rooms: fresh } = await cluster.connectToRooms();
+  const texts: string[] = [];
+  await cluster.during(fresh.get(MOVES).onPosted((text) => texts.push(text)));
+  await cluster.during(rooms.get(MOVES).post('after'));
+  await cluster.pass(500);
+  expect(texts).toEqual(['after']);
+});
