@@ -146,6 +146,10 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Creates a placed group.',
     load: async () => (await import('./cluster/placement.js')).createGroupCommand,
   },
+  split: {
+    summary: 'Divides the entities of a group in two.',
+    load: async () => (await import('./cluster/placement.js')).splitCommand,
+  },
   transfer: {
     summary: 'Make another member the leader.',
     load: async () => (await import('./cluster/members.js')).transferCommand,

@@ -1,4 +1,5 @@
-import { describeMove, selectGroups } from 'decoraft/internal/placement';
+import { describeMove, describeShare, selectGroups } from 'decoraft/internal/placement';
+import { DEFAULT_GROUP } from 'decoraft/internal/protocol';
 import type { PlacementOverview } from 'decoraft/server';
 import { formatBytes, formatCount, formatNumber, formatTable } from '../output.js';
 
@@ -21,11 +22,13 @@ export function describePlacement(
     ...[replicas, leaders].map(formatNumber),
   ]);
   const shown = selectGroups(groups, showsAll ? Infinity : SHOWN_GROUPS);
+  const children = groups.filter(({ split }) => split);
   const groupRows = shown.map((group) => [
     group.name,
     group.leader || 'none',
     group.nodes.toSorted().join(' ') || '-',
     describeMove(group) || '-',
+    ...(children.length > 0 ? [describeShare(groups, group.name) || '-'] : []),
     ...(group.leader
       ? [formatBytes(group.diskBytes), formatNumber(Math.round(group.commandsPerSecond))]
       : ['-', '-']),
@@ -33,12 +36,15 @@ export function describePlacement(
   const hidden = groups.length - shown.length;
   const moving = groups.filter((group) => describeMove(group)).length;
   const leaderless = groups.filter(({ leader }) => !leader).length;
+  const titles = ['GROUP', 'LEADER', 'NODES', 'MOVE', ...(children.length > 0 ? ['KEYS'] : [])];
+  const shareOfMain = describeShare(groups, DEFAULT_GROUP);
   return [
     ...formatTable(toColumns(['NODE', 'ZONE', 'STATE'], ['REPLICAS', 'LEADERS']), nodeRows),
     '',
-    ...formatTable(toColumns(['GROUP', 'LEADER', 'NODES', 'MOVE'], ['DISK', 'COMMANDS/S']), groupRows),
+    ...formatTable(toColumns(titles, ['DISK', 'COMMANDS/S']), groupRows),
     ...(hidden > 0 ? [`… and ${formatNumber(hidden)} more; pass --all.`] : []),
     '',
+    ...(shareOfMain ? [`main is split, and holds ${shareOfMain} of its keys itself.`] : []),
     `${formatCount(groups.length, 'placed group')}: ${formatNumber(moving)} moving, ${formatNumber(leaderless)} without a leader.`,
   ];
 }

@@ -1,13 +1,14 @@
 import { DecoraftError } from 'decoraft/client';
 import { sleep, systemClock } from 'decoraft/internal/base';
-import { selectGroups } from 'decoraft/internal/placement';
+import { describeShare, selectGroups } from 'decoraft/internal/placement';
 import type { PlacementOverview } from 'decoraft/server';
-import { formatCount } from '../output.js';
+import { createInterruptSignal, formatCount } from '../output.js';
 import { defineClusterCommand } from './cluster-command.js';
 import { withAdmin } from './members.js';
 
 const POLL_MS = 500;
 const NAMED_GROUPS = 10;
+const SEE_SPLIT = 'Run `decoraft status` to see the split. Do not repeat this command: it would split again.';
 const NEXT_STEPS = { Unimplemented: 'Start all nodes with the option `placement`.' };
 
 export const createGroupCommand = defineClusterCommand({
@@ -18,6 +19,37 @@ export const createGroupCommand = defineClusterCommand({
   run: withAdmin(async (admin, { positionals: [group = ''], report }) => {
     const created = await admin.createGroup(group);
     report({ group, created }, [created ? `Created the group ${group}.` : `The group ${group} exists.`]);
+  }),
+});
+
+export const splitCommand = defineClusterCommand({
+  description:
+    'Moves half of the entities of a group to a new placed group while clients continue, and returns when that ' +
+    'group serves them. Each run splits once more, and groups never merge. After the timeout or Ctrl+C, the ' +
+    'cluster continues by itself.',
+  define: (command) =>
+    command.argument(
+      '<name>',
+      '`main`, a placed group, or the name of its entities: splits its part with the most keys. Or such a part.',
+    ),
+  nextSteps: { ...NEXT_STEPS, Cancelled: SEE_SPLIT, DeadlineExceeded: SEE_SPLIT, Indeterminate: SEE_SPLIT },
+  run: withAdmin(async (admin, { positionals: [name = ''], report, terminal, timeoutMs }) => {
+    const created = await admin.startSplit(name);
+    const [signal, endMs] = [createInterruptSignal(terminal), systemClock.monotonicMs() + timeoutMs];
+    const what = `${created.join(' and ')} to receive the entities`;
+    terminal.printError(`Waiting for ${what}.`);
+    for (; !signal.aborted; await sleep(systemClock, POLL_MS, signal)) {
+      const { groups } = await admin.getPlacement();
+      const done = groups.filter((group) => created.includes(group.name) && group.split?.isDone);
+      if (done.length === created.length) {
+        const parts = [done[0]!.split!.parent, ...created];
+        const lines = parts.map((part) => `${part} holds ${describeShare(groups, part)} of the keys.`);
+        return report({ split: parts[0], created }, lines);
+      }
+      if (systemClock.monotonicMs() >= endMs)
+        throw new DecoraftError('DeadlineExceeded', `timed out waiting for ${what}; the split continues`);
+    }
+    throw new DecoraftError('Cancelled', `stopped waiting for ${what}; the split continues`);
   }),
 });
 

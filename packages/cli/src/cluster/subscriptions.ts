@@ -1,4 +1,5 @@
 import { deleteNamedSubscription, listNamedSubscriptions } from 'decoraft/client';
+import { getRootGroup, isChildGroup } from 'decoraft/internal/protocol';
 import { UsageError } from '../command.js';
 import { escapeControls, formatBytes, formatNumber, formatTable } from '../output.js';
 import { defineClusterCommand, withCluster } from './cluster-command.js';
@@ -16,6 +17,8 @@ export const subscriptionsCommand = defineClusterCommand({
     const { group, options, positionals, report } = invocation;
     const [name] = positionals;
     if (options['delete'] && name === undefined) throw new UsageError('--delete needs a name');
+    if (group && isChildGroup(group))
+      throw new UsageError(`${group} has no subscriptions of its own; use the group ${getRootGroup(group)}`);
     return withCluster(invocation, async (main) => {
       const cluster = group ? main.group(group) : main;
       if (options['delete']) {

@@ -139,7 +139,7 @@ async function verify(invocation: Invocation<BackupsFlags>, program: Program, ra
   const directory = `${parent}/node`;
   const selection = { from, group, cluster: [history.id], before: end.index + 1, skip: groups };
   const node = { directory, id: 'verify', address: '127.0.0.1:1' };
-  await program.restore({ ...selection, ...node, signal, onProgress: showProgress });
+  await program.restore({ ...selection, ...node, ignoresSplits: true, signal, onProgress: showProgress });
   const { position } = await select(await openSource(directory), { group });
   const different = await withReplay(invocation, program, { chain: position.chain }, async (replay) => {
     await replay.startAt(findStart(position.chain, position.index));

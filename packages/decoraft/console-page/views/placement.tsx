@@ -5,6 +5,7 @@ import {
   PLACEMENT_NAME,
   selectGroups,
 } from '../../src/placement/records.js';
+import { describeShare } from '../../src/placement/splits.js';
 import { Badge, formatNumber, Placeholder, Table } from '../components.js';
 import type { ViewProps } from '../connection.js';
 import { usePoll } from '../hooks.js';
@@ -23,6 +24,7 @@ export function Placement({ cluster }: Pick<ViewProps, 'cluster'>) {
   const overview = usePoll(() => new PlacementServiceClient(cluster, PLACEMENT_NAME).overview(), [], POLL_MS);
   if (!overview.value) return <Placeholder source={overview} />;
   const { groups, nodes } = overview.value;
+  const shareOfMain = describeShare(groups, 'main');
   return (
     <>
       <section>
@@ -56,12 +58,14 @@ export function Placement({ cluster }: Pick<ViewProps, 'cluster'>) {
             ['Leader', 'medium bare end', ({ leader }) => leader || <Badge tone="bad">none</Badge>],
             ['Nodes', 'medium', (group) => group.nodes.toSorted().join(' ')],
             ['Move', 'grow', describeMove],
+            ['Keys', 'medium', ({ name }) => describeShare(groups, name)],
             ['Disk, KiB', 'number medium', ({ diskBytes }) => formatNumber(Math.round(diskBytes / 1_024))],
             ['Commands/s', 'number medium', (group) => formatNumber(Math.round(group.commandsPerSecond))],
           ]}
         >
           There are none yet. Run <code>decoraft create-group NAME</code>.
         </Table>
+        {shareOfMain && <p>{`main is split, and holds ${shareOfMain} of its keys itself.`}</p>}
       </section>
     </>
   );

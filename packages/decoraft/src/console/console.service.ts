@@ -133,7 +133,7 @@ export class ConsoleService extends RpcService {
   @rpc timers(group: string): TimerList {
     const { node, replica } = this.#getGroup(group);
     const next = replica.timers.listNext(MAX_ROWS).map((timer) => ({
-      ...describeCall(replica.machines.activations.of(timer.machine), timer),
+      ...describeCall(replica.machines.findTable(timer.machine), timer),
       key: `${timer.machine}.${timer.id}`,
       principal: timer.principal?.id,
       timeMs: timer.dueMs,

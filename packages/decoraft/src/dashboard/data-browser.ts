@@ -1,6 +1,6 @@
 /** The dashboard of a whole group: its machines, the keys of its entities, and their fields as a tree. */
-import { machineId } from '#protocol';
-import type { Replica, StateInspector } from '#state-machine';
+import { getSlot, machineId } from '#protocol';
+import type { Replica, ShardState, StateInspector } from '#state-machine';
 import type { AnyMachine, Dashboard, DashboardPage, DashboardRequest, DashboardRow } from './dashboard.js';
 import { DATA_BROWSER } from './records.js';
 
@@ -15,7 +15,7 @@ const MAX_SAMPLED = 1_000;
 const MAX_SEGMENT_LENGTH = 256;
 
 /** Returns the data browser. A path is a machine, then the key of an entity if it has them, then fields. */
-export function createDataBrowser({ machines }: Replica): Dashboard<AnyMachine> {
+export function createDataBrowser({ machines, shard }: Replica): Dashboard<AnyMachine> {
   const readPage = (request: DashboardRequest): Page | undefined => {
     const reader = new ValueReader();
     const [name, ...path] = request.path;
@@ -26,7 +26,9 @@ export function createDataBrowser({ machines }: Replica): Dashboard<AnyMachine> 
     const inspector = machines.inspect(machineId(name));
     if (inspector?.name !== name) return undefined;
     const key = inspector.entities && path.shift();
-    if (inspector.entities && key === undefined) return listEntities(inspector.entities, request);
+    if (inspector.entities && key === undefined) return listEntities(inspector.entities, shard.state, request);
+    const other = key && (shard.isImporting ? shard.state.parent : shard.findNextHop(getSlot(key)));
+    if (other) return { facts: [{ title: 'Not in this group', value: `Continue in the group ${other}` }] };
     let found: Entry | undefined = [name, inspector.readFields(key)];
     if (found[1] === undefined) return undefined;
     for (const segment of path) found &&= reader.findEntry(found[1], segment);
@@ -65,6 +67,7 @@ function listMachines(
 
 function listEntities(
   { count, getBytes, listKeys }: NonNullable<StateInspector['entities']>,
+  { children, parent }: ShardState,
   { after = '', limit, path, search }: DashboardRequest,
 ): Page {
   const keys = listKeys(search, after);
@@ -72,8 +75,12 @@ function listEntities(
     .slice(0, limit)
     .map((key) => ({ key, path: [...path, key], values: { key, size: formatBytes(getBytes(key)) } }));
   const columns = { key: { title: 'Key' }, size: { title: 'Size' } };
+  const others = [parent, ...children.map(({ group }) => group)].filter(Boolean).join(', ');
   return {
-    facts: [{ title: 'Entities', type: 'count', value: count }],
+    facts: [
+      { title: 'Entities', type: 'count', value: count },
+      ...(others ? [{ title: 'Further entities in', value: others }] : []),
+    ],
     table: { columns, rows, hasMore: keys.length > limit, isSearchable: true, empty: 'No entity exists.' },
   };
 }

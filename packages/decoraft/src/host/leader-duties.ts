@@ -84,6 +84,7 @@ export class LeaderDuties {
   async endSessions(payload: Uint8Array): Promise<Uint8Array> {
     const node = getLeaderNode(this.#host);
     const principal = decodeText(payload);
+    if (node.replica.shard.isChild) throw node.replica.shard.createRootError('open or close sessions');
     await node.linearize();
     const sessions = node.replica.sessions.ofPrincipal(principal).map(({ id }) => id);
     if (sessions.length > 0) await node.proposeOwn({ kind: 'expire-sessions', sessions });

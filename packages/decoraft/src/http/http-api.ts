@@ -249,11 +249,11 @@ export class HttpApi implements HttpHandlers {
   }
 
   #describeStream(call: ApiCall): StreamOptions {
-    const { args, caller, cluster, operation, request, target } = call;
+    const { args, caller, cluster, entity, operation, request, target } = call;
     const { clock } = this.#options;
     const common = { caller, clock, ended: request.ended, openMs: OPEN_MS };
     if (operation.kind === 'qry')
-      return { ...common, open: (signal) => followQuery(cluster.live(toMachineCall(call)), signal) };
+      return { ...common, open: (signal) => followQuery(cluster.live(toMachineCall(call)), clock, signal) };
     if (!target.group) {
       const open = (signal: AbortSignal) =>
         toMessages(getService(call).stream(operation.name, args, { signal }));
@@ -261,7 +261,7 @@ export class HttpApi implements HttpHandlers {
     }
     const { group, limits } = target.group;
     const lastEventId = getHeader(request, 'last-event-id') || undefined;
-    const subscription = { caller, clock, group, limits, call: encodeCall(call), lastEventId };
+    const subscription = { caller, clock, group, limits, call: encodeCall(call), entity, lastEventId };
     return { ...common, open: (signal) => followEvents(subscription, signal) };
   }
 }

@@ -1,5 +1,5 @@
 /** Server-sent events (WHATWG HTML, §9.2). */
-import { type Clock, createRefusal, DecoraftError, onAbort } from '#base';
+import { type Clock, createRefusal, DecoraftError, onAbort, type Timer } from '#base';
 import type { LiveQuery, LiveSnapshot } from '#client';
 import { toJson } from '#protocol';
 import type { ApiResponse } from '#rpc/server';
@@ -8,6 +8,8 @@ import { formatProblem } from './problems.js';
 
 /** Keeps proxies from closing a quiet stream, and finds clients that have gone. */
 const HEARTBEAT_MS = 15_000;
+/** A live query is briefly stale while a split hands its entity over. */
+const MAX_STALE_MS = 2_000;
 
 const HEADERS = {
   'content-type': 'text/event-stream',
@@ -136,17 +138,30 @@ class TimedReader {
 /** Yields the newest value of a query. Fails if this node can no longer follow it: another node may. */
 export async function* followQuery(
   live: LiveQuery<unknown>,
+  clock: Clock,
   signal: AbortSignal,
 ): AsyncGenerator<Message[], void> {
   let wake: (() => void) | undefined;
   let sent: LiveSnapshot<unknown> | undefined;
+  let staleTimer: Timer | undefined;
+  let isLost = false;
+  const markLost = (): void => {
+    isLost = true;
+    wake?.();
+  };
   const unsubscribe = live.subscribe(() => wake?.());
   onAbort(signal, () => wake?.());
   try {
     while (!signal.aborted) {
       const snapshot = live.getSnapshot();
       if (snapshot.status === 'failed') throw snapshot.error;
-      if (snapshot.status === 'stale' && sent)
+      if (snapshot.status === 'stale' && sent) {
+        staleTimer ??= clock.after(MAX_STALE_MS, markLost);
+      } else {
+        staleTimer?.cancel();
+        staleTimer = undefined;
+      }
+      if (isLost)
         throw createRefusal(
           'Unavailable',
           'this node has lost contact with its cluster; retry on another node',
@@ -155,6 +170,7 @@ export async function* followQuery(
       else await new Promise<void>((resolve) => (wake = resolve));
     }
   } finally {
+    staleTimer?.cancel();
     unsubscribe();
   }
 }

@@ -4,10 +4,14 @@
  * unacknowledged, because they may not have arrived. A stream only resumes if the group still has the last
  * event that did arrive, so no gap is silent.
  *
+ * In a split group, the root keeps the session. The subscription is in the group that holds its entity, and
+ * moves with its unacknowledged events. An ID does not name that group: each stream searches from the root.
+ *
  * Uses the group's protocol directly: the ordinary client cannot take over a session.
  */
 import {
   amendError,
+  ByteWriter,
   type Clock,
   DecoraftError,
   hasCode,
@@ -29,12 +33,16 @@ import {
   encodeSessionPositions,
   EventJoiner,
   type EventPosition,
+  getSlot,
   GROUP_METHOD,
   type GroupInfo,
   type GroupLimits,
   groupServiceName,
+  hasSlot,
   type SessionId,
+  type ShardInfo,
   type SubscriptionId,
+  writeFreshness,
 } from '#protocol';
 import { type Channel, decodeValue, methodId, serviceId } from '#rpc';
 import type { Caller } from './callers.js';
@@ -56,6 +64,8 @@ export interface SubscriptionOptions {
   readonly group: string;
   readonly limits: GroupLimits;
   readonly call: Call;
+  /** The key, for an event of an entity. */
+  readonly entity: string | undefined;
   readonly lastEventId: string | undefined;
 }
 
@@ -77,7 +87,9 @@ export async function* followEvents(
 class EventFollower {
   readonly #options: SubscriptionOptions;
   readonly #channel: Channel;
-  readonly #service: number;
+  /** The services of the group that the client names, and of its part that has the subscription. */
+  readonly #root: number;
+  #holder: number;
   /** See `Caller.detachedSessions`. */
   readonly #detached: Map<SessionId, number>;
   #cluster = 0;
@@ -97,7 +109,7 @@ class EventFollower {
   constructor(options: SubscriptionOptions, channel: Channel) {
     this.#options = options;
     this.#channel = channel;
-    this.#service = serviceId(groupServiceName(options.group));
+    this.#root = this.#holder = serviceId(groupServiceName(options.group));
     const { detachedSessions } = options.caller;
     this.#detached = detachedSessions.get(options.group) ?? new Map<SessionId, number>();
     detachedSessions.set(options.group, this.#detached);
@@ -105,7 +117,8 @@ class EventFollower {
 
   async *run(): AsyncGenerator<readonly Message[], void> {
     const { clock, lastEventId } = this.#options;
-    this.#cluster = (decodeValue(await this.#call(GROUP_METHOD.info, NO_BYTES)) as GroupInfo).cluster;
+    const info = await this.#call(this.#root, GROUP_METHOD.info, NO_BYTES);
+    this.#cluster = (decodeValue(info) as GroupInfo).cluster;
     await (lastEventId === undefined ? this.#begin() : this.#resume(lastEventId));
     this.#keepAlive();
     this.#detached.delete(this.#session);
@@ -121,6 +134,7 @@ class EventFollower {
           isResumed = true;
           return;
         } catch (thrown) {
+          if (hasCode(thrown, 'NotFound') && (await this.#followSplit())) continue;
           await this.#pause(thrown, (untilMs ??= clock.monotonicMs() + RETRY_MS));
         }
       }
@@ -150,11 +164,31 @@ class EventFollower {
     })) as SessionId;
     this.#setSession(session);
     try {
-      this.#subscription = await this.#subscribe(0);
+      this.#subscription = await this.#subscribeAtHolder();
     } catch (thrown) {
       await this.#propose({ kind: 'close-session', session }).catch(() => undefined);
       throw thrown;
     }
+  }
+
+  async #subscribeAtHolder(): Promise<SubscriptionId> {
+    try {
+      return await this.#subscribe(this.#holder, 0);
+    } catch (thrown) {
+      if (hasCode(thrown, 'Moved') && (await this.#followSplit())) return this.#subscribeAtHolder();
+      throw thrown;
+    }
+  }
+
+  /** Continues with the child that has received the entity. Returns false if there is none. */
+  async #followSplit(): Promise<boolean> {
+    const { entity } = this.#options;
+    if (entity === undefined) return false;
+    const request = writeFreshness(new ByteWriter(), { consistency: 'linearizable', cluster: 0, minIndex: 0 });
+    const response = await this.#call(this.#holder, GROUP_METHOD.shard, request.finish());
+    const child = (decodeValue(response) as ShardInfo).children.find((one) => hasSlot(one, getSlot(entity)));
+    if (child) this.#holder = serviceId(groupServiceName(child.group));
+    return child !== undefined;
   }
 
   async #resume(id: string): Promise<void> {
@@ -174,23 +208,23 @@ class EventFollower {
     this.#checksum = stableHash([this.#cluster, session, machine, operation, bytesToKey(args)].join('/'));
   }
 
-  /**
-   * The first request of the session. A repetition returns the same subscription, until it is acknowledged.
-   */
-  async #subscribe(acknowledged: 0 | 1): Promise<SubscriptionId> {
+  /** The first request of the session in a group. A repetition has the same reply, until it is acknowledged. */
+  async #subscribe(service: number, acknowledged: 0 | 1): Promise<SubscriptionId> {
     const origin = { session: this.#session, sequence: 1, acknowledged };
-    return (await this.#propose({ kind: 'subscribe', origin, ...this.#options.call })) as SubscriptionId;
+    const proposal = { kind: 'subscribe', origin, ...this.#options.call } as const;
+    return (await this.#propose(proposal, service)) as SubscriptionId;
   }
 
   /**
-   * Whether the group has all events since the start, for a client that has received none. The reply to
-   * {@link #subscribe} stands in for its last event: it is acknowledged before the first one.
+   * Whether the group has all events since the start, for a client that has received none. The root's reply
+   * to {@link #subscribe}, even `Moved`, stands in for its last event: it is acknowledged before the first one.
    */
   async #isUntouched(acknowledged: 0 | 1): Promise<boolean> {
     try {
-      await this.#subscribe(acknowledged);
+      await this.#subscribe(this.#root, acknowledged);
       return true;
     } catch (thrown) {
+      if (hasCode(thrown, 'Moved')) return true;
       if (hasCode(thrown, 'InvalidArgument')) return false;
       throw thrown;
     }
@@ -201,7 +235,7 @@ class EventFollower {
     const joiner = new EventJoiner();
     const request = this.#encodePosition(this.#received);
     for await (const item of this.#channel.stream(
-      this.#service,
+      this.#holder,
       methodId(GROUP_METHOD.relayEvents),
       request,
     )) {
@@ -256,15 +290,16 @@ class EventFollower {
       this.#acknowledged = position;
       this.#keptBytes -= bytes;
     }
-    await this.#call(GROUP_METHOD.relayKeepAlive, this.#encodePosition(this.#acknowledged));
+    await this.#call(this.#holder, GROUP_METHOD.relayKeepAlive, this.#encodePosition(this.#acknowledged));
   }
 
   /** The stream reports what makes a heartbeat fail. */
   #keepAlive(): void {
     const request = this.#encodePosition(this.#acknowledged);
-    this.#channel
-      .call(this.#service, methodId(GROUP_METHOD.relayKeepAlive), request, { timeoutMs: KEEP_ALIVE_MS })
-      .catch(() => undefined);
+    for (const service of new Set([this.#root, this.#holder]))
+      this.#channel
+        .call(service, methodId(GROUP_METHOD.relayKeepAlive), request, { timeoutMs: KEEP_ALIVE_MS })
+        .catch(() => undefined);
     this.#timer = this.#options.clock.after(KEEP_ALIVE_MS, () => this.#channel.isOpen && this.#keepAlive());
   }
 
@@ -274,19 +309,19 @@ class EventFollower {
   }
 
   /** Returns the index of the entry. */
-  async #propose(proposal: ClientProposal): Promise<number> {
-    const response = await this.#call(GROUP_METHOD.propose, encodeClientProposal(proposal));
+  async #propose(proposal: ClientProposal, service = this.#root): Promise<number> {
+    const response = await this.#call(service, GROUP_METHOD.propose, encodeClientProposal(proposal));
     const { index, outcome } = decodeResponse(response).replies[0]!;
     if (outcome.kind === 'error') throw new DecoraftError(outcome.code, outcome.message);
     return index;
   }
 
   /** All calls may be repeated. A session that is opened twice expires. */
-  async #call(method: string, payload: Uint8Array): Promise<Uint8Array> {
+  async #call(service: number, method: string, payload: Uint8Array): Promise<Uint8Array> {
     const untilMs = this.#options.clock.monotonicMs() + RETRY_MS;
     for (;;) {
       try {
-        return await this.#channel.call(this.#service, methodId(method), payload, {
+        return await this.#channel.call(service, methodId(method), payload, {
           timeoutMs: KEEP_ALIVE_MS,
         });
       } catch (thrown) {
@@ -309,7 +344,10 @@ class EventFollower {
         'NoLeader',
         'NotLeader',
         'Unavailable',
-      ) || error.retryAfterMs !== undefined;
+      ) ||
+      error.retryAfterMs !== undefined ||
+      // This node's copy of the placement table may not list the child yet.
+      (error.code === 'Unimplemented' && this.#holder !== this.#root);
     if (!isTransient || !this.#channel.isOpen || clock.monotonicMs() > untilMs)
       throw amendError(error, { mayHaveHappened: false });
     await sleep(clock, PAUSE_MS);

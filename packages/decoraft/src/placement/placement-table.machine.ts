@@ -113,6 +113,12 @@ export class PlacementTable extends StateMachine {
     return this.changes;
   }
 
+  /** Whether so many seats are taken that the other founders cannot create the group again. */
+  isFounded(name: string): boolean {
+    const { seats = [] } = this.foundings.get(name) ?? {};
+    return 2 * seats.filter(({ disk }) => disk !== 0).length > seats.length;
+  }
+
   private add(name: string): boolean {
     const key = toKey(checkGroupName(name));
     const other = key === toKey(DEFAULT_GROUP) ? DEFAULT_GROUP : this.groups.get(key)?.name;

@@ -3,7 +3,7 @@ import { DEFAULT_GROUP, getRootGroup, isChildGroup, MAX_SHARDS, SLOT_COUNT, type
 import type { GroupPlacement, SplitRecord } from './records.js';
 
 /** More entries than a parent writes during a split. */
-const INDEX_JUMP = 2 ** 40;
+export const INDEX_JUMP = 2 ** 40;
 
 type Groups = readonly Pick<GroupPlacement, 'name' | 'split'>[];
 
@@ -12,6 +12,17 @@ export function getSlots(groups: Groups, name: string): SlotRange {
   const { from = 0, to = SLOT_COUNT } = groups.find((group) => group.name === name)?.split ?? {};
   const given = groups.flatMap(({ split }) => (split?.parent === name ? split.from : []));
   return { from, to: Math.min(to, ...given) };
+}
+
+/** For people: `50 %`, or `receiving 50 % from rooms`; empty for a group that no split involves. */
+export function describeShare(groups: Groups, name: string): string {
+  const format = ({ from, to }: SlotRange): string =>
+    `${Number(((100 * (to - from)) / SLOT_COUNT).toPrecision(3))} %`;
+  const { split } = groups.find((group) => group.name === name) ?? {};
+  if (split?.isDone === false) return `receiving ${format(split)} from ${split.parent}`;
+  if (!split && !groups.some((group) => group.split?.parent === name)) return '';
+  const finished = groups.filter((group) => group.split?.isDone);
+  return format(getSlots(finished, name));
 }
 
 /** Returns the names of the groups that hold the entities of a root, the root first. */

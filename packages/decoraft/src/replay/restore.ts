@@ -6,9 +6,10 @@ import {
   createRestoredSnapshot,
   readNodeSnapshot,
 } from '#host';
-import { DEFAULT_GROUP, memberRecord } from '#protocol';
+import { INDEX_JUMP, PLACEMENT_NAME, type PlacementTable } from '#placement';
+import { DEFAULT_GROUP, getRootGroup, isChildGroup, memberRecord } from '#protocol';
 import { createConfiguration, nodeId, toIndex, toTerm } from '#raft';
-import { verifySnapshot } from '#state-machine';
+import { readSnapshotHead, type ShardState, verifySnapshot } from '#state-machine';
 import {
   assertDirectoryIsUnused,
   durableStorage,
@@ -18,6 +19,7 @@ import {
   MIN_SEGMENT_BYTES,
   type ObjectStore,
 } from '#storage';
+import { assertSplitsFit, listChildren, type ListedChild } from './check-splits.js';
 import { type ChosenHistory, findRelatedHistory } from './choose-history.js';
 import { findStart, locate, type Position } from './history.js';
 import { findMachines, isPlaced, type NodeMachines } from './machines.js';
@@ -37,6 +39,8 @@ export interface RestoreOptions extends Selection, SourceOptions, NodeMachines {
   readonly skip?: readonly string[] | undefined;
   /** Continues if the replayed state differs from the hashes that the cluster has logged. */
   readonly ignoresHashes?: boolean | undefined;
+  /** Accepts parts of a split group that do not fit together. Only to verify them: never start the result. */
+  readonly ignoresSplits?: boolean | undefined;
   readonly onProgress?: (progress: RestoreProgress) => void;
   readonly random?: Random;
 }
@@ -86,7 +90,8 @@ export interface RestoredGroup {
  * The directory is created completely and flushed, or not at all.
  *
  * @throws DecoraftError `InvalidArgument` if the directory is not empty, `from` is not a backup, machines are
- *   missing, or several clusters could be meant; `NotFound` if the backup does not include the moment;
+ *   missing, or several clusters could be meant; `NotFound` if the backup does not include the moment, or
+ *   the parts of a split group do not fit together at it;
  *   `SchemaMismatch` if the machines cannot replay it, or reach another state than the cluster; `Corrupted`
  *   for a damaged backup, `Unauthenticated` for a wrong key, `Unimplemented` for a backup of a newer release;
  *   `DiskFull`, `PermissionDenied`, `DiskFailed`, `Unavailable`; the signal's reason.
@@ -99,22 +104,35 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
     const clusterId = createRestoredClusterId(sourceClusterId, random);
     const groups: RestoredGroup[] = [];
     await makeDirectory(directory, async (temporary) => {
-      for (const position of positions) {
+      const shards = new Map<string, ShardState | undefined>();
+      let listed: ReadonlyMap<string, ListedChild> = new Map();
+      for (const position of positions.toSorted((left, right) => getRank(left) - getRank(right))) {
         const { chain, index: sourceIndex, timeMs } = position;
-        const index = chooseRestoredIndex(sourceIndex, random);
+        // A child stays far above its ancestors: it receives their session IDs and event positions.
+        const earlier = groups.findLast(({ group }) => getRootGroup(group) === getRootGroup(chain.group));
+        const minIndex = earlier ? earlier.index + INDEX_JUMP : 0;
+        const index = Math.max(minIndex, chooseRestoredIndex(sourceIndex, random));
         const own = isPlaced(options, chain.group)
           ? `${getPlacedDirectory(temporary)}/${chain.group}`
           : getGroupDirectory(temporary, chain.group);
         const target = { clusterId, index, directory: own, scratchDirectory: `${temporary}/scratch` };
-        const verifiedIndex = await restoreGroup(position, target, options);
+        const { children, shard, verifiedIndex } = await restoreGroup(position, target, options);
         groups.push({ group: chain.group, sourceIndex, verifiedIndex, timeMs, index });
+        shards.set(chain.group, shard);
+        listed = children ?? listed;
       }
+      if (!options.ignoresSplits) assertSplitsFit(shards, listed);
     });
     return { clusterId, sourceClusterId, groups };
   } catch (thrown) {
     if (signal?.aborted) throw signal.reason;
     throw DecoraftError.from(thrown);
   }
+}
+
+/** Sorts parents before their children, which have higher numbers. */
+function getRank({ chain: { group } }: Position): number {
+  return isChildGroup(group) ? Number(group.split('--').at(-1)) : 0;
 }
 
 /** Finds the state of every group, so that a moment that is missing in one is reported before any work. */
@@ -142,6 +160,8 @@ async function planRestore(
       // The main group comes first, and every cluster has one.
       if (other === DEFAULT_GROUP)
         reference = { history: chosen, others: candidates.histories.filter((one) => one !== chosen) };
+      // The state of its parent tells whether the child is needed.
+      if (isChildGroup(other) && moment.at && +moment.at < chosen.chains[0]!.starts[0].timeMs) continue;
       const found = await locate(chosen, moment);
       if (found.timeMs > 0) positions.push(found);
     } catch (thrown) {
@@ -168,16 +188,22 @@ interface State {
   readonly read: () => AsyncIterable<Uint8Array>;
 }
 
-/** Returns {@link RestoredGroup.verifiedIndex}. */
+interface WrittenGroup extends Pick<RestoredGroup, 'verifiedIndex'> {
+  readonly shard: ShardState | undefined;
+  /** Set for the group with the placement table. */
+  readonly children?: ReadonlyMap<string, ListedChild> | undefined;
+}
+
 async function restoreGroup(
   { chain, index }: Position,
   target: Target,
   options: RestoreOptions,
-): Promise<number> {
+): Promise<WrittenGroup> {
   const { ignoresHashes, onProgress, signal } = options;
   const { group } = chain;
   const start = findStart(chain, index);
-  if (start.open && start.index === index) {
+  const hasTable = group === DEFAULT_GROUP && !!options.placement && !!options.machines;
+  if (start.open && start.index === index && !hasTable) {
     const snapshot = await start.open();
     const onRead = (done: number): void =>
       onProgress?.({ group, step: 'reading', done, total: snapshot.dataBytes });
@@ -187,10 +213,11 @@ async function restoreGroup(
       yield* (await readNodeSnapshot(snapshot.chunks())).replica;
     }
     await writeGroup(group, { term: snapshot.term, read }, target, options);
-    return index;
+    return { verifiedIndex: index, shard: (await readSnapshotHead(read())).shard };
   }
+  const code = findMachines(options, group);
   const replay = await Replay.open({
-    ...findMachines(options, group),
+    ...code,
     chain,
     scratchDirectory: target.scratchDirectory,
     verifies: !ignoresHashes,
@@ -202,7 +229,9 @@ async function restoreGroup(
     await replay.runTo(index);
     const read = (): AsyncIterable<Uint8Array> => verifySnapshot(replay.replica.view().chunks());
     await writeGroup(group, { term: replay.term, read }, target, options);
-    return replay.equalIndex;
+    const { isSplit, state } = replay.replica.shard;
+    const children = hasTable ? listChildren(code.machines[PLACEMENT_NAME] as PlacementTable) : undefined;
+    return { verifiedIndex: replay.equalIndex, shard: isSplit ? state : undefined, children };
   } finally {
     await replay.close();
   }

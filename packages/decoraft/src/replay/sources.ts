@@ -6,8 +6,10 @@ import { type Entry, type LogReader, toIndex } from '#raft';
 import { readSnapshotHead } from '#state-machine';
 import {
   getGroupDirectory,
+  getPlacedDirectory,
   isDirectory,
   isObjectStore,
+  listPlacedGroups,
   listStoredGroups,
   type ObjectStore,
   openBackupFile,
@@ -70,11 +72,14 @@ export async function openSource(
   const name = typeof from === 'string' ? from : from.url;
   const isUrl = typeof from !== 'string' || /^\w+:\/\//.test(name);
   if (!isUrl && !(await isDirectory(name))) return openFile(name);
-  const stored = isUrl ? [] : await listStoredGroups(name);
+  const placed = isUrl ? [] : await listPlacedGroups(name);
+  const stored = isUrl ? [] : [...new Set([...(await listStoredGroups(name)), ...placed])];
   if (stored.length > 0) {
+    const getPath = (group: string): string =>
+      placed.includes(group) ? `${getPlacedDirectory(name)}/${group}` : getGroupDirectory(name, group);
     const readHistories = async (group: string): Promise<GroupHistories> => ({
       group,
-      histories: stored.includes(group) ? [await readDirectory(getGroupDirectory(name, group), group)] : [],
+      histories: stored.includes(group) ? [await readDirectory(getPath(group), group)] : [],
       incomplete: [],
     });
     return { kind: 'directory', name, groups: stored, readHistories };

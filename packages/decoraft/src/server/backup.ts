@@ -31,7 +31,7 @@ const MAX_ITEM_BYTES = 64 * 1024;
 const PROGRESS_INTERVAL_MS = 1_000;
 
 /** The group whose backups are served. */
-type BackedUpGroup = Pick<GroupLifecycle, 'log' | 'meters' | 'ports' | 'servingNode'>;
+type BackedUpGroup = Pick<GroupLifecycle, 'group' | 'log' | 'meters' | 'ports' | 'servingNode'>;
 
 /**
  * Serves backups from any node, as part of the group's service. The stream has the content of a backup file:
@@ -69,6 +69,11 @@ export class BackupService implements Service {
     try {
       while (await this.#isPending(preparing)) yield NO_BYTES;
       const snapshot = await preparing;
+      // After the snapshot, because a split may begin in the meantime.
+      if (node.replica.shard.isSplit) {
+        const message = `the group ${this.#group.group} is split, so a backup file of it would be incomplete and could not be restored; use the continuous backup (DECORAFT_BACKUP)`;
+        throw new DecoraftError('InvalidArgument', message);
+      }
       const { checksum, dataBytes, index, term } = snapshot;
       yield encodeBackupHeader({
         index,
@@ -201,8 +206,9 @@ const BACKOFF = { baseMs: 50, maxMs: 500 } as const;
  * can serve it, and the cluster keeps running. The file is written completely, flushed and verified, or not
  * at all.
  *
- * @throws DecoraftError `InvalidArgument` if the file exists, `Unavailable` with the last reason if no
- *   address served the backup, `DiskFull`, `PermissionDenied`, `DiskFailed`; the signal's reason.
+ * @throws DecoraftError `InvalidArgument` if the file exists or the group is split, `Unavailable` with the
+ *   last reason if no address served the backup, `DiskFull`, `PermissionDenied`, `DiskFailed`; the signal's
+ *   reason.
  */
 export async function takeBackup(options: TakeBackupOptions): Promise<BackupDescription> {
   const { from, secret, tls, to, token, transport } = options;

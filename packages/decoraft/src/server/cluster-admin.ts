@@ -138,6 +138,11 @@ export class ClusterAdmin {
     return this.#callPlacement((service) => service.createGroup(name));
   }
 
+  /** Like `DecoraftNode.splitGroup`, but resolves at the start. {@link getPlacement} shows the progress. */
+  startSplit(name: string): Promise<readonly string[]> {
+    return this.#callPlacement((service) => service.startSplit(name));
+  }
+
   /** See `DecoraftNode.setDraining`. */
   setDraining(id: string, isDraining: boolean): Promise<void> {
     return this.#callPlacement((service) => service.setDraining(id, isDraining));

@@ -8,6 +8,7 @@ import { createEntryReader } from '../log/read-entries.js';
 import { recoverLog } from '../log/recovery.js';
 import { METADATA_FILE, readMetadata } from '../metadata.js';
 import { readOnlyDisk as disk } from '../node-disk.js';
+import { getPlacedDirectory } from '../replica-store.js';
 import { openSnapshotFile, parseSnapshotName, type SnapshotPosition } from '../snapshots/snapshot-file.js';
 
 /** A log as it was when it was read. If its node runs, files may vanish, and reads throw `Corrupted`. */
@@ -66,6 +67,14 @@ export async function listStoredGroups(directory: string): Promise<readonly stri
   const groups: string[] = [];
   for (const group of [MAIN_GROUP, ...(await listNames(join(directory, GROUPS_DIRECTORY))).toSorted()])
     if ((await listNames(getGroupDirectory(directory, group))).includes(METADATA_FILE)) groups.push(group);
+  return groups;
+}
+
+/** Returns the placed groups that have a log in a data directory. */
+export async function listPlacedGroups(directory: string): Promise<readonly string[]> {
+  const groups: string[] = [];
+  for (const group of (await listNames(getPlacedDirectory(directory))).toSorted())
+    if ((await listNames(join(getPlacedDirectory(directory), group))).includes(METADATA_FILE)) groups.push(group);
   return groups;
 }
 

@@ -1,0 +1,56 @@
+/**
+ * Groups are restored to slightly different moments. Around a split, that could leave a key with two owners or
+ * with none, or the placement table with a split that never ends.
+ */
+import { DecoraftError } from '#base';
+import type { PlacementTable } from '#placement';
+import { getRootGroup } from '#protocol';
+import type { ShardState } from '#state-machine';
+
+/** A child in the placement table. */
+export interface ListedChild {
+  readonly isDone: boolean;
+  /** See `PlacementTable.isFounded`. */
+  readonly isFounded: boolean;
+}
+
+/** By the name of each restored group; `undefined` if it is not split. */
+type Shards = ReadonlyMap<string, ShardState | undefined>;
+
+export function listChildren(table: PlacementTable): ReadonlyMap<string, ListedChild> {
+  return new Map(
+    table
+      .view()
+      .groups.flatMap(({ name, split }) =>
+        split ? [[name, { isDone: split.isDone, isFounded: table.isFounded(name) }]] : [],
+      ),
+  );
+}
+
+/** @throws DecoraftError `NotFound` unless each key has one owner, and each begun split can finish. */
+export function assertSplitsFit(shards: Shards, listed: ReadonlyMap<string, ListedChild>): void {
+  const problem = findProblem(shards, listed);
+  if (problem === undefined) return;
+  const message = `the parts of a split group do not fit together: ${problem}; restore all parts from a continuous backup, and choose another moment with --at`;
+  throw new DecoraftError('NotFound', message);
+}
+
+function findProblem(shards: Shards, listed: ReadonlyMap<string, ListedChild>): string | undefined {
+  for (const [group, shard] of shards) {
+    if (!shard) continue;
+    const { children, copy, isImporting, parent } = shard;
+    const missing = [...children, ...(copy ? [copy.child] : [])].find((child) => !shards.has(child.group));
+    if (missing) return `${group} is restored without its child ${missing.group}`;
+    if (parent === '') continue;
+    if (!shards.has(parent)) return `${group} is restored without its parent ${parent}`;
+    const isHandedOver = shards.get(parent)?.children.some((child) => child.group === group) ?? false;
+    if (isHandedOver && isImporting) return `${parent} has handed keys over, but ${group} has not taken them`;
+    if (!isHandedOver && !isImporting) return `${group} has taken keys that ${parent} still holds`;
+    const entry = listed.get(group);
+    if (!entry?.isFounded) return `the placement table in main does not have ${group} yet`;
+    if (entry.isDone && isImporting) return `the placement table in main is ahead of ${group}`;
+  }
+  // Its founders would take the index in the table, which is below that of the restored parent.
+  const unfounded = [...listed.keys()].find((child) => !shards.has(child) && shards.has(getRootGroup(child)));
+  return unfounded && `the placement table in main lists ${unfounded}, which is not restored`;
+}

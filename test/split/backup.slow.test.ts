@@ -1,0 +1,148 @@
+import { connect } from 'decoraft/client';
+import { getErrorMessage, noopLogger } from 'decoraft/internal/base';
+import { machineId } from 'decoraft/internal/protocol';
+import type { ShardState } from 'decoraft/internal/state-machine';
+import { type RaftService, restoreBackup, type RestoreOptions, startNode } from 'decoraft/server';
+import { existsSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import { Workspace } from '../../packages/cli/test/command.js';
+import { assertSplitsFit } from '../../packages/decoraft/dist/replay/check-splits.js';
+import { getLifecycle } from '../../packages/decoraft/dist/server/raft-service.js';
+import { createShardState } from '../../packages/decoraft/dist/state-machine/shard/shard-state.js';
+import { Bucket } from '../backup/bucket.js';
+import { RoomClient } from '../entities/generated/room.client.js';
+import { PATIENT } from '../security/secure-cluster.js';
+import { freePeers } from '../support/node-process.js';
+import { useProductionMode } from '../support/production.js';
+import { collect, createMachines, findKeys, getRooms, MOVES, SplitCluster, STAYS } from './support.js';
+
+const createCode = () => ({
+  machines: createMachines(),
+  placement: { groups: { chat: () => ({ machines: createMachines() }) } },
+});
+
+/** Splits a group, and returns the backup, with a moment in each phase of the split. */
+async function record(root: string, keys: readonly string[]) {
+  const bucket = new Bucket();
+  const cluster = new SplitCluster({}, { backup: () => ({ to: bucket, intervalMs: 50 }) });
+  for (const id of 'abcd') await cluster.startAll(id, createCode());
+  const rooms = getRooms((await cluster.connect()).group(root));
+  await cluster.during(Promise.all(keys.map((key) => rooms.get(key).post(key))));
+  await cluster.until('chat has a backup', () => bucket.keys(/^chat\/.*snapshot$/).length > 0);
+  await cluster.pass(200);
+  const moments = new Map<string, { at?: Date; isCopying?: boolean }>();
+  let isDone = false;
+  void cluster.assembled('a').splitGroup(root).then(() => (isDone = true));
+  await cluster.until('the split has finished', () => {
+    const phases = [root, `${root}--2`, `${root}--3`].map((group) => {
+      const leader = cluster.replicas(group).find(({ isLeader }) => isLeader);
+      const { children, copy } = leader ? getLifecycle(leader).replica.shard.state : createShardState();
+      const hasBackup = bucket.keys(new RegExp(`^${group}/.*snapshot$`)).length > 0;
+      return { hasBackup, isCopying: !!copy?.hasBegun, children };
+    });
+    const [phase, isCopying] = [JSON.stringify(phases), phases.some((one) => one.isCopying)];
+    if (!moments.has(phase)) moments.set(phase, { at: new Date(cluster.clock.now() - 1), isCopying });
+    return isDone;
+  });
+  await cluster.pass(1_000);
+  await cluster.close();
+  return { bucket, moments: [...moments.values(), {}] };
+}
+
+function countStored(raft: RaftService): number {
+  return getLifecycle(raft).replica.machines.entities.get(machineId('rooms'))!.status.count;
+}
+
+/** Starts a restored node, and checks its entities. Returns the number of parts of the group. */
+async function checkRestored(dataDir: string, address: string, root: string, keys: readonly string[]): Promise<number> {
+  const options = { dataDir, logger: noopLogger, handleSignals: false, insecure: true };
+  await using node = await startNode({ id: 'z', peers: { z: address }, ...options, ...createCode() });
+  await using client = await connect([address]);
+  const rooms = RoomClient.entities(client.group(root), 'rooms', PATIENT);
+  const listUnfinished = async () => (await node.getPlacement()).groups.filter(({ split }) => split?.isDone === false);
+  await expect.poll(listUnfinished).toEqual([]);
+  expect(await Promise.all(keys.map((key) => rooms.get(key).list()))).toEqual(keys.map((key) => [key]));
+  expect(await collect(rooms.keys())).toEqual(keys);
+  const parts = [...node.groups.values()].filter(({ group }) => group.startsWith(root));
+  await expect.poll(() => parts.reduce((sum, part) => sum + countStored(part), 0)).toBe(keys.length);
+  for (const [from, to] of [[STAYS, MOVES], [MOVES, STAYS]] as const) {
+    await rooms.get(from).tell('rooms', to, 'hello');
+    await expect.poll(() => rooms.get(to).list()).toEqual([to, `${from}: hello`]);
+  }
+  for (const [at, { appliedIndex }] of parts.slice(1).entries())
+    expect(appliedIndex - parts[at]!.appliedIndex).toBeGreaterThan(2 ** 39);
+  return parts.length;
+}
+
+describe('a backup taken during a split', () => {
+  it.each([
+    // So many entities that the copy outlasts the first upload of the child.
+    ['chat', 2, 1_500],
+    ['main', 3, 20],
+  ])('of %s is refused, or has each entity once and finishes the split', async (root, partCount, keyCount) => {
+    const keys = findKeys(keyCount, 0, 1).toSorted();
+    useProductionMode();
+    const { bucket, moments } = await record(root, keys);
+    const workspace = new Workspace();
+    const addresses = Object.values(await freePeers(moments.map((_, at) => `n${at}`)));
+    const restore = (name: string, more: Partial<RestoreOptions>) => {
+      return restoreBackup({ from: bucket, directory: workspace.path(name), id: 'z', address: addresses[0]!, ...createCode(), ...more });
+    };
+    const outcomes = await Promise.all(
+      moments.map(async ({ at }, number) => {
+        const [address, name] = [addresses[number]!, `${number}`];
+        const refusal = await restore(name, { at, address }).then(() => undefined, getErrorMessage);
+        if (refusal === undefined) return checkRestored(workspace.path(name), address, root, keys);
+        expect(existsSync(workspace.path(name))).toBe(false);
+        expect(refusal).toMatch(/do not fit together: .*another moment with --at/);
+        return refusal;
+      }),
+    );
+    expect([outcomes[0], outcomes.at(-1)]).toEqual([1, partCount]);
+    expect(outcomes.filter((_, at) => moments[at]!.isCopying)).toContain(partCount);
+    const lagging = new Bucket(new Map(bucket.objects));
+    for (const key of bucket.keys(/--2\/(?!.*snapshot$)/)) lagging.objects.delete(key);
+    await expect(restore('lagging', { from: lagging })).rejects.toThrow(`${root} has handed keys over, but`);
+    await expect(restore('skipped', { skip: [`${root}--2`] })).rejects.toThrow(`without its child ${root}--2`);
+    // A data directory has the placed groups too.
+    const { groups } = await restore('again', { from: workspace.path(`${moments.length - 1}`) });
+    expect(groups.filter(({ group }) => group.startsWith(root))).toHaveLength(partCount);
+  });
+
+  const child = { group: 'a--2', from: 1, to: 2 };
+  const PARENTS: Record<string, ShardState | undefined> = {
+    whole: undefined,
+    copies: { ...createShardState(), copy: { child, hasBegun: true, cursor: undefined, changed: new Set(), nextKept: 0 } },
+    handedOver: { ...createShardState(), children: [child] },
+  };
+  const CHILDREN = { importing: createShardState('a'), serving: { ...createShardState('a'), isImporting: false } };
+  const ENTRIES = {
+    unfounded: { isFounded: false, isDone: false },
+    running: { isFounded: true, isDone: false },
+    done: { isFounded: true, isDone: true },
+  };
+
+  it('accepts only those states of parent, child and table that fit', () => {
+    const withAbsent = <Value>(name: string, values: Record<string, Value>) => [
+      ['absent', []] as const,
+      ...Object.entries(values).map(([label, value]) => [label, [[name, value] as const]] as const),
+    ];
+    const accepted: string[] = [];
+    for (const [first, parents] of withAbsent('a', PARENTS))
+      for (const [second, children] of withAbsent('a--2', CHILDREN))
+        for (const [third, entries] of withAbsent('a--2', ENTRIES))
+          try {
+            assertSplitsFit(new Map([...parents, ...children]), new Map(entries));
+            if (first !== 'absent' || second !== 'absent') accepted.push(`${first} ${second} ${third}`);
+          } catch (thrown) {
+            if (!getErrorMessage(thrown).includes('--at')) throw thrown;
+          }
+    expect(accepted).toEqual([
+      'whole absent absent',
+      'whole importing running',
+      'copies importing running',
+      'handedOver serving running',
+      'handedOver serving done',
+    ]);
+  });
+});
