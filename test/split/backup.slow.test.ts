@@ -32,7 +32,10 @@ async function record(root: string, keys: readonly string[]) {
   await cluster.pass(200);
   const moments = new Map<string, { at?: Date; isCopying?: boolean }>();
   let isDone = false;
-  void cluster.assembled('a').splitGroup(root).then(() => (isDone = true));
+  void cluster
+    .assembled('a')
+    .splitGroup(root)
+    .then(() => (isDone = true));
   await cluster.until('the split has finished', () => {
     const phases = [root, `${root}--2`, `${root}--3`].map((group) => {
       const leader = cluster.replicas(group).find(({ isLeader }) => isLeader);
@@ -54,18 +57,27 @@ function countStored(raft: RaftService): number {
 }
 
 /** Starts a restored node, and checks its entities. Returns the number of parts of the group. */
-async function checkRestored(dataDir: string, address: string, root: string, keys: readonly string[]): Promise<number> {
+async function checkRestored(
+  dataDir: string,
+  address: string,
+  root: string,
+  keys: readonly string[],
+): Promise<number> {
   const options = { dataDir, logger: noopLogger, handleSignals: false, insecure: true };
   await using node = await startNode({ id: 'z', peers: { z: address }, ...options, ...createCode() });
   await using client = await connect([address]);
   const rooms = RoomClient.entities(client.group(root), 'rooms', PATIENT);
-  const listUnfinished = async () => (await node.getPlacement()).groups.filter(({ split }) => split?.isDone === false);
+  const listUnfinished = async () =>
+    (await node.getPlacement()).groups.filter(({ split }) => split?.isDone === false);
   await expect.poll(listUnfinished).toEqual([]);
   expect(await Promise.all(keys.map((key) => rooms.get(key).list()))).toEqual(keys.map((key) => [key]));
   expect(await collect(rooms.keys())).toEqual(keys);
   const parts = [...node.groups.values()].filter(({ group }) => group.startsWith(root));
   await expect.poll(() => parts.reduce((sum, part) => sum + countStored(part), 0)).toBe(keys.length);
-  for (const [from, to] of [[STAYS, MOVES], [MOVES, STAYS]] as const) {
+  for (const [from, to] of [
+    [STAYS, MOVES],
+    [MOVES, STAYS],
+  ] as const) {
     await rooms.get(from).tell('rooms', to, 'hello');
     await expect.poll(() => rooms.get(to).list()).toEqual([to, `${from}: hello`]);
   }
@@ -79,43 +91,63 @@ describe('a backup taken during a split', () => {
     // So many entities that the copy outlasts the first upload of the child.
     ['chat', 2, 1_500],
     ['main', 3, 20],
-  ])('of %s is refused, or has each entity once and finishes the split', async (root, partCount, keyCount) => {
-    const keys = findKeys(keyCount, 0, 1).toSorted();
-    useProductionMode();
-    const { bucket, moments } = await record(root, keys);
-    const workspace = new Workspace();
-    const addresses = Object.values(await freePeers(moments.map((_, at) => `n${at}`)));
-    const restore = (name: string, more: Partial<RestoreOptions>) => {
-      return restoreBackup({ from: bucket, directory: workspace.path(name), id: 'z', address: addresses[0]!, ...createCode(), ...more });
-    };
-    const outcomes = await Promise.all(
-      moments.map(async ({ at }, number) => {
-        const [address, name] = [addresses[number]!, `${number}`];
-        const refusal = await restore(name, { at, address }).then(() => undefined, getErrorMessage);
-        if (refusal === undefined) return checkRestored(workspace.path(name), address, root, keys);
-        expect(existsSync(workspace.path(name))).toBe(false);
-        expect(refusal).toMatch(/do not fit together: .*another moment with --at/);
-        return refusal;
-      }),
-    );
-    expect([outcomes[0], outcomes.at(-1)]).toEqual([1, partCount]);
-    expect(outcomes.filter((_, at) => moments[at]!.isCopying)).toContain(partCount);
-    const lagging = new Bucket(new Map(bucket.objects));
-    for (const key of bucket.keys(/--2\/(?!.*snapshot$)/)) lagging.objects.delete(key);
-    await expect(restore('lagging', { from: lagging })).rejects.toThrow(`${root} has handed keys over, but`);
-    await expect(restore('skipped', { skip: [`${root}--2`] })).rejects.toThrow(`without its child ${root}--2`);
-    // A data directory has the placed groups too.
-    const { groups } = await restore('again', { from: workspace.path(`${moments.length - 1}`) });
-    expect(groups.filter(({ group }) => group.startsWith(root))).toHaveLength(partCount);
-  });
+  ])(
+    'of %s is refused, or has each entity once and finishes the split',
+    async (root, partCount, keyCount) => {
+      const keys = findKeys(keyCount, 0, 1).toSorted();
+      useProductionMode();
+      const { bucket, moments } = await record(root, keys);
+      const workspace = new Workspace();
+      const addresses = Object.values(await freePeers(moments.map((_, at) => `n${at}`)));
+      const restore = (name: string, more: Partial<RestoreOptions>) => {
+        return restoreBackup({
+          from: bucket,
+          directory: workspace.path(name),
+          id: 'z',
+          address: addresses[0]!,
+          ...createCode(),
+          ...more,
+        });
+      };
+      const outcomes = await Promise.all(
+        moments.map(async ({ at }, number) => {
+          const [address, name] = [addresses[number]!, `${number}`];
+          const refusal = await restore(name, { at, address }).then(() => undefined, getErrorMessage);
+          if (refusal === undefined) return checkRestored(workspace.path(name), address, root, keys);
+          expect(existsSync(workspace.path(name))).toBe(false);
+          expect(refusal).toMatch(/do not fit together: .*another moment with --at/);
+          return refusal;
+        }),
+      );
+      expect([outcomes[0], outcomes.at(-1)]).toEqual([1, partCount]);
+      expect(outcomes.filter((_, at) => moments[at]!.isCopying)).toContain(partCount);
+      const lagging = new Bucket(new Map(bucket.objects));
+      for (const key of bucket.keys(/--2\/(?!.*snapshot$)/)) lagging.objects.delete(key);
+      await expect(restore('lagging', { from: lagging })).rejects.toThrow(
+        `${root} has handed keys over, but`,
+      );
+      await expect(restore('skipped', { skip: [`${root}--2`] })).rejects.toThrow(
+        `without its child ${root}--2`,
+      );
+      // A data directory has the placed groups too.
+      const { groups } = await restore('again', { from: workspace.path(`${moments.length - 1}`) });
+      expect(groups.filter(({ group }) => group.startsWith(root))).toHaveLength(partCount);
+    },
+  );
 
   const child = { group: 'a--2', from: 1, to: 2 };
   const PARENTS: Record<string, ShardState | undefined> = {
     whole: undefined,
-    copies: { ...createShardState(), copy: { child, hasBegun: true, cursor: undefined, changed: new Set(), nextKept: 0 } },
+    copies: {
+      ...createShardState(),
+      copy: { child, hasBegun: true, cursor: undefined, changed: new Set(), nextKept: 0 },
+    },
     handedOver: { ...createShardState(), children: [child] },
   };
-  const CHILDREN = { importing: createShardState('a'), serving: { ...createShardState('a'), isImporting: false } };
+  const CHILDREN = {
+    importing: createShardState('a'),
+    serving: { ...createShardState('a'), isImporting: false },
+  };
   const ENTRIES = {
     unfounded: { isFounded: false, isDone: false },
     running: { isFounded: true, isDone: false },

@@ -40,7 +40,9 @@ async function read(reader: EventReader, length: number): Promise<unknown[]> {
 }
 
 async function start(groupLimits = {}): Promise<void> {
-  cluster = await SplitCluster.create('abcd', { placement: { groups: { chat: () => describeChat(groupLimits) } } });
+  cluster = await SplitCluster.create('abcd', {
+    placement: { groups: { chat: () => describeChat(groupLimits) } },
+  });
   await cluster.until('chat has a leader', () => cluster.replicas('chat').some(({ isLeader }) => isLeader));
   await cluster.pass(500);
 }
@@ -108,6 +110,7 @@ describe('HTTP on a split group', () => {
     for (const [at, reader] of resumed.entries())
       expect(await read(reader, 20 - at)).toEqual(count(20).slice(at));
     await cluster.pass(1_000);
-    for (const id of [beforeAll, first.lastId, late.lastId]) expect((await subscribe(MOVES, id)).status).toBe(410);
+    for (const id of [beforeAll, first.lastId, late.lastId])
+      expect((await subscribe(MOVES, id)).status).toBe(410);
   });
 });

@@ -26,7 +26,8 @@ export function createDataBrowser({ machines, shard }: Replica): Dashboard<AnyMa
     const inspector = machines.inspect(machineId(name));
     if (inspector?.name !== name) return undefined;
     const key = inspector.entities && path.shift();
-    if (inspector.entities && key === undefined) return listEntities(inspector.entities, shard.state, request);
+    if (inspector.entities && key === undefined)
+      return listEntities(inspector.entities, shard.state, request);
     const other = key && (shard.isImporting ? shard.state.parent : shard.findNextHop(getSlot(key)));
     if (other) return { facts: [{ title: 'Not in this group', value: `Continue in the group ${other}` }] };
     let found: Entry | undefined = [name, inspector.readFields(key)];

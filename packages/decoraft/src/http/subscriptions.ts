@@ -184,7 +184,11 @@ class EventFollower {
   async #followSplit(): Promise<boolean> {
     const { entity } = this.#options;
     if (entity === undefined) return false;
-    const request = writeFreshness(new ByteWriter(), { consistency: 'linearizable', cluster: 0, minIndex: 0 });
+    const request = writeFreshness(new ByteWriter(), {
+      consistency: 'linearizable',
+      cluster: 0,
+      minIndex: 0,
+    });
     const response = await this.#call(this.#holder, GROUP_METHOD.shard, request.finish());
     const child = (decodeValue(response) as ShardInfo).children.find((one) => hasSlot(one, getSlot(entity)));
     if (child) this.#holder = serviceId(groupServiceName(child.group));

@@ -121,7 +121,8 @@ export function describeMove({ joining, leaving }: Pick<GroupPlacement, 'joining
 
 /** Returns the groups to show, by name. Prefers those without a leader, then changing ones, then busy ones. */
 export function selectGroups(groups: readonly GroupOverview[], limit: number): readonly GroupOverview[] {
-  const rank = (group: GroupOverview): number => (group.leader ? Number(isMoving(group) || group.split?.isDone === false) : 2);
+  const rank = (group: GroupOverview): number =>
+    group.leader ? Number(isMoving(group) || group.split?.isDone === false) : 2;
   return groups
     .toSorted((left, right) => rank(right) - rank(left) || right.commandsPerSecond - left.commandsPerSecond)
     .slice(0, limit)

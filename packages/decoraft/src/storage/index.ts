@@ -47,7 +47,13 @@ export type {
   LockState,
   SegmentState,
 } from './inspection/inspect-directory.js';
-export { getGroupDirectory, isDirectory, listPlacedGroups, listStoredGroups, readLog } from './inspection/read-log.js';
+export {
+  getGroupDirectory,
+  isDirectory,
+  listPlacedGroups,
+  listStoredGroups,
+  readLog,
+} from './inspection/read-log.js';
 export { prepareScratchFiles } from './scratch-files.js';
 export { isObjectStore, type ObjectStore } from './objects/object-store.js';
 export { type ObjectStoreOptions, openObjectStore } from './objects/open-store.js';

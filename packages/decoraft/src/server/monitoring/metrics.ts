@@ -161,7 +161,11 @@ function writeMachines(out: MetricsWriter, { meters, node, pendingUpgrades, repl
   }
   if (replica.shard.isSplit) {
     const parts = replica.shard.state.links.reduce((sum, { outgoing }) => sum + outgoing.length, 0);
-    out.gauge('decoraft_split_pending_parts', 'Parts of items that wait for another group of a split.', parts);
+    out.gauge(
+      'decoraft_split_pending_parts',
+      'Parts of items that wait for another group of a split.',
+      parts,
+    );
   }
   out.gauge('decoraft_upgrades_held', 'Whether upgrades are held.', machines.activations.isHeld);
   const dueMs = Math.min(

@@ -74,7 +74,8 @@ export async function listStoredGroups(directory: string): Promise<readonly stri
 export async function listPlacedGroups(directory: string): Promise<readonly string[]> {
   const groups: string[] = [];
   for (const group of (await listNames(getPlacedDirectory(directory))).toSorted())
-    if ((await listNames(join(getPlacedDirectory(directory), group))).includes(METADATA_FILE)) groups.push(group);
+    if ((await listNames(join(getPlacedDirectory(directory), group))).includes(METADATA_FILE))
+      groups.push(group);
   return groups;
 }
 
