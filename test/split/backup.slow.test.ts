@@ -88,7 +88,7 @@ async function checkRestored(
 
 describe('a backup taken during a split', () => {
   it.each([
-    // So many entities that the copy outlasts the first upload of the child.
+    // The copy of 1,500 entities outlasts the first upload of the child.
     ['chat', 2, 1_500],
     ['main', 3, 20],
   ])(

@@ -14,15 +14,17 @@ export function getSlots(groups: Groups, name: string): SlotRange {
   return { from, to: Math.min(to, ...given) };
 }
 
+function formatShare({ from, to }: SlotRange): string {
+  return `${Number(((100 * (to - from)) / SLOT_COUNT).toPrecision(3))} %`;
+}
+
 /** For people: `50 %`, or `receiving 50 % from rooms`; empty for a group that no split involves. */
 export function describeShare(groups: Groups, name: string): string {
-  const format = ({ from, to }: SlotRange): string =>
-    `${Number(((100 * (to - from)) / SLOT_COUNT).toPrecision(3))} %`;
   const { split } = groups.find((group) => group.name === name) ?? {};
-  if (split?.isDone === false) return `receiving ${format(split)} from ${split.parent}`;
+  if (split?.isDone === false) return `receiving ${formatShare(split)} from ${split.parent}`;
   if (!split && !groups.some((group) => group.split?.parent === name)) return '';
   const finished = groups.filter((group) => group.split?.isDone);
-  return format(getSlots(finished, name));
+  return formatShare(getSlots(finished, name));
 }
 
 /** Returns the names of the groups that hold the entities of a root, the root first. */
