@@ -85,11 +85,11 @@ export class Courier {
     }
   }
 
-  /** Returns `undefined` if nothing is to be done. A copy needs deliveries even without parts. */
+  /** Returns `undefined` if nothing is to be done. Some confirmations add parts to an empty queue. */
   #findParts(group: string, lane: Lane): readonly ItemPart[] | undefined {
     const shard = this.#leader?.replica.shard;
-    const { outgoing = [] } = shard?.findLink(group, lane) ?? {};
-    if (outgoing.length === 0 && shard?.state.copy?.child.group !== group) return undefined;
+    const { isOutdated = false, outgoing = [] } = shard?.findLink(group, lane) ?? {};
+    if (outgoing.length === 0 && !isOutdated && shard?.state.copy?.child.group !== group) return undefined;
     let bytes = 0;
     return outgoing.slice(0, MAX_PARTS).filter((part) => (bytes += part.bytes.length) <= MAX_BYTES);
   }

@@ -37,7 +37,7 @@ export interface Link {
   /** The parts that the neighbour has not confirmed. */
   outgoing: ItemPart[];
   outgoingBytes: number;
-  /** Whether the queue to a child was too long for a change of sessions or settings. It then receives them all. */
+  /** Whether a child has missed a change of sessions or settings. It receives them all when there is room. */
   isOutdated: boolean;
   /** The number of the last part from the neighbour. */
   received: number;
@@ -89,12 +89,17 @@ export function createShardState(parent = ''): ShardState {
 
 /**
  * Prepares the state for a group that is restored from a backup, whose neighbours may be slightly older or
- * newer. A copy starts again, and new parts get higher numbers than any that a neighbour can have received.
+ * newer. A copy starts again, children receive the settings again, and new parts get higher numbers than any
+ * that a neighbour can have received.
  *
  * @param index The index of the restored group.
  */
 export function toRestoredShard(state: ShardState, index: number): ShardState {
-  return { ...state, copy: state.copy && { ...state.copy, hasBegun: false }, lastNumber: index };
+  const links = state.links.map((link) => ({
+    ...link,
+    isOutdated: link.lane === 'state' && link.group !== state.parent,
+  }));
+  return { ...state, copy: state.copy && { ...state.copy, hasBegun: false }, lastNumber: index, links };
 }
 
 export function writeShardState(writer: ByteWriter, state: ShardState): void {
