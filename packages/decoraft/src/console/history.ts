@@ -1,4 +1,4 @@
-import { NO_BYTES } from '#base';
+import { ByteReader, concatBytes, NO_BYTES } from '#base';
 import { type Call, type Outcome, toJson } from '#protocol';
 import { decodeValue, encodeValue } from '#rpc';
 import { type CallTable, type CommandPosition, decodeCall } from '#state-machine';
@@ -61,13 +61,20 @@ export class CommandHistory {
     this.#attachedBefore = this.#attached;
   }
 
-  /** Copies the values of new commands, which keep whole messages in memory. */
+  /**
+   * Copies the values of new commands, which keep whole messages in memory. The copies share one buffer:
+   * during a garbage collection, V8 may mark for a millisecond at each allocation of a buffer.
+   */
   detach(): void {
-    for (let age = Math.min(this.#attached, MAX_COMMANDS); age > 0; age--) {
-      const command = this.#ring.at(this.#next - age)!;
+    const count = Math.min(this.#attached, MAX_COMMANDS);
+    if (count === 0) return;
+    const commands = Array.from({ length: count }, (_, age) => this.#ring.at(this.#next - 1 - age)!);
+    const values = commands.flatMap(({ call, result }) => [dropIfLarge(call.args), dropIfLarge(result)]);
+    const copies = new ByteReader(concatBytes(values));
+    for (const command of commands) {
       const { args, machine, operation } = command.call;
-      command.call = { machine, operation, args: copyIfSmall(args) };
-      command.result = copyIfSmall(command.result);
+      command.call = { machine, operation, args: copies.raw(dropIfLarge(args).length) };
+      command.result = copies.raw(dropIfLarge(command.result).length);
     }
     this.#attached = this.#attachedBytes = this.#attachedBefore = 0;
   }
@@ -83,8 +90,8 @@ export class CommandHistory {
   }
 }
 
-function copyIfSmall(bytes: Uint8Array): Uint8Array {
-  return bytes.length > MAX_VALUE_BYTES ? NO_BYTES : new Uint8Array(bytes);
+function dropIfLarge(bytes: Uint8Array): Uint8Array {
+  return bytes.length > MAX_VALUE_BYTES ? NO_BYTES : bytes;
 }
 
 function toRecord({

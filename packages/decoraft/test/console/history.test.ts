@@ -35,3 +35,20 @@ test('maintenance copies commands only after the load has ended', () => {
 
   expect(readNewest()).toBe('2');
 });
+
+test('detach() copies all arguments and results into one buffer', () => {
+  const history = new CommandHistory();
+  for (const index of [1, 2, 3]) {
+    const outcome = { kind: 'value', value: encodeValue(-index) } as const;
+    const call = { ...CALL, args: Uint8Array.of(index, index) };
+    history.add(undefined, call, { ...POSITION, index, ordinals: { next: 0 } }, outcome);
+  }
+
+  history.detach();
+
+  const copies: Uint8Array[] = [];
+  const records = [...history.newestFirst(({ args }) => copies.push(args) === 0)];
+  expect(records.map(({ result }) => result)).toEqual(['-3', '-2', '-1']);
+  expect(copies).toEqual([3, 2, 1].map((index) => Uint8Array.of(index, index)));
+  expect(new Set(copies.map(({ buffer }) => buffer)).size).toBe(1);
+});
