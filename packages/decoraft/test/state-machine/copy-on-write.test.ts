@@ -167,6 +167,14 @@ describe('bytes that arrive in pieces of any size', () => {
     );
   });
 
+  it('fail a check if they refer to a missing object', () => {
+    const shared = {};
+    const bytes = encodeState([...Array.from({ length: 100 }, () => ({})), shared, shared], 'state');
+    // The reference to object 101 precedes the empty contents of 101 objects.
+    bytes[bytes.length - 4 * 102] = 102;
+    expect(() => new StateDecoder(true).end(bytes)).toThrow('reference to a missing object 102');
+  });
+
   it('decode to the same chunks of a stream, unless the last byte is missing', () => {
     fc.assert(
       fc.property(fc.array(graph, { minLength: 1, maxLength: 3 }), lengths, (chunks, length) => {

@@ -36,9 +36,11 @@ export class StateDecoder {
   /** Doubles after each attempt without progress, so that a very long value takes linear time. */
   #wantedBytes = 0;
   #root: { readonly state: unknown } | undefined;
-  /** Indexed by their numbers, as are their codes. */
+  /** Indexed by their numbers, as are their codes. Lacks the objects that are only checked. */
   readonly #objects: object[] = [];
-  readonly #codes: number[] = [];
+  /** Outside of the heap when it is large, so that a check adds no work for the garbage collector. */
+  #codes = new Uint16Array(32);
+  #objectCount = 0;
   readonly #keys: string[] = [];
   /** The number of the next object whose contents may follow. */
   #next = 0;
@@ -62,7 +64,7 @@ export class StateDecoder {
       this.#read(input);
       mark.offset = this.#reader.offset;
     } catch {
-      this.#objects.length = this.#codes.length = mark.objects;
+      this.#objectCount = mark.objects;
       this.#keys.length = mark.keys;
     }
     this.#pending = [input.subarray(mark.offset)];
@@ -91,8 +93,8 @@ export class StateDecoder {
     this.#reader = new ByteReader(bytes);
     this.#setMark();
     this.#root ??= { state: this.#value() };
-    // The array grows during the traversal.
-    for (; this.#next < this.#codes.length; this.#next++) {
+    // The count grows during the traversal.
+    for (; this.#next < this.#objectCount; this.#next++) {
       if (this.#codes[this.#next] === 0) continue;
       this.#setMark();
       const open = (this.#open ??= this.#begin(this.#next));
@@ -109,7 +111,7 @@ export class StateDecoder {
   #setMark(): void {
     const mark = this.#mark;
     mark.offset = this.#reader.offset;
-    mark.objects = this.#codes.length;
+    mark.objects = this.#objectCount;
     mark.keys = this.#keys.length;
   }
 
@@ -132,7 +134,7 @@ export class StateDecoder {
       case TAG.units:
         return readText(this.#reader, tag);
       case TAG.reference:
-        return this.#at(this.#objects, 'object');
+        return this.#objects[this.#number(this.#objectCount, 'object')] ?? DISCARDED;
       case TAG.date:
         return this.#register(new Date(this.#reader.f64()));
       case TAG.memory:
@@ -157,15 +159,20 @@ export class StateDecoder {
   }
 
   #register<Value extends object>(value: Value, code = 0): Value {
+    const number = this.#objectCount++;
+    if (number === this.#codes.length) {
+      const codes = new Uint16Array(2 * number);
+      codes.set(this.#codes);
+      this.#codes = codes;
+    }
+    this.#codes[number] = code;
     // An irregular object is needed to read its length and check its prototype.
-    const isKept = !this.#isCheckOnly || code >= TAG.irregular * FLAG_VALUES;
-    this.#objects.push(isKept ? value : DISCARDED);
-    this.#codes.push(code);
+    if (!this.#isCheckOnly || code >= TAG.irregular * FLAG_VALUES) this.#objects[number] = value;
     return value;
   }
 
   #begin(number: number): OpenContainer {
-    const [container, code] = [this.#objects[number]!, this.#codes[number]!];
+    const [container, code] = [this.#objects[number] ?? DISCARDED, this.#codes[number]!];
     const tag = Math.floor(code / FLAG_VALUES);
     if (tag === TAG.irregular) this.#beginIrregular(container);
     const count = this.#reader.u32();
@@ -201,7 +208,7 @@ export class StateDecoder {
 
   #key(): string {
     const tag = this.#reader.u8();
-    if (tag === TAG.knownKey) return this.#at(this.#keys, 'key');
+    if (tag === TAG.knownKey) return this.#keys[this.#number(this.#keys.length, 'key')]!;
     const key = readText(this.#reader, tag);
     this.#keys.push(key);
     return key;
@@ -219,20 +226,19 @@ export class StateDecoder {
     const bytes = this.#reader.bytes();
     const memory = MEMORY_CLASSES[code];
     if (!memory) throw corrupted(`unknown memory class ${code}`);
-    const buffer = bytes.slice().buffer;
-    if (memory === ArrayBuffer) return this.#register(buffer);
+    if (memory === ArrayBuffer) return this.#register(this.#isCheckOnly ? {} : bytes.slice().buffer);
     const view = memory as Exclude<typeof memory, ArrayBufferConstructor>;
     if (bytes.length % view.BYTES_PER_ELEMENT !== 0) {
       throw corrupted(`${bytes.length} bytes are not a whole number of ${view.name} elements`);
     }
-    return this.#register(new view(buffer));
+    return this.#register(this.#isCheckOnly ? {} : new view(bytes.slice().buffer));
   }
 
-  #at<Item>(items: readonly Item[], name: string): Item {
+  /** Reads a reference to one of `count` objects or keys. */
+  #number(count: number, name: string): number {
     const number = this.#reader.u32();
-    const item = items[number];
-    if (item === undefined) throw corrupted(`reference to a missing ${name} ${number}`);
-    return item;
+    if (number >= count) throw corrupted(`reference to a missing ${name} ${number}`);
+    return number;
   }
 
   /** Reads what precedes the properties of an irregular object. */

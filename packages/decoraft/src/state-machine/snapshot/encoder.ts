@@ -61,8 +61,8 @@ function normalizeNaN(value: object, bytes: Uint8Array): Uint8Array | undefined 
   return new Uint8Array(copy.buffer);
 }
 
-/** Growing a larger Map would block the event loop for more than about 50 ms. */
-const MAX_NUMBERS_PER_MAP = 1 << 20;
+/** Growing a Map to this size blocks the event loop for about 50 ms. Smaller Maps would need more lookups. */
+const MAX_NUMBERS_PER_MAP = 1 << 19;
 
 /** Numbers objects from 0, in the order in which they are added. */
 class ObjectNumbers {
@@ -81,6 +81,28 @@ class ObjectNumbers {
     if (this.#last.size < MAX_NUMBERS_PER_MAP) return;
     this.#full.push(this.#last);
     this.#last = new Map();
+  }
+}
+
+const CONTAINERS_PER_BLOCK = 4_096;
+
+/** A queue in blocks: one growing array would be copied at once, and would keep all that were taken. */
+class ContainerQueue {
+  readonly #blocks: Container[][] = [[]];
+  /** The position in the first block. */
+  #at = 0;
+
+  add(container: Container): void {
+    if (this.#blocks.at(-1)!.push(container) === CONTAINERS_PER_BLOCK) this.#blocks.push([]);
+  }
+
+  take(): Container | undefined {
+    const container = this.#blocks[0]![this.#at];
+    if (container && ++this.#at === CONTAINERS_PER_BLOCK) {
+      this.#blocks.shift();
+      this.#at = 0;
+    }
+    return container;
   }
 }
 
@@ -121,15 +143,15 @@ export class StateEncoder {
   /** The size at which the current piece is full. */
   #limit = 0;
   #open: OpenContainer | undefined;
-  /** The number of opened containers. */
-  #opened = 0;
+  /** The container that was opened last; `undefined` before the first and after the last. */
+  #latest: Container | undefined;
   #progress: 'pending' | 'writing' | 'done' = 'pending';
   /** Objects numbered in traversal order. */
   readonly #numbers = new ObjectNumbers();
   readonly #images = new BeforeImages();
   readonly #keys = new Map<string, number>();
   /** Containers whose contents must be written, in order of their numbers. */
-  readonly #containers: Container[] = [];
+  readonly #containers = new ContainerQueue();
   /** Containers with the tag `irregular`. */
   readonly #irregular = new Set<Container>();
   readonly #memories = new SharedBufferViews();
@@ -169,7 +191,7 @@ export class StateEncoder {
 
   /** Containers are written in the order of their numbers. */
   #isWritten(value: object): boolean {
-    const latest = this.#containers[this.#opened - 1];
+    const latest = this.#latest;
     if (!latest || value === latest) return latest !== undefined && this.#open === undefined;
     return (this.#numbers.get(value) ?? Infinity) < this.#numbers.get(latest)!;
   }
@@ -181,10 +203,10 @@ export class StateEncoder {
         if (this.#continue(this.#open)) this.#open = undefined;
         continue;
       }
-      // The array grows during the traversal.
-      const container = this.#containers[this.#opened++];
-      if (!container) return true;
-      this.#open = this.#begin(container);
+      // The queue grows during the traversal.
+      this.#latest = this.#containers.take();
+      if (!this.#latest) return true;
+      this.#open = this.#begin(this.#latest);
     }
     return false;
   }
@@ -249,7 +271,7 @@ export class StateEncoder {
   #container(tag: number, value: Container, integrity?: number): void {
     this.#writer.u8(tag);
     if (integrity !== undefined) this.#writer.u8(integrity);
-    this.#containers.push(value);
+    this.#containers.add(value);
   }
 
   #irregularContainer(value: Container, image: object): void {
@@ -412,7 +434,11 @@ function iterateImage(
   { keys, values }: CollectionImage,
   from: number,
 ): Pick<OpenContainer & { readonly kind: 'collection' }, 'keys' | 'values'> {
-  return { keys: keys.slice(from).values(), values: values?.slice(from).values() };
+  return { keys: iterateFrom(keys, from), values: values && iterateFrom(values, from) };
+}
+
+function* iterateFrom(items: readonly unknown[], from: number): Generator {
+  for (let at = from; at < items.length; at++) yield items[at];
 }
 
 function getIntegrityLevel(value: object): number {
