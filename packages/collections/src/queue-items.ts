@@ -1,5 +1,6 @@
 import { DecoraftError } from 'decoraft';
 import { checkInteger } from './checks.js';
+import { copyWith } from './copy-with.js';
 import { countBytes } from './count-bytes.js';
 import type { Data } from './data.js';
 import { createFifo, peek, push, removeAt } from './fifo.js';
@@ -87,7 +88,7 @@ function getOptions({ items }: QueueState, id: number): ItemOptions | undefined 
 
 export function updateItem({ items }: QueueState, id: number, changes: Partial<QueueItem>): void {
   const item = items.get(id);
-  if (item) items.set(id, { ...item, ...changes });
+  if (item) items.set(id, copyWith(item, changes));
 }
 
 export function addReady(queue: QueueState, { positions }: QueueIndex, id: number): void {

@@ -1,6 +1,7 @@
 import { cmd, DecoraftError, derived, event, StateMachine, sub, type TimerId } from 'decoraft';
 import { type Activity, countActivity, type Throughput } from './activity.js';
 import { checkDuration } from './checks.js';
+import { copyWith } from './copy-with.js';
 import { countBytes, MAX_PAGE_BYTES } from './count-bytes.js';
 import type { Data } from './data.js';
 import { ExpiryIndex } from './entry-ends.js';
@@ -318,7 +319,7 @@ export abstract class QueueTransitions extends StateMachine {
       failedAtMs: this.context.time,
     };
     // Ignores `maxItems` of the dead-letter queue, so that no item is lost.
-    this.addItem(deadLetters, dead, { ...kept, attempts: 0, from: name, failure });
+    this.addItem(deadLetters, dead, copyWith(kept, { attempts: 0, from: name, failure }));
     this.save(deadLetters, dead);
     this.makeReady(deadLetters, dead, item.id);
   }
@@ -350,7 +351,7 @@ export abstract class QueueTransitions extends StateMachine {
     const dueMs = Math.min(Math.ceil(time + delayMs), Number.MAX_SAFE_INTEGER);
     if (dueMs < (this.taskTimer?.dueMs ?? Infinity)) this.setTaskTimer(dueMs);
     const id = --this.lastTask;
-    this.tasks.set(id, { ...task, dueMs });
+    this.tasks.set(id, copyWith(task, { dueMs }));
     this.dueTimes.add(toTaskKey(id), dueMs);
     return id;
   }

@@ -1,5 +1,6 @@
 import { cmd, createDashboard, DecoraftError, derived, qry, StateMachine, type TimerId } from 'decoraft';
 import { checkInteger } from './checks.js';
+import { copyWith } from './copy-with.js';
 import { countBytes } from './count-bytes.js';
 import type { Data } from './data.js';
 import { ExpiryIndex } from './entry-ends.js';
@@ -219,7 +220,7 @@ export class ResultStore extends StateMachine {
     while (this.mayEvict && isFull()) {
       for (const first of getFirst(this.expiries.through(Infinity), 1)) this.delete(first);
     }
-    this.entries.set(key, { ...entry, expiresAtMs, bytes });
+    this.entries.set(key, copyWith(entry, { expiresAtMs, bytes }));
     this.expiries.add(key, expiresAtMs);
     this.bytes += bytes;
     this.scopes.count({ fingerprint: entry.fingerprint, bytes }, 1);
