@@ -1,6 +1,7 @@
 import { DecoraftError } from 'decoraft/client';
 import { sleep, systemClock } from 'decoraft/internal/base';
-import { describeShare, selectGroups } from 'decoraft/internal/placement';
+import { describeShare, listShards, selectGroups } from 'decoraft/internal/placement';
+import { getRootGroup } from 'decoraft/internal/protocol';
 import type { PlacementOverview } from 'decoraft/server';
 import { createInterruptSignal, formatCount } from '../output.js';
 import { defineClusterCommand } from './cluster-command.js';
@@ -8,7 +9,7 @@ import { withAdmin } from './members.js';
 
 const POLL_MS = 500;
 const NAMED_GROUPS = 10;
-const SEE_SPLIT = 'Run `decoraft status` to see the split. Do not repeat this command: it would split again.';
+const SEE_SPLIT = 'Run `decoraft status` to see whether the split has begun: a repetition would split again.';
 const NEXT_STEPS = { Unimplemented: 'Start all nodes with the option `placement`.' };
 
 export const createGroupCommand = defineClusterCommand({
@@ -30,9 +31,9 @@ export const splitCommand = defineClusterCommand({
   define: (command) =>
     command.argument(
       '<name>',
-      '`main`, a placed group, or the name of its entities: splits its part with the most keys. Or such a part.',
+      '`main`, a placed group, or the name of its entities: halves its largest part. `rooms--2` halves that part.',
     ),
-  nextSteps: { ...NEXT_STEPS, Cancelled: SEE_SPLIT, DeadlineExceeded: SEE_SPLIT, Indeterminate: SEE_SPLIT },
+  nextSteps: { ...NEXT_STEPS, Cancelled: SEE_SPLIT, DeadlineExceeded: SEE_SPLIT, Indeterminate: SEE_SPLIT, Unavailable: SEE_SPLIT },
   run: withAdmin(async (admin, { positionals: [name = ''], report, terminal, timeoutMs }) => {
     const created = await admin.startSplit(name);
     const [signal, endMs] = [createInterruptSignal(terminal), systemClock.monotonicMs() + timeoutMs];
@@ -42,9 +43,10 @@ export const splitCommand = defineClusterCommand({
       const { groups } = await admin.getPlacement();
       const done = groups.filter((group) => created.includes(group.name) && group.split?.isDone);
       if (done.length === created.length) {
-        const parts = [done[0]!.split!.parent, ...created];
+        const { parent } = done[0]!.split!;
+        const parts = listShards(groups, getRootGroup(parent));
         const lines = parts.map((part) => `${part} holds ${describeShare(groups, part)} of the keys.`);
-        return report({ split: parts[0], created }, lines);
+        return report({ split: parent, created }, lines);
       }
       if (systemClock.monotonicMs() >= endMs)
         throw new DecoraftError('DeadlineExceeded', `timed out waiting for ${what}; the split continues`);

@@ -23,4 +23,4 @@ export { type PlacementHost, PlacementService } from './placement.service.js';
 export { chooseVoters, MAX_JOINING, plan, type PlannedNode } from './planner.js';
 export * from './records.js';
 export { findNextStep, type Step, type StepInput, type StepMember } from './steps.js';
-export { chooseParent, describeShare, getSlots, INDEX_JUMP } from './splits.js';
+export { chooseParent, describeShare, getSlots, INDEX_JUMP, listShards } from './splits.js';

@@ -198,8 +198,10 @@ export class ClusterAdmin {
   }
 
   async #query(address: string, cluster?: number): Promise<NodeReport> {
+    // A longer timeout also helps with nodes that are overloaded.
+    const timeoutMs = Math.max(INFO_TIMEOUT_MS, Math.floor((this.#options.timeoutMs ?? 0) / 10));
     try {
-      const response = await this.#client.callOne(address, GROUP_METHOD.info, NO_BYTES, INFO_TIMEOUT_MS);
+      const response = await this.#client.callOne(address, GROUP_METHOD.info, NO_BYTES, timeoutMs);
       const info = decodeValue(response) as GroupInfo;
       if (info.cluster === (cluster ?? info.cluster)) return { address, info };
       return { address, error: new DecoraftError('ClusterMismatch', 'the node belongs to another cluster') };
