@@ -138,6 +138,11 @@ export class ClusterAdmin {
     return this.#callPlacement((service) => service.createGroup(name));
   }
 
+  /** Like `DecoraftNode.splitGroup`, but resolves at the start. {@link getPlacement} shows the progress. */
+  startSplit(name: string): Promise<readonly string[]> {
+    return this.#callPlacement((service) => service.startSplit(name));
+  }
+
   /** See `DecoraftNode.setDraining`. */
   setDraining(id: string, isDraining: boolean): Promise<void> {
     return this.#callPlacement((service) => service.setDraining(id, isDraining));
@@ -193,8 +198,10 @@ export class ClusterAdmin {
   }
 
   async #query(address: string, cluster?: number): Promise<NodeReport> {
+    // A longer timeout also helps with nodes that are overloaded.
+    const timeoutMs = Math.max(INFO_TIMEOUT_MS, Math.floor((this.#options.timeoutMs ?? 0) / 10));
     try {
-      const response = await this.#client.callOne(address, GROUP_METHOD.info, NO_BYTES, INFO_TIMEOUT_MS);
+      const response = await this.#client.callOne(address, GROUP_METHOD.info, NO_BYTES, timeoutMs);
       const info = decodeValue(response) as GroupInfo;
       if (info.cluster === (cluster ?? info.cluster)) return { address, info };
       return { address, error: new DecoraftError('ClusterMismatch', 'the node belongs to another cluster') };
