@@ -93,6 +93,14 @@ export const SPLITS: readonly Mutation[] = [
     replace: "{ kind: 'hand-over', timeMs, topics: [] }",
   },
   {
+    name: 'the parent accepts a subscription to a key that has moved',
+    point: 'C41',
+    theme: 'hand-overs',
+    file: 'packages/decoraft/src/state-machine/replica.ts',
+    find: '      if (event.entities) this.shard.assertHolds(parameters[0] as string);\n',
+    replace: '',
+  },
+  {
     name: 'live queries miss the hand-over',
     point: 'C41',
     theme: 'hand-overs',
@@ -105,8 +113,8 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C41',
     theme: 'hand-overs',
     file: `${SHARD}/root.ts`,
-    find: "      return void shard.send(shard.state.parent, item, 'events');",
-    replace: '      return undefined;',
+    find: "shard.send(shard.state.parent, item, 'events')",
+    replace: 'undefined',
   },
   {
     name: 'the end of a session does not reach the children',
