@@ -72,7 +72,9 @@ export const removeCommand = defineClusterCommand({
       .option('--force', 'Remove it even if no majority of the remaining voters responds to this command.'),
   run: withAdmin(async (admin, { options, positionals: [id = ''], report }) => {
     await admin.remove(id, { force: options['force'] === true });
-    report({ removed: id }, [`${id} was removed. Stop it, unless it runs other groups that were not drained.`]);
+    report({ removed: id }, [
+      `${id} was removed. Stop it, unless it runs other groups that were not drained.`,
+    ]);
   }),
 });
 

@@ -33,7 +33,13 @@ export const splitCommand = defineClusterCommand({
       '<name>',
       '`main`, a placed group, or the name of its entities: halves its largest part. `rooms--2` halves that part.',
     ),
-  nextSteps: { ...NEXT_STEPS, Cancelled: SEE_SPLIT, DeadlineExceeded: SEE_SPLIT, Indeterminate: SEE_SPLIT, Unavailable: SEE_SPLIT },
+  nextSteps: {
+    ...NEXT_STEPS,
+    Cancelled: SEE_SPLIT,
+    DeadlineExceeded: SEE_SPLIT,
+    Indeterminate: SEE_SPLIT,
+    Unavailable: SEE_SPLIT,
+  },
   run: withAdmin(async (admin, { positionals: [name = ''], report, terminal, timeoutMs }) => {
     const created = await admin.startSplit(name);
     const [signal, endMs] = [createInterruptSignal(terminal), systemClock.monotonicMs() + timeoutMs];

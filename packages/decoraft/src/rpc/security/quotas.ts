@@ -220,7 +220,10 @@ export class Account {
     const delayMs = this.getDelayMs();
     if (delayMs === 0) return undefined;
     if (delayMs >= NOTICEABLE_DELAY_MS && !this.#waiting)
-      this.logger.log('warn', `a user waits ${delayMs} ms for its quota of ${this.#quotas.workMs} workMs; for a backend, raise it in the option quotas`);
+      this.logger.log(
+        'warn',
+        `a user waits ${delayMs} ms for its quota of ${this.#quotas.workMs} workMs; for a backend, raise it in the option quotas`,
+      );
     // Short, so that no timer outlasts a closed server for long.
     return (this.#waiting ??= sleep(this.#clock, Math.min(delayMs, 100)).then(
       () => (this.#waiting = undefined),

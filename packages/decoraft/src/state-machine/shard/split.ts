@@ -75,7 +75,7 @@ export class Splitter {
     const { machines, shard } = this.#parts;
     if (!copy.hasBegun) return this.#begin(copy);
     const link = shard.getLink(copy.child.group);
-    if (link.outgoingBytes >= STEP_BYTES || link.outgoing.length >= KEYS_PER_STEP) return;
+    if (link.isOutdated || link.outgoingBytes >= STEP_BYTES || link.outgoing.length >= KEYS_PER_STEP) return;
     this.#sendChanges(copy, CHANGES_PER_STEP, () => link.outgoingBytes < STEP_BYTES);
     if (copy.cursor) {
       const hasMore = this.#visit(copy.cursor, (store, key) => {
