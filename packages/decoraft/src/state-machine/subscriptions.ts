@@ -181,15 +181,7 @@ export class Subscriptions {
   } {
     const topics = this.#listTopics()
       .filter(({ key }) => isSelected(key))
-      .map(toSnapshot)
-      .map(({ events, key, subscriptions }) => ({
-        key,
-        subscriptions,
-        events: events.map(({ position: { index, ordinal }, value }) => ({
-          position: { index, ordinal },
-          value,
-        })),
-      }));
+      .map(toSnapshot);
     const all = topics.flatMap(({ subscriptions }) => subscriptions);
     return { topics, notices: all.flatMap(({ id, session }) => this.remove(id, session)) };
   }

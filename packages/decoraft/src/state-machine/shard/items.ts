@@ -2,7 +2,6 @@
 import type { Principal } from '#base';
 import type { Call, GroupLimits, MachineDefinition, MachineId, SessionId, SlotRange } from '#protocol';
 import type { Kept } from '../idempotency-keys.js';
-import type { TopicSnapshot } from '../topic.js';
 
 export type Item = CopyItem | RootItem | MessageItem | EventItem;
 
@@ -18,8 +17,8 @@ export type CopyItem =
       readonly record: Uint8Array | null;
     }
   | { readonly kind: 'idempotency-key'; readonly kept: Kept }
-  /** The parent has stopped serving the slots, at this log time. */
-  | { readonly kind: 'hand-over'; readonly timeMs: number; readonly topics: readonly TopicSnapshot[] };
+  /** The parent has stopped serving the slots, at this log time. See `encodeTopics`. */
+  | { readonly kind: 'hand-over'; readonly timeMs: number; readonly topics: Uint8Array };
 
 /** From the root to all its descendants. */
 export type RootItem =

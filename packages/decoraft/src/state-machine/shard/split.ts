@@ -23,6 +23,7 @@ import { DecoraftError } from '#base';
 import { type ChildGroup, getSlot, hasSlot, KEYS_MACHINE, type MachineId, MAX_PART_BYTES } from '#protocol';
 import type { EntityStore } from '../entities/entity-store.js';
 import { parseEventParameters, parseEventPrefix } from '../event-keys.js';
+import { decodeTopics, encodeTopics } from '../snapshot/replica-snapshot.js';
 import type { CopyItem } from './items.js';
 import type { MessageRouter } from './messages.js';
 import type { ShardParts } from './parts.js';
@@ -123,7 +124,7 @@ export class Splitter {
     } else {
       state.isImporting = false;
       advanceTime(item.timeMs);
-      subscriptions.restore({ topics: item.topics, ended: [] });
+      subscriptions.restore({ topics: decodeTopics(item.topics), ended: [] });
       for (const store of machines.entities.values()) if (store.status.outdated > 0) store.beginMigration();
     }
     return undefined;
@@ -150,7 +151,7 @@ export class Splitter {
       if (!machines.entities.has(parseEventPrefix(key).machine)) return false;
       return hasSlot(child, getSlot(parseEventParameters(key)[0] as string));
     });
-    shard.send(child.group, { kind: 'hand-over', timeMs, topics });
+    shard.send(child.group, { kind: 'hand-over', timeMs, topics: encodeTopics(topics) });
     shard.state.children.push(child);
     Object.assign(shard.state, {
       to: child.from,

@@ -144,7 +144,7 @@ function readErrorCode(reader: ByteReader): ErrorCode {
 interface SubscriptionReadContext {
   /** The index of the snapshot. */
   readonly index: number;
-  readonly sessions: ReadonlySet<SessionId>;
+  readonly sessions: Pick<ReadonlySet<SessionId>, 'has'>;
 }
 
 /** Writes all topics with their events and subscriptions, then the ended subscriptions. */
@@ -166,6 +166,18 @@ function readSubscriptions(reader: ByteReader, before: SubscriptionReadContext):
     ids.add(id);
   }
   return { topics, ended: readEndedSubscriptions(reader, before) };
+}
+
+/** For the hand-over of a split: topics may have more items than one MessagePack value. */
+export function encodeTopics(topics: readonly TopicSnapshot[]): Uint8Array {
+  const writer = new ByteWriter();
+  writeList(writer, topics, writeTopic);
+  return writer.finish();
+}
+
+export function decodeTopics(bytes: Uint8Array): readonly TopicSnapshot[] {
+  const reader = new ByteReader(bytes);
+  return readList(reader, () => readTopic(reader, { index: Infinity, sessions: { has: () => true } }));
 }
 
 function writeTopic(writer: ByteWriter, { events, key, subscriptions }: TopicSnapshot): void {
