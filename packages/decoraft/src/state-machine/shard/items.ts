@@ -25,8 +25,8 @@ export type RootItem =
   | { readonly kind: 'settings'; readonly index: number; readonly settings: Uint8Array }
   | { readonly kind: 'session-opened'; readonly session: SharedSession }
   | { readonly kind: 'session-ended'; readonly id: SessionId }
-  /** All sessions, by ID. The others have ended. */
-  | { readonly kind: 'sessions'; readonly sessions: readonly SharedSession[] };
+  /** All sessions, by ID; the others have ended. Each is encoded alone, because one value has limited items. */
+  | { readonly kind: 'sessions'; readonly sessions: Uint8Array };
 
 export type SharedSession = readonly [id: SessionId, timeoutMs: number, principal: Principal | null];
 

@@ -1,5 +1,5 @@
-import { areEqualBytes, DecoraftError } from '#base';
-import { type EventPosition, isSystemMachine, type SessionId } from '#protocol';
+import { areEqualBytes, ByteReader, ByteWriter, DecoraftError } from '#base';
+import { type EventPosition, isSystemMachine, readMany, type SessionId } from '#protocol';
 import { getEventPrefix, parseEventPrefix } from '../event-keys.js';
 import type { EventRelay, NewEvent } from '../named-subscriptions.js';
 import type { Session } from '../sessions.js';
@@ -67,21 +67,25 @@ export class RootState implements EventRelay {
 
   /** Sends all settings and sessions to a child, which then follows their changes. */
   update(child: string): void {
-    const { sessions, shard } = this.#parts;
+    const { codec, sessions, shard } = this.#parts;
     const { settings, settingsIndex: index } = shard.state;
     shard.getLink(child).isOutdated = false;
     shard.send(child, { kind: 'settings', index, settings });
-    shard.send(child, { kind: 'sessions', sessions: Array.from(sessions.all(), toShared) });
+    const writer = new ByteWriter().u32(sessions.size);
+    for (const session of sessions.all()) writer.bytes(codec.encode(toShared(session)));
+    shard.send(child, { kind: 'sessions', sessions: writer.finish() });
   }
 
   receiveFromParent(item: RootItem): void {
-    const { limits, machines, sessions } = this.#parts;
+    const { codec, limits, machines, sessions } = this.#parts;
     if (item.kind === 'session-ended') return sessions.end(item.id);
     if (item.kind === 'session-opened') return this.#addSession(item.session);
     if (item.kind === 'sessions') {
-      const ids = new Set(item.sessions.map(([id]) => id));
+      const reader = new ByteReader(item.sessions);
+      const all = readMany(reader, () => codec.decode(reader.bytes()) as SharedSession);
+      const ids = new Set(all.map(([id]) => id));
       for (const { id } of Array.from(sessions.alive())) if (!ids.has(id)) sessions.end(id);
-      return item.sessions.forEach((session) => this.#addSession(session));
+      return all.forEach((session) => this.#addSession(session));
     }
     this.#keepSettings(item);
     this.restored();
