@@ -89,7 +89,8 @@ export class Splitter {
     const { isComplete, kept, next } = machines.idempotencyKeys.list(copy.nextKept, KEYS_PER_STEP);
     for (const one of kept) shard.send(copy.child.group, { kind: 'idempotency-key', kept: one });
     copy.nextKept = next;
-    if (isComplete && mayHandOver) this.#handOver(copy, timeMs);
+    // The sessions must arrive before their subscriptions.
+    if (isComplete && mayHandOver && !link.isOutdated) this.#handOver(copy, timeMs);
   }
 
   /** Deletes some entities that a child has received, if that is due. */
@@ -125,6 +126,9 @@ export class Splitter {
       state.isImporting = false;
       advanceTime(item.timeMs);
       subscriptions.restore({ topics: decodeTopics(item.topics), ended: [] });
+      // A restore from a backup ends all sessions, but keeps the queues.
+      for (const { id, session } of Array.from(subscriptions.all()))
+        if (!sessions.get(session)) subscriptions.remove(id, session);
       for (const store of machines.entities.values()) if (store.status.outdated > 0) store.beginMigration();
     }
     return undefined;
