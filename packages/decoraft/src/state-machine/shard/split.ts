@@ -36,6 +36,8 @@ const KEYS_PER_STEP = 500;
 const CHANGES_PER_STEP = 4_096;
 /** A step stops adding changes at this size of the queue, and other entities at twice that. */
 const STEP_BYTES = MAX_PART_BYTES;
+/** With more changes, the hand-over waits: every replica holds the queue in memory, and moved keys wait for it. */
+const HAND_OVER_BYTES = 64 * 2 ** 20;
 const PURGE_INTERVAL_MS = 20;
 
 const createCursor = (): Cursor => ({ machine: 0 as MachineId, after: '' });
@@ -148,8 +150,10 @@ export class Splitter {
   #handOver(copy: Copy, timeMs: number): void {
     const { effects, machines, shard, subscriptions } = this.#parts;
     const { child } = copy;
+    const link = shard.getLink(child.group);
     // The only part that may throw.
-    this.#sendChanges(copy, Infinity, () => true);
+    this.#sendChanges(copy, Infinity, () => link.outgoingBytes < HAND_OVER_BYTES);
+    if (copy.changed.size > 0) return;
     this.#messages.sendPending(child);
     const { notices, topics } = subscriptions.extract((key) => {
       if (!machines.entities.has(parseEventPrefix(key).machine)) return false;
