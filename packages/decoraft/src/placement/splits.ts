@@ -2,8 +2,11 @@ import { DecoraftError } from '#base';
 import { DEFAULT_GROUP, getRootGroup, isChildGroup, MAX_SHARDS, SLOT_COUNT, type SlotRange } from '#protocol';
 import type { GroupPlacement, SplitRecord } from './records.js';
 
-/** More entries than a parent writes during a split. */
-export const INDEX_JUMP = 2 ** 40;
+/**
+ * The distance between the logs of consecutive parts: more entries than a group writes, so that an index
+ * identifies an entry in all of them. Not a multiple of 2³², because its low bits seed `context.random`.
+ */
+export const INDEX_JUMP = 2 ** 40 + 2 ** 26;
 
 type Groups = readonly Pick<GroupPlacement, 'name' | 'split'>[];
 
@@ -66,8 +69,9 @@ export function planSplit(
   const middle = (from + to) / 2;
   const starts = parent === DEFAULT_GROUP ? [from, middle] : [middle];
   const getName = (at: number): string => (at < 0 ? parent : `${root}--${shards.length + 1 + at}`);
+  const getIndex = (at: number): number => index + (shards.length + at - shards.indexOf(parent)) * INDEX_JUMP;
   return starts.map((start, at) => ({
     name: getName(at),
-    split: { parent: getName(at - 1), from: start, to, index: index + (at + 1) * INDEX_JUMP, isDone: false },
+    split: { parent: getName(at - 1), from: start, to, index: getIndex(at), isDone: false },
   }));
 }
