@@ -96,7 +96,7 @@ export class RootState implements EventRelay {
 
   /** @returns The condition that the item waits for, if it was not taken. */
   receiveFromChild(item: EventItem, nextPosition: () => EventPosition): string | undefined {
-    const { effects, shard, subscriptions } = this.#parts;
+    const { effects, machines, shard, subscriptions } = this.#parts;
     const { named } = subscriptions;
     if (item.kind === 'event-lost') {
       if (shard.isChild) shard.send(shard.state.parent, item);
@@ -108,6 +108,10 @@ export class RootState implements EventRelay {
       shard.send(shard.state.parent, item, 'events');
       return undefined;
     }
+    // The upgrade of the root ends the consumers that would not understand the event.
+    const [topic] = named.ofEvent(item.key);
+    const own = topic && machines.activations.of(topic.machine)!.activated;
+    if (own && own.version < item.version) return `version ${item.version} of ${own.name}`;
     const full = named.findFull(item);
     if (full) return `the consumer of the subscription ${full.name}, which is full`;
     effects.addNotices(named.publish(item, nextPosition(), item.timeMs, item.version));
