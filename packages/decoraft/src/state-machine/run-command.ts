@@ -241,9 +241,11 @@ export class CommandRunner {
     const { entities, own } = bound;
     let { machine } = bound;
     let log: UndoLog | undefined;
-    let addsData = machine.addsData.get(own.name);
+    let addsData: boolean | undefined;
     try {
       const entity = entities?.load(bound.read(args)[0]);
+      // After `load`: a command for a moved entity must reach the log, whose reply names the child.
+      addsData = machine.addsData.get(own.name);
       const isNew = entity?.exists === false;
       if (addsData !== undefined || !machine.isTransactional || machine.hasPrivateFields)
         return isNew || addsData;
