@@ -2,7 +2,6 @@
 import type { Principal } from '#base';
 import type { Call, GroupLimits, MachineDefinition, MachineId, SessionId, SlotRange } from '#protocol';
 import type { Kept } from '../idempotency-keys.js';
-import type { TopicSnapshot } from '../topic.js';
 
 export type Item = CopyItem | RootItem | MessageItem | EventItem;
 
@@ -18,16 +17,16 @@ export type CopyItem =
       readonly record: Uint8Array | null;
     }
   | { readonly kind: 'idempotency-key'; readonly kept: Kept }
-  /** The parent has stopped serving the slots, at this log time. */
-  | { readonly kind: 'hand-over'; readonly timeMs: number; readonly topics: readonly TopicSnapshot[] };
+  /** The parent has stopped serving the slots, at this log time. See `encodeTopics`. */
+  | { readonly kind: 'hand-over'; readonly timeMs: number; readonly topics: Uint8Array };
 
 /** From the root to all its descendants. */
 export type RootItem =
   | { readonly kind: 'settings'; readonly index: number; readonly settings: Uint8Array }
   | { readonly kind: 'session-opened'; readonly session: SharedSession }
   | { readonly kind: 'session-ended'; readonly id: SessionId }
-  /** All sessions, by ID. The others have ended. */
-  | { readonly kind: 'sessions'; readonly sessions: readonly SharedSession[] };
+  /** All sessions, by ID; the others have ended. Each is encoded alone, because one value has limited items. */
+  | { readonly kind: 'sessions'; readonly sessions: Uint8Array };
 
 export type SharedSession = readonly [id: SessionId, timeoutMs: number, principal: Principal | null];
 

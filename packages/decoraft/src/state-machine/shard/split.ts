@@ -23,6 +23,7 @@ import { DecoraftError } from '#base';
 import { type ChildGroup, getSlot, hasSlot, KEYS_MACHINE, type MachineId, MAX_PART_BYTES } from '#protocol';
 import type { EntityStore } from '../entities/entity-store.js';
 import { parseEventParameters, parseEventPrefix } from '../event-keys.js';
+import { decodeTopics, encodeTopics } from '../snapshot/replica-snapshot.js';
 import type { CopyItem } from './items.js';
 import type { MessageRouter } from './messages.js';
 import type { ShardParts } from './parts.js';
@@ -35,6 +36,8 @@ const KEYS_PER_STEP = 500;
 const CHANGES_PER_STEP = 4_096;
 /** A step stops adding changes at this size of the queue, and other entities at twice that. */
 const STEP_BYTES = MAX_PART_BYTES;
+/** With more changes, the hand-over waits: every replica holds the queue in memory, and moved keys wait for it. */
+const HAND_OVER_BYTES = 64 * 2 ** 20;
 const PURGE_INTERVAL_MS = 20;
 
 const createCursor = (): Cursor => ({ machine: 0 as MachineId, after: '' });
@@ -88,7 +91,8 @@ export class Splitter {
     const { isComplete, kept, next } = machines.idempotencyKeys.list(copy.nextKept, KEYS_PER_STEP);
     for (const one of kept) shard.send(copy.child.group, { kind: 'idempotency-key', kept: one });
     copy.nextKept = next;
-    if (isComplete && mayHandOver) this.#handOver(copy, timeMs);
+    // The sessions must arrive before their subscriptions.
+    if (isComplete && mayHandOver && !link.isOutdated) this.#handOver(copy, timeMs);
   }
 
   /** Deletes some entities that a child has received, if that is due. */
@@ -123,7 +127,10 @@ export class Splitter {
     } else {
       state.isImporting = false;
       advanceTime(item.timeMs);
-      subscriptions.restore({ topics: item.topics, ended: [] });
+      subscriptions.restore({ topics: decodeTopics(item.topics), ended: [] });
+      // A restore from a backup ends all sessions, but keeps the queues.
+      for (const { id, session } of Array.from(subscriptions.all()))
+        if (!sessions.get(session)) subscriptions.remove(id, session);
       for (const store of machines.entities.values()) if (store.status.outdated > 0) store.beginMigration();
     }
     return undefined;
@@ -143,14 +150,16 @@ export class Splitter {
   #handOver(copy: Copy, timeMs: number): void {
     const { effects, machines, shard, subscriptions } = this.#parts;
     const { child } = copy;
+    const link = shard.getLink(child.group);
     // The only part that may throw.
-    this.#sendChanges(copy, Infinity, () => true);
+    this.#sendChanges(copy, Infinity, () => link.outgoingBytes < HAND_OVER_BYTES);
+    if (copy.changed.size > 0) return;
     this.#messages.sendPending(child);
     const { notices, topics } = subscriptions.extract((key) => {
       if (!machines.entities.has(parseEventPrefix(key).machine)) return false;
       return hasSlot(child, getSlot(parseEventParameters(key)[0] as string));
     });
-    shard.send(child.group, { kind: 'hand-over', timeMs, topics });
+    shard.send(child.group, { kind: 'hand-over', timeMs, topics: encodeTopics(topics) });
     shard.state.children.push(child);
     Object.assign(shard.state, {
       to: child.from,
