@@ -73,7 +73,7 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C41',
     theme: 'hand-overs',
     file: 'packages/decoraft/src/placement/splits.ts',
-    find: 'index: index + (at + 1) * INDEX_JUMP',
+    find: 'index: getIndex(at)',
     replace: 'index: 10',
   },
   {
@@ -89,8 +89,8 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C41',
     theme: 'hand-overs',
     file: `${SHARD}/split.ts`,
-    find: "{ kind: 'hand-over', timeMs, topics }",
-    replace: "{ kind: 'hand-over', timeMs, topics: [] }",
+    find: "{ kind: 'hand-over', timeMs, topics: encodeTopics(topics) }",
+    replace: "{ kind: 'hand-over', timeMs, topics: encodeTopics([]) }",
   },
   {
     name: 'the parent accepts a subscription to a key that has moved',

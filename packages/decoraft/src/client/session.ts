@@ -143,8 +143,11 @@ export class LastSeenIndex {
   /** Records all parts of a read token. @throws DecoraftError See {@link read}. */
   observe(token: string): void {
     this.note(this.read(token));
-    for (const part of this.#descendants ? decodeParts(token).slice(1) : [])
-      this.ofDescendant(part.service).note(part);
+    for (const part of decodeParts(token).slice(1)) {
+      // A token may be forged, and must not grow the map without a limit.
+      if (this.#descendants && (this.#descendants.has(part.service) || this.#descendants.size < MAX_SHARDS))
+        this.ofDescendant(part.service).note(part);
+    }
   }
 
   /**

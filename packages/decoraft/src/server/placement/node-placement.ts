@@ -141,7 +141,8 @@ export class NodePlacement implements PlacementHost {
     const isReady = (): boolean => view.main.isServing && this.#declarations.names.every(isFounded);
     for (let leftMs = CHANGE_TIMEOUT_MS; leftMs > 0 && !isReady() && !view.closed.aborted; leftMs -= ROUND_MS)
       await sleep(this.#options.ports.clock, ROUND_MS, view.closed);
-    await view.catchUp();
+    // Without a leader, the command below waits and reports it.
+    await view.catchUp().catch(() => undefined);
     return startSplit(view, name, [view.main, ...this.listServed()]);
   }
 

@@ -78,6 +78,7 @@ export class Splitter {
     const { machines, shard } = this.#parts;
     if (!copy.hasBegun) return this.#begin(copy);
     const link = shard.getLink(copy.child.group);
+    // The sessions must arrive before their subscriptions.
     if (link.isOutdated || link.outgoingBytes >= STEP_BYTES || link.outgoing.length >= KEYS_PER_STEP) return;
     this.#sendChanges(copy, CHANGES_PER_STEP, () => link.outgoingBytes < STEP_BYTES);
     if (copy.cursor) {
@@ -91,8 +92,7 @@ export class Splitter {
     const { isComplete, kept, next } = machines.idempotencyKeys.list(copy.nextKept, KEYS_PER_STEP);
     for (const one of kept) shard.send(copy.child.group, { kind: 'idempotency-key', kept: one });
     copy.nextKept = next;
-    // The sessions must arrive before their subscriptions.
-    if (isComplete && mayHandOver && !link.isOutdated) this.#handOver(copy, timeMs);
+    if (isComplete && mayHandOver) this.#handOver(copy, timeMs);
   }
 
   /** Deletes some entities that a child has received, if that is due. */
