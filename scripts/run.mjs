@@ -7,6 +7,9 @@ import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { quote, ROOT } from './workspace.mjs';
 
+const ISOLATED =
+  'RESOLV_MULTI=on unshare --map-root-user --net --pid --kill-child --mount-proc node --import tsx';
+
 const scripts = {
   create: ['node scripts/create.mjs'],
   demo: ['node examples/key-value/dist/demo.js'],
@@ -24,9 +27,8 @@ const scripts = {
   blackbox: ['node scripts/blackbox.mjs'],
   release: ['node scripts/release.mjs'],
   'release:test': ['node --import tsx --test-reporter=spec test/release/main.mjs'],
-  drill: [
-    'RESOLV_MULTI=on unshare --map-root-user --net --pid --kill-child --mount-proc node --import tsx test/drill/main.ts',
-  ],
+  drill: [`${ISOLATED} test/drill/main.ts`],
+  'drill:grow': [`${ISOLATED} test/drill/grow.ts`],
 };
 
 const [name = '', ...rest] = process.argv.slice(2);

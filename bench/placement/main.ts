@@ -2,16 +2,22 @@
  * Measures placement with real processes: `npx tsx bench/placement/main.ts [PART…]`. See `PARTS`.
  * Each part takes one to three minutes.
  */
-import { execFileSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
+import { randomInt } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Cluster, connect } from 'decoraft/client';
+import { getSlot, SLOT_COUNT } from 'decoraft/internal/protocol';
 import { ClusterAdmin } from 'decoraft/server';
 import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
+import { RoomClient } from '../../test/entities/generated/room.client.js';
 import { freePeers, NodeProcess, until } from '../../test/support/node-process.js';
+import { NoteClient } from '../state/generated/note.client.js';
+import { callEach } from '../state/rig.js';
 import { getProgramPath, TYPESCRIPT_FLAGS } from '../support/processes.js';
+import { median } from '../support/quantiles.js';
 
 interface Measures {
   readonly cpuMs: number;
@@ -23,6 +29,7 @@ interface Measures {
 
 const LIMIT_MS = 120_000;
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
+const mean = (values: readonly number[]): number => sum(values) / values.length;
 const getSpread = (values: readonly number[]): number => Math.max(...values) - Math.min(...values);
 const formatSince = (startMs: number): string => `${((performance.now() - startMs) / 1_000).toFixed(1)} s`;
 
@@ -79,6 +86,15 @@ class Nodes {
     });
   }
 
+  /** Adds three nodes, and splits the group `g0`. */
+  async growAndSplit(): Promise<void> {
+    await this.add('def');
+    await this.untilBalanced(1);
+    const startMs = performance.now();
+    await this.#client!.node(this.addresses[0]!).service('bench').call('split', [], { timeoutMs: LIMIT_MS });
+    console.log(`  split in ${formatSince(startMs)}: ${describeCounts(await this.untilBalanced(2))}`);
+  }
+
   /** Kills all nodes, and starts them again. @returns The time of the start. */
   async restart(): Promise<number> {
     await Promise.all(this.processes.map((node) => node.kill()));
@@ -86,11 +102,11 @@ class Nodes {
     return performance.now();
   }
 
-  /** The mean of all nodes. */
-  measureDiskKibibytes(): number {
-    return (
-      Number.parseInt(execFileSync('du', ['-sk', this.#directory], { encoding: 'utf8' })) /
-      this.processes.length
+  /** By node. */
+  measureDiskKibibytes(): readonly number[] {
+    // `du` fails if a file vanishes meanwhile, but its sum is still right.
+    return this.processes.map(({ dataDir }) =>
+      Number.parseInt(spawnSync('du', ['-sk', dataDir]).stdout.toString()),
     );
   }
 
@@ -153,7 +169,7 @@ async function thousand(kind: 'listed' | 'placed'): Promise<void> {
   const metrics = await (await fetch(`http://${nodes.addresses[0]}/metrics`)).text();
   console.log(
     `  idle: ${(cpuMs / 100).toFixed(1)} % of a core per node, ${nodes.countLogLines() - lines} log lines in 10 s, ` +
-      `${metrics.split('\n').length} lines of metrics, ${Math.round(nodes.measureDiskKibibytes() / 1_000)} KiB of disk per group`,
+      `${metrics.split('\n').length} lines of metrics, ${Math.round(mean(nodes.measureDiskKibibytes()) / 1_000)} KiB of disk per group`,
   );
   startMs = await nodes.restart();
   await untilLed();
@@ -235,7 +251,7 @@ async function measureCost(ids: string, placed: number) {
   const before = await nodes.measure();
   await write(WARM_UP, WARM_UP + COMMANDS);
   const cpuMs = sum((await nodes.measure()).map((each, at) => each.cpuMs - before[at]!.cpuMs)) / ids.length;
-  return { microseconds: (1_000 * cpuMs) / COMMANDS, mebibytes: nodes.measureDiskKibibytes() / 1_024 };
+  return { microseconds: (1_000 * cpuMs) / COMMANDS, mebibytes: mean(nodes.measureDiskKibibytes()) / 1_024 };
 }
 
 async function cost(): Promise<void> {
@@ -251,12 +267,93 @@ async function cost(): Promise<void> {
   }
 }
 
+/** Like `cost`, for one cluster before and after a split. One client rewrites random entities. */
+async function splitCost(): Promise<void> {
+  const [ENTITIES, COMMANDS, IN_FLIGHT] = [200_000, 400_000, 1_000];
+  await using nodes = new Nodes({ placed: 1, hasEntities: true });
+  await nodes.add('abc');
+  await nodes.untilBalanced(1);
+  await using cluster = await connect(nodes.addresses, { group: 'g0' });
+  const notes = NoteClient.entities(cluster, 'notes', { timeoutMs: LIMIT_MS });
+  const write = (at: number) => notes.get(`note-${at}`).write('x'.repeat(500));
+  const rewrite = (count: number) => callEach(0, count, IN_FLIGHT, () => write(randomInt(ENTITIES)));
+  const measureDisk = () => nodes.measureDiskKibibytes().map((each) => each / 1_024);
+  const list = (values: readonly number[]): string => values.map(Math.round).join('/');
+  const measure = async () => {
+    await rewrite(COMMANDS / 4);
+    const before = await nodes.measure();
+    // The log grows between snapshots, so one moment says little.
+    const disks: (readonly number[])[] = [];
+    while (disks.length < 20) disks.push(await rewrite(COMMANDS / 20).then(measureDisk));
+    const cpu = (await nodes.measure()).map(
+      ({ cpuMs }, at) => (1_000 * (cpuMs - before[at]!.cpuMs)) / COMMANDS,
+    );
+    const disk = cpu.map((_, at) => mean(disks.map((each) => each[at]!)));
+    console.log(`  by node: ${list(cpu)} µs of CPU per command, ${list(disk)} MiB of disk`);
+    return { cpu: mean(cpu), disk: mean(disk) };
+  };
+  console.log(`${ENTITIES} entities on 3 nodes in 1 group, then on 6 in 2`);
+  await callEach(0, ENTITIES, IN_FLIGHT, write);
+  const three = await measure();
+  await nodes.growAndSplit();
+  for (let seconds = 0; seconds <= 60; seconds += await pause(15_000, 15))
+    console.log(`  ${seconds} s later, without commands: ${list(measureDisk())} MiB`);
+  const six = await measure();
+  console.log(
+    `  ratios: CPU ${(six.cpu / three.cpu).toFixed(2)}, disk ${(six.disk / three.disk).toFixed(2)}`,
+  );
+}
+
+/** Messages between entities of a split group. The latency is from the call to the event of the receiver. */
+async function messages(): Promise<void> {
+  const [ROOMS, MESSAGES, IN_FLIGHT] = [2_000, 40_000, 500];
+  await using nodes = new Nodes({ placed: 1, hasEntities: true });
+  await nodes.add('abc');
+  await nodes.untilBalanced(1);
+  await nodes.growAndSplit();
+  await using cluster = await connect(nodes.addresses, { group: 'g0' });
+  const rooms = RoomClient.entities(cluster, 'rooms', { timeoutMs: LIMIT_MS });
+  const keys = Array.from({ length: ROOMS }, (_, at) => `room-${at}`);
+  const parent = keys.filter((key) => getSlot(key) < SLOT_COUNT / 2);
+  const child = keys.filter((key) => !parent.includes(key));
+  const tell = (to: string, at = 0) => rooms.get(parent[at % parent.length]!).tell('rooms', to, '');
+  const getCpuMs = async () => sum((await nodes.measure()).map(({ cpuMs }) => cpuMs));
+  for (let round = 0; round < 3; round++) {
+    for (const [what, [probe = '', ...others]] of Object.entries({
+      'within a group': parent,
+      'to a child': child,
+    })) {
+      let onArrived = (): void => undefined;
+      const unsubscribe = await rooms.get(probe).onPosted(() => onArrived());
+      const measureOne = async (): Promise<number> => {
+        const sentMs = performance.now();
+        await Promise.all([new Promise<void>((resolve) => (onArrived = resolve)), tell(probe)]);
+        return performance.now() - sentMs;
+      };
+      const [cpuMs, startMs] = [await getCpuMs(), performance.now()];
+      await callEach(0, MESSAGES, IN_FLIGHT, (at) => tell(others[at % others.length]!, at));
+      // This message queues up after the others.
+      await measureOne();
+      const perSecond = (1_000 * MESSAGES) / (performance.now() - startMs);
+      const microseconds = (1_000 * ((await getCpuMs()) - cpuMs)) / MESSAGES;
+      const latenciesMs: number[] = [];
+      while (latenciesMs.length < 50) latenciesMs.push(await pause(randomInt(50)).then(measureOne));
+      await unsubscribe();
+      console.log(
+        `${what}: ${Math.round(perSecond)} messages/s, ${Math.round(microseconds)} µs of CPU on all nodes; alone, a median of ${median(latenciesMs).toFixed(1)} ms`,
+      );
+    }
+  }
+}
+
 const PARTS = {
   spread,
   thousand: () => thousand('placed'),
   'thousand-listed': () => thousand('listed'),
   scale,
   cost,
+  'split-cost': splitCost,
+  messages,
 };
 const chosen = process.argv.slice(2);
 for (const [name, run] of Object.entries(PARTS))

@@ -1,18 +1,22 @@
 /** Node process of `main.ts`. `listed` groups use the option `groups`, and `placed` ones `placement`. */
-import { createFunctionService, type NodeOptions, startNode } from 'decoraft/server';
+import { createFunctionService, entities, type NodeOptions, startNode } from 'decoraft/server';
 import { KeyValue } from '../../examples/key-value/src/key-value.machine.js';
 import '../../examples/key-value/src/generated/operations.js';
+import { Room } from '../../test/entities/generated/operations.js';
+import { Note } from '../state/generated/operations.js';
 
 process.env['NODE_ENV'] ??= 'production';
 process.env['DECORAFT_INSECURE'] ??= 'true';
 const [id = '', dataDir = '', peers = '', more = '{}'] = process.argv.slice(2);
 const {
+  hasEntities,
   listed = 0,
   placed,
   ...options
-} = JSON.parse(more) as Partial<NodeOptions> & { listed?: number; placed?: number };
+} = JSON.parse(more) as Partial<NodeOptions> & { hasEntities?: boolean; listed?: number; placed?: number };
 
 const describe = () => ({ machines: { users: new KeyValue() } });
+const describeEntities = () => ({ machines: { notes: entities(Note), rooms: entities(Room) } });
 const createGroups = <Group>(count: number, create: () => Group) =>
   Object.fromEntries(Array.from({ length: count }, (_, at) => [`g${at}`, create()]));
 
@@ -22,9 +26,12 @@ const node = await startNode({
   peers: JSON.parse(peers) as Record<string, string>,
   ...describe(),
   groups: createGroups(listed, describe),
-  ...(placed !== undefined && { placement: { groups: createGroups(placed, () => describe) } }),
+  ...(placed !== undefined && {
+    placement: { groups: createGroups(placed, () => (hasEntities ? describeEntities : describe)) },
+  }),
   services: {
     bench: createFunctionService({
+      split: (): Promise<unknown> => node.splitGroup('g0'),
       measure: (): unknown => {
         const groups = [...node.groups.values()].slice(1);
         const { system, user } = process.cpuUsage();
