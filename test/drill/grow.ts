@@ -44,6 +44,7 @@ class GrowingCluster {
   readonly #admin = new ClusterAdmin({ addresses, secret });
   /** The nodes that the operator has not begun to remove. */
   #size = 0;
+  #restarting: Promise<void> | undefined;
 
   async grow(size: number): Promise<void> {
     while (this.#size < size) this.#start(++this.#size);
@@ -57,9 +58,11 @@ class GrowingCluster {
       nodes.every(({ isDraining, replicas, votesInMain }) => !isDraining || (replicas === 0 && !votesInMain)),
     );
     this.#size = size;
+    await this.#restarting;
     for (const number of leaving) {
       await repeat(() => this.#admin.remove(`node-${number}`));
-      await this.#stop(number, 'SIGTERM');
+      await this.#containers.get(number)!.stop('SIGTERM');
+      this.#containers.delete(number);
     }
     await this.#settle();
   }
@@ -88,20 +91,22 @@ class GrowingCluster {
 
   /** Kills one node at a time, and starts it again. The next one follows when that node is ready. */
   async keepKilling(signal: AbortSignal): Promise<void> {
-    while (await pause(randomInt(1_000, 6_000), true, { signal }).catch(() => false)) {
-      const number = randomInt(this.#size) + 1;
-      await this.#stop(number, 'SIGKILL');
-      this.kills += 1;
-      await pause(randomInt(2_000));
-      this.#start(number);
-      const isBack = async () => number > this.#size || this.#containers.get(number)!.get('/readyz');
-      await until(`node-${number} is ready`, () => pause(200).then(isBack), LIMIT_MS);
-    }
+    while (await pause(randomInt(1_000, 6_000), true, { signal }).catch(() => false))
+      await (this.#restarting = this.#killAndStart(randomInt(this.#size) + 1));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#admin.close();
-    for (const number of this.#containers.keys()) await this.#stop(number, 'SIGKILL');
+    for (const container of this.#containers.values()) await container.stop('SIGKILL');
+  }
+
+  async #killAndStart(number: number): Promise<void> {
+    await this.#containers.get(number)!.stop('SIGKILL');
+    this.kills += 1;
+    await pause(randomInt(2_000));
+    this.#start(number);
+    const isReady = () => this.#containers.get(number)!.get('/readyz');
+    await until(`node-${number} is ready`, () => pause(200).then(isReady), LIMIT_MS);
   }
 
   #start(number: number): void {
@@ -125,10 +130,6 @@ class GrowingCluster {
       join(this.#volumes, hostName),
     ];
     this.#containers.set(number, new Container({ network, instance, ip: `10.0.0.${number}`, image, volume }));
-  }
-
-  async #stop(number: number, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    await this.#containers.get(number)!.stop(signal);
   }
 
   async #isPurged(): Promise<boolean> {
