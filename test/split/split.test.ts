@@ -66,7 +66,7 @@ describe('a split', () => {
     expect(exported.map(({ position }) => position)).toEqual(
       [...new Set(exported.map(({ position }) => position))].toSorted(),
     );
-    const { rooms: fresh } = await cluster.connectToRooms({ readToken: undefined });
+    const { rooms: fresh } = await cluster.connectToRooms();
     for (const [at, key] of keys.entries()) {
       const inbox = fresh.get(`inbox-${at}`).with({ consistency: 'linearizable' });
       expect(await cluster.during(inbox.list())).toEqual(count(rounds).map((text) => `${key}: ${text}`));
@@ -88,7 +88,9 @@ describe('a split', () => {
     await cluster.during(room.mail('hello'));
     await cluster.pass(6_000, 50);
     expect(await cluster.during(room.list())).toEqual(['left', 'due']);
-    expect(await cluster.during(new Queue(chat, 'queues', 'mail').receive())).toMatchObject([{ item: { text: 'hello' } }]);
+    expect(await cluster.during(new Queue(chat, 'queues', 'mail').receive())).toMatchObject([
+      { item: { text: 'hello' } },
+    ]);
   });
 
   it('copies thousands of entities, one larger than a message, and deletes them in the parent', async () => {

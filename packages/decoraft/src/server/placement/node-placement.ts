@@ -134,8 +134,15 @@ export class NodePlacement implements PlacementHost {
     return (await this.#view.connectToTable(CHANGE_TIMEOUT_MS)).create(name);
   }
 
-  startSplit(name: string): Promise<readonly string[]> {
-    return startSplit(this.#view, name, () => [this.#view.main, ...this.listServed()]);
+  async startSplit(name: string): Promise<readonly string[]> {
+    const view = this.#view;
+    // A new cluster first elects a leader, and founds the groups that are declared by name.
+    const isFounded = (group: string): boolean => Boolean(view.table.groups.get(group)?.nodes.length);
+    const isReady = (): boolean => view.main.isServing && this.#declarations.names.every(isFounded);
+    for (let leftMs = CHANGE_TIMEOUT_MS; leftMs > 0 && !isReady() && !view.closed.aborted; leftMs -= ROUND_MS)
+      await sleep(this.#options.ports.clock, ROUND_MS, view.closed);
+    await view.catchUp();
+    return startSplit(view, name, [view.main, ...this.listServed()]);
   }
 
   async splitGroup(name: string): Promise<readonly string[]> {
@@ -185,10 +192,22 @@ export class NodePlacement implements PlacementHost {
           leaders.set(report.name, { ...report, leader: id });
     }
     const { table } = this.#view;
-    const groups = Array.from(table.groups.values(), ({ revision: _, ...group }): GroupOverview => {
-      const { commandsPerSecond = 0, diskBytes = 0, leader = '' } = leaders.get(group.name) ?? {};
-      return { ...group, leader, diskBytes, commandsPerSecond };
-    });
+    const groups = Array.from(
+      table.groups.values(),
+      ({ joining, leaving, name, nodes, split }): GroupOverview => {
+        const { commandsPerSecond = 0, diskBytes = 0, leader = '' } = leaders.get(name) ?? {};
+        return {
+          name,
+          nodes,
+          joining,
+          leaving,
+          ...(split && { split }),
+          leader,
+          diskBytes,
+          commandsPerSecond,
+        };
+      },
+    );
     const nodes = responses.map(({ address, id, reports, role, zone }) => ({
       id,
       address,

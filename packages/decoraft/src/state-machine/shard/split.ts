@@ -1,8 +1,8 @@
 /**
  * # Splitting a group
  *
- * The child is an ordinary new group, on any nodes. All that it receives passes through both logs, as items in
- * a queue that is part of the parent's state. So a crash, a snapshot or a change of members is no special case.
+ * The child is an ordinary new group, on any nodes. Its state passes through both logs, as items in
+ * a queue that is part of the parent's state. So a crash, a snapshot or a change of members needs no special case.
  *
  * 1. **Copy.** The parent serves on, and sends the entities of the upper slots in steps. An entity that changes
  *    afterwards is sent again.
@@ -26,7 +26,7 @@ import { parseEventParameters, parseEventPrefix } from '../event-keys.js';
 import type { CopyItem } from './items.js';
 import type { MessageRouter } from './messages.js';
 import type { ShardParts } from './parts.js';
-import { type RootState, toOpenedItem } from './root.js';
+import type { RootState } from './root.js';
 import type { Copy, Cursor } from './shard-state.js';
 
 /** The keys that one step of a copy or purge visits. */
@@ -103,7 +103,7 @@ export class Splitter {
     else state.purge = undefined;
   }
 
-  /** The child's side. @returns What the item must wait for, if it was not taken. */
+  /** The child's side. @returns The condition that the item waits for, if it was not taken. */
   receive(item: CopyItem): string | undefined {
     const { advanceTime, commands, machines, sessions, shard, subscriptions, timers } = this.#parts;
     const { state } = shard;
@@ -130,15 +130,14 @@ export class Splitter {
   }
 
   #begin(copy: Copy): void {
-    const { sessions, shard } = this.#parts;
+    const { shard } = this.#parts;
     const { from, group, to } = copy.child;
     this.#root.announceSettings();
     Object.assign(shard.getLink(group), { outgoing: [], outgoingBytes: 0 });
     Object.assign(copy, { hasBegun: true, cursor: createCursor(), nextKept: 0 });
     copy.changed.clear();
     shard.send(group, { kind: 'begin', from, to });
-    shard.send(group, { kind: 'settings', index: shard.state.settingsIndex, settings: shard.state.settings });
-    for (const session of sessions.all()) shard.send(group, toOpenedItem(session));
+    this.#root.update(group);
   }
 
   #handOver(copy: Copy, timeMs: number): void {
