@@ -1,7 +1,7 @@
 import { connect } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
 import { entities, type NodeOptions, startNode } from 'decoraft/server';
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
@@ -32,6 +32,37 @@ async function collect(keys: AsyncIterable<string>): Promise<string[]> {
   for await (const key of keys) all.push(key);
   return all;
 }
+
+it('a split frees the disk of the parent without further commands', async () => {
+  const { cluster, node } = await start({
+    machines: {},
+    placement: { groups: { chat: () => ({ machines: { rooms: entities(Room, { cacheBytes: 0 }) } }) } },
+  });
+  const rooms = RoomClient.entities(cluster.group('chat'), 'rooms');
+  const keys = Array.from({ length: 40 }, (_, at) => `room-${at}`);
+  await Promise.all(keys.flatMap((key) => [rooms.get(key).post('x'.repeat(5_000)), rooms.get(key).enter()]));
+  await node.groups.get('chat')!.takeSnapshot();
+  const directory = join(dataDir, 'placed', 'chat');
+  const measure = async (folder: string, ending: string): Promise<number> => {
+    const newest = (await readdir(folder)).filter((name) => name.endsWith(ending)).toSorted();
+    return (await stat(join(folder, newest.at(-1)!))).size;
+  };
+  const before = await measure(directory, '.snapshot');
+
+  await node.splitGroup('chat');
+  await vi.waitFor(
+    async () => expect(await measure(directory, '.snapshot')).toBeLessThan(0.7 * before),
+    20_000,
+  );
+  expect(await readdir(join(directory, 'scratch'))).not.toContain('1.mdb');
+  await cluster.close();
+  await using other = await connect(Object.values(peers), { group: 'chat' });
+  const listAll = () => Promise.all(keys.map((key) => RoomClient.entities(other, 'rooms').get(key).list()));
+  await vi.waitFor(
+    async () => expect((await listAll()).map((texts) => texts[1])).toEqual(keys.map(() => 'left')),
+    20_000,
+  );
+});
 
 it('entities sleep on disk, and return with their timers after a restart', async () => {
   const first = await start();

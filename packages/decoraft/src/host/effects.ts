@@ -56,6 +56,7 @@ export class EffectHandler {
         this.#logFailure(effect);
       if (effect.kind === 'machine-agreed' || effect.kind === 'migration-failed')
         this.#reportVersionChange(effect);
+      if (effect.kind === 'entities-purged') this.#parts.snapshots.requireCoverage(effect.index);
     }
     const found = effects.filter((effect) => effect.kind === 'diverged');
     for (const diverged of found) this.#reportDivergence(diverged);

@@ -42,7 +42,14 @@ export type Effect =
   | SessionEndFailed
   | MachineUpgraded
   | MigrationFailed
-  | EntityMigrationFailed;
+  | EntityMigrationFailed
+  | EntitiesPurged;
+
+/** The group has deleted the last entity that a split has moved, so its snapshot is far too large. */
+interface EntitiesPurged {
+  readonly kind: 'entities-purged';
+  readonly index: number;
+}
 
 /** Nodes that have applied the same log have different states. */
 export interface DivergenceFound {

@@ -430,7 +430,7 @@ export class Replica {
     this.#effects.reset();
     this.#commands.begin(entry, this.#time);
     if (!this.shard.isImporting) this.#commands.runDue(limit);
-    this.exchange.splitter.purgeSome(this.#time);
+    this.exchange.splitter.purgeSome(this.#time, entry.index);
     this.#releaseSessions(limit);
     return proposal;
   }

@@ -222,6 +222,24 @@ export class EntityStore {
     return true;
   }
 
+  /** Starts a new file for the entities that stay after a split. */
+  beginPurge(): void {
+    this.#rows.beginRewrite();
+  }
+
+  /** Removes an entity that has moved, or else writes its rows again. */
+  purge(key: string): void {
+    if (this.discardIfMoved(key)) return;
+    const record = this.#rows.get(key)!;
+    this.#rows.set(key, record);
+    this.#rows.updateIndexes(key, NOT_INDEXED, this.#cache.get(key)?.indexed ?? decodeRecord(record).header);
+  }
+
+  /** Frees the old file, once {@link purge} was called for all keys. */
+  endPurge(): void {
+    this.#rows.endRewrite();
+  }
+
   /** Like `Timers.takeDue`. Entities take turns by their earliest due time, then by key. */
   *takeDue(timeMs: number, limit: number): Generator<Timer & { readonly key: string }, void> {
     if (this.#rows.nextDueMs > timeMs) return;

@@ -1,4 +1,4 @@
-import { ByteWriter, type CreateScratchTable, NO_BYTES, type ScratchTable } from '#base';
+import { ByteWriter, compareBytes, type CreateScratchTable, NO_BYTES, type ScratchTable } from '#base';
 import { compareKeys, type SessionId } from '#protocol';
 import { type EntityHeader, getNextDueMs } from './record.js';
 
@@ -17,6 +17,8 @@ export const NOT_INDEXED: Indexed = { sessions: [], timers: [] };
 export class EntityRows {
   readonly #create: CreateScratchTable;
   #table: ScratchTable | undefined;
+  /** During a rewrite, the rows that were not set since it began. */
+  #old: ScratchTable | undefined;
   /** No timer is due before this time. Too early after a timer was cancelled, until {@link listDue}. */
   nextDueMs = Infinity;
 
@@ -26,15 +28,16 @@ export class EntityRows {
   }
 
   get(key: string): Uint8Array | undefined {
-    return this.#table?.get(toRow(RECORDS, key));
+    const row = toRow(RECORDS, key);
+    return this.#table?.get(row) ?? this.#old?.get(row);
   }
 
   set(key: string, record: Uint8Array): void {
-    (this.#table ??= this.#create()).set(toRow(RECORDS, key), record);
+    this.#set(toRow(RECORDS, key), record);
   }
 
   delete(key: string): void {
-    this.#table?.delete(toRow(RECORDS, key));
+    this.#delete(toRow(RECORDS, key));
   }
 
   /** Returns the first keys that follow `after` and start with `prefix`. */
@@ -66,20 +69,43 @@ export class EntityRows {
     if (before.sessions !== after.sessions) this.#move(SESSION, key, before.sessions, after.sessions);
   }
 
+  /** Writes to a new table from now on, because the file of a table never shrinks. Changes no row. */
+  beginRewrite(): void {
+    if (!this.#old) [this.#old, this.#table] = [this.#table, undefined];
+  }
+
+  /** Frees the previous table, if all its rows were set again or deleted. */
+  endRewrite(): void {
+    if (this.#old?.listKeys(RECORDS, 1).length !== 0) return;
+    this.#old.close();
+    this.#old = undefined;
+  }
+
   close(): void {
     this.#table?.close();
+    this.#old?.close();
+  }
+
+  #set(row: Uint8Array, value: Uint8Array): void {
+    (this.#table ??= this.#create()).set(row, value);
+    this.#old?.delete(row);
+  }
+
+  #delete(row: Uint8Array): void {
+    this.#table?.delete(row);
+    this.#old?.delete(row);
   }
 
   #move(index: number, key: string, from: readonly number[], to: readonly number[]): void {
     const added = new Set(to);
-    for (const number of from)
-      if (!added.delete(number)) this.#table?.delete(toRow(toPrefix(index, number), key));
-    for (const number of added)
-      (this.#table ??= this.#create()).set(toRow(toPrefix(index, number), key), NO_BYTES);
+    for (const number of from) if (!added.delete(number)) this.#delete(toRow(toPrefix(index, number), key));
+    for (const number of added) this.#set(toRow(toPrefix(index, number), key), NO_BYTES);
   }
 
   #list(first: Uint8Array, prefix: Uint8Array, limit: number): readonly Uint8Array[] {
-    const rows = this.#table?.listKeys(first, limit) ?? [];
+    let rows = this.#table?.listKeys(first, limit) ?? [];
+    if (this.#old)
+      rows = [...rows, ...this.#old.listKeys(first, limit)].toSorted(compareBytes).slice(0, limit);
     return rows.filter((row) => prefix.every((byte, at) => row[at] === byte));
   }
 }

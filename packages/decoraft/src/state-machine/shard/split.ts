@@ -9,7 +9,7 @@
  * 2. **Hand-over.** In one entry, the parent sends the last changes, the pending messages and the subscriptions
  *    with their unread events. From that entry on, it replies `Moved`. The child serves nothing until it has
  *    applied the last of these items, so no key ever has two owners.
- * 3. **Purge.** The parent deletes the entities in steps.
+ * 3. **Purge.** The parent deletes the entities in steps, then takes a snapshot.
  *
  * The child's log starts far above the parent's index, so event positions and fencing tokens never go back.
  *
@@ -92,15 +92,19 @@ export class Splitter {
   }
 
   /** Deletes some entities that a child has received, if that is due. */
-  purgeSome(timeMs: number): void {
-    const { state } = this.#parts.shard;
+  purgeSome(timeMs: number, index: number): void {
+    const { effects, machines, shard } = this.#parts;
+    const { state } = shard;
     if (!state.purge || state.purge.dueMs > timeMs) return;
     const hasMore = this.#visit(state.purge.cursor, (store, key) => {
-      store.discardIfMoved(key);
+      store.purge(key);
       return true;
     });
-    if (hasMore) state.purge.dueMs = timeMs + PURGE_INTERVAL_MS;
-    else state.purge = undefined;
+    state.purge.dueMs = timeMs + PURGE_INTERVAL_MS;
+    if (hasMore) return;
+    state.purge = undefined;
+    for (const store of machines.entities.values()) store.endPurge();
+    effects.addEffects([{ kind: 'entities-purged', index }]);
   }
 
   /** The child's side. @returns The condition that the item waits for, if it was not taken. */
@@ -157,6 +161,7 @@ export class Splitter {
       copy: undefined,
       purge: { cursor: createCursor(), dueMs: 0 },
     });
+    for (const store of machines.entities.values()) store.beginPurge();
     effects.addNotices(notices);
     machines.invalidateLiveQueries();
   }
