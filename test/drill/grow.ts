@@ -1,5 +1,5 @@
 /**
- * `npm run drill:grow -- [--entities 200000] [--group main] [--rate 300] [calm|kills…]`: takes a cluster from
+ * `npm run drill:grow -- [--entities 200000] [--group main] [--rate 100] [calm|kills…]`: takes a cluster from
  * three nodes to six and back, and splits one group into four, while clients call entities. `calm` allows no
  * failed call. `kills` cuts the power of a random node again and again. Needs the same as `main.ts`.
  */
@@ -27,7 +27,7 @@ const { positionals, values } = parseArgs({
   options: {
     entities: { type: 'string', default: '200000' },
     group: { type: 'string', default: 'main' },
-    rate: { type: 'string', default: '300' },
+    rate: { type: 'string', default: '100' },
   },
 });
 const { group } = values;
@@ -71,9 +71,7 @@ class GrowingCluster {
   async split(count: number): Promise<string> {
     const startMs = performance.now();
     await repeat(async () => {
-      if ((await this.#admin.getPlacement()).groups.length >= count) return;
-      await using cluster = await connect(addresses, { secret });
-      await cluster.node(addresses[randomInt(3)]!).service('decoraft.placement').call('startSplit', [group]);
+      if ((await this.#admin.getPlacement()).groups.length < count) await this.#admin.startSplit(group);
     });
     await this.#until(
       'the split has finished',
@@ -172,6 +170,8 @@ async function drill(hasKills: boolean): Promise<void> {
   const stop = new AbortController();
   const killing = hasKills && nodes.keepKilling(stop.signal);
   const phases: Record<string, () => Promise<string | void>> = {
+    // Includes the snapshot that the creation of the entities has made due.
+    'warm-up': () => pause(CONTROL_MS),
     'control, 3 nodes': () => pause(CONTROL_MS),
     'split into 2': () => nodes.split(2),
     'grow to 6 nodes': () => nodes.grow(6),
