@@ -430,7 +430,8 @@ export class Replica {
     this.#effects.reset();
     this.#commands.begin(entry, this.#time);
     if (!this.shard.isImporting) this.#commands.runDue(limit);
-    this.exchange.splitter.purgeSome(this.#time, entry.index);
+    // Only one such entry is in flight, so slow steps cannot pile up in front of commands.
+    if (proposal.kind === 'advance-time') this.exchange.splitter.purgeSome(this.#time, entry.index);
     this.#releaseSessions(limit);
     return proposal;
   }
