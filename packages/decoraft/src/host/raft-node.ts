@@ -20,6 +20,7 @@ import {
 import type { Account, Caller } from '#rpc';
 import type { Applied, Replica } from '#state-machine';
 import { type ApplyListener, ApplyLoop } from './apply-loop.js';
+import { createBackgroundYield } from './background-yield.js';
 import { DivergenceChecker } from './divergence.js';
 import { EffectHandler } from './effects.js';
 import {
@@ -125,7 +126,8 @@ export class RaftNode implements NodeView {
     this.events = new EventDelivery(group.replica, ports.soon, new ThrottledLogger(logger, clock));
 
     // The replicated state.
-    this.#checker = new DivergenceChecker(common);
+    const background = { ...common, yieldToEventLoop: createBackgroundYield(clock, common.yieldToEventLoop) };
+    this.#checker = new DivergenceChecker(background);
     this.#transfers = new SnapshotTransfers({
       ...common,
       step: (message) => this.step(message),
@@ -140,7 +142,7 @@ export class RaftNode implements NodeView {
       checker: this.#checker,
       transfers: this.#transfers,
     };
-    this.#snapshots = new SnapshotScheduler({ ...options, ...common, ...parts, onFatal: fail });
+    this.#snapshots = new SnapshotScheduler({ ...options, ...background, ...parts, onFatal: fail });
     this.#applyLoop = new ApplyLoop({ ...common, ...parts, listener: this.#createApplyListener() });
 
     // The loop that drives all of them.
