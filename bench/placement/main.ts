@@ -269,7 +269,7 @@ async function cost(): Promise<void> {
 
 /** Like `cost`, for one cluster before and after a split. One client rewrites random entities. */
 async function splitCost(): Promise<void> {
-  const [ENTITIES, COMMANDS, IN_FLIGHT] = [200_000, 400_000, 1_000];
+  const [ENTITIES, COMMANDS, IN_FLIGHT] = [100_000, 160_000, 1_000];
   await using nodes = new Nodes({ placed: 1, hasEntities: true });
   await nodes.add('abc');
   await nodes.untilBalanced(1);
@@ -296,7 +296,7 @@ async function splitCost(): Promise<void> {
   await callEach(0, ENTITIES, IN_FLIGHT, write);
   const three = await measure();
   await nodes.growAndSplit();
-  for (let seconds = 0; seconds <= 60; seconds += await pause(15_000, 15))
+  for (let seconds = 0; seconds <= 40; seconds += await pause(10_000, 10))
     console.log(`  ${seconds} s later, without commands: ${list(measureDisk())} MiB`);
   const six = await measure();
   console.log(
@@ -306,7 +306,7 @@ async function splitCost(): Promise<void> {
 
 /** Messages between entities of a split group. The latency is from the call to the event of the receiver. */
 async function messages(): Promise<void> {
-  const [ROOMS, MESSAGES, IN_FLIGHT] = [2_000, 40_000, 500];
+  const [ROOMS, MESSAGES, IN_FLIGHT] = [2_000, 15_000, 500];
   await using nodes = new Nodes({ placed: 1, hasEntities: true });
   await nodes.add('abc');
   await nodes.untilBalanced(1);
@@ -337,7 +337,7 @@ async function messages(): Promise<void> {
       const perSecond = (1_000 * MESSAGES) / (performance.now() - startMs);
       const microseconds = (1_000 * ((await getCpuMs()) - cpuMs)) / MESSAGES;
       const latenciesMs: number[] = [];
-      while (latenciesMs.length < 50) latenciesMs.push(await pause(randomInt(50)).then(measureOne));
+      while (latenciesMs.length < 30) latenciesMs.push(await pause(randomInt(50)).then(measureOne));
       await unsubscribe();
       console.log(
         `${what}: ${Math.round(perSecond)} messages/s, ${Math.round(microseconds)} µs of CPU on all nodes; alone, a median of ${median(latenciesMs).toFixed(1)} ms`,

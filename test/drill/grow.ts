@@ -47,7 +47,8 @@ class GrowingCluster {
   #restarting: Promise<void> | undefined;
 
   async grow(size: number): Promise<void> {
-    while (this.#size < size) this.#start(++this.#size);
+    // Each start blocks the clients, which share this process.
+    for (; this.#size < size; await pause(1_000)) this.#start(++this.#size);
     await this.#settle();
   }
 
@@ -185,10 +186,11 @@ async function drill(hasKills: boolean): Promise<void> {
     let note: string | void = '';
     const latenciesMs = await pace.whileRunning(async () => void (note = await phase()));
     const sorted = latenciesMs.toSorted((left, right) => left - right);
+    const slowestAt = Math.round(latenciesMs.indexOf(sorted.at(-1)!) / Number(values.rate));
     const failures = load.failures.splice(0);
     console.log(
       `  ${name.padEnd(20)}${formatSeconds(performance.now() - startMs)}, ${sorted.length} calls, ${failures.length} failed, ` +
-        `p99 ${Math.round(quantile(sorted, 0.99))} ms, slowest ${Math.round(quantile(sorted, 1))} ms, ` +
+        `p99 ${Math.round(quantile(sorted, 0.99))} ms, slowest ${Math.round(sorted.at(-1)!)} ms at ${slowestAt} s, ` +
         `load ${loadavg()[0]!.toFixed(1)}${note ?? ''}`,
     );
     for (const failure of [...new Set(failures)].slice(0, 3)) console.log(`    ${failure}`);
