@@ -12,6 +12,7 @@ const ACCOUNTS = 1_000;
 const FIRST_BALANCE = 100;
 const FIRST_TEXT = 'x'.repeat(200);
 const IN_FLIGHT = 500;
+const VERIFYING = { consistency: 'linearizable', timeoutMs: 120_000 } as const;
 
 /** A text that a client has posted or told. */
 interface Sent {
@@ -65,12 +66,14 @@ export class EntityLoad {
   /** Throws unless the entities and the events match the calls. @returns A summary. */
   async verify(cluster: Cluster): Promise<string> {
     await until('the money is complete', async () => {
-      const reads = Array.from({ length: ACCOUNTS }, (_, at) => getAccount(cluster, at).getBalance());
+      const reads = Array.from({ length: ACCOUNTS }, (_, at) =>
+        getAccount(cluster, at).with(VERIFYING).getBalance(),
+      );
       return (await Promise.all(reads)).reduce((sum, each) => sum + each) === ACCOUNTS * FIRST_BALANCE;
     });
     await callEach(0, this.#size, IN_FLIGHT, (at) => this.#verifyRoom(cluster, at));
     const keys: string[] = [];
-    for await (const key of RoomClient.entities(cluster, 'rooms').keys()) keys.push(key);
+    for await (const key of RoomClient.entities(cluster, 'rooms', VERIFYING).keys()) keys.push(key);
     deepStrictEqual(keys, Array.from({ length: this.#size }, (_, at) => `room-${at}`).toSorted());
     const acknowledged = [...this.#sent.values()].flat().filter((sent) => sent.isAcknowledged);
     const messages = acknowledged.filter(({ text }) => text.includes(':')).length;
@@ -81,7 +84,7 @@ export class EntityLoad {
   }
 
   async #verifyRoom(cluster: Cluster, at: number): Promise<void> {
-    const [first, ...texts] = await getRoom(cluster, at).with({ consistency: 'linearizable' }).list();
+    const [first, ...texts] = await getRoom(cluster, at).with(VERIFYING).list();
     const sent = this.#sent.get(at) ?? [];
     deepStrictEqual(first, FIRST_TEXT);
     // A call that has failed may have run.
