@@ -30,6 +30,7 @@ interface Measures {
 const LIMIT_MS = 120_000;
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 const mean = (values: readonly number[]): number => sum(values) / values.length;
+const list = (values: readonly number[]): string => values.map(Math.round).join('/');
 const getSpread = (values: readonly number[]): number => Math.max(...values) - Math.min(...values);
 const formatSince = (startMs: number): string => `${((performance.now() - startMs) / 1_000).toFixed(1)} s`;
 
@@ -278,7 +279,6 @@ async function splitCost(): Promise<void> {
   const write = (at: number) => notes.get(`note-${at}`).write('x'.repeat(500));
   const rewrite = (count: number) => callEach(0, count, IN_FLIGHT, () => write(randomInt(ENTITIES)));
   const measureDisk = () => nodes.measureDiskKibibytes().map((each) => each / 1_024);
-  const list = (values: readonly number[]): string => values.map(Math.round).join('/');
   const measure = async () => {
     await rewrite(COMMANDS / 4);
     const before = await nodes.measure();
@@ -323,8 +323,8 @@ async function messages(): Promise<void> {
       'within a group': parent,
       'to a child': child,
     })) {
-      let onArrived = (): void => undefined;
-      const unsubscribe = await rooms.get(probe).onPosted(() => onArrived());
+      let onArrived: (() => void) | undefined;
+      const unsubscribe = await rooms.get(probe).onPosted(() => onArrived?.());
       const measureOne = async (): Promise<number> => {
         const sentMs = performance.now();
         await Promise.all([new Promise<void>((resolve) => (onArrived = resolve)), tell(probe)]);
