@@ -12,7 +12,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Replica } from '../../src/state-machine/index.js';
 import type { Session } from '../../src/state-machine/sessions.js';
-import type { TopicSnapshot } from '../../src/state-machine/subscriptions.js';
+import type { TopicSnapshot } from '../../src/state-machine/topic.js';
 import { call, encodeImage, jsonCodec } from './fixtures.js';
 import { applyTo, createReplica, history, Ledger, Shelf, visible } from './ledger.js';
 import { scaled } from '../../../../test/support/seeds.js';
