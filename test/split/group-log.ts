@@ -37,7 +37,7 @@ defineOperations(NewRoom, TABLE);
 /** Returns a replica that can run both versions of the rooms. */
 export function createReplica(cacheBytes?: number): Replica {
   const replica = new Replica({ encode: encodeValue, decode: decodeValue });
-  replica.register('rooms', entities(NewRoom, { cacheBytes }));
+  replica.register('rooms', entities(NewRoom, cacheBytes === undefined ? {} : { cacheBytes }));
   return replica;
 }
 
