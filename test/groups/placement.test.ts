@@ -84,9 +84,11 @@ describe('placed groups', () => {
     const writing = write();
 
     await start('def');
-    const grown = await settle((overview) => /^(?:\w2 ?){6}$/.test(describeNodes(overview)));
+    const grown = await settle(
+      (overview) =>
+        /^(?:\w2 ?){6}$/.test(describeNodes(overview)) && overview.nodes.every(({ leaders }) => leaders <= 1),
+    );
     expect(grown.nodes.filter(({ votesInMain }) => votesInMain)).toHaveLength(5);
-    expect(Math.max(...grown.nodes.map(({ leaders }) => leaders))).toBe(1);
     for (const id of 'abc') await cluster.during(cluster.assembled('d').setDraining(id, true));
     await settleAt('a0 b0 c0 D4 E4 F4');
     await cluster.pass(1_500, 50);

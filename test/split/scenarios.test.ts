@@ -26,6 +26,20 @@ beforeEach(async () => {
 
 afterEach(() => cluster.close());
 
+/** A transport that drops everything that the nodes send while `link.isDeaf` is set. */
+function createDeafLink() {
+  const link = { isDeaf: false };
+  const transport: Dialer = {
+    dial: (address, events, options) =>
+      cluster.network.dial(
+        address,
+        { ...events, message: (message) => link.isDeaf || events.message(message) },
+        options,
+      ),
+  };
+  return { link, transport };
+}
+
 describe('a restart of all nodes loses and repeats nothing', () => {
   it.each([
     ['during the copy', 'copy', false],
@@ -110,20 +124,12 @@ describe('a split', () => {
   });
 
   it('returns the cached reply for a command whose reply was lost before the hand-over', async () => {
-    let isDeaf = false;
-    const transport: Dialer = {
-      dial: (address, events, options) =>
-        cluster.network.dial(
-          address,
-          { ...events, message: (message) => isDeaf || events.message(message) },
-          options,
-        ),
-    };
+    const { link, transport } = createDeafLink();
     const [{ rooms }, other] = [await cluster.connectToRooms({ transport }), await cluster.connectToRooms()];
     const room = rooms.get(MOVES).with(PATIENT);
     await cluster.during(room.post('before'));
     await cluster.splitUntil('copy');
-    isDeaf = true;
+    link.isDeaf = true;
     const posts = [room.post('lost')];
     await cluster.pass(50);
     await cluster.continueUntil('done');
@@ -131,10 +137,26 @@ describe('a split', () => {
     posts.push(room.post('next'));
 
     for (const id of 'abc') cluster.network.sever(cluster.address(id));
-    isDeaf = false;
+    link.isDeaf = false;
 
     expect(await cluster.during(Promise.all(posts))).toEqual([2, 4]);
     expect(await cluster.during(room.list())).toEqual(['before', 'lost', 'other', 'next']);
+  });
+
+  it('lets no command overtake one whose reply `Moved` was lost', async () => {
+    const { link, transport } = createDeafLink();
+    const { rooms } = await cluster.connectToRooms({ transport });
+    const room = rooms.get(MOVES).with(PATIENT);
+    await cluster.during(room.post('before'));
+    await cluster.splitUntil('done');
+    link.isDeaf = true;
+    const first = room.post('first');
+    await cluster.pass(500);
+    link.isDeaf = false;
+    // The query finds the child while the command still waits for its reply.
+    expect(await cluster.during(room.list())).toEqual(['before']);
+
+    expect(await cluster.during(Promise.all([first, room.post('second')]))).toEqual([2, 3]);
   });
 });
 

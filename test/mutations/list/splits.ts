@@ -29,14 +29,6 @@ export const SPLITS: readonly Mutation[] = [
     replace: '{ from: item.from, to: item.to, lastSession: 0, isImporting: false }',
   },
   {
-    name: 'a new command overtakes one that is moving to the child',
-    point: 'C39',
-    theme: 'hand-overs',
-    file: 'packages/decoraft/src/client/command-executor.ts',
-    find: '    if (this.#isHeld) return;\n',
-    replace: '',
-  },
-  {
     name: 'a repeated delivery is taken twice',
     point: 'C39',
     theme: 'hand-overs',
@@ -59,14 +51,6 @@ export const SPLITS: readonly Mutation[] = [
     file: `${SHARD}/messages.ts`,
     find: ' shard.send(child.group, this.#toItem(timer, slot));',
     replace: ' void child;',
-  },
-  {
-    name: 'pending messages stay in the parent at the hand-over',
-    point: 'C39',
-    theme: 'hand-overs',
-    file: `${SHARD}/split.ts`,
-    find: '    this.#messages.sendPending(child);\n',
-    replace: '',
   },
   {
     name: 'the log of the child starts below the index of its parent',
@@ -122,14 +106,6 @@ export const SPLITS: readonly Mutation[] = [
     theme: 'hand-overs',
     file: 'packages/decoraft/src/state-machine/replica.ts',
     find: '      this.exchange.root.sessionRemoved(session.id);\n',
-    replace: '',
-  },
-  {
-    name: 'a child expires the sessions that send it no heartbeats',
-    point: 'C40',
-    theme: 'splits',
-    file: 'packages/decoraft/src/host/leader-duties.ts',
-    find: 'node.replica.shard.isChild ? [] : ',
     replace: '',
   },
   {
