@@ -18,7 +18,8 @@ const MAX_TIMER_MS = 3_000;
 const GUEST_TIMEOUT_MS = 5_000;
 const POLL_INTERVAL_MS = 500;
 /** Without faults, only timers and the sessions of killed guests take time. */
-const SETTLE_MS = 15_000;
+/** A live query stays on a node that has lost its power until the keep-alive of the connection fails. */
+const SETTLE_MS = 30_000;
 
 /** The knowledge of all clients of a run. */
 interface Shared {

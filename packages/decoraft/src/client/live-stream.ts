@@ -175,7 +175,8 @@ export class LiveStream {
   }
 
   #remove(watch: Watch): void {
-    if (this.#sent.delete(watch.id)) this.#removed.push(watch.id);
+    // A query that has just moved here still has its ID from another stream.
+    if (this.#sent.get(watch.id) === watch && this.#sent.delete(watch.id)) this.#removed.push(watch.id);
     this.#unsent.delete(watch);
     this.#refused.delete(watch);
     this.#wake?.();
