@@ -1,6 +1,9 @@
 /**
  * Measures how long commands wait during an automatic snapshot of a large state, on three nodes:
  * `npx tsx bench/state/snapshots.ts [RECORDS] [KIND…]`. A million records need 1 GB of memory per node.
+ *
+ * Writers keep the processors busy until a snapshot is due; that time is the control. They continue for the
+ * whole of the first snapshot (`saturated`), and for the first 15,000 commands of the second (`burst`).
  */
 import {
   Cache,
@@ -10,16 +13,21 @@ import {
   ReplicatedSetClient,
 } from '@decoraft/collections/client';
 import type { Cluster } from 'decoraft/client';
+import { setTimeout as pause } from 'node:timers/promises';
 import { rounded } from '../support/rounded.js';
 import { CustomersClient } from './generated/customers.client.js';
-import { callEach, createCustomer, probeDuring, Rig, waitFor } from './rig.js';
+import { callEach, createCustomer, Rig, waitFor } from './rig.js';
 
 const IN_FLIGHT = 256;
-const CONTROL_COMMANDS = 30_000;
+const BURST_COMMANDS = 15_000;
+const PROBE_PAUSE_MS = 10;
+const POLL_MS = 250;
 const PATIENT = { timeoutMs: 120_000 };
 
-/** Returns a function that writes the record with a number. */
-const KINDS: Readonly<Record<string, (cluster: Cluster) => (at: number) => Promise<unknown>>> = {
+/** Writes the record with a number. Unless it is new, the state does not grow. */
+type Write = (at: number, isNew?: boolean) => Promise<unknown>;
+
+const KINDS: Readonly<Record<string, (cluster: Cluster) => Write>> = {
   machine(cluster) {
     const customers = new CustomersClient(cluster, 'customers', PATIENT);
     return (at) => customers.put([createCustomer(at)]);
@@ -37,7 +45,11 @@ const KINDS: Readonly<Record<string, (cluster: Cluster) => (at: number) => Promi
       { length: 100 },
       (_, at) => new Queue<unknown>(cluster, 'queues', `${at}`, PATIENT),
     );
-    return (at) => queues[at % queues.length]!.enqueue(createCustomer(at));
+    return async (at, isNew) => {
+      const queue = queues[at % queues.length]!;
+      const { id } = await queue.enqueue(createCustomer(at));
+      if (!isNew) await queue.remove(id);
+    };
   },
   store(cluster) {
     const cache = new Cache<unknown>(cluster, 'store', {
@@ -57,53 +69,103 @@ const KINDS: Readonly<Record<string, (cluster: Cluster) => (at: number) => Promi
   },
 };
 
+interface Sample {
+  readonly sentMs: number;
+  readonly endMs: number;
+  readonly isOk: boolean;
+}
+
+/** Repeats a call, which resolves with whether it has succeeded, until the signal aborts. */
+async function probe(call: () => Promise<boolean>, signal: AbortSignal): Promise<readonly Sample[]> {
+  const samples: Sample[] = [];
+  while (!signal.aborted) {
+    const sentMs = performance.now();
+    const isOk = await call().catch(() => false);
+    samples.push({ sentMs, endMs: performance.now(), isOk });
+    await pause(PROBE_PAUSE_MS);
+  }
+  return samples;
+}
+
+async function isReady(address: string): Promise<boolean> {
+  const response = await fetch(`http://${address}/readyz`);
+  await response.body?.cancel();
+  return response.ok;
+}
+
+async function isTakingSnapshot(address: string): Promise<boolean> {
+  const response = await fetch(`http://${address}/metrics`);
+  return /^decoraft_snapshot_in_progress\S* 1$/m.test(await response.text());
+}
+
+/** Resolves with the last time at which no node was taking a snapshot, when one does. */
+async function awaitSnapshotStart({ nodes }: Rig): Promise<number> {
+  for (let idleMs = performance.now(); ; await pause(POLL_MS)) {
+    const askedMs = performance.now();
+    const answers = await Promise.all(nodes.map(({ address }) => isTakingSnapshot(address)));
+    if (answers.includes(true)) return idleMs;
+    idleMs = askedMs;
+  }
+}
+
+function summarize(commands: readonly Sample[], readiness: readonly Sample[]) {
+  return {
+    seconds: (commands.at(-1)!.endMs - commands[0]!.sentMs) / 1_000,
+    slowestMs: Math.max(...commands.map(({ endMs, sentMs }) => endMs - sentMs)),
+    failed: commands.filter(({ isOk }) => !isOk).length,
+    notReady: readiness.filter(({ isOk }) => !isOk).length,
+  };
+}
+
+/** Each writes a random record, through a connection of its own. */
+interface Writers {
+  readonly load: () => Promise<unknown>;
+  readonly measured: () => Promise<unknown>;
+}
+
+/** Writes until every node has taken a snapshot, but at most `commands` times after the first has begun. */
+async function measureSnapshot(rig: Rig, { load, measured }: Writers, commands: number) {
+  const before = await rig.getStatuses();
+  const done = new AbortController();
+  let [left, turn] = [Infinity, 0];
+  const running = Promise.all([
+    probe(() => measured().then(() => true), done.signal),
+    probe(() => isReady(rig.nodes[turn++ % rig.nodes.length]!.address), done.signal),
+    ...Array.from({ length: IN_FLIGHT }, async () => {
+      while (left-- > 0 && !done.signal.aborted) await load();
+    }),
+  ]);
+  const startMs = await awaitSnapshotStart(rig);
+  left = commands;
+  await waitFor(async () =>
+    (await rig.getStatuses()).every(({ snapshotIndex }, at) => snapshotIndex > before[at]!.snapshotIndex),
+  );
+  done.abort();
+  const [written, readiness] = await running;
+  const select = (isWanted: (sample: Sample) => boolean) =>
+    rounded(summarize(written.filter(isWanted), readiness.filter(isWanted)));
+  return {
+    control: select(({ endMs }) => endMs < startMs),
+    snapshot: select(({ endMs }) => endMs >= startMs),
+    elections: (await rig.getStatuses())[0]!.term - before[0]!.term,
+  };
+}
+
 async function measure(kind: string, records: number) {
   await using rig = await Rig.start();
   await using other = await rig.connect();
-  const [write, writeProbe] = [KINDS[kind]!(rig.cluster), KINDS[kind]!(other)];
-  const pick = (): number => Math.floor(Math.random() * records);
-  await callEach(0, records, 2_048, write);
-  // The control starts from a finished snapshot on every node.
+  const [write, writeAlone] = [KINDS[kind]!(rig.cluster), KINDS[kind]!(other)];
+  await callEach(0, records, 2_048, (at) => write(at, true));
+  // The first call may join a snapshot of an earlier state.
   for (let round = 0; round < 2; round++)
     await Promise.all(rig.nodes.map((node) => rig.call(node, 'takeSnapshot')));
-  const before = await rig.getStatuses();
-
-  let notReady = 0;
-  const probe = async (): Promise<void> => {
-    const [response] = await Promise.all([
-      fetch(`http://${rig.nodes[pick() % 3]!.address}/readyz`),
-      writeProbe(pick()),
-    ]);
-    await response.body?.cancel();
-    if (!response.ok) notReady += 1;
-  };
-  const control = await probeDuring(probe, () =>
-    callEach(0, CONTROL_COMMANDS, IN_FLIGHT, () => write(pick())),
-  );
-  const hasSnapshots = async () =>
-    (await rig.getStatuses()).every(({ snapshotIndex }, at) => snapshotIndex > before[at]!.snapshotIndex);
-  const during = await probeDuring(probe, async () => {
-    let isDone = false;
-    void waitFor(hasSnapshots).then(() => (isDone = true));
-    const isWriting = (): boolean => !isDone;
-    await Promise.all(
-      Array.from({ length: IN_FLIGHT }, async () => {
-        while (isWriting()) await write(pick());
-      }),
-    );
-  });
-  const [after] = await rig.getStatuses();
-  return {
-    kind,
-    controlSlowestMs: control.slowestMs,
-    snapshotSlowestMs: during.slowestMs,
-    seconds: during.seconds,
-    failed: control.failed + during.failed,
-    notReady,
-    elections: after!.term - before[0]!.term,
-  };
+  const pick = (): number => Math.floor(Math.random() * records);
+  const writers = { load: () => write(pick()), measured: () => writeAlone(pick()) };
+  const saturated = await measureSnapshot(rig, writers, Infinity);
+  const burst = await measureSnapshot(rig, writers, BURST_COMMANDS);
+  return { kind, saturated, burst };
 }
 
 const [records = '1000000', ...kinds] = process.argv.slice(2);
 for (const kind of kinds.length > 0 ? kinds : Object.keys(KINDS))
-  console.log(rounded(await measure(kind, Number(records))));
+  console.log(await measure(kind, Number(records)));

@@ -217,6 +217,20 @@ describe('metrics', () => {
     expect(text).toContain(`peer_lag_entries{group="main",peer="${follower}"} 0`);
   });
 
+  it('tell whether a snapshot is in progress', async () => {
+    const { cluster, disk, follower, monitor } = await startMonitored();
+    const read = async () =>
+      parseMetrics(await cluster.during(monitor(follower).collectMetrics())).get(
+        'decoraft_snapshot_in_progress{group="main"}',
+      );
+    disk(follower).stall();
+    const taking = cluster.node(follower).takeSnapshot();
+    expect(await read()).toBe(1);
+    disk(follower).resume();
+    await cluster.during(taking);
+    expect(await read()).toBe(0);
+  });
+
   it('are all documented', () => {
     const source = ['metrics', 'monitor']
       .map((name) =>

@@ -131,7 +131,7 @@ export class ByteWriter {
     return this;
   }
 
-  /** Returns the written bytes as a view. Do not write afterwards. */
+  /** Returns the bytes written so far, as a view. */
   finish(): Uint8Array {
     return new Uint8Array(this.#slab.buffer, this.#start, this.#end - this.#start);
   }

@@ -197,12 +197,10 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
       closed: this.#closing.signal,
     });
     this.#lastSeen = new LastSeenIndex(service, readToken);
-    const createNodes = (): NodeRouter => this.#nodes.fork();
     const seen = this.#lastSeen;
     this.root = new ShardClient({
       ...parts,
       nodes: this.#nodes,
-      createNodes,
       service,
       ports,
       seen,

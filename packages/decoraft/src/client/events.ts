@@ -410,14 +410,17 @@ export class EventDispatcher implements SubscriptionFeed {
     while (this.#missing.size > 0) {
       const missing = [...this.#missing];
       const session = commands.session?.id;
-      await findChildren({ timeoutMs: MAX_INT32 }).catch(() => undefined);
+      const failure = await findChildren({ timeoutMs: MAX_INT32 }).then(
+        () => undefined,
+        (thrown: unknown) => DecoraftError.from(thrown),
+      );
       for (const [id, error] of missing) {
         const subscription = this.#subscriptions.get(id);
         this.#missing.delete(id);
         if (!subscription) continue;
         const owner = router.find(subscription);
         this.#forget(id);
-        if (owner === this) subscription.end(error);
+        if (owner === this) subscription.end(failure ?? error);
         else
           owner
             .#adopt(subscription, id, session)

@@ -28,8 +28,6 @@ const SHARD = methodId(GROUP_METHOD.shard);
 
 export interface ShardClientOptions extends Omit<CommandExecutorOptions, 'root' | 'router'> {
   readonly logger: Logger;
-  /** Creates the routes for a further group. */
-  readonly createNodes: () => NodeRouter;
 }
 
 /**
@@ -161,10 +159,7 @@ export class ShardClient {
     if (this.#children.some(({ group }) => group === child.group)) return;
     const service = serviceId(groupServiceName(child.group));
     const seen = this.#path[0]!.#options.seen.ofDescendant(service);
-    const client = new ShardClient(
-      { ...this.#options, nodes: this.#options.createNodes(), service, seen },
-      this.#path,
-    );
+    const client = new ShardClient({ ...this.#options, nodes: this.nodes.fork(), service, seen }, this.#path);
     const pending = this.#path.flatMap(({ commands }) => commands.pending);
     client.commands.holdUntil(
       pending.filter(({ call: { key } }) => key !== undefined && hasSlot(child, getSlot(key))),

@@ -1,5 +1,5 @@
-import { ByteReader, concatBytes, NO_BYTES } from '#base';
-import { type Call, type Outcome, toJson } from '#protocol';
+import { ByteReader, ByteWriter, NO_BYTES } from '#base';
+import { type Call, type MachineId, type OperationId, type Outcome, toJson } from '#protocol';
 import { decodeValue, encodeValue } from '#rpc';
 import { type CallTable, type CommandPosition, decodeCall } from '#state-machine';
 import type { CallRecord, CommandRecord } from './records.js';
@@ -7,113 +7,110 @@ import type { CallRecord, CommandRecord } from './records.js';
 const MAX_COMMANDS = 500;
 /** Larger arguments and results are shown as their size. */
 const MAX_VALUE_BYTES = 2_048;
-const MAX_ATTACHED_BYTES = 4 << 20;
 const MAX_TEXT_LENGTH = 2_048;
+/** Enough for a buffer of its own: a smaller page would keep one in memory that it shares with others. */
+const FIRST_PAGE_BYTES = 8_192;
 const LOGGED_CALL = { codec: { encode: encodeValue, decode: decodeValue }, ignoresContract: true };
 
-interface StoredCommand {
-  readonly table: CallTable | undefined;
-  readonly position: CommandPosition;
-  /** Sizes in bytes, because large values are dropped. */
-  readonly argsSize: number;
-  readonly resultSize: number;
-  readonly error: string | undefined;
-  call: Call;
-  result: Uint8Array;
-  record: CommandRecord | undefined;
+/** Up to {@link MAX_COMMANDS} encoded commands. The arrays have an element for each. */
+interface Page {
+  readonly writer: ByteWriter;
+  readonly offsets: number[];
+  readonly tables: (CallTable | undefined)[];
+  count: number;
 }
 
+/** Receives a command that has succeeded. `readResult` throws for a large result. */
+type IsHidden = (call: Call, readResult: () => unknown) => boolean;
+
 /**
- * The latest commands that this node has applied, with their results, which the log lacks. Decodes only when
- * read.
+ * The latest commands that this node has applied, with their results, which the log lacks.
+ *
+ * They are copied into two pages, which are reused in turn. Objects or views would survive into the old
+ * generation with the messages that they came in, and V8 collects the whole heap for every 64 MB of those.
  */
 export class CommandHistory {
-  readonly #ring: StoredCommand[] = [];
-  #next = 0;
-  /** Commands added since the last {@link detach}. */
-  #attached = 0;
-  #attachedBytes = 0;
-  /** The value of `#attached` at the last {@link maintain}. */
-  #attachedBefore = 0;
+  #current: Page | undefined;
+  #previous: Page | undefined;
 
   /** @param table The table at the time of the command. */
   add(table: CallTable | undefined, call: Call, position: CommandPosition, outcome: Outcome): void {
-    const result = outcome.kind === 'value' ? outcome.value : NO_BYTES;
-    this.#ring[this.#next] = {
-      table,
-      position,
-      argsSize: call.args.length,
-      resultSize: result.length,
-      error: outcome.kind === 'error' ? shorten(outcome.message) : undefined,
-      call,
-      result,
-      record: undefined,
+    const page = this.#current && this.#current.count < MAX_COMMANDS ? this.#current : this.#turnPage();
+    page.offsets[page.count] = page.writer.length;
+    page.tables[page.count++] = table;
+    writeCommand(page.writer, call, position, outcome);
+  }
+
+  /** Must be read in one turn of the event loop. */
+  *newestFirst(isHidden?: IsHidden): Iterable<CommandRecord> {
+    let left = MAX_COMMANDS;
+    for (const page of [this.#current, this.#previous]) {
+      if (!page) return;
+      const bytes = page.writer.finish();
+      for (let at = page.count - 1; at >= 0 && left-- > 0; at--) {
+        const reader = new ByteReader(bytes.subarray(page.offsets[at]));
+        const record = readCommand(reader, page.tables[at], isHidden);
+        if (record) yield record;
+      }
+    }
+  }
+
+  #turnPage(): Page {
+    const page = this.#previous ?? {
+      writer: new ByteWriter(FIRST_PAGE_BYTES),
+      offsets: [],
+      tables: [],
+      count: 0,
     };
-    this.#next = (this.#next + 1) % MAX_COMMANDS;
-    this.#attached++;
-    this.#attachedBytes += call.args.length + result.length;
-    if (this.#attachedBytes > MAX_ATTACHED_BYTES) this.detach();
-  }
-
-  /** Call it several times per second. Under load, commands are replaced before they need a copy. */
-  maintain(): void {
-    if (this.#attached - this.#attachedBefore < MAX_COMMANDS) this.detach();
-    this.#attachedBefore = this.#attached;
-  }
-
-  /**
-   * Copies the values of new commands, which keep whole messages in memory. The copies share one buffer:
-   * during a garbage collection, V8 may mark for a millisecond at each allocation of a buffer.
-   */
-  detach(): void {
-    const count = Math.min(this.#attached, MAX_COMMANDS);
-    if (count === 0) return;
-    const commands = Array.from({ length: count }, (_, age) => this.#ring.at(this.#next - 1 - age)!);
-    const values = commands.flatMap(({ call, result }) => [dropIfLarge(call.args), dropIfLarge(result)]);
-    const copies = new ByteReader(concatBytes(values));
-    for (const command of commands) {
-      const { args, machine, operation } = command.call;
-      command.call = { machine, operation, args: copies.raw(dropIfLarge(args).length) };
-      command.result = copies.raw(dropIfLarge(command.result).length);
-    }
-    this.#attached = this.#attachedBytes = this.#attachedBefore = 0;
-  }
-
-  /** @param isHidden Receives each command that has succeeded. `readResult` throws for a large result. */
-  *newestFirst(isHidden?: (call: Call, readResult: () => unknown) => boolean): Iterable<CommandRecord> {
-    for (let age = 1; age <= this.#ring.length; age++) {
-      const command = this.#ring.at(this.#next - age)!;
-      if (command.error === undefined && isHidden?.(command.call, () => decodeValue(command.result)))
-        continue;
-      yield (command.record ??= toRecord(command));
-    }
+    page.writer.reset();
+    page.count = 0;
+    this.#previous = this.#current;
+    return (this.#current = page);
   }
 }
 
-function dropIfLarge(bytes: Uint8Array): Uint8Array {
-  return bytes.length > MAX_VALUE_BYTES ? NO_BYTES : bytes;
-}
-
-function toRecord({
-  argsSize,
-  call,
-  error,
-  position,
-  result,
-  resultSize,
-  table,
-}: StoredCommand): CommandRecord {
+function writeCommand(writer: ByteWriter, call: Call, position: CommandPosition, outcome: Outcome): void {
   const { index, ordinal, principal, session, term, time } = position;
+  writer.f64(index).f64(ordinal).f64(term).f64(time);
+  writer.f64(session ?? 0).text(principal?.id ?? '');
+  writeValue(writer.u32(call.machine).u32(call.operation), call.args);
+  if (outcome.kind === 'value') writeValue(writer.u8(0), outcome.value);
+  else writer.u8(1).text(shorten(outcome.message));
+}
+
+function writeValue(writer: ByteWriter, bytes: Uint8Array): void {
+  writer.u32(bytes.length);
+  if (bytes.length <= MAX_VALUE_BYTES) writer.raw(bytes);
+}
+
+function readValue(reader: ByteReader): { readonly bytes: Uint8Array; readonly size: number } {
+  const size = reader.u32();
+  return { bytes: size <= MAX_VALUE_BYTES ? reader.raw(size) : NO_BYTES, size };
+}
+
+/** Returns `undefined` for a hidden command. */
+function readCommand(
+  reader: ByteReader,
+  table: CallTable | undefined,
+  isHidden: IsHidden | undefined,
+): CommandRecord | undefined {
+  const [index, ordinal, term, timeMs] = [reader.f64(), reader.f64(), reader.f64(), reader.f64()];
+  const [session, principal] = [reader.f64() || undefined, reader.text() || undefined];
+  const [machine, operation] = [reader.u32() as MachineId, reader.u32() as OperationId];
+  const args = readValue(reader);
+  const call = { machine, operation, args: args.bytes };
+  const value = reader.u8() === 0 ? readValue(reader) : undefined;
+  if (value && isHidden?.(call, () => decodeValue(value.bytes))) return undefined;
   return {
-    ...describeCall(table, call, argsSize),
+    ...describeCall(table, call, args.size),
     key: `${index}.${ordinal}`,
     index,
     term,
-    timeMs: time,
+    timeMs,
     session,
-    principal: principal?.id,
-    hasFailed: error !== undefined,
-    result: error ?? describeValues(resultSize, () => [decodeValue(result)]),
+    principal,
+    hasFailed: !value,
+    result: value ? describeValues(value.size, () => [decodeValue(value.bytes)]) : reader.text(),
   };
 }
 

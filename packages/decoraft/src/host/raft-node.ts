@@ -314,6 +314,10 @@ export class RaftNode implements NodeView {
     return this.#snapshots.replayLength;
   }
 
+  get isTakingSnapshot(): boolean {
+    return this.#snapshots.isTaking;
+  }
+
   /** The size that a snapshot would have. */
   readonly snapshotGauge: SpaceGauge = {
     read: () => ({ measuredBytes: this.#group.snapshotBytes, maxBytes: this.#snapshots.maxBytes }),

@@ -184,6 +184,10 @@ export class SnapshotScheduler {
     );
   }
 
+  get isTaking(): boolean {
+    return this.#taking !== undefined;
+  }
+
   /** Number of commands and other entries that a restart would replay now. */
   get replayLength(): number {
     const { group, log } = this.#options;

@@ -488,7 +488,6 @@ export class GroupLifecycle implements GroupHost {
     this.#maintenance = clock.after(delayMs, () => {
       this.meters.eventLoopDelay.record(Math.max(0, clock.monotonicMs() - dueMs));
       this.#service.maintain();
-      this.history.maintain();
       this.ports.waits.report();
       const jump = this.#node?.logClock.maintain();
       if (jump) emitSafely(() => this.#options.events.emit('clockJumped', jump));

@@ -122,7 +122,8 @@ async function writeBackup(out: MetricsWriter, { backup }: GroupLifecycle): Prom
   out.counter('decoraft_backup_errors_total', 'Failed uploads, checks and deletions.', backup.errorCount);
 }
 
-async function writeDisk(out: MetricsWriter, { log, meters, ports }: GroupLifecycle): Promise<void> {
+async function writeDisk(out: MetricsWriter, { log, meters, node, ports }: GroupLifecycle): Promise<void> {
+  out.gauge('decoraft_snapshot_in_progress', 'Whether this node takes a snapshot.', node?.isTakingSnapshot);
   const backupSeconds = meters.lastBackupMs && meters.lastBackupMs / 1_000;
   out.gauge('decoraft_backup_timestamp_seconds', 'End of the last backup sent.', backupSeconds);
   if (!log?.measureUsage) return;

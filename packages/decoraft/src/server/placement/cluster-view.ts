@@ -76,11 +76,7 @@ export class ClusterView {
 
   /** Returns the addresses of the other nodes in a group's entry, its preferred leader first. */
   findHosts(name: string): readonly string[] {
-    const { leaving = [], nodes = [] } = this.table.groups.get(name) ?? {};
-    const { members } = this.main;
-    return [...nodes, ...leaving]
-      .filter((id) => id !== this.main.id)
-      .flatMap((id) => members.find((member) => member.id === id)?.address ?? []);
+    return this.#findAddresses(this.#listNodes(name).filter((id) => id !== this.main.id));
   }
 
   /** Calls the leader of `main` or of a placed group. Throws like `LeaderClient.call`. */
@@ -90,10 +86,8 @@ export class ClusterView {
     payload: Uint8Array,
     timeoutMs: number,
   ): Promise<Uint8Array> {
-    const { members } = this.main;
-    const { leaving = [], nodes = [] } = this.table.groups.get(group) ?? {};
-    const ids = group === DEFAULT_GROUP ? members.map(({ id }) => id) : [...nodes, ...leaving];
-    const addresses = ids.flatMap((id) => members.find((member) => member.id === id)?.address ?? []);
+    const ids = group === DEFAULT_GROUP ? this.main.members.map(({ id }) => id) : this.#listNodes(group);
+    const addresses = this.#findAddresses(ids);
     if (addresses.length === 0 || this.closed.aborted)
       throw new DecoraftError('Unavailable', `group ${group} does not run on any node yet; retry`);
     let client = this.#leaders.get(group);
@@ -118,6 +112,16 @@ export class ClusterView {
     for (const client of this.#leaders.values()) client.close();
     const cluster = await this.#cluster?.catch(() => undefined);
     await cluster?.close();
+  }
+
+  #listNodes(group: string): readonly string[] {
+    const { leaving = [], nodes = [] } = this.table.groups.get(group) ?? {};
+    return [...nodes, ...leaving];
+  }
+
+  #findAddresses(ids: readonly string[]): readonly string[] {
+    const { members } = this.main;
+    return ids.flatMap((id) => members.find((member) => member.id === id)?.address ?? []);
   }
 
   #connect(): Promise<Cluster> {

@@ -3,7 +3,6 @@ import type { RaftNode } from '#host';
 import {
   encodeProposal,
   GROUP_METHOD,
-  type ItemPart,
   type Lane,
   MAX_PART_BYTES,
   type Proposal,
@@ -78,20 +77,18 @@ export class Courier {
     const shard = this.#leader?.replica.shard;
     for (const { group, lane } of shard?.state.links ?? []) {
       const key = `${group} (${lane})`;
-      if (this.#runs.has(key) || !this.#findParts(group, lane)) continue;
+      if (this.#runs.has(key) || !this.#hasWork(group, lane)) continue;
       const run = { problem: undefined };
       this.#runs.set(key, run);
       void this.#keepDelivering(group, lane, run, () => this.#runs.delete(key));
     }
   }
 
-  /** Returns `undefined` if nothing is to be done. Some confirmations add parts to an empty queue. */
-  #findParts(group: string, lane: Lane): readonly ItemPart[] | undefined {
+  /** An empty delivery is work too: some confirmations add parts to an empty queue. */
+  #hasWork(group: string, lane: Lane): boolean {
     const shard = this.#leader?.replica.shard;
     const { isOutdated = false, outgoing = [] } = shard?.findLink(group, lane) ?? {};
-    if (outgoing.length === 0 && !isOutdated && shard?.state.copy?.child.group !== group) return undefined;
-    let bytes = 0;
-    return outgoing.slice(0, MAX_PARTS).filter((part) => (bytes += part.bytes.length) <= MAX_BYTES);
+    return outgoing.length > 0 || isOutdated || shard?.state.copy?.child.group === group;
   }
 
   /** Never rejects. @param onEnded Called in the turn that has found the queue empty. */
@@ -99,10 +96,10 @@ export class Courier {
     const { clock, random } = this.#group.ports;
     // The apply loop must not be entered again.
     await Promise.resolve();
-    for (let failures = 0, parts; (parts = this.#findParts(group, lane));) {
+    for (let failures = 0; this.#hasWork(group, lane);) {
       try {
         // A receiver that waits would log each attempt in full.
-        run.problem = await this.#deliver(group, lane, failures > 1 ? parts.slice(0, 1) : parts);
+        run.problem = await this.#deliver(group, lane, failures > 1 ? 1 : MAX_PARTS);
       } catch (thrown) {
         run.problem = getErrorMessage(thrown);
         this.#log(`could not deliver to the group ${group}`, thrown);
@@ -114,8 +111,11 @@ export class Courier {
   }
 
   /** @returns The reason, if there was no progress. */
-  async #deliver(group: string, lane: Lane, parts: readonly ItemPart[]): Promise<string | undefined> {
+  async #deliver(group: string, lane: Lane, maxParts: number): Promise<string | undefined> {
     const node = this.#leader!;
+    const { outgoing = [] } = node.replica.shard.findLink(group, lane) ?? {};
+    let bytes = 0;
+    const parts = outgoing.slice(0, maxParts).filter((part) => (bytes += part.bytes.length) <= MAX_BYTES);
     const request = encodeProposal({ kind: 'deliver', group: this.#group.group, lane, parts });
     const response = await this.#view.callLeader(group, GROUP_METHOD.deliver, request, TIMEOUT_MS);
     const { tables, through, waitsFor } = decodeValue(response) as Receipt;

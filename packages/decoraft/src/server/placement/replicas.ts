@@ -24,6 +24,8 @@ import type { ClusterView, TableCopy } from './cluster-view.js';
 import { createPlacedError, type Declarations } from './declarations.js';
 
 const RETRY_MS = 1_000;
+/** A start that keeps failing is a warning after a few seconds, and then once a minute. */
+const [QUIET_FAILURES, WARN_EVERY] = [3, 60];
 /** After this time, the table may name other members, or no longer this node. */
 const JOIN_TIMEOUT_MS = 3_000;
 /** The number of replicas that enter their groups at the same time. */
@@ -180,7 +182,8 @@ export class Replicas {
           groups.logger.log('error', 'could not start a group', { ...fields, err: error });
           return group?.onFatal?.(error);
         }
-        groups.logger.log(failures < 3 ? 'debug' : 'warn', 'could not start a group; retrying', fields);
+        const level = failures % WARN_EVERY === QUIET_FAILURES ? 'warn' : 'debug';
+        groups.logger.log(level, 'could not start a group; retrying', fields);
         await sleep(clock, RETRY_MS, view.closed);
       }
     }
