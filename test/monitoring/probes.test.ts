@@ -225,6 +225,7 @@ describe('metrics', () => {
       );
     disk(follower).stall();
     const taking = cluster.node(follower).takeSnapshot();
+    await cluster.pass(100);
     expect(await read()).toBe(1);
     disk(follower).resume();
     await cluster.during(taking);

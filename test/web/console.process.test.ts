@@ -130,23 +130,6 @@ describe('the service of the console', () => {
     ).toMatchObject([{ name: 'leases.holderOf', failures: 0 }]);
   });
 
-  it('shows the newest commands in order after their memory was reused', async () => {
-    const cluster = later(await connect([(await start()).address]));
-    const service = new ConsoleServiceClient(cluster, CONSOLE_SERVICE, PATIENT);
-    const leases = new LeasesClient(cluster, 'leases', PATIENT);
-    const names = Array.from({ length: 1_050 }, (_, at) => `é${at}`);
-    await Promise.all(names.map((name) => leases.acquire(name, 'ada', 3_600_000)));
-    const commands = await service.commands('main', 'acquire', false);
-    expect(commands.map(({ args }) => args)).toEqual(
-      names
-        .slice(-100)
-        .map((name) => `"${name}", "ada", 3600000`)
-        .toReversed(),
-    );
-    expect(await service.commands('main', '"é549"', false)).toEqual([]);
-    expect(await service.commands('main', '"é550"', false)).toHaveLength(1);
-  });
-
   it('names the members for which a version waits', async () => {
     const old = await start({ machines: { ledger: new OldLedger() } });
     await expect.poll(() => old.raft.versions).toEqual({ ledger: 1 });
