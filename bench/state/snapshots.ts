@@ -108,6 +108,17 @@ async function awaitSnapshotStart({ nodes }: Rig): Promise<number> {
   }
 }
 
+/** Resolves when all nodes have a snapshot of the current state, and take no further one. */
+async function settle(rig: Rig): Promise<void> {
+  const statuses = await rig.getStatuses();
+  const at = statuses.findIndex(({ isLeader }) => isLeader);
+  const [leader, { appliedIndex }] = [rig.nodes[at]!, statuses[at]!];
+  // A call may join a snapshot of an earlier state.
+  let index = 0;
+  while (index < appliedIndex) index = (await rig.call(leader, 'takeSnapshot')) as number;
+  await waitFor(async () => (await rig.getStatuses()).every(({ snapshotIndex }) => snapshotIndex >= index));
+}
+
 function summarize(commands: readonly Sample[], readiness: readonly Sample[]) {
   return {
     seconds: (commands.at(-1)!.endMs - commands[0]!.sentMs) / 1_000,
@@ -125,6 +136,7 @@ interface Writers {
 
 /** Writes until every node has taken a snapshot, but at most `commands` times after the first has begun. */
 async function measureSnapshot(rig: Rig, { load, measured }: Writers, commands: number) {
+  await settle(rig);
   const before = await rig.getStatuses();
   const done = new AbortController();
   let [left, turn] = [Infinity, 0];
@@ -156,9 +168,6 @@ async function measure(kind: string, records: number) {
   await using other = await rig.connect();
   const [write, writeAlone] = [KINDS[kind]!(rig.cluster), KINDS[kind]!(other)];
   await callEach(0, records, 2_048, (at) => write(at, true));
-  // The first call may join a snapshot of an earlier state.
-  for (let round = 0; round < 2; round++)
-    await Promise.all(rig.nodes.map((node) => rig.call(node, 'takeSnapshot')));
   const pick = (): number => Math.floor(Math.random() * records);
   const writers = { load: () => write(pick()), measured: () => writeAlone(pick()) };
   const saturated = await measureSnapshot(rig, writers, Infinity);

@@ -99,11 +99,20 @@ export class DivergenceChecker {
     void this.#hashAndReport(view, requestedView !== undefined || share(view));
   }
 
+  /** Counts the members that are to read their views for the comparison at `index` before this one. */
+  countAhead(index: number): number {
+    const { group, node } = this.#options;
+    return group.replica.checks.countAhead(index, node.id);
+  }
+
   async #proposeCheck(): Promise<void> {
-    const { group, ports, proposeOwn } = this.#options;
+    const { group, node, ports, proposeOwn } = this.#options;
+    const ids = getMemberIds(group.configuration);
+    // The order of the turns, see `SnapshotScheduler.adopt`.
+    const nodes = [...ids.filter((id) => id === node.id), ...ids.filter((id) => id !== node.id)];
     this.#isProposing = true;
     try {
-      await proposeOwn({ kind: 'state-check', nodes: getMemberIds(group.configuration) });
+      await proposeOwn({ kind: 'state-check', nodes });
     } catch (thrown) {
       const reason = getErrorMessage(thrown);
       ports.logger.log('debug', 'could not start a comparison of states', { reason });

@@ -1,4 +1,4 @@
-import { DecoraftError, getErrorMessage, type Logger } from '#base';
+import { type Clock, DecoraftError, getErrorMessage, type Logger, sleep } from '#base';
 import type { Index, LogStore } from '#raft';
 import type { DivergenceChecker } from './divergence.js';
 import type { GroupState, GroupStateView, YieldToEventLoop } from './group-state.js';
@@ -64,15 +64,30 @@ const MAX_DELAYED_SNAPSHOTS = 4;
 const LARGE_BYTES = 8 * 2 ** 20;
 /** A follower takes a large snapshot this much later, so that the leader's comparison usually comes first. */
 const FOLLOWER_DELAY = 1.25;
+/** A member that encodes fewer bytes per millisecond than this is not waited for: it may be down. */
+const MIN_BYTES_PER_MS = 4_096;
+/**
+ * For each member ahead, at most this part of the interval between snapshots passes before a turn. The open
+ * view keeps what commands replace in the meantime.
+ */
+const MAX_TURN_FRACTION = 0.125;
+
+/** The wait of a snapshot for the members that take theirs first. */
+interface Turn {
+  readonly index: number;
+  readonly maxProgress: number;
+  readonly start: AbortController;
+}
 
 export interface SnapshotSchedulerOptions {
   readonly node: Pick<NodeView, 'isLeader'>;
+  readonly clock: Clock;
   readonly log: LogStore;
   readonly settings: HostSettings;
   readonly logger: Logger;
   readonly yieldToEventLoop: YieldToEventLoop;
   readonly group: Pick<GroupState, 'appliedIndex' | 'readInTurn' | 'snapshotBytes' | 'view'>;
-  readonly checker: Pick<DivergenceChecker, 'viewToCompare'>;
+  readonly checker: Pick<DivergenceChecker, 'countAhead' | 'viewToCompare'>;
   readonly transfers: Pick<SnapshotTransfers, 'oldestSent'>;
   /** Returns the last index to remove instead of `through`, to keep entries for a backup. Never rejects. */
   readonly limitCompaction?: ((through: number) => Promise<number>) | undefined;
@@ -88,6 +103,9 @@ export class SnapshotScheduler {
   readonly #options: SnapshotSchedulerOptions;
   readonly #bytes: AppliedBytes;
   #taking: Promise<number> | undefined;
+  #turn: Turn | undefined;
+  /** The view of the latest comparison that began during a snapshot. It becomes the next one. */
+  #next: GroupStateView | undefined;
   /** Number of cancellations. A change aborts the snapshot in progress. */
   #cancelled = 0;
   #members: readonly string[] = [];
@@ -129,6 +147,7 @@ export class SnapshotScheduler {
   applied(bytes: number, batchedCommands = 0): void {
     this.#batchedCommands += batchedCommands;
     this.#bytes.applied(this.#options.group.appliedIndex, bytes);
+    if (this.#turn && this.#hasCome(this.#turn)) this.#turn.start.abort();
     this.#maybeTake();
   }
 
@@ -138,28 +157,36 @@ export class SnapshotScheduler {
    * `InvalidArgument` or `Internal` if the state cannot be encoded, and with `Cancelled`.
    */
   take(view?: GroupStateView): Promise<number> {
-    this.#taking ??= this.#take(view).finally(() => (this.#taking = undefined));
-    return this.#taking;
+    this.#turn?.start.abort();
+    return this.#start(view);
   }
 
   /** Takes a snapshot to learn its size. Starts no comparison, whose entries would make the next one due. */
   async measure(): Promise<void> {
     const { group, log } = this.#options;
-    if (this.#taking) await this.#taking;
+    if (this.#taking) await this.take();
     else if (group.appliedIndex > Math.max(this.#notBefore, log.snapshot()?.index ?? 0))
       await this.take(group.view()).catch((error: unknown) => this.#failed(error));
   }
 
-  /** Saves the view of a comparison as a snapshot, if that spares encoding a large state twice. */
+  /**
+   * Saves the view of a comparison as a snapshot, if that spares encoding a large state twice.
+   *
+   * The members take turns, the leader first. Encoding pauses a process now and then, mostly to collect
+   * garbage, and commands would wait for each pause that the followers have in common.
+   */
   adopt(view: GroupStateView): boolean {
-    if (this.#taking || !this.#isLarge || view.metadata.index < this.#notBefore) return false;
-    this.take(view).catch((error: unknown) => this.#failed(error));
+    const { index } = view.metadata;
+    if (!this.#isLarge || index < this.#notBefore) return false;
+    if (this.#taking) this.#replaceNext(view);
+    else this.#start(view, this.#awaitTurn(index)).catch((error: unknown) => this.#failed(error));
     return true;
   }
 
   /** Cancels the snapshot in progress. Resolves when it no longer reads the state. */
   async cancel(): Promise<void> {
     this.#cancelled += 1;
+    this.#replaceNext(undefined);
     await this.#taking?.catch(() => undefined);
   }
 
@@ -174,6 +201,36 @@ export class SnapshotScheduler {
     this.#maybeTake();
   }
 
+  #start(view?: GroupStateView, turn?: Promise<void>): Promise<number> {
+    return (this.#taking ??= this.#take(view, turn).finally(() => {
+      const next = this.#next;
+      this.#taking = this.#next = undefined;
+      if (next && !this.adopt(next)) next.close();
+    }));
+  }
+
+  /** A member that cannot keep up skips comparisons, instead of holding ever more views. */
+  #replaceNext(view: GroupStateView | undefined): void {
+    this.#turn?.start.abort();
+    this.#next?.close();
+    this.#next = view;
+  }
+
+  async #awaitTurn(index: number): Promise<void> {
+    const { checker, clock, node } = this.#options;
+    const ahead = checker.countAhead(index);
+    if (ahead === 0 || node.isLeader) return;
+    const start = new AbortController();
+    this.#turn = { index, maxProgress: ahead * MAX_TURN_FRACTION, start };
+    await sleep(clock, (ahead * this.maxBytes) / MIN_BYTES_PER_MS, start.signal);
+    this.#turn = undefined;
+  }
+
+  #hasCome({ index, maxProgress }: Turn): boolean {
+    const { checker, node } = this.#options;
+    return node.isLeader || checker.countAhead(index) === 0 || this.#getProgress(index) >= maxProgress;
+  }
+
   #maybeTake(): void {
     if (this.#taking || !this.#isDue) return;
     const cancelled = this.#cancelled;
@@ -184,8 +241,9 @@ export class SnapshotScheduler {
     );
   }
 
+  /** False while a snapshot waits for its turn. */
   get isTaking(): boolean {
-    return this.#taking !== undefined;
+    return this.#taking !== undefined && !this.#turn;
   }
 
   /** Number of commands and other entries that a restart would replay now. */
@@ -205,22 +263,26 @@ export class SnapshotScheduler {
   }
 
   /**
-   * The log must be large relative to the last snapshot, so that the cost per command is constant (thesis
-   * §5.1.2).
+   * Returns the size of the log since the snapshot at `index`, where 1 makes the next one due. It must be
+   * large relative to the last snapshot, so that the cost per command is constant (thesis §5.1.2).
    */
+  #getProgress(index: number): number {
+    const { group, settings } = this.#options;
+    const commands = group.appliedIndex - index + this.#batchedCommands;
+    return Math.max(
+      commands / (settings.snapshotEntries * getIntervalFactor(group.snapshotBytes)),
+      this.#bytes.since(index) / Math.max(settings.snapshotBytes, group.snapshotBytes),
+    );
+  }
+
   get #isDue(): boolean {
     const { group, log, node, settings } = this.#options;
     const { appliedIndex } = group;
-    const newest = log.snapshot();
-    const index = newest?.index ?? 0;
+    const index = log.snapshot()?.index ?? 0;
     if (appliedIndex < this.#notBefore || appliedIndex <= index) return false;
     if (index < this.#requiredIndex) return true;
     const delay = !node.isLeader && settings.stateCheckEntries > 0 && this.#isLarge ? FOLLOWER_DELAY : 1;
-    if (this.replayLength >= delay * settings.snapshotEntries * getIntervalFactor(group.snapshotBytes))
-      return true;
-    if (this.#bytes.since(index) >= delay * Math.max(settings.snapshotBytes, group.snapshotBytes))
-      return true;
-    return this.#lacksMember;
+    return this.#getProgress(index) >= delay || this.#lacksMember;
   }
 
   get #lacksMember(): boolean {
@@ -244,7 +306,7 @@ export class SnapshotScheduler {
     });
   }
 
-  async #take(given: GroupStateView | undefined): Promise<number> {
+  async #take(given: GroupStateView | undefined, turn: Promise<void> | undefined): Promise<number> {
     const { checker, group, log } = this.#options;
     const cancelled = this.#cancelled;
     const view =
@@ -255,6 +317,7 @@ export class SnapshotScheduler {
     if (entries > 0) this.#commandsPerEntry = 1 + this.#batchedCommands / entries;
     this.#batchedCommands = 0;
     try {
+      if (turn) await turn;
       if (metadata.index > (log.snapshot()?.index ?? 0)) {
         await group.readInTurn(() => log.saveSnapshot(metadata, this.#chunks(view, cancelled)));
       }

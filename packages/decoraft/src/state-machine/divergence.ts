@@ -30,6 +30,12 @@ export class DivergenceDetector {
     if (this.#checks.size > MAX_CHECKS) this.#checks.delete(oldest);
   }
 
+  /** Counts the nodes before `node` in the list of a check that have not reported yet. */
+  countAhead(index: number, node: string): number {
+    const { hashes, nodes = [] } = this.#checks.get(index) ?? {};
+    return nodes.slice(0, nodes.indexOf(node)).filter((other) => !hashes?.has(other)).length;
+  }
+
   /** Adds the hashes of one node; repeated reports for a check are ignored. */
   addHashes(
     { hashes, index, node }: StateHashesProposal,

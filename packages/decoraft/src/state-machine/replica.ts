@@ -96,7 +96,7 @@ export class Replica {
   readonly #effects = new ApplyEffects();
   readonly #commands: CommandRunner;
   readonly #getExternalHashes: () => readonly MachineHash[];
-  readonly #checks = new DivergenceDetector();
+  readonly checks = new DivergenceDetector();
   readonly #checkView = new DivergenceCheckView();
 
   constructor(codec: ValueCodec, options: ReplicaOptions = {}) {
@@ -516,13 +516,13 @@ export class Replica {
         }
         return reply(EMPTY_OUTCOME);
       case 'state-check':
-        this.#checks.begin(index, proposal.nodes);
+        this.checks.begin(index, proposal.nodes);
         this.#effects.addEffects([{ kind: 'state-check-due', index, nodes: proposal.nodes }]);
         this.#checkView.open(() => this.view());
         return reply(EMPTY_OUTCOME);
       case 'state-hashes':
         this.#effects.addEffects(
-          this.#checks.addHashes(proposal, (machine) => this.machines.findName(machine)),
+          this.checks.addHashes(proposal, (machine) => this.machines.findName(machine)),
         );
         return reply(EMPTY_OUTCOME);
       case 'configure':

@@ -1,4 +1,4 @@
-import { createDeferred, noopLogger } from '#base';
+import { createDeferred, noopLogger, VirtualClock } from '#base';
 import { createConfiguration, type Entry, type Index, type LogStore, nodeId, type Term } from '#raft';
 import { memoryStorage } from '#storage';
 import { beforeEach, describe, expect, it } from 'vitest';
@@ -16,10 +16,14 @@ let oldestSent: number | undefined;
 let fatal: unknown[];
 /** Delays the chunks of every view. */
 let gate: Promise<void>;
+let clock: VirtualClock;
+/** The number of members that take their snapshots first. */
+let ahead: number;
 
 beforeEach(async () => {
   log = await memoryStorage().open({ nodeId: nodeId('a') });
   [applied, closed, oldestSent, fatal, gate] = [0, [], undefined, [], Promise.resolve()];
+  [clock, ahead] = [new VirtualClock(), 0];
 });
 
 function viewAt(index: number): GroupStateView {
@@ -40,19 +44,24 @@ function snapshotsWith(
 ): SnapshotScheduler {
   const snapshots = new SnapshotScheduler({
     node: { isLeader },
+    clock,
     log,
     settings: { ...DEFAULT_SETTINGS, ...settings },
     logger: noopLogger,
     yieldToEventLoop: () => Promise.resolve(),
     group: {
       readInTurn: (read) => read(),
-      snapshotBytes,
+      // The state keeps its size, although the views have one byte.
+      get snapshotBytes() {
+        return snapshotBytes;
+      },
+      set snapshotBytes(_) {},
       get appliedIndex() {
         return applied as Index;
       },
       view: () => (applied > 0 ? viewAt(applied) : undefined),
     },
-    checker: { viewToCompare: () => Promise.resolve(undefined) },
+    checker: { countAhead: () => ahead, viewToCompare: () => Promise.resolve(undefined) },
     transfers: {
       get oldestSent() {
         return oldestSent;
@@ -126,6 +135,50 @@ describe('a snapshot is due', () => {
     await apply(snapshots, 1);
     expect(closed[0]).toBe(10);
     expect(log.snapshot()?.index).toBe(26);
+  });
+});
+
+describe('a follower with a large state', () => {
+  /** Returns a follower that waits for two members, with a view at index 1. */
+  async function startWaiting(): Promise<SnapshotScheduler> {
+    const snapshots = snapshotsWith({ snapshotEntries: 40 }, { isLeader: false, snapshotBytes: 8 * 2 ** 20 });
+    await apply(snapshots, 1);
+    ahead = 2;
+    expect(snapshots.adopt(viewAt(1))).toBe(true);
+    await apply(snapshots, 1);
+    clock.advance(4_000);
+    await apply(snapshots, 7);
+    expect([log.snapshot(), snapshots.isTaking]).toEqual([undefined, false]);
+    return snapshots;
+  }
+
+  it.each<[string, (snapshots: SnapshotScheduler) => unknown]>([
+    ['the members ahead have reported', () => (ahead = 0)],
+    ['they seem to be down', () => clock.advance(200)],
+    ['the next snapshot is a quarter due', (snapshots) => apply(snapshots, 1)],
+    ['a snapshot is requested', (snapshots) => snapshots.take()],
+    ['its size is needed', (snapshots) => snapshots.measure()],
+    ['the next comparison begins', (snapshots) => snapshots.adopt(viewAt(applied))],
+  ])('waits with its snapshot until %s', async (_, end) => {
+    const snapshots = await startWaiting();
+    await end(snapshots);
+    await apply(snapshots, 1);
+    expect(log.snapshot()?.index).toBe(1);
+  });
+
+  it('saves only the latest view of those that arrive during a snapshot', async () => {
+    const snapshots = await startWaiting();
+    ahead = 0;
+    for (const index of [7, 8, 9]) snapshots.adopt(viewAt(index));
+    await apply(snapshots, 2);
+    expect([closed, log.snapshot()?.index]).toEqual([[7, 8, 1, 9], 9]);
+  });
+
+  it('closes its views if it is cancelled', async () => {
+    const snapshots = await startWaiting();
+    snapshots.adopt(viewAt(9));
+    await snapshots.cancel();
+    expect([closed, log.snapshot(), fatal]).toEqual([[9, 1], undefined, []]);
   });
 });
 

@@ -1,0 +1,56 @@
+import { memoryStorage, type Storage } from 'decoraft/server';
+import { afterEach, expect, it } from 'vitest';
+import { Counter } from '../../examples/counter/src/counter.machine.js';
+import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
+import { VirtualCluster } from '../support/virtual-cluster.js';
+
+let cluster: VirtualCluster;
+
+afterEach(() => cluster.close());
+
+/** Reports the start and end of each snapshot. */
+function observeSnapshots(storage: Storage, report: (step: string) => void): Storage {
+  const open: Storage['open'] = async (options) => {
+    const log = await storage.open(options);
+    const save = log.saveSnapshot.bind(log);
+    log.saveSnapshot = async (metadata, chunks) => {
+      report('starts');
+      await save(metadata, chunks);
+      report('ends');
+    };
+    return log;
+  };
+  return { open };
+}
+
+/** Starts nodes that know their state to be large, with the leader `b`. Returns their later snapshots. */
+async function startLarge(): Promise<readonly string[]> {
+  const steps: string[] = [];
+  cluster = await VirtualCluster.start(undefined, {
+    machine: () => Object.assign(new Counter(), { ballast: new Uint8Array(9 * 2 ** 20) }),
+    getStorage: (id) => observeSnapshots(memoryStorage(), (step) => steps.push(`${id} ${step}`)),
+  });
+  const counter = new CounterClient(await cluster.connect(), 'counter');
+  await cluster.during(counter.add(1));
+  await cluster.leadBy('b');
+  for (const id of 'acb') await cluster.during(cluster.node(id).takeSnapshot());
+  await cluster.pass(1_000);
+  steps.length = 0;
+  return steps;
+}
+
+it('members with a large state take their snapshots in turn, the leader first', async () => {
+  const steps = await startLarge();
+  await cluster.during(cluster.node('b').takeSnapshot());
+  await cluster.pass(1_000);
+  expect(steps).toEqual(['b starts', 'b ends', 'a starts', 'a ends', 'c starts', 'c ends']);
+});
+
+it('a member that is down only delays the snapshots after its own', async () => {
+  const steps = await startLarge();
+  await cluster.stopNode('a');
+  await cluster.during(cluster.node('b').takeSnapshot());
+  await cluster.pass(1_000);
+  expect(steps).not.toContain('c starts');
+  await cluster.until('c has taken its snapshot', () => steps.includes('c ends'));
+});
