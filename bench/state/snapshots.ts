@@ -110,12 +110,8 @@ async function awaitSnapshotStart({ nodes }: Rig): Promise<number> {
 
 /** Resolves when all nodes have a snapshot of the current state, and take no further one. */
 async function settle(rig: Rig): Promise<void> {
-  const statuses = await rig.getStatuses();
-  const at = statuses.findIndex(({ isLeader }) => isLeader);
-  const [leader, { appliedIndex }] = [rig.nodes[at]!, statuses[at]!];
-  // A call may join a snapshot of an earlier state.
-  let index = 0;
-  while (index < appliedIndex) index = (await rig.call(leader, 'takeSnapshot')) as number;
+  const leader = rig.nodes[(await rig.getStatuses()).findIndex(({ isLeader }) => isLeader)]!;
+  const index = (await rig.call(leader, 'takeSnapshot')) as number;
   await waitFor(async () => (await rig.getStatuses()).every(({ snapshotIndex }) => snapshotIndex >= index));
 }
 

@@ -54,3 +54,13 @@ it('a member that is down only delays the snapshots after its own', async () => 
   expect(steps).not.toContain('c starts');
   await cluster.until('c has taken its snapshot', () => steps.includes('c ends'));
 });
+
+it('takeSnapshot() covers all applied commands, also while an earlier snapshot waits for its turn', async () => {
+  await startLarge();
+  await cluster.stopNode('a');
+  await cluster.during(cluster.node('b').takeSnapshot());
+  await cluster.during(new CounterClient(await cluster.connect(), 'counter').add(1));
+  await cluster.pass(200);
+  const { appliedIndex } = cluster.node('c');
+  expect(await cluster.during(cluster.node('c').takeSnapshot())).toBe(appliedIndex);
+});

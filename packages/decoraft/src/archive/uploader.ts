@@ -290,9 +290,7 @@ export class Uploader {
     const { clock, limits, onComplete, random, source } = this.#options;
     const minIndex = (this.#snapshotIndex ??= chain.index);
     const upload = async (): Promise<void> => {
-      // The first call may join an older snapshot in progress.
-      for (let left = 2; left > 0 && (source.log.snapshot()?.index ?? 0) < minIndex; left--)
-        await source.takeSnapshot();
+      if ((source.log.snapshot()?.index ?? 0) < minIndex) await source.takeSnapshot();
       const stored = await source.log.readSnapshot();
       if (!stored) throw new DecoraftError('Unavailable', 'the snapshot on this node is damaged');
       try {

@@ -327,11 +327,16 @@ export class RaftNode implements NodeView {
     },
   };
 
-  /** Takes a snapshot now. @returns Its index; 0 if nothing has been applied yet. */
+  /** Takes a snapshot with all entries applied so far. @returns Its index; 0 if there are none. */
   async takeSnapshot(): Promise<number> {
-    if (this.#stopped) throw createClosedError();
-    await this.#applyLoop.whenRestored();
-    return this.#snapshots.take();
+    const { appliedIndex } = this.replica;
+    for (;;) {
+      if (this.#stopped) throw createClosedError();
+      await this.#applyLoop.whenRestored();
+      // It may join a snapshot of an earlier state.
+      const index = await this.#snapshots.take();
+      if (index >= appliedIndex) return index;
+    }
   }
 
   /**

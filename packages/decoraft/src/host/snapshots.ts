@@ -116,6 +116,8 @@ export class SnapshotScheduler {
   #requiredIndex = 0;
   /** Since the last snapshot, see {@link applied}. */
   #batchedCommands = 0;
+  /** Those that the snapshot in progress covers. */
+  #coveredCommands = 0;
   /** The average between the last two snapshots. The tail is that much shorter in entries. */
   #commandsPerEntry = 1;
 
@@ -177,9 +179,10 @@ export class SnapshotScheduler {
    */
   adopt(view: GroupStateView): boolean {
     const { index } = view.metadata;
-    if (!this.#isLarge || index < this.#notBefore) return false;
+    const newest = this.#options.log.snapshot()?.index ?? 0;
+    if (!this.#isLarge || index < this.#notBefore || index <= newest) return false;
     if (this.#taking) this.#replaceNext(view);
-    else this.#start(view, this.#awaitTurn(index)).catch((error: unknown) => this.#failed(error));
+    else this.#follow(this.#start(view, this.#awaitTurn(index)));
     return true;
   }
 
@@ -202,11 +205,16 @@ export class SnapshotScheduler {
   }
 
   #start(view?: GroupStateView, turn?: Promise<void>): Promise<number> {
-    return (this.#taking ??= this.#take(view, turn).finally(() => {
-      const next = this.#next;
-      this.#taking = this.#next = undefined;
-      if (next && !this.adopt(next)) next.close();
-    }));
+    return (this.#taking ??= this.#take(view, turn).finally(() => this.#startNext()));
+  }
+
+  #startNext(): void {
+    const { group, yieldToEventLoop } = this.#options;
+    const next = this.#next;
+    this.#taking = this.#next = undefined;
+    // The checker reports the hashes, or their error, when the view has been read.
+    if (next && !this.adopt(next))
+      group.readInTurn(() => next.hashes(yieldToEventLoop)).catch(() => undefined);
   }
 
   /** A member that cannot keep up skips comparisons, instead of holding ever more views. */
@@ -232,10 +240,13 @@ export class SnapshotScheduler {
   }
 
   #maybeTake(): void {
-    if (this.#taking || !this.#isDue) return;
+    if (!this.#taking && this.#isDue) this.#follow(this.take());
+  }
+
+  /** Handles the end of a snapshot that nobody awaits. Another one may have become due in the meantime. */
+  #follow(taking: Promise<number>): void {
     const cancelled = this.#cancelled;
-    // Another snapshot may have become due in the meantime.
-    this.take().then(
+    taking.then(
       () => cancelled === this.#cancelled && this.#maybeTake(),
       (error: unknown) => this.#failed(error),
     );
@@ -249,7 +260,7 @@ export class SnapshotScheduler {
   /** Number of commands and other entries that a restart would replay now. */
   get replayLength(): number {
     const { group, log } = this.#options;
-    return group.appliedIndex - (log.snapshot()?.index ?? 0) + this.#batchedCommands;
+    return group.appliedIndex - (log.snapshot()?.index ?? 0) + this.#batchedCommands + this.#coveredCommands;
   }
 
   /** An estimate: the state may have grown by the size of the entries since the last snapshot. */
@@ -315,13 +326,14 @@ export class SnapshotScheduler {
     const { metadata } = view;
     const entries = metadata.index - (log.snapshot()?.index ?? 0);
     if (entries > 0) this.#commandsPerEntry = 1 + this.#batchedCommands / entries;
-    this.#batchedCommands = 0;
+    [this.#coveredCommands, this.#batchedCommands] = [this.#batchedCommands, 0];
     try {
       if (turn) await turn;
       if (metadata.index > (log.snapshot()?.index ?? 0)) {
         await group.readInTurn(() => log.saveSnapshot(metadata, this.#chunks(view, cancelled)));
       }
     } finally {
+      this.#coveredCommands = 0;
       view.close();
     }
     await this.#compact();

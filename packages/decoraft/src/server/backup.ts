@@ -117,11 +117,8 @@ async function takeCurrentSnapshot(
 ): Promise<StoredSnapshot> {
   await node.linearize();
   const minIndex = node.replica.appliedIndex;
-  // This may join an older snapshot in progress, hence the loop.
-  while ((log.snapshot()?.index ?? 0) < minIndex) {
-    signal.throwIfAborted();
-    await node.takeSnapshot();
-  }
+  signal.throwIfAborted();
+  if ((log.snapshot()?.index ?? 0) < minIndex) await node.takeSnapshot();
   const snapshot = await log.readSnapshot();
   if (snapshot && snapshot.index >= minIndex) return snapshot;
   await snapshot?.close();

@@ -293,7 +293,7 @@ export class RaftService extends RaftEventEmitter {
   }
 
   /**
-   * Takes a snapshot now and compacts the log.
+   * Takes a snapshot with all entries that this node has applied, and compacts the log.
    *
    * @returns Its index; 0 if nothing has been applied yet.
    * @throws DecoraftError `Cancelled` if the node closes or installs the leader's snapshot in the meantime.

@@ -12,6 +12,7 @@ const TERM = 1 as Term;
 let log: LogStore;
 let applied: number;
 let closed: number[];
+let hashed: number[];
 let oldestSent: number | undefined;
 let fatal: unknown[];
 /** Delays the chunks of every view. */
@@ -23,7 +24,7 @@ let ahead: number;
 beforeEach(async () => {
   log = await memoryStorage().open({ nodeId: nodeId('a') });
   [applied, closed, oldestSent, fatal, gate] = [0, [], undefined, [], Promise.resolve()];
-  [clock, ahead] = [new VirtualClock(), 0];
+  [clock, ahead, hashed] = [new VirtualClock(), 0, []];
 });
 
 function viewAt(index: number): GroupStateView {
@@ -33,6 +34,7 @@ function viewAt(index: number): GroupStateView {
       await gate;
       yield Uint8Array.of(index);
     },
+    hashes: async () => void hashed.push(index),
     close: () => closed.push(index),
   };
   return view as unknown as GroupStateView;
@@ -172,6 +174,31 @@ describe('a follower with a large state', () => {
     for (const index of [7, 8, 9]) snapshots.adopt(viewAt(index));
     await apply(snapshots, 2);
     expect([closed, log.snapshot()?.index]).toEqual([[7, 8, 1, 9], 9]);
+  });
+
+  it('only hashes such a view if the snapshot already covers it', async () => {
+    const snapshots = await startWaiting();
+    snapshots.adopt(viewAt(1));
+    await apply(snapshots, 1);
+    expect([closed, hashed]).toEqual([[1], [1]]);
+  });
+
+  it('still counts the commands that a restart would replay', async () => {
+    const snapshots = snapshotsWith({}, { isLeader: false, snapshotBytes: 8 * 2 ** 20 });
+    await apply(snapshots, 1);
+    snapshots.applied(0, 499);
+    ahead = 1;
+    snapshots.adopt(viewAt(1));
+    expect(snapshots.replayLength).toBe(500);
+    await snapshots.take();
+    expect(snapshots.replayLength).toBe(0);
+  });
+
+  it('takes another snapshot if a member has joined during its wait', async () => {
+    const snapshots = await startWaiting();
+    snapshots.setMembers(['a', 'b']);
+    clock.advance(200);
+    await expect.poll(() => log.snapshot()?.index).toBe(applied);
   });
 
   it('closes its views if it is cancelled', async () => {
