@@ -64,7 +64,7 @@ const MAX_DELAYED_SNAPSHOTS = 4;
 const LARGE_BYTES = 8 * 2 ** 20;
 /** A follower takes a large snapshot this much later, so that the leader's comparison usually comes first. */
 const FOLLOWER_DELAY = 1.25;
-/** A member that encodes fewer bytes per millisecond than this is not waited for: it may be down. */
+/** A member that seems to encode more slowly than this may be down, so the next one starts. */
 const MIN_BYTES_PER_MS = 4_096;
 /**
  * For each member ahead, at most this part of the interval between snapshots passes before a turn. The open
@@ -116,7 +116,7 @@ export class SnapshotScheduler {
   #requiredIndex = 0;
   /** Since the last snapshot, see {@link applied}. */
   #batchedCommands = 0;
-  /** Those that the snapshot in progress covers. */
+  /** The batched commands that the snapshot in progress covers. */
   #coveredCommands = 0;
   /** The average between the last two snapshots. The tail is that much shorter in entries. */
   #commandsPerEntry = 1;
@@ -243,7 +243,7 @@ export class SnapshotScheduler {
     if (!this.#taking && this.#isDue) this.#follow(this.take());
   }
 
-  /** Handles the end of a snapshot that nobody awaits. Another one may have become due in the meantime. */
+  /** Handles the end of a snapshot without a caller. Another one may have become due in the meantime. */
   #follow(taking: Promise<number>): void {
     const cancelled = this.#cancelled;
     taking.then(
