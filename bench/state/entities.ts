@@ -74,6 +74,7 @@ await follower.kill();
 follower.start();
 show('restart', await probeDuring(probe, () => catchUp(follower)));
 
+const findExited = () => rig.nodes.find(({ isRunning }) => !isRunning);
 const upgrade = async (): Promise<void> => {
   for (const node of rig.nodes) {
     await writeFile(`${node.dataDir}.upgraded`, '');
@@ -81,7 +82,9 @@ const upgrade = async (): Promise<void> => {
     node.start();
     await catchUp(node);
   }
-  await waitFor(() => isMigrated(follower));
+  await waitFor(async () => findExited() !== undefined || isMigrated(follower));
+  const exited = findExited();
+  if (exited) throw new Error(`${exited.id} has exited:\n${exited.output}`);
 };
 show('new version', await probeDuring(probe, upgrade));
 
