@@ -137,6 +137,6 @@ it(
         expect(restored.stateHash()).toBe(replica.stateHash());
       },
     );
-    fc.assert(property, { numRuns: scaled(400), seed: SEED });
+    fc.assert(property, { numRuns: scaled(1_000), seed: SEED });
   },
 );
