@@ -54,7 +54,7 @@ it('a split frees the disk of the parent without further commands', async () => 
     async () => expect(await measure(directory, '.snapshot')).toBeLessThan(0.7 * before),
     20_000,
   );
-  expect(await readdir(join(directory, 'scratch'))).not.toContain('1.mdb');
+  expect(await readdir(join(directory, 'scratch'))).not.toContain('table.1');
   await cluster.close();
   await using other = await connect(Object.values(peers), { group: 'chat' });
   const listAll = () => Promise.all(keys.map((key) => RoomClient.entities(other, 'rooms').get(key).list()));
@@ -69,7 +69,7 @@ it('entities sleep on disk, and return with their timers after a restart', async
   const keys = Array.from({ length: 1_200 }, (_, at) => `team-${1_000 + at}`);
   await Promise.all([...keys, 'lobby'].map((key) => first.rooms.get(key).post(`to ${key}`)));
   await first.rooms.get('lobby').remind(600_000, 'later');
-  expect(await readdir(join(dataDir, 'scratch'))).toContain('1.mdb');
+  expect(await readdir(join(dataDir, 'scratch'))).toContain('table.1');
   await first.node.raft.takeSnapshot();
   await first.rooms.get('lobby').post('after the snapshot');
   await first.close();
@@ -108,7 +108,7 @@ it('a damaged sleeping entity stops the node, and is not the result of a command
   for (const key of ['damaged', 'b', 'c']) await rooms.get(key).post(`the text of ${key}`);
   // A listing writes all waiting changes.
   await collect(rooms.keys());
-  const path = join(dataDir, 'scratch', '1.mdb');
+  const path = join(dataDir, 'scratch', 'table.1');
   const text = (await readFile(path, 'latin1')).replaceAll('the text of damaged', 'THE text of damaged');
   await writeFile(path, text, { encoding: 'latin1', flag: 'r+' });
 

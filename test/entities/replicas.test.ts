@@ -75,6 +75,18 @@ describe('a new version', () => {
     expect(log.query('getBalance', '7')).toBe(107);
   });
 
+  it('puts the awake entities to sleep in steps, so that the node keeps responding', () => {
+    const log = fill(30);
+    // The second replica has a cache of one entity; the third has 21 awake.
+    log.join();
+    const session = log.open();
+    for (let at = 0; at < 21; at++) log.command(session, 'deposit', `${at}`, 1);
+    log.activate();
+    expect(log.pauses).toBe(1 + 21);
+    expect(log.query('getBalance', '7')).toBe(108);
+    log.assertAgreement();
+  });
+
   it('reports an entity that it cannot migrate, and serves the others', () => {
     const log = fill(2);
     log.command(log.open(), 'deposit', 'unlucky', -87);

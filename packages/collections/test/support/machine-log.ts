@@ -35,6 +35,8 @@ export class Refused extends Error {
  * compared with it command by command. It checks that all replicas produce the same results.
  */
 export class MachineLog {
+  /** How often a replica has paused within an entry. All except the first pause wherever they can. */
+  pauses = 0;
   readonly #make: () => StateMachine;
   readonly #replicas: Replica[] = [];
   #machine!: StateMachine;
@@ -219,13 +221,24 @@ export class MachineLog {
     return applied;
   }
 
+  #applyWithPauses(replica: Replica, entry: Parameters<Replica['apply']>[0]): Applied {
+    for (; ; this.pauses++) {
+      const applied = replica.apply(entry, () => true);
+      if (applied) return applied;
+    }
+  }
+
   #append(proposal: Proposal): Applied {
     this.#index += 1;
     const data = encodeTimestampedProposal(this.#timeMs, encodeProposal(proposal));
     const entry = { index: this.#index, term: 1, data };
     const applied = this.#applyDuringSnapshot(entry);
     for (const other of this.#replicas.slice(1)) {
-      assertEqual(other.apply(entry), applied, 'two replicas returned different results for an entry');
+      assertEqual(
+        this.#applyWithPauses(other, entry),
+        applied,
+        'two replicas returned different results for an entry',
+      );
     }
     for (const effect of applied.effects ?? []) {
       if (effect.kind === 'machine-agreed') continue;

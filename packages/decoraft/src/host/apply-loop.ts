@@ -57,7 +57,7 @@ export class ApplyLoop {
   readonly #queue: Work[] = [];
   #isBusy = false;
   #turnEndsMs = 0;
-  /** Whether the first queued entry is a batch that was applied in part. */
+  /** Whether the first queued entry has paused, see `Replica.apply`. */
   #isPaused = false;
   #isStopped = false;
   #restoring: Deferred<void> | undefined;

@@ -257,6 +257,7 @@ export class GroupStateView {
   readonly #members: Uint8Array;
   readonly #replica: ReplicaView;
   readonly #closed = createDeferred<void>();
+  #closeReason: string | undefined;
 
   constructor({ members, metadata, replica }: GroupViewOptions) {
     this.metadata = metadata;
@@ -292,6 +293,7 @@ export class GroupStateView {
 
   /** See `ReplicaView.hashes`. Also works after {@link chunks} has been read to its end. */
   async hashes(yieldToEventLoop: YieldToEventLoop): Promise<readonly MachineHash[]> {
+    if (this.#closeReason) throw new DecoraftError('Cancelled', this.#closeReason);
     try {
       return await this.#replica.hashes(yieldToEventLoop);
     } finally {
@@ -299,7 +301,9 @@ export class GroupStateView {
     }
   }
 
-  close(): void {
+  /** @param reason Why the view is left unread. {@link hashes} then rejects with `Cancelled` and this text. */
+  close(reason?: string): void {
+    this.#closeReason ??= reason;
     this.#replica.close();
     this.#closed.resolve();
   }

@@ -1,55 +1,13 @@
-import { type Clock, DecoraftError, getErrorMessage, type Logger, sleep } from '#base';
+import { type Clock, DecoraftError, getErrorMessage, type Logger } from '#base';
 import type { Index, LogStore } from '#raft';
+import { AppliedBytes } from './applied-bytes.js';
 import type { DivergenceChecker } from './divergence.js';
 import type { GroupState, GroupStateView, YieldToEventLoop } from './group-state.js';
 import { getMemberIds } from './members.js';
 import type { NodeView } from './node-view.js';
 import { getIntervalFactor, type HostSettings } from './settings.js';
 import type { SnapshotTransfers } from './snapshot-transfer.js';
-
-interface Mark {
-  readonly index: number;
-  /** Total bytes of all entries applied up to `index`. */
-  readonly bytes: number;
-}
-
-/** Tracks approximately how many bytes of entries were applied after a given index. */
-export class AppliedBytes {
-  readonly #granularity: number;
-  /** Sorted by index. */
-  #marks: Mark[] = [];
-  #bytes = 0;
-
-  /** @param granularity Minimum bytes between two marks. */
-  constructor(granularity: number) {
-    this.#granularity = granularity;
-  }
-
-  /** Records that entries up to `index` with a total size of `bytes` were applied. */
-  applied(index: number, bytes: number): void {
-    this.#bytes += bytes;
-    if (this.#bytes - (this.#marks.at(-1)?.bytes ?? 0) < this.#granularity) return;
-    this.#marks.push({ index, bytes: this.#bytes });
-  }
-
-  /** Returns approximately how many bytes were applied after `index`. */
-  since(index: number): number {
-    return this.#bytes - (this.#marks.findLast((mark) => mark.index <= index)?.bytes ?? 0);
-  }
-
-  /** Returns the lowest marked index with at most `bytes` between it and `index`. */
-  reachingBack(index: number, bytes: number): number {
-    const end = this.#marks.findLast((mark) => mark.index <= index)?.bytes ?? 0;
-    const first = this.#marks.find((mark) => end - mark.bytes <= bytes);
-    return end <= bytes || !first ? 0 : first.index;
-  }
-
-  /** Drops marks that are only needed for indexes below `index`. */
-  forget(index: number): void {
-    const last = this.#marks.findLast((mark) => mark.index <= index);
-    this.#marks = this.#marks.filter((mark) => mark === last || mark.index > index);
-  }
-}
+import { SnapshotTurn } from './snapshot-turn.js';
 
 /** Errors that leave log and state unchanged. */
 const RECOVERABLE: ReadonlySet<string> = new Set(['InvalidArgument', 'Internal', 'DiskFull', 'Cancelled']);
@@ -64,20 +22,10 @@ const MAX_DELAYED_SNAPSHOTS = 4;
 const LARGE_BYTES = 8 * 2 ** 20;
 /** A follower takes a large snapshot this much later, so that the leader's comparison usually comes first. */
 const FOLLOWER_DELAY = 1.25;
-/** A member that seems to encode more slowly than this may be down, so the next one starts. */
-const MIN_BYTES_PER_MS = 4_096;
-/**
- * For each member ahead, at most this part of the interval between snapshots passes before a turn. The open
- * view keeps what commands replace in the meantime.
- */
-const MAX_TURN_FRACTION = 0.125;
 
-/** The wait of a snapshot for the members that take theirs first. */
-interface Turn {
-  readonly index: number;
-  readonly maxProgress: number;
-  readonly start: AbortController;
-}
+const CANCELLED = 'the snapshot was cancelled because the node is closing or its state is being replaced';
+const SKIPPED =
+  'the comparison was skipped for a later one, because this node encodes more slowly than the leader';
 
 export interface SnapshotSchedulerOptions {
   readonly node: Pick<NodeView, 'isLeader'>;
@@ -102,8 +50,8 @@ export interface SnapshotSchedulerOptions {
 export class SnapshotScheduler {
   readonly #options: SnapshotSchedulerOptions;
   readonly #bytes: AppliedBytes;
+  readonly #turn: SnapshotTurn;
   #taking: Promise<number> | undefined;
-  #turn: Turn | undefined;
   /** The view of the latest comparison that began during a snapshot. It becomes the next one. */
   #next: GroupStateView | undefined;
   /** Number of cancellations. A change aborts the snapshot in progress. */
@@ -124,6 +72,7 @@ export class SnapshotScheduler {
   constructor(options: SnapshotSchedulerOptions) {
     this.#options = options;
     this.#bytes = new AppliedBytes(Math.ceil(options.settings.snapshotBytes / MARKS_PER_SNAPSHOT));
+    this.#turn = new SnapshotTurn({ ...options, getProgress: (index) => this.#getProgress(index) });
   }
 
   /**
@@ -149,7 +98,7 @@ export class SnapshotScheduler {
   applied(bytes: number, batchedCommands = 0): void {
     this.#batchedCommands += batchedCommands;
     this.#bytes.applied(this.#options.group.appliedIndex, bytes);
-    if (this.#turn && this.#hasCome(this.#turn)) this.#turn.start.abort();
+    this.#turn.update();
     this.#maybeTake();
   }
 
@@ -159,7 +108,7 @@ export class SnapshotScheduler {
    * `InvalidArgument` or `Internal` if the state cannot be encoded, and with `Cancelled`.
    */
   take(view?: GroupStateView): Promise<number> {
-    this.#turn?.start.abort();
+    this.#turn.endWait();
     return this.#start(view);
   }
 
@@ -171,25 +120,20 @@ export class SnapshotScheduler {
       await this.take(group.view()).catch((error: unknown) => this.#failed(error));
   }
 
-  /**
-   * Saves the view of a comparison as a snapshot, if that spares encoding a large state twice.
-   *
-   * The members take turns, the leader first. Encoding pauses a process now and then, mostly to collect
-   * garbage, and commands would wait for each pause that the followers have in common.
-   */
+  /** Saves the view of a comparison as a snapshot, if that spares encoding a large state twice. */
   adopt(view: GroupStateView): boolean {
     const { index } = view.metadata;
     const newest = this.#options.log.snapshot()?.index ?? 0;
     if (!this.#isLarge || index < this.#notBefore || index <= newest) return false;
-    if (this.#taking) this.#replaceNext(view);
-    else this.#follow(this.#start(view, this.#awaitTurn(index)));
+    if (this.#taking) this.#replaceNext(view, SKIPPED);
+    else this.#follow(this.#start(view, this.#turn.wait(index, this.maxBytes)));
     return true;
   }
 
   /** Cancels the snapshot in progress. Resolves when it no longer reads the state. */
   async cancel(): Promise<void> {
     this.#cancelled += 1;
-    this.#replaceNext(undefined);
+    this.#replaceNext(undefined, CANCELLED);
     await this.#taking?.catch(() => undefined);
   }
 
@@ -218,25 +162,10 @@ export class SnapshotScheduler {
   }
 
   /** A member that cannot keep up skips comparisons, instead of holding ever more views. */
-  #replaceNext(view: GroupStateView | undefined): void {
-    this.#turn?.start.abort();
-    this.#next?.close();
+  #replaceNext(view: GroupStateView | undefined, reason: string): void {
+    this.#turn.endWait();
+    this.#next?.close(reason);
     this.#next = view;
-  }
-
-  async #awaitTurn(index: number): Promise<void> {
-    const { checker, clock, node } = this.#options;
-    const ahead = checker.countAhead(index);
-    if (ahead === 0 || node.isLeader) return;
-    const start = new AbortController();
-    this.#turn = { index, maxProgress: ahead * MAX_TURN_FRACTION, start };
-    await sleep(clock, (ahead * this.maxBytes) / MIN_BYTES_PER_MS, start.signal);
-    this.#turn = undefined;
-  }
-
-  #hasCome({ index, maxProgress }: Turn): boolean {
-    const { checker, node } = this.#options;
-    return node.isLeader || checker.countAhead(index) === 0 || this.#getProgress(index) >= maxProgress;
   }
 
   #maybeTake(): void {
@@ -254,7 +183,7 @@ export class SnapshotScheduler {
 
   /** False while a snapshot waits for its turn. */
   get isTaking(): boolean {
-    return this.#taking !== undefined && !this.#turn;
+    return this.#taking !== undefined && !this.#turn.isWaiting;
   }
 
   /** Number of commands and other entries that a restart would replay now. */
@@ -343,12 +272,7 @@ export class SnapshotScheduler {
   async *#chunks(view: GroupStateView, cancelled: number): AsyncGenerator<Uint8Array> {
     let bytes = 0;
     for await (const chunk of view.chunks(this.#options.yieldToEventLoop)) {
-      if (cancelled !== this.#cancelled) {
-        throw new DecoraftError(
-          'Cancelled',
-          'the snapshot was cancelled because the node is closing or its state is being replaced',
-        );
-      }
+      if (cancelled !== this.#cancelled) throw new DecoraftError('Cancelled', CANCELLED);
       bytes += chunk.length;
       yield chunk;
     }

@@ -414,6 +414,17 @@ export class MachineDispatcher {
     return effects;
   }
 
+  /**
+   * Puts entities to sleep if the proposal activates their machine: a full cache takes longer than an election
+   * timeout. Changes no replicated state. Returns false after a pause.
+   */
+  prepare(proposal: Proposal, shouldPause: () => boolean): boolean {
+    if (proposal.kind !== 'agree-machines') return true;
+    return proposal.machines.every(
+      ({ machine }) => this.#entities.get(machine)?.sleepSome(shouldPause) ?? true,
+    );
+  }
+
   invalidateLiveQueries(): void {
     this.#live.invalidateAll();
   }

@@ -179,9 +179,9 @@ export class Replica {
    */
   apply(entry: LogEntry): Applied;
   /**
-   * Like the above, but a batch of slow commands need not block the event loop.
+   * Like the above, but a batch of slow commands, or a new version of entities, need not block the event loop.
    *
-   * @param shouldPause Called between two commands. Has no influence on the result.
+   * @param shouldPause Called between two commands or entities. Has no influence on the result.
    * @returns `undefined` after a pause. Pass the same entry again to continue.
    */
   apply(entry: LogEntry, shouldPause: () => boolean): Applied | undefined;
@@ -195,7 +195,11 @@ export class Replica {
     if (this.#batch?.entry.index !== entry.index) {
       this.#assertNext(entry.index);
       const isFresh = this.#time === 0;
-      const proposal = this.#begin(entry, isFresh);
+      const { time, principal, proposal } = decodeEntry(entry);
+      this.machines.assertAcceptable(proposal, isFresh);
+      if (!this.machines.prepare(proposal, shouldPause)) return undefined;
+      this.#principal = principal;
+      this.#begin(entry, time, proposal);
       if (proposal.kind !== 'command')
         return this.#effects.attachTo(this.#applyProposal(proposal, entry, isFresh));
       this.#batch = { entry, proposal, replies: [] };
@@ -419,11 +423,8 @@ export class Replica {
     );
   }
 
-  /** Decodes an entry, advances the time, and does the work that is due before the entry's proposal. */
-  #begin(entry: LogEntry, isFresh: boolean): Proposal {
-    const { time, principal, proposal } = decodeEntry(entry);
-    this.#principal = principal;
-    this.machines.assertAcceptable(proposal, isFresh);
+  /** Advances the time, and does the work that is due before the entry's proposal. */
+  #begin(entry: LogEntry, time: number, proposal: Proposal): void {
     if (time > this.#time && Number.isFinite(time)) this.#time = time;
     const limit =
       proposal.kind === 'advance-time' || proposal.kind === 'deliver' ? WORK_PER_ENTRY : WORK_PER_COMMAND;
@@ -433,7 +434,6 @@ export class Replica {
     // Only one such entry is in flight, so slow steps cannot pile up in front of commands.
     if (proposal.kind === 'advance-time') this.exchange.splitter.purgeSome(this.#time, entry.index);
     this.#releaseSessions(limit);
-    return proposal;
   }
 
   /** Runs the remaining commands of a batch. Returns false after a pause. */

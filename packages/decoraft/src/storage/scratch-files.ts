@@ -44,7 +44,8 @@ export async function prepareScratchFiles(
   }
   await mkdir(directory, { recursive: true });
   let count = 0;
-  return () => new ScratchFile(open, join(directory, `${++count}.mdb`));
+  // The number is the extension, because lmdb retains the last database of each base name, 80 kB, even closed.
+  return () => new ScratchFile(open, join(directory, `table.${++count}`));
 }
 
 class ScratchFile implements ScratchTable {

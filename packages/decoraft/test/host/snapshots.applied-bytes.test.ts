@@ -1,6 +1,6 @@
 import { seededRandom } from '#base';
 import { describe, expect, it } from 'vitest';
-import { AppliedBytes } from '../../src/host/snapshots.js';
+import { AppliedBytes } from '../../src/host/applied-bytes.js';
 
 const GRANULARITY = 100;
 

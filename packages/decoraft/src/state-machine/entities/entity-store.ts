@@ -281,6 +281,16 @@ export class EntityStore {
     this.#cache = new EntityCache(this.#options.cacheBytes);
   }
 
+  /** Does the work of {@link sleepAll} in advance, in steps. Returns false after a pause. */
+  sleepSome(shouldPause: () => boolean): boolean {
+    for (const entity of this.#cache.values()) {
+      if (!this.#trySave(entity)) continue;
+      this.#cache.delete(entity);
+      if (shouldPause()) return false;
+    }
+    return true;
+  }
+
   /** Migrates all entities at later entries, so that the old class can be removed one day. */
   beginMigration(): void {
     if (this.status.count > 0) this.#migration = { after: '', dueMs: 0 };

@@ -1,0 +1,32 @@
+import { noopLogger } from '#base';
+import { prepareScratchFiles } from '#storage';
+import { mkdtemp, readdir, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+
+function measureBuffers(): number {
+  gc!();
+  return process.memoryUsage().arrayBuffers;
+}
+
+it('closed tables leave neither files nor memory', async () => {
+  const directory = await mkdtemp(join(tmpdir(), 'decoraft-scratch-'));
+  onTestFinished(() => rm(directory, { recursive: true }));
+  const createTable = (await prepareScratchFiles(directory, noopLogger))!;
+  const key = Uint8Array.of(1);
+  const useTable = (): void => {
+    const table = createTable();
+    table.set(key, key);
+    expect(table.listKeys(key, 1)).toEqual([key]);
+    table.close();
+  };
+  useTable();
+  const before = measureBuffers();
+
+  // An open table has 64 KiB of buffers.
+  for (let count = 0; count < 200; count++) useTable();
+
+  expect(await readdir(directory)).toEqual([]);
+  await expect.poll(() => measureBuffers() - before, { timeout: 10_000 }).toBeLessThan(2 ** 21);
+});
