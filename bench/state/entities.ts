@@ -8,7 +8,7 @@ import { freePeers, type NodeProcess } from '../../test/support/node-process.js'
 import { rounded } from '../support/rounded.js';
 import { CustomersClient } from './generated/customers.client.js';
 import { NoteClient } from './generated/note.client.js';
-import { callEach, createCustomer, probeDuring, Rig, waitFor } from './rig.js';
+import { callEach, createCustomer, probe, Rig, summarize } from './rig.js';
 import type { NodeStatus } from './node.js';
 
 const IN_FLIGHT = 512;
@@ -22,8 +22,15 @@ await using rig = await Rig.start(['--max-old-space-size=256']);
 await using other = await rig.connect();
 const notes = NoteClient.entities(rig.cluster, 'notes', { timeoutMs: 120_000 });
 const probed = NoteClient.entities(other, 'notes');
-const probe = (): Promise<void> => probed.get(`note-${Math.floor(Math.random() * total)}`).view();
+const viewAny = (): Promise<void> => probed.get(`note-${Math.floor(Math.random() * total)}`).view();
 const show = (step: string, figures: object): void => console.log(step, JSON.stringify(rounded(figures)));
+
+/** Shows how long the work takes, and how commands fare meanwhile. */
+async function measureStep(step: string, work: () => Promise<unknown>): Promise<void> {
+  const done = new AbortController();
+  const [samples] = await Promise.all([probe(viewAny, done.signal), work().finally(() => done.abort())]);
+  show(step, summarize(samples));
+}
 
 const getCpuMs = async () => (await rig.getStatuses()).reduce((sum, { cpuMs }) => sum + cpuMs, 0);
 
@@ -34,8 +41,7 @@ async function measureCommands(size: number, call: (at: number) => Promise<unkno
   const run = () => callEach(0, COMMANDS, IN_FLIGHT, () => call(Math.floor(Math.random() * size)));
   await run();
   // An automatic snapshot would count as the cost of commands.
-  for (let round = 0; round < 2; round++)
-    await Promise.all(rig.nodes.map((node) => rig.call(node, 'takeSnapshot')));
+  await rig.settle();
   const [cpuMs, startMs] = [await getCpuMs(), performance.now()];
   await run();
   const perSecond = (1_000 * COMMANDS) / (performance.now() - startMs);
@@ -44,7 +50,7 @@ async function measureCommands(size: number, call: (at: number) => Promise<unkno
 
 async function catchUp(node: NodeProcess): Promise<void> {
   const { commitIndex } = await rig.cluster.info();
-  await waitFor(async () => ((await rig.call(node, 'status')) as NodeStatus).appliedIndex >= commitIndex);
+  await rig.waitFor(async () => ((await rig.call(node, 'status')) as NodeStatus).appliedIndex >= commitIndex);
 }
 
 async function isMigrated({ address }: NodeProcess): Promise<boolean> {
@@ -68,27 +74,23 @@ for (
 }
 
 const follower = rig.nodes[(await rig.getStatuses()).findIndex(({ isLeader }) => !isLeader)]!;
-show('snapshot', await probeDuring(probe, () => probe().then(() => rig.call(follower, 'takeSnapshot'))));
+await measureStep('snapshot', () => viewAny().then(() => rig.call(follower, 'takeSnapshot')));
 
 await follower.kill();
 follower.start();
-show('restart', await probeDuring(probe, () => catchUp(follower)));
+await measureStep('restart', () => catchUp(follower));
 
-const findExited = () => rig.nodes.find(({ isRunning }) => !isRunning);
-const upgrade = async (): Promise<void> => {
+await measureStep('new version', async () => {
   for (const node of rig.nodes) {
     await writeFile(`${node.dataDir}.upgraded`, '');
     await node.kill('SIGTERM');
     node.start();
     await catchUp(node);
   }
-  await waitFor(async () => findExited() !== undefined || isMigrated(follower));
-  const exited = findExited();
-  if (exited) throw new Error(`${exited.id} has exited:\n${exited.output}`);
-};
-show('new version', await probeDuring(probe, upgrade));
+  await rig.waitFor(() => isMigrated(follower));
+});
 
 await writeFile(`${follower.dataDir.slice(0, -1)}d.upgraded`, '');
 const joined = rig.add('d', await freePeers(['d']), { join: [follower.address] });
-show('empty node', await probeDuring(probe, () => catchUp(joined)));
+await measureStep('empty node', () => catchUp(joined));
 show('heaps', Object.fromEntries((await rig.getStatuses()).map(({ heapMB }, at) => [`heapMB${at}`, heapMB])));

@@ -6,7 +6,7 @@ import { DecoraftError } from 'decoraft';
 import { setTimeout as pause } from 'node:timers/promises';
 import { rounded } from '../support/rounded.js';
 import { CustomersClient } from './generated/customers.client.js';
-import { callEach, createCustomer, Rig, waitFor } from './rig.js';
+import { callEach, createCustomer, Rig } from './rig.js';
 
 const IN_FLIGHT = 64;
 const [heapMB = 128, emailLength = 0] = process.argv.slice(2).map(Number);
@@ -20,20 +20,15 @@ const createBatch = (at: number) =>
     return { ...customer, email: customer.email.padEnd(emailLength) };
   });
 
-function assertRunning(): void {
-  const crashed = rig.nodes.find(({ isRunning }) => !isRunning);
-  if (crashed) throw new Error(`${crashed.id} has crashed:\n${crashed.output}`);
-}
-
 async function show(step: string, work: () => Promise<unknown>): Promise<void> {
   const startMs = performance.now();
   await work().catch(async (thrown: unknown) => {
     // The end of a process is noticed after that of its connections.
     await pause(2_000);
-    assertRunning();
+    rig.assertRunning();
     throw thrown;
   });
-  assertRunning();
+  rig.assertRunning();
   const seconds = (performance.now() - startMs) / 1_000;
   const heaps = (await rig.getStatuses()).map(({ heapMB: used }) => Math.round(used)).join(' ');
   console.log(step, JSON.stringify(rounded({ seconds, records: await customers.count(), heaps })));
@@ -63,4 +58,4 @@ await show('restarted', async () => {
 await show('deleted', () =>
   callEach(0, batches, IN_FLIGHT, (at) => customers.remove(createBatch(at).map(({ id }) => id))),
 );
-await show('writable', () => waitFor(() => customers.put(createBatch(0)).then(() => true)));
+await show('writable', () => rig.waitFor(() => customers.put(createBatch(0)).then(() => true)));

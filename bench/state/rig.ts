@@ -9,6 +9,8 @@ import type { Customer } from './records.machine.js';
 import type { NodeStatus } from './node.js';
 
 const LONG = { timeoutMs: 1_800_000 };
+const PROBE_PAUSE_MS = 10;
+const POLL_MS = 200;
 
 /** Three node processes with default settings, and a client. */
 export class Rig implements AsyncDisposable {
@@ -54,6 +56,28 @@ export class Rig implements AsyncDisposable {
     return Promise.all(this.nodes.map((node) => this.call(node, 'status') as Promise<NodeStatus>));
   }
 
+  /** Resolves when all nodes have a snapshot of the current state, and take no further one. */
+  async settle(): Promise<void> {
+    const leader = this.nodes[(await this.getStatuses()).findIndex(({ isLeader }) => isLeader)]!;
+    const index = (await this.call(leader, 'takeSnapshot')) as number;
+    await this.waitFor(async () =>
+      (await this.getStatuses()).every(({ snapshotIndex }) => snapshotIndex >= index),
+    );
+  }
+
+  assertRunning(): void {
+    for (const node of this.nodes) node.assertRunning();
+  }
+
+  /** Polls without a limit, because these benchmarks take minutes. Throws if a node exits. */
+  async waitFor(condition: () => Promise<boolean>): Promise<void> {
+    for (; ; await pause(POLL_MS)) {
+      const isMet = await condition().catch(() => false);
+      this.assertRunning();
+      if (isMet) return;
+    }
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     await this.cluster.close();
     await Promise.all(this.nodes.map((node) => node.kill()));
@@ -75,28 +99,31 @@ export async function callEach(
   await Promise.all(Array.from({ length: inFlight }, runLane));
 }
 
-/** Repeats `call` while `work` runs. Returns the duration of the work, the slowest call, and the failures. */
-export async function probeDuring(call: () => Promise<unknown>, work: () => Promise<unknown>) {
-  const result = { seconds: 0, slowestMs: 0, failed: 0 };
-  const probe = async (): Promise<void> => {
-    while (result.seconds === 0) {
-      const sentMs = performance.now();
-      await call().catch(() => (result.failed += 1));
-      result.slowestMs = Math.max(result.slowestMs, performance.now() - sentMs);
-      await pause(10);
-    }
-  };
-  const startMs = performance.now();
-  await Promise.all([
-    probe(),
-    work().finally(() => (result.seconds = (performance.now() - startMs) / 1_000)),
-  ]);
-  return result;
+export interface Sample {
+  readonly sentMs: number;
+  readonly endMs: number;
+  readonly isOk: boolean;
 }
 
-/** Polls without a limit: these benchmarks take minutes. */
-export async function waitFor(condition: () => Promise<boolean>): Promise<void> {
-  while (!(await condition().catch(() => false))) await pause(200);
+/** Repeats a call until the signal aborts. */
+export async function probe(call: () => Promise<unknown>, signal: AbortSignal): Promise<readonly Sample[]> {
+  const samples: Sample[] = [];
+  while (!signal.aborted) {
+    const sentMs = performance.now();
+    const [{ status }] = await Promise.allSettled([call()]);
+    samples.push({ sentMs, endMs: performance.now(), isOk: status === 'fulfilled' });
+    await pause(PROBE_PAUSE_MS);
+  }
+  return samples;
+}
+
+/** Returns the time that the samples span, the slowest call, and the number of failures. */
+export function summarize(samples: readonly Sample[]) {
+  return {
+    seconds: (samples.at(-1)!.endMs - samples[0]!.sentMs) / 1_000,
+    slowestMs: samples.reduce((slowestMs, { endMs, sentMs }) => Math.max(slowestMs, endMs - sentMs), 0),
+    failed: samples.filter(({ isOk }) => !isOk).length,
+  };
 }
 
 /** About 130 bytes as JSON. */

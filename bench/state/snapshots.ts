@@ -16,11 +16,10 @@ import type { Cluster } from 'decoraft/client';
 import { setTimeout as pause } from 'node:timers/promises';
 import { rounded } from '../support/rounded.js';
 import { CustomersClient } from './generated/customers.client.js';
-import { callEach, createCustomer, Rig, waitFor } from './rig.js';
+import { callEach, createCustomer, probe, Rig, type Sample, summarize } from './rig.js';
 
 const IN_FLIGHT = 256;
 const BURST_COMMANDS = 15_000;
-const PROBE_PAUSE_MS = 10;
 const POLL_MS = 250;
 const PATIENT = { timeoutMs: 120_000 };
 
@@ -69,28 +68,10 @@ const KINDS: Readonly<Record<string, (cluster: Cluster) => Write>> = {
   },
 };
 
-interface Sample {
-  readonly sentMs: number;
-  readonly endMs: number;
-  readonly isOk: boolean;
-}
-
-/** Repeats a call, which resolves with whether it has succeeded, until the signal aborts. */
-async function probe(call: () => Promise<boolean>, signal: AbortSignal): Promise<readonly Sample[]> {
-  const samples: Sample[] = [];
-  while (!signal.aborted) {
-    const sentMs = performance.now();
-    const isOk = await call().catch(() => false);
-    samples.push({ sentMs, endMs: performance.now(), isOk });
-    await pause(PROBE_PAUSE_MS);
-  }
-  return samples;
-}
-
-async function isReady(address: string): Promise<boolean> {
+async function assertReady(address: string): Promise<void> {
   const response = await fetch(`http://${address}/readyz`);
   await response.body?.cancel();
-  return response.ok;
+  if (!response.ok) throw new Error(`${address} is not ready`);
 }
 
 async function isTakingSnapshot(address: string): Promise<boolean> {
@@ -108,22 +89,6 @@ async function awaitSnapshotStart({ nodes }: Rig): Promise<number> {
   }
 }
 
-/** Resolves when all nodes have a snapshot of the current state, and take no further one. */
-async function settle(rig: Rig): Promise<void> {
-  const leader = rig.nodes[(await rig.getStatuses()).findIndex(({ isLeader }) => isLeader)]!;
-  const index = (await rig.call(leader, 'takeSnapshot')) as number;
-  await waitFor(async () => (await rig.getStatuses()).every(({ snapshotIndex }) => snapshotIndex >= index));
-}
-
-function summarize(commands: readonly Sample[], readiness: readonly Sample[]) {
-  return {
-    seconds: (commands.at(-1)!.endMs - commands[0]!.sentMs) / 1_000,
-    slowestMs: Math.max(...commands.map(({ endMs, sentMs }) => endMs - sentMs)),
-    failed: commands.filter(({ isOk }) => !isOk).length,
-    notReady: readiness.filter(({ isOk }) => !isOk).length,
-  };
-}
-
 /** Each writes a random record, through a connection of its own. */
 interface Writers {
   readonly load: () => Promise<unknown>;
@@ -132,26 +97,29 @@ interface Writers {
 
 /** Writes until every node has taken a snapshot, but at most `commands` times after the first has begun. */
 async function measureSnapshot(rig: Rig, { load, measured }: Writers, commands: number) {
-  await settle(rig);
+  await rig.settle();
   const before = await rig.getStatuses();
   const done = new AbortController();
   let [left, turn] = [Infinity, 0];
   const running = Promise.all([
-    probe(() => measured().then(() => true), done.signal),
-    probe(() => isReady(rig.nodes[turn++ % rig.nodes.length]!.address), done.signal),
+    probe(measured, done.signal),
+    probe(() => assertReady(rig.nodes[turn++ % rig.nodes.length]!.address), done.signal),
     ...Array.from({ length: IN_FLIGHT }, async () => {
       while (left-- > 0 && !done.signal.aborted) await load();
     }),
   ]);
   const startMs = await awaitSnapshotStart(rig);
   left = commands;
-  await waitFor(async () =>
+  await rig.waitFor(async () =>
     (await rig.getStatuses()).every(({ snapshotIndex }, at) => snapshotIndex > before[at]!.snapshotIndex),
   );
   done.abort();
   const [written, readiness] = await running;
   const select = (isWanted: (sample: Sample) => boolean) =>
-    rounded(summarize(written.filter(isWanted), readiness.filter(isWanted)));
+    rounded({
+      ...summarize(written.filter(isWanted)),
+      notReady: summarize(readiness.filter(isWanted)).failed,
+    });
   return {
     control: select(({ endMs }) => endMs < startMs),
     snapshot: select(({ endMs }) => endMs >= startMs),

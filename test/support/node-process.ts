@@ -46,6 +46,13 @@ export class NodeProcess {
     );
   }
 
+  /** @throws Error With the signal or exit code, and the output. */
+  assertRunning(): void {
+    if (this.isRunning) return;
+    const status = this.#process?.signalCode ?? this.#process?.exitCode;
+    throw new Error(`${this.id} has exited with ${status}:\n${this.#output}`);
+  }
+
   start(): void {
     const child = spawn(process.execPath, this.#arguments, { stdio: ['ignore', 'pipe', 'pipe'] });
     const note = (chunk: Buffer): void => void (this.#output += chunk.toString());
@@ -60,7 +67,7 @@ export class NodeProcess {
    */
   async whenReady(): Promise<void> {
     await until(`${this.id} is ready`, async () => {
-      if (!this.isRunning) throw new Error(`${this.id} has exited:\n${this.#output}`);
+      this.assertRunning();
       const response = await fetch(`http://${this.address}/readyz`).catch(() => undefined);
       await response?.body?.cancel();
       return response?.ok;
