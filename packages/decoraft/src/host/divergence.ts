@@ -19,6 +19,16 @@ import { getElectionTimeoutMs, getIntervalFactor, type HostSettings } from './se
 
 /** Maximum attempts to report hashes. The leader may change in between. */
 const MAX_ATTEMPTS = 4;
+/** Each open view holds memory, and a file for each class of entities. */
+const MAX_OPEN_VIEWS = 8;
+
+/** Returns the reason for closing the view of a comparison unread. */
+export function createSkippedError(): DecoraftError {
+  return new DecoraftError(
+    'Cancelled',
+    'the comparison was skipped, because this node is still encoding an earlier state',
+  );
+}
 
 export interface DivergenceCheckerOptions {
   readonly node: NodeView;
@@ -125,8 +135,10 @@ export class DivergenceChecker {
     const { group, node, ports, yieldToEventLoop } = this.#options;
     const { index } = view.metadata;
     try {
+      const isSkipped = !isShared && group.openViews.size > MAX_OPEN_VIEWS;
+      if (isSkipped) view.close(createSkippedError());
       if (isShared) await view.closed;
-      const hashes = await (isShared
+      const hashes = await (isShared || isSkipped
         ? view.hashes(yieldToEventLoop)
         : group.readInTurn(() => view.hashes(yieldToEventLoop)));
       await this.#reportWithRetries({ kind: 'state-hashes', node: node.id, index, hashes });

@@ -4,6 +4,7 @@ import {
   decodeMembershipSnapshot,
   decodeMembershipUpdate,
   type MachineHash,
+  type MachineId,
 } from '#protocol';
 import {
   changeConfiguration,
@@ -57,6 +58,7 @@ export class GroupState {
   /** The size of the latest snapshot that was saved or restored; 0 before the first. */
   snapshotBytes = 0;
   #appliedTerm: Term = toTerm(0);
+  readonly #views = new Set<GroupStateView>();
   #encoding: Promise<unknown> = Promise.resolve();
   #configuration = createConfiguration({ voters: [] });
 
@@ -107,6 +109,10 @@ export class GroupState {
   takeCheck(index: number): GroupStateView | undefined {
     const view = this.replica.takeCheck(index);
     return view && this.#createView(view);
+  }
+
+  get openViews(): ReadonlySet<GroupStateView> {
+    return this.#views;
   }
 
   /**
@@ -173,11 +179,14 @@ export class GroupState {
   }
 
   #createView(replica: ReplicaView): GroupStateView {
-    return new GroupStateView({
+    const view = new GroupStateView({
       metadata: { index: this.appliedIndex, term: this.#appliedTerm, configuration: this.#configuration },
       members: this.members.encode(),
       replica,
     });
+    this.#views.add(view);
+    void view.closed.then(() => this.#views.delete(view));
+    return view;
   }
 
   /**
@@ -257,7 +266,6 @@ export class GroupStateView {
   readonly #members: Uint8Array;
   readonly #replica: ReplicaView;
   readonly #closed = createDeferred<void>();
-  #closeReason: string | undefined;
 
   constructor({ members, metadata, replica }: GroupViewOptions) {
     this.metadata = metadata;
@@ -268,6 +276,11 @@ export class GroupStateView {
   /** Resolves when the view is no longer read. */
   get closed(): Promise<void> {
     return this.#closed.promise;
+  }
+
+  /** See `ReplicaView.awaitedMachine`. */
+  get awaitedMachine(): MachineId | undefined {
+    return this.#replica.awaitedMachine;
   }
 
   /**
@@ -293,7 +306,6 @@ export class GroupStateView {
 
   /** See `ReplicaView.hashes`. Also works after {@link chunks} has been read to its end. */
   async hashes(yieldToEventLoop: YieldToEventLoop): Promise<readonly MachineHash[]> {
-    if (this.#closeReason) throw new DecoraftError('Cancelled', this.#closeReason);
     try {
       return await this.#replica.hashes(yieldToEventLoop);
     } finally {
@@ -301,10 +313,9 @@ export class GroupStateView {
     }
   }
 
-  /** @param reason Why the view is left unread. {@link hashes} then rejects with `Cancelled` and this text. */
-  close(reason?: string): void {
-    this.#closeReason ??= reason;
-    this.#replica.close();
+  /** See `ReplicaView.close`. */
+  close(reason?: DecoraftError): void {
+    this.#replica.close(reason);
     this.#closed.resolve();
   }
 }

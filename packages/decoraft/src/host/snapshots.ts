@@ -1,7 +1,7 @@
 import { type Clock, DecoraftError, getErrorMessage, type Logger } from '#base';
 import type { Index, LogStore } from '#raft';
 import { AppliedBytes } from './applied-bytes.js';
-import type { DivergenceChecker } from './divergence.js';
+import { createSkippedError, type DivergenceChecker } from './divergence.js';
 import type { GroupState, GroupStateView, YieldToEventLoop } from './group-state.js';
 import { getMemberIds } from './members.js';
 import type { NodeView } from './node-view.js';
@@ -23,10 +23,6 @@ const LARGE_BYTES = 8 * 2 ** 20;
 /** A follower takes a large snapshot this much later, so that the leader's comparison usually comes first. */
 const FOLLOWER_DELAY = 1.25;
 
-const CANCELLED = 'the snapshot was cancelled because the node is closing or its state is being replaced';
-const SKIPPED =
-  'the comparison was skipped for a later one, because this node encodes more slowly than the leader';
-
 export interface SnapshotSchedulerOptions {
   readonly node: Pick<NodeView, 'isLeader'>;
   readonly clock: Clock;
@@ -34,7 +30,7 @@ export interface SnapshotSchedulerOptions {
   readonly settings: HostSettings;
   readonly logger: Logger;
   readonly yieldToEventLoop: YieldToEventLoop;
-  readonly group: Pick<GroupState, 'appliedIndex' | 'readInTurn' | 'snapshotBytes' | 'view'>;
+  readonly group: Pick<GroupState, 'appliedIndex' | 'openViews' | 'readInTurn' | 'snapshotBytes' | 'view'>;
   readonly checker: Pick<DivergenceChecker, 'countAhead' | 'viewToCompare'>;
   readonly transfers: Pick<SnapshotTransfers, 'oldestSent'>;
   /** Returns the last index to remove instead of `through`, to keep entries for a backup. Never rejects. */
@@ -57,8 +53,8 @@ export class SnapshotScheduler {
   /** Number of cancellations. A change aborts the snapshot in progress. */
   #cancelled = 0;
   #members: readonly string[] = [];
-  /** Applied index before which a failed snapshot is not retried. */
-  #notBefore = 0;
+  /** The newest snapshot, and the progress since, when the last attempt failed. */
+  #failure: { readonly index: number; readonly progress: number } | undefined;
   #ticksSinceFailure = 0;
   /** See {@link requireCoverage}. */
   #requiredIndex = 0;
@@ -116,7 +112,7 @@ export class SnapshotScheduler {
   async measure(): Promise<void> {
     const { group, log } = this.#options;
     if (this.#taking) await this.take();
-    else if (group.appliedIndex > Math.max(this.#notBefore, log.snapshot()?.index ?? 0))
+    else if (!this.#isBackingOff && group.appliedIndex > (log.snapshot()?.index ?? 0))
       await this.take(group.view()).catch((error: unknown) => this.#failed(error));
   }
 
@@ -124,16 +120,17 @@ export class SnapshotScheduler {
   adopt(view: GroupStateView): boolean {
     const { index } = view.metadata;
     const newest = this.#options.log.snapshot()?.index ?? 0;
-    if (!this.#isLarge || index < this.#notBefore || index <= newest) return false;
-    if (this.#taking) this.#replaceNext(view, SKIPPED);
+    if (!this.#isLarge || this.#isBackingOff || index <= newest) return false;
+    if (this.#taking) this.#replaceNext(view);
     else this.#follow(this.#start(view, this.#turn.wait(index, this.maxBytes)));
     return true;
   }
 
-  /** Cancels the snapshot in progress. Resolves when it no longer reads the state. */
+  /** Cancels the snapshot in progress, and the comparisons that it may wait for. Resolves when it has ended. */
   async cancel(): Promise<void> {
     this.#cancelled += 1;
-    this.#replaceNext(undefined, CANCELLED);
+    for (const view of this.#options.group.openViews) view.close(createCancelledError());
+    this.#replaceNext(undefined);
     await this.#taking?.catch(() => undefined);
   }
 
@@ -141,10 +138,9 @@ export class SnapshotScheduler {
    * Must be called on the leader at each tick. Repeats a failed snapshot that a new member is waiting for.
    */
   tick(): void {
-    if (this.#notBefore <= this.#options.group.appliedIndex || ++this.#ticksSinceFailure < RETRY_TICKS)
-      return;
+    if (!this.#isBackingOff || ++this.#ticksSinceFailure < RETRY_TICKS) return;
     if (!this.#lacksMember) return;
-    this.#notBefore = 0;
+    this.#failure = undefined;
     this.#maybeTake();
   }
 
@@ -162,9 +158,9 @@ export class SnapshotScheduler {
   }
 
   /** A member that cannot keep up skips comparisons, instead of holding ever more views. */
-  #replaceNext(view: GroupStateView | undefined, reason: string): void {
+  #replaceNext(view: GroupStateView | undefined): void {
     this.#turn.endWait();
-    this.#next?.close(reason);
+    this.#next?.close(createSkippedError());
     this.#next = view;
   }
 
@@ -215,11 +211,18 @@ export class SnapshotScheduler {
     );
   }
 
+  /** A failed snapshot is retried when the log has grown by another interval. */
+  get #isBackingOff(): boolean {
+    if (!this.#failure) return false;
+    const { index, progress } = this.#failure;
+    return index === (this.#options.log.snapshot()?.index ?? 0) && this.#getProgress(index) < progress + 1;
+  }
+
   get #isDue(): boolean {
     const { group, log, node, settings } = this.#options;
     const { appliedIndex } = group;
     const index = log.snapshot()?.index ?? 0;
-    if (appliedIndex < this.#notBefore || appliedIndex <= index) return false;
+    if (this.#isBackingOff || appliedIndex <= index) return false;
     if (index < this.#requiredIndex) return true;
     const delay = !node.isLeader && settings.stateCheckEntries > 0 && this.#isLarge ? FOLLOWER_DELAY : 1;
     return this.#getProgress(index) >= delay || this.#lacksMember;
@@ -236,10 +239,11 @@ export class SnapshotScheduler {
    * stays valid, and grows until a snapshot succeeds.
    */
   #failed(error: unknown): void {
-    const { group, logger, onFatal, settings } = this.#options;
+    const { log, logger, onFatal } = this.#options;
     if (!(error instanceof DecoraftError && RECOVERABLE.has(error.code))) return onFatal(error);
     if (error.code === 'Cancelled') return;
-    this.#notBefore = group.appliedIndex + settings.snapshotEntries;
+    const index = log.snapshot()?.index ?? 0;
+    this.#failure = { index, progress: this.#getProgress(index) };
     this.#ticksSinceFailure = 0;
     logger.log('error', 'could not take a snapshot; the log grows until one succeeds', {
       reason: getErrorMessage(error),
@@ -261,6 +265,9 @@ export class SnapshotScheduler {
       if (metadata.index > (log.snapshot()?.index ?? 0)) {
         await group.readInTurn(() => log.saveSnapshot(metadata, this.#chunks(view, cancelled)));
       }
+    } catch (thrown) {
+      this.#batchedCommands += this.#coveredCommands;
+      throw thrown;
     } finally {
       this.#coveredCommands = 0;
       view.close();
@@ -272,7 +279,7 @@ export class SnapshotScheduler {
   async *#chunks(view: GroupStateView, cancelled: number): AsyncGenerator<Uint8Array> {
     let bytes = 0;
     for await (const chunk of view.chunks(this.#options.yieldToEventLoop)) {
-      if (cancelled !== this.#cancelled) throw new DecoraftError('Cancelled', CANCELLED);
+      if (cancelled !== this.#cancelled) throw createCancelledError();
       bytes += chunk.length;
       yield chunk;
     }
@@ -301,4 +308,9 @@ export class SnapshotScheduler {
     const earliest = newest - MAX_DELAYED_SNAPSHOTS * snapshotEntries;
     return Math.min(through, Math.max(transfers.oldestSent ?? Infinity, earliest));
   }
+}
+
+function createCancelledError(): DecoraftError {
+  const message = 'the snapshot was cancelled because the node is closing or its state is being replaced';
+  return new DecoraftError('Cancelled', message);
 }

@@ -399,6 +399,7 @@ export class RaftService extends RaftEventEmitter {
   /**
    * Hash of all replicated state at {@link appliedIndex}. If it differs between nodes at the same index, they
    * have diverged. Read the hash before the index: hashing completes a batch that was applied in part.
+   * For tests: it blocks the node while it encodes the whole state.
    */
   get stateHash(): string {
     return this.#lifecycle.stateHash;

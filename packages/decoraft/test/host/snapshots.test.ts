@@ -1,4 +1,4 @@
-import { createDeferred, noopLogger, VirtualClock } from '#base';
+import { createDeferred, DecoraftError, noopLogger, VirtualClock } from '#base';
 import { createConfiguration, type Entry, type Index, type LogStore, nodeId, type Term } from '#raft';
 import { memoryStorage } from '#storage';
 import { beforeEach, describe, expect, it } from 'vitest';
@@ -52,6 +52,7 @@ function snapshotsWith(
     logger: noopLogger,
     yieldToEventLoop: () => Promise.resolve(),
     group: {
+      openViews: new Set(),
       readInTurn: (read) => read(),
       // The state keeps its size, although the views have one byte.
       get snapshotBytes() {
@@ -207,6 +208,27 @@ describe('a follower with a large state', () => {
     await snapshots.cancel();
     expect([closed, log.snapshot(), fatal]).toEqual([[9, 1], undefined, []]);
   });
+});
+
+it.each([
+  ['commands in batches', 0, 9],
+  ['bytes', 100, 0],
+])('a failed snapshot is retried after another interval of %s', async (_, bytes, batchedCommands) => {
+  const snapshots = snapshotsWith({ snapshotEntries: 100, snapshotBytes: 1_000 });
+  const grow = async (entries: number): Promise<void> => {
+    for (let left = entries; left > 0; left--) {
+      snapshots.applied(0, batchedCommands);
+      await apply(snapshots, 1, bytes);
+    }
+  };
+  gate = Promise.reject(new DecoraftError('DiskFull', 'the disk is full'));
+  gate.catch(() => undefined);
+  await grow(10);
+  gate = Promise.resolve();
+  await grow(9);
+  expect([closed, log.snapshot()]).toEqual([[10], undefined]);
+  await grow(1);
+  expect(log.snapshot()?.index).toBe(20);
 });
 
 describe('a cancelled snapshot', () => {

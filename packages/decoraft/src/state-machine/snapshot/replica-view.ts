@@ -1,4 +1,4 @@
-import { DecoraftError, getErrorMessageWithoutCode, Hasher128 } from '#base';
+import { createDeferred, DecoraftError, getErrorMessageWithoutCode, Hasher128 } from '#base';
 import { type MachineHash, type MachineId, MASTER_MACHINE } from '#protocol';
 import type { AccessObserver } from '../object-graph.js';
 import type { RegisteredMachine } from '../registration.js';
@@ -34,10 +34,13 @@ export interface ReplicaViewOptions {
   readonly externalHashes: readonly MachineHash[];
 }
 
-type Step =
-  | { readonly kind: 'chunk'; readonly chunk: Uint8Array }
-  | { readonly kind: 'pause' }
-  | { readonly kind: 'wait'; readonly bytes: Promise<Uint8Array | undefined> };
+type Step = { readonly kind: 'chunk'; readonly chunk: Uint8Array } | { readonly kind: 'pause' } | WaitStep;
+
+interface WaitStep {
+  readonly kind: 'wait';
+  readonly machine: MachineId;
+  readonly bytes: Promise<Uint8Array | undefined>;
+}
 
 /**
  * The whole state of a replica at one log index, readable while later entries are applied. Can be read only
@@ -50,6 +53,10 @@ export class ReplicaView {
   readonly #hashes: MachineHash[];
   readonly #steps: Generator<Step, void, Uint8Array | undefined>;
   #isComplete = false;
+  #isClosed = false;
+  /** Why the view was closed before its end, if that is known. */
+  #failure: DecoraftError | undefined;
+  #wait: { readonly machine: MachineId; readonly interrupt: () => void } | undefined;
 
   constructor({ comparedHead, externalHashes, head, index, parts }: ReplicaViewOptions) {
     this.index = index;
@@ -58,25 +65,34 @@ export class ReplicaView {
     this.#steps = this.#read(head, comparedHead);
   }
 
+  /** The machine whose asynchronous `snapshot()` the reader is waiting for. */
+  get awaitedMachine(): MachineId | undefined {
+    return this.#wait?.machine;
+  }
+
   /**
    * The snapshot in chunks of 256 KiB, the last one shorter, each with its own memory. Equal on all replicas
    * that have applied the same log and host the same machines. Leaving the loop early closes the view.
    *
    * @param yieldToEventLoop Awaited after every few milliseconds of work, so that other tasks can run.
    * @throws DecoraftError `InvalidArgument` naming machine and field if a value is not data; `Internal` if a
-   *   machine's `snapshot()` throws. The replica is unchanged and can continue.
+   *   machine's `snapshot()` throws; the reason given to {@link close}. The replica is unchanged and can continue.
    */
   async *chunks(yieldToEventLoop?: YieldToEventLoop): AsyncGenerator<Uint8Array, void> {
     try {
       let arrived: Uint8Array | undefined;
       for (;;) {
+        if (this.#failure) throw this.#failure;
         const step = this.#steps.next(arrived);
         arrived = undefined;
         if (step.done === true) return;
         if (step.value.kind === 'chunk') yield step.value.chunk;
         else if (step.value.kind === 'pause') await yieldToEventLoop?.();
-        else arrived = await step.value.bytes;
+        else arrived = await this.#waitFor(step.value);
       }
+    } catch (thrown) {
+      this.close(DecoraftError.from(thrown));
+      throw thrown;
     } finally {
       this.close();
     }
@@ -120,10 +136,27 @@ export class ReplicaView {
     return this.#getHashes();
   }
 
-  /** Closes the view. May be called repeatedly. */
-  close(): void {
+  /**
+   * Closes the view, also while a reader waits for a machine. May be called repeatedly.
+   *
+   * @param reason Thrown to current and later readers, unless the view is closed already.
+   */
+  close(reason?: DecoraftError): void {
+    if (this.#isClosed) return;
+    [this.#isClosed, this.#failure] = [true, reason];
+    this.#wait?.interrupt();
     this.#steps.return();
     for (const part of this.#parts) part.close();
+  }
+
+  async #waitFor({ bytes, machine }: WaitStep): Promise<Uint8Array | undefined> {
+    const interrupted = createDeferred<undefined>();
+    this.#wait = { machine, interrupt: () => interrupted.resolve(undefined) };
+    try {
+      return await Promise.race([bytes, interrupted.promise]);
+    } finally {
+      this.#wait = undefined;
+    }
   }
 
   #getHashes(): readonly MachineHash[] {
@@ -143,7 +176,7 @@ export class ReplicaView {
       chunks.add(partHead(machine));
       for (;;) {
         const next = source.next();
-        const bytes = next instanceof Promise ? yield { kind: 'wait', bytes: next } : next;
+        const bytes = next instanceof Promise ? yield { kind: 'wait', machine, bytes: next } : next;
         if (!bytes) break;
         hasher.update(bytes);
         for (const block of blocks.add(bytes)) chunks.add(block);

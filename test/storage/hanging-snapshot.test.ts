@@ -1,0 +1,78 @@
+import { defineOperations } from 'decoraft';
+import { type Dialer, splitFrames } from 'decoraft/internal/rpc';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { Counter } from '../../examples/counter/src/counter.machine.js';
+import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
+import { TABLE } from '../../examples/counter/src/generated/counter.table.js';
+import { VirtualCluster } from '../support/virtual-cluster.js';
+
+let cluster: VirtualCluster;
+let counter: CounterClient;
+let reasons: unknown[];
+/** The instance whose next snapshot never ends. */
+let hanging: Counter | undefined;
+let isCut: boolean;
+
+class SlowCounter extends Counter {
+  override async *snapshot(): AsyncGenerator<number> {
+    const value = this.current();
+    if (hanging === this) await new Promise(() => (hanging = undefined));
+    yield value;
+  }
+
+  override async restore(chunks: AsyncIterable<number>): Promise<void> {
+    for await (const value of chunks) Object.assign(this, { value });
+  }
+}
+defineOperations(SlowCounter, TABLE);
+
+/** Drops Raft's messages to `c` while {@link isCut}. */
+function createDialer(_id: string, network: Dialer): Dialer {
+  const dial: Dialer['dial'] = async (address, events, options) => {
+    const connection = await network.dial(address, events, options);
+    const send = connection.send.bind(connection);
+    connection.send = (message) => {
+      for (const { bytes, kind } of splitFrames(message))
+        if (!isCut || kind !== 'send' || address !== cluster.address('c')) send(bytes);
+    };
+    return connection;
+  };
+  return { dial };
+}
+
+async function add(count: number): Promise<void> {
+  for (let left = count; left > 0; left--) await cluster.during(counter.add(1));
+}
+
+beforeEach(async () => {
+  [reasons, isCut] = [[], false];
+  cluster = await VirtualCluster.start(
+    { snapshotEntries: 20, snapshotTailEntries: 2, stateCheckEntries: 2 },
+    {
+      machine: () => new SlowCounter(),
+      dialer: createDialer,
+      logger: { log: (_level, _message, fields) => void reasons.push(fields?.['reason']) },
+    },
+  );
+  counter = new CounterClient(await cluster.connect(), 'counter');
+  await cluster.leadBy('a');
+  hanging = cluster.machine('c');
+  await add(50);
+});
+
+afterEach(() => cluster.close());
+
+it('a node names the machine whose snapshot() hangs, and skips further comparisons', () => {
+  expect(cluster.node('c').waiting).toMatchObject([{ what: 'snapshot() of machine counter' }]);
+  expect(reasons).toContainEqual(expect.stringContaining('the comparison was skipped'));
+});
+
+it("the leader's snapshot replaces one that hangs", async () => {
+  isCut = true;
+  await add(50);
+  isCut = false;
+  await cluster.until('c has caught up', () => cluster.machine('c').current() === 100);
+  await add(1);
+  expect(await cluster.during(cluster.node('c').takeSnapshot())).toBeGreaterThan(100);
+  expect(cluster.node('c').waiting).toEqual([]);
+});
