@@ -7,7 +7,13 @@ import {
   getErrorMessage,
   retry,
 } from '#base';
-import { decodeProposal, encodeProposal, GROUP_METHOD, type StateHashesProposal } from '#protocol';
+import {
+  decodeProposal,
+  encodeProposal,
+  GROUP_METHOD,
+  type MachineHash,
+  type StateHashesProposal,
+} from '#protocol';
 import type { StateCheckDue } from '#state-machine';
 import { callPeer } from './call-peer.js';
 import { createNotLeaderError } from './errors.js';
@@ -132,21 +138,25 @@ export class DivergenceChecker {
   }
 
   async #hashAndReport(view: GroupStateView, isShared: boolean): Promise<void> {
-    const { group, node, ports, yieldToEventLoop } = this.#options;
+    const { node, ports } = this.#options;
     const { index } = view.metadata;
     try {
-      const isSkipped = !isShared && group.openViews.size > MAX_OPEN_VIEWS;
-      if (isSkipped) view.close(createSkippedError());
-      if (isShared) await view.closed;
-      const hashes = await (isShared || isSkipped
-        ? view.hashes(yieldToEventLoop)
-        : group.readInTurn(() => view.hashes(yieldToEventLoop)));
+      const hashes = await this.#hash(view, isShared);
       await this.#reportWithRetries({ kind: 'state-hashes', node: node.id, index, hashes });
     } catch (thrown) {
       if (this.#stopping.signal.aborted) return;
       const reason = getErrorMessage(thrown);
       ports.logger.log('warn', 'could not report the state hashes of this server', { index, reason });
     }
+  }
+
+  async #hash(view: GroupStateView, isShared: boolean): Promise<readonly MachineHash[]> {
+    const { group, yieldToEventLoop } = this.#options;
+    const read = (): Promise<readonly MachineHash[]> => view.hashes(yieldToEventLoop);
+    if (isShared) return view.closed.then(read);
+    if (group.openViews.size <= MAX_OPEN_VIEWS) return group.readInTurn(read);
+    view.close();
+    throw createSkippedError();
   }
 
   async #reportWithRetries(proposal: StateHashesProposal): Promise<void> {

@@ -126,7 +126,7 @@ export class SnapshotScheduler {
     return true;
   }
 
-  /** Cancels the snapshot in progress, and the comparisons that it may wait for. Resolves when it has ended. */
+  /** Cancels the snapshot in progress, and all comparisons. Resolves when the snapshot has ended. */
   async cancel(): Promise<void> {
     this.#cancelled += 1;
     for (const view of this.#options.group.openViews) view.close(createCancelledError());

@@ -415,8 +415,8 @@ export class MachineDispatcher {
   }
 
   /**
-   * Puts entities to sleep if the proposal activates their machine: a full cache takes longer than an election
-   * timeout. Changes no replicated state. Returns false after a pause.
+   * Puts entities to sleep if the proposal activates their machine: a full cache takes longer than an
+   * election timeout. Changes no replicated state. Returns false after a pause.
    */
   prepare(proposal: Proposal, shouldPause: () => boolean): boolean {
     if (proposal.kind !== 'agree-machines') return true;

@@ -179,7 +179,7 @@ export class Replica {
    */
   apply(entry: LogEntry): Applied;
   /**
-   * Like the above, but a batch of slow commands, or a new version of entities, need not block the event loop.
+   * Like the above, but a slow batch, or a new version of entities, need not block the event loop.
    *
    * @param shouldPause Called between two commands or entities. Has no influence on the result.
    * @returns `undefined` after a pause. Pass the same entry again to continue.

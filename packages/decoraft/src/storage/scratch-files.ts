@@ -44,7 +44,7 @@ export async function prepareScratchFiles(
   }
   await mkdir(directory, { recursive: true });
   let count = 0;
-  // The number is the extension, because lmdb retains the last database of each base name, 80 kB, even closed.
+  // The number is the extension: lmdb retains the last database of each base name, 80 kB, even after close().
   return () => new ScratchFile(open, join(directory, `table.${++count}`));
 }
 

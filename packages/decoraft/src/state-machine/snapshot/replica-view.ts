@@ -76,7 +76,7 @@ export class ReplicaView {
    *
    * @param yieldToEventLoop Awaited after every few milliseconds of work, so that other tasks can run.
    * @throws DecoraftError `InvalidArgument` naming machine and field if a value is not data; `Internal` if a
-   *   machine's `snapshot()` throws; the reason given to {@link close}. The replica is unchanged and can continue.
+   *   machine's `snapshot()` throws; the reason given to {@link close}. The replica is unchanged.
    */
   async *chunks(yieldToEventLoop?: YieldToEventLoop): AsyncGenerator<Uint8Array, void> {
     try {
