@@ -56,15 +56,6 @@ export class Rig implements AsyncDisposable {
     return Promise.all(this.nodes.map((node) => this.call(node, 'status') as Promise<NodeStatus>));
   }
 
-  /** Resolves when all nodes have a snapshot of the current state, and take no further one. */
-  async settle(): Promise<void> {
-    const leader = this.nodes[(await this.getStatuses()).findIndex(({ isLeader }) => isLeader)]!;
-    const index = (await this.call(leader, 'takeSnapshot')) as number;
-    await this.waitFor(async () =>
-      (await this.getStatuses()).every(({ snapshotIndex }) => snapshotIndex >= index),
-    );
-  }
-
   assertRunning(): void {
     for (const node of this.nodes) node.assertRunning();
   }
