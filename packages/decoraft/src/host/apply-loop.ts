@@ -50,7 +50,7 @@ type Work =
  *
  * Entries are applied synchronously, with two exceptions. During a restore, or while an open view must first
  * be settled, they wait without blocking the event loop. After {@link MAX_TURN_MS}, the remaining entries, or
- * the remaining commands of a batch, are applied in another turn.
+ * the rest of an entry that has paused, are applied in another turn.
  */
 export class ApplyLoop {
   readonly #options: ApplyLoopOptions;

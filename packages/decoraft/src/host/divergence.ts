@@ -124,7 +124,7 @@ export class DivergenceChecker {
   async #proposeCheck(): Promise<void> {
     const { group, node, ports, proposeOwn } = this.#options;
     const ids = getMemberIds(group.configuration);
-    // The order of the turns, see `SnapshotScheduler.adopt`.
+    // The order of the turns, see `SnapshotTurn`.
     const nodes = [...ids.filter((id) => id === node.id), ...ids.filter((id) => id !== node.id)];
     this.#isProposing = true;
     try {

@@ -288,7 +288,7 @@ export class GroupStateView {
    * readable.
    *
    * @throws DecoraftError Like `ReplicaView.chunks` and `verifySnapshot`; `InvalidArgument` if the view is
-   *   closed before its end.
+   *   closed early without a reason.
    */
   async *chunks(yieldToEventLoop: YieldToEventLoop): AsyncGenerator<Uint8Array> {
     try {

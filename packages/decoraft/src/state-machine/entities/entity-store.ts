@@ -30,7 +30,10 @@ import { EntityRows, NOT_INDEXED } from './rows.js';
 
 /** Waking a larger entity takes more than about 5 ms. */
 const LARGE_BYTES = 1_000_000;
-/** A step of a migration takes some milliseconds. Part of the log's semantics: never change these values. */
+/**
+ * A step of a migration cannot pause, and may take half a second on a busy computer. Part of the log's
+ * semantics: never change these values.
+ */
 const MIN_MIGRATED_PER_STEP = 100;
 const MIGRATION_INTERVAL_MS = 20;
 

@@ -119,7 +119,7 @@ export class ReplicaView {
    * replicas. Reads the unread rest of the view.
    *
    * @param yieldToEventLoop See {@link chunks}.
-   * @throws DecoraftError See {@link chunks}; `InvalidArgument` if the view was closed before its end.
+   * @throws DecoraftError See {@link chunks}; `InvalidArgument` if it was closed early without a reason.
    */
   async hashes(yieldToEventLoop: YieldToEventLoop): Promise<readonly MachineHash[]> {
     for await (const _ of this.chunks(yieldToEventLoop)) await yieldToEventLoop();
