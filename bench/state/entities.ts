@@ -13,6 +13,9 @@ import type { NodeStatus } from './node.js';
 
 const IN_FLIGHT = 512;
 const COMMANDS = 40_000;
+/** Each waits for its reply, and then for a random pause: together at most 400 commands per second. */
+const USERS = 200;
+const MAX_PAUSE_MS = 1_000;
 /** Fits in the default cache. */
 const FIRST_SIZE = 10_000;
 const TEXT = 'A line of a note, 32 characters\n'.repeat(31);
@@ -25,11 +28,15 @@ const probed = NoteClient.entities(other, 'notes');
 const viewAny = (): Promise<void> => probed.get(`note-${Math.floor(Math.random() * total)}`).view();
 const show = (step: string, figures: object): void => console.log(step, JSON.stringify(rounded(figures)));
 
-/** Shows how long the work takes, and how commands fare meanwhile. */
+/** Shows how long the work takes, and how the commands of independent users fare meanwhile. */
 async function measureStep(step: string, work: () => Promise<unknown>): Promise<void> {
   const done = new AbortController();
-  const [samples] = await Promise.all([probe(viewAny, done.signal), work().finally(() => done.abort())]);
-  show(step, summarize(samples));
+  const users = Array.from({ length: USERS }, () =>
+    probe(viewAny, done.signal, () => Math.random() * MAX_PAUSE_MS),
+  );
+  await work().finally(() => done.abort());
+  const samples = (await Promise.all(users)).flat().toSorted((one, other) => one.sentMs - other.sentMs);
+  show(step, { ...summarize(samples), calls: samples.length });
 }
 
 const getCpuMs = async () => (await rig.getStatuses()).reduce((sum, { cpuMs }) => sum + cpuMs, 0);

@@ -97,13 +97,17 @@ export interface Sample {
 }
 
 /** Repeats a call until the signal aborts. */
-export async function probe(call: () => Promise<unknown>, signal: AbortSignal): Promise<readonly Sample[]> {
+export async function probe(
+  call: () => Promise<unknown>,
+  signal: AbortSignal,
+  getPauseMs = (): number => PROBE_PAUSE_MS,
+): Promise<readonly Sample[]> {
   const samples: Sample[] = [];
   while (!signal.aborted) {
     const sentMs = performance.now();
     const [{ status }] = await Promise.allSettled([call()]);
     samples.push({ sentMs, endMs: performance.now(), isOk: status === 'fulfilled' });
-    await pause(PROBE_PAUSE_MS);
+    await pause(getPauseMs());
   }
   return samples;
 }

@@ -53,6 +53,20 @@ it('replicas agree, whichever entities sleep, and open snapshots do not change',
   );
 });
 
+it('an entry pauses between the timers of entities, and between those that an ended session has entered', () => {
+  const log = createLog(Room);
+  const session = log.open();
+  for (const room of 'abc') {
+    log.command(session, 'enter', room);
+    log.command(session, 'remind', room, 10, 'reminder');
+  }
+  log.pass(10);
+  expect(log.pauses).toBe(3);
+  log.end(session);
+  expect(log.pauses).toBe(6);
+  expect(log.query('list', 'c')).toEqual(['reminder', 'left']);
+});
+
 describe('a new version', () => {
   function fill(count: number): MachineLog {
     const log = createLog(CentAccount, Account);
@@ -62,17 +76,34 @@ describe('a new version', () => {
   }
 
   it('migrates an entity before its next use, and the others in steps', () => {
-    const log = fill(1_200);
+    const log = fill(1_250);
     log.activate();
     log.join();
     expect(log.query('getBalance', '999')).toBe(1_099);
     log.assertAgreement();
     let steps = 0;
     for (; log.nextDueMs < Infinity; steps++) log.pass(20);
-    expect(steps).toBe(3);
+    expect(steps).toBe(13);
     log.join();
     log.assertAgreement();
     expect(log.query('getBalance', '7')).toBe(107);
+  });
+
+  it('pauses a step between entities', () => {
+    const log = fill(30);
+    log.activate();
+    const before = log.pauses;
+    log.pass(1);
+    expect(log.pauses - before).toBe(30);
+    log.assertAgreement();
+  });
+
+  it('adds no step to the entries of commands, which would pile up under load', () => {
+    const log = fill(30);
+    log.activate();
+    log.wait(20);
+    log.command(log.open(), 'deposit', '7', 1);
+    expect(log.nextDueMs).toBe(0);
   });
 
   it('puts the awake entities to sleep in steps, so that the node keeps responding', () => {

@@ -5,6 +5,16 @@ import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } fro
 import { createEnvelope, otherVoters, type RaftState } from './state.js';
 import { applyCommitHint, commitHint, isInLease } from './terms.js';
 
+const MAX_UNAPPLIED_ENTRIES = 64;
+
+/**
+ * Whether this server has many committed entries left to apply, as after a restart. As the leader it could
+ * not answer any command until it has finished, so it lets the others campaign first.
+ */
+export function isCatchingUp({ log }: RaftState): boolean {
+  return log.committed - log.applied > MAX_UNAPPLIED_ENTRIES;
+}
+
 /**
  * Handles one tick of a server that is not the leader. Starts an election when the election timeout expires
  * (§5.2).
@@ -15,8 +25,10 @@ export function tickElection(state: RaftState): void {
   // A learner never campaigns, so nothing else ends its trust in a failed leader. Any lease has ended by now.
   if (state.electionElapsed >= state.electionTimeout && !state.tracker.isVoter(state.id))
     state.leader = NO_NODE;
+  // Timeouts differ by less than `electionTicks`, so this delay outlasts those of the others.
+  const delay = isCatchingUp(state) ? state.settings.electionTicks : 0;
   // A server that may not campaign keeps counting: a reset would make it protect a failed leader forever.
-  if (state.electionElapsed < state.electionTimeout || !isPromotable(state)) return;
+  if (state.electionElapsed < state.electionTimeout + delay || !isPromotable(state)) return;
   state.electionElapsed = 0;
   campaign(state);
 }

@@ -1,4 +1,4 @@
-import { campaignOnRequest, handlePreVoteRequest } from './election.js';
+import { campaignOnRequest, handlePreVoteRequest, isCatchingUp } from './election.js';
 import { NO_NODE, type NodeId } from './entry.js';
 import type { PreVoteRequest } from './message.js';
 import { wake } from './quiescence.js';
@@ -21,11 +21,6 @@ import type { RaftState } from './state.js';
 
 /** Servers do not tick together, so two turns are at least one tick apart. */
 const TURN_TICKS = 2;
-/**
- * A server with more committed entries left to apply skips its first turn. It may be replaying its log after
- * a restart, and could not answer any command as the leader until it has finished.
- */
-const MAX_UNAPPLIED_ENTRIES = 64;
 
 /** Handles evidence that the process of `peer` has ended. */
 export function reportStopped(state: RaftState, peer: NodeId): void {
@@ -66,9 +61,9 @@ export function observePreVoteRequest(state: RaftState, request: PreVoteRequest)
 }
 
 function maybeTakeTurn(state: RaftState): void {
-  const { failover, id, log } = state;
+  const { failover, id } = state;
   const { order, ticks } = failover!;
   const turn = ticks / TURN_TICKS;
   if (!Number.isInteger(turn) || order[turn % order.length] !== id) return;
-  if (turn >= order.length || log.committed - log.applied <= MAX_UNAPPLIED_ENTRIES) campaignOnRequest(state);
+  if (turn >= order.length || !isCatchingUp(state)) campaignOnRequest(state);
 }

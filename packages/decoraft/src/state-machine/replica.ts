@@ -34,6 +34,7 @@ import {
 import type { WatchedResult } from './live-queries.js';
 import type { StateMachine, ValueCodec } from './machine.js';
 import { MachineDispatcher } from './machine-dispatcher.js';
+import { Pausable, type Steps } from './pausable.js';
 import { ReadOnlyQueryVerifier, trustQueries } from './read-only-check.js';
 import type { RegisteredMachine } from './registration.js';
 import { CommandRunner } from './run-command.js';
@@ -53,21 +54,19 @@ import { type Timer, Timers } from './timers.js';
 
 /**
  * The number of due timers per machine that fire at one entry, and of items that ended sessions release
- * there. Counts, so that all replicas agree. The leader appends further entries at once for the rest, so no
- * entry takes long. Client commands do only little of this work, to keep their latency low. Part of the log's
- * semantics: never change these values.
+ * there. Counts, so that all replicas agree. The leader appends further entries at once for the rest. Client
+ * commands do only little of this work, to keep their latency low. Part of the log's semantics: never change
+ * these values.
  */
 const WORK_PER_ENTRY = 500;
 const WORK_PER_COMMAND = 20;
 /** The cost of an ended session that holds nothing: every machine is still called. */
 const WORK_PER_SESSION = 10;
 
-/** An entry of commands that is being applied. */
-interface Batch {
-  readonly entry: LogEntry;
-  readonly proposal: CommandProposal;
-  /** Replies to the commands that have run. */
-  readonly replies: Reply[];
+/** An entry that is being applied. */
+interface StartedEntry {
+  readonly index: number;
+  readonly work: Pausable<Applied>;
 }
 
 const never = (): boolean => false;
@@ -89,8 +88,8 @@ export class Replica {
   readonly #codec: ValueCodec;
   #time = 0;
   #applied = 0;
-  /** Set from the start of a batch until its result is returned. */
-  #batch: Batch | undefined;
+  /** Set from the start of an entry until its result is returned. */
+  #started: StartedEntry | undefined;
   /** The principal of the entry being applied. */
   #principal: Principal | undefined;
   readonly #effects = new ApplyEffects();
@@ -148,9 +147,9 @@ export class Replica {
     return this.#applied;
   }
 
-  /** The last entry whose changes a query may see: {@link appliedIndex}, or a paused batch after it. */
+  /** The last entry whose changes a query may see: {@link appliedIndex}, or a paused entry after it. */
   get visibleIndex(): number {
-    return this.#batch?.entry.index ?? this.#applied;
+    return this.#started?.index ?? this.#applied;
   }
 
   /**
@@ -179,9 +178,9 @@ export class Replica {
    */
   apply(entry: LogEntry): Applied;
   /**
-   * Like the above, but a slow batch, or a new version of entities, need not block the event loop.
+   * Like the above, but a slow entry need not block the event loop.
    *
-   * @param shouldPause Called between two commands or entities. Has no influence on the result.
+   * @param shouldPause Called between two commands, timers or entities. Has no influence on the result.
    * @returns `undefined` after a pause. Pass the same entry again to continue.
    */
   apply(entry: LogEntry, shouldPause: () => boolean): Applied | undefined;
@@ -192,25 +191,20 @@ export class Replica {
   }
 
   #apply(entry: LogEntry, shouldPause: () => boolean): Applied | undefined {
-    if (this.#batch?.entry.index !== entry.index) {
-      this.#assertNext(entry.index);
+    const { index } = entry;
+    if (this.#started?.index !== index) {
+      this.#assertNext(index);
       const isFresh = this.#time === 0;
       const { time, principal, proposal } = decodeEntry(entry);
       this.machines.assertAcceptable(proposal, isFresh);
       if (!this.machines.prepare(proposal, shouldPause)) return undefined;
       this.#principal = principal;
-      this.#begin(entry, time, proposal);
-      if (proposal.kind !== 'command')
-        return this.#effects.attachTo(this.#applyProposal(proposal, entry, isFresh));
-      this.#batch = { entry, proposal, replies: [] };
+      if (time > this.#time && Number.isFinite(time)) this.#time = time;
+      this.#started = { index, work: new Pausable(this.#run(entry, proposal, isFresh)) };
     }
-    if (!this.#runBatch(this.#batch, shouldPause)) return undefined;
-    const { replies } = this.#batch;
-    this.#batch = undefined;
-    const { index, outcome, term } = replies[0]!;
-    return this.#effects.attachTo(
-      replies.length > 1 ? { index, term, outcome, replies } : { index, term, outcome },
-    );
+    const applied = this.#started.work.resume(shouldPause);
+    if (applied) this.#started = undefined;
+    return applied;
   }
 
   /**
@@ -233,7 +227,7 @@ export class Replica {
 
   #getHead(): ReplicaSnapshotHeader {
     // A snapshot covers whole entries.
-    if (this.#batch) this.#runBatch(this.#batch, never);
+    if (this.#applied < this.visibleIndex) this.#started?.work.resume(never);
     return {
       index: this.#applied,
       time: this.#time,
@@ -352,7 +346,7 @@ export class Replica {
     this.subscriptions.localListener?.skipped(this.#applied, index);
     this.timers.restore(timers ?? []);
     this.#applied = index;
-    this.#batch = undefined;
+    this.#started = undefined;
     this.#time = time;
     this.machines.announceRestored();
   }
@@ -423,50 +417,64 @@ export class Replica {
     );
   }
 
-  /** Advances the time, and does the work that is due before the entry's proposal. */
-  #begin(entry: LogEntry, time: number, proposal: Proposal): void {
-    if (time > this.#time && Number.isFinite(time)) this.#time = time;
-    const limit =
-      proposal.kind === 'advance-time' || proposal.kind === 'deliver' ? WORK_PER_ENTRY : WORK_PER_COMMAND;
+  *#run(entry: LogEntry, proposal: Proposal, isFresh: boolean): Steps<Applied> {
     this.#effects.reset();
     this.#commands.begin(entry, this.#time);
-    if (!this.shard.isImporting) this.#commands.runDue(limit);
-    // Only one such entry is in flight, so slow steps cannot pile up in front of commands.
-    if (proposal.kind === 'advance-time') this.exchange.splitter.purgeSome(this.#time, entry.index);
-    this.#releaseSessions(limit);
-  }
-
-  /** Runs the remaining commands of a batch. Returns false after a pause. */
-  #runBatch({ entry, proposal, replies }: Batch, shouldPause: () => boolean): boolean {
-    const { index, term } = entry;
-    const { acknowledged, sequence, session } = proposal.origin;
-    const { calls } = proposal;
-    while (replies.length < calls.length) {
-      const call = calls[replies.length]!;
-      const origin = { session, sequence: sequence + replies.length, acknowledged };
-      try {
-        this.#assertOwnSession(session);
-        replies.push(
-          this.sessions.once(origin, () => ({
-            index,
-            term,
-            outcome: this.#commands.run(call, session, this.#principal),
-          })),
-        );
-      } catch (thrown) {
-        replies.push(this.#toErrorReply(entry, thrown));
-      }
-      if (replies.length < calls.length && shouldPause()) return false;
-    }
-    this.#applied = index;
-    return true;
-  }
-
-  #applyProposal(proposal: Exclude<Proposal, CommandProposal>, entry: LogEntry, isFresh: boolean): Reply {
+    yield* this.#runDue(proposal, entry.index);
+    const applied = yield* proposal.kind === 'command'
+      ? this.#runBatch(proposal, entry)
+      : this.#applyProposal(proposal, entry, isFresh);
     this.#applied = entry.index;
+    return this.#effects.attachTo(applied);
+  }
+
+  /** Does the work that is due before the entry's proposal. */
+  *#runDue({ kind }: Proposal, index: number): Steps {
+    const limit = kind === 'advance-time' || kind === 'deliver' ? WORK_PER_ENTRY : WORK_PER_COMMAND;
+    if (!this.shard.isImporting) yield* this.#commands.fireTimers(limit);
+    // Only one such entry is in flight, so slow steps cannot pile up in front of commands.
+    if (kind === 'advance-time') {
+      if (!this.shard.isImporting) yield* this.#commands.migrateEntities();
+      this.exchange.splitter.purgeSome(this.#time, index);
+    }
+    yield* this.#releaseSessions(limit);
+  }
+
+  *#runBatch({ calls, origin }: CommandProposal, entry: LogEntry): Steps<Applied> {
+    const replies: Reply[] = [];
+    for (const call of calls) {
+      if (replies.length > 0) yield;
+      const { acknowledged, sequence, session } = origin;
+      replies.push(
+        this.#runCommand(call, { session, sequence: sequence + replies.length, acknowledged }, entry),
+      );
+    }
+    const { index, outcome, term } = replies[0]!;
+    return replies.length > 1 ? { index, term, outcome, replies } : { index, term, outcome };
+  }
+
+  #runCommand(call: Call, origin: CommandProposal['origin'], entry: LogEntry): Reply {
+    const { index, term } = entry;
+    try {
+      this.#assertOwnSession(origin.session);
+      return this.sessions.once(origin, () => ({
+        index,
+        term,
+        outcome: this.#commands.run(call, origin.session, this.#principal),
+      }));
+    } catch (thrown) {
+      return this.#toErrorReply(entry, thrown);
+    }
+  }
+
+  *#applyProposal(
+    proposal: Exclude<Proposal, CommandProposal>,
+    entry: LogEntry,
+    isFresh: boolean,
+  ): Steps<Reply> {
     try {
       this.#assertOwnSession(getSession(proposal));
-      return this.#execute(proposal, entry, isFresh);
+      return yield* this.#execute(proposal, entry, isFresh);
     } catch (thrown) {
       return this.#toErrorReply(entry, thrown);
     }
@@ -487,7 +495,7 @@ export class Replica {
     return { index, term, outcome: toErrorOutcome(this.#codec, thrown) };
   }
 
-  #execute(proposal: Exclude<Proposal, CommandProposal>, entry: LogEntry, isFresh: boolean): Reply {
+  *#execute(proposal: Exclude<Proposal, CommandProposal>, entry: LogEntry, isFresh: boolean): Steps<Reply> {
     const { index, term } = entry;
     const reply = (outcome: Outcome): Reply => ({ index, term, outcome });
     switch (proposal.kind) {
@@ -495,9 +503,9 @@ export class Replica {
         this.exchange.root.sessionOpened(this.sessions.open(index as SessionId, proposal, this.#principal));
         return reply(EMPTY_OUTCOME);
       case 'close-session':
-        return reply(this.#endSessions([proposal.session]));
+        return reply(yield* this.#endSessions([proposal.session]));
       case 'expire-sessions':
-        return reply(this.#endSessions(proposal.sessions));
+        return reply(yield* this.#endSessions(proposal.sessions));
       case 'subscribe':
         return this.sessions.once(proposal.origin, () =>
           reply(this.#subscribe(proposal, index as SubscriptionId)),
@@ -518,6 +526,8 @@ export class Replica {
       case 'state-check':
         this.checks.begin(index, proposal.nodes);
         this.#effects.addEffects([{ kind: 'state-check-due', index, nodes: proposal.nodes }]);
+        // The view must show this entry as applied.
+        this.#applied = index;
         this.#checkView.open(() => this.view());
         return reply(EMPTY_OUTCOME);
       case 'state-hashes':
@@ -565,21 +575,21 @@ export class Replica {
     }
   }
 
-  #endSessions(sessions: readonly SessionId[]): Outcome {
+  *#endSessions(sessions: readonly SessionId[]): Steps<Outcome> {
     for (const session of sessions) this.sessions.end(session);
-    this.#releaseSessions(WORK_PER_ENTRY);
+    yield* this.#releaseSessions(WORK_PER_ENTRY);
     return EMPTY_OUTCOME;
   }
 
   /** Releases what ended sessions hold: first their subscriptions, then whatever machines hold for them. */
-  #releaseSessions(limit: number): void {
+  *#releaseSessions(limit: number): Steps {
     let left = limit;
     for (let session = this.sessions.firstEnded; session && left > 0; session = this.sessions.firstEnded) {
       left -= this.subscriptions.removeSession(session.id, left);
       if (left === 0) return;
       this.#effects.addNotices([{ kind: 'session-over', session: session.id }]);
       // The parent of an importing group has called the entities, and sends their changes.
-      if (!this.shard.isImporting && !this.#commands.endSession(session, left)) return;
+      if (!this.shard.isImporting && !(yield* this.#commands.endSession(session, left))) return;
       this.sessions.removeEnded();
       this.exchange.root.sessionRemoved(session.id);
       left -= WORK_PER_SESSION;

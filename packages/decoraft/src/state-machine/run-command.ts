@@ -30,6 +30,7 @@ import { setRunning, type ValueCodec } from './machine.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
 import type { RunnableVersion } from './machine-versions.js';
 import { type BoundOperation, callSessionEnded, type CommandMethod, getMachineMember } from './operation.js';
+import type { Steps } from './pausable.js';
 import type { RegisteredMachine } from './registration.js';
 import { type CommandPosition, type CommandRun, RunningCommand } from './running-command.js';
 import type { Session } from './sessions.js';
@@ -116,17 +117,29 @@ export class CommandRunner {
     return { index: this.#entry.index, ordinal: this.#entry.ordinals.next++ };
   }
 
-  /** Fires due timers, at most `limit` per machine, and continues the migration of entities. */
-  runDue(limit: number): void {
+  /** Fires due timers, at most `limit` per machine. */
+  *fireTimers(limit: number): Steps {
     const { forward, machines, timers } = this.#options;
     const { time } = this.#entry;
-    if (timers.nextDueMs <= time)
-      for (const timer of timers.takeDue(time, limit)) if (!forward(timer)) this.#fire(timer);
+    if (timers.nextDueMs <= time) {
+      for (const timer of timers.takeDue(time, limit)) {
+        if (!forward(timer)) this.#fire(timer);
+        yield;
+      }
+    }
     for (const store of machines.entities.values()) {
       if (store.nextDueMs > time) continue;
-      for (const timer of store.takeDue(time, limit)) this.#fire(timer, `/${timer.key}`);
-      store.migrateSome(time, limit, (key, thrown) => this.#reportMigration(store, key, thrown));
+      for (const timer of store.takeDue(time, limit)) {
+        this.#fire(timer, `/${timer.key}`);
+        yield;
+      }
     }
+  }
+
+  /** Continues the migrations of entities to a new version. Their errors become effects. */
+  *migrateEntities(): Steps {
+    for (const store of this.#options.machines.entities.values())
+      yield* store.migrateSome(this.#entry.time, (key, thrown) => this.#reportMigration(store, key, thrown));
   }
 
   /** Runs the command of a client or timer. Its errors are part of the outcome. */
@@ -276,11 +289,11 @@ export class CommandRunner {
    * @param limit How many items each machine should release.
    * @returns Whether all machines have released everything. If not, a later entry continues.
    */
-  endSession(ended: Session, limit: number): boolean {
+  *endSession(ended: Session, limit: number): Steps<boolean> {
     for (const machine of this.#options.machines.sessionListeners) {
       if (machine.id <= ended.acknowledged) continue;
       const store = this.#options.machines.entities.get(machine.id);
-      if (store ? this.#releaseEntities(store, ended, limit) : this.#release(machine, ended, limit))
+      if (store ? yield* this.#releaseEntities(store, ended, limit) : this.#release(machine, ended, limit))
         return false;
       ended.acknowledged = machine.id;
     }
@@ -288,17 +301,18 @@ export class CommandRunner {
   }
 
   /** Returns whether any entity holds more. The entities share the limit. */
-  #releaseEntities(store: EntityStore, ended: Session, limit: number): boolean {
+  *#releaseEntities(store: EntityStore, ended: Session, limit: number): Steps<boolean> {
     const keys = store.listOfSession(ended.id, limit);
     const share = Math.ceil(limit / keys.length);
-    const unfinished = keys.filter((key) => {
-      if (store.discardIfMoved(key)) return false;
-      const hasMore =
-        store.machine.instance.sessionEnded !== undefined && this.#release(store.machine, ended, share, key);
-      if (!hasMore) store.forgetSession(key, ended.id);
-      return hasMore;
-    });
-    return unfinished.length > 0 || keys.length === limit;
+    let hasMore = keys.length === limit;
+    for (const key of keys) {
+      if (store.discardIfMoved(key)) continue;
+      if (store.machine.instance.sessionEnded && this.#release(store.machine, ended, share, key))
+        hasMore = true;
+      else store.forgetSession(key, ended.id);
+      yield;
+    }
+    return hasMore;
   }
 
   /** Returns whether the machine, or its entity with this key, holds more. */

@@ -51,7 +51,8 @@ test('the second follower takes its turn if the log of the first is too short', 
   expect(getStatus(cluster, 'c')).toMatchObject({ role: 'leader', term: 2 });
 });
 
-test('a follower that is replaying its log skips its first turn', () => {
+/** Leaves b with 100 committed entries to apply. */
+function leaveBacklog(): Cluster {
   const cluster = leadByA();
   cluster.server('a').raft.propose(Array.from({ length: 100 }, () => bytes('x')));
   cluster.work('a');
@@ -60,12 +61,26 @@ test('a follower that is replaying its log skips its first turn', () => {
   cluster.deliver();
   cluster.work('a');
   cluster.deliver();
-  const { raft } = cluster.server('b');
-  expect(raft.status()).toMatchObject({ commit: 101, applied: 1 });
-  raft.reportStopped(nodeId('a'));
+  expect(getStatus(cluster, 'b')).toMatchObject({ commit: 101, applied: 1 });
+  return cluster;
+}
+
+test('a follower that is replaying its log skips its first turn', () => {
+  const cluster = leaveBacklog();
+  cluster.server('b').raft.reportStopped(nodeId('a'));
   report(cluster, 'c');
   pass(cluster, 'bc', 2);
   expect(getStatus(cluster, 'c')).toMatchObject({ role: 'leader', term: 2 });
+});
+
+test('a follower that is replaying its log campaigns after the longest election timeout of the others', () => {
+  const cluster = leaveBacklog();
+  cluster.work('c');
+  for (const name of 'bc') cluster.tick(name, 19);
+  expect(getStatus(cluster, 'c').role).toBe('pre-candidate');
+  expect(getStatus(cluster, 'b').role).toBe('follower');
+  cluster.tick('b', 10);
+  expect(getStatus(cluster, 'b').role).toBe('pre-candidate');
 });
 
 test('pre-votes that cross do not split the vote', () => {

@@ -10,8 +10,12 @@ class Dice extends StateMachine {
     const { index, ordinal, random } = this.context;
     return this.rolls.push({ id: `${index}.${ordinal}`, value: random() });
   }
+
+  @cmd rollSoon(): void {
+    this.schedule(0, 'roll');
+  }
 }
-defineOperations(Dice, createTable('Dice', { roll: ['cmd'] }));
+defineOperations(Dice, createTable('Dice', { roll: ['cmd'], rollSoon: ['cmd'] }));
 
 const toEntry = (index: number, proposal: Proposal) => ({
   index,
@@ -20,11 +24,11 @@ const toEntry = (index: number, proposal: Proposal) => ({
 });
 
 /** Three commands, numbered from `sequence`. */
-const createBatch = (index: number, sequence: number) =>
+const createBatch = (index: number, sequence: number, name = 'roll') =>
   toEntry(index, {
     kind: 'command',
     origin: { session: 1 as SessionId, sequence, acknowledged: 0 },
-    calls: [1, 2, 3].map(() => call('dice', 'roll')),
+    calls: [1, 2, 3].map(() => call('dice', name)),
   });
 
 function start() {
@@ -58,4 +62,20 @@ it('a paused batch is visible but not applied, and a snapshot contains all of it
   expect(paused.snapshot()).toEqual(whole.snapshot());
   expect(paused.apply(entry, () => true)).toEqual(expected);
   expect(paused.stateHash()).toBe(whole.stateHash());
+});
+
+it.each<Proposal>([
+  { kind: 'advance-time' },
+  { kind: 'state-check', nodes: ['a'] },
+  { kind: 'close-session', session: 1 as SessionId },
+])('an entry of the kind $kind pauses between timers, and a snapshot contains all of it', (proposal) => {
+  const [whole, { dice, replica }] = [start().replica, start()];
+  for (const each of [whole, replica]) each.apply(createBatch(2, 1, 'rollSoon'));
+  const entry = toEntry(3, proposal);
+  const expected = whole.apply(entry);
+  expect(replica.apply(entry, () => true)).toBeUndefined();
+  expect([replica.appliedIndex, replica.visibleIndex, dice.rolls.length]).toEqual([2, 3, 1]);
+  expect(replica.snapshot()).toEqual(whole.snapshot());
+  expect(replica.apply(entry, () => true)).toEqual(expected);
+  expect(replica.takeCheck(3)?.index).toBe(whole.takeCheck(3)?.index);
 });

@@ -18,6 +18,7 @@ import {
   type RunnableVersion,
   type VersionedMachine,
 } from '../machine-versions.js';
+import type { Steps } from '../pausable.js';
 import type { Shard } from '../shard/shard.js';
 import { PartDecoder } from '../snapshot/part-decoder.js';
 import { type MachineStateSource, StreamSource } from '../snapshot/state-source.js';
@@ -30,11 +31,8 @@ import { EntityRows, NOT_INDEXED } from './rows.js';
 
 /** Waking a larger entity takes more than about 5 ms. */
 const LARGE_BYTES = 1_000_000;
-/**
- * A step of a migration cannot pause, and may take half a second on a busy computer. Part of the log's
- * semantics: never change these values.
- */
-const MIN_MIGRATED_PER_STEP = 100;
+/** Commands wait for at most one step of a migration. Part of the log's semantics: never change these values. */
+const MIGRATED_PER_STEP = 100;
 const MIGRATION_INTERVAL_MS = 20;
 
 /** An entity whose size deserves a warning. */
@@ -300,25 +298,15 @@ export class EntityStore {
   }
 
   /** Does the next step of a migration, if it is due. An entity whose migration throws stays as it is. */
-  migrateSome(timeMs: number, limit: number, onFailed: (key: string, thrown: unknown) => void): void {
+  *migrateSome(timeMs: number, onFailed: (key: string, thrown: unknown) => void): Steps {
     if (!this.#migration || this.#migration.dueMs > timeMs) return;
-    const count = Math.max(limit, MIN_MIGRATED_PER_STEP);
-    const keys = this.#rows.listKeys(this.#migration.after, count);
+    const keys = this.#rows.listKeys(this.#migration.after, MIGRATED_PER_STEP);
     for (const key of keys) {
-      if (this.discardIfMoved(key)) continue;
-      const entity = this.load(key);
-      if (entity.header.version === this.#options.getVersion()) continue;
-      try {
-        this.wake(entity);
-      } catch (thrown) {
-        onFailed(key, thrown);
-        continue;
-      }
-      this.prepareChange(entity);
-      this.commit(entity, { session: undefined, addedBytes: 0, isDestroyed: false });
+      if (!this.discardIfMoved(key)) this.#migrate(this.load(key), onFailed);
+      yield;
     }
-    this.#migration =
-      keys.length < count ? undefined : { after: keys.at(-1)!, dueMs: timeMs + MIGRATION_INTERVAL_MS };
+    const hasMore = keys.length === MIGRATED_PER_STEP;
+    this.#migration = hasMore ? { after: keys.at(-1)!, dueMs: timeMs + MIGRATION_INTERVAL_MS } : undefined;
   }
 
   /** Returns the entities as they are now, for a snapshot. */
@@ -378,6 +366,17 @@ export class EntityStore {
   #connect(entity: Entity, chain: readonly MachineVersion[]): RunnableVersion {
     migrateState(chain);
     return (entity.machine = this.#options.connect(chain.at(-1)!, entity));
+  }
+
+  #migrate(entity: Entity, onFailed: (key: string, thrown: unknown) => void): void {
+    if (entity.header.version === this.#options.getVersion()) return;
+    try {
+      this.wake(entity);
+    } catch (thrown) {
+      return onFailed(entity.key, thrown);
+    }
+    this.prepareChange(entity);
+    this.commit(entity, { session: undefined, addedBytes: 0, isDestroyed: false });
   }
 
   #create(entity: Entity): void {
