@@ -47,9 +47,8 @@ const getCpuMs = async () => (await rig.getStatuses()).reduce((sum, { cpuMs }) =
 async function measureCommands(size: number, call: (at: number) => Promise<unknown>) {
   const run = () => callEach(0, COMMANDS, IN_FLIGHT, () => call(Math.floor(Math.random() * size)));
   await run();
-  // An automatic snapshot would count as the cost of commands. The leader's may start further ones.
-  for (let round = 0; round < 2; round++)
-    await Promise.all(rig.nodes.map((node) => rig.call(node, 'takeSnapshot')));
+  // An automatic snapshot would count as the cost of commands.
+  await rig.takeSnapshots();
   const [cpuMs, startMs] = [await getCpuMs(), performance.now()];
   await run();
   const perSecond = (1_000 * COMMANDS) / (performance.now() - startMs);

@@ -56,6 +56,13 @@ export class Rig implements AsyncDisposable {
     return Promise.all(this.nodes.map((node) => this.call(node, 'status') as Promise<NodeStatus>));
   }
 
+  /** Resolves when no automatic snapshot is due or in progress. */
+  async takeSnapshots(): Promise<void> {
+    // The leader's may start further ones.
+    for (let round = 0; round < 2; round++)
+      await Promise.all(this.nodes.map((node) => this.call(node, 'takeSnapshot')));
+  }
+
   assertRunning(): void {
     for (const node of this.nodes) node.assertRunning();
   }

@@ -89,15 +89,6 @@ async function awaitSnapshotStart({ nodes }: Rig): Promise<number> {
   }
 }
 
-/** Resolves when all nodes have a snapshot of the current state. Only above 8 MiB do the followers join in. */
-async function settle(rig: Rig): Promise<void> {
-  const leader = rig.nodes[(await rig.getStatuses()).findIndex(({ isLeader }) => isLeader)]!;
-  const index = (await rig.call(leader, 'takeSnapshot')) as number;
-  await rig.waitFor(async () =>
-    (await rig.getStatuses()).every(({ snapshotIndex }) => snapshotIndex >= index),
-  );
-}
-
 /** Each writes a random record, through a connection of its own. */
 interface Writers {
   readonly load: () => Promise<unknown>;
@@ -106,7 +97,7 @@ interface Writers {
 
 /** Writes until every node has taken a snapshot, but at most `commands` times after the first has begun. */
 async function measureSnapshot(rig: Rig, { load, measured }: Writers, commands: number) {
-  await settle(rig);
+  await rig.takeSnapshots();
   const before = await rig.getStatuses();
   const done = new AbortController();
   let [left, turn] = [Infinity, 0];
