@@ -57,8 +57,8 @@ export class ApplyLoop {
   readonly #queue: Work[] = [];
   #isBusy = false;
   #turnEndsMs = 0;
-  /** Whether the first queued entry has paused, see `Replica.apply`. */
-  #isPaused = false;
+  /** Set while the first queued entry has paused, see `Replica.apply`. */
+  #paused: Deferred<void> | undefined;
   #isStopped = false;
   #restoring: Deferred<void> | undefined;
 
@@ -87,9 +87,25 @@ export class ApplyLoop {
     while (this.#restoring) await this.#restoring.promise;
   }
 
+  /**
+   * Resolves when the paused entry has been applied, before the next one begins; `undefined` if none has
+   * paused. A view of the state should wait for this: it would have to finish the entry at once.
+   */
+  whenBetweenEntries(): Promise<void> | undefined {
+    return this.#paused?.promise;
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.#queue.length = 0;
+    this.#endPause();
+  }
+
+  #endPause(): void {
+    if (!this.#paused) return;
+    this.#paused.resolve();
+    this.#paused = undefined;
+    this.#turnEndsMs = -Infinity;
   }
 
   #add(work: Work): void {
@@ -130,7 +146,7 @@ export class ApplyLoop {
     const { group } = this.#options;
     switch (work.kind) {
       case 'entries':
-        if (group.needsSettling && !this.#isPaused) return this.#applySettled(work.entries);
+        if (group.needsSettling && !this.#paused) return this.#applySettled(work.entries);
         this.#apply(work.entries);
         return undefined;
       case 'snapshot':
@@ -160,15 +176,14 @@ export class ApplyLoop {
     let hasConfiguration = false;
     for (const entry of entries) {
       if (this.#isStopped) return;
-      const wasPaused = this.#isPaused;
       const apply = (): Applied | undefined => group.apply(entry, this.#hasTurnEnded);
       const account = proposals.getAccount(entry.index);
       const applied = account ? account.measure(apply) : apply();
-      this.#isPaused = !applied;
-      if (!applied) break;
-      // A snapshot that is due can start between two slow batches. Within one, it would have to finish the
-      // batch at once.
-      if (wasPaused) this.#turnEndsMs = -Infinity;
+      if (!applied) {
+        this.#paused ??= createDeferred();
+        break;
+      }
+      this.#endPause();
       batchedCommands += (applied.replies?.length ?? 1) - 1;
       hasConfiguration ||= entry.kind === 'configuration';
       count += 1;

@@ -142,7 +142,13 @@ export class RaftNode implements NodeView {
       checker: this.#checker,
       transfers: this.#transfers,
     };
-    this.#snapshots = new SnapshotScheduler({ ...options, ...background, ...parts, onFatal: fail });
+    this.#snapshots = new SnapshotScheduler({
+      ...options,
+      ...background,
+      ...parts,
+      whenBetweenEntries: () => this.#applyLoop.whenBetweenEntries(),
+      onFatal: fail,
+    });
     this.#applyLoop = new ApplyLoop({ ...common, ...parts, listener: this.#createApplyListener() });
 
     // The loop that drives all of them.
@@ -329,6 +335,7 @@ export class RaftNode implements NodeView {
   readonly snapshotGauge: SpaceGauge = {
     read: () => ({ measuredBytes: this.#group.snapshotBytes, maxBytes: this.#snapshots.maxBytes }),
     measure: async () => {
+      await this.#applyLoop.whenBetweenEntries();
       await this.#applyLoop.whenRestored();
       if (!this.#stopped) await this.#snapshots.measure();
     },

@@ -33,6 +33,8 @@ export interface SnapshotSchedulerOptions {
   readonly group: Pick<GroupState, 'appliedIndex' | 'openViews' | 'readInTurn' | 'snapshotBytes' | 'view'>;
   readonly checker: Pick<DivergenceChecker, 'countAhead' | 'viewToCompare'>;
   readonly transfers: Pick<SnapshotTransfers, 'oldestSent'>;
+  /** See `ApplyLoop.whenBetweenEntries`. */
+  readonly whenBetweenEntries: () => Promise<void> | undefined;
   /** Returns the last index to remove instead of `through`, to keep entries for a backup. Never rejects. */
   readonly limitCompaction?: ((through: number) => Promise<number>) | undefined;
   /** Called after a disk error. */
@@ -251,10 +253,11 @@ export class SnapshotScheduler {
   }
 
   async #take(given: GroupStateView | undefined, turn: Promise<void> | undefined): Promise<number> {
-    const { checker, group, log } = this.#options;
+    const { checker, group, log, whenBetweenEntries } = this.#options;
     const cancelled = this.#cancelled;
-    const view =
-      given ?? (await checker.viewToCompare()) ?? (cancelled === this.#cancelled ? group.view() : undefined);
+    let view = given ?? (await checker.viewToCompare());
+    if (!view) await whenBetweenEntries();
+    if (cancelled === this.#cancelled) view ??= group.view();
     if (!view) return 0;
     const { metadata } = view;
     const entries = metadata.index - (log.snapshot()?.index ?? 0);

@@ -15,10 +15,16 @@ let applied: number[];
 let reported: number[];
 /** Continuations that wait for a turn of the event loop. */
 let turns: (() => void)[];
+/** The entry that pauses once. */
+let pausing: number | undefined;
 let loop: ApplyLoop;
 
 class SlowGroup extends GroupState {
   override apply(entry: Entry): Applied | undefined {
+    if (entry.index === pausing) {
+      [nowMs, pausing] = [nowMs + 1_000, undefined];
+      return undefined;
+    }
     nowMs += COST_MS;
     applied.push(entry.index);
     return super.apply(entry);
@@ -41,7 +47,7 @@ async function passTurn(): Promise<void> {
 }
 
 beforeEach(() => {
-  [nowMs, applied, reported, turns] = [0, [], [], []];
+  [nowMs, applied, reported, turns, pausing] = [0, [], [], [], undefined];
   const ignore = (): void => undefined;
   const options: ApplyLoopOptions = {
     clock: { monotonicMs: () => nowMs },
@@ -77,6 +83,23 @@ it('many entries are applied over several turns of the event loop, each once and
   expect(applied).toEqual([1, 2, 3, 4, 5, 6, 7, 8]);
   expect(reported).toEqual([3, 6, 7, 8]);
   expect(turns).toEqual([]);
+});
+
+it('whoever waits for a paused entry continues before the next entry is applied', async () => {
+  pausing = 2;
+  loop.apply(entries(1, 3));
+  const seen = loop.whenBetweenEntries()!.then(() => [...applied]);
+  await passTurn();
+  expect(await seen).toEqual([1, 2]);
+  expect(loop.whenBetweenEntries()).toBeUndefined();
+});
+
+it('a stop ends the wait for a paused entry', async () => {
+  pausing = 1;
+  loop.apply(entries(1, 1));
+  const waiting = loop.whenBetweenEntries()!;
+  loop.stop();
+  await expect(waiting).resolves.toBeUndefined();
 });
 
 it('no entry is applied after a stop between two turns', async () => {

@@ -17,6 +17,8 @@ let oldestSent: number | undefined;
 let fatal: unknown[];
 /** Delays the chunks of every view. */
 let gate: Promise<void>;
+/** Resolves when the entry that has paused is applied. */
+let pausedEntry: Promise<void> | undefined;
 let clock: VirtualClock;
 /** The number of members that take their snapshots first. */
 let ahead: number;
@@ -24,7 +26,7 @@ let ahead: number;
 beforeEach(async () => {
   log = await memoryStorage().open({ nodeId: nodeId('a') });
   [applied, closed, oldestSent, fatal, gate] = [0, [], undefined, [], Promise.resolve()];
-  [clock, ahead, hashed] = [new VirtualClock(), 0, []];
+  [clock, ahead, hashed, pausedEntry] = [new VirtualClock(), 0, [], undefined];
 });
 
 function viewAt(index: number): GroupStateView {
@@ -70,6 +72,7 @@ function snapshotsWith(
         return oldestSent;
       },
     },
+    whenBetweenEntries: () => pausedEntry,
     onFatal: (error) => fatal.push(error),
   });
   snapshots.setMembers(['a']);
@@ -106,6 +109,15 @@ describe('a snapshot is due', () => {
     expect(log.snapshot()?.index).toBe(4);
     await apply(snapshots, 3);
     expect(log.snapshot()?.index).toBe(4);
+  });
+
+  it('but waits for the end of an entry that has paused', async () => {
+    const snapshots = snapshotsWith({ snapshotEntries: 10 });
+    const ended = createDeferred<void>();
+    pausedEntry = ended.promise;
+    await apply(snapshots, 11);
+    ended.resolve();
+    await expect.poll(() => log.snapshot()?.index).toBe(11);
   });
 
   it('after snapshotBytes, with a log tail of at most half of that', async () => {
