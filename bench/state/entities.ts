@@ -22,9 +22,9 @@ const TEXT = 'A line of a note, 32 characters\n'.repeat(31);
 
 const total = Number(process.argv[2] ?? 1_000_000);
 await using rig = await Rig.start(['--max-old-space-size=256']);
-await using other = await rig.connect();
+await using usersCluster = await rig.connect();
 const notes = NoteClient.entities(rig.cluster, 'notes', { timeoutMs: 120_000 });
-const probed = NoteClient.entities(other, 'notes');
+const probed = NoteClient.entities(usersCluster, 'notes');
 const viewAny = (): Promise<void> => probed.get(`note-${Math.floor(Math.random() * total)}`).view();
 const show = (step: string, figures: object): void => console.log(step, JSON.stringify(rounded(figures)));
 

@@ -342,7 +342,7 @@ export class SnapshotSender {
     const { clock, logger } = ports;
     const { to } = message;
     let outcome: 'finished' | 'failed' = 'finished';
-    let isCorrupted = false;
+    let mayResume = false;
     const sinceMs = clock.monotonicMs();
     const transfer: OutgoingTransfer = this.#transfers.get(to) ?? { sinceMs, sentBytes: 0, totalBytes: 0 };
     this.#transfers.set(to, transfer);
@@ -350,7 +350,8 @@ export class SnapshotSender {
       await this.#transfer(message, transfer, cancelling.signal);
     } catch (thrown) {
       outcome = 'failed';
-      isCorrupted = hasCode(thrown, 'Corrupted');
+      // A newer snapshot may be intact, or small enough for the follower.
+      mayResume = !hasCode(thrown, 'Corrupted', 'InvalidArgument');
       const reason = getErrorMessage(thrown);
       // Retries may fail for the same reason for hours. Log it once; the pending wait reports it afterwards.
       if (reason !== transfer.failure?.reason)
@@ -361,7 +362,7 @@ export class SnapshotSender {
     this.#active.delete(to);
     if (outcome === 'finished') this.#transfers.delete(to);
     const held = this.#held.get(to);
-    if (outcome === 'finished' || isCorrupted) this.#releaseSnapshot(to);
+    if (!mayResume) this.#releaseSnapshot(to);
     else if (held) held.expiry = clock.after(RESUME_MS, () => this.#releaseSnapshot(to));
     reportSnapshot(to, outcome);
   }

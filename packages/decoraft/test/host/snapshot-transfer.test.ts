@@ -1,4 +1,4 @@
-import { noopLogger, PendingWaits, VirtualClock } from '#base';
+import { DecoraftError, noopLogger, PendingWaits, VirtualClock } from '#base';
 import {
   createConfiguration,
   type Entry,
@@ -230,6 +230,19 @@ describe('an interrupted transfer', () => {
     expect(reports).toEqual(['c failed', 'c finished']);
     expect(follower.pieces.at(-1)?.header.message.snapshot.index).toBe(15);
     expect(exchange.oldestSent).toBeUndefined();
+  });
+
+  it('restarts with the newest snapshot if the follower has refused the previous one', async () => {
+    const follower = followerAt('c');
+    const takeAll = follower.take;
+    follower.take = () => Promise.reject(new DecoraftError('InvalidArgument', 'the snapshot is too large'));
+    exchange.send(requestTo('c'));
+    await turns();
+    await save(log, 15, DATA.slice(0, 100));
+    follower.take = takeAll;
+    exchange.send(requestTo('c'));
+    await turns();
+    expect(follower.pieces.at(-1)).toMatchObject({ totalBytes: 100 });
   });
 
   it('keeps its snapshot open for only a minute', async () => {
