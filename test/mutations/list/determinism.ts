@@ -23,7 +23,7 @@ export const DETERMINISM: readonly Mutation[] = [
     point: 'C46',
     theme: 'snapshots',
     file: 'packages/decoraft/src/state-machine/replica.ts',
-    find: '    this.#applied = index;\n    this.#batch = undefined;\n',
-    replace: '    this.#applied = Math.max(0, index - 1);\n    this.#batch = undefined;\n',
+    find: '    this.#applied = index;\n    this.#started = undefined;\n',
+    replace: '    this.#applied = Math.max(0, index - 1);\n    this.#started = undefined;\n',
   },
 ];

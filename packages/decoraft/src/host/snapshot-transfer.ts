@@ -297,6 +297,8 @@ interface OutgoingTransfer {
 interface HeldSnapshot {
   readonly snapshot: StoredSnapshot;
   expiry?: Timer;
+  /** Whether it is too large for the follower. Only kept because opening it again would read all of it. */
+  isRefused?: boolean;
 }
 
 /**
@@ -342,7 +344,8 @@ export class SnapshotSender {
     const { clock, logger } = ports;
     const { to } = message;
     let outcome: 'finished' | 'failed' = 'finished';
-    let mayResume = false;
+    let isCorrupted = false;
+    let isRefused = false;
     const sinceMs = clock.monotonicMs();
     const transfer: OutgoingTransfer = this.#transfers.get(to) ?? { sinceMs, sentBytes: 0, totalBytes: 0 };
     this.#transfers.set(to, transfer);
@@ -350,8 +353,8 @@ export class SnapshotSender {
       await this.#transfer(message, transfer, cancelling.signal);
     } catch (thrown) {
       outcome = 'failed';
-      // A newer snapshot may be intact, or small enough for the follower.
-      mayResume = !hasCode(thrown, 'Corrupted', 'InvalidArgument');
+      isCorrupted = hasCode(thrown, 'Corrupted');
+      isRefused = hasCode(thrown, 'InvalidArgument');
       const reason = getErrorMessage(thrown);
       // Retries may fail for the same reason for hours. Log it once; the pending wait reports it afterwards.
       if (reason !== transfer.failure?.reason)
@@ -362,8 +365,11 @@ export class SnapshotSender {
     this.#active.delete(to);
     if (outcome === 'finished') this.#transfers.delete(to);
     const held = this.#held.get(to);
-    if (!mayResume) this.#releaseSnapshot(to);
-    else if (held) held.expiry = clock.after(RESUME_MS, () => this.#releaseSnapshot(to));
+    if (outcome === 'finished' || isCorrupted) this.#releaseSnapshot(to);
+    else if (held) {
+      held.isRefused = isRefused;
+      held.expiry = clock.after(RESUME_MS, () => this.#releaseSnapshot(to));
+    }
     reportSnapshot(to, outcome);
   }
 
@@ -408,14 +414,15 @@ export class SnapshotSender {
   }
 
   /**
-   * Returns the snapshot of an interrupted transfer if the log still has the entries after it; otherwise the
-   * newest.
+   * Returns the snapshot of an interrupted transfer if the log still has the entries after it; otherwise, or
+   * if the follower has refused it, the newest.
    */
   async #snapshotFor(to: NodeId, signal: AbortSignal): Promise<StoredSnapshot> {
     const { log } = this.#options;
     const held = this.#held.get(to);
     held?.expiry?.cancel();
-    if (held && held.snapshot.index + 1 >= log.firstIndex()) return held.snapshot;
+    const minIndex = held?.isRefused ? (log.snapshot()?.index ?? 0) : log.firstIndex() - 1;
+    if (held && held.snapshot.index >= minIndex) return held.snapshot;
     this.#releaseSnapshot(to);
     const snapshot = await log.readSnapshot();
     if (!snapshot) throw new Error('the log has no snapshot');

@@ -238,6 +238,8 @@ describe('an interrupted transfer', () => {
     follower.take = () => Promise.reject(new DecoraftError('InvalidArgument', 'the snapshot is too large'));
     exchange.send(requestTo('c'));
     await turns();
+    // Opening it at every retry would read all of it.
+    expect(exchange.oldestSent).toBe(9);
     await save(log, 15, DATA.slice(0, 100));
     follower.take = takeAll;
     exchange.send(requestTo('c'));
