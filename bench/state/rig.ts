@@ -58,9 +58,12 @@ export class Rig implements AsyncDisposable {
 
   /** Resolves when no automatic snapshot is due or in progress. */
   async takeSnapshots(): Promise<void> {
-    // The leader's may start further ones.
-    for (let round = 0; round < 2; round++)
-      await Promise.all(this.nodes.map((node) => this.call(node, 'takeSnapshot')));
+    const take = (node: NodeProcess) => this.call(node, 'takeSnapshot') as Promise<number>;
+    const leader = this.nodes[(await this.getStatuses()).findIndex(({ isLeader }) => isLeader)]!;
+    // The leader goes first: its comparison makes the followers take a further snapshot.
+    const index = await take(leader);
+    const followers = this.nodes.filter((node) => node !== leader);
+    await Promise.all(followers.map((node) => this.waitFor(async () => (await take(node)) >= index)));
   }
 
   assertRunning(): void {
