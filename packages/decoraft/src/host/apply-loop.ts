@@ -101,6 +101,7 @@ export class ApplyLoop {
     this.#endPause();
   }
 
+  /** Also ends the turn, so that the callers of {@link whenBetweenEntries} continue before the next entry. */
   #endPause(): void {
     if (!this.#paused) return;
     this.#paused.resolve();

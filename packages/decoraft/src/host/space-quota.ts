@@ -11,7 +11,7 @@ import type { HostSettings } from './settings.js';
 
 /** The part of a quota above which the node warns. */
 const WARNING_FRACTION = 0.75;
-/** A group must be able to send its snapshot, also if it has grown since it was last measured. */
+/** Leaves room for growth between two measurements. Fast writers can still exceed a small limit. */
 const SNAPSHOT_FRACTION = 0.8;
 /** The part of a quota by which a size must have grown before it is measured again. */
 const STEP_FRACTION = 0.05;
