@@ -93,7 +93,7 @@ export interface ServiceModel extends DecoratedClass {
   readonly derived: readonly { readonly name: string; readonly position: Position }[];
 }
 
-/** The modules that generated code imports. */
+/** The modules that generated code imports: specifiers of packages, or absolute paths of sources. */
 export interface RuntimeModel {
   /** Exports `StateMachine`. */
   readonly machine: string;

@@ -1,30 +1,32 @@
 import { describe, expect, test } from 'vitest';
 import { codes, getText, run, Workspace } from './workspace.js';
 
-const MACHINE = `import { cmd, StateMachine } from '#state-machine';
+const MACHINE = `import { cmd, StateMachine } from './state-machine/index.js';
 export class Part extends StateMachine { @cmd touch(): void {} }`;
-const SERVICE = `import { rpc, RpcService } from '#service';
+const SERVICE = `import { rpc, RpcService } from './service/index.js';
 export class Desk extends RpcService { @rpc touch(): void {} }`;
 
 const createManifest = (name: string, more = {}): string => JSON.stringify({ name, type: 'module', ...more });
 
-describe('the specifiers of layers, such as #service,', () => {
+describe('the paths of layers, such as src/service/index.ts,', () => {
   test('are recognised and emitted in the package decoraft', () => {
     const files = { 'src/part.machine.ts': MACHINE, 'src/desk.service.ts': SERVICE };
     const result = run(new Workspace({ 'package.json': createManifest('decoraft'), ...files }));
-    expect(getText(result, 'part.operations.ts')).toContain("{ defineOperations } from '#state-machine'");
-    expect(getText(result, 'desk.operations.ts')).toContain("{ defineService } from '#service'");
-    expect(getText(result, 'part.client.ts')).toContain("{ MachineClient } from '#client'");
-    expect(getText(result, 'desk.client.ts')).toContain("{ ServiceClient } from '#client'");
+    expect(getText(result, 'part.operations.ts')).toContain(
+      "{ defineOperations } from '../state-machine/index.js'",
+    );
+    expect(getText(result, 'desk.operations.ts')).toContain("{ defineService } from '../service/index.js'");
+    expect(getText(result, 'part.client.ts')).toContain("{ MachineClient } from '../client/index.js'");
+    expect(getText(result, 'desk.client.ts')).toContain("{ ServiceClient } from '../client/index.js'");
   });
 
   test("are the user's own in any other package", () => {
     const result = run(
       new Workspace({
-        'package.json': createManifest('shop', { imports: { '#service': './own.js' } }),
-        'own.ts': 'export class RpcService {}\nexport function rpc(..._: unknown[]): void {}',
-        'desk.service.ts': SERVICE,
-        'till.machine.ts': `import { rpc } from '#service';
+        'package.json': createManifest('shop'),
+        'src/service/index.ts': 'export class RpcService {}\nexport function rpc(..._: unknown[]): void {}',
+        'src/desk.service.ts': SERVICE,
+        'src/till.machine.ts': `import { rpc } from './service/index.js';
 import { cmd, StateMachine } from 'decoraft';
 export class Till extends StateMachine { @cmd touch(): void {} @rpc other(): void {} }`,
       }),

@@ -1,4 +1,5 @@
 import { compareText } from 'decoraft/internal/base';
+import { isAbsolute } from 'node:path';
 import { dirname, relative } from 'node:path/posix';
 
 interface Imported {
@@ -50,27 +51,30 @@ export class Imports {
   /**
    * Imports a value.
    *
+   * @param from A specifier, or the absolute path of a source.
    * @param wanted The preferred local name; a number is appended if it is taken.
    * @returns The local name.
    */
-  value(specifier: string, exportedName: string, wanted = exportedName): string {
-    return this.#use(specifier, { exportedName, wanted, isType: false });
+  value(from: string, exportedName: string, wanted = exportedName): string {
+    return this.#use(from, { exportedName, wanted, isType: false });
   }
 
   /**
    * Imports a type.
    *
+   * @param from A specifier, or the absolute path of a source.
    * @param wanted The preferred local name; a number is appended if it is taken.
    * @returns The local name.
    */
-  type(specifier: string, exportedName: string, wanted = exportedName): string {
-    return this.#use(specifier, { exportedName, wanted, isType: true });
+  type(from: string, exportedName: string, wanted = exportedName): string {
+    return this.#use(from, { exportedName, wanted, isType: true });
   }
 
   #use(
-    specifier: string,
+    from: string,
     { exportedName, wanted, isType }: { exportedName: string; wanted: string; isType: boolean },
   ): string {
+    const specifier = isAbsolute(from) ? this.getSpecifier(from) : from;
     const module = this.#modules.get(specifier) ?? new Map<string, Imported>();
     this.#modules.set(specifier, module);
     const known = module.get(exportedName);

@@ -1,3 +1,4 @@
+import { join } from 'node:path/posix';
 import {
   type ExportDeclaration,
   type ImportDeclaration,
@@ -14,8 +15,6 @@ import { withoutAliases } from './type-names.js';
 
 const PACKAGE = 'decoraft';
 const PUBLIC_MODULES: RuntimeModel = { machine: PACKAGE, service: PACKAGE, client: 'decoraft/client' };
-/** Built-in classes import these layers instead. In any other package, the same specifiers are the user's. */
-const LAYER_MODULES: RuntimeModel = { machine: '#state-machine', service: '#service', client: '#client' };
 
 /** The layers that declare the base classes, the decorators, `event` and `Unchecked`. */
 const DECLARING_LAYERS = ['state-machine', 'service', 'protocol'];
@@ -76,7 +75,13 @@ export class DecoraftImports {
         (declaration) =>
           declaration.getModuleSpecifierValue() !== PACKAGE && this.#isFromDecoraft(declaration),
       );
-    return importsLayer ? LAYER_MODULES : PUBLIC_MODULES;
+    if (!importsLayer) return PUBLIC_MODULES;
+    const root = this.#findPackageRoot(file.getDirectoryPath());
+    return {
+      machine: `${root}/src/state-machine/index.ts`,
+      service: `${root}/src/service/index.ts`,
+      client: `${root}/src/client/index.ts`,
+    };
   }
 
   #nameOfSymbol(symbol: TypeScriptSymbol | undefined): string | undefined {
@@ -115,9 +120,13 @@ export class DecoraftImports {
   #isFromDecoraft(declaration: ImportDeclaration | ExportDeclaration): boolean {
     const specifier = declaration.getModuleSpecifierValue();
     if (specifier === PACKAGE) return true;
+    // Built-in classes import the layers themselves.
+    if (!specifier?.startsWith('.')) return false;
+    const directory = declaration.getSourceFile().getDirectoryPath();
+    const root = this.#findPackageRoot(directory);
     return (
-      DECLARING_LAYERS.some((layer) => specifier === `#${layer}`) &&
-      this.#findPackageRoot(declaration.getSourceFile().getDirectoryPath()) !== undefined
+      root !== undefined &&
+      DECLARING_LAYERS.some((layer) => join(directory, specifier) === `${root}/src/${layer}/index.js`)
     );
   }
 

@@ -13,11 +13,20 @@ const TARGET = new URL('../dist/console/bundle.js', import.meta.url);
 const read = (path, base = import.meta.url) => readFileSync(new URL(path, base), 'utf8');
 const toSource = (text) => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
 
+/** The page imports the sources of layers, and bundles what the compiler has made of them. */
+const builtLayers = {
+  name: 'built-layers',
+  resolveId(source, importer) {
+    return source.includes('../src/') ? this.resolve(source.replace('/src/', '/dist/'), importer) : null;
+  },
+};
+
 const { output } = await build({
   cwd: import.meta.dirname,
   input: 'main.tsx',
   write: false,
   tsconfig: false,
+  plugins: [builtLayers],
   transform: { jsx: { runtime: 'automatic', importSource: 'preact' } },
   output: { minify: true },
 });

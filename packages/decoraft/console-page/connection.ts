@@ -1,8 +1,8 @@
-import { DecoraftError } from '#base';
-import { type Cluster, connect, type Dialer, webSocketDialer } from '#client';
-import { DASHBOARD_SERVICE, type DashboardRecord, DashboardsClient } from '#dashboard';
+import { DecoraftError } from '../src/base/index.js';
+import { type Cluster, connect, type Dialer, webSocketDialer } from '../src/client/index.js';
 import { ConsoleServiceClient } from '../src/console/generated/console-service.client.js';
 import { CONSOLE_SERVICE, type GroupRecord, type NodeRecord } from '../src/console/records.js';
+import { DASHBOARD_SERVICE, type DashboardRecord, DashboardsClient } from '../src/dashboard/index.js';
 import type { Loaded } from './hooks.js';
 
 export interface Connection {

@@ -1,6 +1,6 @@
-import { DecoraftError } from '#base';
-import type { LiveQuery, LiveSnapshot } from '#client';
 import { useEffect, useState } from 'preact/hooks';
+import { DecoraftError } from '../src/base/index.js';
+import type { LiveQuery, LiveSnapshot } from '../src/client/index.js';
 
 /** Has neither field while it loads. */
 export interface Loaded<Value> {

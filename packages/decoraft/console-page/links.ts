@@ -1,6 +1,6 @@
 /** The fragment of the URL names the view: `#log/main`, `#dashboard/main/queues/mail/failed`. */
-import type { DashboardRecord } from '#dashboard';
-import { DEFAULT_GROUP } from '#protocol';
+import type { DashboardRecord } from '../src/dashboard/index.js';
+import { DEFAULT_GROUP } from '../src/protocol/index.js';
 
 export const DASHBOARD_VIEW = 'dashboard';
 

@@ -1,7 +1,7 @@
 /** Connects, signs in, and shows the view that the fragment of the URL names: `#log/main`. */
-import { type DashboardRecord, DATA_BROWSER } from '#dashboard';
 import { render } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
+import { type DashboardRecord, DATA_BROWSER } from '../src/dashboard/index.js';
 import { Badge, formatNumber, Placeholder } from './components.js';
 import { type Connection, isRefusal, openConnection } from './connection.js';
 import { settle, usePoll } from './hooks.js';

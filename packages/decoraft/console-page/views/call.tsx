@@ -1,4 +1,5 @@
-import type { Cluster, LiveQuery } from '#client';
+import { useState } from 'preact/hooks';
+import type { Cluster, LiveQuery } from '../../src/client/index.js';
 import {
   checkArguments,
   describeSchema,
@@ -8,9 +9,8 @@ import {
   type ParameterSchema,
   parseValue,
   toJson,
-} from '#protocol';
-import { type ReflectedMachine, REFLECTION_SERVICE, ReflectionClient } from '#service/client';
-import { useState } from 'preact/hooks';
+} from '../../src/protocol/index.js';
+import { type ReflectedMachine, REFLECTION_SERVICE, ReflectionClient } from '../../src/service/client.js';
 import { Badge, Placeholder } from '../components.js';
 import type { ViewProps } from '../connection.js';
 import { type Loaded, settle, useLive, usePoll } from '../hooks.js';

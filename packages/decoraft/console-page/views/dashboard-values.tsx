@@ -6,7 +6,7 @@ import {
   type FactRecord,
   formatDuration,
   formatRelativeTime,
-} from '#dashboard';
+} from '../../src/dashboard/index.js';
 import { Badge, formatNumber, formatShortTime, formatTime } from '../components.js';
 
 /** Longer texts get a line of their own. */

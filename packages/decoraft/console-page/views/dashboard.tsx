@@ -1,4 +1,5 @@
 /** Shows any page of any dashboard. */
+import { useState } from 'preact/hooks';
 import {
   type ActionRecord,
   type DashboardField,
@@ -7,8 +8,7 @@ import {
   type RowRecord,
   runAction,
   type TableRecord,
-} from '#dashboard';
-import { useState } from 'preact/hooks';
+} from '../../src/dashboard/index.js';
 import { Badge, type Column, Dialog, formatNumber, Placeholder, Table } from '../components.js';
 import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
 import { type Loaded, settle, usePoll } from '../hooks.js';

@@ -1,6 +1,6 @@
-import { DEFAULT_GROUP } from '#protocol';
 import { useState } from 'preact/hooks';
 import type { MemberProgress } from '../../src/console/records.js';
+import { DEFAULT_GROUP } from '../../src/protocol/index.js';
 import { Dialog, Table } from '../components.js';
 import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
 import { getMemberColumns, isUp } from './groups.js';

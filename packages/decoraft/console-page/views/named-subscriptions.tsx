@@ -1,7 +1,7 @@
-import { deleteNamedSubscription, type NamedSubscriptionRecord } from '#client';
-import { formatDuration } from '#dashboard';
-import { CONFIGURATION_NAME, ConfigurationClient } from '#service/client';
 import { useState } from 'preact/hooks';
+import { deleteNamedSubscription, type NamedSubscriptionRecord } from '../../src/client/index.js';
+import { formatDuration } from '../../src/dashboard/index.js';
+import { CONFIGURATION_NAME, ConfigurationClient } from '../../src/service/client.js';
 import { Badge, Dialog, formatNumber, Table } from '../components.js';
 import type { ViewProps } from '../connection.js';
 import { useLive } from '../hooks.js';

@@ -1,4 +1,4 @@
-import type { DashboardRecord } from '#dashboard';
+import type { DashboardRecord } from '../../src/dashboard/index.js';
 import { Badge, formatNumber } from '../components.js';
 import type { ViewProps } from '../connection.js';
 import { toDashboardLink, toLink } from '../links.js';

@@ -1,8 +1,8 @@
 /** The state that a group keeps in addition to its machines. */
-import { formatDuration } from '#dashboard';
-import { CONFIGURATION_NAME, ConfigurationClient } from '#service/client';
 import { useState } from 'preact/hooks';
 import { MAX_ROWS, type VersionRecord } from '../../src/console/records.js';
+import { formatDuration } from '../../src/dashboard/index.js';
+import { CONFIGURATION_NAME, ConfigurationClient } from '../../src/service/client.js';
 import { Badge, CallText, Dialog, Figures, formatNumber, formatTime, Table } from '../components.js';
 import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
 import { useLive, usePoll } from '../hooks.js';

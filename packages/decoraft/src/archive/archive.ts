@@ -1,5 +1,5 @@
-import { DecoraftError, type Random, systemClock } from '#base';
-import { type ObjectStore, type ObjectStoreOptions, openObjectStore, TimedStore } from '#storage';
+import { DecoraftError, type Random, systemClock } from '../base/index.js';
+import { type ObjectStore, type ObjectStoreOptions, openObjectStore, TimedStore } from '../storage/index.js';
 import { Envelope } from './envelope.js';
 import { History } from './history.js';
 

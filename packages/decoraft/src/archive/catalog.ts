@@ -1,5 +1,5 @@
-import { DecoraftError } from '#base';
-import type { Entry } from '#raft';
+import { DecoraftError } from '../base/index.js';
+import type { Entry } from '../raft/index.js';
 import type { ArchivedSegment, History } from './history.js';
 import {
   findRanges,

@@ -1,6 +1,13 @@
-import { areEqualBytes, ByteReader, ByteWriter, concatBytes, DecoraftError, NO_BYTES } from '#base';
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from 'node:crypto';
 import { crc32 } from 'node:zlib';
+import {
+  areEqualBytes,
+  ByteReader,
+  ByteWriter,
+  concatBytes,
+  DecoraftError,
+  NO_BYTES,
+} from '../base/index.js';
 
 const MAGIC = new TextEncoder().encode('DECOARCH');
 const FORMAT_VERSION = 1;

@@ -1,7 +1,7 @@
-import { ByteReader, ByteWriter, concatBytes, hasCode } from '#base';
-import { readEntryTime } from '#protocol';
-import { type Entry, type SnapshotDescription, type StoredSnapshot, toIndex, toTerm } from '#raft';
-import type { ObjectStore } from '#storage';
+import { ByteReader, ByteWriter, concatBytes, hasCode } from '../base/index.js';
+import { readEntryTime } from '../protocol/index.js';
+import { type Entry, type SnapshotDescription, type StoredSnapshot, toIndex, toTerm } from '../raft/index.js';
+import type { ObjectStore } from '../storage/index.js';
 import type { Envelope } from './envelope.js';
 import {
   getHourFolder,

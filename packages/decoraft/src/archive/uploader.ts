@@ -7,8 +7,8 @@ import {
   type Random,
   Semaphore,
   sleep,
-} from '#base';
-import { type StoredSnapshot, toIndex } from '#raft';
+} from '../base/index.js';
+import { type StoredSnapshot, toIndex } from '../raft/index.js';
 import type { Archive } from './archive.js';
 import { advanceLogTime, type History, isUnreadable, type ObjectOrigin } from './history.js';
 import { getSnapshotKey, type SegmentObject, type SnapshotObject } from './layout.js';

@@ -16,7 +16,7 @@ import {
   type Timer,
   type Wait,
   type Workers,
-} from '#base';
+} from '../base/index.js';
 import {
   type Consistency,
   DEFAULT_GROUP,
@@ -25,8 +25,8 @@ import {
   type GroupMember,
   groupServiceName,
   type MemberRole,
-} from '#protocol';
-import { type ChannelPool, decodeValue, methodId, serviceId } from '#rpc';
+} from '../protocol/index.js';
+import { type ChannelPool, decodeValue, methodId, serviceId } from '../rpc/index.js';
 import { CallTracker, settleWith } from './call-tracker.js';
 import { ConnectionMonitor, type ConnectionStatus, type StatusChange } from './connection-status.js';
 import { ContractNegotiator } from './contracts.js';

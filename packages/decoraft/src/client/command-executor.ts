@@ -6,7 +6,7 @@ import {
   onAbort,
   type Resolvers,
   WaitQueue,
-} from '#base';
+} from '../base/index.js';
 import {
   type ClientProposal,
   encodeClientProposal,
@@ -14,8 +14,8 @@ import {
   type Reply,
   type RequestId,
   type SessionId,
-} from '#protocol';
-import { methodId } from '#rpc';
+} from '../protocol/index.js';
+import { methodId } from '../rpc/index.js';
 import { CommandPipeline } from './command-pipeline.js';
 import type { CallArguments } from './contracts.js';
 import {

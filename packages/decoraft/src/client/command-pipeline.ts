@@ -6,7 +6,7 @@ import {
   mayBeInLog,
   SequenceMap,
   type WaitQueue,
-} from '#base';
+} from '../base/index.js';
 import {
   type BatchResponse,
   encodeClientProposal,
@@ -14,8 +14,8 @@ import {
   NOT_LOGGED,
   type Reply,
   type RequestId,
-} from '#protocol';
-import { decodeValue, methodId } from '#rpc';
+} from '../protocol/index.js';
+import { decodeValue, methodId } from '../rpc/index.js';
 import { callGroup, encodeCall, fitsBatch, type GroupCallContext, routeToLeader } from './group-call.js';
 import type { InFlightWindow } from './in-flight-window.js';
 import type { Route } from './nodes.js';

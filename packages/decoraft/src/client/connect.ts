@@ -12,9 +12,15 @@ import {
   systemClock,
   systemRandom,
   withTimeout,
-} from '#base';
-import { checkGroupName, checkMaxMessageBytes, decodeToken } from '#protocol';
-import { ChannelPool, type ClientCredentials, type Dialer, resolveLimits, type RpcLimits } from '#rpc';
+} from '../base/index.js';
+import { checkGroupName, checkMaxMessageBytes, decodeToken } from '../protocol/index.js';
+import {
+  ChannelPool,
+  type ClientCredentials,
+  type Dialer,
+  resolveLimits,
+  type RpcLimits,
+} from '../rpc/index.js';
 import { Cluster } from './cluster.js';
 import { type InFlightLimits, WINDOW } from './in-flight-window.js';
 import type { Interceptor } from './interceptors.js';

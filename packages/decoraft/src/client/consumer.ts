@@ -8,7 +8,7 @@ import {
   rejectOnAbort,
   sleep,
   withTimeout,
-} from '#base';
+} from '../base/index.js';
 import type { Cluster } from './cluster.js';
 import type { MachineCall } from './group-call.js';
 import { isSignal } from './options.js';

@@ -1,4 +1,4 @@
-import { checkEntityKey, MAX_LISTED_KEYS } from '#protocol';
+import { checkEntityKey, MAX_LISTED_KEYS } from '../protocol/index.js';
 
 export interface EntityClientsOptions<Client> {
   readonly machine: string;

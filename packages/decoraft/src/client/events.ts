@@ -9,7 +9,7 @@ import {
   sleep,
   throwUncaught,
   type Wait,
-} from '#base';
+} from '../base/index.js';
 import {
   BEFORE_ALL_EVENTS,
   type ClientProposal,
@@ -24,8 +24,8 @@ import {
   type SessionId,
   type SubscriptionId,
   type SubscriptionPosition,
-} from '#protocol';
-import { decodeValue, methodId } from '#rpc';
+} from '../protocol/index.js';
+import { decodeValue, methodId } from '../rpc/index.js';
 import type { CommandExecutor } from './command-executor.js';
 import {
   addOperationNames,

@@ -10,7 +10,7 @@ import {
   NEXT_STEP,
   type Resolvers,
   withTimeout,
-} from '#base';
+} from '../base/index.js';
 import {
   type ArgumentsEncoder,
   type BatchResponse,
@@ -23,8 +23,8 @@ import {
   type OperationId,
   type Outcome,
   type Reply,
-} from '#protocol';
-import { decodeValue } from '#rpc';
+} from '../protocol/index.js';
+import { decodeValue } from '../rpc/index.js';
 import { CallArguments, type ContractNegotiator, explainContractMismatch } from './contracts.js';
 import type { NodeRouter, Route } from './nodes.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';

@@ -19,15 +19,15 @@
  * - `named-subscription.ts`, `consumer.ts`: subscriptions that outlive sessions, and their worker.
  * - `live-query.ts`, `live-stream.ts`: the cached result of a live query, and one stream for all of them.
  */
-export type { PendingWait, Workers } from '#base';
-export type { NamedSubscriptionRecord, WhenFull } from '#protocol';
+export type { PendingWait, Workers } from '../base/index.js';
+export type { NamedSubscriptionRecord, WhenFull } from '../protocol/index.js';
 export {
   type ClientCredentials,
   type Dialer,
   type RpcLimits,
   webSocketDialer,
   type WebSocketDialerOptions,
-} from '#rpc';
+} from '../rpc/index.js';
 export { Cluster, type ClusterEvents, type ClusterInfo, ClusterNode, type MemberInfo } from './cluster.js';
 export { connect, type ConnectOptions } from './connect.js';
 export type { ConnectionStatus, StatusChange } from './connection-status.js';

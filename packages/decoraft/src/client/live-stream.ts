@@ -7,7 +7,7 @@ import {
   onAbort,
   sleep,
   type Wait,
-} from '#base';
+} from '../base/index.js';
 import {
   ACCEPTS_DELTAS,
   applyDelta,
@@ -22,8 +22,8 @@ import {
   type LiveUpdate,
   MAX_BATCH_CALLS,
   MAX_LIVE_ARGUMENT_BYTES,
-} from '#protocol';
-import { decodeValue, encodeValue, methodId } from '#rpc';
+} from '../protocol/index.js';
+import { decodeValue, encodeValue, methodId } from '../rpc/index.js';
 import type { CallArguments } from './contracts.js';
 import {
   addOperationNames,

@@ -1,5 +1,11 @@
-import { DecoraftError } from '#base';
-import { type Consistency, getStrongerConsistency, isConsistency, LIST_KEYS, parseTable } from '#protocol';
+import { DecoraftError } from '../base/index.js';
+import {
+  type Consistency,
+  getStrongerConsistency,
+  isConsistency,
+  LIST_KEYS,
+  parseTable,
+} from '../protocol/index.js';
 import type { Cluster } from './cluster.js';
 import { getClientOperation } from './contracts.js';
 import { EntityClients } from './entity-clients.js';

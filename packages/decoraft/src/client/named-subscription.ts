@@ -1,4 +1,4 @@
-import { DecoraftError } from '#base';
+import { DecoraftError } from '../base/index.js';
 import {
   bytesToKey,
   checkNamedSelection,
@@ -20,8 +20,8 @@ import {
   type StoredEvent,
   SUBSCRIPTIONS_NAME,
   type WhenFull,
-} from '#protocol';
-import { decodeValue } from '#rpc';
+} from '../protocol/index.js';
+import { decodeValue } from '../rpc/index.js';
 import type { Cluster } from './cluster.js';
 import {
   checkConsumeOptions,

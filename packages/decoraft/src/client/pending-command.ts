@@ -7,8 +7,8 @@ import {
   mayBeInLog,
   type Resolvers,
   type WaitQueueEntry,
-} from '#base';
-import type { ClientProposal, Reply, RequestId } from '#protocol';
+} from '../base/index.js';
+import type { ClientProposal, Reply, RequestId } from '../protocol/index.js';
 import type { CallArguments } from './contracts.js';
 import {
   addOperationNames,

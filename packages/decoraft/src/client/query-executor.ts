@@ -6,7 +6,7 @@ import {
   isOutOfService,
   NO_BYTES,
   type Resolvers,
-} from '#base';
+} from '../base/index.js';
 import {
   type BatchResponse,
   CONSISTENCIES,
@@ -15,8 +15,8 @@ import {
   isConsistency,
   MAX_BATCH_CALLS,
   type Reply,
-} from '#protocol';
-import { methodId } from '#rpc';
+} from '../protocol/index.js';
+import { methodId } from '../rpc/index.js';
 import type { CallArguments } from './contracts.js';
 import {
   addOperationNames,

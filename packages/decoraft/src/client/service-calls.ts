@@ -1,6 +1,14 @@
-import { amendError, type Clock, DecoraftError, hasCode, onAbort, type Resolvers, withTimeout } from '#base';
-import type { ArgumentsEncoder, Contract } from '#protocol';
-import { decodeValue, encodeValue, methodId, serviceId } from '#rpc';
+import {
+  amendError,
+  type Clock,
+  DecoraftError,
+  hasCode,
+  onAbort,
+  type Resolvers,
+  withTimeout,
+} from '../base/index.js';
+import type { ArgumentsEncoder, Contract } from '../protocol/index.js';
+import { decodeValue, encodeValue, methodId, serviceId } from '../rpc/index.js';
 import { settleWith, takeAbortReason } from './call-tracker.js';
 import {
   CallArguments,

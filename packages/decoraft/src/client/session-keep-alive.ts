@@ -1,4 +1,4 @@
-import { DecoraftError, isOutOfService, type Timer, withTimeout } from '#base';
+import { DecoraftError, isOutOfService, type Timer, withTimeout } from '../base/index.js';
 import {
   CONFIRM_SESSION,
   decodeSessionTimeout,
@@ -6,8 +6,8 @@ import {
   GROUP_METHOD,
   type SessionId,
   type SubscriptionPosition,
-} from '#protocol';
-import { methodId } from '#rpc';
+} from '../protocol/index.js';
+import { methodId } from '../rpc/index.js';
 import { describeTimeLimit, type GroupCallContext } from './group-call.js';
 import type { Route } from './nodes.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';

@@ -1,4 +1,4 @@
-import { DecoraftError, EventEmitter, getErrorMessageWithoutCode } from '#base';
+import { DecoraftError, EventEmitter, getErrorMessageWithoutCode } from '../base/index.js';
 import {
   decodeToken,
   encodeClientProposal,
@@ -8,7 +8,7 @@ import {
   type Reply,
   type RequestId,
   type SessionId,
-} from '#protocol';
+} from '../protocol/index.js';
 import { getReplyValue } from './group-call.js';
 import { isTransient } from './retry.js';
 

@@ -1,4 +1,4 @@
-import { ByteWriter, DecoraftError, type Logger, type Resolvers } from '#base';
+import { ByteWriter, DecoraftError, type Logger, type Resolvers } from '../base/index.js';
 import {
   type ChildGroup,
   compareKeys,
@@ -12,8 +12,8 @@ import {
   MAX_LISTED_KEYS,
   type ShardInfo,
   writeFreshness,
-} from '#protocol';
-import { decodeValue, methodId, serviceId } from '#rpc';
+} from '../protocol/index.js';
+import { decodeValue, methodId, serviceId } from '../rpc/index.js';
 import { settleWith } from './call-tracker.js';
 import { CommandExecutor, type CommandExecutorOptions } from './command-executor.js';
 import { EventDispatcher } from './events.js';

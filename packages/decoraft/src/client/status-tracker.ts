@@ -1,4 +1,4 @@
-import { AsyncQueue, Listeners, onAbort, type StopListening } from '#base';
+import { AsyncQueue, Listeners, onAbort, type StopListening } from '../base/index.js';
 
 export interface StatusTrackerOptions<Status> {
   readonly first: Status;

@@ -1,6 +1,11 @@
-import type { DecoraftError } from '#base';
-import { createDeferred, type Deferred, MAX_INT32, onAbort } from '#base';
-import { BEFORE_ALL_EVENTS, compareEventPositions, type EventPosition, type SubscriptionId } from '#protocol';
+import type { DecoraftError } from '../base/index.js';
+import { createDeferred, type Deferred, MAX_INT32, onAbort } from '../base/index.js';
+import {
+  BEFORE_ALL_EVENTS,
+  compareEventPositions,
+  type EventPosition,
+  type SubscriptionId,
+} from '../protocol/index.js';
 import { StatusTracker } from './status-tracker.js';
 
 /**

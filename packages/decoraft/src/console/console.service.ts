@@ -1,10 +1,10 @@
-import { compareText, DecoraftError, describeWait, withTimeout } from '#base';
-import { findDashboard } from '#dashboard';
-import type { GroupMeters, HostPorts, PendingUpgrade, RaftNode } from '#host';
-import { type BackupState, type Call, getNodeName, type GroupMember } from '#protocol';
-import type { RpcServer } from '#rpc/server';
-import { rpc, RpcService } from '#service';
-import type { Replica } from '#state-machine';
+import { compareText, DecoraftError, describeWait, withTimeout } from '../base/index.js';
+import { findDashboard } from '../dashboard/index.js';
+import type { GroupMeters, HostPorts, PendingUpgrade, RaftNode } from '../host/index.js';
+import { type BackupState, type Call, getNodeName, type GroupMember } from '../protocol/index.js';
+import type { RpcServer } from '../rpc/server/index.js';
+import { rpc, RpcService } from '../service/index.js';
+import type { Replica } from '../state-machine/index.js';
 import { type CommandHistory, describeCall } from './history.js';
 import {
   type CommandRecord,

@@ -1,7 +1,7 @@
-import { ByteReader, ByteWriter, NO_BYTES } from '#base';
-import { type Call, type MachineId, type OperationId, type Outcome, toJson } from '#protocol';
-import { decodeValue, encodeValue } from '#rpc';
-import { type CallTable, type CommandPosition, decodeCall } from '#state-machine';
+import { ByteReader, ByteWriter, NO_BYTES } from '../base/index.js';
+import { type Call, type MachineId, type OperationId, type Outcome, toJson } from '../protocol/index.js';
+import { decodeValue, encodeValue } from '../rpc/index.js';
+import { type CallTable, type CommandPosition, decodeCall } from '../state-machine/index.js';
 import type { CallRecord, CommandRecord } from './records.js';
 
 const MAX_COMMANDS = 500;

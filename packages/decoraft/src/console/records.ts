@@ -1,4 +1,4 @@
-import type { GroupMember } from '#protocol';
+import type { GroupMember } from '../protocol/index.js';
 
 /** Name of the built-in service that the console calls. Its methods may change with every release. */
 export const CONSOLE_SERVICE = 'decoraft.console';

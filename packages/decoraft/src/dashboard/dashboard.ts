@@ -1,5 +1,5 @@
-import { DecoraftError } from '#base';
-import type { StateMachine } from '#state-machine';
+import { DecoraftError } from '../base/index.js';
+import type { StateMachine } from '../state-machine/index.js';
 import type { DashboardChart, DashboardField, DashboardTab } from './records.js';
 
 type Method = (...args: never[]) => unknown;

@@ -1,5 +1,5 @@
-import { DecoraftError } from '#base';
-import { rpc, RpcService } from '#service';
+import { DecoraftError } from '../base/index.js';
+import { rpc, RpcService } from '../service/index.js';
 import { type DashboardGroup, listDashboards, openDataBrowser } from './machine-dashboard.js';
 import type { DashboardRecord, PageRecord, PageSelection } from './records.js';
 

@@ -1,8 +1,8 @@
-import { type Clock, DecoraftError, withTimeout } from '#base';
-import type { HostPorts, RaftNode } from '#host';
-import { machineId, type OperationId } from '#protocol';
-import { decodeValue, encodeValue } from '#rpc';
-import type { RegisteredMachine, Replica } from '#state-machine';
+import { type Clock, DecoraftError, withTimeout } from '../base/index.js';
+import type { HostPorts, RaftNode } from '../host/index.js';
+import { machineId, type OperationId } from '../protocol/index.js';
+import { decodeValue, encodeValue } from '../rpc/index.js';
+import type { RegisteredMachine, Replica } from '../state-machine/index.js';
 import { type AnyMachine, type Dashboard, type DashboardQueries, findDashboard } from './dashboard.js';
 import { createDataBrowser } from './data-browser.js';
 import { type DashboardOwner, MAX_ROWS, shorten, toPageRecord } from './pages.js';

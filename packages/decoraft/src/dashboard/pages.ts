@@ -1,8 +1,8 @@
 /** Converts the page that a dashboard returns to a record of bounded size. */
-import { DecoraftError, toWellFormed } from '#base';
-import { type SessionId, toJson } from '#protocol';
-import { encodeValue } from '#rpc';
-import type { RegisteredMachine, Replica } from '#state-machine';
+import { DecoraftError, toWellFormed } from '../base/index.js';
+import { type SessionId, toJson } from '../protocol/index.js';
+import { encodeValue } from '../rpc/index.js';
+import type { RegisteredMachine, Replica } from '../state-machine/index.js';
 import type { AnyMachine, DashboardAction, DashboardPage } from './dashboard.js';
 import type { ActionRecord, Cell, DashboardField, PageRecord, RowRecord, TableRecord } from './records.js';
 

@@ -1,6 +1,6 @@
 /** The parts that the console and the command line share. */
-import type { Cluster } from '#client';
-import { decodeValue } from '#rpc';
+import type { Cluster } from '../client/index.js';
+import { decodeValue } from '../rpc/index.js';
 import type { ActionRecord } from './records.js';
 
 const UNITS = [

@@ -1,4 +1,4 @@
-import { getErrorMessageWithoutCode, hash128 } from '#base';
+import { getErrorMessageWithoutCode, hash128 } from '../base/index.js';
 import type { AnyMachine, Dashboard, DashboardMetric, DashboardSubject } from './dashboard.js';
 import { shorten } from './pages.js';
 import type { FactRecord, ProblemRecord } from './records.js';

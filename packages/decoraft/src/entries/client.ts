@@ -1,8 +1,8 @@
 /**
  * # Decoraft for clients, in Node.js and browsers
  */
-export * from '#client';
-export * from '#service/client';
+export * from '../client/index.js';
+export * from '../service/client.js';
 export {
   type ArgumentIssue,
   DecoraftError,
@@ -13,5 +13,5 @@ export {
   type Logger,
   type LogLevel,
   onAbort,
-} from '#base';
-export { type Consistency, type SessionId } from '#protocol';
+} from '../base/index.js';
+export { type Consistency, type SessionId } from '../protocol/index.js';

@@ -23,7 +23,7 @@ export {
   type Principal,
   type VectorClock,
   vectorClock,
-} from '#base';
+} from '../base/index.js';
 export {
   createDashboard,
   type Dashboard,
@@ -38,9 +38,15 @@ export {
   type DashboardSubject,
   type DashboardTab,
   type DashboardTone,
-} from '#dashboard';
-export { canonicalKey, type InputSchema, type SessionId, type TimerId, type Unchecked } from '#protocol';
-export { defineService, rpc, type RpcOptions, RpcService } from '#service';
+} from '../dashboard/index.js';
+export {
+  canonicalKey,
+  type InputSchema,
+  type SessionId,
+  type TimerId,
+  type Unchecked,
+} from '../protocol/index.js';
+export { defineService, rpc, type RpcOptions, RpcService } from '../service/index.js';
 export {
   cmd,
   type CommandContext,
@@ -62,4 +68,4 @@ export {
   StateMachine,
   sub,
   type SubscriptionOptions,
-} from '#state-machine';
+} from '../state-machine/index.js';

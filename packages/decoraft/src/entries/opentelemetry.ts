@@ -4,9 +4,6 @@
  * Two interceptors that create spans and carry their context in the metadata of calls. Only this module needs
  * the optional peer dependency `@opentelemetry/api`. It also runs in browsers.
  */
-import { DecoraftError } from '#base';
-import type { Interceptor } from '#client';
-import type { ServerInterceptor } from '#server';
 import {
   type Context,
   context,
@@ -17,6 +14,9 @@ import {
   SpanStatusCode,
   trace,
 } from '@opentelemetry/api';
+import { DecoraftError } from '../base/index.js';
+import type { Interceptor } from '../client/index.js';
+import type { ServerInterceptor } from '../server/index.js';
 
 /**
  * For the `interceptors` of `connect`: one span per call, including its retries. The span of a stream or

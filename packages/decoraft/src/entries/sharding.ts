@@ -1,4 +1,4 @@
 /**
  * # Decoraft sharding: hash rings for processes that divide work
  */
-export * from '#sharding';
+export * from '../sharding/index.js';

@@ -50,4 +50,4 @@ export {
   type TraceEvent,
   type Workload,
   type WorkloadContext,
-} from '#testing';
+} from '../testing/index.js';

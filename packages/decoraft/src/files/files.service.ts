@@ -1,6 +1,6 @@
-import { is, parseOptions } from '#base';
-import { rpc, RpcService } from '#service';
-import { type FileId, FileStore } from '#storage';
+import { is, parseOptions } from '../base/index.js';
+import { rpc, RpcService } from '../service/index.js';
+import { type FileId, FileStore } from '../storage/index.js';
 
 /** Options of {@link Files}. */
 export interface FilesOptions {

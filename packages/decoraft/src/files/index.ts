@@ -4,7 +4,7 @@
  * Copies large files to nodes, outside the log. It does not track which node has which file: a machine can.
  *
  * - `send-file.ts`: the sender, which resumes where the receiver's copy ends.
- * - `files.service.ts`: the receiver. `file-store.ts` of `#storage` keeps its files.
+ * - `files.service.ts`: the receiver. `file-store.ts` of `storage/` keeps its files.
  */
 import './generated/operations.js';
 

@@ -9,9 +9,9 @@ import {
   retry,
   systemClock,
   systemRandom,
-} from '#base';
-import type { Cluster } from '#client';
-import { type FileId, hashFile, readFilePart } from '#storage';
+} from '../base/index.js';
+import type { Cluster } from '../client/index.js';
+import { type FileId, hashFile, readFilePart } from '../storage/index.js';
 import { FilesClient } from './generated/files.client.js';
 
 /** Options of {@link sendFile}. */

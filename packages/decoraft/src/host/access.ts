@@ -1,7 +1,7 @@
-import { type Access, type CheckAccess, DecoraftError, limitNumericKeys } from '#base';
-import { getRootGroup, GROUP_METHOD, type SessionId } from '#protocol';
-import type { CallContext, Method } from '#rpc';
-import type { Replica } from '#state-machine';
+import { type Access, type CheckAccess, DecoraftError, limitNumericKeys } from '../base/index.js';
+import { getRootGroup, GROUP_METHOD, type SessionId } from '../protocol/index.js';
+import type { CallContext, Method } from '../rpc/index.js';
+import type { Replica } from '../state-machine/index.js';
 
 const ADMIN = ['admin'];
 

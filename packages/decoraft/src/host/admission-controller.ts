@@ -1,4 +1,4 @@
-import type { DecoraftError } from '#base';
+import type { DecoraftError } from '../base/index.js';
 import {
   type Clock,
   createRefusal,
@@ -7,8 +7,8 @@ import {
   type LimiterClientId,
   WaitQueue,
   type WaitQueueEntry,
-} from '#base';
-import { type CallContext, withoutReserve } from '#rpc';
+} from '../base/index.js';
+import { type CallContext, withoutReserve } from '../rpc/index.js';
 import type { HostSettings } from './settings.js';
 
 /** Length of a measuring period. Throughput is measured over the current and the previous one. */

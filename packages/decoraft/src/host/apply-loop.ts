@@ -1,7 +1,7 @@
-import { type Clock, createDeferred, type Deferred, unreachable } from '#base';
-import type { MachineDefinition } from '#protocol';
-import type { Configuration, Entry, Index, LogStore, Raft, SnapshotMetadata } from '#raft';
-import type { Applied, DeliveryNotice, Effect } from '#state-machine';
+import { type Clock, createDeferred, type Deferred, unreachable } from '../base/index.js';
+import type { MachineDefinition } from '../protocol/index.js';
+import type { Configuration, Entry, Index, LogStore, Raft, SnapshotMetadata } from '../raft/index.js';
+import type { Applied, DeliveryNotice, Effect } from '../state-machine/index.js';
 import type { EventDelivery } from './event-delivery.js';
 import type { GroupState, YieldToEventLoop } from './group-state.js';
 import type { LinearizableReads } from './linearizable-reads.js';

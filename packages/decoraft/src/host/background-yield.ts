@@ -1,4 +1,4 @@
-import type { Clock } from '#base';
+import type { Clock } from '../base/index.js';
 import type { YieldToEventLoop } from './group-state.js';
 
 /** In a shorter turn, the event loop had nothing else to do. */

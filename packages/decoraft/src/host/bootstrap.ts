@@ -1,5 +1,10 @@
-import { ByteReader, ByteWriter, DecoraftError, NO_BYTES, stableHash, unreachable } from '#base';
-import { encodeMembershipUpdate, type MemberAddress, memberRecord, type MembershipUpdate } from '#protocol';
+import { ByteReader, ByteWriter, DecoraftError, NO_BYTES, stableHash, unreachable } from '../base/index.js';
+import {
+  encodeMembershipUpdate,
+  type MemberAddress,
+  memberRecord,
+  type MembershipUpdate,
+} from '../protocol/index.js';
 import {
   type ConfigurationChange,
   encodeConfigurationChange,
@@ -11,7 +16,7 @@ import {
   nodeId,
   type Term,
   toTerm,
-} from '#raft';
+} from '../raft/index.js';
 import type { RaftNode } from './raft-node.js';
 
 /*

@@ -1,5 +1,5 @@
-import { DecoraftError, onAbort } from '#base';
-import { methodId } from '#rpc';
+import { DecoraftError, onAbort } from '../base/index.js';
+import { methodId } from '../rpc/index.js';
 import type { HostPorts } from './ports.js';
 
 export interface PeerCall {

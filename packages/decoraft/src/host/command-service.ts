@@ -5,7 +5,7 @@ import {
   type Deferred,
   getErrorMessageWithoutCode,
   type Timer,
-} from '#base';
+} from '../base/index.js';
 import {
   type Call,
   checkRequestBytes,
@@ -23,9 +23,9 @@ import {
   type Reply,
   type RequestId,
   type SessionId,
-} from '#protocol';
-import { type CallContext, type ConnectionInfo, encodeValue } from '#rpc';
-import type { Applied } from '#state-machine';
+} from '../protocol/index.js';
+import { type CallContext, type ConnectionInfo, encodeValue } from '../rpc/index.js';
+import type { Applied } from '../state-machine/index.js';
 import { assertOwnSession, createNewCallCheck, findConsumerRefusal, measure } from './access.js';
 import { createNotLeaderError } from './errors.js';
 import { getLeaderNode, getStartedNode, type GroupHost } from './group-host.js';

@@ -2,8 +2,8 @@
  * Finds the difference between two results of a live query. `fossil-delta` finds shorter ones, but blocked a
  * node for up to 380 ms for one result of 1.3 MB.
  */
-import { ByteWriter } from '#base';
-import { DELTA_COPY, DELTA_INSERT } from '#protocol';
+import { ByteWriter } from '../base/index.js';
+import { DELTA_COPY, DELTA_INSERT } from '../protocol/index.js';
 
 /** Long enough to occur only once among similar records. */
 const ANCHOR_BYTES = 96;

@@ -1,4 +1,4 @@
-import { DecoraftError, NO_BYTES, type Random, stableHash, systemClock } from '#base';
+import { DecoraftError, NO_BYTES, type Random, stableHash, systemClock } from '../base/index.js';
 import {
   decodeMembershipSnapshot,
   decodeMembershipUpdate,
@@ -7,7 +7,7 @@ import {
   getNodeName,
   type GroupMember,
   type MemberRecord,
-} from '#protocol';
+} from '../protocol/index.js';
 import {
   changeConfiguration,
   type Configuration,
@@ -21,8 +21,8 @@ import {
   NO_NODE,
   nodeId,
   toTerm,
-} from '#raft';
-import { removeSessions } from '#state-machine';
+} from '../raft/index.js';
+import { removeSessions } from '../state-machine/index.js';
 import { encodeNodeSnapshotHeader, readNodeSnapshot } from './group-state.js';
 import { getMemberIds, listMembers, MemberDirectory } from './members.js';
 

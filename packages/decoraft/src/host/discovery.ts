@@ -1,6 +1,13 @@
-import { ByteReader, ByteWriter, DecoraftError, getErrorMessage, hasCode, withTimeout } from '#base';
-import { GROUP_METHOD, type MemberAddress, readMany } from '#protocol';
-import { methodId } from '#rpc';
+import {
+  ByteReader,
+  ByteWriter,
+  DecoraftError,
+  getErrorMessage,
+  hasCode,
+  withTimeout,
+} from '../base/index.js';
+import { GROUP_METHOD, type MemberAddress, readMany } from '../protocol/index.js';
+import { methodId } from '../rpc/index.js';
 import type { HostPorts } from './ports.js';
 
 /** The nodes that a node's options name. They locate a group; its log defines the members. */

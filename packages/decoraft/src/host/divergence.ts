@@ -6,15 +6,15 @@ import {
   type Deferred,
   getErrorMessage,
   retry,
-} from '#base';
+} from '../base/index.js';
 import {
   decodeProposal,
   encodeProposal,
   GROUP_METHOD,
   type MachineHash,
   type StateHashesProposal,
-} from '#protocol';
-import type { StateCheckDue } from '#state-machine';
+} from '../protocol/index.js';
+import type { StateCheckDue } from '../state-machine/index.js';
 import { callPeer } from './call-peer.js';
 import { createNotLeaderError } from './errors.js';
 import type { GroupState, GroupStateView, YieldToEventLoop } from './group-state.js';

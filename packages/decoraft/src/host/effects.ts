@@ -1,4 +1,4 @@
-import { DecoraftError, getErrorMessage, type Logger, ThrottledLogger } from '#base';
+import { DecoraftError, getErrorMessage, type Logger, ThrottledLogger } from '../base/index.js';
 import type {
   DivergenceFound,
   Effect,
@@ -7,7 +7,7 @@ import type {
   MigrationFailed,
   SessionEndFailed,
   TimerFailed,
-} from '#state-machine';
+} from '../state-machine/index.js';
 import type { DivergenceChecker } from './divergence.js';
 import type { RaftNodeOptions } from './node-options.js';
 import type { NodeView } from './node-view.js';

@@ -1,4 +1,4 @@
-import type { Clock } from '#base';
+import type { Clock } from '../base/index.js';
 
 /** The number of groups of one server that search for a leader at the same time. */
 const MAX_TURNS = 32;

@@ -1,5 +1,5 @@
-import { createRefusal, DecoraftError, describeWait, type ErrorCode, unreachable } from '#base';
-import type { ConfigurationChangeRefusal } from '#raft';
+import { createRefusal, DecoraftError, describeWait, type ErrorCode, unreachable } from '../base/index.js';
+import type { ConfigurationChangeRefusal } from '../raft/index.js';
 import type { HostPorts } from './ports.js';
 
 /** Converts a refusal of the core into an error. Nothing was appended. */

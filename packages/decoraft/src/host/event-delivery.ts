@@ -6,7 +6,7 @@ import {
   type Deferred,
   getErrorMessageWithoutCode,
   type Logger,
-} from '#base';
+} from '../base/index.js';
 import {
   type AcknowledgedPosition,
   compareEventPositions,
@@ -20,15 +20,15 @@ import {
   type SubscriptionEndedRecord,
   type SubscriptionId,
   type SubscriptionPosition,
-} from '#protocol';
-import type { Account } from '#rpc';
+} from '../protocol/index.js';
+import type { Account } from '../rpc/index.js';
 import {
   type DeliveryNotice,
   NamedTopic,
   type Replica,
   type Subscription,
   type Subscriptions,
-} from '#state-machine';
+} from '../state-machine/index.js';
 
 /** Maximum subscriptions in one entry, about 32 kB. */
 const SUBSCRIPTIONS_PER_ENTRY = 4_096;

@@ -1,4 +1,4 @@
-import { createRefusal, DecoraftError } from '#base';
+import { createRefusal, DecoraftError } from '../base/index.js';
 import {
   CONFIRM_SESSION,
   decodeSessionPositions,
@@ -6,9 +6,9 @@ import {
   GROUP_METHOD,
   type SessionId,
   type SessionPositions,
-} from '#protocol';
-import type { CallContext, Method } from '#rpc';
-import type { Session } from '#state-machine';
+} from '../protocol/index.js';
+import type { CallContext, Method } from '../rpc/index.js';
+import type { Session } from '../state-machine/index.js';
 import { assertOwnSession, createAccessCheck, findConsumerRefusal, measureWhenReady } from './access.js';
 import { createNotLeaderError } from './errors.js';
 import { getStartedNode, type GroupHost } from './group-host.js';

@@ -1,5 +1,5 @@
-import type { DecoraftError } from '#base';
-import type { BackupState } from '#protocol';
+import type { DecoraftError } from '../base/index.js';
+import type { BackupState } from '../protocol/index.js';
 import type { BootstrappingNode } from './bootstrap.js';
 import type { Discovery } from './discovery.js';
 import { createNotLeaderError, createStartingError } from './errors.js';

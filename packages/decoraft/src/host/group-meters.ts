@@ -1,5 +1,5 @@
-import { type Clock, DurationHistogram, type Logger } from '#base';
-import type { CommandObserver } from '#state-machine';
+import { type Clock, DurationHistogram, type Logger } from '../base/index.js';
+import type { CommandObserver } from '../state-machine/index.js';
 
 /** Reading the clock twice costs a noticeable part of a small command, so frequent commands are sampled. */
 const MAX_TIMED_PER_SECOND = 1_000;

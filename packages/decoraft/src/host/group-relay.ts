@@ -1,6 +1,14 @@
-import { ByteReader, createRefusal, DecoraftError, getDetail, hasCode, NO_BYTES, sleep } from '#base';
-import { decodeResponse, decodeWatchRequest, encodeResponse, GROUP_METHOD } from '#protocol';
-import type { CallContext, Method } from '#rpc';
+import {
+  ByteReader,
+  createRefusal,
+  DecoraftError,
+  getDetail,
+  hasCode,
+  NO_BYTES,
+  sleep,
+} from '../base/index.js';
+import { decodeResponse, decodeWatchRequest, encodeResponse, GROUP_METHOD } from '../protocol/index.js';
+import type { CallContext, Method } from '../rpc/index.js';
 import { addAccess } from './access.js';
 import { callPeer } from './call-peer.js';
 import { LeaderForwarder } from './leader-forwarder.js';

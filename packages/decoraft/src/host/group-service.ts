@@ -1,6 +1,6 @@
-import type { Principal, Wait } from '#base';
-import { countCommands, countQueries, getNodeName, GROUP_METHOD, type GroupInfo } from '#protocol';
-import { type Account, encodeValue, type Method, type Service } from '#rpc';
+import type { Principal, Wait } from '../base/index.js';
+import { countCommands, countQueries, getNodeName, GROUP_METHOD, type GroupInfo } from '../protocol/index.js';
+import { type Account, encodeValue, type Method, type Service } from '../rpc/index.js';
 import { type AdmissionControllers, createAdmissionControllers } from './admission-controller.js';
 import { CommandService } from './command-service.js';
 import { EventService } from './event-service.js';

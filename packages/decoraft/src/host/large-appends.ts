@@ -1,7 +1,7 @@
-import { concatBytes, getErrorMessage, type Logger } from '#base';
-import { GROUP_METHOD, MAX_PART_BYTES, MIN_MESSAGE_BYTES } from '#protocol';
-import type { AppendRequest, NodeId } from '#raft';
-import { methodId } from '#rpc';
+import { concatBytes, getErrorMessage, type Logger } from '../base/index.js';
+import { GROUP_METHOD, MAX_PART_BYTES, MIN_MESSAGE_BYTES } from '../protocol/index.js';
+import type { AppendRequest, NodeId } from '../raft/index.js';
+import { methodId } from '../rpc/index.js';
 import type { Channels } from './ports.js';
 import { type AddSender, encodeMessage, entriesSize } from './raft-messages.js';
 

@@ -1,5 +1,5 @@
-import { ByteWriter, getErrorMessage, type Principal } from '#base';
-import type { GroupLimits, Proposal, SessionId, SetGroupLimitsProposal } from '#protocol';
+import { ByteWriter, getErrorMessage, type Principal } from '../base/index.js';
+import type { GroupLimits, Proposal, SessionId, SetGroupLimitsProposal } from '../protocol/index.js';
 import { getLeaderNode, type GroupHost } from './group-host.js';
 import { decodeText } from './peer-service.js';
 import type { RaftNode } from './raft-node.js';

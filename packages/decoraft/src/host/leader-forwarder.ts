@@ -1,5 +1,5 @@
-import { createRefusal, DecoraftError, getErrorMessageWithoutCode, isOutOfService } from '#base';
-import { type CallContext, type Channel, methodId } from '#rpc';
+import { createRefusal, DecoraftError, getErrorMessageWithoutCode, isOutOfService } from '../base/index.js';
+import { type CallContext, type Channel, methodId } from '../rpc/index.js';
 import type { Channels } from './ports.js';
 
 /** The address of the leader, if this server has one. */

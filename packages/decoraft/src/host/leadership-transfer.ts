@@ -1,6 +1,6 @@
-import { type Clock, createDeferred, DecoraftError, type Deferred } from '#base';
-import type { Raft } from '#raft';
-import { nodeId, type NodeId } from '#raft';
+import { type Clock, createDeferred, DecoraftError, type Deferred } from '../base/index.js';
+import type { Raft } from '../raft/index.js';
+import { nodeId, type NodeId } from '../raft/index.js';
 
 /** Transfers leadership and tracks the callers waiting for it (thesis §3.10). */
 export class LeadershipTransfer {

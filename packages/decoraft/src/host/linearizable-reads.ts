@@ -1,7 +1,7 @@
-import { createDeferred, createRefusal, DecoraftError, type Deferred } from '#base';
-import type { Raft } from '#raft';
-import { type ReadProof, type ReadState } from '#raft';
-import type { Replica } from '#state-machine';
+import { createDeferred, createRefusal, DecoraftError, type Deferred } from '../base/index.js';
+import type { Raft } from '../raft/index.js';
+import { type ReadProof, type ReadState } from '../raft/index.js';
+import type { Replica } from '../state-machine/index.js';
 
 /** Reads that arrived together and share one confirmation. */
 interface Batch {

@@ -12,7 +12,7 @@ import {
   NO_BYTES,
   onAbort,
   type Timer,
-} from '#base';
+} from '../base/index.js';
 import {
   ACCEPTS_DELTAS,
   type Call,
@@ -28,9 +28,9 @@ import {
   NOT_LOGGED,
   type Outcome,
   type WatchRequest,
-} from '#protocol';
-import { type Account, type CallContext, decodeValue, encodeValue, type Method } from '#rpc';
-import { areEqualOutcomes, toErrorOutcome, type WatchedResult } from '#state-machine';
+} from '../protocol/index.js';
+import { type Account, type CallContext, decodeValue, encodeValue, type Method } from '../rpc/index.js';
+import { areEqualOutcomes, toErrorOutcome, type WatchedResult } from '../state-machine/index.js';
 import { createAccessCheck, createNewCallCheck, measure, measureWhenReady } from './access.js';
 import type { AdmissionControllers } from './admission-controller.js';
 import { createDelta } from './delta-writer.js';

@@ -1,5 +1,5 @@
-import type { Clock, Logger } from '#base';
-import type { Message } from '#raft';
+import type { Clock, Logger } from '../base/index.js';
+import type { Message } from '../raft/index.js';
 
 /** The clocks of a node when it sent a message. Times are in milliseconds since 1970. */
 export interface ClockReading {

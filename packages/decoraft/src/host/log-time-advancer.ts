@@ -1,6 +1,6 @@
-import { getErrorMessage, type Logger } from '#base';
-import type { Proposal } from '#protocol';
-import type { Replica } from '#state-machine';
+import { getErrorMessage, type Logger } from '../base/index.js';
+import type { Proposal } from '../protocol/index.js';
+import type { Replica } from '../state-machine/index.js';
 import type { LogClock } from './log-clock.js';
 
 export interface LogTimeAdvancerOptions {

@@ -1,4 +1,4 @@
-import { type CheckAccess, createRefusal, DecoraftError, getErrorMessage } from '#base';
+import { type CheckAccess, createRefusal, DecoraftError, getErrorMessage } from '../base/index.js';
 import {
   type Call,
   KEYS_MACHINE,
@@ -6,9 +6,9 @@ import {
   type MachineId,
   readKeyedCall,
   SUBSCRIPTIONS_MACHINE,
-} from '#protocol';
-import { decodeValue } from '#rpc';
-import type { Replica } from '#state-machine';
+} from '../protocol/index.js';
+import { decodeValue } from '../rpc/index.js';
+import type { Replica } from '../state-machine/index.js';
 import { getMemberIds } from './members.js';
 import type { RaftNode } from './raft-node.js';
 import {

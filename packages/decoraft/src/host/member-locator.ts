@@ -1,6 +1,6 @@
-import { getErrorMessage, type Wait } from '#base';
-import { getNodeName, type MemberRecord } from '#protocol';
-import { NO_NODE, nodeId } from '#raft';
+import { getErrorMessage, type Wait } from '../base/index.js';
+import { getNodeName, type MemberRecord } from '../protocol/index.js';
+import { NO_NODE, nodeId } from '../raft/index.js';
 import type { ConfiguredPeers, Discovery, NodeIdentity } from './discovery.js';
 import type { MembershipChanger } from './membership-changer.js';
 import type { NodeView } from './node-view.js';

@@ -1,4 +1,4 @@
-import { DecoraftError, stableHash } from '#base';
+import { DecoraftError, stableHash } from '../base/index.js';
 import {
   checkNodeName,
   encodeMembershipSnapshot,
@@ -9,8 +9,8 @@ import {
   type MembershipSnapshot,
   type MembershipUpdate,
   toMemberId,
-} from '#protocol';
-import type { Configuration } from '#raft';
+} from '../protocol/index.js';
+import type { Configuration } from '../raft/index.js';
 
 /** Far above the number of members that the applied configuration can be missing. */
 const MAX_LEARNED_HINTS = 32;

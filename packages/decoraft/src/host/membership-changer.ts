@@ -1,6 +1,6 @@
-import { DecoraftError, getErrorMessage, hasCode, type Logger, NO_BYTES } from '#base';
-import { getNodeName, type MemberRecord, type MembershipUpdate } from '#protocol';
-import { nodeId, type SingleChange } from '#raft';
+import { DecoraftError, getErrorMessage, hasCode, type Logger, NO_BYTES } from '../base/index.js';
+import { getNodeName, type MemberRecord, type MembershipUpdate } from '../protocol/index.js';
+import { nodeId, type SingleChange } from '../raft/index.js';
 import type { Discovery, NodeIdentity } from './discovery.js';
 import { checkJoining } from './members.js';
 import type { NodeView } from './node-view.js';

@@ -1,7 +1,7 @@
-import { createChildLogger } from '#base';
-import { MIN_MESSAGE_BYTES } from '#protocol';
-import type { Configuration, LogStore, NodeId, RaftOptions } from '#raft';
-import type { DivergenceFound, MachineUpgraded, MigrationFailed } from '#state-machine';
+import { createChildLogger } from '../base/index.js';
+import { MIN_MESSAGE_BYTES } from '../protocol/index.js';
+import type { Configuration, LogStore, NodeId, RaftOptions } from '../raft/index.js';
+import type { DivergenceFound, MachineUpgraded, MigrationFailed } from '../state-machine/index.js';
 import type { Discovery } from './discovery.js';
 import { type ConfiguredPeers } from './discovery.js';
 import type { ElectionPacer } from './election-pacer.js';

@@ -1,6 +1,6 @@
-import { captureContext, DecoraftError, getErrorMessage, IS_LEADER, type Logger } from '#base';
-import type { EventPosition, MachineId, OperationId } from '#protocol';
-import { eventPrefix, getEventPrefix, type LocalEventListener } from '#state-machine';
+import { captureContext, DecoraftError, getErrorMessage, IS_LEADER, type Logger } from '../base/index.js';
+import type { EventPosition, MachineId, OperationId } from '../protocol/index.js';
+import { eventPrefix, getEventPrefix, type LocalEventListener } from '../state-machine/index.js';
 import { createClosedError } from './errors.js';
 
 const MAX_OBSERVERS = 10_000;

@@ -1,6 +1,6 @@
-import { type Clock, getDetail, getErrorMessage, type Logger } from '#base';
-import { GROUP_METHOD } from '#protocol';
-import { type ChannelPool, methodId, serviceId } from '#rpc';
+import { type Clock, getDetail, getErrorMessage, type Logger } from '../base/index.js';
+import { GROUP_METHOD } from '../protocol/index.js';
+import { type ChannelPool, methodId, serviceId } from '../rpc/index.js';
 import {
   encodeGroupMessages,
   type GroupMessage,

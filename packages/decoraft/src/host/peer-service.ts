@@ -1,4 +1,4 @@
-import { ByteReader, DecoraftError, NO_BYTES } from '#base';
+import { ByteReader, DecoraftError, NO_BYTES } from '../base/index.js';
 import {
   decodeMember,
   decodeProposal,
@@ -7,8 +7,8 @@ import {
   getNodeName,
   GROUP_METHOD,
   type MembershipSnapshot,
-} from '#protocol';
-import type { CallContext, Method } from '#rpc';
+} from '../protocol/index.js';
+import type { CallContext, Method } from '../rpc/index.js';
 import { handleBootstrapQuery, decodeBootstrapQuery, encodeBootstrapResponse } from './bootstrap.js';
 import { decodeIdentity, encodeIdentity } from './discovery.js';
 import { decodeStateHashReport } from './divergence.js';

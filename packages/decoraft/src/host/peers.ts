@@ -1,8 +1,8 @@
-import type { ThrottledLogger } from '#base';
-import { ByteWriter, type Clock, type Timer } from '#base';
-import { GROUP_METHOD } from '#protocol';
-import type { Message, NodeId } from '#raft';
-import { methodId } from '#rpc';
+import type { ThrottledLogger } from '../base/index.js';
+import { ByteWriter, type Clock, type Timer } from '../base/index.js';
+import { GROUP_METHOD } from '../protocol/index.js';
+import type { Message, NodeId } from '../raft/index.js';
+import { methodId } from '../rpc/index.js';
 import { LargeAppends, type LargeAppendsOptions } from './large-appends.js';
 import type { NodeView } from './node-view.js';
 import type { PeerConnections } from './peer-connections.js';

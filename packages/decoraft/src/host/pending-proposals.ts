@@ -1,7 +1,7 @@
-import { createDeferred, createRefusal, type Deferred, SequenceMap } from '#base';
-import type { Raft } from '#raft';
-import type { Account } from '#rpc';
-import type { Applied } from '#state-machine';
+import { createDeferred, createRefusal, type Deferred, SequenceMap } from '../base/index.js';
+import type { Raft } from '../raft/index.js';
+import type { Account } from '../rpc/index.js';
+import type { Applied } from '../state-machine/index.js';
 import { createUnknownOutcomeError, toProposalError } from './errors.js';
 import type { HostSettings } from './settings.js';
 

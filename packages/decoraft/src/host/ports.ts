@@ -1,5 +1,5 @@
-import type { Clock, Logger, PendingWaits, Random } from '#base';
-import type { ChannelPool } from '#rpc';
+import type { Clock, Logger, PendingWaits, Random } from '../base/index.js';
+import type { ChannelPool } from '../rpc/index.js';
 
 /** Connections to other servers, shared by all groups of this server. */
 export type Channels = Pick<ChannelPool, 'channel' | 'lastError' | 'peek'>;

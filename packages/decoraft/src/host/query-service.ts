@@ -1,4 +1,4 @@
-import { DecoraftError, withTimeout } from '#base';
+import { DecoraftError, withTimeout } from '../base/index.js';
 import {
   type Consistency,
   countOutcomeBytes,
@@ -7,8 +7,8 @@ import {
   MAX_PART_BYTES,
   type QueryRequest,
   type Reply,
-} from '#protocol';
-import type { CallContext } from '#rpc';
+} from '../protocol/index.js';
+import type { CallContext } from '../rpc/index.js';
 import { createNewCallCheck, measure } from './access.js';
 import { getStartedNode, type GroupHost } from './group-host.js';
 import type { RaftNode } from './raft-node.js';

@@ -1,5 +1,5 @@
-import type { Raft } from '#raft';
-import { methodId, serviceId } from '#rpc';
+import type { Raft } from '../raft/index.js';
+import { methodId, serviceId } from '../rpc/index.js';
 import type { NodeView } from './node-view.js';
 import type { PeerConnections } from './peer-connections.js';
 import {

@@ -1,6 +1,6 @@
-import { DecoraftError, getErrorMessage, NO_BYTES, ThrottledLogger } from '#base';
-import { getNodeName, GROUP_METHOD } from '#protocol';
-import type { CallContext, Method } from '#rpc';
+import { DecoraftError, getErrorMessage, NO_BYTES, ThrottledLogger } from '../base/index.js';
+import { getNodeName, GROUP_METHOD } from '../protocol/index.js';
+import type { CallContext, Method } from '../rpc/index.js';
 import type { GroupHost } from './group-host.js';
 import { PartsReceiver } from './large-appends.js';
 import { logRejection } from './peers.js';

@@ -1,6 +1,15 @@
-import { ByteReader, ByteWriter, DecoraftError, MalformedBytes, unreachable } from '#base';
-import type { Entry, EntryKind, Index, Message, NodeId, QuiescentPoint, SnapshotMetadata, Term } from '#raft';
 import { crc32 } from 'node:zlib';
+import { ByteReader, ByteWriter, DecoraftError, MalformedBytes, unreachable } from '../base/index.js';
+import type {
+  Entry,
+  EntryKind,
+  Index,
+  Message,
+  NodeId,
+  QuiescentPoint,
+  SnapshotMetadata,
+  Term,
+} from '../raft/index.js';
 import type { ClockReading } from './log-clock.js';
 
 /** Increase it when the quiescence messages change. Peers with another version are ignored. */

@@ -1,5 +1,5 @@
-import { assertInvariant } from '#base';
-import type { AppendBatch, LogStore, Message, Raft, Ready } from '#raft';
+import { assertInvariant } from '../base/index.js';
+import type { AppendBatch, LogStore, Message, Raft, Ready } from '../raft/index.js';
 import type { ApplyLoop } from './apply-loop.js';
 import type { LinearizableReads } from './linearizable-reads.js';
 import type { RaftNodeOptions } from './node-options.js';

@@ -1,6 +1,6 @@
-import { ByteReader, ByteWriter, createRefusal, DecoraftError, getErrorMessage } from '#base';
-import { getNodeName, GROUP_METHOD } from '#protocol';
-import { methodId } from '#rpc';
+import { ByteReader, ByteWriter, createRefusal, DecoraftError, getErrorMessage } from '../base/index.js';
+import { getNodeName, GROUP_METHOD } from '../protocol/index.js';
+import { methodId } from '../rpc/index.js';
 import { callPeer } from './call-peer.js';
 import type { GroupHost } from './group-host.js';
 import type { RaftNode } from './raft-node.js';

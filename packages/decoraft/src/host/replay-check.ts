@@ -1,6 +1,6 @@
-import { decodeTimestampedProposal, type MachineDefinition } from '#protocol';
-import { type LogStore, toIndex } from '#raft';
-import type { Replica } from '#state-machine';
+import { decodeTimestampedProposal, type MachineDefinition } from '../protocol/index.js';
+import { type LogStore, toIndex } from '../raft/index.js';
+import type { Replica } from '../state-machine/index.js';
 
 /** Keeps the start fast. Applying a later entry makes the same check, and stops the node. */
 const MAX_CHECKED_BYTES = 4 * 2 ** 20;

@@ -1,5 +1,5 @@
-import type { Principal } from '#base';
-import type { SessionId } from '#protocol';
+import type { Principal } from '../base/index.js';
+import type { SessionId } from '../protocol/index.js';
 
 /** Clients choose their timeout, so a revoked one could otherwise keep its locks and sessions for weeks. */
 const REVOKED_TIMEOUT_MS = 30_000;

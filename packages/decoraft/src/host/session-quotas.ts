@@ -5,7 +5,7 @@
  * quotas. After a change of leader, entries that are not applied yet may take a user above a quota, by at
  * most `commands`.
  */
-import { NO_BYTES, type Principal } from '#base';
+import { NO_BYTES, type Principal } from '../base/index.js';
 import {
   countCallBytes,
   getCalls,
@@ -17,9 +17,9 @@ import {
   type Proposal,
   type RequestId,
   type SessionId,
-} from '#protocol';
-import type { Account, CallContext } from '#rpc';
-import { type Applied, countReplyBytes, type Replica, type Session } from '#state-machine';
+} from '../protocol/index.js';
+import type { Account, CallContext } from '../rpc/index.js';
+import { type Applied, countReplyBytes, type Replica, type Session } from '../state-machine/index.js';
 import { assertOwnSession } from './access.js';
 import type { RaftNode } from './raft-node.js';
 

@@ -1,4 +1,4 @@
-import { DecoraftError, is, parseOptions } from '#base';
+import { DecoraftError, is, parseOptions } from '../base/index.js';
 
 /** Timing and limits of a node. Must be the same on all nodes of a cluster. */
 export interface HostSettings {

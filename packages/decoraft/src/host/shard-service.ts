@@ -1,6 +1,6 @@
-import { ByteReader, createRefusal, DecoraftError } from '#base';
-import { decodeProposal, GROUP_METHOD, readFreshness, type ShardInfo } from '#protocol';
-import { type CallContext, encodeValue, type Method } from '#rpc';
+import { ByteReader, createRefusal, DecoraftError } from '../base/index.js';
+import { decodeProposal, GROUP_METHOD, readFreshness, type ShardInfo } from '../protocol/index.js';
+import { type CallContext, encodeValue, type Method } from '../rpc/index.js';
 import type { AdmissionControllers } from './admission-controller.js';
 import { getLeaderNode, getStartedNode, type GroupHost } from './group-host.js';
 import type { QueryService } from './query-service.js';

@@ -10,8 +10,8 @@ import {
   ThrottledLogger,
   type Timer,
   type Wait,
-} from '#base';
-import { GROUP_METHOD } from '#protocol';
+} from '../base/index.js';
+import { GROUP_METHOD } from '../protocol/index.js';
 import type {
   IncomingSnapshot,
   InstallSnapshotRequest,
@@ -21,8 +21,8 @@ import type {
   SnapshotDescription,
   SnapshotMetadata,
   StoredSnapshot,
-} from '#raft';
-import { methodId } from '#rpc';
+} from '../raft/index.js';
+import { methodId } from '../rpc/index.js';
 import type { MemberDirectory } from './members.js';
 import { logRejection } from './peers.js';
 import type { HostPorts } from './ports.js';

@@ -1,4 +1,4 @@
-import { type Clock, sleep } from '#base';
+import { type Clock, sleep } from '../base/index.js';
 import type { DivergenceChecker } from './divergence.js';
 import type { NodeView } from './node-view.js';
 

@@ -1,5 +1,5 @@
-import { type Clock, DecoraftError, getErrorMessage, type Logger } from '#base';
-import type { Index, LogStore } from '#raft';
+import { type Clock, DecoraftError, getErrorMessage, type Logger } from '../base/index.js';
+import type { Index, LogStore } from '../raft/index.js';
 import { AppliedBytes } from './applied-bytes.js';
 import { createSkippedError, type DivergenceChecker } from './divergence.js';
 import type { GroupState, GroupStateView, YieldToEventLoop } from './group-state.js';

@@ -2,8 +2,8 @@
  * Refuses commands that add data while any member is nearly full, like the NOSPACE alarm of etcd. The state
  * of the alarm is not replicated: full members keep reporting it, and the leader refuses before the log.
  */
-import { ByteReader, ByteWriter, createRefusal, type DecoraftError, NO_BYTES } from '#base';
-import { getNodeName, GROUP_METHOD } from '#protocol';
+import { ByteReader, ByteWriter, createRefusal, type DecoraftError, NO_BYTES } from '../base/index.js';
+import { getNodeName, GROUP_METHOD } from '../protocol/index.js';
 import { callPeer } from './call-peer.js';
 import type { HostPorts, SpaceGauge } from './ports.js';
 import type { RaftNode } from './raft-node.js';

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, DecoraftError, getErrorMessage, hash128 } from '#base';
+import { ByteReader, ByteWriter, DecoraftError, getErrorMessage, hash128 } from '../base/index.js';
 import {
   encodeOperationTable,
   GROUP_METHOD,
@@ -7,8 +7,8 @@ import {
   type MachineDefinition,
   type MachineId,
   type OperationTable,
-} from '#protocol';
-import { mustRecordTypes, type Replica } from '#state-machine';
+} from '../protocol/index.js';
+import { mustRecordTypes, type Replica } from '../state-machine/index.js';
 import { callPeer } from './call-peer.js';
 import type { NodeView } from './node-view.js';
 import type { HostPorts } from './ports.js';

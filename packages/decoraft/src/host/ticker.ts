@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '#base';
+import type { Clock, Timer } from '../base/index.js';
 
 export interface TickerOptions {
   readonly clock: Clock;

@@ -1,11 +1,18 @@
 /**
  * The clients through which HTTP requests reach this node, and the quotas of the work that is done for them.
  */
-import { type Clock, createRefusal, limitNumericKeys, noopLogger, type Random, type Timer } from '#base';
-import { Cluster } from '#client';
-import type { SessionId } from '#protocol';
-import { type Account, type Channel, ChannelPool, type Dialer, openChannel } from '#rpc';
-import type { ApiRequest, RpcServer } from '#rpc/server';
+import {
+  type Clock,
+  createRefusal,
+  limitNumericKeys,
+  noopLogger,
+  type Random,
+  type Timer,
+} from '../base/index.js';
+import { Cluster } from '../client/index.js';
+import type { SessionId } from '../protocol/index.js';
+import { type Account, type Channel, ChannelPool, type Dialer, openChannel } from '../rpc/index.js';
+import type { ApiRequest, RpcServer } from '../rpc/server/index.js';
 import { HttpError } from './problems.js';
 
 /** A client without a request for at least this long is closed, and its session ends. */

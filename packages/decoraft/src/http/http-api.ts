@@ -8,8 +8,8 @@ import {
   type Logger,
   onAbort,
   ThrottledLogger,
-} from '#base';
-import type { Cluster, MachineCall } from '#client';
+} from '../base/index.js';
+import type { Cluster, MachineCall } from '../client/index.js';
 import {
   API_PATH,
   type ApiOperation,
@@ -33,10 +33,16 @@ import {
   operationId,
   toJson,
   toKeyedArguments,
-} from '#protocol';
-import { encodeValue } from '#rpc';
-import { type ApiRequest, type ApiResponse, NodeRequest, serveFetch, serveNode } from '#rpc/server';
-import { REFLECTION_SERVICE } from '#service/standard';
+} from '../protocol/index.js';
+import { encodeValue } from '../rpc/index.js';
+import {
+  type ApiRequest,
+  type ApiResponse,
+  NodeRequest,
+  serveFetch,
+  serveNode,
+} from '../rpc/server/index.js';
+import { REFLECTION_SERVICE } from '../service/standard/index.js';
 import { quote, readJson, readQuery } from './arguments.js';
 import { type Caller, Callers, type CallersOptions } from './callers.js';
 import { HttpError, toProblemResponse } from './problems.js';

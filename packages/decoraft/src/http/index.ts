@@ -9,7 +9,7 @@
  * 3. `arguments.ts`: named arguments in a URL or a body. `problems.ts`: errors.
  * 4. `streams.ts`: server-sent events. `subscriptions.ts`: events that resume on any node.
  *
- * `openapi.ts` and `keyed-calls.ts` of `#protocol` define the URLs and idempotency keys.
+ * `openapi.ts` and `keyed-calls.ts` of `protocol/` define the URLs and idempotency keys.
  *
  * Not served: methods that receive a stream, because few HTTP clients can send one, and the built-in
  * services.

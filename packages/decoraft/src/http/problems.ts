@@ -1,7 +1,13 @@
 /** Errors as `application/problem+json` (RFC 9457). */
-import { DecoraftError, type ErrorCode, getDetail, getErrorMessageWithoutCode, getHttpStatus } from '#base';
-import { toJson } from '#protocol';
-import type { ApiResponse } from '#rpc/server';
+import {
+  DecoraftError,
+  type ErrorCode,
+  getDetail,
+  getErrorMessageWithoutCode,
+  getHttpStatus,
+} from '../base/index.js';
+import { toJson } from '../protocol/index.js';
+import type { ApiResponse } from '../rpc/server/index.js';
 
 /** A refusal for which HTTP has a status of its own. */
 export class HttpError extends DecoraftError {

@@ -1,8 +1,8 @@
 /** Server-sent events (WHATWG HTML, §9.2). */
-import { type Clock, createRefusal, DecoraftError, onAbort, type Timer } from '#base';
-import type { LiveQuery, LiveSnapshot } from '#client';
-import { toJson } from '#protocol';
-import type { ApiResponse } from '#rpc/server';
+import { type Clock, createRefusal, DecoraftError, onAbort, type Timer } from '../base/index.js';
+import type { LiveQuery, LiveSnapshot } from '../client/index.js';
+import { toJson } from '../protocol/index.js';
+import type { ApiResponse } from '../rpc/server/index.js';
 import type { Caller } from './callers.js';
 import { formatProblem } from './problems.js';
 

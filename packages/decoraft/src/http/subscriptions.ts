@@ -20,7 +20,7 @@ import {
   sleep,
   stableHash,
   type Timer,
-} from '#base';
+} from '../base/index.js';
 import {
   BEFORE_ALL_EVENTS,
   bytesToKey,
@@ -43,8 +43,8 @@ import {
   type ShardInfo,
   type SubscriptionId,
   writeFreshness,
-} from '#protocol';
-import { type Channel, decodeValue, methodId, serviceId } from '#rpc';
+} from '../protocol/index.js';
+import { type Channel, decodeValue, methodId, serviceId } from '../rpc/index.js';
 import type { Caller } from './callers.js';
 import type { Message } from './streams.js';
 

@@ -9,7 +9,7 @@
  * 3. `member.ts`: joins, sends heartbeats and holds a lease. `observer.ts`: follows all changes.
  * 4. `heartbeats/`, `server/`: the service and failure detector on the nodes.
  */
-export type { StopListening } from '#base';
+export type { StopListening } from '../base/index.js';
 export { Member, type MemberEvents, type MemberOptions, type MembershipEnd } from './member.js';
 export { type Listener, Observer } from './observer.js';
 export {

@@ -8,8 +8,8 @@ import {
   systemClock,
   type Timer,
   unreachable,
-} from '#base';
-import type { Cluster } from '#client';
+} from '../base/index.js';
+import type { Cluster } from '../client/index.js';
 import { HeartbeatsClient } from './heartbeats/generated/heartbeats.client.js';
 import {
   type HeartbeatResponse,

@@ -6,8 +6,8 @@ import {
   Listeners,
   onAbort,
   type StopListening,
-} from '#base';
-import { type Cluster, ResumingWatcher } from '#client';
+} from '../base/index.js';
+import { type Cluster, ResumingWatcher } from '../client/index.js';
 import {
   type GroupChange,
   type GroupLeaderChange,

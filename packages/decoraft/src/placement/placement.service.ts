@@ -1,4 +1,4 @@
-import { rpc, RpcService } from '#service';
+import { rpc, RpcService } from '../service/index.js';
 import type { LeaderReport, NodeReport, PlacementOverview } from './records.js';
 
 /** Implemented by the placement of a node. */

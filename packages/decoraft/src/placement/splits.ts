@@ -1,5 +1,12 @@
-import { DecoraftError } from '#base';
-import { DEFAULT_GROUP, getRootGroup, isChildGroup, MAX_SHARDS, SLOT_COUNT, type SlotRange } from '#protocol';
+import { DecoraftError } from '../base/index.js';
+import {
+  DEFAULT_GROUP,
+  getRootGroup,
+  isChildGroup,
+  MAX_SHARDS,
+  SLOT_COUNT,
+  type SlotRange,
+} from '../protocol/index.js';
 import type { GroupPlacement, SplitRecord } from './records.js';
 
 /**

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, DecoraftError } from '#base';
+import { ByteReader, ByteWriter, DecoraftError } from '../base/index.js';
 import { readMany } from './log-entries.js';
 
 /** One byte before every value. Stored on disk, so never renumber. */

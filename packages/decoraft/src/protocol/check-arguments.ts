@@ -1,7 +1,7 @@
 /**
  * Checks arguments against their declared types, and explains where they differ. `match-schema.ts` compares.
  */
-import { DecoraftError, toWellFormed } from '#base';
+import { DecoraftError, toWellFormed } from '../base/index.js';
 import { type Mismatch, SchemaMatcher } from './match-schema.js';
 import { isPlainObject, type NamedTypes, type Operation, type Schema } from './schema.js';
 import { describeExpectedType, describeSchema } from './schema-text.js';

@@ -1,5 +1,4 @@
-import { ByteWriter, DecoraftError, stableHash } from '#base';
-import { takesEntityKey } from './entities.js';
+import { ByteWriter, DecoraftError, stableHash } from '../base/index.js';
 import { checkArguments } from './check-arguments.js';
 import {
   type CallSignature,
@@ -7,6 +6,7 @@ import {
   findCallDifferences,
   type TypedOperation,
 } from './compatibility.js';
+import { takesEntityKey } from './entities.js';
 import { type CallTarget, readArguments, type ReadArgumentsOptions } from './positional/arguments.js';
 import { getNamedType, type NamedTypes, type Operation, type Schema, type ServiceMethod } from './schema.js';
 import { describeOperation, operationText, schemaText } from './schema-text.js';

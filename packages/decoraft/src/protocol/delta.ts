@@ -1,7 +1,7 @@
 /**
  * The difference between two results of a live query, as bytes to copy from the old one and bytes to insert.
  */
-import { ByteReader, concatBytes } from '#base';
+import { ByteReader, concatBytes } from '../base/index.js';
 
 /** Followed by the bytes, with their length. */
 export const DELTA_INSERT = 0;

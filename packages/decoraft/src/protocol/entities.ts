@@ -2,7 +2,7 @@
  * Entities are a machine whose operations take a key as their first argument. So the log, sessions,
  * subscriptions, live queries, roles and tools need no second path for them.
  */
-import { DecoraftError, isWellFormed } from '#base';
+import { DecoraftError, isWellFormed } from '../base/index.js';
 import { operationId } from './ids.js';
 import type { Operation, OperationTable, ParameterSchema } from './schema.js';
 

@@ -11,7 +11,7 @@ import {
   type PendingWait,
   toWellFormed,
   unreachable,
-} from '#base';
+} from '../base/index.js';
 import type { SessionId, SubscriptionId } from './ids.js';
 import {
   type Call,

@@ -1,4 +1,4 @@
-import { type ByteReader, type ByteWriter, DecoraftError, is, parseOptions } from '#base';
+import { type ByteReader, type ByteWriter, DecoraftError, is, parseOptions } from '../base/index.js';
 import type { MachineId } from './ids.js';
 import type { OperationTable, Schema } from './schema.js';
 

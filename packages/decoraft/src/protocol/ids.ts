@@ -1,4 +1,4 @@
-import { type Brand, DecoraftError, stableHash } from '#base';
+import { type Brand, DecoraftError, stableHash } from '../base/index.js';
 
 /** Identifies a machine within its group: the stable hash of the name used at registration. */
 export type MachineId = Brand<number, 'MachineId'>;

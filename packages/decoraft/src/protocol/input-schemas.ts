@@ -3,7 +3,13 @@
  * node that admits a call. Replicas never run them: their result may depend on the clock or on a library's
  * version.
  */
-import { type ArgumentIssue, DecoraftError, getErrorMessage, isThenable, toWellFormed } from '#base';
+import {
+  type ArgumentIssue,
+  DecoraftError,
+  getErrorMessage,
+  isThenable,
+  toWellFormed,
+} from '../base/index.js';
 
 /** A schema of any library that implements [Standard Schema](https://standardschema.dev), version 1. */
 export interface InputSchema {

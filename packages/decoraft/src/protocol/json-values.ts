@@ -1,5 +1,5 @@
 /** Values as JSON and as plain text: over HTTP, on the command line and in the console. */
-import { countKey, DecoraftError } from '#base';
+import { countKey, DecoraftError } from '../base/index.js';
 import { bytesToKey, keyToBytes } from './canonical-encoding.js';
 import { SchemaMatcher } from './match-schema.js';
 import {

@@ -3,7 +3,7 @@
  * has. So key and command share an entry, and the group agrees on keys like on any new machine: at their
  * first use, and only if all members support them.
  */
-import { DecoraftError, limitNumericKeys } from '#base';
+import { DecoraftError, limitNumericKeys } from '../base/index.js';
 import { checkArguments } from './check-arguments.js';
 import { type MachineId, machineId, type OperationId, operationId } from './ids.js';
 import type { Call } from './log-entries.js';

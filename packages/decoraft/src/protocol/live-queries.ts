@@ -1,7 +1,7 @@
 /**
  * Messages of live queries. A client opens one `live` stream, and changes its queries with `watch` requests.
  */
-import { ByteReader, ByteWriter } from '#base';
+import { ByteReader, ByteWriter } from '../base/index.js';
 import { readMany } from './log-entries.js';
 
 /** The largest encoded arguments of a live query. A node keeps them in memory. */

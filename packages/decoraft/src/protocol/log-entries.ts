@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, DecoraftError, type Principal, unreachable } from '#base';
+import { ByteReader, ByteWriter, DecoraftError, type Principal, unreachable } from '../base/index.js';
 import {
   type GroupLimits,
   type MachineDefinition,

@@ -3,7 +3,7 @@
  * hostile, so the time is proportional to their size: a recursive union compares each part of a value once,
  * and no text is built here.
  */
-import { unreachable } from '#base';
+import { unreachable } from '../base/index.js';
 import { getNamedType, isPlainObject, type NamedTypes, type Schema } from './schema.js';
 
 type SchemaOf<Kind extends Schema['kind']> = Extract<Schema, { readonly kind: Kind }>;

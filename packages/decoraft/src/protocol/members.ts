@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, DecoraftError } from '#base';
+import { ByteReader, ByteWriter, DecoraftError } from '../base/index.js';
 import { readMany } from './log-entries.js';
 
 const MEMBERS_FORMAT = 2;

@@ -5,7 +5,7 @@
  *
  * The operations and the encoding of events are part of the log's format.
  */
-import { DecoraftError } from '#base';
+import { DecoraftError } from '../base/index.js';
 import type { Contract } from './contract.js';
 import { machineId, type OperationId, operationId } from './ids.js';
 import type { EventPosition } from './log-entries.js';

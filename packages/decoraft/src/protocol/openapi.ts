@@ -2,7 +2,7 @@
  * Maps operations to URLs, and schemas to JSON Schema, in an OpenAPI 3.1 document. Nodes and the generator
  * share it. `json-values.ts` converts the values that it describes.
  */
-import { NEXT_STEP, unreachable } from '#base';
+import { NEXT_STEP, unreachable } from '../base/index.js';
 import { LIST_KEYS, MAX_LISTED_KEYS } from './entities.js';
 import { BIGINT_TEXT } from './json-values.js';
 import { MAX_IDEMPOTENCY_KEY_LENGTH } from './keyed-calls.js';

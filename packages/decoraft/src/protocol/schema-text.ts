@@ -1,4 +1,4 @@
-import { compareText, IDENTIFIER, stableHash, unreachable } from '#base';
+import { compareText, IDENTIFIER, stableHash, unreachable } from '../base/index.js';
 import {
   type ConcreteSchema,
   getUnionOptions,

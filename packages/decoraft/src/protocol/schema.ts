@@ -1,4 +1,4 @@
-import { DecoraftError } from '#base';
+import { DecoraftError } from '../base/index.js';
 
 /**
  * The type of a value on the wire, as plain data. The generator creates it from a TypeScript type. Servers

@@ -3,7 +3,14 @@
  * each child holds slots that its parent has held before. The root keeps the name that users know, the single
  * machines, the named subscriptions, and the life cycle of sessions. `state-machine/shard/` has the algorithm.
  */
-import { type ByteReader, type ByteWriter, DecoraftError, getDetail, hasCode, stableHash } from '#base';
+import {
+  type ByteReader,
+  type ByteWriter,
+  DecoraftError,
+  getDetail,
+  hasCode,
+  stableHash,
+} from '../base/index.js';
 
 /** The end of the range that an unsplit group holds. */
 export const SLOT_COUNT = 2 ** 32;

@@ -2,7 +2,7 @@
  * The types of a machine's fields. A group records them with its operation table, so that a later build can
  * tell whether the stored state fits its code, whether that state is in a snapshot or only in the log.
  */
-import { IDENTIFIER } from '#base';
+import { IDENTIFIER } from '../base/index.js';
 import { describeDifference, findSchemaDifferences } from './compatibility.js';
 import {
   getLiteralKind,

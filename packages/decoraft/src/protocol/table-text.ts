@@ -13,7 +13,7 @@
  * line break and that space, the statement is as it was before the generator wrapped it. Signatures and types
  * are written by `describeOperation` and `describeSchema`. Lock files contain both in another `Notation`.
  */
-import { DecoraftError, stableHash } from '#base';
+import { DecoraftError, stableHash } from '../base/index.js';
 import type {
   OperationTable,
   ParameterSchema,

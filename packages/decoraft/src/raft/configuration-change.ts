@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, DecoraftError, MalformedBytes, unreachable } from '#base';
+import { ByteReader, ByteWriter, DecoraftError, MalformedBytes, unreachable } from '../base/index.js';
 import { type Configuration, NO_NODE, type NodeId, nodeId } from './entry.js';
 
 /**

@@ -1,4 +1,4 @@
-import { DecoraftError } from '#base';
+import { DecoraftError } from '../base/index.js';
 import { toIndex } from './entry.js';
 import type { LogPosition } from './log.js';
 import type { AppendAccepted, AppendRequest, Heartbeat, InstallSnapshotRequest } from './message.js';

@@ -1,4 +1,4 @@
-import type { Brand } from '#base';
+import type { Brand } from '../base/index.js';
 
 /**
  * A server's unique id within its cluster. The empty string ({@link NO_NODE}) means "none" and is never a

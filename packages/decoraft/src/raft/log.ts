@@ -1,4 +1,4 @@
-import { assertInvariant, DecoraftError } from '#base';
+import { assertInvariant, DecoraftError } from '../base/index.js';
 import { type Entry, type Index, toIndex, type Term, toTerm } from './entry.js';
 import { Inflights } from './inflights.js';
 import type { LogReader, SnapshotMetadata } from './log-store.js';

@@ -1,4 +1,4 @@
-import { DecoraftError, type Logger, type Random } from '#base';
+import { DecoraftError, type Logger, type Random } from '../base/index.js';
 import { type Configuration, type HardState, type Index, NO_NODE, type NodeId } from './entry.js';
 import type { InflightLimits } from './inflights.js';
 import type { LogReader } from './log-store.js';

@@ -1,4 +1,4 @@
-import { assertInvariant } from '#base';
+import { assertInvariant } from '../base/index.js';
 import { trackConfigurationChanges } from './configuration.js';
 import { countVote } from './election.js';
 import { type Entry, type HardState, toTerm } from './entry.js';

@@ -1,4 +1,4 @@
-import { DecoraftError } from '#base';
+import { DecoraftError } from '../base/index.js';
 import { type Index, toIndex, NO_NODE, type ProposedEntry } from './entry.js';
 import { countEntryBytes } from './log.js';
 import type { RaftState } from './state.js';

@@ -1,4 +1,4 @@
-import { noopLogger, unreachable } from '#base';
+import { noopLogger, unreachable } from '../base/index.js';
 import { advanceApplied, proposeConfigurationChange } from './configuration.js';
 import type { ConfigurationChange } from './configuration-change.js';
 import {

@@ -1,4 +1,4 @@
-import type { Logger, Random } from '#base';
+import type { Logger, Random } from '../base/index.js';
 import {
   type Entry,
   type HardState,

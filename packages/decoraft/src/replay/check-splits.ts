@@ -2,10 +2,10 @@
  * Groups are restored to slightly different moments. Around a split, that could leave a key with two owners or
  * with none, or the placement table with a split that never ends.
  */
-import { DecoraftError } from '#base';
-import type { PlacementTable } from '#placement';
-import { getRootGroup } from '#protocol';
-import type { ShardState } from '#state-machine';
+import { DecoraftError } from '../base/index.js';
+import type { PlacementTable } from '../placement/index.js';
+import { getRootGroup } from '../protocol/index.js';
+import type { ShardState } from '../state-machine/index.js';
 
 /** A child in the placement table. */
 export interface ListedChild {

@@ -1,6 +1,6 @@
-import { advanceLogTime } from '#archive';
-import { DecoraftError } from '#base';
-import type { Entry } from '#raft';
+import { advanceLogTime } from '../archive/index.js';
+import { DecoraftError } from '../base/index.js';
+import type { Entry } from '../raft/index.js';
 
 /** The state of a group after one entry. */
 export interface Mark {

@@ -1,7 +1,7 @@
-import { DecoraftError } from '#base';
-import { findDeclaration, PLACEMENT_NAME, PlacementTable } from '#placement';
-import { DEFAULT_GROUP, getRootGroup, isChildGroup } from '#protocol';
-import { selectEntities, type StateMachine } from '#state-machine';
+import { DecoraftError } from '../base/index.js';
+import { findDeclaration, PLACEMENT_NAME, PlacementTable } from '../placement/index.js';
+import { DEFAULT_GROUP, getRootGroup, isChildGroup } from '../protocol/index.js';
+import { selectEntities, type StateMachine } from '../state-machine/index.js';
 
 /** The code of a group, as in the options of `startNode`. */
 export interface GroupMachines {

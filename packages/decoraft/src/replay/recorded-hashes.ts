@@ -1,4 +1,4 @@
-import type { MachineHash, StateHashesProposal } from '#protocol';
+import type { MachineHash, StateHashesProposal } from '../protocol/index.js';
 
 /** Like the nodes, a replay forgets older checks. */
 const MAX_CHECKS = 16;

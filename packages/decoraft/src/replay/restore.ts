@@ -1,14 +1,20 @@
-import { DecoraftError, getErrorMessageWithoutCode, hasCode, type Random, systemRandom } from '#base';
+import {
+  DecoraftError,
+  getErrorMessageWithoutCode,
+  hasCode,
+  type Random,
+  systemRandom,
+} from '../base/index.js';
 import {
   chooseRestoredIndex,
   createRestoredClusterId,
   createRestoredSnapshot,
   readNodeSnapshot,
-} from '#host';
-import { INDEX_JUMP, PLACEMENT_NAME, type PlacementTable } from '#placement';
-import { DEFAULT_GROUP, getRootGroup, isChildGroup, memberRecord } from '#protocol';
-import { createConfiguration, nodeId, toIndex, toTerm } from '#raft';
-import { readSnapshotHead, type ShardState, verifySnapshot } from '#state-machine';
+} from '../host/index.js';
+import { INDEX_JUMP, PLACEMENT_NAME, type PlacementTable } from '../placement/index.js';
+import { DEFAULT_GROUP, getRootGroup, isChildGroup, memberRecord } from '../protocol/index.js';
+import { createConfiguration, nodeId, toIndex, toTerm } from '../raft/index.js';
+import { readSnapshotHead, type ShardState, verifySnapshot } from '../state-machine/index.js';
 import {
   assertDirectoryIsUnused,
   beginWithSnapshot,
@@ -18,7 +24,7 @@ import {
   makeDirectory,
   MIN_SEGMENT_BYTES,
   type ObjectStore,
-} from '#storage';
+} from '../storage/index.js';
 import { assertSplitsFit, listChildren, type ListedChild } from './check-splits.js';
 import { type ChosenHistory, findRelatedHistory } from './choose-history.js';
 import { findStart, locate, type Position } from './history.js';

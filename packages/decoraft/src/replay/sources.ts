@@ -1,9 +1,10 @@
-import { advanceLogTime, type Catalog, isUnreadable, openArchive, readCatalog } from '#archive';
-import { DecoraftError } from '#base';
-import { readNodeSnapshot, readStoredCluster } from '#host';
-import { decodeMembershipSnapshot, DEFAULT_GROUP } from '#protocol';
-import { type Entry, type LogReader, toIndex } from '#raft';
-import { readSnapshotHead } from '#state-machine';
+import { pathToFileURL } from 'node:url';
+import { advanceLogTime, type Catalog, isUnreadable, openArchive, readCatalog } from '../archive/index.js';
+import { DecoraftError } from '../base/index.js';
+import { readNodeSnapshot, readStoredCluster } from '../host/index.js';
+import { decodeMembershipSnapshot, DEFAULT_GROUP } from '../protocol/index.js';
+import { type Entry, type LogReader, toIndex } from '../raft/index.js';
+import { readSnapshotHead } from '../state-machine/index.js';
 import {
   getGroupDirectory,
   getPlacedDirectory,
@@ -14,8 +15,7 @@ import {
   type ObjectStore,
   openBackupFile,
   readLog,
-} from '#storage';
-import { pathToFileURL } from 'node:url';
+} from '../storage/index.js';
 import { assertSnapshots, chooseHistory, type ChosenHistory, type GroupHistories } from './choose-history.js';
 import {
   type Chain,

@@ -1,4 +1,4 @@
-import type { ByteWriter } from '#base';
+import type { ByteWriter } from '../base/index.js';
 
 /** Smaller messages share slabs, and larger ones are rare. */
 const MIN_BYTES = 8_192;

@@ -10,7 +10,7 @@ import {
   type StopListening,
   systemClock,
   systemRandom,
-} from '#base';
+} from '../base/index.js';
 import type { Channel, ChannelOptions } from './channel.js';
 import { createCancelledError } from './client-channel.js';
 import { openChannel } from './open-channel.js';

@@ -1,10 +1,10 @@
-import type { DecoraftError } from '#base';
-import { ByteReader, ByteWriter, type Clock, type Resolvers } from '#base';
+import type { DecoraftError } from '../base/index.js';
+import { ByteReader, ByteWriter, type Clock, type Resolvers } from '../base/index.js';
 import type { Dialer } from './connection.js';
 import type { ClientCredentials } from './credentials.js';
 import type { RpcLimits } from './limits.js';
 
-export { NO_METADATA } from '#base';
+export { NO_METADATA } from '../base/index.js';
 
 export type Metadata = Readonly<Record<string, string>>;
 

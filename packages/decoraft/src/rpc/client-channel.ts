@@ -7,7 +7,7 @@ import {
   MalformedBytes,
   type Resolvers,
   type Timer,
-} from '#base';
+} from '../base/index.js';
 import {
   type CallOptions,
   type Channel,

@@ -6,7 +6,7 @@ import {
   onAbort,
   type Resolvers,
   SequenceMap,
-} from '#base';
+} from '../base/index.js';
 import { FRAME_OVERHEAD_BYTES, type FrameSink, writeBare, writePayload } from './frames.js';
 import { StreamReceiver, type StreamReceiverPort, StreamSender } from './streams.js';
 

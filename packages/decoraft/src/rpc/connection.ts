@@ -6,7 +6,7 @@ import {
   type Deferred,
   scheduleWrite,
   type Timer,
-} from '#base';
+} from '../base/index.js';
 import type { BufferPool } from './buffer-pool.js';
 import type { DialCredentials } from './credentials.js';
 import type { FrameCounter, FrameSink } from './frames.js';

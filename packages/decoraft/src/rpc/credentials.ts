@@ -1,4 +1,4 @@
-import { DecoraftError, getErrorMessage } from '#base';
+import { DecoraftError, getErrorMessage } from '../base/index.js';
 
 /**
  * The secret of a cluster, at least 32 bytes: the output of `npx decoraft secret`. During a rotation, the new

@@ -7,7 +7,7 @@ import {
   MalformedBytes,
   toWellFormed,
   unreachable,
-} from '#base';
+} from '../base/index.js';
 import { MAX_BATCH_BYTES, type RpcLimits } from './limits.js';
 import { decodeValue, encodeValue } from './values.js';
 

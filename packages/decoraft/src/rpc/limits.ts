@@ -1,4 +1,4 @@
-import { DecoraftError, is, MAX_INT32, parseOptions } from '#base';
+import { DecoraftError, is, MAX_INT32, parseOptions } from '../base/index.js';
 
 /**
  * Limits of each connection and of a server as a whole, so that no peer decides how much memory or time it
@@ -7,7 +7,7 @@ import { DecoraftError, is, MAX_INT32, parseOptions } from '#base';
 export interface RpcLimits {
   /**
    * Largest message in bytes, including payload and frame. A larger one closes the connection. All other size
-   * limits derive from it: see `message-limits.ts` of `#protocol`.
+   * limits derive from it: see `message-limits.ts` of `protocol/`.
    */
   readonly maxMessageBytes: number;
   /**
@@ -63,7 +63,7 @@ export interface RpcLimits {
   readonly maxBufferedBytes: number;
   /**
    * Concurrent requests of a whole server. More are rejected with `Overloaded`. A connection never holds more
-   * than the free capacity; see `FairLimiter` in `#base`.
+   * than the free capacity; see `FairLimiter` in `base/`.
    *
    * @internal
    */

@@ -1,4 +1,4 @@
-import { countKey } from '#base';
+import { countKey } from '../base/index.js';
 
 /** Extension types of msgpackr. */
 export const UNDEFINED_EXTENSION = 0x00;

@@ -5,7 +5,7 @@ import {
   getErrorMessageWithoutCode,
   onAbort,
   systemClock,
-} from '#base';
+} from '../base/index.js';
 import type { Channel, ChannelOptions } from './channel.js';
 import { ClientChannel, createCancelledError } from './client-channel.js';
 import { type Connection, type ConnectionEvents, FrameBatcher } from './connection.js';

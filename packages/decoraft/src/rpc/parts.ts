@@ -3,7 +3,7 @@
  * Therefore it travels in parts. Each part is a sign of life for the receiver, which responds with `pong` now
  * and then, as a sign of life for the sender.
  */
-import { ByteReader, ByteWriter, concatBytes, MalformedBytes, WaitQueue } from '#base';
+import { ByteReader, ByteWriter, concatBytes, MalformedBytes, WaitQueue } from '../base/index.js';
 import type { Connection } from './connection.js';
 import { HAS_NUMBER, LENGTH_BYTES, PART_KIND } from './frames.js';
 

@@ -1,4 +1,4 @@
-import { type Access, type CheckAccess, DecoraftError, type Principal, stableHash } from '#base';
+import { type Access, type CheckAccess, DecoraftError, type Principal, stableHash } from '../base/index.js';
 import type { CallOptions, Channel, Metadata } from './channel.js';
 import type { Account } from './security/quotas.js';
 import { decodeValue, encodeValue } from './values.js';

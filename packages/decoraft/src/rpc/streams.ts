@@ -1,4 +1,4 @@
-import { captureContext, type DecoraftError, createDeferred, type Deferred } from '#base';
+import { captureContext, type DecoraftError, createDeferred, type Deferred } from '../base/index.js';
 
 /** Connects a {@link StreamReceiver} to its sender. */
 export interface StreamReceiverPort {

@@ -1,4 +1,10 @@
-import { DecoraftError, getErrorMessage, getErrorMessageWithoutCode, IDENTIFIER, isWellFormed } from '#base';
+import {
+  DecoraftError,
+  getErrorMessage,
+  getErrorMessageWithoutCode,
+  IDENTIFIER,
+  isWellFormed,
+} from '../base/index.js';
 import { MAX_BIGINT_BYTES, MAX_VALUE_DEPTH, MAX_VALUE_ITEMS } from './limits.js';
 import { pack, unpack } from './msgpack.js';
 import { TaggedValue, VALUE_TAGS } from './msgpack-extensions.js';

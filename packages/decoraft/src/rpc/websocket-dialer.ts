@@ -1,5 +1,5 @@
 import { buffers, PlatformWebSocket, prepareTls } from '#websocket';
-import { DecoraftError, getErrorMessage } from '#base';
+import { DecoraftError, getErrorMessage } from '../base/index.js';
 import {
   type Connection,
   type ConnectionEvents,

@@ -1,4 +1,4 @@
-import { DecoraftError } from '#base';
+import { DecoraftError } from '../base/index.js';
 import type { BufferPool } from './buffer-pool.js';
 import type { PrepareTls, WebSocketConstructor } from './websocket-dialer.js';
 

@@ -1,11 +1,11 @@
-import { type Clock, createDeferred, DecoraftError } from '#base';
-import { DASHBOARD_SERVICE } from '#dashboard';
-import { Dashboards } from '#dashboard/server';
-import type { HttpHandlers } from '#http';
-import type { PlacementOverview } from '#placement';
-import { API_PATH, groupServiceName, isChildGroup } from '#protocol';
-import type { Service } from '#rpc';
-import { RpcServer } from '#rpc/server';
+import { type Clock, createDeferred, DecoraftError } from '../base/index.js';
+import { DASHBOARD_SERVICE } from '../dashboard/index.js';
+import { Dashboards } from '../dashboard/server.js';
+import type { HttpHandlers } from '../http/index.js';
+import type { PlacementOverview } from '../placement/index.js';
+import { API_PATH, groupServiceName, isChildGroup } from '../protocol/index.js';
+import type { Service } from '../rpc/index.js';
+import { RpcServer } from '../rpc/server/index.js';
 import {
   Health,
   HEALTH_SERVICE,
@@ -13,7 +13,7 @@ import {
   type HostedMachine,
   Reflection,
   REFLECTION_SERVICE,
-} from '#service/standard';
+} from '../service/standard/index.js';
 import { checkRoles } from './check-roles.js';
 import { createHttpApi } from './http.js';
 import type { JoinOptions } from './join-cluster.js';

@@ -1,7 +1,15 @@
-import { type Clock, DecoraftError, hasCode, NO_BYTES, retry, systemClock, systemRandom } from '#base';
-import { listMembers, type RaftNode } from '#host';
-import { DEFAULT_GROUP, groupServiceName } from '#protocol';
-import type { LogStore, StoredSnapshot } from '#raft';
+import {
+  type Clock,
+  DecoraftError,
+  hasCode,
+  NO_BYTES,
+  retry,
+  systemClock,
+  systemRandom,
+} from '../base/index.js';
+import { listMembers, type RaftNode } from '../host/index.js';
+import { DEFAULT_GROUP, groupServiceName } from '../protocol/index.js';
+import type { LogStore, StoredSnapshot } from '../raft/index.js';
 import {
   ChannelPool,
   type ClientCredentials,
@@ -10,7 +18,7 @@ import {
   methodId,
   type Service,
   serviceId,
-} from '#rpc';
+} from '../rpc/index.js';
 import {
   assertPathIsFree,
   type BackupDescription,
@@ -19,7 +27,7 @@ import {
   openBackupFile,
   readBackupHeader,
   writeBackupFile,
-} from '#storage';
+} from '../storage/index.js';
 import type { GroupLifecycle } from './group-lifecycle.js';
 
 /** Name of the server stream that serves backups. Never rename it. */

@@ -1,6 +1,6 @@
-import { DecoraftError, is, isObject, parseOptions } from '#base';
-import { assertNotChildGroup, checkGroupName, DEFAULT_GROUP } from '#protocol';
-import { MIN_SEGMENT_BYTES } from '#storage';
+import { DecoraftError, is, isObject, parseOptions } from '../base/index.js';
+import { assertNotChildGroup, checkGroupName, DEFAULT_GROUP } from '../protocol/index.js';
+import { MIN_SEGMENT_BYTES } from '../storage/index.js';
 import type { JoinOptions } from './join-cluster.js';
 import type { GroupDescription, NodeOptions, PlacedGroup, PlacementOptions } from './options.js';
 

@@ -1,6 +1,6 @@
-import { SUBSCRIPTIONS_NAME } from '#protocol';
-import type { RpcServer } from '#rpc/server';
-import { getHostedOperations, getRoles, SubscriptionsMachine } from '#state-machine';
+import { SUBSCRIPTIONS_NAME } from '../protocol/index.js';
+import type { RpcServer } from '../rpc/server/index.js';
+import { getHostedOperations, getRoles, SubscriptionsMachine } from '../state-machine/index.js';
 import type { RaftService } from './raft-service.js';
 
 /**

@@ -7,11 +7,17 @@ import {
   PendingWaits,
   systemClock,
   systemRandom,
-} from '#base';
-import { connect } from '#client';
-import { PLACEMENT_NAME, type PlacementOverview, PlacementServiceClient } from '#placement';
-import { DEFAULT_GROUP, encodeProposal, GROUP_METHOD, type GroupInfo, groupServiceName } from '#protocol';
-import { type ChannelOptions, ChannelPool, decodeValue, serviceId } from '#rpc';
+} from '../base/index.js';
+import { connect } from '../client/index.js';
+import { PLACEMENT_NAME, type PlacementOverview, PlacementServiceClient } from '../placement/index.js';
+import {
+  DEFAULT_GROUP,
+  encodeProposal,
+  GROUP_METHOD,
+  type GroupInfo,
+  groupServiceName,
+} from '../protocol/index.js';
+import { type ChannelOptions, ChannelPool, decodeValue, serviceId } from '../rpc/index.js';
 import { LeaderClient } from './leader-client.js';
 
 export interface ClusterAdminOptions extends ChannelOptions {

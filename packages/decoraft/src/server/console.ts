@@ -1,15 +1,15 @@
 /** Serves the console of a node, and decides which browsers may open it. */
-import { DecoraftError } from '#base';
-import { CONSOLE_SERVICE, ConsoleService, loadPage } from '#console';
-import { PLACEMENT_NAME } from '#placement';
-import { isLoopback } from '#rpc';
+import { DecoraftError } from '../base/index.js';
+import { CONSOLE_SERVICE, ConsoleService, loadPage } from '../console/index.js';
+import { PLACEMENT_NAME } from '../placement/index.js';
+import { isLoopback } from '../rpc/index.js';
 import {
   createToken,
   type HttpRequest,
   type HttpResponse,
   isLocalRequest,
   type SecurityOptions,
-} from '#rpc/server';
+} from '../rpc/server/index.js';
 import type { DecoraftNode } from './assemble-node.js';
 import { ClusterAdmin } from './cluster-admin.js';
 import { splitAddress } from './peers.js';

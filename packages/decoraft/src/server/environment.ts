@@ -1,7 +1,7 @@
-import { DecoraftError } from '#base';
-import { checkNodeName } from '#protocol';
-import { formatAddress, isLoopback } from '#rpc';
 import { hostname, networkInterfaces } from 'node:os';
+import { DecoraftError } from '../base/index.js';
+import { checkNodeName } from '../protocol/index.js';
+import { formatAddress, isLoopback } from '../rpc/index.js';
 import { findListedAddress, isWildcard, parsePeers, type Peers, splitAddress } from './peers.js';
 
 /** The options that differ between deployments of one program. */

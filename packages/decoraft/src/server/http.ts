@@ -1,8 +1,8 @@
 /** Tells the HTTP API what this node serves. */
-import { HttpApi, type ServedTarget } from '#http';
-import { isProxied, type RpcServer } from '#rpc/server';
-import { findServiceTable } from '#service/standard';
-import { getEntityOptions, getOperations } from '#state-machine';
+import { HttpApi, type ServedTarget } from '../http/index.js';
+import { isProxied, type RpcServer } from '../rpc/server/index.js';
+import { findServiceTable } from '../service/standard/index.js';
+import { getEntityOptions, getOperations } from '../state-machine/index.js';
 import { isOwnHost } from './monitoring/monitor.js';
 import type { ServedGroup } from './node-groups.js';
 import type { NodePorts } from './options.js';

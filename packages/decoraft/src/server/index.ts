@@ -19,8 +19,8 @@
  * - `backup.ts` takes and inspects backups; `maintenance.ts` inspects data directories and survives
  *   the loss of a majority. `audit.ts` lists the calls of a principal.
  */
-export type { Logger, LogLevel, Principal, RequestedCall } from '#base';
-export { CONSOLE_SERVICE } from '#console';
+export type { Logger, LogLevel, Principal, RequestedCall } from '../base/index.js';
+export { CONSOLE_SERVICE } from '../console/index.js';
 export {
   type ClockJump,
   DEFAULT_SETTINGS,
@@ -31,16 +31,16 @@ export {
   type ObservedEvent,
   type ReadCounts,
   type SkippedEvents,
-} from '#host';
+} from '../host/index.js';
 export {
   Membership,
   type MembershipOptions,
   type MembershipRaft,
   type MembershipServer,
-} from '#membership/server';
-export { DEFAULT_GROUP_LIMITS, type GroupLimits } from '#protocol';
-export type { GroupOverview, NodeOverview, PlacementOverview } from '#placement';
-export type { LogStore } from '#raft';
+} from '../membership/server/index.js';
+export { DEFAULT_GROUP_LIMITS, type GroupLimits } from '../protocol/index.js';
+export type { GroupOverview, NodeOverview, PlacementOverview } from '../placement/index.js';
+export type { LogStore } from '../raft/index.js';
 export {
   type GroupMachines,
   restoreBackup,
@@ -48,7 +48,7 @@ export {
   type RestoreOptions,
   type RestoreProgress,
   type RestoreResult,
-} from '#replay';
+} from '../replay/index.js';
 export {
   type CallContext,
   createFunctionService,
@@ -57,7 +57,7 @@ export {
   type RpcLimits,
   type Service,
   withContext,
-} from '#rpc';
+} from '../rpc/index.js';
 export {
   type Authenticate,
   createSecret,
@@ -80,7 +80,7 @@ export {
   type ServerResponse,
   type TokenInfo,
   type TokenOptions,
-} from '#rpc/server';
+} from '../rpc/server/index.js';
 export {
   Health,
   HEALTH_SERVICE,
@@ -88,8 +88,8 @@ export {
   type HostedMachine,
   Reflection,
   REFLECTION_SERVICE,
-} from '#service/standard';
-export { ShardWeights } from '#sharding/server';
+} from '../service/standard/index.js';
+export { ShardWeights } from '../sharding/server.js';
 export {
   type BackupDescription,
   durableReplicaStore,
@@ -102,7 +102,7 @@ export {
   type ReplicaStore,
   type ObjectStore,
   type Storage,
-} from '#storage';
+} from '../storage/index.js';
 export {
   addHealth,
   addReflection,
@@ -151,4 +151,4 @@ export type { RaftEvents } from './raft-events.js';
 export { RaftService } from './raft-service.js';
 export { startNode } from './start-node.js';
 export { stderrLogger } from './stderr-logger.js';
-export type { HttpHandlers } from '#http';
+export type { HttpHandlers } from '../http/index.js';

@@ -1,8 +1,8 @@
-import { DecoraftError } from '#base';
-import type { ConfiguredPeers } from '#host';
-import { checkNodeName, type MemberAddress } from '#protocol';
-import { formatAddress, parseAddress } from '#rpc';
 import { lookup } from 'node:dns/promises';
+import { DecoraftError } from '../base/index.js';
+import type { ConfiguredPeers } from '../host/index.js';
+import { checkNodeName, type MemberAddress } from '../protocol/index.js';
+import { formatAddress, parseAddress } from '../rpc/index.js';
 
 /**
  * The nodes of a cluster:

@@ -1,5 +1,11 @@
-import { DecoraftError, type PendingWait } from '#base';
-import { createNotLeaderError, deriveClusterId, type NodeState, type Observed, type ReadCounts } from '#host';
+import { DecoraftError, type PendingWait } from '../base/index.js';
+import {
+  createNotLeaderError,
+  deriveClusterId,
+  type NodeState,
+  type Observed,
+  type ReadCounts,
+} from '../host/index.js';
 import {
   checkGroupLimits,
   checkGroupName,
@@ -9,8 +15,8 @@ import {
   type GroupLimits,
   type GroupMember,
   type Proposal,
-} from '#protocol';
-import type { RaftStatus } from '#raft';
+} from '../protocol/index.js';
+import type { RaftStatus } from '../raft/index.js';
 import {
   type EventName,
   type EventParameters,
@@ -18,8 +24,8 @@ import {
   type Replica,
   selectEvent,
   type StateMachine,
-} from '#state-machine';
-import type { NodeLog } from '#storage';
+} from '../state-machine/index.js';
+import type { NodeLog } from '../storage/index.js';
 import { ClusterBootstrap } from './cluster-bootstrap.js';
 import { GroupLifecycle } from './group-lifecycle.js';
 import {

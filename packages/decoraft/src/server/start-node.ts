@@ -9,10 +9,10 @@ import {
   SHUTDOWN_TIMEOUT_MS,
   systemClock,
   systemRandom,
-} from '#base';
-import { DEFAULT_GROUP } from '#protocol';
-import { offerProgram } from '#replay';
-import { hasAuthentication } from '#rpc/server';
+} from '../base/index.js';
+import { DEFAULT_GROUP } from '../protocol/index.js';
+import { offerProgram } from '../replay/index.js';
+import { hasAuthentication } from '../rpc/server/index.js';
 import {
   durableReplicaStore,
   durableStorage,
@@ -22,7 +22,7 @@ import {
   memoryReplicaStore,
   memoryStorage,
   type Storage,
-} from '#storage';
+} from '../storage/index.js';
 import { assembleNode, type DecoraftNode } from './assemble-node.js';
 import { checkNodeOptions } from './check-options.js';
 import { addConsole, resolveConsoleMode } from './console.js';

@@ -3,7 +3,7 @@
  *
  * For callers, also in browsers. Loads no server code.
  */
-export { CONFIGURATION_NAME, type GroupLimits, type GroupMember, MASTER_NAME } from '#protocol';
+export { CONFIGURATION_NAME, type GroupLimits, type GroupMember, MASTER_NAME } from '../protocol/index.js';
 export { ConfigurationClient } from './standard/generated/configuration.client.js';
 export { HealthClient } from './standard/generated/health.client.js';
 export { MasterClient } from './standard/generated/master.client.js';

@@ -7,7 +7,7 @@
  *
  * 1. `rpc-service.ts`: the base class and decorator for users, and the checks at registration.
  * 2. `methods.ts`: decodes arguments, calls the handler, encodes results.
- * 3. `standard/`: the built-in services and machines of every node (`#service/standard`).
- * 4. `client.ts`: clients of the built-in services, also for browsers (`#service/client`).
+ * 3. `standard/`: the built-in services and machines of every node.
+ * 4. `client.ts`: clients of the built-in services, also for browsers.
  */
 export { defineService, rpc, type RpcOptions, RpcService } from './rpc-service.js';

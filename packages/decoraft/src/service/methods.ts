@@ -5,7 +5,7 @@ import {
   isThenable,
   limitNumericKeys,
   unreachable,
-} from '#base';
+} from '../base/index.js';
 import {
   checkValue,
   getInputParameters,
@@ -14,9 +14,9 @@ import {
   readCall,
   type ServiceMethod,
   type ServiceTable,
-} from '#protocol';
-import { type CallContext, decodeValue, encodeValue, type Method } from '#rpc';
-import { getInputSchemas, getRoles } from '#state-machine';
+} from '../protocol/index.js';
+import { type CallContext, decodeValue, encodeValue, type Method } from '../rpc/index.js';
+import { getInputSchemas, getRoles } from '../state-machine/index.js';
 import type { RpcService } from './rpc-service.js';
 
 /**

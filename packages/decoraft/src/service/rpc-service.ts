@@ -1,6 +1,6 @@
-import { DecoraftError } from '#base';
-import { parseTable, type ServiceTable } from '#protocol';
-import type { CallContext, Method, Service } from '#rpc';
+import { DecoraftError } from '../base/index.js';
+import { parseTable, type ServiceTable } from '../protocol/index.js';
+import type { CallContext, Method, Service } from '../rpc/index.js';
 import {
   getMemberTags,
   type InputOptions,
@@ -9,7 +9,7 @@ import {
   type MethodTag,
   type OptionalCallDecorator,
   type RoleOptions,
-} from '#state-machine';
+} from '../state-machine/index.js';
 import { createMethods, type ErrorCodes, getCurrentCall } from './methods.js';
 
 type ServiceClass = abstract new (...args: never[]) => RpcService;

@@ -1,6 +1,6 @@
-import { DecoraftError, is, Listeners, parseOptions, type StopListening } from '#base';
-import type { Cluster } from '#client';
-import { Observer } from '#membership';
+import { DecoraftError, is, Listeners, parseOptions, type StopListening } from '../base/index.js';
+import type { Cluster } from '../client/index.js';
+import { Observer } from '../membership/index.js';
 import { checkRange, getMovedRanges, getSlot, HashRing, type MovedRange, type SlotRange } from './ring.js';
 import { type WeightsView, WeightsWatcher, withWeights } from './weights/weights.js';
 

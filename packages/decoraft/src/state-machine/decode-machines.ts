@@ -1,5 +1,5 @@
-import { concatBytes, DecoraftError } from '#base';
-import type { MachineId } from '#protocol';
+import { concatBytes, DecoraftError } from '../base/index.js';
+import type { MachineId } from '../protocol/index.js';
 import type { EntityStore } from './entities/entity-store.js';
 import {
   type ActivatedOperations,

@@ -1,4 +1,4 @@
-import { toRoles } from '#base';
+import { toRoles } from '../base/index.js';
 import 'reflect-metadata';
 import {
   type Consistency,
@@ -6,7 +6,7 @@ import {
   type InputSchemas,
   type OperationKind,
   toInputSchemas,
-} from '#protocol';
+} from '../protocol/index.js';
 
 export interface RoleOptions {
   /**

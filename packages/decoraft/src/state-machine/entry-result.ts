@@ -1,4 +1,4 @@
-import { DecoraftError, type ErrorCode, getErrorMessageWithoutCode, NO_BYTES } from '#base';
+import { DecoraftError, type ErrorCode, getErrorMessageWithoutCode, NO_BYTES } from '../base/index.js';
 import {
   decodeTimestampedProposal,
   type Outcome,
@@ -7,7 +7,7 @@ import {
   type SubscriptionId,
   type TimerId,
   type TimestampedProposal,
-} from '#protocol';
+} from '../protocol/index.js';
 import type { ValueCodec } from './machine.js';
 
 /** A change that concerns event delivery. The same on every replica. */

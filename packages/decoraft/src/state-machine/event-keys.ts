@@ -1,5 +1,5 @@
 /** The key of an event names its machine, its operation and its parameters. */
-import { DecoraftError } from '#base';
+import { DecoraftError } from '../base/index.js';
 import {
   canonicalKey,
   checkArguments,
@@ -7,7 +7,7 @@ import {
   MAX_SUBSCRIPTION_ARGUMENT_BYTES,
   type OperationId,
   parseCanonicalKey,
-} from '#protocol';
+} from '../protocol/index.js';
 import type { StateMachine } from './machine.js';
 import type { RegisteredMachine } from './registration.js';
 

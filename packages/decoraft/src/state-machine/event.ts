@@ -1,4 +1,4 @@
-import { DecoraftError } from '#base';
+import { DecoraftError } from '../base/index.js';
 
 /** Notifies the subscribers of an event that selected equal parameters. */
 export interface Notifier<Value> {

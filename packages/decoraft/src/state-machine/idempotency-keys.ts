@@ -1,9 +1,9 @@
 /**
- * The outcomes of commands with idempotency keys: see `keyed-calls.ts` of `#protocol`. The fields and numbers
+ * The outcomes of commands with idempotency keys: see `keyed-calls.ts` of `protocol/`. The fields and numbers
  * in this file are part of the log's semantics: a change needs a new `version`.
  */
-import { createRefusal, DecoraftError } from '#base';
-import { bytesToKey, type KeyedCall, keyToBytes, ONCE, type Outcome } from '#protocol';
+import { createRefusal, DecoraftError } from '../base/index.js';
+import { bytesToKey, type KeyedCall, keyToBytes, ONCE, type Outcome } from '../protocol/index.js';
 import { cmd } from './decorators.js';
 import { StateMachine, type ValueCodec } from './machine.js';
 import { defineOperations } from './registration.js';

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter } from '#base';
+import { ByteReader, ByteWriter } from '../base/index.js';
 import type { NamedTopic } from './named-topic.js';
 import { PIECE_BYTES } from './snapshot/state-source.js';
 import type { EventSnapshot } from './topic.js';

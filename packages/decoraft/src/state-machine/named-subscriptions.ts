@@ -1,8 +1,8 @@
 /**
- * Subscriptions that outlive sessions: see `named-subscriptions.ts` of `#protocol`. The numbers in this file
+ * Subscriptions that outlive sessions: see `named-subscriptions.ts` of `protocol/`. The numbers in this file
  * are part of the log's semantics.
  */
-import { compareText, DecoraftError } from '#base';
+import { compareText, DecoraftError } from '../base/index.js';
 import {
   bytesToKey,
   checkNamedSelection,
@@ -24,7 +24,7 @@ import {
   type SubscriptionId,
   SUBSCRIPTIONS_MACHINE,
   type WhenFull,
-} from '#protocol';
+} from '../protocol/index.js';
 import { cmd, sub } from './decorators.js';
 import type { DeliveryNotice } from './entry-result.js';
 import { event } from './event.js';

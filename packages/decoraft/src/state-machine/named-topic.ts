@@ -7,7 +7,7 @@ import {
   type SessionId,
   type SubscriptionId,
   type WhenFull,
-} from '#protocol';
+} from '../protocol/index.js';
 import { type Subscription, Topic } from './topic.js';
 
 export type PendingLimits = Pick<GroupLimits, 'pendingEventBytes' | 'pendingEvents'>;

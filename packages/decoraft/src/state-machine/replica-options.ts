@@ -1,5 +1,5 @@
-import type { CreateScratchTable } from '#base';
-import type { MachineHash } from '#protocol';
+import type { CreateScratchTable } from '../base/index.js';
+import type { MachineHash } from '../protocol/index.js';
 import type { LargeEntity } from './entities/entity-store.js';
 import type { CommandListeners } from './run-command.js';
 

@@ -1,5 +1,5 @@
-import { ANONYMOUS, DecoraftError, type Principal, seededRandom } from '#base';
-import type { SessionId } from '#protocol';
+import { ANONYMOUS, DecoraftError, type Principal, seededRandom } from '../base/index.js';
+import type { SessionId } from '../protocol/index.js';
 import type { CommandContext, Running, TimerScheduler } from './machine.js';
 import type { ActivatedVersions } from './machine-versions.js';
 import type { RegisteredMachine } from './registration.js';

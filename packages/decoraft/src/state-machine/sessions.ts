@@ -1,4 +1,4 @@
-import { createRefusal, DecoraftError, Heap, type Principal, SequenceMap } from '#base';
+import { createRefusal, DecoraftError, Heap, type Principal, SequenceMap } from '../base/index.js';
 import {
   DEFAULT_GROUP_LIMITS,
   type GroupLimits,
@@ -7,7 +7,7 @@ import {
   type RequestId,
   type SessionId,
   type SetGroupLimitsProposal,
-} from '#protocol';
+} from '../protocol/index.js';
 
 /** The limits that the group has committed. Part of the replicated state: only `apply` changes them. */
 export class AgreedLimits {

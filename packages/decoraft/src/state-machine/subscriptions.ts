@@ -1,4 +1,4 @@
-import { DecoraftError } from '#base';
+import { DecoraftError } from '../base/index.js';
 import {
   type EventPosition,
   getWeight,
@@ -9,7 +9,7 @@ import {
   type SubscribeProposal,
   type SubscriptionId,
   SUBSCRIPTIONS_MACHINE,
-} from '#protocol';
+} from '../protocol/index.js';
 import type { DeliveryNotice } from './entry-result.js';
 import { eventPrefix, getEventPrefix, parseEventPrefix, subscriptionKey } from './event-keys.js';
 import type { ActivatedOperations, ActivatedVersions } from './machine-versions.js';

@@ -1,5 +1,11 @@
-import { DecoraftError, getErrorMessageWithoutCode, type Principal } from '#base';
-import { checkArguments, checkEntityKey, type MachineId, type OperationId, type TimerId } from '#protocol';
+import { DecoraftError, getErrorMessageWithoutCode, type Principal } from '../base/index.js';
+import {
+  checkArguments,
+  checkEntityKey,
+  type MachineId,
+  type OperationId,
+  type TimerId,
+} from '../protocol/index.js';
 import type { RequestedTimer, TimerScheduler, ValueCodec } from './machine.js';
 import type { CallTable, RegisteredMachine } from './registration.js';
 import type { Timer, Timers, TimerStore } from './timers.js';

@@ -1,5 +1,5 @@
-import { assertInvariant, DecoraftError, Heap, type Principal } from '#base';
-import type { MachineId, OperationId, TimerId } from '#protocol';
+import { assertInvariant, DecoraftError, Heap, type Principal } from '../base/index.js';
+import type { MachineId, OperationId, TimerId } from '../protocol/index.js';
 import type { AgreedLimits } from './sessions.js';
 
 /** A queue is rebuilt when more cancelled timers than this, and more than are waiting, are left in it. */

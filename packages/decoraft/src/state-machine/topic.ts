@@ -5,7 +5,7 @@ import {
   type SessionId,
   type SubscriptionId,
   getEventValue,
-} from '#protocol';
+} from '../protocol/index.js';
 
 export interface TopicSnapshot {
   readonly key: string;

@@ -1,8 +1,8 @@
-import { DecoraftError, sleep, systemClock } from '#base';
 import { spawn } from 'node:child_process';
 import { access, constants, type FileHandle, open } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
+import { DecoraftError, sleep, systemClock } from '../base/index.js';
 import type { DirectoryLock } from './disk.js';
 import { systemCode } from './errors.js';
 import type { LockState } from './inspection/inspect-directory.js';

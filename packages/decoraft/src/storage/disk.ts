@@ -1,4 +1,4 @@
-import { type Clock, DecoraftError, hasCode, type Logger } from '#base';
+import { type Clock, DecoraftError, hasCode, type Logger } from '../base/index.js';
 import { systemCode } from './errors.js';
 import type { DiskUsage } from './storage.js';
 

@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import {
   type Clock,
   DecoraftError,
@@ -7,8 +8,7 @@ import {
   type Random,
   systemClock,
   systemRandom,
-} from '#base';
-import { join } from 'node:path';
+} from '../base/index.js';
 import { type Disk, lengthWithoutTrailingZeros, readAll } from './disk.js';
 import { corrupted, toStorageError } from './errors.js';
 import { DurableLog } from './log/durable-log.js';

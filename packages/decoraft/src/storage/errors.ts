@@ -12,7 +12,7 @@
  *   working. Free disk space and retry.
  * - `Corrupted`: durable data is damaged. Nothing was changed; an operator must decide.
  */
-import { DecoraftError, type ErrorCode, getErrorMessage, hasCode } from '#base';
+import { DecoraftError, type ErrorCode, getErrorMessage, hasCode } from '../base/index.js';
 
 /**
  * Converts an error of the file system, with `context` before its message. Returns a DecoraftError unchanged.

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { readdir, rename, rm, stat, statfs } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { DecoraftError } from '#base';
+import { DecoraftError } from '../base/index.js';
 import { type DiskFile, readAll, writeAllDurably } from './disk.js';
 import { ifExists, systemCode, toStorageError } from './errors.js';
 import { nodeDisk, readOnlyDisk } from './node-disk.js';

@@ -1,7 +1,7 @@
 /**
  * # Storage
  *
- * Implements the `LogStore` port of `#raft`, on disk and in memory. The only layer that accesses the file
+ * Implements the `LogStore` port of `raft/`, on disk and in memory. The only layer that accesses the file
  * system. FORMAT.md describes the file formats. Read in this order:
  *
  * - `storage.ts`: the interface. `durable-storage.ts` and `memory-storage.ts` implement it.

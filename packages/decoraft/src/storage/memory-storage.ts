@@ -1,4 +1,5 @@
-import { DecoraftError, type Random, systemRandom } from '#base';
+import { crc32 } from 'node:zlib';
+import { DecoraftError, type Random, systemRandom } from '../base/index.js';
 import type {
   AppendBatch,
   Entry,
@@ -9,8 +10,7 @@ import type {
   SnapshotMetadata,
   StoredSnapshot,
   Term,
-} from '#raft';
-import { crc32 } from 'node:zlib';
+} from '../raft/index.js';
 import { toLogChange, withoutSnapshotData } from './log/log-change.js';
 import { LogView } from './log/log-view.js';
 import { resolveLogOwner } from './metadata.js';

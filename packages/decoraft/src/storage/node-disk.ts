@@ -12,7 +12,7 @@ import {
 } from 'node:fs';
 import { chmod, mkdir, open as openHandle, readdir, rename, rm, rmdir, unlink } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import { DecoraftError } from '#base';
+import { DecoraftError } from '../base/index.js';
 import { lockDirectory } from './directory-lock.js';
 import type { Disk, DiskFile, ReadOnlyFile } from './disk.js';
 import { measureUsage } from './disk-usage.js';

@@ -1,5 +1,5 @@
-import { type Random, systemRandom } from '#base';
 import { join } from 'node:path';
+import { type Random, systemRandom } from '../base/index.js';
 import { LOCK_FILE } from './directory-lock.js';
 import type { Disk } from './disk.js';
 import { durableStorage, type DurableStorageOptions, SCRATCH_DIRECTORY } from './durable-storage.js';

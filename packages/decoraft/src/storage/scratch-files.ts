@@ -6,6 +6,7 @@ import { rmSync } from 'node:fs';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
+import type { open as openLmdb, RootDatabase } from 'lmdb';
 import {
   ByteReader,
   ByteWriter,
@@ -14,8 +15,7 @@ import {
   getErrorMessage,
   type Logger,
   type ScratchTable,
-} from '#base';
-import type { open as openLmdb, RootDatabase } from 'lmdb';
+} from '../base/index.js';
 
 /** Not a literal in the import, so that bundlers leave the native module alone. */
 const LMDB = 'lmdb';

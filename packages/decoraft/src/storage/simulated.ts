@@ -1,4 +1,4 @@
-import { DecoraftError, type Random, seededRandom } from '#base';
+import { DecoraftError, type Random, seededRandom } from '../base/index.js';
 import type { DirectoryLock, Disk, DiskFile, ReadOnlyFile } from './disk.js';
 
 /**

@@ -1,5 +1,5 @@
-import type { CreateScratchTable, DurationHistogram } from '#base';
-import type { LogStore, NodeId } from '#raft';
+import type { CreateScratchTable, DurationHistogram } from '../base/index.js';
+import type { LogStore, NodeId } from '../raft/index.js';
 
 export interface OpenOptions {
   /** The node that owns the log. Set permanently by the first `open`. */

@@ -1,6 +1,6 @@
-import { hasCode } from '#base';
-import type { SnapshotMetadata } from '#raft';
-import type { NondeterministicCommand } from '#state-machine';
+import { hasCode } from '../base/index.js';
+import type { SnapshotMetadata } from '../raft/index.js';
+import type { NondeterministicCommand } from '../state-machine/index.js';
 import { StateHashes } from './checkers/client-guarantees.js';
 import { InvariantViolated, type Operation } from './checkers/history.js';
 import { assertLinearizable } from './checkers/linearizability.js';

@@ -1,8 +1,8 @@
-import { DecoraftError, getErrorMessage, is, isObject, parseOptions, toPrincipal } from '#base';
-import { resolveSettings } from '#host';
-import { decodeValue, encodeValue, resolveLimits } from '#rpc';
-import type { StateMachine } from '#state-machine';
-import { getEntityOptions, Replica } from '#state-machine';
+import { DecoraftError, getErrorMessage, is, isObject, parseOptions, toPrincipal } from '../base/index.js';
+import { resolveSettings } from '../host/index.js';
+import { decodeValue, encodeValue, resolveLimits } from '../rpc/index.js';
+import type { StateMachine } from '../state-machine/index.js';
+import { getEntityOptions, Replica } from '../state-machine/index.js';
 import { FAULT_KINDS } from './faults/schedule.js';
 import type { Deployment, Machines, SimulationOptions } from './options.js';
 

@@ -1,7 +1,7 @@
-import { DecoraftError, type Random } from '#base';
-import type { HostSettings } from '#host';
-import type { RpcLimits } from '#rpc';
-import type { JoinOptions, RaftService } from '#server';
+import { DecoraftError, type Random } from '../base/index.js';
+import type { HostSettings } from '../host/index.js';
+import type { RpcLimits } from '../rpc/index.js';
+import type { JoinOptions, RaftService } from '../server/index.js';
 import type { AccessOptions, Machines, NodeProbe } from './options.js';
 import { millisecondsBetween, type Randomness } from './scheduler.js';
 import { type Death, type LifePhase, SimulatedNode } from './simulated-node.js';

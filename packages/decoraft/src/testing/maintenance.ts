@@ -1,4 +1,4 @@
-import type { Random } from '#base';
+import type { Random } from '../base/index.js';
 import type { SimulatedCluster } from './cluster.js';
 import { shuffled } from './faults/fault.js';
 import type { FaultKind } from './faults/weights.js';

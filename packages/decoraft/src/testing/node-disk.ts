@@ -1,6 +1,6 @@
-import type { Random } from '#base';
-import type { Disk } from '#storage';
-import { type DiskOperation, SimulatedDisk, systemError } from '#storage/simulated';
+import type { Random } from '../base/index.js';
+import type { Disk } from '../storage/index.js';
+import { type DiskOperation, SimulatedDisk, systemError } from '../storage/simulated.js';
 import { integerBetween, millisecondsBetween } from './scheduler.js';
 import type { SimulatedProcess } from './simulated-process.js';
 

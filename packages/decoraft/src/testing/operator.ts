@@ -1,5 +1,5 @@
-import { DecoraftError } from '#base';
-import type { DecoraftNode, JoinOptions, RaftService } from '#server';
+import { DecoraftError } from '../base/index.js';
+import type { DecoraftNode, JoinOptions, RaftService } from '../server/index.js';
 import type { SimulatedCluster } from './cluster.js';
 import type { SimulatedNode } from './simulated-node.js';
 import type { SimulatedProcess } from './simulated-process.js';

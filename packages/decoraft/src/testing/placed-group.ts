@@ -1,17 +1,17 @@
-import type { Random } from '#base';
-import { getMemberIds } from '#host';
+import type { Random } from '../base/index.js';
+import { getMemberIds } from '../host/index.js';
 import {
   type GroupPlacement,
   isMoving,
   PLACEMENT_NAME,
   type PlacementTable,
   type PlacementView,
-} from '#placement';
-import { getNodeName, groupServiceName } from '#protocol';
-import type { Configuration, Message } from '#raft';
-import { serviceId } from '#rpc';
-import type { RaftService } from '#server';
-import type { Replica } from '#state-machine';
+} from '../placement/index.js';
+import { getNodeName, groupServiceName } from '../protocol/index.js';
+import type { Configuration, Message } from '../raft/index.js';
+import { serviceId } from '../rpc/index.js';
+import type { RaftService } from '../server/index.js';
+import type { Replica } from '../state-machine/index.js';
 import { createEqualStateCheck, createRaftCheck } from './built-in-checks.js';
 import { InvariantViolated } from './checkers/history.js';
 import { Ownership } from './checkers/ownership.js';

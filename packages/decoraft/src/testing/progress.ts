@@ -1,6 +1,6 @@
-import type { HostSettings } from '#host';
-import type { RaftStatus } from '#raft';
-import type { RaftService } from '#server';
+import type { HostSettings } from '../host/index.js';
+import type { RaftStatus } from '../raft/index.js';
+import type { RaftService } from '../server/index.js';
 import { Violation } from './checkers/history.js';
 import type { ClientMonitor } from './client-monitor.js';
 import type { SimulatedCluster } from './cluster.js';

@@ -1,4 +1,4 @@
-import { Heap, type Random, seededRandom, stableHash } from '#base';
+import { Heap, type Random, seededRandom, stableHash } from '../base/index.js';
 import { Trace } from './trace.js';
 
 export interface HeapEvent {

@@ -1,4 +1,4 @@
-import { DecoraftError, getErrorMessage } from '#base';
+import { DecoraftError, getErrorMessage } from '../base/index.js';
 import { checkOptions } from './check-options.js';
 import { Violation } from './checkers/history.js';
 import type { FaultKind } from './faults/weights.js';

@@ -1,7 +1,7 @@
-import { ANONYMOUS, type Principal, type Random, sleep } from '#base';
-import { type Cluster, connect, type ConnectOptions } from '#client';
-import { DEFAULT_GROUP } from '#protocol';
-import type { RpcLimits } from '#rpc';
+import { ANONYMOUS, type Principal, type Random, sleep } from '../base/index.js';
+import { type Cluster, connect, type ConnectOptions } from '../client/index.js';
+import { DEFAULT_GROUP } from '../protocol/index.js';
+import type { RpcLimits } from '../rpc/index.js';
 import type { HistoryRecorder } from './checkers/history.js';
 import { ClientMonitor, isCertainlyNotDone, isExpected } from './client-monitor.js';
 import type { Workload } from './options.js';

@@ -1,4 +1,10 @@
-import { type CheckAccess, DecoraftError, getErrorMessage, type Principal, toPrincipal } from '#base';
+import {
+  type CheckAccess,
+  DecoraftError,
+  getErrorMessage,
+  type Principal,
+  toPrincipal,
+} from '../base/index.js';
 import {
   checkArguments,
   encodeOperationTable,
@@ -12,9 +18,9 @@ import {
   type Outcome,
   type Proposal,
   type SessionId,
-} from '#protocol';
-import { decodeValue, encodeValue } from '#rpc';
-import { AuthenticatedCaller } from '#rpc/server';
+} from '../protocol/index.js';
+import { decodeValue, encodeValue } from '../rpc/index.js';
+import { AuthenticatedCaller } from '../rpc/server/index.js';
 import {
   type EventSource,
   type Entities,
@@ -24,7 +30,7 @@ import {
   Replica,
   selectEvent,
   type StateMachine,
-} from '#state-machine';
+} from '../state-machine/index.js';
 
 export interface TestMachineOptions {
   /** Log time at the start, in milliseconds since 1970, above 0. 2030-01-01T00:00:00Z by default. */

@@ -1,7 +1,7 @@
-import { decodeGroupMessages, decodeMessage, PEER_SERVICE_METHOD, PEER_SERVICE_NAME } from '#host';
-import { DEFAULT_GROUP, GROUP_METHOD, groupServiceName } from '#protocol';
-import type { Message } from '#raft';
-import { methodId, readFrames, serviceId } from '#rpc';
+import { decodeGroupMessages, decodeMessage, PEER_SERVICE_METHOD, PEER_SERVICE_NAME } from '../host/index.js';
+import { DEFAULT_GROUP, GROUP_METHOD, groupServiceName } from '../protocol/index.js';
+import type { Message } from '../raft/index.js';
+import { methodId, readFrames, serviceId } from '../rpc/index.js';
 
 /** One event of a run. */
 export interface TraceEvent {

@@ -1,5 +1,5 @@
-import { AsyncQueue } from '#base';
 import { expect, it } from 'vitest';
+import { AsyncQueue } from '../../src/base/index.js';
 
 async function collect(queue: AsyncQueue<number>): Promise<readonly unknown[]> {
   const items: unknown[] = [];

@@ -1,5 +1,5 @@
-import { is, parseOptions } from '#base';
 import { expect, it } from 'vitest';
+import { is, parseOptions } from '../../src/base/index.js';
 
 interface Options {
   readonly name: string;

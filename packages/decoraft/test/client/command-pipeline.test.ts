@@ -1,8 +1,8 @@
-import { DecoraftError, parseOptions, seededRandom, VirtualClock } from '#base';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ContractNegotiator } from '../../src/client/contracts.js';
+import { DecoraftError, parseOptions, seededRandom, VirtualClock } from '../../src/base/index.js';
 import { CommandExecutor } from '../../src/client/command-executor.js';
+import { ContractNegotiator } from '../../src/client/contracts.js';
 import { WINDOW } from '../../src/client/in-flight-window.js';
 import type { CallOptions } from '../../src/client/options.js';
 import { LastSeenIndex, type OnSessionExpired } from '../../src/client/session.js';

@@ -1,8 +1,14 @@
-import { DecoraftError } from '#base';
-import { contractHash, createContract, type Operation, readContractHash, type Schema } from '#protocol';
-import { decodeValue } from '#rpc';
 import { describe, expect, it } from 'vitest';
+import { DecoraftError } from '../../src/base/index.js';
 import { CallArguments, ContractNegotiator, explainContractMismatch } from '../../src/client/contracts.js';
+import {
+  contractHash,
+  createContract,
+  type Operation,
+  readContractHash,
+  type Schema,
+} from '../../src/protocol/index.js';
+import { decodeValue } from '../../src/rpc/index.js';
 
 const number: Schema = { kind: 'number' };
 const createOperation = (result: Schema, optional = false): Operation => ({

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { parseOptions } from '#base';
+import { parseOptions } from '../../src/base/index.js';
 import { InFlightWindow, WINDOW } from '../../src/client/in-flight-window.js';
 
 const LIMITS = parseOptions('window', WINDOW, {

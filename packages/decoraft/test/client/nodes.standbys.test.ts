@@ -1,7 +1,7 @@
-import { VirtualClock } from '#base';
-import type { ChannelPool } from '#rpc';
 import { expect, it, vi } from 'vitest';
+import { VirtualClock } from '../../src/base/index.js';
 import { NodeRouter } from '../../src/client/nodes.js';
+import type { ChannelPool } from '../../src/rpc/index.js';
 
 function createRouter(configured: string, ...connected: string[]) {
   const open = new Set([configured, ...connected]);

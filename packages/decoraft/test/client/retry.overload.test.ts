@@ -1,5 +1,5 @@
-import { DecoraftError, seededRandom } from '#base';
 import { describe, expect, it } from 'vitest';
+import { DecoraftError, seededRandom } from '../../src/base/index.js';
 import { getOverloadDelayMs } from '../../src/client/retry.js';
 
 describe('a retry hint is found', () => {

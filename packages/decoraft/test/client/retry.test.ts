@@ -1,5 +1,5 @@
-import { DecoraftError, type ErrorCode, seededRandom, sleep, VirtualClock } from '#base';
 import { beforeEach, describe, expect, it } from 'vitest';
+import { DecoraftError, type ErrorCode, seededRandom, sleep, VirtualClock } from '../../src/base/index.js';
 import type { CallOptions } from '../../src/client/options.js';
 import { retryCall, type RetryAttempt } from '../../src/client/retry.js';
 

@@ -1,7 +1,7 @@
-import type { SessionId } from '#protocol';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { Session } from '../../src/client/session.js';
+import type { SessionId } from '../../src/protocol/index.js';
 
 it('a session acknowledges up to the first missing reply, whatever order replies arrive in', () => {
   fc.assert(

@@ -1,8 +1,8 @@
-import { DecoraftError } from '#base';
-import type { EventPosition } from '#protocol';
 import { beforeEach, describe, expect, it } from 'vitest';
+import { DecoraftError } from '../../src/base/index.js';
 import type { SubscriptionStatus } from '../../src/client/index.js';
 import { ClientSubscription, createUnsubscribe } from '../../src/client/subscription.js';
+import type { EventPosition } from '../../src/protocol/index.js';
 
 const at = (index: number, ordinal = 0): EventPosition => ({ index, ordinal });
 const nextTurn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));

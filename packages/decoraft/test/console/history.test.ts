@@ -1,7 +1,7 @@
-import { CommandHistory } from '#console';
-import { machineId, operationId, type Outcome } from '#protocol';
-import { encodeValue } from '#rpc';
 import { expect, test } from 'vitest';
+import { CommandHistory } from '../../src/console/index.js';
+import { machineId, operationId, type Outcome } from '../../src/protocol/index.js';
+import { encodeValue } from '../../src/rpc/index.js';
 
 const CALL = { machine: machineId('users'), operation: operationId('set'), args: encodeValue([]) };
 const POSITION = { ordinal: 0, term: 1, time: 0, seed: 0, session: undefined, principal: undefined };

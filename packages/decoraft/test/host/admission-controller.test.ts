@@ -1,5 +1,5 @@
-import { createDeferred, VirtualClock } from '#base';
 import { describe, expect, it } from 'vitest';
+import { createDeferred, VirtualClock } from '../../src/base/index.js';
 import { createAdmissionControllers } from '../../src/host/admission-controller.js';
 import { DEFAULT_SETTINGS } from '../../src/host/settings.js';
 

@@ -1,9 +1,9 @@
-import { type Entry, toIndex, toTerm } from '#raft';
-import { decodeValue, encodeValue } from '#rpc';
-import { type Applied, Replica } from '#state-machine';
 import { beforeEach, expect, it } from 'vitest';
-import { ApplyLoop, type ApplyLoopOptions } from '../../src/host/apply-loop.js';
 import { GroupState, MemberDirectory } from '../../src/host/index.js';
+import { ApplyLoop, type ApplyLoopOptions } from '../../src/host/apply-loop.js';
+import { type Entry, toIndex, toTerm } from '../../src/raft/index.js';
+import { decodeValue, encodeValue } from '../../src/rpc/index.js';
+import { type Applied, Replica } from '../../src/state-machine/index.js';
 import { EmptyLog } from './empty-log.js';
 
 /** Time that applying an entry takes, on the test's clock. */

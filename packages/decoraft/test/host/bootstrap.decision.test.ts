@@ -1,6 +1,5 @@
-import { seededRandom } from '#base';
-import { nodeId, toTerm } from '#raft';
 import { describe, expect, it } from 'vitest';
+import { seededRandom } from '../../src/base/index.js';
 import {
   type BootstrapResponse,
   decideBootstrap,
@@ -9,6 +8,7 @@ import {
   encodeBootstrapResponse,
   encodeBootstrapQuery,
 } from '../../src/host/bootstrap.js';
+import { nodeId, toTerm } from '../../src/raft/index.js';
 
 const DISK = 7;
 const fresh: BootstrapResponse = { kind: 'fresh', disk: 9 };

@@ -1,7 +1,7 @@
-import { decodeMembershipUpdate } from '#protocol';
-import { decodeConfigurationChange, nodeId } from '#raft';
 import { describe, expect, it } from 'vitest';
 import { bootstrapLog, deriveClusterId } from '../../src/host/index.js';
+import { decodeMembershipUpdate } from '../../src/protocol/index.js';
+import { decodeConfigurationChange, nodeId } from '../../src/raft/index.js';
 import { EmptyLog } from './empty-log.js';
 
 const members = [

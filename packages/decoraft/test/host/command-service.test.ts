@@ -1,7 +1,7 @@
-import { createDeferred, type Deferred } from '#base';
-import type { RequestId, SessionId } from '#protocol';
 import { beforeEach, describe, expect, it } from 'vitest';
+import { createDeferred, type Deferred } from '../../src/base/index.js';
 import { SessionSequencer } from '../../src/host/command-service.js';
+import type { RequestId, SessionId } from '../../src/protocol/index.js';
 
 const bytes = new Uint8Array(0);
 const at = (sequence: number, acknowledged = 0, session = 7): RequestId => ({

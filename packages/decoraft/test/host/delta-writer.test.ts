@@ -1,9 +1,9 @@
-import { applyDelta } from '#protocol';
-import { encodeValue } from '#rpc';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { scaled } from '../../../../test/support/seeds.js';
 import { createDelta } from '../../src/host/delta-writer.js';
+import { applyDelta } from '../../src/protocol/index.js';
+import { encodeValue } from '../../src/rpc/index.js';
 
 it('a delta turns the old bytes into the new ones', () => {
   // Few distinct blocks, so that anchors are found, also in wrong places.

@@ -1,5 +1,5 @@
-import { seededRandom, stableHash } from '#base';
 import { expect, it } from 'vitest';
+import { seededRandom, stableHash } from '../../src/base/index.js';
 import { createRestoredClusterId, chooseRestoredIndex } from '../../src/host/index.js';
 
 const NOW_MS = Date.UTC(2030, 0);

@@ -7,7 +7,7 @@ import {
   type LogStore,
   NO_NODE,
   toTerm,
-} from '#raft';
+} from '../../src/raft/index.js';
 
 /** An initially empty log that records appended batches. */
 export class EmptyLog implements LogStore {

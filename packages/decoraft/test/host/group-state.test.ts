@@ -1,8 +1,8 @@
-import { toIndex, type StoredSnapshot, toTerm } from '#raft';
-import { decodeValue, encodeValue } from '#rpc';
-import { Replica } from '#state-machine';
 import { expect, it } from 'vitest';
 import { GroupState, MemberDirectory } from '../../src/host/index.js';
+import { toIndex, type StoredSnapshot, toTerm } from '../../src/raft/index.js';
+import { decodeValue, encodeValue } from '../../src/rpc/index.js';
+import { Replica } from '../../src/state-machine/index.js';
 import { EmptyLog } from './empty-log.js';
 
 /**

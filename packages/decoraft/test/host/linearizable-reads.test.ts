@@ -1,6 +1,6 @@
-import type { ReadProof } from '#raft';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { LinearizableReads } from '../../src/host/linearizable-reads.js';
+import type { ReadProof } from '../../src/raft/index.js';
 
 const LIMIT = 100;
 const FIRST = 1_000;

@@ -1,7 +1,7 @@
-import { createDeferred, type Deferred, noopLogger, VirtualClock } from '#base';
-import type { Proposal } from '#protocol';
 import { beforeEach, describe, expect, it } from 'vitest';
+import { createDeferred, type Deferred, noopLogger, VirtualClock } from '../../src/base/index.js';
 import { LogTimeAdvancer } from '../../src/host/log-time-advancer.js';
+import type { Proposal } from '../../src/protocol/index.js';
 
 class Node {
   isLeader = true;

@@ -1,4 +1,3 @@
-import type { MachineId } from '#protocol';
 import { describe, expect, it } from 'vitest';
 import { hasPendingUpgrades, planUpgrades } from '../../src/host/machine-versions.js';
 import {
@@ -7,6 +6,7 @@ import {
   type LocalSupportedVersion,
   type SupportedVersion,
 } from '../../src/host/supported-versions.js';
+import type { MachineId } from '../../src/protocol/index.js';
 
 const machine = 7 as MachineId;
 const own = (version: number, table = `t${version}`, id = machine): LocalSupportedVersion => ({

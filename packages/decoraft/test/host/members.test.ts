@@ -1,8 +1,8 @@
-import { decodeMembershipSnapshot, memberRecord } from '#protocol';
-import { createConfiguration, nodeId } from '#raft';
 import { describe, expect, it } from 'vitest';
 import { listMembers, MemberDirectory } from '../../src/host/index.js';
 import { checkJoining } from '../../src/host/members.js';
+import { decodeMembershipSnapshot, memberRecord } from '../../src/protocol/index.js';
+import { createConfiguration, nodeId } from '../../src/raft/index.js';
 
 const [a, b, c, d] = ['a', 'b', 'c', 'd'].map(nodeId) as [
   ReturnType<typeof nodeId>,

@@ -1,5 +1,8 @@
-import { noopLogger } from '#base';
-import { memberRecord, type MembershipUpdate } from '#protocol';
+import { beforeEach, describe, expect, it } from 'vitest';
+import { noopLogger } from '../../src/base/index.js';
+import { DEFAULT_SETTINGS, MemberDirectory } from '../../src/host/index.js';
+import { MembershipChanger, type MembershipChangerOptions } from '../../src/host/membership-changer.js';
+import { memberRecord, type MembershipUpdate } from '../../src/protocol/index.js';
 import {
   createConfiguration,
   type Index,
@@ -8,10 +11,7 @@ import {
   type RaftStatus,
   type SingleChange,
   type Term,
-} from '#raft';
-import { beforeEach, describe, expect, it } from 'vitest';
-import { MembershipChanger, type MembershipChangerOptions } from '../../src/host/membership-changer.js';
-import { DEFAULT_SETTINGS, MemberDirectory } from '../../src/host/index.js';
+} from '../../src/raft/index.js';
 
 type Peer = RaftStatus['progress'][number];
 

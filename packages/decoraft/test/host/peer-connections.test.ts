@@ -1,9 +1,9 @@
-import { seededRandom, noopLogger, VirtualClock } from '#base';
-import { GROUP_METHOD } from '#protocol';
-import { ChannelPool, memoryNetwork, methodId, serviceId } from '#rpc';
-import { RpcServer } from '#rpc/server';
 import { expect, onTestFinished, test } from 'vitest';
+import { seededRandom, noopLogger, VirtualClock } from '../../src/base/index.js';
 import { PeerConnections } from '../../src/host/peer-connections.js';
+import { GROUP_METHOD } from '../../src/protocol/index.js';
+import { ChannelPool, memoryNetwork, methodId, serviceId } from '../../src/rpc/index.js';
+import { RpcServer } from '../../src/rpc/server/index.js';
 
 const ADDRESS = 'peer:1';
 const GROUP = serviceId('group');

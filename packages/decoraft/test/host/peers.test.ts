@@ -1,7 +1,7 @@
-import { VirtualClock } from '#base';
-import { type Message, nodeId, toIndex, toTerm } from '#raft';
 import { beforeEach, expect, it } from 'vitest';
+import { VirtualClock } from '../../src/base/index.js';
 import { PeerOutbox } from '../../src/host/peers.js';
+import { type Message, nodeId, toIndex, toTerm } from '../../src/raft/index.js';
 
 const [index, term] = [toIndex(1), toTerm(1)];
 const envelope = { from: nodeId('a'), to: nodeId('b'), term };

@@ -1,7 +1,7 @@
-import type { Index, NodeId, Term } from '#raft';
 import { describe, expect, it } from 'vitest';
 import { IncomingQuiescence, OutgoingQuiescence } from '../../src/host/quiescence.js';
 import type { QuiescenceEntry } from '../../src/host/raft-messages.js';
+import type { Index, NodeId, Term } from '../../src/raft/index.js';
 
 const at = { leader: 'a' as NodeId, term: 1 as Term, lastIndex: 1 as Index };
 const createEntry = (service: number): QuiescenceEntry => ({

@@ -1,6 +1,5 @@
-import { DecoraftError, seededRandom } from '#base';
-import type { Index, NodeId, Term } from '#raft';
 import { describe, expect, it } from 'vitest';
+import { DecoraftError, seededRandom } from '../../src/base/index.js';
 import {
   decodeGroupMessages,
   decodeQuiescenceResponse,
@@ -9,6 +8,7 @@ import {
   encodeQuiescenceResponse,
   encodeQuiescenceHeartbeat,
 } from '../../src/host/raft-messages.js';
+import type { Index, NodeId, Term } from '../../src/raft/index.js';
 
 const at = { leader: 'a' as NodeId, term: 7 as Term, lastIndex: (2 ** 40) as Index };
 const entry = { service: 1, cluster: 2, disk: 0xffff_ffff, to: 'b' as NodeId, at };

@@ -1,6 +1,6 @@
-import type { SessionId } from '#protocol';
 import { describe, expect, it } from 'vitest';
 import { SessionMonitor } from '../../src/host/session-monitor.js';
+import type { SessionId } from '../../src/protocol/index.js';
 
 const one = { id: 1 as SessionId, timeoutMs: 100 };
 const two = { id: 2 as SessionId, timeoutMs: 500 };

@@ -1,5 +1,3 @@
-import { createConfiguration, type Index, type LogStore, nodeId, type Term } from '#raft';
-import { memoryStorage } from '#storage';
 import { crc32 } from 'node:zlib';
 import { beforeEach, describe, expect, it } from 'vitest';
 import {
@@ -9,6 +7,8 @@ import {
   type SnapshotChunk,
   SnapshotReceiver,
 } from '../../src/host/snapshot-transfer.js';
+import { createConfiguration, type Index, type LogStore, nodeId, type Term } from '../../src/raft/index.js';
+import { memoryStorage } from '../../src/storage/index.js';
 
 const DATA = Uint8Array.from({ length: 100 }, (_, at) => at);
 

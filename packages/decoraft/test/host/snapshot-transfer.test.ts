@@ -1,4 +1,12 @@
-import { DecoraftError, noopLogger, PendingWaits, VirtualClock } from '#base';
+import { crc32 } from 'node:zlib';
+import { beforeEach, describe, expect, it } from 'vitest';
+import { DecoraftError, noopLogger, PendingWaits, VirtualClock } from '../../src/base/index.js';
+import {
+  decodeSnapshotChunk,
+  encodeReceivedBytes,
+  type SnapshotChunk,
+  SnapshotTransfers,
+} from '../../src/host/snapshot-transfer.js';
 import {
   createConfiguration,
   type Entry,
@@ -8,17 +16,9 @@ import {
   nodeId,
   type SnapshotMetadata,
   type Term,
-} from '#raft';
-import type { Channel, ChannelPool } from '#rpc';
-import { memoryStorage } from '#storage';
-import { crc32 } from 'node:zlib';
-import { beforeEach, describe, expect, it } from 'vitest';
-import {
-  decodeSnapshotChunk,
-  encodeReceivedBytes,
-  type SnapshotChunk,
-  SnapshotTransfers,
-} from '../../src/host/snapshot-transfer.js';
+} from '../../src/raft/index.js';
+import type { Channel, ChannelPool } from '../../src/rpc/index.js';
+import { memoryStorage } from '../../src/storage/index.js';
 
 const DATA = Uint8Array.from({ length: 1_000_000 }, (_, at) => at % 251);
 const PIECE_BYTES = 131_072;

@@ -1,5 +1,5 @@
-import { seededRandom } from '#base';
 import { describe, expect, it } from 'vitest';
+import { seededRandom } from '../../src/base/index.js';
 import { AppliedBytes } from '../../src/host/applied-bytes.js';
 
 const GRANULARITY = 100;

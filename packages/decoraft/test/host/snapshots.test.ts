@@ -1,10 +1,17 @@
-import { createDeferred, DecoraftError, noopLogger, VirtualClock } from '#base';
-import { createConfiguration, type Entry, type Index, type LogStore, nodeId, type Term } from '#raft';
-import { memoryStorage } from '#storage';
 import { beforeEach, describe, expect, it } from 'vitest';
+import { createDeferred, DecoraftError, noopLogger, VirtualClock } from '../../src/base/index.js';
 import type { GroupStateView } from '../../src/host/group-state.js';
 import { DEFAULT_SETTINGS, type HostSettings } from '../../src/host/settings.js';
 import { SnapshotScheduler } from '../../src/host/snapshots.js';
+import {
+  createConfiguration,
+  type Entry,
+  type Index,
+  type LogStore,
+  nodeId,
+  type Term,
+} from '../../src/raft/index.js';
+import { memoryStorage } from '../../src/storage/index.js';
 
 const CONFIGURATION = createConfiguration({ voters: [nodeId('a')] });
 const TERM = 1 as Term;

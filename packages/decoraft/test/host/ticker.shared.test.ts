@@ -1,5 +1,5 @@
-import { VirtualClock } from '#base';
 import { describe, expect, it } from 'vitest';
+import { VirtualClock } from '../../src/base/index.js';
 import { SharedTicker } from '../../src/host/ticker.js';
 
 type Tick = readonly [name: string, count: number, at: number | undefined];

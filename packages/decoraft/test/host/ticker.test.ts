@@ -1,5 +1,5 @@
-import { VirtualClock } from '#base';
 import { describe, expect, it } from 'vitest';
+import { VirtualClock } from '../../src/base/index.js';
 import { Ticker } from '../../src/host/ticker.js';
 
 /** A clock whose timers can be delayed while time passes, as in a busy process. */

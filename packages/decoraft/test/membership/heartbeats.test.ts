@@ -1,8 +1,8 @@
-import { type Clock, createDeferred, DecoraftError, noopLogger, VirtualClock } from '#base';
 import { describe, expect, it } from 'vitest';
+import { type Clock, createDeferred, DecoraftError, noopLogger, VirtualClock } from '../../src/base/index.js';
+import type { MemberRecord, SilentMember } from '../../src/membership/index.js';
 import { FailureDetector } from '../../src/membership/heartbeats/failure-detector.js';
 import { Heartbeats, type MembershipRaft } from '../../src/membership/heartbeats/heartbeats.service.js';
-import type { MemberRecord, SilentMember } from '../../src/membership/index.js';
 
 const TIMEOUT_MS = 1_000;
 const ADA: MemberRecord = {

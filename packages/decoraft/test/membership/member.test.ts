@@ -1,5 +1,5 @@
-import { type Clock, VirtualClock } from '#base';
 import { describe, expect, it } from 'vitest';
+import { type Clock, VirtualClock } from '../../src/base/index.js';
 import { MemberLease } from '../../src/membership/member.js';
 
 /** Creates a clock whose monotonic and wall time advance independently. */

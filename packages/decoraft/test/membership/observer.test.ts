@@ -1,6 +1,6 @@
-import { DecoraftError } from '#base';
-import type { Cluster } from '#client';
 import { expect, it } from 'vitest';
+import { DecoraftError } from '../../src/base/index.js';
+import type { Cluster } from '../../src/client/index.js';
 import { type MembershipChanges, type MembershipView, Observer } from '../../src/membership/index.js';
 
 const groupCreated = (version: number, group: string): MembershipChanges => ({

@@ -1,6 +1,6 @@
-import type { SubscriptionId } from '#protocol';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { scaled } from '../../../../test/support/seeds.js';
 import type {
   JoinResponse,
   MembershipChange,
@@ -12,8 +12,8 @@ import {
   createState,
   getMembershipView,
 } from '../../src/membership/registry/membership-state.js';
+import type { SubscriptionId } from '../../src/protocol/index.js';
 import { RegistryLog } from './support/registry-log.js';
-import { scaled } from '../../../../test/support/seeds.js';
 
 interface ModelMember {
   isOnline: boolean;

@@ -1,3 +1,6 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { scaled, SEED } from '../../../../test/support/seeds.js';
 import {
   chooseVoters,
   type GroupPlacement,
@@ -6,10 +9,7 @@ import {
   plan,
   type PlannedNode,
   reassign,
-} from '#placement';
-import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
-import { scaled, SEED } from '../../../../test/support/seeds.js';
+} from '../../src/placement/index.js';
 
 const RUNS = { numRuns: scaled(40), seed: SEED };
 

@@ -1,7 +1,7 @@
-import { findNextStep, type Step, type StepInput, type StepMember } from '#placement';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { scaled, SEED } from '../../../../test/support/seeds.js';
+import { findNextStep, type Step, type StepInput, type StepMember } from '../../src/placement/index.js';
 
 const RUNS = { numRuns: scaled(400), seed: SEED };
 const IDS = 'abcdefg'.split('');

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { DecoraftError } from '#base';
+import { DecoraftError } from '../../src/base/index.js';
 import { checkArguments, type Operation, type Schema } from '../../src/protocol/index.js';
 
 const tree: Schema = {

@@ -1,6 +1,7 @@
-import { seededRandom } from '#base';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { scaled } from '../../../../test/support/seeds.js';
+import { seededRandom } from '../../src/base/index.js';
 import {
   findSchemaDifferences,
   matchesSchema,
@@ -11,7 +12,6 @@ import {
 import type { NamedTypes } from '../../src/protocol/schema.js';
 import { NUMBERS, sample, STRINGS } from './support/sample.js';
 import { array, literal, number, object, reference, string, tuple, union, VOID } from './support/schemas.js';
-import { scaled } from '../../../../test/support/seeds.js';
 
 const leaf: fc.Arbitrary<Schema> = fc.oneof(
   fc.constantFrom<Schema>(

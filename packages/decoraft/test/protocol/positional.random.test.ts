@@ -1,9 +1,9 @@
-import { getErrorMessage, type Random, seededRandom } from '#base';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { getErrorMessage, type Random, seededRandom } from '../../src/base/index.js';
+import { createArgumentsEncoder, readArguments } from '../../src/protocol/index.js';
 import { decodeValue } from '../../src/rpc/index.js';
 import { isSameValue } from '../rpc/support/same-value.js';
-import { createArgumentsEncoder, readArguments } from '../../src/protocol/index.js';
 import {
   disturbed,
   mutated,

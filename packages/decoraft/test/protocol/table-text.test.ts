@@ -1,6 +1,6 @@
-import { seededRandom, stableHash } from '#base';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { seededRandom, stableHash } from '../../src/base/index.js';
 import {
   argumentsText,
   formatTable,

@@ -1,6 +1,6 @@
-import { MalformedBytes } from '#base';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { MalformedBytes } from '../../src/base/index.js';
 import {
   CONSISTENCIES,
   decodeEventRecords,

@@ -1,8 +1,8 @@
-import { seededRandom } from '#base';
 import { describe, expect, test } from 'vitest';
+import { seededRandom } from '../../src/base/index.js';
 import { Cluster, type ClusterOptions, bytes, getText } from './support/cluster.js';
-import { parseMessage } from './support/message-text.js';
 import type { Disk } from './support/memory-log.js';
+import { parseMessage } from './support/message-text.js';
 import type { Server } from './support/server.js';
 
 const CORRUPTED = expect.objectContaining({ code: 'Corrupted' }) as Error;

@@ -1,5 +1,5 @@
-import { InvariantViolation, seededRandom } from '#base';
 import { describe, expect, test } from 'vitest';
+import { InvariantViolation, seededRandom } from '../../src/base/index.js';
 import {
   createConfiguration,
   toIndex,

@@ -1,9 +1,9 @@
-import { seededRandom } from '#base';
 import { describe, expect, test } from 'vitest';
+import { seededRandom } from '../../src/base/index.js';
 import { createConfiguration, toIndex, type Message, NO_NODE, nodeId, toTerm } from '../../src/raft/index.js';
 import { Cluster, type ClusterOptions } from './support/cluster.js';
-import { parseMessage } from './support/message-text.js';
 import type { Disk } from './support/memory-log.js';
+import { parseMessage } from './support/message-text.js';
 import { Server } from './support/server.js';
 
 const THREE = ['a', 'b', 'c'];

@@ -1,5 +1,5 @@
-import { InvariantViolation, seededRandom } from '#base';
 import { describe, expect, test } from 'vitest';
+import { InvariantViolation, seededRandom } from '../../src/base/index.js';
 import { type Entry, toIndex, toTerm } from '../../src/raft/index.js';
 import { RaftLog } from '../../src/raft/log.js';
 import { bytes } from './support/cluster.js';

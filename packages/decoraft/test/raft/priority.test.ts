@@ -1,5 +1,5 @@
-import { seededRandom } from '#base';
 import { describe, expect, test } from 'vitest';
+import { seededRandom } from '../../src/base/index.js';
 import { nodeId } from '../../src/raft/index.js';
 import { bytes, Cluster } from './support/cluster.js';
 import { parseMessage } from './support/message-text.js';

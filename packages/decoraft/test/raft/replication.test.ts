@@ -1,5 +1,5 @@
-import { DecoraftError } from '#base';
 import { describe, expect, test } from 'vitest';
+import { DecoraftError } from '../../src/base/index.js';
 import { type AppendRequest, toIndex, type Message } from '../../src/raft/index.js';
 import { bytes, Cluster, getText, to } from './support/cluster.js';
 import { parseMessage } from './support/message-text.js';

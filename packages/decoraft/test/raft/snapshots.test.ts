@@ -1,5 +1,5 @@
-import { seededRandom } from '#base';
 import { describe, expect, test } from 'vitest';
+import { seededRandom } from '../../src/base/index.js';
 import {
   encodeConfigurationChange,
   type Entry,

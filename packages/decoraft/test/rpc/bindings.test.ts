@@ -1,5 +1,5 @@
-import { contextVariable, CALL_METADATA, forbidContext } from '#base';
 import { expect, onTestFinished, test } from 'vitest';
+import { contextVariable, CALL_METADATA, forbidContext } from '../../src/base/index.js';
 import {
   callFunction,
   memoryNetwork,

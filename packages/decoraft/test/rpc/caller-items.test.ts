@@ -1,6 +1,6 @@
-import { createDeferred, DecoraftError, VirtualClock } from '#base';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { createDeferred, DecoraftError, VirtualClock } from '../../src/base/index.js';
 import type { CallContext } from '../../src/rpc/index.js';
 import {
   bidirectionalStream,

@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events';
-import { backoff, seededRandom, VirtualClock } from '#base';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { backoff, seededRandom, VirtualClock } from '../../src/base/index.js';
 import {
   ChannelPool,
   type ChannelPoolOptions,

@@ -1,5 +1,11 @@
-import { createDeferred, DecoraftError, type Deferred, type Logger, VirtualClock } from '#base';
 import { describe, expect, test, vi } from 'vitest';
+import {
+  createDeferred,
+  DecoraftError,
+  type Deferred,
+  type Logger,
+  VirtualClock,
+} from '../../src/base/index.js';
 import {
   type CallContext,
   defaultLimits,

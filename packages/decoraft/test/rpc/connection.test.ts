@@ -1,6 +1,5 @@
-import { VirtualClock } from '#base';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { KeepAlive } from '../../src/rpc/connection.js';
+import { VirtualClock } from '../../src/base/index.js';
 import {
   type Dialer,
   memoryNetwork,
@@ -9,6 +8,7 @@ import {
   openChannel,
   serviceId,
 } from '../../src/rpc/index.js';
+import { KeepAlive } from '../../src/rpc/connection.js';
 import { RpcServer } from '../../src/rpc/server/index.js';
 import { bytes, rejection, turn, unary } from './support/rig.js';
 

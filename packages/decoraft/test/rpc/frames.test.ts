@@ -1,6 +1,6 @@
-import { ByteReader, MalformedBytes } from '#base';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { ByteReader, MalformedBytes } from '../../src/base/index.js';
 import { decodeMetadata, encodeMetadata } from '../../src/rpc/channel.js';
 import { formatAddress, parseAddress } from '../../src/rpc/connection.js';
 import {

@@ -1,6 +1,6 @@
-import { createDeferred, VirtualClock } from '#base';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
+import { createDeferred, VirtualClock } from '../../src/base/index.js';
 import { ClientHandshakeQueue, ServerHandshakeQueue } from '../../src/rpc/security/handshake-queues.js';
 
 it('a server starts one handshake per turn, the newest first, and none that was removed', async () => {

@@ -1,8 +1,17 @@
-import { ByteReader, ByteWriter, createDeferred, type Logger, VirtualClock } from '#base';
 import * as fc from 'fast-check';
 import { connect } from 'node:net';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocketServer } from 'ws';
+import { ByteReader, ByteWriter, createDeferred, type Logger, VirtualClock } from '../../src/base/index.js';
+import {
+  callFunction,
+  createFunctionService,
+  encodeValue,
+  methodId,
+  openChannel,
+  type RpcLimits,
+  serviceId,
+} from '../../src/rpc/index.js';
 import {
   decodeError,
   type FrameSink,
@@ -15,15 +24,6 @@ import {
   writePayload,
   writeRequest,
 } from '../../src/rpc/frames.js';
-import {
-  callFunction,
-  createFunctionService,
-  encodeValue,
-  methodId,
-  openChannel,
-  type RpcLimits,
-  serviceId,
-} from '../../src/rpc/index.js';
 import { defaultLimits } from '../../src/rpc/limits.js';
 import { RpcServer } from '../../src/rpc/server/index.js';
 import { handshake, message, RawClient } from './support/raw-client.js';

@@ -1,5 +1,5 @@
-import { DecoraftError, createDeferred, VirtualClock } from '#base';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { DecoraftError, createDeferred, VirtualClock } from '../../src/base/index.js';
 import {
   type CallContext,
   callFunction,

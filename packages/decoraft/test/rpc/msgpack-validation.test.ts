@@ -1,10 +1,10 @@
-import { DecoraftError, getErrorMessage } from '#base';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { scaled } from '../../../../test/support/seeds.js';
+import { DecoraftError, getErrorMessage } from '../../src/base/index.js';
 import { decodeValue, encodeValue } from '../../src/rpc/index.js';
 import { isUtf8 } from '../../src/rpc/msgpack-validation.js';
 import { isSameValue } from './support/same-value.js';
-import { scaled } from '../../../../test/support/seeds.js';
 
 const hex = (text: string) => new Uint8Array(Buffer.from(text.replaceAll(' ', ''), 'hex'));
 const repeated = (text: string, count: number) => hex(text.repeat(count));

@@ -1,8 +1,8 @@
-import { ByteWriter } from '#base';
 import * as fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
-import { HAS_NUMBER, PART_KIND, writeRequest } from '../../src/rpc/frames.js';
+import { ByteWriter } from '../../src/base/index.js';
 import { methodId, serviceId } from '../../src/rpc/index.js';
+import { HAS_NUMBER, PART_KIND, writeRequest } from '../../src/rpc/frames.js';
 import { isPart, PartJoiner, PartSender } from '../../src/rpc/parts.js';
 import { RpcServer } from '../../src/rpc/server/index.js';
 import { RawClient } from './support/raw-client.js';

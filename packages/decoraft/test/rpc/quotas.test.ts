@@ -1,5 +1,5 @@
-import { noopLogger, VirtualClock } from '#base';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { noopLogger, VirtualClock } from '../../src/base/index.js';
 import { callFunction, createFunctionService, memoryNetwork, openChannel } from '../../src/rpc/index.js';
 import { Accounts } from '../../src/rpc/security/quotas.js';
 import { RpcServer, type RpcServerOptions } from '../../src/rpc/server/index.js';

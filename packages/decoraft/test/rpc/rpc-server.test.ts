@@ -1,6 +1,6 @@
-import { createDeferred, DecoraftError, VirtualClock } from '#base';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
+import { createDeferred, DecoraftError, VirtualClock } from '../../src/base/index.js';
 import {
   callFunction,
   createFunctionService,

@@ -1,4 +1,3 @@
-import { DecoraftError, VirtualClock } from '#base';
 import { exportJWK, generateKeyPair, type JWTPayload, SignJWT } from 'jose';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,7 +8,7 @@ import { join } from 'node:path';
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { parseAddress } from '../../src/rpc/connection.js';
+import { DecoraftError, VirtualClock } from '../../src/base/index.js';
 import {
   callFunction,
   type Channel,
@@ -19,11 +18,18 @@ import {
   openChannel,
   webSocketDialer,
   withContext,
-} from '#rpc';
+} from '../../src/rpc/index.js';
+import { parseAddress } from '../../src/rpc/connection.js';
 import { createAuthority } from '../../src/rpc/security/certificates.js';
 import { connectTls as connectVerified } from '../../src/rpc/security/client-tls.js';
 import { deriveKeys } from '../../src/rpc/security/keys.js';
-import { createSecret, createToken, getPin, RpcServer, type RpcServerOptions } from '#rpc/server';
+import {
+  createSecret,
+  createToken,
+  getPin,
+  RpcServer,
+  type RpcServerOptions,
+} from '../../src/rpc/server/index.js';
 
 const [secret, otherSecret] = [createSecret(), createSecret()];
 const HOUR_MS = 3_600_000;

@@ -1,5 +1,5 @@
-import { DecoraftError, createDeferred, VirtualClock } from '#base';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { DecoraftError, createDeferred, VirtualClock } from '../../src/base/index.js';
 import { type Channel, methodId, openChannel, type Service, serviceId } from '../../src/rpc/index.js';
 import { RpcServer, type ServerInterceptor, type ServiceOptions } from '../../src/rpc/server/index.js';
 import {

@@ -1,6 +1,6 @@
 import { createServer } from 'node:net';
-import { createDeferred, DecoraftError } from '#base';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { createDeferred, DecoraftError } from '../../src/base/index.js';
 import {
   type CallContext,
   type Channel,

@@ -1,5 +1,5 @@
-import { createDeferred } from '#base';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { createDeferred } from '../../src/base/index.js';
 import {
   type AcceptedConnection,
   type Connection,

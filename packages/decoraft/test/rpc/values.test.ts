@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { DecoraftError } from '#base';
+import { DecoraftError } from '../../src/base/index.js';
 import { decodeValue, encodeValue } from '../../src/rpc/index.js';
 import { isSameValue } from './support/same-value.js';
 

@@ -1,6 +1,13 @@
-import { createRefusal, DecoraftError, NO_BYTES, noopLogger, PendingWaits, VirtualClock } from '#base';
-import type { Channels } from '#host';
 import { expect, it } from 'vitest';
+import {
+  createRefusal,
+  DecoraftError,
+  NO_BYTES,
+  noopLogger,
+  PendingWaits,
+  VirtualClock,
+} from '../../src/base/index.js';
+import type { Channels } from '../../src/host/index.js';
 import { LeaderClient } from '../../src/server/leader-client.js';
 
 it('tries the second address although the first names an unreachable leader', async () => {

@@ -1,9 +1,9 @@
-import { stableHash } from '#base';
-import type { ServiceMethodKind } from '#protocol';
-import { type CallContext, encodeValue } from '#rpc';
-import { cmd, derived, qry } from '#state-machine';
 import { describe, expect, it } from 'vitest';
+import { stableHash } from '../../src/base/index.js';
+import type { ServiceMethodKind } from '../../src/protocol/index.js';
+import { type CallContext, encodeValue } from '../../src/rpc/index.js';
 import { defineService, rpc, RpcService } from '../../src/service/index.js';
+import { cmd, derived, qry } from '../../src/state-machine/index.js';
 
 type ServiceClass = Parameters<typeof defineService>[0];
 

@@ -1,12 +1,17 @@
-import { DEFAULT_GROUP_LIMITS, type GroupMember, type MachineId, type SessionId } from '#protocol';
-import { getOperations } from '#state-machine';
 import { describe, expect, it } from 'vitest';
+import {
+  DEFAULT_GROUP_LIMITS,
+  type GroupMember,
+  type MachineId,
+  type SessionId,
+} from '../../src/protocol/index.js';
 import {
   Configuration,
   type KnownGroup,
   type KnownMachine,
   Master,
 } from '../../src/service/standard/index.js';
+import { getOperations } from '../../src/state-machine/index.js';
 
 const MEMBERS: readonly GroupMember[] = [{ id: 'a', address: 'h:1', role: 'voter' }];
 

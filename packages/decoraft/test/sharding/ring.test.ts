@@ -1,6 +1,6 @@
-import { stableHash } from '#base';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { stableHash } from '../../src/base/index.js';
 import {
   countSlots,
   getMovedRanges,

@@ -5,7 +5,7 @@ import {
   type SessionId,
   encodeTimestampedProposal,
   type TimerId,
-} from '#protocol';
+} from '../../src/protocol/index.js';
 import {
   type Applied,
   cmd,

@@ -1,5 +1,10 @@
-import { encodeProposal, encodeTimestampedProposal, type Proposal, type SessionId } from '#protocol';
 import { expect, it } from 'vitest';
+import {
+  encodeProposal,
+  encodeTimestampedProposal,
+  type Proposal,
+  type SessionId,
+} from '../../src/protocol/index.js';
 import { cmd, defineOperations, Replica, StateMachine } from '../../src/state-machine/index.js';
 import { call, createTable, jsonCodec } from './fixtures.js';
 

@@ -1,6 +1,11 @@
-import { contextVariable, CALL_METADATA, IS_LEADER } from '#base';
-import { encodeProposal, type Outcome, type SessionId, encodeTimestampedProposal } from '#protocol';
 import { describe, expect, it } from 'vitest';
+import { contextVariable, CALL_METADATA, IS_LEADER } from '../../src/base/index.js';
+import {
+  encodeProposal,
+  type Outcome,
+  type SessionId,
+  encodeTimestampedProposal,
+} from '../../src/protocol/index.js';
 import { cmd, defineOperations, qry, Replica, StateMachine } from '../../src/state-machine/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 

@@ -1,5 +1,10 @@
-import { encodeProposal, type Proposal, type SessionId, encodeTimestampedProposal } from '#protocol';
 import { expect, it } from 'vitest';
+import {
+  encodeProposal,
+  type Proposal,
+  type SessionId,
+  encodeTimestampedProposal,
+} from '../../src/protocol/index.js';
 import {
   cmd,
   type CommandContext,

@@ -1,7 +1,8 @@
-import { concatBytes, seededRandom } from '#base';
-import type { Proposal, SessionId } from '#protocol';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { scaled } from '../../../../test/support/seeds.js';
+import { concatBytes, seededRandom } from '../../src/base/index.js';
+import type { Proposal, SessionId } from '../../src/protocol/index.js';
 import { cmd, defineOperations, Replica, StateMachine } from '../../src/state-machine/index.js';
 import { decodeState, StateDecoder } from '../../src/state-machine/snapshot/decoder.js';
 import { encodeState, StateEncoder } from '../../src/state-machine/snapshot/encoder.js';
@@ -10,7 +11,6 @@ import { StreamSource } from '../../src/state-machine/snapshot/state-source.js';
 import { call, createTable, jsonCodec } from './fixtures.js';
 import { graph, isSameGraph } from './graphs.js';
 import { applyTo } from './ledger.js';
-import { scaled } from '../../../../test/support/seeds.js';
 
 /**
  * Walks from `root` to a random object, and changes it in a random way. May throw, as for a frozen object.

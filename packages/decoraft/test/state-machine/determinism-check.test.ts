@@ -1,12 +1,12 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
 import {
   encodeProposal,
   encodeTimestampedProposal,
   type Proposal,
   type SessionId,
   type TimerId,
-} from '#protocol';
-import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+} from '../../src/protocol/index.js';
 import {
   cmd,
   defineOperations,

@@ -1,11 +1,11 @@
+import { describe, expect, it } from 'vitest';
 import {
   encodeProposal,
   machineId,
   type Proposal,
   type SessionId,
   encodeTimestampedProposal,
-} from '#protocol';
-import { describe, expect, it } from 'vitest';
+} from '../../src/protocol/index.js';
 import { type Applied, type DivergenceFound, Replica } from '../../src/state-machine/index.js';
 import { call, jsonCodec } from './fixtures.js';
 import { Ledger, Shelf } from './ledger.js';

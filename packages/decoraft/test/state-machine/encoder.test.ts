@@ -1,10 +1,10 @@
-import { concatBytes, DecoraftError, hash128 } from '#base';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { scaled } from '../../../../test/support/seeds.js';
+import { concatBytes, DecoraftError, hash128 } from '../../src/base/index.js';
 import { decodeState } from '../../src/state-machine/snapshot/decoder.js';
 import { encodeState, StateEncoder } from '../../src/state-machine/snapshot/encoder.js';
 import { graph, isSameGraph } from './graphs.js';
-import { scaled } from '../../../../test/support/seeds.js';
 
 const encode = (state: unknown): Uint8Array => encodeState(state, 'things');
 const copy = <State>(state: State): State => decodeState(encode(state)) as State;

@@ -1,4 +1,4 @@
-import { concatBytes, stableHash } from '#base';
+import { concatBytes, stableHash } from '../../src/base/index.js';
 import {
   type MachineId,
   machineId,
@@ -6,15 +6,15 @@ import {
   type OperationId,
   type OperationTable,
   type Schema,
-} from '#protocol';
+} from '../../src/protocol/index.js';
 import type { ValueCodec } from '../../src/state-machine/index.js';
+import { encodeHead, type ReplicaSnapshotHeader } from '../../src/state-machine/snapshot/replica-snapshot.js';
 import {
   BlockWriter,
   headBytes,
   snapshotEnd,
   partHead,
 } from '../../src/state-machine/snapshot/snapshot-stream.js';
-import { encodeHead, type ReplicaSnapshotHeader } from '../../src/state-machine/snapshot/replica-snapshot.js';
 
 /** A JSON codec for tests without a serialization library; `undefined` is encoded as no bytes. */
 export const jsonCodec: ValueCodec = {

@@ -1,3 +1,4 @@
+import fc from 'fast-check';
 import {
   encodeProposal,
   machineId,
@@ -5,8 +6,7 @@ import {
   type SessionId,
   encodeTimestampedProposal,
   type SubscriptionId,
-} from '#protocol';
-import fc from 'fast-check';
+} from '../../src/protocol/index.js';
 import {
   type Applied,
   cmd,

@@ -1,4 +1,5 @@
-import { seededRandom } from '#base';
+import { expect, it, vi } from 'vitest';
+import { seededRandom } from '../../src/base/index.js';
 import {
   type Call,
   encodeProposal,
@@ -6,8 +7,7 @@ import {
   type Outcome,
   type Proposal,
   type SessionId,
-} from '#protocol';
-import { expect, it, vi } from 'vitest';
+} from '../../src/protocol/index.js';
 import { cmd, defineOperations, qry, Replica, StateMachine } from '../../src/state-machine/index.js';
 import { call, createTable, jsonCodec } from './fixtures.js';
 import { activate, applyAll, createReplica } from './versions/agreeing.js';

@@ -1,5 +1,5 @@
-import type { OperationTable } from '#protocol';
 import { describe, expect, it } from 'vitest';
+import type { OperationTable } from '../../src/protocol/index.js';
 import { cmd, defineOperations, event, Replica, StateMachine, sub } from '../../src/state-machine/index.js';
 import { jsonCodec, createTable } from './fixtures.js';
 

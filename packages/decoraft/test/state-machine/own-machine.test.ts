@@ -1,3 +1,5 @@
+import fc from 'fast-check';
+import { beforeEach, describe, expect, it } from 'vitest';
 import {
   CONFIGURATION_NAME,
   MASTER_NAME,
@@ -5,9 +7,7 @@ import {
   type Proposal,
   type SessionId,
   type SubscriptionId,
-} from '#protocol';
-import fc from 'fast-check';
-import { beforeEach, describe, expect, it } from 'vitest';
+} from '../../src/protocol/index.js';
 import {
   cmd,
   defineOperations,

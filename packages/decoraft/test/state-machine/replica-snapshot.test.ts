@@ -1,4 +1,7 @@
-import { DecoraftError, SequenceMap } from '#base';
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { scaled } from '../../../../test/support/seeds.js';
+import { DecoraftError, SequenceMap } from '../../src/base/index.js';
 import {
   encodeProposal,
   encodeTimestampedProposal,
@@ -7,15 +10,12 @@ import {
   type Proposal,
   type SessionId,
   type SubscriptionId,
-} from '#protocol';
-import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+} from '../../src/protocol/index.js';
 import { Replica } from '../../src/state-machine/index.js';
 import type { Session } from '../../src/state-machine/sessions.js';
 import type { TopicSnapshot } from '../../src/state-machine/topic.js';
 import { call, encodeImage, jsonCodec } from './fixtures.js';
 import { applyTo, createReplica, history, Ledger, Shelf, visible } from './ledger.js';
-import { scaled } from '../../../../test/support/seeds.js';
 
 const session = 1 as SessionId;
 const noSubscriptions = { topics: [], ended: [] };

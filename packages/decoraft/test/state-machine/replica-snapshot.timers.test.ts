@@ -1,6 +1,6 @@
-import { ByteReader, ByteWriter } from '#base';
-import type { MachineId, OperationId, TimerId } from '#protocol';
 import { expect, it } from 'vitest';
+import { ByteReader, ByteWriter } from '../../src/base/index.js';
+import type { MachineId, OperationId, TimerId } from '../../src/protocol/index.js';
 import { readTimers, writeTimers } from '../../src/state-machine/snapshot/replica-snapshot.js';
 import type { PendingMachineTimers, Timer } from '../../src/state-machine/timers.js';
 

@@ -1,4 +1,7 @@
-import { concatBytes, hash128 } from '#base';
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { scaled } from '../../../../test/support/seeds.js';
+import { concatBytes, hash128 } from '../../src/base/index.js';
 import {
   encodeProposal,
   encodeTimestampedProposal,
@@ -7,13 +10,10 @@ import {
   MASTER_MACHINE,
   type Proposal,
   type SessionId,
-} from '#protocol';
-import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+} from '../../src/protocol/index.js';
 import { cmd, defineOperations, Replica, StateMachine } from '../../src/state-machine/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 import { applyTo, createReplica, history, visible } from './ledger.js';
-import { scaled } from '../../../../test/support/seeds.js';
 
 const CHUNK_BYTES = 256 * 1024;
 const text = { kind: 'string' } as const;

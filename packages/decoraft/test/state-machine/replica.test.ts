@@ -1,3 +1,4 @@
+import { beforeEach, describe, expect, it } from 'vitest';
 import {
   encodeProposal,
   type Outcome,
@@ -5,8 +6,7 @@ import {
   type SessionId,
   encodeTimestampedProposal,
   type SubscriptionId,
-} from '#protocol';
-import { beforeEach, describe, expect, it } from 'vitest';
+} from '../../src/protocol/index.js';
 import {
   type Applied,
   cmd,

@@ -1,4 +1,5 @@
-import { stableHash } from '#base';
+import { describe, expect, it } from 'vitest';
+import { stableHash } from '../../src/base/index.js';
 import {
   type OperationTable,
   type RequestId,
@@ -6,8 +7,7 @@ import {
   type SessionId,
   encodeProposal,
   encodeTimestampedProposal,
-} from '#protocol';
-import { describe, expect, it } from 'vitest';
+} from '../../src/protocol/index.js';
 import {
   cmd,
   defineOperations,

@@ -1,5 +1,5 @@
-import type { TimerId } from '#protocol';
 import { expect, it } from 'vitest';
+import type { TimerId } from '../../src/protocol/index.js';
 import { cmd, qry, StateMachine } from '../../src/state-machine/index.js';
 
 type Step = { readonly kind: 'wait'; readonly forMs: number } | { readonly kind: 'do'; words: string[] };

@@ -1,12 +1,12 @@
+import fc from 'fast-check';
+import { beforeEach, describe, expect, it } from 'vitest';
 import {
   encodeProposal,
   machineId,
   type Proposal,
   type SessionId,
   encodeTimestampedProposal,
-} from '#protocol';
-import fc from 'fast-check';
-import { beforeEach, describe, expect, it } from 'vitest';
+} from '../../src/protocol/index.js';
 import {
   type Applied,
   cmd,

@@ -1,7 +1,7 @@
-import type { DecoraftError } from '#base';
-import type { Outcome, RequestId, SessionId } from '#protocol';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
+import type { DecoraftError } from '../../src/base/index.js';
+import type { Outcome, RequestId, SessionId } from '../../src/protocol/index.js';
 import { AgreedLimits, type Session, Sessions } from '../../src/state-machine/sessions.js';
 
 const id = 1 as SessionId;

@@ -1,10 +1,10 @@
-import type { MachineId, OperationId, TimerId } from '#protocol';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { scaled } from '../../../../test/support/seeds.js';
+import type { MachineId, OperationId, TimerId } from '../../src/protocol/index.js';
 import { AgreedLimits } from '../../src/state-machine/sessions.js';
 import { type Timer, Timers } from '../../src/state-machine/timers.js';
 import { AlarmLog, alarmReplica } from './alarm.js';
-import { scaled } from '../../../../test/support/seeds.js';
 
 type Step =
   | { readonly kind: 'add'; readonly machine: number; readonly dueMs: number }

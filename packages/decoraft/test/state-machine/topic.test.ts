@@ -1,6 +1,11 @@
-import { compareEventPositions, type EventPosition, type SessionId, type SubscriptionId } from '#protocol';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import {
+  compareEventPositions,
+  type EventPosition,
+  type SessionId,
+  type SubscriptionId,
+} from '../../src/protocol/index.js';
 import { type Subscription, Topic } from '../../src/state-machine/topic.js';
 
 const at = (index: number, ordinal = 0): EventPosition => ({ index, ordinal });

@@ -1,3 +1,4 @@
+import { describe, expect, it } from 'vitest';
 import {
   encodeProposal,
   type MachineHash,
@@ -5,8 +6,7 @@ import {
   type Proposal,
   type SessionId,
   encodeTimestampedProposal,
-} from '#protocol';
-import { describe, expect, it } from 'vitest';
+} from '../../src/protocol/index.js';
 import { type Replica, removeSessions } from '../../src/state-machine/index.js';
 import { AlarmLog, alarmReplica } from './alarm.js';
 import { call } from './fixtures.js';

@@ -1,8 +1,8 @@
-import type { Index, Term } from '#raft';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import type { Index, Term } from '../../src/raft/index.js';
 import {
   type BackupDescription,
   computeLengthAndChecksum,

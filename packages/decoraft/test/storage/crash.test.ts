@@ -1,13 +1,13 @@
-import { createDeferred } from '#base';
-import type { AppendBatch } from '#raft';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { scaled, seeds } from '../../../../test/support/seeds.js';
+import { createDeferred } from '../../src/base/index.js';
+import type { AppendBatch } from '../../src/raft/index.js';
 import { type DiskOperation, SimulatedDisk, systemError } from '../../src/storage/simulated.js';
 import { openOn, type Sizes } from './support/durable.js';
 import { entries, hardState, at as index } from './support/entries.js';
 import { LogTwin, snapshotAt } from './support/log-twin.js';
 import type { WholeBatch } from './support/snapshots.js';
-import { scaled, seeds } from '../../../../test/support/seeds.js';
 
 /** Calls on a log that are not awaited. */
 type Call =

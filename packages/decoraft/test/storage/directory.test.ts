@@ -2,7 +2,7 @@ import { mkdtemp, open, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { DecoraftError } from '#base';
+import { DecoraftError } from '../../src/base/index.js';
 import { lockDirectory, tryLockWithProgram } from '../../src/storage/directory-lock.js';
 import type { Disk } from '../../src/storage/disk.js';
 import { durableStorage } from '../../src/storage/durable-storage.js';

@@ -1,9 +1,9 @@
-import { createDeferred } from '#base';
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { createDeferred } from '../../src/base/index.js';
 import type { Disk } from '../../src/storage/disk.js';
 import { durableStorage } from '../../src/storage/durable-storage.js';
 import { systemError } from '../../src/storage/simulated.js';

@@ -1,5 +1,5 @@
-import { VirtualClock } from '#base';
 import { describe, expect, it } from 'vitest';
+import { VirtualClock } from '../../src/base/index.js';
 import { durableStorage } from '../../src/storage/durable-storage.js';
 import { SimulatedDisk, systemError } from '../../src/storage/simulated.js';
 import type { LogStoreWithStatistics } from '../../src/storage/storage.js';

@@ -1,5 +1,5 @@
-import { createDeferred } from '#base';
 import { describe, expect, it } from 'vitest';
+import { createDeferred } from '../../src/base/index.js';
 import { memoryStorage } from '../../src/storage/memory-storage.js';
 import { SimulatedDisk } from '../../src/storage/simulated.js';
 import { getStatistics } from '../../src/storage/storage.js';

@@ -1,9 +1,9 @@
-import { createDeferred } from '#base';
-import type { Index } from '#raft';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { createDeferred } from '../../src/base/index.js';
+import type { Index } from '../../src/raft/index.js';
 import { durableStorage, type InspectedDirectory, inspectDirectory } from '../../src/storage/index.js';
 import { batch, NODE_A } from './support/entries.js';
 import { CONFIGURATION } from './support/snapshots.js';

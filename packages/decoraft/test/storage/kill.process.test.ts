@@ -1,13 +1,13 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { seededRandom } from '#base';
 import { expect, it } from 'vitest';
+import { scaled } from '../../../../test/support/seeds.js';
+import { seededRandom } from '../../src/base/index.js';
 import { durableStorage } from '../../src/storage/durable-storage.js';
 import { allEntries, hardState, NODE_A } from './support/entries.js';
 import { read, snapshot } from './support/snapshots.js';
 import { WriterProcess } from './support/writer-process.js';
-import { scaled } from '../../../../test/support/seeds.js';
 
 const ROUNDS = scaled(5);
 const SEED = 7;

@@ -1,5 +1,5 @@
-import type { NodeId } from '#raft';
 import { describe, expect, it } from 'vitest';
+import type { NodeId } from '../../src/raft/index.js';
 import type { Storage } from '../../src/storage/storage.js';
 import { logInstallationContract } from './log-installation-contract.js';
 import { logSnapshotContract } from './log-snapshot-contract.js';

@@ -1,5 +1,5 @@
-import { seededRandom } from '#base';
 import { afterAll, expect, it } from 'vitest';
+import { seededRandom } from '../../src/base/index.js';
 import { SimulatedDisk } from '../../src/storage/simulated.js';
 import { openOn, type Sizes } from './support/durable.js';
 import { batch } from './support/entries.js';

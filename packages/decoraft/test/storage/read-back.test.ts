@@ -1,7 +1,7 @@
-import { createDeferred, seededRandom } from '#base';
-import type { Entry } from '#raft';
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
+import { createDeferred, seededRandom } from '../../src/base/index.js';
+import type { Entry } from '../../src/raft/index.js';
 import { SimulatedDisk, systemError } from '../../src/storage/simulated.js';
 import { openOn, RecordingLogger, segmentFile } from './support/durable.js';
 import { at, batch, entries } from './support/entries.js';

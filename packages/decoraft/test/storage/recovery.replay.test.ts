@@ -1,5 +1,5 @@
-import { MalformedBytes } from '#base';
 import { describe, expect, it } from 'vitest';
+import { MalformedBytes } from '../../src/base/index.js';
 import type { LogChange } from '../../src/storage/log/log-change.js';
 import type { LogContent } from '../../src/storage/log/log-view.js';
 import { decodeBody, encodeChange, RecordBuffer } from '../../src/storage/log/record.js';

@@ -1,6 +1,6 @@
-import { seededRandom } from '#base';
-import { nodeId, toIndex, toTerm } from '#raft';
 import { describe, expect, it } from 'vitest';
+import { seededRandom } from '../../src/base/index.js';
+import { nodeId, toIndex, toTerm } from '../../src/raft/index.js';
 import { durableReplicaStore } from '../../src/storage/replica-store.js';
 import { SimulatedDisk, systemError } from '../../src/storage/simulated.js';
 

@@ -1,9 +1,9 @@
-import { noopLogger } from '#base';
-import { prepareScratchFiles } from '#storage';
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { noopLogger } from '../../src/base/index.js';
+import { prepareScratchFiles } from '../../src/storage/index.js';
 
 function measureBuffers(): number {
   gc!();

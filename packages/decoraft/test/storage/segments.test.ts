@@ -1,5 +1,5 @@
-import { createDeferred } from '#base';
 import { describe, expect, it } from 'vitest';
+import { createDeferred } from '../../src/base/index.js';
 import { decodeSegmentHeader, encodeSegmentHeader } from '../../src/storage/log/segment.js';
 import { SimulatedDisk } from '../../src/storage/simulated.js';
 import { openOn, catchRejection, SALT, SEGMENT_BYTES, segmentFile, withLog } from './support/durable.js';

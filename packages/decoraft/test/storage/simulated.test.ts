@@ -1,5 +1,5 @@
-import { createDeferred } from '#base';
 import { describe, expect, it } from 'vitest';
+import { createDeferred } from '../../src/base/index.js';
 import { type DiskOperation, SimulatedDisk, systemError } from '../../src/storage/simulated.js';
 
 const bytes = (length: number, value: number): Uint8Array => new Uint8Array(length).fill(value);

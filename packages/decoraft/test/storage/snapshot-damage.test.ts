@@ -1,6 +1,6 @@
-import type { LogStore } from '#raft';
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
+import type { LogStore } from '../../src/raft/index.js';
 import { SimulatedDisk } from '../../src/storage/simulated.js';
 import { encodeSnapshotHeader } from '../../src/storage/snapshots/snapshot-file.js';
 import { copyDisk, openOn, RecordingLogger, catchRejection, withLog } from './support/durable.js';

@@ -1,5 +1,5 @@
-import { createDeferred } from '#base';
 import { describe, expect, it } from 'vitest';
+import { createDeferred } from '../../src/base/index.js';
 import { durableStorage } from '../../src/storage/durable-storage.js';
 import {
   type DiskFault,

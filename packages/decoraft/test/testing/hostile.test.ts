@@ -1,5 +1,8 @@
-import { seededRandom } from '#base';
-import { MachineClient } from '#client';
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { scaled, SEED, seeds } from '../../../../test/support/seeds.js';
+import { seededRandom } from '../../src/base/index.js';
+import { MachineClient } from '../../src/client/index.js';
 import {
   encodeProposal,
   encodeTimestampedProposal,
@@ -7,16 +10,13 @@ import {
   operationId,
   type Proposal,
   type SessionId,
-} from '#protocol';
-import { decodeValue, encodeValue } from '#rpc';
-import { Replica } from '#state-machine';
-import fc from 'fast-check';
-import { expect, it } from 'vitest';
-import { scaled, SEED, seeds } from '../../../../test/support/seeds.js';
+} from '../../src/protocol/index.js';
+import { decodeValue, encodeValue } from '../../src/rpc/index.js';
+import { Replica } from '../../src/state-machine/index.js';
+import { simulate } from '../../src/testing/index.js';
 import { HOSTILE } from '../../src/testing/hostile/client.js';
 import { HostileMessages } from '../../src/testing/hostile/messages.js';
 import { TARGET, Target } from '../../src/testing/hostile/target.js';
-import { simulate } from '../../src/testing/index.js';
 
 class TargetClient extends MachineClient {
   publish(topic: string): Promise<unknown> {

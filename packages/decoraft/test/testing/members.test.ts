@@ -1,7 +1,8 @@
-import { type Clock, DecoraftError } from '#base';
-import type { Cluster } from '#client';
-import { Member, type MembershipChange, Observer } from '#membership';
 import { expect, it, vi } from 'vitest';
+import { seeds } from '../../../../test/support/seeds.js';
+import { type Clock, DecoraftError } from '../../src/base/index.js';
+import type { Cluster } from '../../src/client/index.js';
+import { Member, type MembershipChange, Observer } from '../../src/membership/index.js';
 import {
   FAULT_KINDS,
   type FaultKind,
@@ -10,7 +11,6 @@ import {
   type WorkloadContext,
 } from '../../src/testing/index.js';
 import { Leases } from './support/leases.js';
-import { seeds } from '../../../../test/support/seeds.js';
 
 // Simulates whole clusters on shared cores.
 vi.setConfig({ testTimeout: 240_000 });

@@ -1,5 +1,6 @@
-import type { Consistency } from '#protocol';
 import { describe, expect, it } from 'vitest';
+import { seeds } from '../../../../test/support/seeds.js';
+import type { Consistency } from '../../src/protocol/index.js';
 import {
   type Check,
   counterModel,
@@ -11,7 +12,6 @@ import {
   type Workload,
 } from '../../src/testing/index.js';
 import { Counter, CounterClient } from './support/machines.js';
-import { seeds } from '../../../../test/support/seeds.js';
 
 const LEVELS: readonly Consistency[] = ['session', 'linearizable', 'lease', 'local'];
 

@@ -1,5 +1,5 @@
-import { cmd, defineOperations, event, qry, StateMachine, sub } from '#state-machine';
 import { expect, expectTypeOf, it } from 'vitest';
+import { cmd, defineOperations, event, qry, StateMachine, sub } from '../../src/state-machine/index.js';
 import { testMachine } from '../../src/testing/index.js';
 import { ClockCounter, ProcessCounter } from './support/machines.js';
 

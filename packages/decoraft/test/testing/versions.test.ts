@@ -1,10 +1,10 @@
-import { stableHash } from '#base';
-import type { Operation } from '#protocol';
-import { cmd, defineOperations, qry, StateMachine } from '#state-machine';
 import { expect, it, vi } from 'vitest';
+import { seeds } from '../../../../test/support/seeds.js';
+import { stableHash } from '../../src/base/index.js';
+import type { Operation } from '../../src/protocol/index.js';
+import { cmd, defineOperations, qry, StateMachine } from '../../src/state-machine/index.js';
 import { type Check, counterModel, linearizable, simulate } from '../../src/testing/index.js';
 import { countAndRead, counterRun } from './support/counter-run.js';
-import { seeds } from '../../../../test/support/seeds.js';
 
 vi.setConfig({ testTimeout: 600_000 });
 

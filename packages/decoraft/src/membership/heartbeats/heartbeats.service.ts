@@ -1,7 +1,7 @@
-import { DecoraftError } from '#base';
-import type { Dialer, Service } from '#rpc';
-import { rpc, RpcService } from '#service';
-import type { StateMachine } from '#state-machine';
+import { DecoraftError } from '../../base/index.js';
+import type { Dialer, Service } from '../../rpc/index.js';
+import { rpc, RpcService } from '../../service/index.js';
+import type { StateMachine } from '../../state-machine/index.js';
 import type { HeartbeatResponse, MemberIncarnation, MemberRecord } from '../records.js';
 import type { MemberRegistry } from '../registry/member-registry.machine.js';
 import type { FailureDetector } from './failure-detector.js';

@@ -6,9 +6,9 @@ import {
   type Random,
   systemClock,
   systemRandom,
-} from '#base';
-import { type Cluster, connect } from '#client';
-import type { Dialer } from '#rpc';
+} from '../../base/index.js';
+import { type Cluster, connect } from '../../client/index.js';
+import type { Dialer } from '../../rpc/index.js';
 import { FailureDetector } from '../heartbeats/failure-detector.js';
 import { HeartbeatsClient } from '../heartbeats/generated/heartbeats.client.js';
 import '../heartbeats/generated/operations.js';

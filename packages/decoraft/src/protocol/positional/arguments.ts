@@ -29,10 +29,10 @@
  * called, without `eval`; `write.ts` and `read.ts` are the parts. Tests compare them with
  * `test/support/reference-codec.ts`.
  */
-import { DecoraftError } from '#base';
+import { DecoraftError } from '../../base/index.js';
 import { checkArguments } from '../check-arguments.js';
-import { argumentsHash } from '../schema-text.js';
 import { getNamedType, type NamedTypes, type Operation, type Schema } from '../schema.js';
+import { argumentsHash } from '../schema-text.js';
 import { HEADER_BYTES, POSITIONAL_MARK, PositionalReader, PositionalWriter } from './buffers.js';
 import { CodecComposer } from './compose.js';
 import { type Read, readers, readOptional, readRest, readValue } from './read.js';

@@ -1,4 +1,4 @@
-import { DecoraftError } from '#base';
+import { DecoraftError } from '../../base/index.js';
 
 /** The first byte of positional arguments. No MessagePack value starts with it. */
 export const POSITIONAL_MARK = 0xc1;

@@ -1,6 +1,6 @@
-import { compareText, InvariantViolation, unreachable } from '#base';
-import { canonicalOptions } from '../schema-text.js';
+import { compareText, InvariantViolation, unreachable } from '../../base/index.js';
 import { type NamedTypes, type PropertySchema, resolveSchema, type Schema } from '../schema.js';
+import { canonicalOptions } from '../schema-text.js';
 
 /** A property with the codec of its value. */
 export interface PropertyCodec<Codec> {

@@ -1,7 +1,7 @@
 /**
  * Decoders of values. They return values of the declared type, or throw `InvalidArgument` with the offset.
  */
-import { countKey } from '#base';
+import { countKey } from '../../base/index.js';
 import {
   FORM,
   MAX_DATE_MS,

@@ -2,7 +2,7 @@
  * Encoders of values. They return `false` if a value does not fit its type; the caller must then discard the
  * bytes written.
  */
-import { isWellFormed } from '#base';
+import { isWellFormed } from '../../base/index.js';
 import { isPlainObject } from '../schema.js';
 import {
   FORM,

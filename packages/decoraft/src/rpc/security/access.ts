@@ -1,4 +1,4 @@
-import type { ThrottledLogger } from '#base';
+import type { ThrottledLogger } from '../../base/index.js';
 import {
   type Access,
   assertSynchronous,
@@ -9,7 +9,7 @@ import {
   type Principal,
   type RequestedCall,
   toPrincipal,
-} from '#base';
+} from '../../base/index.js';
 import type { Metadata } from '../channel.js';
 import type { Caller } from '../service.js';
 import type { Account, Accounts } from './quotas.js';

@@ -1,4 +1,4 @@
-import type { ThrottledLogger } from '#base';
+import type { ThrottledLogger } from '../../base/index.js';
 import {
   assertSynchronous,
   type Clock,
@@ -8,7 +8,7 @@ import {
   type Principal,
   toPrincipal,
   toRoles,
-} from '#base';
+} from '../../base/index.js';
 import type { AcceptedConnection, VerifiedCertificate } from '../connection.js';
 import type { Secret, TlsFiles } from '../credentials.js';
 import {

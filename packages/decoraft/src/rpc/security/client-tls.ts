@@ -1,4 +1,3 @@
-import { DecoraftError, onAbort } from '#base';
 import { X509Certificate } from 'node:crypto';
 import { connect as connectTcp, isIP, type Socket } from 'node:net';
 import {
@@ -8,6 +7,7 @@ import {
   createSecureContext,
   type TLSSocket,
 } from 'node:tls';
+import { DecoraftError, onAbort } from '../../base/index.js';
 import { formatAddress, type HostAndPort } from '../connection.js';
 import type { DialCredentials, TlsFiles } from '../credentials.js';
 import { ClientHandshakeQueue } from './handshake-queues.js';

@@ -3,7 +3,7 @@
  * connect timeout. Both queues serve the newest attempt first. The oldest is about to time out: serving it
  * wastes the work, and its retry keeps the queue as long as before, so that no client ever connects.
  */
-import { type Clock, onAbort } from '#base';
+import { type Clock, onAbort } from '../../base/index.js';
 
 /** The longest time for which accepting connections delays handshakes. */
 const MAX_ACCEPTING_MS = 100;

@@ -8,7 +8,7 @@ import {
   randomBytes,
 } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { DecoraftError, getErrorMessage } from '#base';
+import { DecoraftError, getErrorMessage } from '../../base/index.js';
 import type { Secret, TlsFiles } from '../credentials.js';
 
 /** The public key of the authority allows offline guesses, so the secret must be as strong as a key. */

@@ -24,7 +24,7 @@ import {
   type Principal,
   sleep,
   ThrottledLogger,
-} from '#base';
+} from '../../base/index.js';
 
 /** The limits of one user on one node. Each is a positive integer, or Infinity. */
 export interface Quotas {

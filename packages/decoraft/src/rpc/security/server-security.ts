@@ -6,7 +6,7 @@ import {
   type Logger,
   ThrottledLogger,
   type Timer,
-} from '#base';
+} from '../../base/index.js';
 import { type Dialer, isLoopback, parseAddress } from '../connection.js';
 import type { RpcLimits } from '../limits.js';
 import type { RpcServerOptions } from '../server/rpc-server.js';

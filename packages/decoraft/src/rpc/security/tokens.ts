@@ -1,6 +1,6 @@
-import { DecoraftError, getErrorMessage, toPrincipal } from '#base';
 import type * as Jose from 'jose';
 import type { JWTPayload, JWTVerifyGetKey, JWTVerifyOptions } from 'jose';
+import { DecoraftError, getErrorMessage, toPrincipal } from '../../base/index.js';
 import { isLoopback } from '../connection.js';
 import type { Secret } from '../credentials.js';
 import type { TokenInfo } from './access.js';

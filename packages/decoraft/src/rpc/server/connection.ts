@@ -8,7 +8,7 @@ import {
   MalformedBytes,
   type Timer,
   WaitQueue,
-} from '#base';
+} from '../../base/index.js';
 import { type AcceptedConnection, type ConnectionEvents, FrameBatcher, KeepAlive } from '../connection.js';
 import {
   CloseCode,
@@ -26,12 +26,12 @@ import {
   writeHello,
   writePayload,
 } from '../frames.js';
+import { getMaxStreams } from '../limits.js';
 import { isPart, PartJoiner } from '../parts.js';
 import type { AuthenticatedCaller, Identity } from '../security/access.js';
 import type { Authenticator } from '../security/authenticator.js';
 import type { Account } from '../security/quotas.js';
 import type { ConnectionInfo } from '../service.js';
-import { getMaxStreams } from '../limits.js';
 import { Dispatcher, type ServerScope, SHUTTING_DOWN } from './dispatcher.js';
 
 /** Estimates of work that no handler measures: sockets, TLS, and the verification of a token. */

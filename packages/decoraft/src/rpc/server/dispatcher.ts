@@ -14,7 +14,7 @@ import {
   type Principal,
   runWithoutContext,
   type TryAcquireOptions,
-} from '#base';
+} from '../../base/index.js';
 import { decodeMetadata, type Metadata, NO_METADATA } from '../channel.js';
 import type { RequestFrame } from '../frames.js';
 import { getMaxStreams, type RpcLimits } from '../limits.js';

@@ -1,6 +1,6 @@
 /** Requests with bodies and responses that stream, for Node's HTTP server and for `fetch` handlers. */
-import { createDeferred, DecoraftError } from '#base';
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { createDeferred, DecoraftError } from '../../base/index.js';
 import { type ClientCertificate, formatAddress } from '../connection.js';
 import type { HttpRequest } from './http-routes.js';
 

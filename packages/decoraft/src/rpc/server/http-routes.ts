@@ -1,4 +1,4 @@
-import { DecoraftError, getErrorMessage, type Logger } from '#base';
+import { DecoraftError, getErrorMessage, type Logger } from '../../base/index.js';
 import { isLoopback } from '../connection.js';
 import type { ApiHandler } from './http-exchange.js';
 

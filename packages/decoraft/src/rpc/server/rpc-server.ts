@@ -9,7 +9,7 @@ import {
   type Principal,
   systemClock,
   ThrottledLogger,
-} from '#base';
+} from '../../base/index.js';
 import type {
   AcceptedConnection,
   BoundListener,

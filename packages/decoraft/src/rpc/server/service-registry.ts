@@ -9,7 +9,7 @@ import {
   rejectOnAbort,
   toRoles,
   unreachable,
-} from '#base';
+} from '../../base/index.js';
 import { type Account, withoutReserve } from '../security/quotas.js';
 import { type CallContext, type Method, methodId, type Service, serviceId } from '../service.js';
 

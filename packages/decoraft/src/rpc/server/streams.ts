@@ -1,4 +1,4 @@
-import { DecoraftError, MalformedBytes, unreachable } from '#base';
+import { DecoraftError, MalformedBytes, unreachable } from '../../base/index.js';
 import type { RequestFrame } from '../frames.js';
 import type { Method } from '../service.js';
 import { ITEM_OVERHEAD_BYTES, StreamReceiver, StreamSender } from '../streams.js';

@@ -1,11 +1,3 @@
-import {
-  createDeferred,
-  DecoraftError,
-  getErrorMessage,
-  type Logger,
-  systemClock,
-  ThrottledLogger,
-} from '#base';
 import cluster from 'node:cluster';
 import {
   createServer,
@@ -17,6 +9,14 @@ import {
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type RawData, type WebSocket, WebSocketServer } from 'ws';
+import {
+  createDeferred,
+  DecoraftError,
+  getErrorMessage,
+  type Logger,
+  systemClock,
+  ThrottledLogger,
+} from '../../base/index.js';
 import {
   type AcceptedConnection,
   type BoundListener,

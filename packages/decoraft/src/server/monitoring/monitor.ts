@@ -1,10 +1,10 @@
-import type { DecoraftError } from '#base';
-import { describeWait, getErrorMessage, hasCode, sleep, withTimeout } from '#base';
-import { DEFAULT_GROUP, groupServiceName } from '#protocol';
-import type { HttpRequest, HttpResponse, RpcServer } from '#rpc/server';
-import type { Health } from '#service/standard';
-import { getStatistics } from '#storage';
 import { createHash, timingSafeEqual } from 'node:crypto';
+import type { DecoraftError } from '../../base/index.js';
+import { describeWait, getErrorMessage, hasCode, sleep, withTimeout } from '../../base/index.js';
+import { DEFAULT_GROUP, groupServiceName } from '../../protocol/index.js';
+import type { HttpRequest, HttpResponse, RpcServer } from '../../rpc/server/index.js';
+import type { Health } from '../../service/standard/index.js';
+import { getStatistics } from '../../storage/index.js';
 import type { GroupLifecycle } from '../group-lifecycle.js';
 import { getLifecycle, type RaftService } from '../raft-service.js';
 import { writeGroupMetrics, writeProcessMetrics, writeServerMetrics } from './metrics.js';

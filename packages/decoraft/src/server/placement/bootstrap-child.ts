@@ -1,9 +1,9 @@
-import { BOOTSTRAP_TERM, encodeNodeSnapshotHeader } from '#host';
-import type { SplitRecord } from '#placement';
-import { encodeMembershipSnapshot, type MemberAddress, memberRecord } from '#protocol';
-import { createConfiguration, type LogStore, nodeId, toIndex } from '#raft';
-import { createChildSnapshot } from '#state-machine';
-import { beginWithSnapshot } from '#storage';
+import { BOOTSTRAP_TERM, encodeNodeSnapshotHeader } from '../../host/index.js';
+import type { SplitRecord } from '../../placement/index.js';
+import { encodeMembershipSnapshot, type MemberAddress, memberRecord } from '../../protocol/index.js';
+import { createConfiguration, type LogStore, nodeId, toIndex } from '../../raft/index.js';
+import { createChildSnapshot } from '../../state-machine/index.js';
+import { beginWithSnapshot } from '../../storage/index.js';
 
 /** Like `bootstrapLog`, for a group that a split creates. Every founder writes the same bytes. */
 export function bootstrapChild(

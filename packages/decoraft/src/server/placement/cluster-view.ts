@@ -1,5 +1,5 @@
-import { DecoraftError } from '#base';
-import { type Cluster, connect } from '#client';
+import { DecoraftError } from '../../base/index.js';
+import { type Cluster, connect } from '../../client/index.js';
 import {
   type GroupPlacement,
   PLACEMENT_NAME,
@@ -7,10 +7,10 @@ import {
   type PlacementTable,
   PlacementTableClient,
   type SplitRecord,
-} from '#placement';
-import { DEFAULT_GROUP, groupServiceName } from '#protocol';
-import { serviceId } from '#rpc';
-import type { RpcServer } from '#rpc/server';
+} from '../../placement/index.js';
+import { DEFAULT_GROUP, groupServiceName } from '../../protocol/index.js';
+import { serviceId } from '../../rpc/index.js';
+import type { RpcServer } from '../../rpc/server/index.js';
 import { LeaderClient } from '../leader-client.js';
 import type { NodePorts } from '../options.js';
 import { getLifecycle, type RaftService } from '../raft-service.js';

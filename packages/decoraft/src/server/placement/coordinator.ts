@@ -1,5 +1,5 @@
-import { getErrorMessage, type Logger, ThrottledLogger } from '#base';
-import type { HostPorts, RaftNode } from '#host';
+import { getErrorMessage, type Logger, ThrottledLogger } from '../../base/index.js';
+import type { HostPorts, RaftNode } from '../../host/index.js';
 import {
   chooseVoters,
   type GroupPlacement,
@@ -7,8 +7,8 @@ import {
   PLACEMENT_NAME,
   plan,
   type PlannedNode,
-} from '#placement';
-import type { GroupMember } from '#protocol';
+} from '../../placement/index.js';
+import type { GroupMember } from '../../protocol/index.js';
 import { getLifecycle } from '../raft-service.js';
 import type { ClusterView, TableCopy } from './cluster-view.js';
 import type { Declarations } from './declarations.js';

@@ -1,5 +1,5 @@
-import { backoff, DecoraftError, getErrorMessage, sleep, type Wait } from '#base';
-import type { RaftNode } from '#host';
+import { backoff, DecoraftError, getErrorMessage, sleep, type Wait } from '../../base/index.js';
+import type { RaftNode } from '../../host/index.js';
 import {
   encodeProposal,
   GROUP_METHOD,
@@ -7,8 +7,8 @@ import {
   MAX_PART_BYTES,
   type Proposal,
   type Receipt,
-} from '#protocol';
-import { decodeValue } from '#rpc';
+} from '../../protocol/index.js';
+import { decodeValue } from '../../rpc/index.js';
 import type { GroupLifecycle } from '../group-lifecycle.js';
 import type { ClusterView } from './cluster-view.js';
 

@@ -1,7 +1,13 @@
-import { DecoraftError } from '#base';
-import { findDeclaration } from '#placement';
-import { assertNotChildGroup, checkGroupName, DEFAULT_GROUP, getRootGroup, isChildGroup } from '#protocol';
-import { selectEntities } from '#state-machine';
+import { DecoraftError } from '../../base/index.js';
+import { findDeclaration } from '../../placement/index.js';
+import {
+  assertNotChildGroup,
+  checkGroupName,
+  DEFAULT_GROUP,
+  getRootGroup,
+  isChildGroup,
+} from '../../protocol/index.js';
+import { selectEntities } from '../../state-machine/index.js';
 import { checkPlacedGroup } from '../check-options.js';
 import type { PlacedGroup, PlacementOptions } from '../options.js';
 

@@ -1,7 +1,7 @@
-import { getErrorMessage, Semaphore } from '#base';
-import type { RaftNode } from '#host';
-import { type GroupPlacement, isMoving } from '#placement';
-import { getNodeName } from '#protocol';
+import { getErrorMessage, Semaphore } from '../../base/index.js';
+import type { RaftNode } from '../../host/index.js';
+import { type GroupPlacement, isMoving } from '../../placement/index.js';
+import { getNodeName } from '../../protocol/index.js';
 import type { GroupLifecycle } from '../group-lifecycle.js';
 import { getLifecycle } from '../raft-service.js';
 import type { ClusterView } from './cluster-view.js';

@@ -1,4 +1,4 @@
-import { DecoraftError, getErrorMessage, sleep, type Timer, withTimeout } from '#base';
+import { DecoraftError, getErrorMessage, sleep, type Timer, withTimeout } from '../../base/index.js';
 import {
   type GroupOverview,
   type LeaderReport,
@@ -8,11 +8,11 @@ import {
   type PlacementOverview,
   PlacementService,
   PlacementTable,
-} from '#placement';
-import { DEFAULT_GROUP_LIMITS, type GroupMember, isChildGroup } from '#protocol';
-import type { RpcServer } from '#rpc/server';
-import { Replica } from '#state-machine';
-import { decodeValue, encodeValue } from '#rpc';
+} from '../../placement/index.js';
+import { DEFAULT_GROUP_LIMITS, type GroupMember, isChildGroup } from '../../protocol/index.js';
+import { decodeValue, encodeValue } from '../../rpc/index.js';
+import type { RpcServer } from '../../rpc/server/index.js';
+import { Replica } from '../../state-machine/index.js';
 import type { GroupLifecycle } from '../group-lifecycle.js';
 import type { NodeGroups, ServedGroup } from '../node-groups.js';
 import type { NodePorts, PlacementOptions } from '../options.js';

@@ -7,12 +7,12 @@ import {
   onAbort,
   Semaphore,
   sleep,
-} from '#base';
-import { bootstrapLog, GroupRelay } from '#host';
-import { DEFAULT_GROUP, groupServiceName } from '#protocol';
-import { serviceId } from '#rpc';
-import type { RpcServer } from '#rpc/server';
-import type { NodeLog, ReplicaStore } from '#storage';
+} from '../../base/index.js';
+import { bootstrapLog, GroupRelay } from '../../host/index.js';
+import { DEFAULT_GROUP, groupServiceName } from '../../protocol/index.js';
+import { serviceId } from '../../rpc/index.js';
+import type { RpcServer } from '../../rpc/server/index.js';
+import type { NodeLog, ReplicaStore } from '../../storage/index.js';
 import { BACKUP_METHOD } from '../backup.js';
 import type { GroupLifecycle } from '../group-lifecycle.js';
 import { ClusterJoiner, createStartupContext, isEmptyLog, type StartupContext } from '../join-cluster.js';

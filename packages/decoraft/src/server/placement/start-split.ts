@@ -1,8 +1,8 @@
-import { DecoraftError, NO_BYTES } from '#base';
-import { chooseParent } from '#placement';
-import { DEFAULT_GROUP, getRootGroup, GROUP_METHOD, type GroupInfo } from '#protocol';
-import { decodeValue } from '#rpc';
-import { getEntityOptions, type StateMachine } from '#state-machine';
+import { DecoraftError, NO_BYTES } from '../../base/index.js';
+import { chooseParent } from '../../placement/index.js';
+import { DEFAULT_GROUP, getRootGroup, GROUP_METHOD, type GroupInfo } from '../../protocol/index.js';
+import { decodeValue } from '../../rpc/index.js';
+import { getEntityOptions, type StateMachine } from '../../state-machine/index.js';
 import type { ClusterView } from './cluster-view.js';
 
 const TIMEOUT_MS = 10_000;

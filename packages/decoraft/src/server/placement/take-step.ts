@@ -1,7 +1,7 @@
-import { sleep, unreachable } from '#base';
-import type { HostPorts, RaftNode } from '#host';
-import { findNextStep, type Step, type StepInput } from '#placement';
-import { getNodeName } from '#protocol';
+import { sleep, unreachable } from '../../base/index.js';
+import type { HostPorts, RaftNode } from '../../host/index.js';
+import { findNextStep, type Step, type StepInput } from '../../placement/index.js';
+import { getNodeName } from '../../protocol/index.js';
 
 /** A member that lags by more than this time is not ready. */
 const MAX_LAG_MS = 500;

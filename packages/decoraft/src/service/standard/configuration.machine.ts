@@ -1,4 +1,4 @@
-import { compareText, DecoraftError } from '#base';
+import { compareText, DecoraftError } from '../../base/index.js';
 import type {
   GroupLimits,
   GroupMember,
@@ -6,8 +6,8 @@ import type {
   NamedSubscriptionRecord,
   OperationId,
   SessionId,
-} from '#protocol';
-import { derived, qry, StateMachine } from '#state-machine';
+} from '../../protocol/index.js';
+import { derived, qry, StateMachine } from '../../state-machine/index.js';
 import type { KnownMachine } from './master.machine.js';
 import type {
   EventSubscriptions,

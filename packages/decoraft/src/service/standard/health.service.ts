@@ -1,5 +1,12 @@
-import { type Clock, createDeferred, DecoraftError, type Deferred, systemClock, type Timer } from '#base';
-import { rpc, RpcService } from '#service';
+import {
+  type Clock,
+  createDeferred,
+  DecoraftError,
+  type Deferred,
+  systemClock,
+  type Timer,
+} from '../../base/index.js';
+import { rpc, RpcService } from '../index.js';
 import type { HealthStatus } from './records.js';
 
 /** Interval at which {@link Health.watch} checks for changes. */

@@ -1,7 +1,7 @@
 /**
  * # Built-in services and machines
  *
- * Written like those of users. Their clients are exported by `#service/client`.
+ * Written like those of users. Their clients are exported by `../client.ts`.
  *
  * - `health.service.ts`: whether a node can serve. `reflection.service.ts`: the services and machines of a
  *   node.

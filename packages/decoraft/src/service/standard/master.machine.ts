@@ -1,13 +1,13 @@
-import { compareText } from '#base';
-import type { MachineId, Operation, OperationKind } from '#protocol';
-import { derived, getOperations, qry, StateMachine } from '#state-machine';
+import { compareText } from '../../base/index.js';
+import type { MachineId, Operation, OperationKind, OperationTable } from '../../protocol/index.js';
+import { derived, qry, StateMachine } from '../../state-machine/index.js';
 import type { MachineRecord } from './records.js';
 
 /** A machine as registered with its replica. */
 export interface KnownMachine {
   readonly id: MachineId;
   readonly name: string;
-  readonly instance: StateMachine;
+  readonly table: OperationTable;
   readonly operations: ReadonlyMap<number, Operation>;
 }
 
@@ -40,11 +40,11 @@ export class Master extends StateMachine {
   }
 }
 
-function toRecord({ id, instance, name, operations }: KnownMachine): MachineRecord {
+function toRecord({ id, name, operations, table }: KnownMachine): MachineRecord {
   return {
     name,
     id,
-    className: getOperations(instance).machine,
+    className: table.machine,
     operations: Array.from(operations.values(), toOperation),
   };
 }

@@ -1,4 +1,10 @@
-import type { Operation, OperationKind, ParameterSchema, Schema, SourceSchema } from '#protocol';
+import type {
+  Operation,
+  OperationKind,
+  ParameterSchema,
+  Schema,
+  SourceSchema,
+} from '../../protocol/index.js';
 
 /** A machine of a group, on the node that replies. */
 export interface MachineRecord {

@@ -1,8 +1,8 @@
-import { DecoraftError } from '#base';
-import { machineId, type ServiceTable } from '#protocol';
-import type { MethodDescription, ServiceDescription } from '#rpc/server';
-import { rpc, RpcService } from '#service';
-import { getHostedOperations, type StateMachine } from '#state-machine';
+import { DecoraftError } from '../../base/index.js';
+import { machineId, type ServiceTable } from '../../protocol/index.js';
+import type { MethodDescription, ServiceDescription } from '../../rpc/server/index.js';
+import { getHostedOperations, type StateMachine } from '../../state-machine/index.js';
+import { rpc, RpcService } from '../index.js';
 import type { ProcedureDescription } from '../methods.js';
 import type {
   Reflected,

@@ -1,5 +1,5 @@
-import { compareText, DecoraftError } from '#base';
-import { cmd, event, qry, StateMachine, sub } from '#state-machine';
+import { compareText, DecoraftError } from '../../base/index.js';
+import { cmd, event, qry, StateMachine, sub } from '../../state-machine/index.js';
 import { checkWeight } from '../ring.js';
 import type { WeightRecord, WeightsView } from './weights.js';
 

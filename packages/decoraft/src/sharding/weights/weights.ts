@@ -1,4 +1,4 @@
-import { type Cluster, ResumingWatcher } from '#client';
+import { type Cluster, ResumingWatcher } from '../../client/index.js';
 import { ShardWeightsClient } from './generated/shard-weights.client.js';
 
 /** The weight of one member. */

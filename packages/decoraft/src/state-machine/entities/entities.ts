@@ -1,4 +1,4 @@
-import { DecoraftError, is, parseOptions } from '#base';
+import { DecoraftError, is, parseOptions } from '../../base/index.js';
 import type { StateMachine } from '../machine.js';
 
 /** Options of {@link entities}. They may differ between nodes. */

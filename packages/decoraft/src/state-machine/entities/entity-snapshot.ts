@@ -2,8 +2,8 @@
  * The entities of a machine in a snapshot: a stream of chunks. The first is an {@link EntitiesHead}. The
  * others are arrays in which keys and records alternate, sorted by key.
  */
-import { type CreateScratchTable, DecoraftError, isObject, NO_BYTES } from '#base';
-import { compareKeys } from '#protocol';
+import { type CreateScratchTable, DecoraftError, isObject, NO_BYTES } from '../../base/index.js';
+import { compareKeys } from '../../protocol/index.js';
 import type { MachineVersion } from '../machine-versions.js';
 import { PIECE_BYTES } from '../snapshot/state-source.js';
 import { decodeRecord } from './record.js';

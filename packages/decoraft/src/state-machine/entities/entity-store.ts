@@ -10,8 +10,13 @@
  *
  * Calls, events and live queries are those of a single machine, with the key as the first argument.
  */
-import { type CreateScratchTable, DecoraftError, getErrorMessageWithoutCode, NO_BYTES } from '#base';
-import { checkEntityKey, MAX_LISTED_KEYS, type SessionId } from '#protocol';
+import {
+  type CreateScratchTable,
+  DecoraftError,
+  getErrorMessageWithoutCode,
+  NO_BYTES,
+} from '../../base/index.js';
+import { checkEntityKey, MAX_LISTED_KEYS, type SessionId } from '../../protocol/index.js';
 import {
   type MachineVersion,
   migrateState,
@@ -23,9 +28,9 @@ import type { Shard } from '../shard/shard.js';
 import { PartDecoder } from '../snapshot/part-decoder.js';
 import { type MachineStateSource, StreamSource } from '../snapshot/state-source.js';
 import type { Timer } from '../timers.js';
+import { Entity } from './entity.js';
 import { EntityCache } from './entity-cache.js';
 import { EntityView, type Migration, RestoredEntities } from './entity-snapshot.js';
-import { Entity } from './entity.js';
 import { decodeRecord } from './record.js';
 import { EntityRows, NOT_INDEXED } from './rows.js';
 

@@ -1,7 +1,7 @@
-import { assertInvariant, DecoraftError } from '#base';
-import type { MachineId, TimerId } from '#protocol';
-import { type MachineVersion, type RunnableVersion } from '../machine-versions.js';
+import { assertInvariant, DecoraftError } from '../../base/index.js';
+import type { MachineId, TimerId } from '../../protocol/index.js';
 import { setKey, type StateMachine } from '../machine.js';
+import { type MachineVersion, type RunnableVersion } from '../machine-versions.js';
 import {
   callRestoredHook,
   decodeMachineState,

@@ -1,5 +1,11 @@
-import { ByteReader, ByteWriter, DecoraftError, type Principal } from '#base';
-import { type OperationId, readPrincipal, type SessionId, type TimerId, writePrincipal } from '#protocol';
+import { ByteReader, ByteWriter, DecoraftError, type Principal } from '../../base/index.js';
+import {
+  type OperationId,
+  readPrincipal,
+  type SessionId,
+  type TimerId,
+  writePrincipal,
+} from '../../protocol/index.js';
 
 /** A timer of one entity. Its arguments start with the key. */
 export interface EntityTimer {

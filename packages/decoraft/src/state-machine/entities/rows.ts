@@ -1,5 +1,11 @@
-import { ByteWriter, compareBytes, type CreateScratchTable, NO_BYTES, type ScratchTable } from '#base';
-import { compareKeys, type SessionId } from '#protocol';
+import {
+  ByteWriter,
+  compareBytes,
+  type CreateScratchTable,
+  NO_BYTES,
+  type ScratchTable,
+} from '../../base/index.js';
+import { compareKeys, type SessionId } from '../../protocol/index.js';
 import { type EntityHeader, getNextDueMs } from './record.js';
 
 /** The first byte of each row's key. The key of the entity comes last. */

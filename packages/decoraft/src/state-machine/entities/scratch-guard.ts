@@ -1,4 +1,4 @@
-import { type CreateScratchTable, DecoraftError, type ScratchTable } from '#base';
+import { type CreateScratchTable, DecoraftError, type ScratchTable } from '../../base/index.js';
 
 /**
  * Remembers the first failure to store or wake an entity. The failure is local to this node, so it must stop

@@ -1,6 +1,13 @@
 /** The items that neighbours exchange. They are encoded as MessagePack, and part of the log's format. */
-import type { Principal } from '#base';
-import type { Call, GroupLimits, MachineDefinition, MachineId, SessionId, SlotRange } from '#protocol';
+import type { Principal } from '../../base/index.js';
+import type {
+  Call,
+  GroupLimits,
+  MachineDefinition,
+  MachineId,
+  SessionId,
+  SlotRange,
+} from '../../protocol/index.js';
 import type { Kept } from '../idempotency-keys.js';
 
 export type Item = CopyItem | RootItem | MessageItem | EventItem;

@@ -1,4 +1,4 @@
-import { type ByteReader, type ByteWriter, NO_BYTES } from '#base';
+import { type ByteReader, type ByteWriter, NO_BYTES } from '../../base/index.js';
 import {
   type ChildGroup,
   type ItemPart,
@@ -8,7 +8,7 @@ import {
   readMany,
   SLOT_COUNT,
   writeItemParts,
-} from '#protocol';
+} from '../../protocol/index.js';
 
 /** A position in the entities of all machines, which are sorted by machine ID, then by key. */
 export interface Cursor {

@@ -1,4 +1,4 @@
-import { ByteReader, concatBytes, DecoraftError, NO_BYTES } from '#base';
+import { ByteReader, concatBytes, DecoraftError, NO_BYTES } from '../../base/index.js';
 import { INTEGRITY, IS_ARRAY, MEMORY_CLASSES, NO_PROTOTYPE, readText, TAG } from './format.js';
 
 const HEXADECIMAL = /^-?[0-9a-f]+$/;

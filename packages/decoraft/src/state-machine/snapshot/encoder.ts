@@ -1,4 +1,4 @@
-import { ByteWriter, DecoraftError, NO_BYTES, unreachable } from '#base';
+import { ByteWriter, DecoraftError, NO_BYTES, unreachable } from '../../base/index.js';
 import { type Collection, hasDataPrototype } from '../object-graph.js';
 import { BeforeImages, type CollectionImage, isDense, type MemoryImage } from './before-images.js';
 import {

@@ -1,4 +1,10 @@
-import { type ByteReader, type ByteWriter, DecoraftError, IDENTIFIER, isWellFormed } from '#base';
+import {
+  type ByteReader,
+  type ByteWriter,
+  DecoraftError,
+  IDENTIFIER,
+  isWellFormed,
+} from '../../base/index.js';
 
 /**
  * The tag before every value in a machine's state. Part of the disk format: never renumber.

@@ -1,4 +1,4 @@
-import { ByteReader, DecoraftError, getErrorMessageWithoutCode } from '#base';
+import { ByteReader, DecoraftError, getErrorMessageWithoutCode } from '../../base/index.js';
 import { StateDecoder } from './decoder.js';
 import { TAG } from './format.js';
 

@@ -9,7 +9,7 @@ import {
   type Principal,
   SequenceMap,
   unreachable,
-} from '#base';
+} from '../../base/index.js';
 import {
   BEFORE_ALL_EVENTS,
   bytesToKey,
@@ -31,7 +31,7 @@ import {
   writeGroupLimits,
   writeMachineDefinition,
   writePrincipal,
-} from '#protocol';
+} from '../../protocol/index.js';
 import type { NamedSnapshot } from '../named-subscriptions.js';
 import { countReplyBytes, type Session } from '../sessions.js';
 import { readShardState, type ShardState, writeShardState } from '../shard/shard-state.js';

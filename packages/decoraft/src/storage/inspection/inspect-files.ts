@@ -1,9 +1,10 @@
 import { join } from 'node:path';
-import { DecoraftError } from '#base';
+import { DecoraftError } from '../../base/index.js';
 import { type DiskFile, readAll } from '../disk.js';
 import { corrupted, systemCode } from '../errors.js';
 import type { LogView } from '../log/log-view.js';
 import { LogIndexBuilder, type RecoveredLog } from '../log/recovery.js';
+import { decodeSegmentHeader, FORMAT_VERSION, SEGMENT_HEADER_BYTES, segmentPath } from '../log/segment.js';
 import {
   asCorruption,
   type FoundSegment,
@@ -13,7 +14,6 @@ import {
   scanSegment,
   type StartedSegment,
 } from '../log/segment-reader.js';
-import { decodeSegmentHeader, FORMAT_VERSION, SEGMENT_HEADER_BYTES, segmentPath } from '../log/segment.js';
 import { readOnlyDisk } from '../node-disk.js';
 import {
   locateData,

@@ -1,7 +1,7 @@
-import { DecoraftError } from '#base';
-import type { LogReader, StoredSnapshot } from '#raft';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { DecoraftError } from '../../base/index.js';
+import type { LogReader, StoredSnapshot } from '../../raft/index.js';
 import { systemCode, toStorageError } from '../errors.js';
 import { LogView } from '../log/log-view.js';
 import { createEntryReader } from '../log/read-entries.js';

@@ -6,7 +6,7 @@ import {
   DurationHistogram,
   getErrorMessage,
   type Logger,
-} from '#base';
+} from '../../base/index.js';
 import type {
   AppendBatch,
   Entry,
@@ -17,7 +17,7 @@ import type {
   SnapshotMetadata,
   StoredSnapshot,
   Term,
-} from '#raft';
+} from '../../raft/index.js';
 import { type DirectoryLock, type Disk, isDiskFull } from '../disk.js';
 import { isCorrupted, toStorageError } from '../errors.js';
 import { SnapshotSourceFailed, wrapIncomingSnapshot } from '../snapshots/snapshot-file.js';

@@ -1,4 +1,12 @@
-import type { AppendBatch, Entry, HardState, Index, LogReader, SnapshotMetadata, Term } from '#raft';
+import type {
+  AppendBatch,
+  Entry,
+  HardState,
+  Index,
+  LogReader,
+  SnapshotMetadata,
+  Term,
+} from '../../raft/index.js';
 
 /** The last compacted entry, which only a snapshot still covers. The log begins after it. */
 export interface LogBase {

@@ -1,4 +1,13 @@
-import type { AppendBatch, Entry, HardState, Index, LogReader, NodeId, SnapshotMetadata, Term } from '#raft';
+import type {
+  AppendBatch,
+  Entry,
+  HardState,
+  Index,
+  LogReader,
+  NodeId,
+  SnapshotMetadata,
+  Term,
+} from '../../raft/index.js';
 import {
   EMPTY_LOG_BASE,
   type LogBase,

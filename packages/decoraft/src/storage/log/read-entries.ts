@@ -1,4 +1,4 @@
-import type { Entry } from '#raft';
+import type { Entry } from '../../raft/index.js';
 import type { Disk, ReadOnlyFile } from '../disk.js';
 import { corrupted, systemCode } from '../errors.js';
 import type { EntryPosition, LogIndex } from './log-index.js';

@@ -1,5 +1,5 @@
-import { type Logger, MalformedBytes } from '#base';
-import type { HardState } from '#raft';
+import { type Logger, MalformedBytes } from '../../base/index.js';
+import type { HardState } from '../../raft/index.js';
 import { type Disk, lengthWithoutTrailingZeros, readAll, writeAll, writeZeros } from '../disk.js';
 import { corrupted } from '../errors.js';
 import { EMPTY_LOG_BASE, type LogBase, type LogChange, type NewLogBase } from './log-change.js';

@@ -1,4 +1,4 @@
-import { MalformedBytes } from '#base';
+import { MalformedBytes } from '../../base/index.js';
 import { type Disk, lengthWithoutTrailingZeros, readAll } from '../disk.js';
 import { corrupted } from '../errors.js';
 import { unknownFormat } from '../metadata.js';

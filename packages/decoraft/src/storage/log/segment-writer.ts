@@ -1,4 +1,4 @@
-import { assertInvariant, getErrorMessage } from '#base';
+import { assertInvariant, getErrorMessage } from '../../base/index.js';
 import { type Disk, DiskSpaceMonitor, type DiskSpaceMonitorOptions, writeAllDurably } from '../disk.js';
 import type { CommitBatch } from './durable-log.js';
 import type { LogChange } from './log-change.js';

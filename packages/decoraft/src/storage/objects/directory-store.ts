@@ -1,7 +1,7 @@
-import { type Clock, DecoraftError, systemRandom, withTimeout } from '#base';
 import { access, readdir, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { type Clock, DecoraftError, systemRandom, withTimeout } from '../../base/index.js';
 import { readAll, writeAll } from '../disk.js';
 import { ifExists, systemCode, toStorageError } from '../errors.js';
 import { nodeDisk, readOnlyDisk } from '../node-disk.js';

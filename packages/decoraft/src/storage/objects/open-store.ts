@@ -1,5 +1,5 @@
-import { type Clock, DecoraftError, systemClock } from '#base';
 import { fileURLToPath } from 'node:url';
+import { type Clock, DecoraftError, systemClock } from '../../base/index.js';
 import { DirectoryStore } from './directory-store.js';
 import type { ObjectStore } from './object-store.js';
 import { type S3Location, S3Store } from './s3-store.js';

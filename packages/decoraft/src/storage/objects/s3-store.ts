@@ -1,3 +1,4 @@
+import { AwsV4Signer } from 'aws4fetch';
 import {
   backoff,
   type Clock,
@@ -9,8 +10,7 @@ import {
   onAbort,
   retry,
   systemRandom,
-} from '#base';
-import { AwsV4Signer } from 'aws4fetch';
+} from '../../base/index.js';
 import {
   MIN_BYTES_PER_SECOND,
   type ObjectStore,

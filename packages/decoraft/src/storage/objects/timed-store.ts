@@ -1,4 +1,4 @@
-import { type Clock, DecoraftError, onAbort, rejectOnAbort, type Timer } from '#base';
+import { type Clock, DecoraftError, onAbort, rejectOnAbort, type Timer } from '../../base/index.js';
 import {
   MIN_BYTES_PER_SECOND,
   type ObjectStore,

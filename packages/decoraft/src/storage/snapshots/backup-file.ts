@@ -1,8 +1,8 @@
-import { ByteReader, ByteWriter, DecoraftError, MalformedBytes, systemRandom } from '#base';
-import type { Index, Term } from '#raft';
 import { access, link, rename, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { crc32 } from 'node:zlib';
+import { ByteReader, ByteWriter, DecoraftError, MalformedBytes, systemRandom } from '../../base/index.js';
+import type { Index, Term } from '../../raft/index.js';
 import { type DiskFile, readAll, writeAll } from '../disk.js';
 import { systemCode, toStorageError } from '../errors.js';
 import { nodeDisk, readOnlyDisk } from '../node-disk.js';

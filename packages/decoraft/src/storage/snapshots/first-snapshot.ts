@@ -1,5 +1,5 @@
-import { DecoraftError } from '#base';
-import { type LogStore, NO_NODE, type SnapshotMetadata } from '#raft';
+import { DecoraftError } from '../../base/index.js';
+import { type LogStore, NO_NODE, type SnapshotMetadata } from '../../raft/index.js';
 import { computeLengthAndChecksum } from './backup-file.js';
 
 /**

@@ -1,4 +1,6 @@
-import { ByteReader, ByteWriter, DecoraftError, hasCode, MalformedBytes } from '#base';
+import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
+import { ByteReader, ByteWriter, DecoraftError, hasCode, MalformedBytes } from '../../base/index.js';
 import type {
   Configuration,
   IncomingSnapshot,
@@ -8,9 +10,7 @@ import type {
   SnapshotMetadata,
   StoredSnapshot,
   Term,
-} from '#raft';
-import { join } from 'node:path';
-import { crc32 } from 'node:zlib';
+} from '../../raft/index.js';
 import { type Disk, type DiskFile, isDiskFull, readAll, withDiskFullError, writeAll } from '../disk.js';
 import { corrupted, isCorrupted, systemCode } from '../errors.js';
 import { type LogBase, withoutSnapshotData } from '../log/log-change.js';

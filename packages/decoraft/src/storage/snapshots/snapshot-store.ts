@@ -1,4 +1,5 @@
-import { DecoraftError, getErrorMessage, type Logger } from '#base';
+import { join } from 'node:path';
+import { DecoraftError, getErrorMessage, type Logger } from '../../base/index.js';
 import type {
   AppendBatch,
   IncomingSnapshot,
@@ -6,8 +7,7 @@ import type {
   SnapshotDescription,
   SnapshotMetadata,
   StoredSnapshot,
-} from '#raft';
-import { join } from 'node:path';
+} from '../../raft/index.js';
 import { type Disk, isDiskFull } from '../disk.js';
 import { corrupted, isCorrupted } from '../errors.js';
 import type { LogView } from '../log/log-view.js';

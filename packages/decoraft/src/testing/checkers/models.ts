@@ -1,4 +1,4 @@
-import { unreachable } from '#base';
+import { unreachable } from '../../base/index.js';
 import { type Outcome, showOutcome, showValue } from './history.js';
 
 /** The result that a caller observed, if any. */

@@ -1,5 +1,12 @@
-import { hash32 } from '#base';
-import { type Entry, type HardState, toIndex, type LogReader, type Message, type RaftStatus } from '#raft';
+import { hash32 } from '../../base/index.js';
+import {
+  type Entry,
+  type HardState,
+  toIndex,
+  type LogReader,
+  type Message,
+  type RaftStatus,
+} from '../../raft/index.js';
 
 /** A running node after a step. Must be taken after every step, before anything else happens. */
 export interface NodeObservation {

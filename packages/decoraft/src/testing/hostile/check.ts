@@ -1,10 +1,10 @@
-import { getErrorMessage } from '#base';
-import { createRestoredSnapshot, GroupState, MemberDirectory, readNodeSnapshot } from '#host';
-import { MASTER_MACHINE, memberRecord } from '#protocol';
-import type { LogStore, StoredSnapshot } from '#raft';
-import { decodeValue, encodeValue } from '#rpc';
-import { DEFAULT_QUOTAS } from '#rpc/server';
-import { Replica } from '#state-machine';
+import { getErrorMessage } from '../../base/index.js';
+import { createRestoredSnapshot, GroupState, MemberDirectory, readNodeSnapshot } from '../../host/index.js';
+import { MASTER_MACHINE, memberRecord } from '../../protocol/index.js';
+import type { LogStore, StoredSnapshot } from '../../raft/index.js';
+import { decodeValue, encodeValue } from '../../rpc/index.js';
+import { DEFAULT_QUOTAS } from '../../rpc/server/index.js';
+import { Replica } from '../../state-machine/index.js';
 import type { StateHashes } from '../checkers/client-guarantees.js';
 import { InvariantViolated } from '../checkers/history.js';
 import { PROBE, ProgressProbe } from '../client-monitor.js';

@@ -1,7 +1,13 @@
-import { DecoraftError, hasCode, NO_BYTES, type Principal, type Random, sleep } from '#base';
-import { decodeResponse, DEFAULT_GROUP, encodeProposal, GROUP_METHOD, groupServiceName } from '#protocol';
-import { type Channel, methodId, openChannel, serviceId } from '#rpc';
-import type { Quotas } from '#rpc/server';
+import { DecoraftError, hasCode, NO_BYTES, type Principal, type Random, sleep } from '../../base/index.js';
+import {
+  decodeResponse,
+  DEFAULT_GROUP,
+  encodeProposal,
+  GROUP_METHOD,
+  groupServiceName,
+} from '../../protocol/index.js';
+import { type Channel, methodId, openChannel, serviceId } from '../../rpc/index.js';
+import type { Quotas } from '../../rpc/server/index.js';
 import type { SimulatedCluster } from '../cluster.js';
 import { choose, MachineClock, millisecondsBetween, type Randomness } from '../scheduler.js';
 import type { SimulatedProcess } from '../simulated-process.js';

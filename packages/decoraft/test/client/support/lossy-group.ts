@@ -1,7 +1,19 @@
-import { createDeferred, DecoraftError, type ErrorCode, type Random, type VirtualClock } from '#base';
-import { decodeProposal, encodeResponse, type Outcome, type Reply, type RequestId } from '#protocol';
-import { type CallOptions, type Channel, decodeValue, encodeValue } from '#rpc';
+import {
+  createDeferred,
+  DecoraftError,
+  type ErrorCode,
+  type Random,
+  type VirtualClock,
+} from '../../../src/base/index.js';
 import type { NodeRouter, Route } from '../../../src/client/nodes.js';
+import {
+  decodeProposal,
+  encodeResponse,
+  type Outcome,
+  type Reply,
+  type RequestId,
+} from '../../../src/protocol/index.js';
+import { type CallOptions, type Channel, decodeValue, encodeValue } from '../../../src/rpc/index.js';
 
 const NO_BYTES = new Uint8Array(0);
 

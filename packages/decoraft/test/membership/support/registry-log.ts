@@ -1,4 +1,5 @@
-import { DecoraftError, stableHash } from '#base';
+import { expect } from 'vitest';
+import { DecoraftError, stableHash } from '../../../src/base/index.js';
 import {
   encodeProposal,
   encodeTimestampedProposal,
@@ -8,10 +9,9 @@ import {
   type Proposal,
   type SessionId,
   type SubscriptionId,
-} from '#protocol';
-import { decodeValue, encodeValue } from '#rpc';
-import { type Applied, Replica } from '#state-machine';
-import { expect } from 'vitest';
+} from '../../../src/protocol/index.js';
+import { decodeValue, encodeValue } from '../../../src/rpc/index.js';
+import { type Applied, Replica } from '../../../src/state-machine/index.js';
 import '../../../src/membership/registry/generated/operations.js';
 import { MemberRegistry } from '../../../src/membership/registry/member-registry.machine.js';
 

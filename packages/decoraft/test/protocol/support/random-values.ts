@@ -1,4 +1,4 @@
-import { type Random, unreachable } from '#base';
+import { type Random, unreachable } from '../../../src/base/index.js';
 import type { Operation, Schema } from '../../../src/protocol/index.js';
 import { getNamedType, type NamedTypes } from '../../../src/protocol/schema.js';
 

@@ -1,12 +1,4 @@
-import { DecoraftError, unreachable } from '#base';
-import {
-  getNamedType,
-  type NamedTypes,
-  type Operation,
-  type ParameterSchema,
-  type Schema,
-  type TupleElement,
-} from '../../../src/protocol/schema.js';
+import { DecoraftError, unreachable } from '../../../src/base/index.js';
 import {
   FORM,
   HEADER_BYTES,
@@ -16,6 +8,14 @@ import {
   MAX_POSITIONAL_ITEMS,
   PRESENCE,
 } from '../../../src/protocol/positional/buffers.js';
+import {
+  getNamedType,
+  type NamedTypes,
+  type Operation,
+  type ParameterSchema,
+  type Schema,
+  type TupleElement,
+} from '../../../src/protocol/schema.js';
 import { type Container, getCanonicalUnionOptions, sortObjectProperties } from './reference-encoder.js';
 
 /**

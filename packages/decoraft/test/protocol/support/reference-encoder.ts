@@ -1,5 +1,14 @@
-import { compareText, isWellFormed, unreachable } from '#base';
-import { argumentsHash, canonicalOptions } from '../../../src/protocol/schema-text.js';
+import { compareText, isWellFormed, unreachable } from '../../../src/base/index.js';
+import { usesPositionalEncoding } from '../../../src/protocol/positional/arguments.js';
+import {
+  FORM,
+  HEADER_BYTES,
+  MAX_POSITIONAL_BIGINT_BYTES,
+  MAX_POSITIONAL_DEPTH,
+  MAX_POSITIONAL_ITEMS,
+  POSITIONAL_MARK,
+  PRESENCE,
+} from '../../../src/protocol/positional/buffers.js';
 import {
   type ConcreteSchema,
   getNamedType,
@@ -11,16 +20,7 @@ import {
   type Schema,
   type TupleElement,
 } from '../../../src/protocol/schema.js';
-import {
-  FORM,
-  HEADER_BYTES,
-  MAX_POSITIONAL_BIGINT_BYTES,
-  MAX_POSITIONAL_DEPTH,
-  MAX_POSITIONAL_ITEMS,
-  POSITIONAL_MARK,
-  PRESENCE,
-} from '../../../src/protocol/positional/buffers.js';
-import { usesPositionalEncoding } from '../../../src/protocol/positional/arguments.js';
+import { argumentsHash, canonicalOptions } from '../../../src/protocol/schema-text.js';
 
 /**
  * The positional encoding of arguments by a literal reading of its specification in

@@ -1,4 +1,4 @@
-import type { Random } from '#base';
+import type { Random } from '../../../src/base/index.js';
 import { type ConfigurationChange, nodeId, type SingleChange } from '../../../src/raft/index.js';
 import type { ClusterOptions, Company } from './cluster.js';
 

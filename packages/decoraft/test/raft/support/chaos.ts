@@ -1,7 +1,7 @@
-import { DecoraftError, seededRandom } from '#base';
+import { DecoraftError, seededRandom } from '../../../src/base/index.js';
 import type { Configuration, Message } from '../../../src/raft/index.js';
-import type { Fact } from '../facts/fact.js';
 import { allFacts } from '../facts/index.js';
+import type { Fact } from '../facts/fact.js';
 import { Draw } from './chaos-draw.js';
 import { bytes, Cluster } from './cluster.js';
 import { formatConfiguration } from './configuration-text.js';

@@ -1,4 +1,4 @@
-import { seededRandom } from '#base';
+import { seededRandom } from '../../../src/base/index.js';
 import type { Configuration, Message } from '../../../src/raft/index.js';
 import { createConfiguration, nodeId } from '../../../src/raft/index.js';
 import type { Image } from './machine.js';

@@ -1,4 +1,4 @@
-import { stableHash } from '#base';
+import { stableHash } from '../../../src/base/index.js';
 import {
   changeConfiguration,
   type Configuration,

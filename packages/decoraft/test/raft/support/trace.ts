@@ -1,4 +1,4 @@
-import { unreachable } from '#base';
+import { unreachable } from '../../../src/base/index.js';
 import {
   decodeConfigurationChange,
   type Entry,

@@ -1,10 +1,10 @@
-import { ByteWriter } from '#base';
 import { randomBytes } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
-import { type Frame, type FrameSink, readFrames, writeHello } from '../../../src/rpc/frames.js';
+import { ByteWriter } from '../../../src/base/index.js';
 import { defaultLimits } from '../../../src/rpc/index.js';
+import { type Frame, type FrameSink, readFrames, writeHello } from '../../../src/rpc/frames.js';
 import { until } from './rig.js';
 
 /** A message with the frames that `write` produces. */

@@ -1,5 +1,5 @@
-import type { Clock, Logger } from '#base';
 import { onTestFinished } from 'vitest';
+import type { Clock, Logger } from '../../../src/base/index.js';
 import {
   type CallOptions,
   type Channel,

@@ -1,4 +1,4 @@
-import { noopLogger } from '#base';
+import { noopLogger } from '../../../src/base/index.js';
 import { type Dialer, type Listener, memoryNetwork } from '../../../src/rpc/index.js';
 import { listenLocally, webSocketListener } from '../../../src/rpc/server/websocket-listener.js';
 import { webSocketDialer } from '../../../src/rpc/websocket-dialer.js';

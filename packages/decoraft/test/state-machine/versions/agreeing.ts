@@ -6,7 +6,7 @@ import {
   type SessionId,
   encodeTimestampedProposal,
   encodeOperationTable,
-} from '#protocol';
+} from '../../../src/protocol/index.js';
 import { type Applied, getOperations, Replica, type StateMachine } from '../../../src/state-machine/index.js';
 import { call, jsonCodec } from '../fixtures.js';
 

@@ -1,5 +1,10 @@
-import { getContractHash, type Operation, type Proposal, prependContractHash } from '#protocol';
 import { describe, expect, it } from 'vitest';
+import {
+  getContractHash,
+  type Operation,
+  type Proposal,
+  prependContractHash,
+} from '../../../src/protocol/index.js';
 import { getOperations, type StateMachine } from '../../../src/state-machine/index.js';
 import { add, activate, apply, OLD, OPEN, createReplica, said } from './agreeing.js';
 import { FirstLedger, SecondLedger } from './ledgers.js';

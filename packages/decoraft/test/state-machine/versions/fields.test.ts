@@ -1,6 +1,6 @@
-import type { Proposal } from '#protocol';
-import { machineId, encodeOperationTable } from '#protocol';
 import { describe, expect, it } from 'vitest';
+import type { Proposal } from '../../../src/protocol/index.js';
+import { machineId, encodeOperationTable } from '../../../src/protocol/index.js';
 import {
   cmd,
   type NondeterministicCommand,

@@ -1,4 +1,4 @@
-import type { OperationTable } from '#protocol';
+import type { OperationTable } from '../../../src/protocol/index.js';
 import {
   cmd,
   defineOperations,

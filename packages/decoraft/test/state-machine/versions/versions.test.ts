@@ -1,12 +1,13 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { scaled } from '../../../../../test/support/seeds.js';
 import {
   type MachineDefinition,
   machineId,
   type Proposal,
   type Schema,
   encodeOperationTable,
-} from '#protocol';
-import fc from 'fast-check';
-import { describe, expect, it } from 'vitest';
+} from '../../../src/protocol/index.js';
 import {
   defineOperations,
   getOperations,
@@ -38,7 +39,6 @@ import {
   ThirdLedger,
   WiderLedger,
 } from './ledgers.js';
-import { scaled } from '../../../../../test/support/seeds.js';
 
 const mismatch = (message: string) =>
   expect.objectContaining({ code: 'SchemaMismatch', message: expect.stringContaining(message) as string });

@@ -1,4 +1,4 @@
-import { DecoraftError, type Logger, type LogLevel } from '#base';
+import { DecoraftError, type Logger, type LogLevel } from '../../../src/base/index.js';
 import { durableStorage, type DurableStorageOptions } from '../../../src/storage/durable-storage.js';
 import { SimulatedDisk } from '../../../src/storage/simulated.js';
 import type { LogStoreWithStatistics } from '../../../src/storage/storage.js';

@@ -1,4 +1,12 @@
-import type { AppendBatch, Entry, HardState, Index, LogReader, NodeId, Term } from '#raft';
+import type {
+  AppendBatch,
+  Entry,
+  HardState,
+  Index,
+  LogReader,
+  NodeId,
+  Term,
+} from '../../../src/raft/index.js';
 
 export const NODE_A = 'a' as NodeId;
 

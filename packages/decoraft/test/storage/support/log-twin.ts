@@ -1,5 +1,5 @@
-import type { AppendBatch, Entry, HardState } from '#raft';
 import { expect } from 'vitest';
+import type { AppendBatch, Entry, HardState } from '../../../src/raft/index.js';
 import type { LogBase } from '../../../src/storage/log/log-change.js';
 import type { SimulatedDisk } from '../../../src/storage/simulated.js';
 import type { LogStoreWithStatistics } from '../../../src/storage/storage.js';

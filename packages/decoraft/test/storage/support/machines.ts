@@ -1,7 +1,7 @@
-import type { Logger } from '#base';
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Logger } from '../../../src/base/index.js';
 import type { Disk } from '../../../src/storage/disk.js';
 import { durableStorage } from '../../../src/storage/durable-storage.js';
 import { nodeDisk } from '../../../src/storage/node-disk.js';

@@ -1,5 +1,5 @@
-import type { LogStore } from '#raft';
 import { afterEach } from 'vitest';
+import type { LogStore } from '../../../src/raft/index.js';
 import type { Storage } from '../../../src/storage/storage.js';
 import { entries, hardState, NODE_A } from './entries.js';
 import { save, snapshot } from './snapshots.js';

@@ -9,7 +9,7 @@ import type {
   SnapshotDescription,
   SnapshotMetadata,
   Term,
-} from '#raft';
+} from '../../../src/raft/index.js';
 
 /** A complete snapshot with its data, which is small in these tests. */
 export interface Snapshot extends SnapshotMetadata {

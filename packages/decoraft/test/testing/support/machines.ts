@@ -1,7 +1,7 @@
-import { stableHash } from '#base';
-import { type CallOptions, type Cluster, MachineClient } from '#client';
-import { type OperationId } from '#protocol';
-import { cmd, defineOperations, qry, StateMachine } from '#state-machine';
+import { stableHash } from '../../../src/base/index.js';
+import { type CallOptions, type Cluster, MachineClient } from '../../../src/client/index.js';
+import { type OperationId } from '../../../src/protocol/index.js';
+import { cmd, defineOperations, qry, StateMachine } from '../../../src/state-machine/index.js';
 
 const operationId = (name: string): OperationId => stableHash(name) as OperationId;
 const NUMBER = { kind: 'number' } as const;

@@ -7,7 +7,7 @@ import {
   nodeId,
   type Role,
   toTerm,
-} from '#raft';
+} from '../../../../src/raft/index.js';
 import { type NodeObservation } from '../../../../src/testing/index.js';
 
 export interface DrawnNode {
