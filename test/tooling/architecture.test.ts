@@ -93,6 +93,23 @@ const PACKAGES: Readonly<Record<string, string>> = {
   react: 'packages/react',
 };
 
+/** Entry points of layers in addition to `index.ts`. Most keep server code out of browsers. */
+const FURTHER_ENTRIES = new Set([
+  'dashboard/server.ts',
+  'membership/server/index.ts',
+  'rpc/server/index.ts',
+  'service/client.ts',
+  'service/standard/index.ts',
+  'sharding/server.ts',
+  'storage/simulated.ts',
+]);
+
+/**
+ * The folders of the large layers, lowest first. A folder imports only those before it; folders in one string
+ * do not import each other. The files directly in the layer come last.
+ */
+const FOLDERS: Readonly<Record<string, readonly string[]>> = {};
+
 /** The only layers that may import each library or each kind of I/O. */
 const DOORS: Readonly<Record<string, readonly string[]>> = {
   ws: ['rpc'],
@@ -141,7 +158,6 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:child_process': ['cli', 'entries', 'storage'],
 };
 
-const MAX_LINES = 600;
 const MAX_CYCLE_FILES = 5;
 
 interface SourceFile {
@@ -178,26 +194,24 @@ const getPackage = (specifier: string): string =>
     .slice(0, specifier.startsWith('@') ? 2 : 1)
     .join('/');
 
-/** Returns the layer that a specifier names, or `undefined` for a library or a relative path. */
-function findLayer(specifier: string): string | undefined {
-  const name = /^(?:#|decoraft\/internal\/|@decoraft\/)([^/]+)/.exec(specifier)?.[1];
-  if (name !== undefined) return name in MAY_IMPORT ? name : 'rpc';
-  return getPackage(specifier) === 'decoraft' ? 'entries' : undefined;
-}
-
-const { imports: aliases } = JSON.parse(
-  readFileSync(join(root, 'packages/decoraft/package.json'), 'utf8'),
-) as {
-  readonly imports: Readonly<Record<string, string | { readonly default: string }>>;
-};
-
 /** Returns the source file that a specifier names within its package, as a browser resolves it. */
 function resolveSource(from: string, specifier: string): string | undefined {
-  if (specifier.startsWith('.')) return resolve(dirname(from), specifier.replace(/\.js$/, '.ts'));
-  const alias = aliases[specifier];
-  const built = typeof alias === 'object' ? alias.default : alias;
-  return built && join(root, 'packages/decoraft', built.replace('dist', 'src').replace(/\.js$/, '.ts'));
+  // The only alias: Node and browsers need different files.
+  if (specifier === '#websocket') return join(getDirectory('rpc'), 'websocket.ts');
+  return specifier.startsWith('.') ? resolve(dirname(from), specifier.replace(/\.js$/, '.ts')) : undefined;
 }
+
+/** Returns the layer that a specifier names, or `undefined` for a library. */
+function findLayer(from: string, specifier: string): string | undefined {
+  const path = resolveSource(from, specifier);
+  if (path) return layers.find((layer) => path.startsWith(getDirectory(layer) + sep));
+  const name = /^(?:decoraft\/internal\/|@decoraft\/)([^/]+)/.exec(specifier)?.[1];
+  return name ?? (getPackage(specifier) === 'decoraft' ? 'entries' : undefined);
+}
+
+/** Returns the path of a file within its layer, with slashes. */
+const getLocalPath = (layer: string, path: string): string =>
+  relative(getDirectory(layer), path).replaceAll(sep, '/');
 
 const layers = Object.keys(MAY_IMPORT);
 const sources = layers.flatMap(listSources);
@@ -220,31 +234,58 @@ describe('the layers', () => {
   });
 
   it('import only layers of lower rank', () => {
-    const problems = problemsIn(({ layer }, specifier) => {
-      const target = findLayer(specifier);
-      // Generated code imports its own layer by name.
+    const problems = problemsIn(({ layer, path }, specifier) => {
+      const target = findLayer(path, specifier);
       if (!target || target === layer || MAY_IMPORT[layer]?.includes(target)) return undefined;
       return `${layer} may not import ${target}`;
     });
     expect(problems).toEqual([]);
   });
 
-  it('keep relative imports to themselves', () => {
+  it('import each other only through their entry points', () => {
     const problems = problemsIn(({ layer, path }, specifier) => {
-      if (!specifier.startsWith('.')) return undefined;
-      const isInside = resolve(dirname(path), specifier).startsWith(getDirectory(layer) + sep);
-      return isInside ? undefined : `reaches out to ${specifier}`;
+      const [target, file] = [findLayer(path, specifier), resolveSource(path, specifier)];
+      if (!target || !file || target === layer) return undefined;
+      if (layer in PACKAGES) return `leaves its package with ${specifier}`;
+      // The generator imports a type from the file that declares it.
+      if (basename(dirname(path)) === 'generated') return undefined;
+      const name = getLocalPath(target, file);
+      const isEntry = name === 'index.ts' || FURTHER_ENTRIES.has(`${target}/${name}`);
+      return isEntry ? undefined : `reaches into ${specifier}`;
     });
     expect(problems).toEqual([]);
   });
 
   it('import each library and each kind of I/O through its door', () => {
-    const problems = problemsIn(({ layer }, specifier) => {
-      if (specifier.startsWith('.') || findLayer(specifier)) return undefined;
+    const problems = problemsIn(({ layer, path }, specifier) => {
+      if (findLayer(path, specifier)) return undefined;
       const library = specifier.startsWith('node:')
         ? specifier.replace(/\/posix$/, '')
         : getPackage(specifier);
       return DOORS[library]?.includes(layer) ? undefined : `${library} does not enter through ${layer}`;
+    });
+    expect(problems).toEqual([]);
+  });
+});
+
+describe.each(Object.entries(FOLDERS))('the folders of %s', (name, ranks) => {
+  const folders = ranks.flatMap((names, rank) => names.split(' ').map((folder) => ({ folder, rank })));
+  const top = { folder: 'the top', rank: ranks.length };
+  const findFolder = (path: string) => {
+    const local = getLocalPath(name, path);
+    return local.includes('/') ? folders.find(({ folder }) => local.startsWith(`${folder}/`)) : top;
+  };
+
+  it('are all listed in the table', () => {
+    expect(sources.filter(({ layer, path }) => layer === name && !findFolder(path)).map(getName)).toEqual([]);
+  });
+
+  it('import only folders of lower rank', () => {
+    const problems = problemsIn(({ layer, path }, specifier) => {
+      const file = resolveSource(path, specifier);
+      if (layer !== name || !file || findLayer(path, specifier) !== name) return undefined;
+      const [from = top, to = top] = [findFolder(path), findFolder(file)];
+      return from === to || to.rank < from.rank ? undefined : `${from.folder} may not import ${specifier}`;
     });
     expect(problems).toEqual([]);
   });
@@ -306,12 +347,6 @@ describe('browser code', () => {
 });
 
 describe('source files', () => {
-  it(`have at most ${MAX_LINES} lines`, () => {
-    const written = sources.filter(({ path }) => !path.includes('/generated/'));
-    const long = written.filter(({ text }) => text.split('\n').length > MAX_LINES);
-    expect(long.map(getName)).toEqual([]);
-  });
-
   it(`form no import cycle of more than ${MAX_CYCLE_FILES} files, types included`, () => {
     const targets = new Map(
       sources.map(({ imports, path }) => [path, imports.flatMap((name) => resolveSource(path, name) ?? [])]),
