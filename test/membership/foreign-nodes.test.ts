@@ -4,7 +4,7 @@ import { createConfiguration, type Index, type Message, nodeId, type Term } from
 import { type Channel, methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
 import { crc32 } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { encodeSnapshotChunk } from '../../packages/decoraft/src/host/snapshot-transfer.js';
+import { encodeSnapshotChunk } from '../../packages/decoraft/src/host/snapshots/snapshot-transfer.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 
 const SERVICE = serviceId(groupServiceName('main'));

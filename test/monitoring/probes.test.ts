@@ -7,7 +7,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { freePeers } from '../support/node-process.js';
-import { MembershipChanger } from '../../packages/decoraft/src/host/membership-changer.js';
+import { MembershipChanger } from '../../packages/decoraft/src/host/members/membership-changer.js';
 import { PAGES } from '../support/documentation.js';
 import { IDS, startMonitored } from './monitored-cluster.js';
 import { createDirectory, parseMetrics, runPromtool } from './promtool.js';

@@ -12,7 +12,7 @@ const inRepository = (path: string): string => fileURLToPath(new URL(`../../${pa
 
 /** The settings and limits that are marked `@internal`. */
 const INTERNAL = new Set(
-  ['host/settings.ts', 'rpc/limits.ts'].flatMap((file) => {
+  ['host/common/settings.ts', 'rpc/limits.ts'].flatMap((file) => {
     const source = readFileSync(inRepository(`packages/decoraft/src/${file}`), 'utf8');
     return Array.from(source.matchAll(/@internal\s+\*\/\s+readonly (\w+)/g), ([, name]) => name);
   }),

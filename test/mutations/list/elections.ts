@@ -22,7 +22,7 @@ export const ELECTIONS: readonly Mutation[] = [
     name: 'a vote is sent before it is durable',
     point: 'C16',
     theme: 'disks',
-    file: 'packages/decoraft/src/host/ready-loop.ts',
+    file: 'packages/decoraft/src/host/node/ready-loop.ts',
     find: '    this.#send(ready.messages);\n',
     replace:
       "    this.#send(ready.messages.concat(ready.responses.filter(({ kind }) => kind === 'vote-response')));\n",
@@ -105,7 +105,7 @@ export const ELECTIONS: readonly Mutation[] = [
     name: 'a vote request is dropped while its connection opens',
     point: 'C10',
     theme: 'maintenance',
-    file: 'packages/decoraft/src/host/peers.ts',
+    file: 'packages/decoraft/src/host/peers/peers.ts',
     find: '    if (!connections.connect(to) && !SENT_RELIABLY.has(message.kind)) return;\n',
     replace: '    if (!connections.connect(to)) return;\n',
   },

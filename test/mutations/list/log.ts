@@ -79,7 +79,7 @@ export const LOG: readonly Mutation[] = [
     name: 'an acknowledgement is sent before its entries are durable',
     point: 'C16',
     theme: 'disks',
-    file: 'packages/decoraft/src/host/ready-loop.ts',
+    file: 'packages/decoraft/src/host/node/ready-loop.ts',
     find: '    this.#send(ready.messages);\n',
     replace:
       "    this.#send(ready.messages.concat(ready.responses.filter(({ kind }) => kind === 'append-response')));\n",
@@ -120,7 +120,7 @@ export const LOG: readonly Mutation[] = [
     name: 'an entry above the message limit of a follower is sent in one piece',
     point: 'C19',
     theme: 'limits',
-    file: 'packages/decoraft/src/host/large-appends.ts',
+    file: 'packages/decoraft/src/host/peers/large-appends.ts',
     find: 'entriesSize(entries) > MAX_WHOLE_BYTES',
     replace: 'false',
   },

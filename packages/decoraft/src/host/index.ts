@@ -28,7 +28,7 @@
  *
  * Not implemented: repairing a server whose state has diverged. Restart it with an empty disk.
  */
-export { addAccess } from './access.js';
+export { addAccess } from './common/access.js';
 export {
   BOOTSTRAP_TERM,
   type BootstrapDecision,
@@ -41,8 +41,8 @@ export {
   encodeBootstrapQuery,
   type InitialVote,
   type PeerBootstrapResponse,
-} from './bootstrap.js';
-export { callPeer } from './call-peer.js';
+} from './members/bootstrap.js';
+export { callPeer } from './peers/call-peer.js';
 export {
   chooseRestoredIndex,
   createRestoredClusterId,
@@ -53,26 +53,31 @@ export {
   readStoredCluster,
   type RestoredGroupIdentity,
   type StoredCluster,
-} from './disaster-recovery.js';
-export { type ConfiguredPeers, Discovery, type NodeIdentity, type Survey } from './discovery.js';
-export { ElectionPacer } from './election-pacer.js';
-export { createNotLeaderError } from './errors.js';
-export type { GroupHost } from './group-host.js';
-export { GroupMeters } from './group-meters.js';
-export { GroupRelay } from './group-relay.js';
-export { GroupService } from './group-service.js';
-export { encodeNodeSnapshotHeader, GroupState, readNodeSnapshot } from './group-state.js';
-export type { ClockJump } from './log-clock.js';
-export type { PendingUpgrade } from './machine-versions.js';
-export { getClusterFingerprint, getMemberIds, listMembers, MemberDirectory } from './members.js';
-export type { RaftNodeOptions, SharedServerParts } from './node-options.js';
-export type { NodeState } from './node-view.js';
-export { LocalEventObservers, type Observed, type ObservedEvent, type SkippedEvents } from './observers.js';
-export { PeerConnections } from './peer-connections.js';
-export { logRejection } from './peers.js';
-export type { Channels, HeapGauge, HostPorts } from './ports.js';
-export type { ReadCounts } from './query-service.js';
-export { QuiescenceCoordinator } from './quiescence.js';
+} from './members/disaster-recovery.js';
+export { type ConfiguredPeers, Discovery, type NodeIdentity, type Survey } from './peers/discovery.js';
+export { ElectionPacer } from './peers/election-pacer.js';
+export { createNotLeaderError } from './common/errors.js';
+export type { GroupHost } from './node/group-host.js';
+export { GroupMeters } from './common/group-meters.js';
+export { GroupRelay } from './services/group-relay.js';
+export { GroupService } from './services/group-service.js';
+export { encodeNodeSnapshotHeader, GroupState, readNodeSnapshot } from './common/group-state.js';
+export type { ClockJump } from './common/log-clock.js';
+export type { PendingUpgrade } from './duties/machine-versions.js';
+export { getClusterFingerprint, getMemberIds, listMembers, MemberDirectory } from './common/members.js';
+export type { RaftNodeOptions, SharedServerParts } from './node/node-options.js';
+export type { NodeState } from './common/node-view.js';
+export {
+  LocalEventObservers,
+  type Observed,
+  type ObservedEvent,
+  type SkippedEvents,
+} from './node/observers.js';
+export { PeerConnections } from './peers/peer-connections.js';
+export { logRejection } from './peers/peers.js';
+export type { Channels, HeapGauge, HostPorts } from './common/ports.js';
+export type { ReadCounts } from './services/query-service.js';
+export { QuiescenceCoordinator } from './peers/quiescence.js';
 export {
   type AddressedMessage,
   decodeGroupMessages,
@@ -82,9 +87,9 @@ export {
   encodeMessage,
   PEER_SERVICE_METHOD,
   PEER_SERVICE_NAME,
-} from './raft-messages.js';
-export { RaftNode } from './raft-node.js';
-export { DEFAULT_SETTINGS, type HostSettings, resolveSettings } from './settings.js';
-export { SharedTicker } from './ticker.js';
-export type { SpaceUsage } from './space-quota.js';
-export { assertCanReplay } from './replay-check.js';
+} from './peers/raft-messages.js';
+export { RaftNode } from './node/raft-node.js';
+export { DEFAULT_SETTINGS, type HostSettings, resolveSettings } from './common/settings.js';
+export { SharedTicker } from './common/ticker.js';
+export type { SpaceUsage } from './duties/space-quota.js';
+export { assertCanReplay } from './members/replay-check.js';

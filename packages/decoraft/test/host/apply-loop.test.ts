@@ -1,6 +1,6 @@
 import { beforeEach, expect, it } from 'vitest';
 import { GroupState, MemberDirectory } from '../../src/host/index.js';
-import { ApplyLoop, type ApplyLoopOptions } from '../../src/host/apply-loop.js';
+import { ApplyLoop, type ApplyLoopOptions } from '../../src/host/node/apply-loop.js';
 import { type Entry, toIndex, toTerm } from '../../src/raft/index.js';
 import { decodeValue, encodeValue } from '../../src/rpc/index.js';
 import { type Applied, Replica } from '../../src/state-machine/index.js';

@@ -7,7 +7,7 @@ import {
   decodeBootstrapQuery,
   encodeBootstrapResponse,
   encodeBootstrapQuery,
-} from '../../src/host/bootstrap.js';
+} from '../../src/host/members/bootstrap.js';
 import { nodeId, toTerm } from '../../src/raft/index.js';
 
 const DISK = 7;

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { scaled } from '../../../../test/support/seeds.js';
-import { createDelta } from '../../src/host/delta-writer.js';
+import { createDelta } from '../../src/host/services/delta-writer.js';
 import { applyDelta } from '../../src/protocol/index.js';
 import { encodeValue } from '../../src/rpc/index.js';
 

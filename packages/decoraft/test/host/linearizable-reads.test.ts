@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { LinearizableReads } from '../../src/host/linearizable-reads.js';
+import { LinearizableReads } from '../../src/host/node/linearizable-reads.js';
 import type { ReadProof } from '../../src/raft/index.js';
 
 const LIMIT = 100;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { VirtualClock } from '../../src/base/index.js';
-import { LogClock } from '../../src/host/log-clock.js';
+import { LogClock } from '../../src/host/common/log-clock.js';
 import { type Message, nodeId, toTerm } from '../../src/raft/index.js';
 
 const HOUR_MS = 3_600_000;

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { createDeferred, type Deferred, noopLogger, VirtualClock } from '../../src/base/index.js';
-import { LogTimeAdvancer } from '../../src/host/log-time-advancer.js';
+import { LogTimeAdvancer } from '../../src/host/node/log-time-advancer.js';
 import type { Proposal } from '../../src/protocol/index.js';
 
 class Node {

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { hasPendingUpgrades, planUpgrades } from '../../src/host/machine-versions.js';
+import { hasPendingUpgrades, planUpgrades } from '../../src/host/duties/machine-versions.js';
 import {
   decodeSupportedVersions,
   encodeSupportedVersions,
   type LocalSupportedVersion,
   type SupportedVersion,
-} from '../../src/host/supported-versions.js';
+} from '../../src/host/members/supported-versions.js';
 import type { MachineId } from '../../src/protocol/index.js';
 
 const machine = 7 as MachineId;

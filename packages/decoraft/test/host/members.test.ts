@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { listMembers, MemberDirectory } from '../../src/host/index.js';
-import { checkJoining } from '../../src/host/members.js';
+import { checkJoining } from '../../src/host/common/members.js';
 import { decodeMembershipSnapshot, memberRecord } from '../../src/protocol/index.js';
 import { createConfiguration, nodeId } from '../../src/raft/index.js';
 

@@ -1,7 +1,10 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { noopLogger } from '../../src/base/index.js';
 import { DEFAULT_SETTINGS, MemberDirectory } from '../../src/host/index.js';
-import { MembershipChanger, type MembershipChangerOptions } from '../../src/host/membership-changer.js';
+import {
+  MembershipChanger,
+  type MembershipChangerOptions,
+} from '../../src/host/members/membership-changer.js';
 import { memberRecord, type MembershipUpdate } from '../../src/protocol/index.js';
 import {
   createConfiguration,

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { seededRandom, noopLogger, VirtualClock } from '../../src/base/index.js';
-import { PeerConnections } from '../../src/host/peer-connections.js';
+import { PeerConnections } from '../../src/host/peers/peer-connections.js';
 import { GROUP_METHOD } from '../../src/protocol/index.js';
 import { ChannelPool, memoryNetwork, methodId, serviceId } from '../../src/rpc/index.js';
 import { RpcServer } from '../../src/rpc/server/index.js';

@@ -1,6 +1,6 @@
 import { beforeEach, expect, it } from 'vitest';
 import { VirtualClock } from '../../src/base/index.js';
-import { PeerOutbox } from '../../src/host/peers.js';
+import { PeerOutbox } from '../../src/host/peers/peers.js';
 import { type Message, nodeId, toIndex, toTerm } from '../../src/raft/index.js';
 
 const [index, term] = [toIndex(1), toTerm(1)];

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { IncomingQuiescence, OutgoingQuiescence } from '../../src/host/quiescence.js';
-import type { QuiescenceEntry } from '../../src/host/raft-messages.js';
+import { IncomingQuiescence, OutgoingQuiescence } from '../../src/host/peers/quiescence.js';
+import type { QuiescenceEntry } from '../../src/host/peers/raft-messages.js';
 import type { Index, NodeId, Term } from '../../src/raft/index.js';
 
 const at = { leader: 'a' as NodeId, term: 1 as Term, lastIndex: 1 as Index };

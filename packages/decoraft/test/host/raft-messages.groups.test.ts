@@ -7,7 +7,7 @@ import {
   encodeGroupMessages,
   encodeQuiescenceResponse,
   encodeQuiescenceHeartbeat,
-} from '../../src/host/raft-messages.js';
+} from '../../src/host/peers/raft-messages.js';
 import type { Index, NodeId, Term } from '../../src/raft/index.js';
 
 const at = { leader: 'a' as NodeId, term: 7 as Term, lastIndex: (2 ** 40) as Index };

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { SessionMonitor } from '../../src/host/session-monitor.js';
+import { SessionMonitor } from '../../src/host/duties/session-monitor.js';
 import type { SessionId } from '../../src/protocol/index.js';
 
 const one = { id: 1 as SessionId, timeoutMs: 100 };

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { DEFAULT_SETTINGS, type HostSettings, resolveSettings } from '../../src/host/settings.js';
+import { DEFAULT_SETTINGS, type HostSettings, resolveSettings } from '../../src/host/common/settings.js';
 
 const NUMBERS = Object.entries(DEFAULT_SETTINGS).flatMap(([name, value]) =>
   typeof value === 'number' ? [name] : [],

@@ -6,7 +6,7 @@ import {
   getSnapshotDescription,
   type SnapshotChunk,
   SnapshotReceiver,
-} from '../../src/host/snapshot-transfer.js';
+} from '../../src/host/snapshots/snapshot-transfer.js';
 import { createConfiguration, type Index, type LogStore, nodeId, type Term } from '../../src/raft/index.js';
 import { memoryStorage } from '../../src/storage/index.js';
 

@@ -6,7 +6,7 @@ import {
   encodeReceivedBytes,
   type SnapshotChunk,
   SnapshotTransfers,
-} from '../../src/host/snapshot-transfer.js';
+} from '../../src/host/snapshots/snapshot-transfer.js';
 import {
   createConfiguration,
   type Entry,

@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { createDeferred, DecoraftError, noopLogger, VirtualClock } from '../../src/base/index.js';
-import type { GroupStateView } from '../../src/host/group-state.js';
-import { DEFAULT_SETTINGS, type HostSettings } from '../../src/host/settings.js';
-import { SnapshotScheduler } from '../../src/host/snapshots.js';
+import type { GroupStateView } from '../../src/host/common/group-state.js';
+import { DEFAULT_SETTINGS, type HostSettings } from '../../src/host/common/settings.js';
+import { SnapshotScheduler } from '../../src/host/snapshots/snapshots.js';
 import {
   createConfiguration,
   type Entry,

@@ -1,0 +1,126 @@
+import { type Access, type CheckAccess, DecoraftError, limitNumericKeys } from '../../base/index.js';
+import { getRootGroup, GROUP_METHOD, type SessionId } from '../../protocol/index.js';
+import type { CallContext, Method } from '../../rpc/index.js';
+import type { Replica } from '../../state-machine/index.js';
+
+const ADMIN = ['admin'];
+
+/**
+ * The callers of each method of a group. Methods for all principals check each call of a machine, and the
+ * owner of the session, themselves.
+ */
+const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Access>>> = {
+  propose: 'authenticated',
+  query: 'authenticated',
+  live: 'authenticated',
+  watch: 'authenticated',
+  keepAlive: 'authenticated',
+  events: 'authenticated',
+  relayKeepAlive: 'authenticated',
+  relayEvents: 'authenticated',
+  info: 'authenticated',
+  shard: 'authenticated',
+  join: ADMIN,
+  joinCheck: ADMIN,
+  promote: ADMIN,
+  remove: ADMIN,
+  transfer: ADMIN,
+  configure: ADMIN,
+  endSessions: ADMIN,
+  step: 'node',
+  identify: 'node',
+  stepInParts: 'node',
+  forward: 'node',
+  installSnapshot: 'node',
+  stateHashes: 'node',
+  machines: 'node',
+  memberDisk: 'node',
+  memberStatus: 'node',
+  checkMembership: 'node',
+  noSpace: 'node',
+  deliver: 'node',
+};
+
+const ACCESS_BY_NAME: ReadonlyMap<string, Access> = new Map(
+  Object.entries(GROUP_METHOD).map(([key, name]) => [name, GROUP_ACCESS[key as keyof typeof GROUP_METHOD]]),
+);
+
+/** Adds the access of {@link GROUP_ACCESS} to a method of a group. Other methods need `admin` by default. */
+export function addAccess(method: Method): Method {
+  return { ...method, access: ACCESS_BY_NAME.get(method.name) ?? method.access ?? ADMIN };
+}
+
+/**
+ * Returns the check for calls of a group's machines; `undefined` on a server without authentication. The
+ * children of a split group have the rules of their root.
+ */
+export function createAccessCheck({ caller }: CallContext, group: string): CheckAccess | undefined {
+  return (
+    caller &&
+    ((access, { kind, method, target }, readArguments) =>
+      caller.checkAccess(access, { kind, group: getRootGroup(group), target, method }, readArguments))
+  );
+}
+
+/**
+ * Like {@link createAccessCheck}, and also refuses the arguments of a user that could take seconds to decode.
+ */
+export function createNewCallCheck(context: CallContext, group: string): CheckAccess | undefined {
+  const checkAccess = createAccessCheck(context, group);
+  if (!checkAccess || !context.caller?.account) return checkAccess;
+  return (access, name, readArguments) => {
+    let args: readonly unknown[] | undefined;
+    const readOnce = () => (args ??= limitNumericKeys(readArguments));
+    checkAccess(access, name, readOnce);
+    readOnce();
+  };
+}
+
+/** Like {@link measure}, for work after an `await`: many requests of a user may continue in one turn. */
+export async function measureWhenReady<Result>(context: CallContext, work: () => Result): Promise<Result> {
+  const whenReady = () => context.caller?.account?.whenReady();
+  while (context.isAwaited && whenReady()) await whenReady();
+  if (!context.isAwaited)
+    throw new DecoraftError('Cancelled', 'the caller cancelled the call or disconnected');
+  return measure(context, work);
+}
+
+/** Runs synchronous work, and counts its duration towards the quota of the caller, if it has one. */
+export function measure<Result>({ caller }: CallContext, work: () => Result): Result {
+  return caller?.account ? caller.account.measure(work) : work();
+}
+
+/**
+ * Protects the cached replies, events and locks of a session from other principals. Throws
+ * `PermissionDenied`.
+ */
+export function assertOwnSession(
+  { sessions }: Replica,
+  session: SessionId | undefined,
+  { caller }: CallContext,
+): void {
+  if (!caller || session === undefined || !sessions.isForeign(session, caller.principal)) return;
+  caller.refuse(`use session ${session}: another principal has opened it; connect again`);
+}
+
+/**
+ * Returns an error if a session is the active consumer of a named subscription that the caller may not consume.
+ * Sessions belong to an ID, so another token of that ID must neither acknowledge events nor keep it alive.
+ */
+export function findConsumerRefusal(
+  { machines, subscriptions }: Replica,
+  session: SessionId,
+  context: CallContext,
+  group: string,
+): DecoraftError | undefined {
+  if (!context.caller || !subscriptions.named.isActive) return undefined;
+  try {
+    for (const { active, key } of subscriptions.named.all) {
+      if (active?.session === session)
+        measure(context, () => machines.checker.checkSubscription(key, createAccessCheck(context, group)!));
+    }
+    return undefined;
+  } catch (thrown) {
+    return DecoraftError.from(thrown);
+  }
+}

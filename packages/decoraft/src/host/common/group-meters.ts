@@ -1,0 +1,144 @@
+import { type Clock, DurationHistogram, type Logger } from '../../base/index.js';
+import type { CommandObserver } from '../../state-machine/index.js';
+
+/** Reading the clock twice costs a noticeable part of a small command, so frequent commands are sampled. */
+const MAX_TIMED_PER_SECOND = 1_000;
+/** A prime, so that samples do not always hit the same position of a batch. */
+const SAMPLE_INTERVAL = 31;
+const SLOW_COMMAND_MS = 50;
+/** A garbage collection can pause any run. A method is slow only if two of this many timed runs are. */
+const SLOW_WINDOW = 100;
+
+type MeteredMachine = { readonly name: string; readonly isTransactional: boolean };
+
+/** Counts and times the runs of one command or query method. */
+export class CommandMeter implements CommandObserver {
+  readonly duration = new DurationHistogram();
+  count = 0;
+  failures = 0;
+  readonly #clock: Clock;
+  #lastTimedCount = 0;
+  #nextTimedCount = 1;
+  #startedMs = 0;
+  #secondEndsMs = 0;
+  #timedInSecond = 0;
+  #timedSinceSlow = Infinity;
+  #onSlow: ((durationMs: number) => void) | undefined;
+
+  /** @param onSlow Called at most once, see {@link SLOW_WINDOW}. Must not throw. */
+  constructor(clock: Clock, onSlow?: (durationMs: number) => void) {
+    this.#clock = clock;
+    this.#onSlow = onSlow;
+  }
+
+  started(): void {
+    if (++this.count === this.#nextTimedCount) this.#startedMs = this.#clock.monotonicMs();
+  }
+
+  ended(hasFailed: boolean): void {
+    if (hasFailed) this.failures++;
+    if (this.count !== this.#nextTimedCount) return;
+    const nowMs = this.#clock.monotonicMs();
+    const durationMs = nowMs - this.#startedMs;
+    this.duration.record(durationMs, this.count - this.#lastTimedCount);
+    this.#timedSinceSlow++;
+    if (durationMs > SLOW_COMMAND_MS) this.#handleSlowRun(durationMs);
+    if (nowMs >= this.#secondEndsMs) {
+      this.#secondEndsMs = nowMs + 1_000;
+      this.#timedInSecond = 0;
+    }
+    this.#lastTimedCount = this.count;
+    this.#nextTimedCount += ++this.#timedInSecond < MAX_TIMED_PER_SECOND ? 1 : SAMPLE_INTERVAL;
+  }
+
+  #handleSlowRun(durationMs: number): void {
+    if (this.#timedSinceSlow < SLOW_WINDOW) {
+      this.#onSlow?.(durationMs);
+      this.#onSlow = undefined;
+    }
+    this.#timedSinceSlow = 0;
+  }
+}
+
+/** Counters and durations of one group on this node since its start. Never part of the replicated state. */
+export class GroupMeters {
+  /** By machine and method. */
+  readonly commands = new Map<string, Map<string, CommandMeter>>();
+  readonly queries = new Map<string, Map<string, CommandMeter>>();
+  /** From proposing a batch on the leader to applying its first entry. */
+  readonly commitDuration = new DurationHistogram();
+  /** Lateness of the maintenance timer. */
+  readonly eventLoopDelay = new DurationHistogram();
+  pendingProposals = 0;
+  failedProposals = 0;
+  leaderChanges = 0;
+  hasDiverged = false;
+  /** Wall-clock time at which this node last sent a complete backup. */
+  lastBackupMs: number | undefined;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  #batch = { size: 0 };
+  #leaderTerm: number | undefined;
+
+  constructor(clock: Clock, logger: Logger) {
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  getCommand({ isTransactional, name }: MeteredMachine, method: string): CommandMeter {
+    const advice = isTransactional
+      ? ', or check all conditions before the first change and declare ' +
+        '`static override readonly transactional = false`'
+      : '';
+    return this.#getMeter(this.commands, name, method, (durationMs) =>
+      this.#logger.log(
+        'warn',
+        `${name}.${method} blocked this node for ${Math.ceil(durationMs)} ms; ` +
+          `split it into smaller commands${advice}`,
+      ),
+    );
+  }
+
+  getQuery({ name }: MeteredMachine, method: string): CommandMeter {
+    return this.#getMeter(this.queries, name, method);
+  }
+
+  #getMeter(
+    machines: GroupMeters['commands'],
+    machine: string,
+    method: string,
+    onSlow?: (durationMs: number) => void,
+  ): CommandMeter {
+    let methods = machines.get(machine);
+    if (!methods) machines.set(machine, (methods = new Map()));
+    let meter = methods.get(method);
+    if (!meter) methods.set(method, (meter = new CommandMeter(this.#clock, onSlow)));
+    return meter;
+  }
+
+  /** Counts a proposal. Only the first of a batch is awaited and timed: the others share its outcome. */
+  proposed(applied: Promise<unknown>, startsBatch: boolean): void {
+    if (startsBatch) void this.#measureBatch(applied);
+    this.#batch.size++;
+    this.pendingProposals++;
+  }
+
+  /** Counts each term with a leader after the first. Contact with the same leader again does not count. */
+  leaderFound(term: number): void {
+    if (term !== (this.#leaderTerm ?? term)) this.leaderChanges++;
+    this.#leaderTerm = term;
+  }
+
+  async #measureBatch(applied: Promise<unknown>): Promise<void> {
+    const batch = { size: 0 };
+    this.#batch = batch;
+    const startedMs = this.#clock.monotonicMs();
+    try {
+      await applied;
+      this.commitDuration.record(this.#clock.monotonicMs() - startedMs, batch.size);
+    } catch {
+      this.failedProposals += batch.size;
+    }
+    this.pendingProposals -= batch.size;
+  }
+}

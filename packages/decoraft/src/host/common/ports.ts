@@ -1,0 +1,39 @@
+import type { Clock, Logger, PendingWaits, Random } from '../../base/index.js';
+import type { ChannelPool } from '../../rpc/index.js';
+
+/** Connections to other servers, shared by all groups of this server. */
+export type Channels = Pick<ChannelPool, 'channel' | 'lastError' | 'peek'>;
+
+/** The size of something that is expensive to measure. */
+export interface SpaceGauge {
+  /** Returns the result of the last measurement, and an upper bound for the current size. Must be cheap. */
+  read(): { readonly measuredBytes: number; readonly maxBytes: number };
+  /** Measures again, without blocking the event loop for long. May reject. */
+  measure(): Promise<unknown>;
+}
+
+/** The JavaScript heap of the process, without garbage. */
+export interface HeapGauge extends SpaceGauge {
+  /** The size at which the process ends. */
+  readonly limitBytes: number;
+}
+
+/**
+ * Everything nondeterministic that a node uses. Production passes the real clock, disk and network; tests and
+ * the simulator pass their own.
+ */
+export interface HostPorts {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly heap: HeapGauge;
+  /** Lists operations that take longer than usual. */
+  readonly waits: PendingWaits;
+  /** Connections to the other servers. Messages may be lost, repeated and reordered. */
+  readonly channels: Channels;
+  /**
+   * Calls `callback` once, after the input available now has been processed and before waiting for new input.
+   * This batches the work of one turn. Must never call it synchronously.
+   */
+  readonly soon: (callback: () => void) => void;
+}

@@ -1,0 +1,189 @@
+import { DecoraftError, is, parseOptions } from '../../base/index.js';
+
+/** Timing and limits of a node. Must be the same on all nodes of a cluster. */
+export interface HostSettings {
+  /** Length of one tick in milliseconds. The Raft core measures all time in ticks. */
+  readonly tickMs: number;
+  /** Ticks without a leader before a node campaigns; randomised up to twice this value (§5.2). */
+  readonly electionTicks: number;
+  /** Ticks between heartbeats of the leader. */
+  readonly heartbeatTicks: number;
+  /**
+   * Maximum number of proposals pending on this node, including those it forwards to the leader. Above it,
+   * calls fail with `Overloaded`. One client (a user, or else a connection) may hold at most as many as are
+   * still free, so a greedy client cannot lock out the others.
+   *
+   * @internal
+   */
+  readonly maxPendingProposals: number;
+  /**
+   * Maximum bytes of pending proposals. If none is pending, a proposal of any size is accepted. A proposal
+   * takes about six times its size in memory while it is written and replicated.
+   */
+  readonly maxPendingProposalBytes: number;
+  /**
+   * Maximum pending proposals of one client. Proposals forwarded by another node count only towards the
+   * node's limit.
+   *
+   * @internal
+   */
+  readonly maxClientProposals: number;
+  /**
+   * Maximum bytes of pending proposals of one client. If it has none pending, one of any size is accepted
+   * within the node's limit.
+   *
+   * @internal
+   */
+  readonly maxClientProposalBytes: number;
+  /**
+   * Maximum number of reads pending on this node, waiting for a leadership proof or an index. Above it, reads
+   * fail with `Overloaded`. Shared between clients like proposals.
+   *
+   * @internal
+   */
+  readonly maxPendingReads: number;
+  /**
+   * Maximum bytes of the arguments of pending reads.
+   *
+   * @internal
+   */
+  readonly maxPendingReadBytes: number;
+  /**
+   * Milliseconds that a `session` read waits for this node to catch up before it fails with `Behind`.
+   *
+   * @internal
+   */
+  readonly maxBehindMs: number;
+  /**
+   * Milliseconds without a leader after which this node refuses `session` reads with `NoLeader`, so that its
+   * clients move to a node that is not cut off. `local` reads continue.
+   */
+  readonly maxLeaderlessMs: number;
+  /**
+   * Applied entries after which a node takes a snapshot and compacts its log. Each command of a batch counts
+   * as one. Above 32 MiB, the number grows with the size of the last snapshot.
+   */
+  readonly snapshotEntries: number;
+  /**
+   * Bytes of applied entries after which a node takes a snapshot, or the size of the last snapshot if that is
+   * more. The log tail kept after it is at most about half of this.
+   */
+  readonly snapshotBytes: number;
+  /**
+   * Entries to keep in the log before a snapshot's index, for followers that lag only slightly. Counted like
+   * `snapshotEntries`.
+   *
+   * @internal
+   */
+  readonly snapshotTailEntries: number;
+  /**
+   * Maximum size in bytes of a snapshot accepted from the leader. Above 80% of it, commands that add data
+   * fail with `NoSpace`.
+   */
+  readonly maxSnapshotBytes: number;
+  /**
+   * The part of the heap limit above which commands that add data fail with `NoSpace`. Snapshots need the
+   * rest. Everything in the process counts, except garbage. 1 disables the check.
+   */
+  readonly maxHeapFraction: number;
+  /**
+   * Entries between comparisons of the servers' states through the log; 0 disables them. The leader also
+   * starts one before its own snapshots, which costs it nothing extra.
+   *
+   * A comparison costs each server one small entry and as much CPU as a snapshot: about 20 to 60 ms per
+   * megabyte of state. Like `snapshotEntries`, the number grows with the state. A value of 1 compares after
+   * every batch of commands and suits development and small states. The entries of a comparison do not
+   * trigger another one.
+   */
+  readonly stateCheckEntries: number;
+  /**
+   * Reaction of a server whose state differs from the majority's. All servers log the divergence and emit an
+   * event in any case.
+   *
+   * - `report` does nothing more. If a nondeterministic command is the cause, the majority may be wrong too,
+   *   and only the operator can decide.
+   * - `stop-minority` stops the server, so that it cannot return wrong results.
+   */
+  readonly onDivergence: 'report' | 'stop-minority';
+  /**
+   * A learner is promoted to voter once it lacks at most this many committed entries and has applied the log.
+   *
+   * @internal
+   */
+  readonly promotionLagEntries: number;
+  /**
+   * Milliseconds after which the leader drops an unreachable voter that is not among its `peers`; 0 disables
+   * this. All peers must respond, and at least three voters remain. A dropped member joins again when it
+   * returns.
+   */
+  readonly dropUnlistedMs: number;
+  /**
+   * Lets reads with `lease` consistency rely on the leader's lease instead of a round of heartbeats (thesis
+   * §6.4.1). Faster, but only safe if no node's clock runs more than 10% faster than another's. Off by
+   * default: `lease` reads are then linearizable. `linearizable` reads never rely on a lease.
+   */
+  readonly leaseReads: boolean;
+  /**
+   * Lets a group become quiescent after an election timeout without work: it then costs no ticks and no
+   * messages except one heartbeat between two servers for all their groups. A leader that dies during
+   * quiescence is replaced up to one election timeout later than otherwise. Must be the same on all nodes.
+   * Off by default; on for the `groups` of a node.
+   */
+  readonly quiesceIdleGroups: boolean;
+}
+
+const MEBIBYTE = 1 << 20;
+
+const SETTINGS = is.options<HostSettings>({
+  tickMs: is.withDefault(is.delayMs, 50),
+  electionTicks: is.withDefault(is.integer(1), 10),
+  heartbeatTicks: is.withDefault(is.integer(1), 2),
+  maxPendingProposals: is.withDefault(is.integer(1), 16_384),
+  maxPendingProposalBytes: is.withDefault(is.integer(1), 32 * MEBIBYTE),
+  maxClientProposals: is.withDefault(is.integer(1), 4_096),
+  maxClientProposalBytes: is.withDefault(is.integer(1), 8 * MEBIBYTE),
+  maxPendingReads: is.withDefault(is.integer(1), 16_384),
+  maxPendingReadBytes: is.withDefault(is.integer(1), 16 * MEBIBYTE),
+  maxBehindMs: is.withDefault(is.number(0), 1_000),
+  maxLeaderlessMs: is.withDefault(is.integer(1), 5_000),
+  snapshotEntries: is.withDefault(is.integer(1), 100_000),
+  snapshotBytes: is.withDefault(is.integer(1), 256 * MEBIBYTE),
+  snapshotTailEntries: is.withDefault(is.integer(0), 10_000),
+  maxSnapshotBytes: is.withDefault(is.integer(1), 16_384 * MEBIBYTE),
+  maxHeapFraction: is.withDefault(is.number(0.01, 1), 0.5),
+  stateCheckEntries: is.withDefault(is.integer(0), 100_000),
+  onDivergence: is.withDefault(is.oneOf('report', 'stop-minority'), 'report'),
+  promotionLagEntries: is.withDefault(is.integer(0), 1_000),
+  dropUnlistedMs: is.withDefault(is.integer(0), 30_000),
+  leaseReads: is.withDefault(is.boolean, false),
+  quiesceIdleGroups: is.withDefault(is.boolean, false),
+});
+
+/**
+ * Applies the given settings over the defaults.
+ *
+ * @throws DecoraftError `InvalidArgument`, naming the setting, if a setting is unknown or its value is
+ *   invalid.
+ */
+export function resolveSettings(given: Partial<HostSettings> = {}): HostSettings {
+  const settings = parseOptions('settings', SETTINGS, given);
+  const { electionTicks, heartbeatTicks } = settings;
+  if (electionTicks > heartbeatTicks) return settings;
+  const message = `settings: electionTicks must be above heartbeatTicks, ${heartbeatTicks}, got ${electionTicks}`;
+  throw new DecoraftError('InvalidArgument', message);
+}
+
+export const DEFAULT_SETTINGS: HostSettings = resolveSettings();
+
+/** The shortest election timeout in milliseconds. */
+export function getElectionTimeoutMs({ electionTicks, tickMs }: HostSettings): number {
+  return electionTicks * tickMs;
+}
+
+/** The size of a snapshot up to which `snapshotEntries` and `stateCheckEntries` apply as they are. */
+const BASE_SNAPSHOT_BYTES = 32 * MEBIBYTE;
+
+/** Returns by how much the intervals of snapshots and comparisons grow for a snapshot of this size. */
+export function getIntervalFactor(snapshotBytes: number): number {
+  return Math.max(1, snapshotBytes / BASE_SNAPSHOT_BYTES);
+}

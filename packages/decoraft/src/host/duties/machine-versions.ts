@@ -1,0 +1,291 @@
+import { type CheckAccess, createRefusal, DecoraftError, getErrorMessage } from '../../base/index.js';
+import {
+  type Call,
+  KEYS_MACHINE,
+  type MachineDefinition,
+  type MachineId,
+  readKeyedCall,
+  SUBSCRIPTIONS_MACHINE,
+} from '../../protocol/index.js';
+import { decodeValue } from '../../rpc/index.js';
+import type { Replica } from '../../state-machine/index.js';
+import { getMemberIds } from '../common/members.js';
+import {
+  getDueVersions,
+  getLocalSupportedVersions,
+  hashOperationTable,
+  isNeededUnused,
+  type LocalSupportedVersion,
+  queryMember,
+  type QueryMemberOptions,
+  type SupportedVersions,
+} from '../members/supported-versions.js';
+import type { RaftNode } from '../node/raft-node.js';
+
+/** A machine version that the group cannot switch to yet. */
+export interface PendingUpgrade {
+  /** Registered name of the machine. */
+  readonly machine: string;
+  /** The pending version. It may equal the activated one but have another operation table. */
+  readonly version: number;
+  /** Members that cannot run it or did not respond; empty if only the hold of upgrades delays it. */
+  readonly members: readonly string[];
+}
+
+export interface UpgradePlan {
+  /** Machine definitions that all members can run. */
+  readonly machines: readonly MachineDefinition[];
+  readonly waiting: readonly PendingUpgrade[];
+}
+
+/** The version of a machine that the group has activated, with the hash of its operation table. */
+export interface ActivatedVersion {
+  readonly version: number;
+  readonly table: string;
+}
+
+/**
+ * Plans which versions a group can switch to: for each machine the highest version that all members can run
+ * with the same operation table, and that is newer than the activated one.
+ *
+ * @param own Versions of the leader, oldest first.
+ * @param others Versions of the other members; `undefined` for a member that did not respond.
+ * @param failed Whether the migration to a version has failed before. It is not retried.
+ */
+export function planUpgrades(
+  own: readonly LocalSupportedVersion[],
+  activated: (machine: MachineId) => ActivatedVersion | undefined,
+  others: ReadonlyMap<string, SupportedVersions | undefined>,
+  failed: (offer: LocalSupportedVersion) => boolean = () => false,
+): UpgradePlan {
+  const machines: MachineDefinition[] = [];
+  const waiting: PendingUpgrade[] = [];
+  for (const machine of new Set(own.map((offer) => offer.machine))) {
+    const current = activated(machine);
+    const newer = own
+      .filter((offer) => offer.machine === machine && isNew(offer, current) && !failed(offer))
+      .toReversed();
+    const [newest] = newer;
+    if (!newest) continue;
+    const missing = findMembersWithout(newest, others);
+    if (missing.length > 0) {
+      waiting.push({ machine: newest.activated.name, version: newest.version, members: missing });
+    }
+    const next = newer.find((offer) => findMembersWithout(offer, others).length === 0);
+    if (next) machines.push(next.activated);
+  }
+  return { machines, waiting };
+}
+
+export function hasPendingUpgrades(
+  own: readonly LocalSupportedVersion[],
+  activated: (machine: MachineId) => ActivatedVersion | undefined,
+  failed: (offer: LocalSupportedVersion) => boolean = () => false,
+): boolean {
+  return planUpgrades(own, activated, new Map(), failed).machines.length > 0;
+}
+
+function isNew(offer: LocalSupportedVersion, current: ActivatedVersion | undefined): boolean {
+  if (!current || offer.version > current.version) return true;
+  return offer.version === current.version && offer.table !== current.table;
+}
+
+function findMembersWithout(
+  offer: LocalSupportedVersion,
+  others: ReadonlyMap<string, SupportedVersions | undefined>,
+): readonly string[] {
+  return [...others].filter(([, other]) => !other || !supports(other, offer)).map(([id]) => id);
+}
+
+function supports(
+  { offers }: SupportedVersions,
+  { machine, table, version }: LocalSupportedVersion,
+): boolean {
+  return offers.some(
+    (other) => other.machine === machine && other.version === version && other.table === table,
+  );
+}
+
+/** Time between two rounds of queries to the members; doubles while no upgrade is possible. */
+const MIN_RETRY_MS = 500;
+const MAX_RETRY_MS = 4_000;
+
+/**
+ * Makes the group activate the versions and operation tables of its machines (see `UpgradeMachinesProposal`).
+ * The first leader of a group proposes its own before anything else. A later leader with another build
+ * queries the members and proposes what all of them can run. A member that does not respond delays the
+ * upgrade, because it might not support the new version. Additions wait for their first use, so that the
+ * previous build can start until then.
+ */
+export class MachineUpgradeCoordinator {
+  readonly #options: QueryMemberOptions;
+  /** Versions whose migration has failed, by machine and version. A retry would fail again. */
+  readonly #failed = new Set<string>();
+  #waiting: readonly PendingUpgrade[] = [];
+  /** Machines for which a call waits. */
+  readonly #used = new Set<MachineId>();
+  /** The round of queries or the proposal in flight. Never rejects. */
+  #round: Promise<void> | undefined;
+  #nextMs = 0;
+  #retryMs = MIN_RETRY_MS;
+
+  constructor(options: QueryMemberOptions) {
+    this.#options = options;
+  }
+
+  /** Versions that wait for members or for the end of a hold, as of the last round of queries. */
+  get waiting(): readonly PendingUpgrade[] {
+    return this.#waiting;
+  }
+
+  /** Must be called as soon as this server has become leader, before it handles any request. */
+  becameLeader(node: RaftNode): void {
+    this.#resetRetry();
+    this.#waiting = [];
+    if (isNewGroup(node)) void this.#startRound(node);
+  }
+
+  /** Must be called regularly. Followers query the members as well, but only to report {@link waiting}. */
+  maintain(node: RaftNode): void {
+    const nowMs = this.#options.ports.clock.monotonicMs();
+    if (this.#round || nowMs < this.#nextMs) return;
+    this.#nextMs = nowMs + this.#retryMs;
+    this.#retryMs = Math.min(2 * this.#retryMs, MAX_RETRY_MS);
+    if (node.isLeader || !node.replica.machines.activations.isEmpty) void this.#startRound(node);
+  }
+
+  /**
+   * Makes the group activate this leader's build of a machine, if the proposal is the first to use an
+   * addition.
+   *
+   * @param rejection The error of the proposal's check.
+   * @returns Resolves when the proposal should be checked again.
+   * @throws `rejection` if no upgrade can help. Rejects with `SchemaMismatch` while members or a hold prevent
+   *   it.
+   */
+  async upgradeFor(node: RaftNode, call: Call, rejection: unknown, checkAccess?: CheckAccess): Promise<void> {
+    if (call.machine === KEYS_MACHINE) return this.#upgradeForKeyed(node, call, checkAccess);
+    const { checker } = node.replica.machines;
+    if (call.machine === SUBSCRIPTIONS_MACHINE) {
+      const inactive = checker.findInactive(call, checkAccess);
+      if (inactive.length === 0) throw rejection;
+      for (const machine of inactive) await this.#upgrade(node, machine, 'a named subscription');
+      return;
+    }
+    const name = checker.findFirstUse(call, checkAccess);
+    if (name === undefined) throw rejection;
+    await this.#upgrade(node, call.machine, name);
+  }
+
+  /** Only a valid and permitted command makes the group activate idempotency keys. */
+  async #upgradeForKeyed(node: RaftNode, keyed: Call, checkAccess?: CheckAccess): Promise<void> {
+    const { machines } = node.replica;
+    const { call } = readKeyedCall(keyed, { decode: decodeValue });
+    try {
+      machines.checker.check('cmd', call, checkAccess);
+    } catch (rejection) {
+      await this.upgradeFor(node, call, rejection, checkAccess);
+    }
+    if (!machines.activations.of(KEYS_MACHINE))
+      await this.#upgrade(node, KEYS_MACHINE, 'the first idempotency key');
+  }
+
+  async #upgrade(node: RaftNode, machine: MachineId, call: string): Promise<void> {
+    const { machines } = node.replica;
+    const refuse = (reason: string): DecoraftError =>
+      new DecoraftError(
+        'SchemaMismatch',
+        `${call}: this call needs the new build of the machine, but ${reason}`,
+      );
+    if (machines.activations.isHeld) throw refuse('upgrades are held; call raft.releaseUpgrades() on a node');
+    // A round in flight may have started without this machine.
+    this.#used.add(machine);
+    while (this.#used.has(machine)) await this.#startRound(node);
+    if (!node.isLeader) return;
+    const { members = [] } = this.#waiting.find((wait) => wait.machine === machines.findName(machine)) ?? {};
+    if (members.length > 0) {
+      throw refuse(`${members.join(', ')} cannot run it, or did not respond; retry when all members run it`);
+    }
+    const own = getLocalSupportedVersions(node.replica).filter((offer) => offer.machine === machine);
+    if (hasPendingUpgrades(own, getActivatedVersions(node), this.#hasFailed)) {
+      throw createRefusal('Unavailable', `${call}: the group has not agreed on the new build yet; retry`);
+    }
+  }
+
+  /** Must be called after a change of members, because they may run another build. */
+  membersChanged(): void {
+    this.#resetRetry();
+  }
+
+  #resetRetry(): void {
+    this.#nextMs = 0;
+    this.#retryMs = MIN_RETRY_MS;
+  }
+
+  readonly #hasFailed = ({ machine, version }: LocalSupportedVersion): boolean =>
+    this.#failed.has(`${machine}/${version}`);
+
+  /** Starts a round, or returns the one in flight. {@link maintain} repeats a round that failed. */
+  #startRound(node: RaftNode): Promise<void> {
+    const used = new Set(this.#used);
+    this.#round ??= this.#runRound(node, used)
+      .catch((thrown: unknown) => {
+        this.#options.ports.logger.log('debug', 'could not agree on machine versions; retrying', {
+          reason: getErrorMessage(thrown),
+        });
+      })
+      .finally(() => {
+        this.#round = undefined;
+        for (const machine of used) this.#used.delete(machine);
+      });
+    return this.#round;
+  }
+
+  async #runRound(node: RaftNode, used: ReadonlySet<MachineId>): Promise<void> {
+    const { replica } = node;
+    if (isNewGroup(node)) return this.#propose(node, true, getNewestVersions(replica));
+    if (!hasPendingUpgrades(getDueVersions(replica, used), getActivatedVersions(node), this.#hasFailed)) {
+      this.#waiting = [];
+      return;
+    }
+    const getOthers = (): readonly string[] =>
+      getMemberIds(node.status().configuration).filter((id) => id !== node.id);
+    const responses = await Promise.all(getOthers().map((id) => queryMember(node, id, this.#options)));
+    // Members and activated versions may have changed in the meantime.
+    const others = new Map(getOthers().map((id) => [id, responses.find((response) => response?.id === id)]));
+    const own = getDueVersions(replica, used);
+    const { machines, waiting } = planUpgrades(own, getActivatedVersions(node), others, this.#hasFailed);
+    const { isHeld } = replica.machines.activations;
+    const held = isHeld ? machines.map(({ name, version }) => ({ machine: name, version, members: [] })) : [];
+    this.#waiting = [...waiting, ...held];
+    if (!isHeld) await this.#propose(node, false, machines);
+  }
+
+  async #propose(node: RaftNode, onlyFirst: boolean, machines: readonly MachineDefinition[]): Promise<void> {
+    if (!node.isLeader || machines.length === 0) return;
+    const { effects = [] } = await node.proposeOwn({ kind: 'agree-machines', onlyFirst, machines });
+    for (const effect of effects) {
+      if (effect.kind !== 'migration-failed') continue;
+      const failed = machines.find(({ name }) => name === effect.machine);
+      if (failed) this.#failed.add(`${failed.machine}/${failed.version}`);
+    }
+    this.#resetRetry();
+  }
+}
+
+/** Whether the group has applied no command yet, as far as this server knows. */
+function isNewGroup({ replica }: RaftNode): boolean {
+  return replica.time === 0 && replica.machines.activations.isEmpty;
+}
+
+function getNewestVersions(replica: Replica): readonly MachineDefinition[] {
+  const due = getLocalSupportedVersions(replica).filter(({ machine }) => isNeededUnused(replica, machine));
+  return [...new Map(due.map(({ activated }) => [activated.machine, activated])).values()];
+}
+
+function getActivatedVersions({ replica }: RaftNode): (machine: MachineId) => ActivatedVersion | undefined {
+  return (machine) => {
+    const activated = replica.machines.activations.of(machine)?.activated;
+    return activated && { version: activated.version, table: hashOperationTable(activated.table) };
+  };
+}

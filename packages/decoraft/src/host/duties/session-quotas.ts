@@ -1,0 +1,228 @@
+/**
+ * The quotas of what a group keeps for a user: sessions, subscriptions, replies and events.
+ *
+ * The leader enforces them before the log, so a refusal costs no entry, and a log means the same under all
+ * quotas. After a change of leader, entries that are not applied yet may take a user above a quota, by at
+ * most `commands`.
+ */
+import { NO_BYTES, type Principal } from '../../base/index.js';
+import {
+  countCallBytes,
+  getCalls,
+  getSession,
+  getWeight,
+  MAY_HAVE_MOVED,
+  NOT_LOGGED,
+  type Outcome,
+  type Proposal,
+  type RequestId,
+  type SessionId,
+} from '../../protocol/index.js';
+import type { Account, CallContext } from '../../rpc/index.js';
+import { type Applied, countReplyBytes, type Replica, type Session } from '../../state-machine/index.js';
+import { assertOwnSession } from '../common/access.js';
+import type { RaftNode } from '../node/raft-node.js';
+
+/** Estimates of the work of all nodes to replicate and store an entry. Applying it is measured. */
+const ENTRY_WORK_MS = 0.25;
+const BYTE_WORK_MS = 40 / (1 << 20);
+/** Even a user who may call nothing can open sessions, so they cost more. */
+const SESSION_WORK_MS = 5;
+
+/** The memory of a kept reply or event in addition to its value. */
+const ITEM_BYTES = 256;
+/**
+ * A user above `keptBytes` at two checks in a row loses sessions. Clients acknowledge events every second.
+ */
+const CHECK_MS = 5_000;
+
+export interface UserProposal {
+  /** The leader. */
+  readonly node: RaftNode;
+  readonly proposal: Proposal;
+  readonly account: Account;
+  readonly context: CallContext;
+}
+
+type Append = (proposal: Proposal) => Promise<Applied>;
+
+export class SessionQuotas {
+  readonly #getAccount: (principal: Principal) => Account | undefined;
+  /** Appended for all users, and not applied yet. */
+  readonly #pending = { sessions: 0, subscriptions: 0 };
+  /** The part of all published events that was not kept for a user at the last visit. */
+  readonly #notKeptBytes = new WeakMap<Account, number>();
+  /** The users that were above `keptBytes` at the last check. */
+  #aboveQuota: ReadonlySet<string> = new Set();
+  #checkedMs = 0;
+
+  constructor(getAccount: (principal: Principal) => Account | undefined) {
+    this.#getAccount = getAccount;
+  }
+
+  /**
+   * Appends a proposal if it is within the user's quotas. A proposal without effect gets a reply, but no
+   * entry.
+   *
+   * @param append Receives the proposal, or a copy with a shorter timeout. Called synchronously, in the order
+   *   of the requests, unless the proposal names a session or subscription that this node has not applied.
+   * @returns Rejects with `Overloaded`, and like `append`.
+   */
+  async admit(request: UserProposal, append: Append): Promise<Applied> {
+    const { account, context, node, proposal } = request;
+    const count = Math.max(1, getCalls(proposal).length);
+    account.acquire('commands', count);
+    try {
+      if (findNoEffect(node.replica, proposal)) {
+        // A new leader must first apply the entries of its predecessors.
+        await node.linearize('round', context);
+        assertOwnSession(node.replica, getSession(proposal), context);
+        const outcome = findNoEffect(node.replica, proposal);
+        const reply = outcome && { index: NOT_LOGGED, term: 0, outcome };
+        if (reply) return { ...reply, replies: Array.from({ length: count }, () => reply) };
+      }
+      return await this.#admitByKind(request, count, (admitted) => {
+        const applying = append(admitted);
+        account.spend(ENTRY_WORK_MS + countCallBytes(getCalls(admitted)) * BYTE_WORK_MS);
+        return applying;
+      });
+    } finally {
+      account.release('commands', count);
+    }
+  }
+
+  #admitByKind(request: UserProposal, count: number, append: Append): Promise<Applied> {
+    const { account, node, proposal } = request;
+    const { replica } = node;
+    const own = replica.sessions.ofPrincipal(account.id);
+    if (proposal.kind === 'open-session') {
+      const timeoutMs = Math.min(proposal.timeoutMs, account.quotas.sessionTimeoutMs);
+      return this.#hold(request, 'sessions', { amount: 1, held: own.length }, () => {
+        account.spend(SESSION_WORK_MS);
+        return append({ ...proposal, timeoutMs });
+      });
+    }
+    if (proposal.kind !== 'command' && proposal.kind !== 'subscribe') return append(proposal);
+    const { origin } = proposal;
+    // A retry only fetches replies that are already kept.
+    if (origin.sequence + count - 1 <= replica.sessions.get(origin.session)!.lastApplied)
+      return append(proposal);
+    this.#checkKeptBytes(request, own, origin);
+    if (proposal.kind === 'command') return append(proposal);
+    let held = 0;
+    for (const { id } of own) held += replica.subscriptions.getWeight(id);
+    const amount = getWeight(proposal.args.length);
+    return this.#hold(request, 'subscriptions', { amount, held }, () => append(proposal));
+  }
+
+  /**
+   * Visits the user's subscriptions only if all events since the last visit could take it above the quota.
+   */
+  #checkKeptBytes(
+    { account, node: { replica } }: UserProposal,
+    own: readonly Session[],
+    origin: RequestId,
+  ): void {
+    const { count, bytes } = replica.subscriptions.published;
+    const publishedBytes = bytes + count * ITEM_BYTES;
+    const replyBytes = countKeptReplyBytes(own, origin);
+    const mostBytes = replyBytes + publishedBytes - (this.#notKeptBytes.get(account) ?? -Infinity);
+    if (mostBytes <= account.quotas.keptBytes) return;
+    const eventBytes = countKeptEventBytes(replica, own);
+    this.#notKeptBytes.set(account, publishedBytes - eventBytes);
+    account.check('keptBytes', replyBytes + eventBytes);
+  }
+
+  /** Counts a new session or subscription until the replica does. */
+  async #hold(
+    { account, node: { replica } }: UserProposal,
+    resource: 'sessions' | 'subscriptions',
+    { amount, held }: { readonly amount: number; readonly held: number },
+    append: () => Promise<Applied>,
+  ): Promise<Applied> {
+    const used = replica[resource].size + this.#pending[resource];
+    account.acquire(resource, amount, { held, shared: { limit: replica.limits.current[resource], used } });
+    this.#pending[resource] += 1;
+    try {
+      return await append();
+    } finally {
+      this.#pending[resource] -= 1;
+      account.release(resource, amount);
+    }
+  }
+
+  /**
+   * Must be called regularly on the leader. Returns the sessions to end: the largest of each user that stays
+   * above `keptBytes`. Refusing its commands is not enough, because events also come from other clients.
+   */
+  findExcess(replica: Replica, nowMs: number): readonly SessionId[] {
+    if (nowMs - this.#checkedMs < CHECK_MS) return [];
+    this.#checkedMs = nowMs;
+    const excess: SessionId[] = [];
+    const aboveQuota = new Set<string>();
+    for (const id of replica.sessions.principals()) {
+      const own = replica.sessions.ofPrincipal(id);
+      const account = this.#getAccount(own.at(-1)!.principal!);
+      if (!account || countKeptBytes(replica, own) <= account.quotas.keptBytes) continue;
+      if (this.#aboveQuota.has(id)) excess.push(...selectLargest(replica, own, account));
+      else aboveQuota.add(id);
+    }
+    this.#aboveQuota = aboveQuota;
+    return excess;
+  }
+}
+
+/** Returns the outcome of a proposal that names an unknown session or subscription. */
+function findNoEffect({ sessions, shard, subscriptions }: Replica, proposal: Proposal): Outcome | undefined {
+  const session = getSession(proposal);
+  if (session !== undefined && !sessions.get(session)) {
+    const message = `session ${session} has expired; call cluster.renewSession() to open a new one`;
+    return { kind: 'error', code: 'SessionExpired', message, data: NO_BYTES };
+  }
+  if (proposal.kind !== 'unsubscribe') return undefined;
+  const known = subscriptions.get(proposal.subscription) ?? subscriptions.ended(proposal.subscription);
+  if (known?.session === session) return undefined;
+  return shard.children.length > 0 ? MAY_HAVE_MOVED : { kind: 'value', value: NO_BYTES };
+}
+
+function countKeptBytes(replica: Replica, sessions: readonly Session[]): number {
+  return countKeptReplyBytes(sessions) + countKeptEventBytes(replica, sessions);
+}
+
+/** @param origin A request whose acknowledgement is not applied yet. */
+function countKeptReplyBytes(sessions: readonly Session[], origin?: RequestId): number {
+  let bytes = 0;
+  for (const { id, replies, replyBytes } of sessions) {
+    bytes += replyBytes + replies.size * ITEM_BYTES;
+    if (id !== origin?.session) continue;
+    for (const [sequence, reply] of replies) {
+      if (sequence > origin.acknowledged) break;
+      bytes -= countReplyBytes(reply) + ITEM_BYTES;
+    }
+  }
+  return bytes;
+}
+
+/** Counts the events of a topic once. A named subscription has its own limits. */
+function countKeptEventBytes({ subscriptions }: Replica, sessions: readonly Session[]): number {
+  const byTopic = new Map<string, number>();
+  for (const { id } of sessions) {
+    for (const { key, pendingBytes, pendingCount } of subscriptions.ofSession(id)) {
+      if (pendingCount > 0 && !subscriptions.named.topic(key))
+        byTopic.set(key, Math.max(byTopic.get(key) ?? 0, pendingBytes + pendingCount * ITEM_BYTES));
+    }
+  }
+  return [...byTopic.values()].reduce((sum, bytes) => sum + bytes, 0);
+}
+
+/** Returns the largest sessions, without which the user is within its quota. */
+function selectLargest(replica: Replica, own: readonly Session[], account: Account): readonly SessionId[] {
+  const { keptBytes } = account.quotas;
+  const sizes = new Map(own.map((session) => [session, countKeptBytes(replica, [session])]));
+  const kept = own.toSorted((left, right) => sizes.get(left)! - sizes.get(right)!);
+  const ended: SessionId[] = [];
+  while (countKeptBytes(replica, kept) > keptBytes) ended.push(kept.pop()!.id);
+  const reason = `their unacknowledged replies and events exceed the quota of ${keptBytes} keptBytes`;
+  account.logger.log('warn', `ending sessions of a user: ${reason}`, { sessions: ended });
+  return ended;
+}

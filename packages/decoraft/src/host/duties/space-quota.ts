@@ -1,0 +1,187 @@
+/**
+ * Refuses commands that add data while any member is nearly full, like the NOSPACE alarm of etcd. The state
+ * of the alarm is not replicated: full members keep reporting it, and the leader refuses before the log.
+ */
+import { ByteReader, ByteWriter, createRefusal, type DecoraftError, NO_BYTES } from '../../base/index.js';
+import { getNodeName, GROUP_METHOD } from '../../protocol/index.js';
+import type { HostPorts, SpaceGauge } from '../common/ports.js';
+import type { HostSettings } from '../common/settings.js';
+import type { RaftNode } from '../node/raft-node.js';
+import { callPeer } from '../peers/call-peer.js';
+
+/** The part of a quota above which the node warns. */
+const WARNING_FRACTION = 0.75;
+/** Leaves room for growth between two measurements. Fast writers can still exceed a small limit. */
+const SNAPSHOT_FRACTION = 0.8;
+/** The part of a quota by which a size must have grown before it is measured again. */
+const STEP_FRACTION = 0.05;
+/** The pause after a measurement, relative to its duration. */
+const PAUSE_FACTOR = 4;
+/** A report counts for this long. Members repeat theirs at every maintenance. */
+const REPORT_MS = 2_000;
+/**
+ * The leader samples its own gauges after this number of bytes of commands, because clients may fill it
+ * quickly.
+ */
+const SAMPLE_BYTES = 2 ** 20;
+
+const REMEDIES = {
+  heap: 'delete data, or restart the nodes with a larger --max-old-space-size',
+  snapshot: 'delete data, or raise the setting maxSnapshotBytes',
+} as const;
+
+/** How much of one resource a node uses. */
+export interface SpaceUsage {
+  readonly resource: keyof typeof REMEDIES;
+  readonly usedBytes: number;
+  readonly quotaBytes: number;
+  readonly isFull: boolean;
+  /** The figures, and what to do. */
+  readonly description: string;
+}
+
+/** Compares one gauge with its quota. A node is only full after a measurement has confirmed it. */
+class Resource implements SpaceUsage {
+  readonly resource: SpaceUsage['resource'];
+  readonly quotaBytes: number;
+  usedBytes = 0;
+  isFull = false;
+  readonly #ports: HostPorts;
+  #hasWarned = false;
+  #nextMeasurementMs = 0;
+
+  constructor(resource: SpaceUsage['resource'], quotaBytes: number, ports: HostPorts) {
+    this.resource = resource;
+    this.quotaBytes = quotaBytes;
+    this.#ports = ports;
+  }
+
+  get description(): string {
+    const [used, quota] = [this.usedBytes, this.quotaBytes].map((bytes) => (bytes / 2 ** 20).toFixed(1));
+    return `its ${this.resource} has ${used} MiB, and the quota is ${quota} MiB; ${REMEDIES[this.resource]}`;
+  }
+
+  sample(gauge: SpaceGauge): void {
+    const { maxBytes, measuredBytes } = gauge.read();
+    this.usedBytes = measuredBytes;
+    const warningBytes = WARNING_FRACTION * this.quotaBytes;
+    if (maxBytes < this.quotaBytes) this.#setFull(false);
+    if (maxBytes < warningBytes / 2) this.#hasWarned = false;
+    const nextBytes = this.#hasWarned ? this.quotaBytes : warningBytes;
+    const mayHaveReached = maxBytes >= Math.max(nextBytes, measuredBytes + STEP_FRACTION * this.quotaBytes);
+    const isDue = this.isFull || measuredBytes >= nextBytes || mayHaveReached;
+    if (isDue && this.#ports.clock.monotonicMs() >= this.#nextMeasurementMs) void this.#measure(gauge);
+  }
+
+  async #measure(gauge: SpaceGauge): Promise<void> {
+    const { clock, logger } = this.#ports;
+    const startMs = clock.monotonicMs();
+    this.#nextMeasurementMs = Infinity;
+    // The owner of the gauge reports its failures. The last measurement stays valid.
+    await gauge.measure().catch(() => undefined);
+    this.#nextMeasurementMs = clock.monotonicMs() + PAUSE_FACTOR * (clock.monotonicMs() - startMs);
+    this.usedBytes = gauge.read().measuredBytes;
+    if (!this.#hasWarned && this.usedBytes >= WARNING_FRACTION * this.quotaBytes) {
+      this.#hasWarned = true;
+      logger.log('warn', `this node is nearly full: ${this.description}`);
+    }
+    this.#setFull(this.usedBytes >= this.quotaBytes);
+  }
+
+  #setFull(isFull: boolean): void {
+    if (isFull === this.isFull) return;
+    this.isFull = isFull;
+    const { logger } = this.#ports;
+    if (isFull) logger.log('error', `this node is full, so commands that add data fail: ${this.description}`);
+    else logger.log('info', `the ${this.resource} of this node is below its quota again`);
+  }
+}
+
+export interface SpaceQuotaOptions {
+  readonly service: number;
+  readonly settings: HostSettings;
+  readonly ports: HostPorts;
+}
+
+/** The space of one node in one group and, on the leader, that of the other members. */
+export class SpaceQuota {
+  readonly #options: SpaceQuotaOptions;
+  readonly #heap: Resource | undefined;
+  readonly #snapshot: Resource;
+  /** The latest report of any member. */
+  #report: { readonly member: string; readonly description: string; readonly endMs: number } | undefined;
+  #isReporting = false;
+  #unsampledBytes = 0;
+
+  constructor(options: SpaceQuotaOptions) {
+    const { ports, settings } = options;
+    this.#options = options;
+    if (settings.maxHeapFraction < 1)
+      this.#heap = new Resource('heap', settings.maxHeapFraction * ports.heap.limitBytes, ports);
+    this.#snapshot = new Resource('snapshot', SNAPSHOT_FRACTION * settings.maxSnapshotBytes, ports);
+  }
+
+  get usages(): readonly SpaceUsage[] {
+    return this.#heap ? [this.#heap, this.#snapshot] : [this.#snapshot];
+  }
+
+  /** Must be called regularly, on any node. */
+  maintain(node: RaftNode): void {
+    this.#sample(node);
+    const full = this.#findFull();
+    const address = node.leaderAddress;
+    if (!full || node.isLeader || address === undefined || this.#isReporting) return;
+    const { ports, service } = this.#options;
+    const payload = new ByteWriter()
+      .u32(node.cluster)
+      .text(getNodeName(node.id))
+      .text(full.description)
+      .finish();
+    this.#isReporting = true;
+    void callPeer(ports, { address, service, method: GROUP_METHOD.noSpace, payload, timeoutMs: REPORT_MS })
+      // The next maintenance repeats the report.
+      .catch(() => undefined)
+      .then(() => (this.#isReporting = false));
+  }
+
+  /** Handles the report of a full member. */
+  receive(node: RaftNode, payload: Uint8Array): Uint8Array {
+    const reader = new ByteReader(payload);
+    const endMs = this.#options.ports.clock.monotonicMs() + REPORT_MS;
+    if (reader.u32() === node.cluster)
+      this.#report = { member: reader.text(), description: reader.text(), endMs };
+    return NO_BYTES;
+  }
+
+  /** Must be called on the leader with the size of each proposal. */
+  count(node: RaftNode, bytes: number): void {
+    this.#unsampledBytes += bytes;
+    if (this.#unsampledBytes >= SAMPLE_BYTES) this.#sample(node);
+  }
+
+  /**
+   * Returns a function that creates the error for a call that adds data; `undefined` while all members have
+   * space.
+   */
+  findRefusal(node: RaftNode): ((where: string) => DecoraftError) | undefined {
+    const own = this.#findFull();
+    if (this.#report && this.#report.endMs <= this.#options.ports.clock.monotonicMs())
+      this.#report = undefined;
+    const full = own ? { member: getNodeName(node.id), description: own.description } : this.#report;
+    return (
+      full &&
+      ((where) => createRefusal('NoSpace', `${where}, but node ${full.member} is full: ${full.description}`))
+    );
+  }
+
+  #findFull(): Resource | undefined {
+    if (this.#heap?.isFull) return this.#heap;
+    return this.#snapshot.isFull ? this.#snapshot : undefined;
+  }
+
+  #sample(node: RaftNode): void {
+    this.#unsampledBytes = 0;
+    this.#heap?.sample(this.#options.ports.heap);
+    this.#snapshot.sample(node.snapshotGauge);
+  }
+}

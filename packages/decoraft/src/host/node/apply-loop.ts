@@ -1,0 +1,251 @@
+import { type Clock, createDeferred, type Deferred, unreachable } from '../../base/index.js';
+import type { MachineDefinition } from '../../protocol/index.js';
+import type { Configuration, Entry, Index, LogStore, Raft, SnapshotMetadata } from '../../raft/index.js';
+import type { Applied, DeliveryNotice, Effect } from '../../state-machine/index.js';
+import type { GroupState, YieldToEventLoop } from '../common/group-state.js';
+import type { EventDelivery } from './event-delivery.js';
+import type { LinearizableReads } from './linearizable-reads.js';
+import type { PendingProposals } from './pending-proposals.js';
+
+/**
+ * Maximum milliseconds of applying entries before the event loop may handle heartbeats, votes and requests. A
+ * replay at startup, or a backlog after a pause, may take many seconds. Far below an election timeout.
+ */
+const MAX_TURN_MS = 5;
+
+/** Notified by the apply loop, in the order of the log. */
+export interface ApplyListener {
+  configurationApplied(configuration: Configuration): void;
+  /** Handles the side effects of an entry, before any later entry is applied. */
+  handleEffects(effects: readonly Effect[]): void;
+  /** Entries have been applied. See `SnapshotScheduler.applied`. */
+  entriesApplied(bytes: number, batchedCommands: number): void;
+  /**
+   * A snapshot from another server is about to be restored. When this resolves, no view of the state may be
+   * open.
+   */
+  beforeRestore(): Promise<void>;
+  fail(error: unknown): void;
+}
+
+export interface ApplyLoopOptions {
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly raft: Pick<Raft, 'applied' | 'replicatedIndex'>;
+  readonly log: LogStore;
+  readonly group: GroupState;
+  readonly proposals: Pick<PendingProposals, 'coveredBySnapshot' | 'getAccount' | 'settle'>;
+  readonly reads: Pick<LinearizableReads, 'advance'>;
+  readonly events: Pick<EventDelivery, 'announce'>;
+  readonly listener: ApplyListener;
+  readonly yieldToEventLoop: YieldToEventLoop;
+}
+
+type Work =
+  | { readonly kind: 'entries'; readonly entries: readonly Entry[] }
+  | { readonly kind: 'snapshot'; readonly metadata: SnapshotMetadata };
+
+/**
+ * Applies committed entries to the state, each once and in order, whatever the role of this server. It is the
+ * only place that resolves pending proposals.
+ *
+ * Entries are applied synchronously, with two exceptions. During a restore, or while an open view must first
+ * be settled, they wait without blocking the event loop. After {@link MAX_TURN_MS}, the remaining entries, or
+ * the rest of an entry that has paused, are applied in another turn.
+ */
+export class ApplyLoop {
+  readonly #options: ApplyLoopOptions;
+  readonly #queue: Work[] = [];
+  #isBusy = false;
+  #turnEndsMs = 0;
+  /** Set while the first queued entry has paused, see `Replica.apply`. */
+  #paused: Deferred<void> | undefined;
+  #isStopped = false;
+  #restoring: Deferred<void> | undefined;
+
+  constructor(options: ApplyLoopOptions) {
+    this.#options = options;
+  }
+
+  apply(entries: readonly Entry[]): void {
+    if (entries.length > 0) this.#add({ kind: 'entries', entries });
+  }
+
+  /** Replaces the state with a snapshot from another server that the log has installed (§7). */
+  restore(metadata: SnapshotMetadata): void {
+    this.#add({ kind: 'snapshot', metadata });
+  }
+
+  /**
+   * Resolves when the restore has finished; `undefined` if none is in progress. The state must not be read
+   * until then.
+   */
+  whenRestored(): Promise<void> | undefined {
+    return this.#restoring && this.#untilRestored();
+  }
+
+  async #untilRestored(): Promise<void> {
+    while (this.#restoring) await this.#restoring.promise;
+  }
+
+  /**
+   * Resolves when the paused entry has been applied, before the next one begins; `undefined` if none has
+   * paused. A view of the state should wait for this: it would have to finish the entry at once.
+   */
+  whenBetweenEntries(): Promise<void> | undefined {
+    return this.#paused?.promise;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#queue.length = 0;
+    this.#endPause();
+  }
+
+  /** Also ends the turn, so that the callers of {@link whenBetweenEntries} continue before the next entry. */
+  #endPause(): void {
+    if (!this.#paused) return;
+    this.#paused.resolve();
+    this.#paused = undefined;
+    this.#turnEndsMs = -Infinity;
+  }
+
+  #add(work: Work): void {
+    this.#queue.push(work);
+    this.#applyQueued();
+  }
+
+  #applyQueued(): void {
+    this.#beginTurn();
+    while (!this.#isBusy && !this.#isStopped) {
+      const work = this.#queue.shift();
+      if (!work) return;
+      const pending = this.#perform(work);
+      if (pending) void this.#continueAfter(pending);
+      else if (this.#queue.length > 0 && this.#hasTurnEnded())
+        void this.#continueAfter(this.#options.yieldToEventLoop());
+    }
+  }
+
+  #beginTurn(): void {
+    this.#turnEndsMs = this.#options.clock.monotonicMs() + MAX_TURN_MS;
+  }
+
+  readonly #hasTurnEnded = (): boolean => this.#options.clock.monotonicMs() >= this.#turnEndsMs;
+
+  async #continueAfter(pending: Promise<void>): Promise<void> {
+    this.#isBusy = true;
+    try {
+      await pending;
+      this.#isBusy = false;
+      this.#applyQueued();
+    } catch (error) {
+      this.#options.listener.fail(error);
+    }
+  }
+
+  #perform(work: Work): Promise<void> | undefined {
+    const { group } = this.#options;
+    switch (work.kind) {
+      case 'entries':
+        if (group.needsSettling && !this.#paused) return this.#applySettled(work.entries);
+        this.#apply(work.entries);
+        return undefined;
+      case 'snapshot':
+        return this.#restore(work.metadata);
+      default:
+        return unreachable(work);
+    }
+  }
+
+  async #applySettled(entries: readonly Entry[]): Promise<void> {
+    const { yieldToEventLoop, group } = this.#options;
+    await group.settleViews(yieldToEventLoop);
+    this.#beginTurn();
+    this.#apply(entries);
+  }
+
+  /**
+   * Applies entries until the turn ends, but at least one command, and puts the others back at the front of
+   * the queue.
+   */
+  #apply(entries: readonly Entry[]): void {
+    const { events, group, listener, log, proposals, raft, reads } = this.#options;
+    const notices: DeliveryNotice[] = [];
+    let count = 0;
+    let bytes = 0;
+    let batchedCommands = 0;
+    let hasConfiguration = false;
+    for (const entry of entries) {
+      if (this.#isStopped) return;
+      const apply = (): Applied | undefined => group.apply(entry, this.#hasTurnEnded);
+      const account = proposals.getAccount(entry.index);
+      const applied = account ? account.measure(apply) : apply();
+      if (!applied) {
+        this.#paused ??= createDeferred();
+        break;
+      }
+      this.#endPause();
+      batchedCommands += (applied.replies?.length ?? 1) - 1;
+      hasConfiguration ||= entry.kind === 'configuration';
+      count += 1;
+      bytes += entry.data.length;
+      proposals.settle(entry.index, entry.term, applied);
+      if (applied.notices) notices.push(...applied.notices);
+      if (applied.effects) listener.handleEffects(applied.effects);
+      // A view of the state at this entry is open: settle it before applying the next entry.
+      if ((applied.effects && group.needsSettling) || this.#hasTurnEnded()) break;
+    }
+    if (this.#isStopped) return;
+    if (count < entries.length) this.#queue.unshift({ kind: 'entries', entries: entries.slice(count) });
+    const last = entries[count - 1];
+    if (!last) return;
+    // Makes applied configuration entries take effect in the core.
+    raft.applied(last.index);
+    log.release?.(Math.min(last.index, raft.replicatedIndex) as Index);
+    if (hasConfiguration) listener.configurationApplied(group.configuration);
+    reads.advance(last.index);
+    if (notices.length > 0) events.announce(notices);
+    listener.entriesApplied(bytes, batchedCommands);
+  }
+
+  async #restore({ index }: SnapshotMetadata): Promise<void> {
+    const { group, listener, log, proposals, raft, reads, yieldToEventLoop } = this.#options;
+    this.#restoring = createDeferred();
+    try {
+      await listener.beforeRestore();
+      const before = group.replica.machines.activations.all;
+      const stored = await log.readSnapshot();
+      try {
+        // A newer snapshot has been installed since; its restore is already in the queue.
+        if (stored?.index !== index || this.#isStopped) return;
+        await group.restore(stored, yieldToEventLoop);
+      } finally {
+        await stored?.close();
+      }
+      if (this.#isStopped) return;
+      raft.applied(index);
+      proposals.coveredBySnapshot(index);
+      reads.advance(index);
+      listener.configurationApplied(group.configuration);
+      listener.handleEffects(findUpgrades(before, group.replica.machines.activations.all, index));
+      listener.entriesApplied(0, 0);
+    } finally {
+      const restored = this.#restoring;
+      this.#restoring = undefined;
+      restored.resolve();
+    }
+  }
+}
+
+/** Returns the upgrades whose entries the snapshot at `index` has replaced. */
+function findUpgrades(
+  before: readonly MachineDefinition[],
+  after: readonly MachineDefinition[],
+  index: number,
+): readonly Effect[] {
+  return after.flatMap(({ machine, name, table, version }): Effect[] => {
+    const old = before.find((other) => other.machine === machine);
+    if (old?.version === version && old.table === table) return [];
+    return [{ kind: 'machine-agreed', index, machine: name, from: old?.version, to: version }];
+  });
+}

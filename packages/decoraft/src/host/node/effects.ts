@@ -1,0 +1,119 @@
+import { DecoraftError, getErrorMessage, type Logger, ThrottledLogger } from '../../base/index.js';
+import type {
+  DivergenceFound,
+  Effect,
+  EntityMigrationFailed,
+  MachineUpgraded,
+  MigrationFailed,
+  SessionEndFailed,
+  TimerFailed,
+} from '../../state-machine/index.js';
+import type { NodeView } from '../common/node-view.js';
+import type { DivergenceChecker } from '../snapshots/divergence.js';
+import type { SnapshotScheduler } from '../snapshots/snapshots.js';
+import type { RaftNodeOptions } from './node-options.js';
+
+const FAILURES = {
+  'timer-failed': "a timer's command failed",
+  'session-end-failed': 'a machine failed as a session ended',
+  'entity-migration-failed': 'an entity could not be migrated',
+} as const;
+
+export interface EffectHandlerParts {
+  readonly node: Pick<NodeView, 'isLeader'>;
+  readonly checker: Pick<DivergenceChecker, 'due'>;
+  readonly snapshots: Pick<SnapshotScheduler, 'adopt' | 'requireCoverage'>;
+  /** Stops the node after a fatal error. */
+  readonly fail: (error: unknown) => void;
+}
+
+/**
+ * Performs the side effects that applying an entry has returned as data: reports, and comparisons of the
+ * state.
+ */
+export class EffectHandler {
+  readonly #options: RaftNodeOptions;
+  readonly #parts: EffectHandlerParts;
+  /** For the failures of timers, which clients can cause. */
+  readonly #failureLogger: Logger;
+
+  constructor(options: RaftNodeOptions, parts: EffectHandlerParts) {
+    this.#options = options;
+    this.#parts = parts;
+    this.#failureLogger = new ThrottledLogger(options.ports.logger, options.ports.clock);
+  }
+
+  /** Must be called before any later entry is applied. */
+  handle(effects: readonly Effect[]): void {
+    for (const effect of effects) {
+      if (effect.kind === 'state-check-due')
+        this.#parts.checker.due(effect, (view) => this.#parts.snapshots.adopt(view));
+      if (
+        effect.kind === 'timer-failed' ||
+        effect.kind === 'session-end-failed' ||
+        effect.kind === 'entity-migration-failed'
+      )
+        this.#logFailure(effect);
+      if (effect.kind === 'machine-agreed' || effect.kind === 'migration-failed')
+        this.#reportVersionChange(effect);
+      if (effect.kind === 'entities-purged') this.#parts.snapshots.requireCoverage(effect.index);
+    }
+    const found = effects.filter((effect) => effect.kind === 'diverged');
+    for (const diverged of found) this.#reportDivergence(diverged);
+    const { id, settings } = this.#options;
+    const own = found.filter(({ minority }) => minority.includes(id));
+    if (settings.onDivergence === 'stop-minority' && own.length > 0) this.#stopDiverged(own);
+  }
+
+  /**
+   * Logs the failure of a command without a caller. It is the same on every server, so only the leader logs
+   * it.
+   */
+  #logFailure({
+    code,
+    kind,
+    message,
+    ...details
+  }: TimerFailed | SessionEndFailed | EntityMigrationFailed): void {
+    if (this.#parts.node.isLeader)
+      this.#failureLogger.log('warn', `${FAILURES[kind]}: ${code}: ${message}`, details);
+  }
+
+  /** Called on every server, because each has either switched or not. */
+  #reportVersionChange(change: MachineUpgraded | MigrationFailed): void {
+    const { onVersion, ports } = this.#options;
+    const { from, index, machine, to } = change;
+    if (change.kind === 'migration-failed') {
+      const message = `machine ${machine} stays at version ${from}: migration to version ${to} failed`;
+      ports.logger.log('error', `${message}: ${change.code}: ${change.message}`, { machine, index });
+    } else if (from !== undefined && from !== to) {
+      const message = `machine ${machine} switched from version ${from} to ${to} at index ${index}`;
+      ports.logger.log('info', message, { machine, index });
+    }
+    // Later code may migrate differently, so a restart must not replay this migration.
+    if (from !== undefined && from !== to) this.#parts.snapshots.requireCoverage(index);
+    onVersion(change);
+  }
+
+  #reportDivergence(found: DivergenceFound): void {
+    const { onDiverged, ports } = this.#options;
+    const { index, machine, minority, nodes } = found;
+    const hashes = Object.fromEntries(nodes.map(({ hash, node }) => [node, hash]));
+    const message = `the state of machine ${machine} differs between servers at index ${index}`;
+    ports.logger.log('error', message, { machine, index, nodes: hashes, minority });
+    try {
+      onDiverged(found);
+    } catch (thrown) {
+      ports.logger.log('error', 'a listener failed', { reason: getErrorMessage(thrown) });
+    }
+  }
+
+  /** Stops this server, because its state differs from the majority's. */
+  #stopDiverged(found: readonly DivergenceFound[]): void {
+    const names = found.map(({ machine }) => machine).join(', ');
+    const message =
+      `this server's state of machine ${names} differs from the majority's at index ${found[0]?.index}; ` +
+      `start it with an empty directory`;
+    this.#parts.fail(new DecoraftError('Corrupted', message, { data: found }));
+  }
+}

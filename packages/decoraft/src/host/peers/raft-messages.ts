@@ -1,0 +1,446 @@
+import { crc32 } from 'node:zlib';
+import { ByteReader, ByteWriter, DecoraftError, MalformedBytes, unreachable } from '../../base/index.js';
+import type {
+  Entry,
+  EntryKind,
+  Index,
+  Message,
+  NodeId,
+  QuiescentPoint,
+  SnapshotMetadata,
+  Term,
+} from '../../raft/index.js';
+import type { ClockReading } from '../common/log-clock.js';
+
+/** Increase it when the quiescence messages change. Peers with another version are ignored. */
+const QUIESCENCE_WIRE_VERSION = 2;
+
+/** RPC service for messages that concern several groups of a server. Never rename it or its methods. */
+export const PEER_SERVICE_NAME = 'decoraft.beats';
+export const PEER_SERVICE_METHOD = {
+  /** One-way: Raft messages of several groups, each encoded as for the group's own service. */
+  messages: 'messages',
+  /** One-way: a {@link QuiescenceHeartbeat}. */
+  quiescence: 'quiet',
+  /** One-way: a {@link QuiescenceResponse}. */
+  quiescenceResponse: 'quiet-answer',
+} as const;
+
+/** A message of one group, sent together with those of others. */
+export interface GroupMessage {
+  /** The RPC service of the group. */
+  readonly service: number;
+  readonly payload: Uint8Array;
+}
+
+/**
+ * A leader's proposal to a follower to become quiescent, with the fields by which Raft messages are checked.
+ */
+export interface QuiescenceEntry {
+  readonly service: number;
+  readonly cluster: number;
+  /** The leader's disk. */
+  readonly disk: number;
+  readonly to: NodeId;
+  readonly at: QuiescentPoint;
+}
+
+export interface QuiescenceHeartbeat {
+  /** Identifies this run of the sending server; random at every start. */
+  readonly incarnation: number;
+  /** The sender's address. */
+  readonly senderAddress: string;
+  /** The recipient's address; the answer repeats it. */
+  readonly to: string;
+  /** Version of the list. */
+  readonly version: number;
+  /** Groups that are quiescent or proposed to be; omitted if the recipient has this version. */
+  readonly entries?: readonly QuiescenceEntry[];
+}
+
+export interface QuiescenceResponse {
+  readonly incarnation: number;
+  readonly to: string;
+  /** Version of the last list received; 0 if there is none. */
+  readonly version: number;
+  /** Services on the list whose groups are not quiescent. */
+  readonly refused: readonly number[];
+}
+
+export function encodeGroupMessages(messages: readonly GroupMessage[]): Uint8Array {
+  const writer = new ByteWriter().u8(QUIESCENCE_WIRE_VERSION).u32(messages.length);
+  for (const { payload, service } of messages) writer.u32(service).bytes(payload);
+  return finishWithChecksum(writer);
+}
+
+/** The payloads are views. @throws DecoraftError `InvalidArgument` */
+export function decodeGroupMessages(bytes: Uint8Array): readonly GroupMessage[] {
+  const reader = readHeader(bytes);
+  const messages = readList(reader, () => ({ service: reader.u32(), payload: reader.bytes() }));
+  reader.end();
+  return messages;
+}
+
+export function encodeQuiescenceHeartbeat({
+  entries,
+  incarnation,
+  senderAddress,
+  to,
+  version,
+}: QuiescenceHeartbeat): Uint8Array {
+  const writer = new ByteWriter()
+    .u8(QUIESCENCE_WIRE_VERSION)
+    .u53(incarnation)
+    .text(senderAddress)
+    .text(to)
+    .u53(version);
+  writer.u8(Number(entries !== undefined));
+  if (entries) writeQuiescentEntries(writer, entries);
+  return finishWithChecksum(writer);
+}
+
+function writeQuiescentEntries(writer: ByteWriter, entries: readonly QuiescenceEntry[]): void {
+  writer.u32(entries.length);
+  for (const { at, cluster, disk, service, to } of entries) {
+    writer.u32(service).u32(cluster).u32(disk).text(to);
+    writer.text(at.leader).u53(at.term).u53(at.lastIndex);
+  }
+}
+
+/** @throws DecoraftError `InvalidArgument` */
+export function decodeQuiescenceHeartbeat(bytes: Uint8Array): QuiescenceHeartbeat {
+  const reader = readHeader(bytes);
+  const head = {
+    incarnation: reader.u53(),
+    senderAddress: reader.text(),
+    to: reader.text(),
+    version: reader.u53(),
+  };
+  const entries = reader.u8() === 1 ? readList(reader, () => readEntry(reader)) : undefined;
+  reader.end();
+  return entries ? { ...head, entries } : head;
+}
+
+function readEntry(reader: ByteReader): QuiescenceEntry {
+  const [service, cluster, disk] = [reader.u32(), reader.u32(), reader.u32()];
+  const to = reader.text() as NodeId;
+  const leader = reader.text() as NodeId;
+  const at = { leader, term: reader.u53() as Term, lastIndex: reader.u53() as Index };
+  return { service, cluster, disk, to, at };
+}
+
+export function encodeQuiescenceResponse({
+  incarnation,
+  refused,
+  to,
+  version,
+}: QuiescenceResponse): Uint8Array {
+  const writer = new ByteWriter().u8(QUIESCENCE_WIRE_VERSION).u53(incarnation).text(to).u53(version);
+  writer.u32(refused.length);
+  for (const service of refused) writer.u32(service);
+  return finishWithChecksum(writer);
+}
+
+/** @throws DecoraftError `InvalidArgument` */
+export function decodeQuiescenceResponse(bytes: Uint8Array): QuiescenceResponse {
+  const reader = readHeader(bytes);
+  const head = { incarnation: reader.u53(), to: reader.text(), version: reader.u53() };
+  const refused = readList(reader, () => reader.u32());
+  reader.end();
+  return { ...head, refused };
+}
+
+function readHeader(bytes: Uint8Array): ByteReader {
+  const version = new ByteReader(bytes).u8();
+  if (version !== QUIESCENCE_WIRE_VERSION) {
+    throw new DecoraftError(
+      'InvalidArgument',
+      `unsupported version ${version} of peer messages, expected ${QUIESCENCE_WIRE_VERSION}`,
+    );
+  }
+  const reader = new ByteReader(verifyChecksum(bytes));
+  reader.u8();
+  return reader;
+}
+
+function readList<Item>(reader: ByteReader, read: () => Item): readonly Item[] {
+  const items: Item[] = [];
+  for (let left = reader.u32(); left > 0; left--) items.push(read());
+  return items;
+}
+
+/** Increase it when the layout below changes. Peers with another version are ignored. */
+const RAFT_MESSAGE_VERSION = 5;
+
+/** One byte on the wire; never renumbered. */
+const KIND = {
+  'vote-request': 1,
+  'vote-response': 2,
+  'pre-vote-request': 3,
+  'pre-vote-response': 4,
+  'append-request': 5,
+  'append-response': 6,
+  heartbeat: 7,
+  'heartbeat-response': 8,
+  'read-index-request': 9,
+  'read-index-response': 10,
+  'install-snapshot-request': 11,
+  'timeout-now': 12,
+  'transfer-request': 13,
+} as const satisfies Record<Message['kind'], number>;
+
+const KIND_OF_CODE: ReadonlyMap<number, Message['kind']> = new Map(
+  Object.entries(KIND).map(([kind, code]) => [code, kind as Message['kind']]),
+);
+
+const ENTRY_KINDS: readonly EntryKind[] = ['normal', 'configuration'];
+
+/** A Raft message with its origin, by which the recipient checks the sender. */
+export interface AddressedMessage {
+  /** Fingerprint of the cluster's name. Servers ignore messages of other clusters. */
+  readonly cluster: number;
+  /**
+   * The disk of the sender's log. A server that lost its disk counts as a different server (checklist C45).
+   */
+  readonly disk: number;
+  /**
+   * The sender's address, so that the recipient can respond before it has applied the entry that names the
+   * sender.
+   */
+  readonly senderAddress: string;
+  readonly clocks?: ClockReading;
+  readonly message: Message;
+}
+
+/** Adds this node's cluster, disk and address, by which the recipient checks the sender. */
+export type AddSender = <Sent extends Message>(
+  message: Sent,
+) => AddressedMessage & { readonly message: Sent };
+
+/** @param writer Must be empty. */
+export function encodeMessage(
+  { clocks, cluster, disk, message, senderAddress }: AddressedMessage,
+  writer = new ByteWriter(160 + (message.kind === 'append-request' ? entriesSize(message.entries) : 0)),
+): Uint8Array {
+  writer.u8(RAFT_MESSAGE_VERSION).u32(cluster).u32(disk).text(senderAddress);
+  writer.u8(KIND[message.kind]).text(message.from).text(message.to).u53(message.term);
+  writeBody(writer, message);
+  writer.u8(Number(clocks !== undefined));
+  if (clocks) writer.f64(clocks.wallMs).f64(clocks.logMs).u53(clocks.term);
+  return finishWithChecksum(writer);
+}
+
+/** @throws DecoraftError `InvalidArgument` if the bytes are damaged or not a message of this version. */
+export function decodeMessage(bytes: Uint8Array): AddressedMessage {
+  const version = new ByteReader(bytes).u8();
+  if (version !== RAFT_MESSAGE_VERSION)
+    throw createMalformedError(
+      `unsupported peer protocol version ${version}, expected ${RAFT_MESSAGE_VERSION}`,
+    );
+  const reader = new ByteReader(verifyChecksum(bytes));
+  reader.u8();
+  const cluster = reader.u32();
+  const disk = reader.u32();
+  const senderAddress = reader.text();
+  const code = reader.u8();
+  const kind = KIND_OF_CODE.get(code);
+  if (!kind) throw createMalformedError(`unknown kind of Raft message: ${code}`);
+  const message = readMessage(kind, reader) as unknown as Message;
+  const clocks = reader.u8() === 1 ? readClocks(reader) : undefined;
+  reader.end();
+  return clocks
+    ? { cluster, disk, senderAddress, clocks, message }
+    : { cluster, disk, senderAddress, message };
+}
+
+function readClocks(reader: ByteReader): ClockReading {
+  const [wallMs, logMs] = [reader.f64(), reader.f64()];
+  if (!Number.isFinite(wallMs + logMs)) throw createMalformedError(`invalid times ${wallMs} and ${logMs}`);
+  return { wallMs, logMs, term: reader.u53() };
+}
+
+function writeBody(writer: ByteWriter, message: Message): void {
+  switch (message.kind) {
+    case 'vote-request':
+      writer.u53(message.lastIndex).u53(message.lastTerm);
+      return void writer.u8(message.priority).u8(Number(message.transfer));
+    case 'pre-vote-request':
+      return void writer.u53(message.lastIndex).u53(message.lastTerm).u8(message.priority);
+    case 'vote-response':
+      writer.u8(Number(message.granted)).u53(message.commit).u53(message.commitTerm);
+      return void writer.u8(message.priority);
+    case 'pre-vote-response':
+      return void writer.u8(Number(message.granted)).u53(message.commit).u53(message.commitTerm);
+    case 'append-request':
+      writer.u53(message.previousIndex).u53(message.previousTerm).u53(message.commit);
+      return writeEntries(writer, message.entries);
+    case 'append-response':
+      if (!message.rejected) return void writer.u8(0).u53(message.matchIndex);
+      return void writer.u8(1).u53(message.rejectedIndex).u53(message.hintIndex).u53(message.hintTerm);
+    case 'heartbeat':
+      return void writer.u53(message.commit).u53(message.commitTerm).u53(message.readSequence);
+    case 'heartbeat-response':
+      return void writer.u53(message.readSequence);
+    case 'read-index-request':
+      return void writer.u53(message.context).u8(Number(message.proof === 'lease'));
+    case 'read-index-response':
+      return void writer.u53(message.context).u53(message.index);
+    case 'install-snapshot-request':
+      return writeSnapshot(writer, message.snapshot);
+    case 'timeout-now':
+      return;
+    case 'transfer-request':
+      return void writer.text(message.transferee);
+    default:
+      return unreachable(message);
+  }
+}
+
+/** A message without branded types. */
+type RawMessage = Readonly<Record<string, unknown>> & { readonly kind: Message['kind'] };
+
+/** Repeats the envelope in each case: merging two objects for every message shows in profiles. */
+function readMessage(kind: Message['kind'], reader: ByteReader): RawMessage {
+  const from = reader.text();
+  const to = reader.text();
+  const term = reader.u53();
+  switch (kind) {
+    case 'vote-request': {
+      const last = { lastIndex: reader.u53(), lastTerm: reader.u53() };
+      return { kind, from, to, term, ...last, priority: reader.u8(), transfer: reader.u8() === 1 };
+    }
+    case 'pre-vote-request':
+      return { kind, from, to, term, lastIndex: reader.u53(), lastTerm: reader.u53(), priority: reader.u8() };
+    case 'vote-response': {
+      const response = { granted: reader.u8() === 1, commit: reader.u53(), commitTerm: reader.u53() };
+      return { kind, from, to, term, ...response, priority: reader.u8() };
+    }
+    case 'pre-vote-response':
+      return {
+        kind,
+        from,
+        to,
+        term,
+        granted: reader.u8() === 1,
+        commit: reader.u53(),
+        commitTerm: reader.u53(),
+      };
+    case 'append-request': {
+      const previousIndex = reader.u53();
+      const previousTerm = reader.u53();
+      const commit = reader.u53();
+      const entries = readEntries(reader, previousIndex);
+      return { kind, from, to, term, previousIndex, previousTerm, commit, entries };
+    }
+    case 'append-response':
+      if (reader.u8() === 0) return { kind, from, to, term, rejected: false, matchIndex: reader.u53() };
+      return {
+        kind,
+        from,
+        to,
+        term,
+        rejected: true,
+        rejectedIndex: reader.u53(),
+        hintIndex: reader.u53(),
+        hintTerm: reader.u53(),
+      };
+    case 'heartbeat':
+      return {
+        kind,
+        from,
+        to,
+        term,
+        commit: reader.u53(),
+        commitTerm: reader.u53(),
+        readSequence: reader.u53(),
+      };
+    case 'heartbeat-response':
+      return { kind, from, to, term, readSequence: reader.u53() };
+    case 'read-index-request':
+      return { kind, from, to, term, context: reader.u53(), proof: reader.u8() === 1 ? 'lease' : 'round' };
+    case 'read-index-response':
+      return { kind, from, to, term, context: reader.u53(), index: reader.u53() };
+    case 'install-snapshot-request':
+      return { kind, from, to, term, snapshot: readSnapshot(reader) };
+    case 'timeout-now':
+      return { kind, from, to, term };
+    case 'transfer-request':
+      return { kind, from, to, term, transferee: reader.text() };
+    default:
+      return unreachable(kind);
+  }
+}
+
+const ENTRY_HEADER_BYTES = 13;
+
+/** Size in bytes of the entries in an encoded AppendRequest. */
+export function entriesSize(entries: readonly Entry[]): number {
+  let size = 4;
+  for (const { data } of entries) size += ENTRY_HEADER_BYTES + data.length;
+  return size;
+}
+
+/** Entries are consecutive: their indexes follow from the message's `previousIndex`. */
+function writeEntries(writer: ByteWriter, entries: readonly Entry[]): void {
+  writer.u32(entries.length);
+  for (const { term, kind, data } of entries) {
+    writer.u53(term).u8(ENTRY_KINDS.indexOf(kind)).bytes(data);
+  }
+}
+
+function readEntries(reader: ByteReader, previousIndex: number): readonly Entry[] {
+  const entries: Entry[] = [];
+  const count = reader.u32();
+  for (let offset = 1; offset <= count; offset++) {
+    const term = reader.u53() as Term;
+    const code = reader.u8();
+    const kind = ENTRY_KINDS[code];
+    if (!kind) throw createMalformedError(`unknown kind of entry: ${code}`);
+    entries.push({ term, index: (previousIndex + offset) as Index, kind, data: reader.bytes() });
+  }
+  return entries;
+}
+
+function writeSnapshot(writer: ByteWriter, { configuration, index, term }: SnapshotMetadata): void {
+  const { autoLeave, learners, learnersNext, voters, votersOutgoing } = configuration;
+  writer.u53(index).u53(term).u8(Number(autoLeave));
+  for (const ids of [voters, votersOutgoing, learners, learnersNext]) {
+    writer.u32(ids.length);
+    for (const id of ids) writer.text(id);
+  }
+}
+
+function readSnapshot(reader: ByteReader): SnapshotMetadata {
+  const position = { index: reader.u53() as Index, term: reader.u53() as Term };
+  const autoLeave = reader.u8() === 1;
+  const [voters, votersOutgoing] = [readIds(reader), readIds(reader)];
+  const [learners, learnersNext] = [readIds(reader), readIds(reader)];
+  return { ...position, configuration: { voters, votersOutgoing, learners, learnersNext, autoLeave } };
+}
+
+function readIds(reader: ByteReader): readonly NodeId[] {
+  const ids: NodeId[] = [];
+  for (let left = reader.u32(); left > 0; left--) ids.push(reader.text() as NodeId);
+  return ids;
+}
+
+function createMalformedError(message: string): DecoraftError {
+  return new DecoraftError('InvalidArgument', message);
+}
+
+const CHECKSUM_BYTES = 4;
+
+/** Appends a CRC-32 of the whole message. TCP's own checksum misses some damage. */
+export function finishWithChecksum(writer: ByteWriter): Uint8Array {
+  return writer.u32(crc32(writer.finish())).finish();
+}
+
+/**
+ * Returns a view of the message without its checksum. @throws MalformedBytes if the checksum does not match.
+ */
+export function verifyChecksum(bytes: Uint8Array): Uint8Array {
+  const reader = new ByteReader(bytes);
+  const checked = reader.raw(Math.max(bytes.length - CHECKSUM_BYTES, 0));
+  if (reader.remaining === CHECKSUM_BYTES && reader.u32() === crc32(checked)) return checked;
+  throw new MalformedBytes(`the checksum of a message of ${bytes.length} bytes does not match`);
+}

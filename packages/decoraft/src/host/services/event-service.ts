@@ -1,0 +1,167 @@
+import { createRefusal, DecoraftError } from '../../base/index.js';
+import {
+  CONFIRM_SESSION,
+  decodeSessionPositions,
+  encodeSessionTimeout,
+  GROUP_METHOD,
+  type SessionId,
+  type SessionPositions,
+} from '../../protocol/index.js';
+import type { CallContext, Method } from '../../rpc/index.js';
+import type { Session } from '../../state-machine/index.js';
+import {
+  assertOwnSession,
+  createAccessCheck,
+  findConsumerRefusal,
+  measureWhenReady,
+} from '../common/access.js';
+import { createNotLeaderError } from '../common/errors.js';
+import type { LeaderDuties } from '../duties/leader-duties.js';
+import { getStartedNode, type GroupHost } from '../node/group-host.js';
+import type { RaftNode } from '../node/raft-node.js';
+import type { LeaderForwarder } from './leader-forwarder.js';
+
+export interface EventServiceOptions {
+  readonly host: GroupHost;
+  readonly forwarder: LeaderForwarder;
+  readonly duties: Pick<LeaderDuties, 'isExpiring' | 'proposeAcknowledged' | 'touch'>;
+}
+
+/**
+ * Serves the event stream of a session, and its heartbeats, which acknowledge events. Only the leader does
+ * that; followers relay both for clients that cannot reach it.
+ */
+export class EventService {
+  readonly methods: readonly Method[] = [
+    {
+      kind: 'unary',
+      name: GROUP_METHOD.keepAlive,
+      handle: (payload, call) => this.#keepAlive(payload, call),
+    },
+    { kind: 'stream', name: GROUP_METHOD.events, handle: (payload, call) => this.#events(payload, call) },
+    {
+      kind: 'unary',
+      name: GROUP_METHOD.relayKeepAlive,
+      handle: (payload, call) => this.#relayKeepAlive(payload, call),
+    },
+    {
+      kind: 'stream',
+      name: GROUP_METHOD.relayEvents,
+      handle: (payload, call) => this.#relayEvents(payload, call),
+    },
+  ];
+  readonly #options: EventServiceOptions;
+  readonly #host: GroupHost;
+
+  constructor(options: EventServiceOptions) {
+    this.#options = options;
+    this.#host = options.host;
+  }
+
+  async #keepAlive(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
+    const node = getStartedNode(this.#host);
+    const { session, positions } = decodeSessionPositions(payload);
+    await this.#checkSession(node, session, call);
+    const refusal = findConsumerRefusal(node.replica, session, call, this.#host.group);
+    if (refusal) throw refusal;
+    this.#options.duties.touch(session);
+    const { term } = node.state;
+    if (await measureWhenReady(call, () => node.events.acknowledge(session, positions)))
+      this.#options.duties.proposeAcknowledged(node);
+    if (call.metadata[CONFIRM_SESSION] !== undefined) await this.#confirm(node, session, term, call);
+    return encodeSessionTimeout(getSession(node, session).timeoutMs);
+  }
+
+  /**
+   * Resolves if the session will last for its timeout from the heartbeat that has arrived in `term`. A
+   * deposed leader cannot promise that: its successor does not receive the heartbeat.
+   */
+  async #confirm(node: RaftNode, session: SessionId, term: number, call: CallContext): Promise<void> {
+    await node.linearize('round', call);
+    if (!node.isLeader || node.state.term !== term) throw createNotLeaderError(node);
+    if (this.#options.duties.isExpiring(session))
+      throw createRefusal('Unavailable', `session ${session} is about to expire`);
+  }
+
+  async #relayKeepAlive(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
+    const node = getStartedNode(this.#host);
+    if (node.isLeader) return this.#keepAlive(payload, call);
+    return this.#options.forwarder.call(node, GROUP_METHOD.keepAlive, payload, call);
+  }
+
+  #relayEvents(payload: Uint8Array, call: CallContext): AsyncIterable<Uint8Array> {
+    const node = getStartedNode(this.#host);
+    if (node.isLeader) return this.#events(payload, call);
+    return this.#options.forwarder.stream(node, GROUP_METHOD.events, payload, call);
+  }
+
+  #events(payload: Uint8Array, call: CallContext): AsyncIterable<Uint8Array> {
+    const request: SessionPositions = decodeSessionPositions(payload);
+    return new LazyAsyncIterator(async () => {
+      const node = getStartedNode(this.#host);
+      await this.#checkSession(node, request.session, call);
+      // A new leader must apply its predecessors' entries before it can rule out that a subscription exists.
+      if (!hasSubscriptions(node, request)) await node.linearize('round', call);
+      const checkAccess = createAccessCheck(call, this.#host.group);
+      return measureWhenReady(call, () => node.events.open(request, checkAccess, call.caller?.account));
+    });
+  }
+
+  /**
+   * Rejects unknown and foreign sessions. A new leader must first apply its predecessors' entries before it
+   * can rule out that a session exists.
+   */
+  async #checkSession(node: RaftNode, session: SessionId, call: CallContext): Promise<void> {
+    if (!node.isLeader) throw createNotLeaderError(node);
+    if (!node.replica.sessions.get(session)) await node.linearize('round', call);
+    node.replica.shard.assertReady(session);
+    assertOwnSession(node.replica, session, call);
+    getSession(node, session);
+  }
+}
+
+function getSession({ replica }: RaftNode, id: SessionId): Session {
+  const session = replica.sessions.get(id);
+  if (session) return session;
+  throw new DecoraftError('SessionExpired', `session ${id} has ended`);
+}
+
+function hasSubscriptions({ replica }: RaftNode, { positions }: SessionPositions): boolean {
+  return positions.every(({ subscription }) => replica.subscriptions.get(subscription) !== undefined);
+}
+
+/**
+ * An iterator that opens its source on the first `next()`. Cheaper than an async generator around the source,
+ * which costs several microtasks for each item.
+ */
+class LazyAsyncIterator<Value> implements AsyncIterable<Value>, AsyncIterator<Value, undefined> {
+  readonly #open: () => Promise<AsyncIterator<Value, undefined>>;
+  #opened: AsyncIterator<Value, undefined> | undefined;
+  #hasReturned = false;
+
+  constructor(open: () => Promise<AsyncIterator<Value, undefined>>) {
+    this.#open = open;
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  next(): Promise<IteratorResult<Value, undefined>> {
+    return this.#opened ? this.#opened.next() : this.#openAndRead();
+  }
+
+  async return(): Promise<IteratorResult<Value, undefined>> {
+    this.#hasReturned = true;
+    await this.#opened?.return?.();
+    return { done: true, value: undefined };
+  }
+
+  async #openAndRead(): Promise<IteratorResult<Value, undefined>> {
+    const opened = await this.#open();
+    this.#opened = opened;
+    if (!this.#hasReturned) return opened.next();
+    await opened.return?.();
+    return { done: true, value: undefined };
+  }
+}

@@ -1,0 +1,153 @@
+import { ByteReader, DecoraftError, NO_BYTES } from '../../base/index.js';
+import {
+  decodeMember,
+  decodeProposal,
+  encodeMembershipSnapshot,
+  encodeProposal,
+  getNodeName,
+  GROUP_METHOD,
+  type MembershipSnapshot,
+} from '../../protocol/index.js';
+import type { CallContext, Method } from '../../rpc/index.js';
+import { createStartingError } from '../common/errors.js';
+import { createDiskMismatchError } from '../common/members.js';
+import { handleBootstrapQuery, decodeBootstrapQuery, encodeBootstrapResponse } from '../members/bootstrap.js';
+import { getLeaderNode, getStartedNode, type GroupHost } from '../node/group-host.js';
+import { decodeIdentity, encodeIdentity } from '../peers/discovery.js';
+import { decodeStateHashReport } from '../snapshots/divergence.js';
+import { decodeSnapshotChunk, encodeReceivedBytes } from '../snapshots/snapshot-transfer.js';
+
+/**
+ * RPC methods for requests between servers, in addition to Raft's messages: to bootstrap, join, remove
+ * members, transfer leadership, change limits, receive snapshots and compare states.
+ */
+export class PeerService {
+  readonly methods: readonly Method[];
+  readonly #host: GroupHost;
+
+  constructor(host: GroupHost) {
+    this.#host = host;
+    this.methods = [
+      {
+        kind: 'unary',
+        name: GROUP_METHOD.identify,
+        handle: (payload, call) => this.#identify(payload, call),
+      },
+      { kind: 'unary', name: GROUP_METHOD.joinCheck, handle: () => this.#listMachines() },
+      { kind: 'unary', name: GROUP_METHOD.join, handle: (payload) => this.#join(payload) },
+      { kind: 'unary', name: GROUP_METHOD.promote, handle: (payload) => this.#promote(payload) },
+      { kind: 'unary', name: GROUP_METHOD.remove, handle: (payload) => this.#remove(payload) },
+      { kind: 'unary', name: GROUP_METHOD.transfer, handle: (payload) => this.#transfer(payload) },
+      { kind: 'unary', name: GROUP_METHOD.configure, handle: (payload) => this.#configure(payload) },
+      {
+        kind: 'unary',
+        name: GROUP_METHOD.installSnapshot,
+        handle: (payload, call) => this.#install(payload, call),
+      },
+      {
+        kind: 'unary',
+        name: GROUP_METHOD.stateHashes,
+        handle: (payload, call) => this.#stateHashes(payload, call),
+      },
+      {
+        kind: 'unary',
+        name: GROUP_METHOD.memberDisk,
+        handle: (payload, call) => this.#handleBootstrapQuery(payload, call),
+      },
+    ];
+  }
+
+  #identify(payload: Uint8Array, { caller }: CallContext): Uint8Array {
+    const identity = decodeIdentity(payload);
+    caller?.assertIsNode(getNodeName(identity.id));
+    this.#host.servingNode?.locator.receive(identity);
+    return encodeIdentity(this.#host.discovery.identity);
+  }
+
+  #listMachines(): Uint8Array {
+    const machines = getLeaderNode(this.#host).replica.machines.activations.all;
+    return encodeProposal({ kind: 'agree-machines', onlyFirst: false, machines });
+  }
+
+  async #join(payload: Uint8Array): Promise<Uint8Array> {
+    const node = getLeaderNode(this.#host);
+    await node.membership.join(decodeMember(payload), this.#host.discovery);
+    const { all, clusterId } = node.members;
+    const snapshot: MembershipSnapshot = { clusterId, members: all, retired: [] };
+    return encodeMembershipSnapshot(snapshot);
+  }
+
+  async #promote(payload: Uint8Array): Promise<Uint8Array> {
+    await getLeaderNode(this.#host).membership.promote(decodeText(payload));
+    return NO_BYTES;
+  }
+
+  async #remove(payload: Uint8Array): Promise<Uint8Array> {
+    await getLeaderNode(this.#host).membership.remove(decodeText(payload));
+    return NO_BYTES;
+  }
+
+  async #transfer(payload: Uint8Array): Promise<Uint8Array> {
+    const to = decodeText(payload);
+    await getLeaderNode(this.#host).transferLeadership(to === '' ? undefined : to);
+    return NO_BYTES;
+  }
+
+  async #configure(payload: Uint8Array): Promise<Uint8Array> {
+    const node = getLeaderNode(this.#host);
+    const proposal = decodeProposal(payload);
+    if (proposal.kind !== 'configure' && proposal.kind !== 'hold-upgrades') {
+      throw new DecoraftError('InvalidArgument', `expected a configure proposal, got ${proposal.kind}`);
+    }
+    const { shard } = node.replica;
+    if (shard.isChild) throw shard.createRootError('have its own limits, or hold upgrades');
+    await node.proposeOwn(proposal);
+    return NO_BYTES;
+  }
+
+  async #install(payload: Uint8Array, { caller }: CallContext): Promise<Uint8Array> {
+    const node = getStartedNode(this.#host);
+    const chunk = decodeSnapshotChunk(payload);
+    const { cluster, disk, message, senderAddress } = chunk.header;
+    caller?.assertIsNode(getNodeName(message.from));
+    if (cluster !== node.cluster) {
+      throw new DecoraftError('ClusterMismatch', 'the snapshot comes from another cluster');
+    }
+    if (node.members.isOtherDisk(message.from, disk)) throw createDiskMismatchError(message.from);
+    node.members.recordAddress(message.from, senderAddress);
+    return encodeReceivedBytes(await node.receiveSnapshot(chunk));
+  }
+
+  /**
+   * Accepts hashes only from the server they describe, because they may put another server out of service.
+   */
+  async #stateHashes(payload: Uint8Array, { caller }: CallContext): Promise<Uint8Array> {
+    const node = getLeaderNode(this.#host);
+    const { cluster, disk, proposal } = decodeStateHashReport(payload);
+    caller?.assertIsNode(getNodeName(proposal.node));
+    if (cluster !== node.cluster) {
+      throw new DecoraftError('ClusterMismatch', 'the state hashes come from another cluster');
+    }
+    if (node.members.isOtherDisk(proposal.node, disk)) throw createDiskMismatchError(proposal.node);
+    await node.proposeOwn(proposal);
+    return NO_BYTES;
+  }
+
+  async #handleBootstrapQuery(payload: Uint8Array, { caller }: CallContext): Promise<Uint8Array> {
+    const { bootstrap, outOfService, servingNode } = this.#host;
+    // A server out of service has a log and must not count as a new one.
+    if (outOfService) throw outOfService;
+    const query = decodeBootstrapQuery(payload);
+    caller?.assertIsNode(getNodeName(query.id));
+    const answer = await handleBootstrapQuery(query, servingNode, bootstrap);
+    if (answer) return encodeBootstrapResponse(answer);
+    throw createStartingError(this.#host.ports);
+  }
+}
+
+export function decodeText(payload: Uint8Array): string {
+  const reader = new ByteReader(payload);
+  const text = reader.text();
+  reader.end();
+  return text;
+}

@@ -1,0 +1,177 @@
+import { DecoraftError, withTimeout } from '../../base/index.js';
+import {
+  type Consistency,
+  countOutcomeBytes,
+  decodeQuery,
+  encodeResponse,
+  MAX_PART_BYTES,
+  type QueryRequest,
+  type Reply,
+} from '../../protocol/index.js';
+import type { CallContext } from '../../rpc/index.js';
+import { createNewCallCheck, measure } from '../common/access.js';
+import type { HostSettings } from '../common/settings.js';
+import { getStartedNode, type GroupHost } from '../node/group-host.js';
+import type { RaftNode } from '../node/raft-node.js';
+
+/** Queries answered by a node since its start, by consistency level. */
+export interface ReadCounts extends Readonly<Record<Consistency, number>> {
+  /** Session reads for which this node first had to catch up with its client. */
+  readonly behind: number;
+}
+
+/**
+ * Answers queries on any node as soon as it is fresh enough for their consistency level. If it already is,
+ * the answer is synchronous.
+ */
+export class QueryService {
+  readonly #host: GroupHost;
+  readonly #settings: HostSettings;
+  readonly #counts = { local: 0, session: 0, lease: 0, linearizable: 0, behind: 0 };
+
+  constructor(host: GroupHost, settings: HostSettings) {
+    this.#host = host;
+    this.#settings = settings;
+  }
+
+  get counts(): ReadCounts {
+    return { ...this.#counts };
+  }
+
+  /** @throws DecoraftError If the query is invalid, or this node cannot answer it. */
+  query(payload: Uint8Array, call: CallContext): Uint8Array | Promise<Uint8Array> {
+    const node = getStartedNode(this.#host);
+    const request = decodeQuery(payload);
+    const fresh = this.waitUntilFresh(node, request, call);
+    if (!fresh && !node.whenRestored()) return this.#answer(node, request, call);
+    return this.#respondWhenFresh(node, request, fresh, call);
+  }
+
+  async #respondWhenFresh(
+    node: RaftNode,
+    request: QueryRequest,
+    fresh: Promise<void> | undefined,
+    call: CallContext,
+  ): Promise<Uint8Array> {
+    await fresh;
+    // All queries that have waited for one confirmation continue in this turn.
+    const whenReady = () => node.whenRestored() ?? call.caller?.account?.whenReady();
+    do await whenReady();
+    while (call.isAwaited && whenReady());
+    getStartedNode(this.#host);
+    // The query may have been pending for long. Skip it if the caller has gone.
+    if (!call.isAwaited)
+      throw new DecoraftError('Cancelled', 'the caller cancelled the query or disconnected');
+    return measure(call, () => this.#answer(node, request, call));
+  }
+
+  #answer(node: RaftNode, request: QueryRequest, call: CallContext): Uint8Array {
+    const checkAccess = createNewCallCheck(call, this.#host.group);
+    const { cluster, leaderAddress, replica, state } = node;
+    const replies: Reply[] = [];
+    let bytes = 0;
+    for (const query of request.calls) {
+      const outcome = replica.query(query, checkAccess);
+      replies.push({ index: replica.visibleIndex, term: state.term, outcome });
+      bytes += countOutcomeBytes(outcome);
+      // A small request must not fill the memory with results, or take the event loop. The client repeats the
+      // rest.
+      if (bytes >= MAX_PART_BYTES || call.caller?.account?.getDelayMs()) break;
+    }
+    this.#counts[request.consistency] += replies.length;
+    return encodeResponse({ cluster, leaderAddress, replies }, 'query', call.connection.maxResultBytes);
+  }
+
+  /**
+   * @throws DecoraftError `NoLeader` if the node has had no leader for so long that its state may be
+   *   outdated.
+   */
+  assertHasLeader(node: RaftNode): void {
+    if (node.leaderlessMs > this.#settings.maxLeaderlessMs) throw createCutOffError(node);
+  }
+
+  /** Resolves when the node is fresh enough; `undefined` if it already is. */
+  waitUntilFresh(node: RaftNode, request: QueryRequest, call: CallContext): Promise<void> | undefined {
+    assertSameCluster(node, request);
+    node.replica.shard.assertReady();
+    switch (request.consistency) {
+      case 'local':
+        return undefined;
+      case 'session':
+        this.assertHasLeader(node);
+        return hasSeen(node, request) ? undefined : this.#catchUp(node, request, call);
+      case 'lease':
+        return linearize(node, request, 'lease', call);
+      default:
+        return linearize(node, request, 'round', call);
+    }
+  }
+
+  /**
+   * Catches up through the leader, within `maxBehindMs`: after that, another node may be faster. Errors that
+   * another node could avoid become `Behind`, which makes the client try the next node.
+   */
+  async #catchUp(node: RaftNode, request: QueryRequest, call: CallContext): Promise<void> {
+    this.#counts.behind += request.calls.length;
+    const waitMs = Math.min(this.#settings.maxBehindMs, call.remainingMs ?? Infinity);
+    const work = linearize(node, request, 'round', call);
+    try {
+      await withTimeout(this.#host.ports.clock, waitMs, work, () => createBehindError(node, request));
+    } catch (thrown) {
+      const { code } = DecoraftError.from(thrown);
+      throw code === 'NoLeader' || code === 'NotLeader' ? createBehindError(node, request, thrown) : thrown;
+    }
+  }
+}
+
+/**
+ * Waits until this node has applied everything acknowledged to any client, and so everything that this client
+ * has seen. A lease depends on the clocks; if it leaves the node behind the client, a round of heartbeats
+ * follows.
+ *
+ * @throws DecoraftError `ClusterMismatch` if the client has seen an index that this cluster never committed:
+ *   no node will ever reach it.
+ */
+async function linearize(
+  node: RaftNode,
+  request: QueryRequest,
+  proof: 'round' | 'lease',
+  call: CallContext,
+): Promise<void> {
+  await node.linearize(proof, call);
+  if (hasSeen(node, request)) return;
+  if (proof === 'lease') return linearize(node, request, 'round', call);
+  const { minIndex } = request;
+  const message = `the client has seen entry ${minIndex}, but this cluster has only committed ${node.replica.appliedIndex}`;
+  throw new DecoraftError('ClusterMismatch', `${message}; it was recreated or restored from a backup`);
+}
+
+function hasSeen({ replica }: RaftNode, { minIndex }: QueryRequest): boolean {
+  return replica.appliedIndex >= minIndex;
+}
+
+/** Indexes of one cluster mean nothing in another. */
+function assertSameCluster(node: RaftNode, { cluster }: QueryRequest): void {
+  if (cluster === 0 || cluster === node.cluster) return;
+  const message = 'this node belongs to another cluster than the one the client, or its token, used before';
+  throw new DecoraftError('ClusterMismatch', message);
+}
+
+function createCutOffError({ id, leaderlessMs }: RaftNode): DecoraftError {
+  return new DecoraftError(
+    'NoLeader',
+    `node ${id} has had no leader for ${Math.round(leaderlessMs / 1_000)} s, so its state may be outdated; retry on ` +
+      "another node, or read with consistency 'local'",
+    { data: { appended: false, isCutOff: true } },
+  );
+}
+
+function createBehindError(
+  { leaderAddress, replica }: RaftNode,
+  { minIndex }: QueryRequest,
+  cause?: unknown,
+): DecoraftError {
+  const message = `this node has applied entry ${replica.appliedIndex}, but the client has seen ${minIndex}; retry on another node`;
+  const data = leaderAddress === undefined ? {} : { leaderAddress };
+  return new DecoraftError('Behind', message, { cause, data });
+}
