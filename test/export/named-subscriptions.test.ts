@@ -9,7 +9,7 @@ import { createDeferred } from 'decoraft/internal/base';
 import { decodeSnapshotHead, hashSnapshot } from 'decoraft/internal/state-machine';
 import { Readable } from 'node:stream';
 import { describe, expect, expectTypeOf, it } from 'vitest';
-import { getLifecycle } from '../../packages/decoraft/dist/server/raft-service.js';
+import { getLifecycle } from '../../packages/decoraft/dist/server/group/raft-service.js';
 import { ClosingLedgerClient } from './generated/closing-ledger.client.js';
 import { LedgerClient } from './generated/ledger.client.js';
 import { ClosingLedger, TextLedger } from './generated/operations.js';

@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { getLifecycle } from '../../packages/decoraft/dist/server/raft-service.js';
+import { getLifecycle } from '../../packages/decoraft/dist/server/group/raft-service.js';
 import { Bucket } from '../backup/bucket.js';
 import { AccountClient } from '../entities/generated/account.client.js';
 import { Account, CentAccount, Room } from '../entities/generated/operations.js';

@@ -1,7 +1,7 @@
 import { decodeProposal, GROUP_METHOD, groupServiceName } from 'decoraft/internal/protocol';
 import { type Dialer, methodId, readFrames, serviceId } from 'decoraft/internal/rpc';
 import type { RaftService } from 'decoraft/server';
-import { getLifecycle } from '../../packages/decoraft/dist/server/raft-service.js';
+import { getLifecycle } from '../../packages/decoraft/dist/server/group/raft-service.js';
 import { FaultyLinks } from '../support/faulty-links.js';
 import { SplitCluster } from './support.js';
 

@@ -2,7 +2,7 @@ import { SLOT_COUNT } from 'decoraft/internal/protocol';
 import { expect, it, onTestFinished } from 'vitest';
 import { describePlacement } from '../../packages/cli/src/cluster/describe-placement.js';
 import { createDataBrowser } from '../../packages/decoraft/dist/dashboard/data-browser.js';
-import { getLifecycle } from '../../packages/decoraft/dist/server/raft-service.js';
+import { getLifecycle } from '../../packages/decoraft/dist/server/group/raft-service.js';
 import { MOVES, SplitCluster } from './support.js';
 
 it('status counts keys for the parent until its child has received them', () => {

@@ -110,8 +110,8 @@ export {
   type DecoraftNode,
   type JoiningGroup,
   type StandardServicesOptions,
-} from './assemble-node.js';
-export { type AuditedCall, type AuditLog, readAuditLog } from './audit.js';
+} from './node/assemble-node.js';
+export { type AuditedCall, type AuditLog, readAuditLog } from './admin/audit.js';
 export {
   type BackupInspection,
   type BackupProgress,
@@ -119,22 +119,22 @@ export {
   type InspectBackupOptions,
   takeBackup,
   type TakeBackupOptions,
-} from './backup.js';
+} from './backup/backup.js';
 export {
   ClusterAdmin,
   type ClusterAdminOptions,
   type ClusterSurvey,
   type NodeReport,
-} from './cluster-admin.js';
-export type { BackupOptions } from './continuous-backup.js';
-export type { JoinOptions, JoinTarget } from './join-cluster.js';
+} from './admin/cluster-admin.js';
+export type { BackupOptions } from './backup/continuous-backup.js';
+export type { JoinOptions, JoinTarget } from './group/join-cluster.js';
 export {
   forceNewCluster,
   inspectNode,
   type NodeInspection,
   planForcedCluster,
   type Survivor,
-} from './maintenance.js';
+} from './admin/maintenance.js';
 export { addMonitor, type Monitor, type MonitorOptions } from './monitoring/monitor.js';
 export type {
   GroupDescription,
@@ -145,10 +145,10 @@ export type {
   PlacementOptions,
   RaftServiceOptions,
   ServiceRegistration,
-} from './options.js';
-export type { Peers, ResolveHost } from './peers.js';
-export type { RaftEvents } from './raft-events.js';
-export { RaftService } from './raft-service.js';
-export { startNode } from './start-node.js';
-export { stderrLogger } from './stderr-logger.js';
+} from './group/options.js';
+export type { Peers, ResolveHost } from './group/peers.js';
+export type { RaftEvents } from './group/raft-events.js';
+export { RaftService } from './group/raft-service.js';
+export { startNode } from './node/start-node.js';
+export { stderrLogger } from './group/stderr-logger.js';
 export type { HttpHandlers } from '../http/index.js';

@@ -8,7 +8,7 @@ import {
   VirtualClock,
 } from '../../src/base/index.js';
 import type { Channels } from '../../src/host/index.js';
-import { LeaderClient } from '../../src/server/leader-client.js';
+import { LeaderClient } from '../../src/server/group/leader-client.js';
 
 it('tries the second address although the first names an unreachable leader', async () => {
   const clock = new VirtualClock();

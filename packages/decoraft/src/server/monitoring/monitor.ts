@@ -5,8 +5,8 @@ import { DEFAULT_GROUP, groupServiceName } from '../../protocol/index.js';
 import type { HttpRequest, HttpResponse, RpcServer } from '../../rpc/server/index.js';
 import type { Health } from '../../service/standard/index.js';
 import { getStatistics } from '../../storage/index.js';
-import type { GroupLifecycle } from '../group-lifecycle.js';
-import { getLifecycle, type RaftService } from '../raft-service.js';
+import type { GroupLifecycle } from '../group/group-lifecycle.js';
+import { getLifecycle, type RaftService } from '../group/raft-service.js';
 import { writeGroupMetrics, writeProcessMetrics, writeServerMetrics } from './metrics.js';
 import { MetricsWriter, PROMETHEUS_CONTENT_TYPE } from './prometheus.js';
 

@@ -11,9 +11,9 @@ import {
 import { DEFAULT_GROUP, groupServiceName } from '../../protocol/index.js';
 import { serviceId } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
-import { LeaderClient } from '../leader-client.js';
-import type { NodePorts } from '../options.js';
-import { getLifecycle, type RaftService } from '../raft-service.js';
+import { LeaderClient } from '../group/leader-client.js';
+import type { NodePorts } from '../group/options.js';
+import { getLifecycle, type RaftService } from '../group/raft-service.js';
 
 const TABLE_TIMEOUT_MS = 5_000;
 

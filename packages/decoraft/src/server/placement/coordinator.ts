@@ -9,7 +9,7 @@ import {
   type PlannedNode,
 } from '../../placement/index.js';
 import type { GroupMember } from '../../protocol/index.js';
-import { getLifecycle } from '../raft-service.js';
+import { getLifecycle } from '../group/raft-service.js';
 import type { ClusterView, TableCopy } from './cluster-view.js';
 import type { Declarations } from './declarations.js';
 import { findReadyMembers, guessStep, takeStep } from './take-step.js';

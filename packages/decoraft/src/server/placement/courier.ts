@@ -9,7 +9,7 @@ import {
   type Receipt,
 } from '../../protocol/index.js';
 import { decodeValue } from '../../rpc/index.js';
-import type { GroupLifecycle } from '../group-lifecycle.js';
+import type { GroupLifecycle } from '../group/group-lifecycle.js';
 import type { ClusterView } from './cluster-view.js';
 
 /** The limits of one delivery, which is one entry of the receiver. */

@@ -8,8 +8,8 @@ import {
   isChildGroup,
 } from '../../protocol/index.js';
 import { selectEntities } from '../../state-machine/index.js';
-import { checkPlacedGroup } from '../check-options.js';
-import type { PlacedGroup, PlacementOptions } from '../options.js';
+import type { PlacedGroup, PlacementOptions } from '../group/options.js';
+import { checkPlacedGroup } from '../node/check-options.js';
 
 const isPattern = (key: string): boolean => key.endsWith('*');
 

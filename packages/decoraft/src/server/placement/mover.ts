@@ -2,8 +2,8 @@ import { getErrorMessage, Semaphore } from '../../base/index.js';
 import type { RaftNode } from '../../host/index.js';
 import { type GroupPlacement, isMoving } from '../../placement/index.js';
 import { getNodeName } from '../../protocol/index.js';
-import type { GroupLifecycle } from '../group-lifecycle.js';
-import { getLifecycle } from '../raft-service.js';
+import type { GroupLifecycle } from '../group/group-lifecycle.js';
+import { getLifecycle } from '../group/raft-service.js';
 import type { ClusterView } from './cluster-view.js';
 import { findReadyMembers, type Goal, guessStep, takeStep } from './take-step.js';
 

@@ -13,10 +13,10 @@ import { DEFAULT_GROUP_LIMITS, type GroupMember, isChildGroup } from '../../prot
 import { decodeValue, encodeValue } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import { Replica } from '../../state-machine/index.js';
-import type { GroupLifecycle } from '../group-lifecycle.js';
-import type { NodeGroups, ServedGroup } from '../node-groups.js';
-import type { NodePorts, PlacementOptions } from '../options.js';
-import { getLifecycle, type RaftService } from '../raft-service.js';
+import type { GroupLifecycle } from '../group/group-lifecycle.js';
+import type { NodeGroups, ServedGroup } from '../group/node-groups.js';
+import type { NodePorts, PlacementOptions } from '../group/options.js';
+import { getLifecycle, type RaftService } from '../group/raft-service.js';
 import { ClusterView } from './cluster-view.js';
 import { Coordinator } from './coordinator.js';
 import { Courier } from './courier.js';

@@ -13,12 +13,17 @@ import { DEFAULT_GROUP, groupServiceName } from '../../protocol/index.js';
 import { serviceId } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import type { NodeLog, ReplicaStore } from '../../storage/index.js';
-import { BACKUP_METHOD } from '../backup.js';
-import type { GroupLifecycle } from '../group-lifecycle.js';
-import { ClusterJoiner, createStartupContext, isEmptyLog, type StartupContext } from '../join-cluster.js';
-import type { NodeGroups } from '../node-groups.js';
-import type { PlacedGroup } from '../options.js';
-import { getLifecycle, type RaftService } from '../raft-service.js';
+import { BACKUP_METHOD } from '../backup/backup.js';
+import type { GroupLifecycle } from '../group/group-lifecycle.js';
+import {
+  ClusterJoiner,
+  createStartupContext,
+  isEmptyLog,
+  type StartupContext,
+} from '../group/join-cluster.js';
+import type { NodeGroups } from '../group/node-groups.js';
+import type { PlacedGroup } from '../group/options.js';
+import { getLifecycle, type RaftService } from '../group/raft-service.js';
 import { bootstrapChild } from './bootstrap-child.js';
 import type { ClusterView, TableCopy } from './cluster-view.js';
 import { createPlacedError, type Declarations } from './declarations.js';

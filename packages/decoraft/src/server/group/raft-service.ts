@@ -1,11 +1,11 @@
-import { DecoraftError, type PendingWait } from '../base/index.js';
+import { DecoraftError, type PendingWait } from '../../base/index.js';
 import {
   createNotLeaderError,
   deriveClusterId,
   type NodeState,
   type Observed,
   type ReadCounts,
-} from '../host/index.js';
+} from '../../host/index.js';
 import {
   checkGroupLimits,
   checkGroupName,
@@ -15,8 +15,8 @@ import {
   type GroupLimits,
   type GroupMember,
   type Proposal,
-} from '../protocol/index.js';
-import type { RaftStatus } from '../raft/index.js';
+} from '../../protocol/index.js';
+import type { RaftStatus } from '../../raft/index.js';
 import {
   type EventName,
   type EventParameters,
@@ -24,8 +24,8 @@ import {
   type Replica,
   selectEvent,
   type StateMachine,
-} from '../state-machine/index.js';
-import type { NodeLog } from '../storage/index.js';
+} from '../../state-machine/index.js';
+import type { NodeLog } from '../../storage/index.js';
 import { ClusterBootstrap } from './cluster-bootstrap.js';
 import { GroupLifecycle } from './group-lifecycle.js';
 import {

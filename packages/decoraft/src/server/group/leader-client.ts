@@ -1,6 +1,6 @@
-import { DecoraftError, retry } from '../base/index.js';
-import { callPeer, type HostPorts } from '../host/index.js';
-import { GROUP_METHOD } from '../protocol/index.js';
+import { DecoraftError, retry } from '../../base/index.js';
+import { callPeer, type HostPorts } from '../../host/index.js';
+import { GROUP_METHOD } from '../../protocol/index.js';
 
 export interface LeaderClientOptions extends Pick<HostPorts, 'channels' | 'clock' | 'waits'> {
   readonly service: number;

@@ -7,18 +7,18 @@ import {
   PendingWaits,
   systemClock,
   systemRandom,
-} from '../base/index.js';
-import { connect } from '../client/index.js';
-import { PLACEMENT_NAME, type PlacementOverview, PlacementServiceClient } from '../placement/index.js';
+} from '../../base/index.js';
+import { connect } from '../../client/index.js';
+import { PLACEMENT_NAME, type PlacementOverview, PlacementServiceClient } from '../../placement/index.js';
 import {
   DEFAULT_GROUP,
   encodeProposal,
   GROUP_METHOD,
   type GroupInfo,
   groupServiceName,
-} from '../protocol/index.js';
-import { type ChannelOptions, ChannelPool, decodeValue, serviceId } from '../rpc/index.js';
-import { LeaderClient } from './leader-client.js';
+} from '../../protocol/index.js';
+import { type ChannelOptions, ChannelPool, decodeValue, serviceId } from '../../rpc/index.js';
+import { LeaderClient } from '../group/leader-client.js';
 
 export interface ClusterAdminOptions extends ChannelOptions {
   /** Addresses of members, at least one of which must respond. */

@@ -17,8 +17,8 @@ import {
   systemClock,
   systemRandom,
   type Timer,
-} from '../base/index.js';
-import { CommandHistory } from '../console/index.js';
+} from '../../base/index.js';
+import { CommandHistory } from '../../console/index.js';
 import {
   BOOTSTRAP_TERM,
   type ConfiguredPeers,
@@ -41,7 +41,7 @@ import {
   type ReadCounts,
   resolveSettings,
   type SpaceUsage,
-} from '../host/index.js';
+} from '../../host/index.js';
 import {
   checkGroupLimits,
   checkMaxMessageBytes,
@@ -52,15 +52,15 @@ import {
   groupServiceName,
   MASTER_NAME,
   toMemberId,
-} from '../protocol/index.js';
-import { nodeId } from '../raft/index.js';
-import { decodeValue, encodeValue, type Method, serviceId } from '../rpc/index.js';
-import { Configuration, Master } from '../service/standard/index.js';
-import { type NondeterministicCommand, Replica } from '../state-machine/index.js';
-import type { NodeLog } from '../storage/index.js';
-import { BackupService } from './backup.js';
+} from '../../protocol/index.js';
+import { nodeId } from '../../raft/index.js';
+import { decodeValue, encodeValue, type Method, serviceId } from '../../rpc/index.js';
+import { Configuration, Master } from '../../service/standard/index.js';
+import { type NondeterministicCommand, Replica } from '../../state-machine/index.js';
+import type { NodeLog } from '../../storage/index.js';
+import { BackupService } from '../backup/backup.js';
+import { GroupBackup } from '../backup/continuous-backup.js';
 import { ClusterBootstrap } from './cluster-bootstrap.js';
-import { GroupBackup } from './continuous-backup.js';
 import type { StartupContext } from './join-cluster.js';
 import type { RaftServiceOptions } from './options.js';
 import { processHeap } from './process-heap.js';

@@ -1,12 +1,12 @@
 /** Tells the HTTP API what this node serves. */
-import { HttpApi, type ServedTarget } from '../http/index.js';
-import { isProxied, type RpcServer } from '../rpc/server/index.js';
-import { findServiceTable } from '../service/standard/index.js';
-import { getEntityOptions, getOperations } from '../state-machine/index.js';
-import { isOwnHost } from './monitoring/monitor.js';
-import type { ServedGroup } from './node-groups.js';
-import type { NodePorts } from './options.js';
-import type { RaftService } from './raft-service.js';
+import { HttpApi, type ServedTarget } from '../../http/index.js';
+import { isProxied, type RpcServer } from '../../rpc/server/index.js';
+import { findServiceTable } from '../../service/standard/index.js';
+import { getEntityOptions, getOperations } from '../../state-machine/index.js';
+import type { ServedGroup } from '../group/node-groups.js';
+import type { NodePorts } from '../group/options.js';
+import type { RaftService } from '../group/raft-service.js';
+import { isOwnHost } from '../monitoring/monitor.js';
 
 interface HttpOptions extends Pick<NodePorts, 'clock' | 'logger' | 'random'> {
   readonly server: RpcServer;

@@ -1,16 +1,16 @@
-import { type Archive, type BackupSource, openArchive, Uploader, UploadLimits } from '../archive/index.js';
-import { type Clock, DecoraftError, is, NO_BYTES, parseOptions, withTimeout } from '../base/index.js';
-import { callPeer, type GroupMeters, type HostPorts, type RaftNode } from '../host/index.js';
+import { type Archive, type BackupSource, openArchive, Uploader, UploadLimits } from '../../archive/index.js';
+import { type Clock, DecoraftError, is, NO_BYTES, parseOptions, withTimeout } from '../../base/index.js';
+import { callPeer, type GroupMeters, type HostPorts, type RaftNode } from '../../host/index.js';
 import {
   type BackupState,
   DEFAULT_GROUP,
   getNodeName,
   GROUP_METHOD,
   type GroupInfo,
-} from '../protocol/index.js';
-import { toIndex } from '../raft/index.js';
-import { decodeValue } from '../rpc/index.js';
-import type { NodeLog, ObjectStore } from '../storage/index.js';
+} from '../../protocol/index.js';
+import { toIndex } from '../../raft/index.js';
+import { decodeValue } from '../../rpc/index.js';
+import type { NodeLog, ObjectStore } from '../../storage/index.js';
 
 /** The continuous backup of all groups of a node. Must be the same on all nodes. */
 export interface BackupOptions {

@@ -6,10 +6,10 @@ import {
   retry,
   systemClock,
   systemRandom,
-} from '../base/index.js';
-import { listMembers, type RaftNode } from '../host/index.js';
-import { DEFAULT_GROUP, groupServiceName } from '../protocol/index.js';
-import type { LogStore, StoredSnapshot } from '../raft/index.js';
+} from '../../base/index.js';
+import { listMembers, type RaftNode } from '../../host/index.js';
+import { DEFAULT_GROUP, groupServiceName } from '../../protocol/index.js';
+import type { LogStore, StoredSnapshot } from '../../raft/index.js';
 import {
   ChannelPool,
   type ClientCredentials,
@@ -18,7 +18,7 @@ import {
   methodId,
   type Service,
   serviceId,
-} from '../rpc/index.js';
+} from '../../rpc/index.js';
 import {
   assertPathIsFree,
   type BackupDescription,
@@ -27,8 +27,8 @@ import {
   openBackupFile,
   readBackupHeader,
   writeBackupFile,
-} from '../storage/index.js';
-import type { GroupLifecycle } from './group-lifecycle.js';
+} from '../../storage/index.js';
+import type { GroupLifecycle } from '../group/group-lifecycle.js';
 
 /** Name of the server stream that serves backups. Never rename it. */
 export const BACKUP_METHOD = 'backup';

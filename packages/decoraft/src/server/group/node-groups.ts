@@ -1,9 +1,9 @@
-import { DecoraftError, type Logger, Semaphore, ThrottledLogger } from '../base/index.js';
-import { Membership } from '../membership/server/index.js';
-import { DEFAULT_GROUP } from '../protocol/index.js';
-import type { RpcServer } from '../rpc/server/index.js';
-import type { ReplicaStore, Storage } from '../storage/index.js';
-import { checkGroup } from './check-options.js';
+import { DecoraftError, type Logger, Semaphore, ThrottledLogger } from '../../base/index.js';
+import { Membership } from '../../membership/server/index.js';
+import { DEFAULT_GROUP } from '../../protocol/index.js';
+import type { RpcServer } from '../../rpc/server/index.js';
+import type { ReplicaStore, Storage } from '../../storage/index.js';
+import { checkGroup } from '../node/check-options.js';
 import type { GroupDescription, NodeDescription, NodePorts, PlacedReplica } from './options.js';
 import { findListedAddress, parsePeers } from './peers.js';
 import { RaftService } from './raft-service.js';

@@ -1,11 +1,16 @@
-import type { Clock, Logger, Random } from '../base/index.js';
-import type { HostSettings } from '../host/index.js';
-import type { GroupLimits } from '../protocol/index.js';
-import type { Dialer, Listener, Method, RpcLimits, Service } from '../rpc/index.js';
-import type { RpcServer, SecurityOptions, ServerInterceptor, ServiceOptions } from '../rpc/server/index.js';
-import type { StateMachine } from '../state-machine/index.js';
-import type { DurableStorageOptions, ReplicaStore, Storage } from '../storage/index.js';
-import type { BackupOptions } from './continuous-backup.js';
+import type { Clock, Logger, Random } from '../../base/index.js';
+import type { HostSettings } from '../../host/index.js';
+import type { GroupLimits } from '../../protocol/index.js';
+import type { Dialer, Listener, Method, RpcLimits, Service } from '../../rpc/index.js';
+import type {
+  RpcServer,
+  SecurityOptions,
+  ServerInterceptor,
+  ServiceOptions,
+} from '../../rpc/server/index.js';
+import type { StateMachine } from '../../state-machine/index.js';
+import type { DurableStorageOptions, ReplicaStore, Storage } from '../../storage/index.js';
+import type { BackupOptions } from '../backup/continuous-backup.js';
 import type { JoinTarget } from './join-cluster.js';
 import type { Peers, ResolveHost } from './peers.js';
 

@@ -1,7 +1,7 @@
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { measureMemory } from 'node:vm';
 import { resourceLimits } from 'node:worker_threads';
-import type { HeapGauge } from '../host/index.js';
+import type { HeapGauge } from '../../host/index.js';
 
 const MEBIBYTE = 2 ** 20;
 

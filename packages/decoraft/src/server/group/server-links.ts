@@ -6,7 +6,7 @@ import {
   MAX_INT32,
   type Random,
   ThrottledLogger,
-} from '../base/index.js';
+} from '../../base/index.js';
 import {
   decodeGroupMessages,
   decodeQuiescenceResponse,
@@ -20,8 +20,8 @@ import {
   QuiescenceCoordinator,
   type SharedServerParts,
   SharedTicker,
-} from '../host/index.js';
-import { DEFAULT_GROUP, getNodeName, groupServiceName } from '../protocol/index.js';
+} from '../../host/index.js';
+import { DEFAULT_GROUP, getNodeName, groupServiceName } from '../../protocol/index.js';
 import {
   type CallContext,
   type Channel,
@@ -29,8 +29,8 @@ import {
   type Dialer,
   type Method,
   serviceId,
-} from '../rpc/index.js';
-import type { RpcServer } from '../rpc/server/index.js';
+} from '../../rpc/index.js';
+import type { RpcServer } from '../../rpc/server/index.js';
 
 /** Short, because elections need a reconnecting peer quickly. */
 const PEER_BACKOFF = { baseMs: 20, maxMs: 250 } as const;

@@ -1,8 +1,8 @@
 import { lookup } from 'node:dns/promises';
-import { DecoraftError } from '../base/index.js';
-import type { ConfiguredPeers } from '../host/index.js';
-import { checkNodeName, type MemberAddress } from '../protocol/index.js';
-import { formatAddress, parseAddress } from '../rpc/index.js';
+import { DecoraftError } from '../../base/index.js';
+import type { ConfiguredPeers } from '../../host/index.js';
+import { checkNodeName, type MemberAddress } from '../../protocol/index.js';
+import { formatAddress, parseAddress } from '../../rpc/index.js';
 
 /**
  * The nodes of a cluster:

@@ -1,5 +1,5 @@
-import { DecoraftError } from '../base/index.js';
-import { readNodeSnapshot } from '../host/index.js';
+import { DecoraftError } from '../../base/index.js';
+import { readNodeSnapshot } from '../../host/index.js';
 import {
   type Call,
   decodeOperationTable,
@@ -8,10 +8,10 @@ import {
   type MachineDefinition,
   type OperationTable,
   readCall,
-} from '../protocol/index.js';
-import type { Entry } from '../raft/index.js';
-import { decodeValue } from '../rpc/index.js';
-import { decodeSnapshotHead } from '../state-machine/index.js';
+} from '../../protocol/index.js';
+import type { Entry } from '../../raft/index.js';
+import { decodeValue } from '../../rpc/index.js';
+import { decodeSnapshotHead } from '../../state-machine/index.js';
 import { inspectNode } from './maintenance.js';
 
 /**

@@ -1,8 +1,8 @@
-import { DecoraftError, is, isObject, parseOptions } from '../base/index.js';
-import { assertNotChildGroup, checkGroupName, DEFAULT_GROUP } from '../protocol/index.js';
-import { MIN_SEGMENT_BYTES } from '../storage/index.js';
-import type { JoinOptions } from './join-cluster.js';
-import type { GroupDescription, NodeOptions, PlacedGroup, PlacementOptions } from './options.js';
+import { DecoraftError, is, isObject, parseOptions } from '../../base/index.js';
+import { assertNotChildGroup, checkGroupName, DEFAULT_GROUP } from '../../protocol/index.js';
+import { MIN_SEGMENT_BYTES } from '../../storage/index.js';
+import type { JoinOptions } from '../group/join-cluster.js';
+import type { GroupDescription, NodeOptions, PlacedGroup, PlacementOptions } from '../group/options.js';
 
 const ADDRESSES = is.listOf(is.text, 'a list of addresses, or an object with seeds');
 const ROLES = is.listOf(is.text, 'a list of roles');

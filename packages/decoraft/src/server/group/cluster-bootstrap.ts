@@ -1,4 +1,4 @@
-import { DecoraftError, sleep } from '../base/index.js';
+import { DecoraftError, sleep } from '../../base/index.js';
 import {
   bootstrapLog,
   type BootstrappingNode,
@@ -9,9 +9,9 @@ import {
   type HostPorts,
   type NodeIdentity,
   type Survey,
-} from '../host/index.js';
-import { getNodeName, type MemberAddress } from '../protocol/index.js';
-import type { NodeLog } from '../storage/index.js';
+} from '../../host/index.js';
+import { getNodeName, type MemberAddress } from '../../protocol/index.js';
+import type { NodeLog } from '../../storage/index.js';
 import { type ClusterJoiner, createStartupContext, type StartupContext } from './join-cluster.js';
 import type { ParsedPeers } from './peers.js';
 

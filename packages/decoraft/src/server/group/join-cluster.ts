@@ -1,11 +1,11 @@
-import { ByteWriter, DecoraftError, getErrorMessage, NO_BYTES } from '../base/index.js';
+import { ByteWriter, DecoraftError, getErrorMessage, NO_BYTES } from '../../base/index.js';
 import {
   type BootstrapQuery,
   decodeBootstrapResponse,
   encodeBootstrapQuery,
   type HostPorts,
   type PeerBootstrapResponse,
-} from '../host/index.js';
+} from '../../host/index.js';
 import {
   decodeMembershipSnapshot,
   decodeProposal,
@@ -17,9 +17,9 @@ import {
   type MachineDefinition,
   type MemberAddress,
   type Proposal,
-} from '../protocol/index.js';
-import { type LogReader, nodeId } from '../raft/index.js';
-import type { NodeLog } from '../storage/index.js';
+} from '../../protocol/index.js';
+import { type LogReader, nodeId } from '../../raft/index.js';
+import type { NodeLog } from '../../storage/index.js';
 import { LeaderClient } from './leader-client.js';
 
 export interface JoinOptions {

@@ -1,8 +1,8 @@
 import { hostname, networkInterfaces } from 'node:os';
-import { DecoraftError } from '../base/index.js';
-import { checkNodeName } from '../protocol/index.js';
-import { formatAddress, isLoopback } from '../rpc/index.js';
-import { findListedAddress, isWildcard, parsePeers, type Peers, splitAddress } from './peers.js';
+import { DecoraftError } from '../../base/index.js';
+import { checkNodeName } from '../../protocol/index.js';
+import { formatAddress, isLoopback } from '../../rpc/index.js';
+import { findListedAddress, isWildcard, parsePeers, type Peers, splitAddress } from '../group/peers.js';
 
 /** The options that differ between deployments of one program. */
 export interface Placement {

@@ -1,13 +1,13 @@
-import type { DecoraftError } from '../base/index.js';
-import { EventEmitter } from '../base/index.js';
-import type { ClockJump, NodeState } from '../host/index.js';
-import type { GroupMember } from '../protocol/index.js';
+import type { DecoraftError } from '../../base/index.js';
+import { EventEmitter } from '../../base/index.js';
+import type { ClockJump, NodeState } from '../../host/index.js';
+import type { GroupMember } from '../../protocol/index.js';
 import type {
   DivergenceFound,
   MachineUpgraded,
   MigrationFailed,
   NondeterministicCommand,
-} from '../state-machine/index.js';
+} from '../../state-machine/index.js';
 
 /** Events of a group on this node. An error thrown by a listener becomes an uncaught exception. */
 export interface RaftEvents {

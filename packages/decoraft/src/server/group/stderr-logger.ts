@@ -1,4 +1,4 @@
-import type { Logger, LogLevel } from '../base/index.js';
+import type { Logger, LogLevel } from '../../base/index.js';
 
 const RANK: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, error: 3 };
 

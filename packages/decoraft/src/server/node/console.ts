@@ -1,19 +1,19 @@
 /** Serves the console of a node, and decides which browsers may open it. */
-import { DecoraftError } from '../base/index.js';
-import { CONSOLE_SERVICE, ConsoleService, loadPage } from '../console/index.js';
-import { PLACEMENT_NAME } from '../placement/index.js';
-import { isLoopback } from '../rpc/index.js';
+import { DecoraftError } from '../../base/index.js';
+import { CONSOLE_SERVICE, ConsoleService, loadPage } from '../../console/index.js';
+import { PLACEMENT_NAME } from '../../placement/index.js';
+import { isLoopback } from '../../rpc/index.js';
 import {
   createToken,
   type HttpRequest,
   type HttpResponse,
   isLocalRequest,
   type SecurityOptions,
-} from '../rpc/server/index.js';
+} from '../../rpc/server/index.js';
+import { ClusterAdmin } from '../admin/cluster-admin.js';
+import { splitAddress } from '../group/peers.js';
+import { getLifecycle } from '../group/raft-service.js';
 import type { DecoraftNode } from './assemble-node.js';
-import { ClusterAdmin } from './cluster-admin.js';
-import { splitAddress } from './peers.js';
-import { getLifecycle } from './raft-service.js';
 
 type ConsoleMode = boolean | 'open';
 

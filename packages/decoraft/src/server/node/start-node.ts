@@ -9,10 +9,10 @@ import {
   SHUTDOWN_TIMEOUT_MS,
   systemClock,
   systemRandom,
-} from '../base/index.js';
-import { DEFAULT_GROUP } from '../protocol/index.js';
-import { offerProgram } from '../replay/index.js';
-import { hasAuthentication } from '../rpc/server/index.js';
+} from '../../base/index.js';
+import { DEFAULT_GROUP } from '../../protocol/index.js';
+import { offerProgram } from '../../replay/index.js';
+import { hasAuthentication } from '../../rpc/server/index.js';
 import {
   durableReplicaStore,
   durableStorage,
@@ -22,15 +22,15 @@ import {
   memoryReplicaStore,
   memoryStorage,
   type Storage,
-} from '../storage/index.js';
+} from '../../storage/index.js';
+import type { NodeOptions, NodePorts, PlacementOptions } from '../group/options.js';
+import { stderrLogger } from '../group/stderr-logger.js';
+import { Declarations } from '../placement/declarations.js';
 import { assembleNode, type DecoraftNode } from './assemble-node.js';
 import { checkNodeOptions } from './check-options.js';
 import { addConsole, resolveConsoleMode } from './console.js';
 import { type Placement, readEnvironment, resolvePlacement } from './environment.js';
-import type { NodeOptions, NodePorts, PlacementOptions } from './options.js';
-import { Declarations } from './placement/declarations.js';
 import { closeOnSignal } from './signals.js';
-import { stderrLogger } from './stderr-logger.js';
 
 const IN_MEMORY = ':memory:';
 

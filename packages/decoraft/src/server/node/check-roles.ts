@@ -1,7 +1,7 @@
-import { SUBSCRIPTIONS_NAME } from '../protocol/index.js';
-import type { RpcServer } from '../rpc/server/index.js';
-import { getHostedOperations, getRoles, SubscriptionsMachine } from '../state-machine/index.js';
-import type { RaftService } from './raft-service.js';
+import { SUBSCRIPTIONS_NAME } from '../../protocol/index.js';
+import type { RpcServer } from '../../rpc/server/index.js';
+import { getHostedOperations, getRoles, SubscriptionsMachine } from '../../state-machine/index.js';
+import type { RaftService } from '../group/raft-service.js';
 
 /**
  * Returns a warning for each key of the option `roles` that has no effect. These are not errors: a group may

@@ -1,11 +1,11 @@
-import { type Clock, createDeferred, DecoraftError } from '../base/index.js';
-import { DASHBOARD_SERVICE } from '../dashboard/index.js';
-import { Dashboards } from '../dashboard/server.js';
-import type { HttpHandlers } from '../http/index.js';
-import type { PlacementOverview } from '../placement/index.js';
-import { API_PATH, groupServiceName, isChildGroup } from '../protocol/index.js';
-import type { Service } from '../rpc/index.js';
-import { RpcServer } from '../rpc/server/index.js';
+import { type Clock, createDeferred, DecoraftError } from '../../base/index.js';
+import { DASHBOARD_SERVICE } from '../../dashboard/index.js';
+import { Dashboards } from '../../dashboard/server.js';
+import type { HttpHandlers } from '../../http/index.js';
+import type { PlacementOverview } from '../../placement/index.js';
+import { API_PATH, groupServiceName, isChildGroup } from '../../protocol/index.js';
+import type { Service } from '../../rpc/index.js';
+import { RpcServer } from '../../rpc/server/index.js';
 import {
   Health,
   HEALTH_SERVICE,
@@ -13,17 +13,17 @@ import {
   type HostedMachine,
   Reflection,
   REFLECTION_SERVICE,
-} from '../service/standard/index.js';
+} from '../../service/standard/index.js';
+import type { JoinOptions } from '../group/join-cluster.js';
+import { NodeGroups, type ServedGroup } from '../group/node-groups.js';
+import type { GroupDescription, NodeDescription, NodePorts, ServiceRegistration } from '../group/options.js';
+import { findListedAddress, parsePeers, type Peers } from '../group/peers.js';
+import { getLifecycle, type RaftService } from '../group/raft-service.js';
+import { addMonitor, type Monitor } from '../monitoring/monitor.js';
+import { createPlacedError } from '../placement/declarations.js';
+import { NodePlacement } from '../placement/node-placement.js';
 import { checkRoles } from './check-roles.js';
 import { createHttpApi } from './http.js';
-import type { JoinOptions } from './join-cluster.js';
-import { addMonitor, type Monitor } from './monitoring/monitor.js';
-import { NodeGroups, type ServedGroup } from './node-groups.js';
-import type { GroupDescription, NodeDescription, NodePorts, ServiceRegistration } from './options.js';
-import { findListedAddress, parsePeers, type Peers } from './peers.js';
-import { createPlacedError } from './placement/declarations.js';
-import { NodePlacement } from './placement/node-placement.js';
-import { getLifecycle, type RaftService } from './raft-service.js';
 
 /**
  * Registers the services of a node. Throws like `RpcServer.register`.
