@@ -27,22 +27,34 @@ import {
   type MemberRole,
 } from '../protocol/index.js';
 import { type ChannelPool, decodeValue, methodId, serviceId } from '../rpc/index.js';
-import { CallTracker, settleWith } from './call-tracker.js';
-import { ConnectionMonitor, type ConnectionStatus, type StatusChange } from './connection-status.js';
-import { ContractNegotiator } from './contracts.js';
-import type { MachineCall } from './group-call.js';
-import { GroupConnections } from './group-connections.js';
-import type { InFlightLimits } from './in-flight-window.js';
+import type { InFlightLimits } from './commands/in-flight-window.js';
+import { LastSeenIndex, type OnSessionExpired, type SessionExpired } from './commands/session.js';
+import { CallTracker, settleWith } from './connection/call-tracker.js';
+import {
+  ConnectionMonitor,
+  type ConnectionStatus,
+  type StatusChange,
+} from './connection/connection-status.js';
+import { ContractNegotiator } from './connection/contracts.js';
+import type { MachineCall } from './connection/group-call.js';
+import { GroupConnections } from './connection/group-connections.js';
 import {
   applyInterceptors,
   type ClientHandler,
   type ClientRequest,
   type Interceptor,
-} from './interceptors.js';
-import type { LiveQuery } from './live-query.js';
-import { MemberRefresher, NodeRouter } from './nodes.js';
-import { type CallOptions, checkCallOptions, isSignal } from './options.js';
-import type { RetryPorts } from './retry.js';
+} from './connection/interceptors.js';
+import { MemberRefresher, NodeRouter } from './connection/nodes.js';
+import { type CallOptions, checkCallOptions, isSignal } from './connection/options.js';
+import type { RetryPorts } from './connection/retry.js';
+import {
+  type ClientSubscription,
+  createUnsubscribe,
+  endOnAbort,
+  type Subscription,
+  type Unsubscribe,
+} from './events/subscription.js';
+import type { LiveQuery } from './reads/live-query.js';
 import {
   type RemoteService,
   remoteService,
@@ -51,15 +63,7 @@ import {
   type ServiceName,
   type ServiceTarget,
 } from './service-calls.js';
-import { LastSeenIndex, type OnSessionExpired, type SessionExpired } from './session.js';
 import { ShardClient } from './shard-client.js';
-import {
-  type ClientSubscription,
-  createUnsubscribe,
-  endOnAbort,
-  type Subscription,
-  type Unsubscribe,
-} from './subscription.js';
 
 /** Events of a connection: `cluster.on('statusChanged', …)`. */
 export interface ClusterEvents {

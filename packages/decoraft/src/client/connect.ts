@@ -22,11 +22,11 @@ import {
   type RpcLimits,
 } from '../rpc/index.js';
 import { Cluster } from './cluster.js';
-import { type InFlightLimits, WINDOW } from './in-flight-window.js';
-import type { Interceptor } from './interceptors.js';
-import { selectError } from './nodes.js';
-import { checkMetadata, isSignal, type Metadata } from './options.js';
-import type { OnSessionExpired } from './session.js';
+import { type InFlightLimits, WINDOW } from './commands/in-flight-window.js';
+import type { OnSessionExpired } from './commands/session.js';
+import type { Interceptor } from './connection/interceptors.js';
+import { selectError } from './connection/nodes.js';
+import { checkMetadata, isSignal, type Metadata } from './connection/options.js';
 
 /** Options of {@link connect}; all have defaults. */
 export interface ConnectOptions extends ClientCredentials {

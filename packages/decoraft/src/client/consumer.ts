@@ -10,9 +10,9 @@ import {
   withTimeout,
 } from '../base/index.js';
 import type { Cluster } from './cluster.js';
-import type { MachineCall } from './group-call.js';
-import { isSignal } from './options.js';
-import type { ClientSubscription, QueuedEvent } from './subscription.js';
+import type { MachineCall } from './connection/group-call.js';
+import { isSignal } from './connection/options.js';
+import type { ClientSubscription, QueuedEvent } from './events/subscription.js';
 
 /** The options of `NamedSubscription.consume`. */
 export interface ConsumeEventsOptions {

@@ -30,13 +30,13 @@ export {
 } from '../rpc/index.js';
 export { Cluster, type ClusterEvents, type ClusterInfo, ClusterNode, type MemberInfo } from './cluster.js';
 export { connect, type ConnectOptions } from './connect.js';
-export type { ConnectionStatus, StatusChange } from './connection-status.js';
+export type { ConnectionStatus, StatusChange } from './connection/connection-status.js';
 export type { EntityClients } from './entity-clients.js';
-export { ResumingWatcher, type WatchedEvents, type WatchedState } from './follow-state.js';
-export type { MachineCall } from './group-call.js';
-export type { InFlightLimits } from './in-flight-window.js';
-export type { ClientHandler, ClientRequest, Interceptor } from './interceptors.js';
-export type { LiveQueries, LiveQuery, LiveSnapshot } from './live-query.js';
+export { ResumingWatcher, type WatchedEvents, type WatchedState } from './events/follow-state.js';
+export type { MachineCall } from './connection/group-call.js';
+export type { InFlightLimits } from './commands/in-flight-window.js';
+export type { ClientHandler, ClientRequest, Interceptor } from './connection/interceptors.js';
+export type { LiveQueries, LiveQuery, LiveSnapshot } from './reads/live-query.js';
 export {
   type ErrorGuard,
   errorGuard,
@@ -53,7 +53,7 @@ export {
   NamedSubscription,
   type NamedSubscriptionOptions,
 } from './named-subscription.js';
-export type { CallOptions, Metadata } from './options.js';
+export type { CallOptions, Metadata } from './connection/options.js';
 export {
   type RemoteService,
   type ServiceCall,
@@ -62,5 +62,10 @@ export {
   type ServiceName,
   type ServiceTarget,
 } from './service-calls.js';
-export type { OnSessionExpired, SessionExpired } from './session.js';
-export type { Subscription, SubscriptionState, SubscriptionStatus, Unsubscribe } from './subscription.js';
+export type { OnSessionExpired, SessionExpired } from './commands/session.js';
+export type {
+  Subscription,
+  SubscriptionState,
+  SubscriptionStatus,
+  Unsubscribe,
+} from './events/subscription.js';

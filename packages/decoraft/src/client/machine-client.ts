@@ -7,12 +7,12 @@ import {
   parseTable,
 } from '../protocol/index.js';
 import type { Cluster } from './cluster.js';
-import { getClientOperation } from './contracts.js';
+import { getClientOperation } from './connection/contracts.js';
+import { checkMachineName, type MachineCall } from './connection/group-call.js';
+import type { CallOptions } from './connection/options.js';
 import { EntityClients } from './entity-clients.js';
-import { checkMachineName, type MachineCall } from './group-call.js';
-import type { LiveQuery } from './live-query.js';
-import type { CallOptions } from './options.js';
-import type { Subscription, Unsubscribe } from './subscription.js';
+import type { Subscription, Unsubscribe } from './events/subscription.js';
+import type { LiveQuery } from './reads/live-query.js';
 
 /** A method of a generated client, bound to that client. */
 type BoundMethod = ((...args: unknown[]) => unknown) & {

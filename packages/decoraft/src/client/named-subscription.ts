@@ -23,6 +23,8 @@ import {
 } from '../protocol/index.js';
 import { decodeValue } from '../rpc/index.js';
 import type { Cluster } from './cluster.js';
+import type { MachineCall } from './connection/group-call.js';
+import type { CallOptions } from './connection/options.js';
 import {
   checkConsumeOptions,
   type ConsumeEventsOptions,
@@ -30,10 +32,8 @@ import {
   type EventBatchContext,
 } from './consumer.js';
 import { EntityClients } from './entity-clients.js';
-import type { MachineCall } from './group-call.js';
+import type { QueuedEvent, Subscription } from './events/subscription.js';
 import { describeCall, MachineClient } from './machine-client.js';
-import type { CallOptions } from './options.js';
-import type { QueuedEvent, Subscription } from './subscription.js';
 
 type ClientOf<Source> = Source extends EntityClients<infer Client> ? Client : Source;
 

@@ -9,18 +9,18 @@ import {
 } from '../base/index.js';
 import type { ArgumentsEncoder, Contract } from '../protocol/index.js';
 import { decodeValue, encodeValue, methodId, serviceId } from '../rpc/index.js';
-import { settleWith, takeAbortReason } from './call-tracker.js';
+import { settleWith, takeAbortReason } from './connection/call-tracker.js';
 import {
   CallArguments,
   type ContractNegotiator,
   explainContractMismatch,
   getNodeContracts,
   getClientOperation,
-} from './contracts.js';
-import { describeTimeLimit } from './group-call.js';
-import type { ClientRequest } from './interceptors.js';
-import type { NodeRouter, Route } from './nodes.js';
-import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
+} from './connection/contracts.js';
+import { describeTimeLimit } from './connection/group-call.js';
+import type { ClientRequest } from './connection/interceptors.js';
+import type { NodeRouter, Route } from './connection/nodes.js';
+import { type CallOptions, DEFAULT_TIMEOUT_MS } from './connection/options.js';
 
 /** The name under which a service is registered, with its ID if it has a custom one. */
 export type ServiceName = string | { readonly name: string; readonly id: number };

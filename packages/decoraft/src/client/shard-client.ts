@@ -14,15 +14,15 @@ import {
   writeFreshness,
 } from '../protocol/index.js';
 import { decodeValue, methodId, serviceId } from '../rpc/index.js';
-import { settleWith } from './call-tracker.js';
-import { CommandExecutor, type CommandExecutorOptions } from './command-executor.js';
-import { EventDispatcher } from './events.js';
-import type { MachineCall, ShardRouter } from './group-call.js';
-import { LiveStream } from './live-stream.js';
-import type { NodeRouter } from './nodes.js';
-import type { CallOptions } from './options.js';
-import { QueryExecutor } from './query-executor.js';
-import { retryCall } from './retry.js';
+import { CommandExecutor, type CommandExecutorOptions } from './commands/command-executor.js';
+import { settleWith } from './connection/call-tracker.js';
+import type { MachineCall, ShardRouter } from './connection/group-call.js';
+import type { NodeRouter } from './connection/nodes.js';
+import type { CallOptions } from './connection/options.js';
+import { retryCall } from './connection/retry.js';
+import { EventDispatcher } from './events/event-dispatcher.js';
+import { LiveStream } from './reads/live-stream.js';
+import { QueryExecutor } from './reads/query-executor.js';
 
 const SHARD = methodId(GROUP_METHOD.shard);
 

@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { DecoraftError, parseOptions, seededRandom, VirtualClock } from '../../src/base/index.js';
-import { CommandExecutor } from '../../src/client/command-executor.js';
-import { ContractNegotiator } from '../../src/client/contracts.js';
-import { WINDOW } from '../../src/client/in-flight-window.js';
-import type { CallOptions } from '../../src/client/options.js';
-import { LastSeenIndex, type OnSessionExpired } from '../../src/client/session.js';
+import { CommandExecutor } from '../../src/client/commands/command-executor.js';
+import { ContractNegotiator } from '../../src/client/connection/contracts.js';
+import { WINDOW } from '../../src/client/commands/in-flight-window.js';
+import type { CallOptions } from '../../src/client/connection/options.js';
+import { LastSeenIndex, type OnSessionExpired } from '../../src/client/commands/session.js';
 import { LossyGroup } from './support/lossy-group.js';
 
 interface End {

@@ -1,6 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { DecoraftError } from '../../src/base/index.js';
-import { CallArguments, ContractNegotiator, explainContractMismatch } from '../../src/client/contracts.js';
+import {
+  CallArguments,
+  ContractNegotiator,
+  explainContractMismatch,
+} from '../../src/client/connection/contracts.js';
 import {
   contractHash,
   createContract,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { parseOptions } from '../../src/base/index.js';
-import { InFlightWindow, WINDOW } from '../../src/client/in-flight-window.js';
+import { InFlightWindow, WINDOW } from '../../src/client/commands/in-flight-window.js';
 
 const LIMITS = parseOptions('window', WINDOW, {
   maxInFlight: 8,

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { Cluster } from '../../src/client/cluster.js';
 import { MachineClient } from '../../src/client/machine-client.js';
-import type { CallOptions } from '../../src/client/options.js';
+import type { CallOptions } from '../../src/client/connection/options.js';
 import type { Consistency } from '../../src/protocol/index.js';
 
 /** The consistency of a query whose method declares `declared` when the client is created with `wanted`. */

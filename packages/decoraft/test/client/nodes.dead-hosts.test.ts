@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { VirtualClock } from '../../src/base/index.js';
-import { NodeRouter, type Route } from '../../src/client/nodes.js';
+import { NodeRouter, type Route } from '../../src/client/connection/nodes.js';
 import type { ChannelPool } from '../../src/rpc/index.js';
 
 /** A dead host neither accepts nor refuses a connection. */

@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
 import { VirtualClock } from '../../src/base/index.js';
-import { NodeRouter } from '../../src/client/nodes.js';
+import { NodeRouter } from '../../src/client/connection/nodes.js';
 import type { ChannelPool } from '../../src/rpc/index.js';
 
 function createRouter(configured: string, ...connected: string[]) {

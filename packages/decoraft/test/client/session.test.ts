@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { Session } from '../../src/client/session.js';
+import { Session } from '../../src/client/commands/session.js';
 import type { SessionId } from '../../src/protocol/index.js';
 
 it('a session acknowledges up to the first missing reply, whatever order replies arrive in', () => {

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { DecoraftError } from '../../src/base/index.js';
 import type { SubscriptionStatus } from '../../src/client/index.js';
-import { ClientSubscription, createUnsubscribe } from '../../src/client/subscription.js';
+import { ClientSubscription, createUnsubscribe } from '../../src/client/events/subscription.js';
 import type { EventPosition } from '../../src/protocol/index.js';
 
 const at = (index: number, ordinal = 0): EventPosition => ({ index, ordinal });

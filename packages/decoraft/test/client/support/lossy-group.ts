@@ -5,7 +5,7 @@ import {
   type Random,
   type VirtualClock,
 } from '../../../src/base/index.js';
-import type { NodeRouter, Route } from '../../../src/client/nodes.js';
+import type { NodeRouter, Route } from '../../../src/client/connection/nodes.js';
 import {
   decodeProposal,
   encodeResponse,

@@ -6,7 +6,7 @@ import {
   type Resolvers,
   WaitQueue,
   type WaitQueueEntry,
-} from '../base/index.js';
+} from '../../base/index.js';
 
 /**
  * Tracks the pending calls of a connection. Aborting a call's signal or closing the connection rejects the

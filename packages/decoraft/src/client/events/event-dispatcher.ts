@@ -9,7 +9,7 @@ import {
   sleep,
   throwUncaught,
   type Wait,
-} from '../base/index.js';
+} from '../../base/index.js';
 import {
   BEFORE_ALL_EVENTS,
   type ClientProposal,
@@ -24,9 +24,10 @@ import {
   type SessionId,
   type SubscriptionId,
   type SubscriptionPosition,
-} from '../protocol/index.js';
-import { decodeValue, methodId } from '../rpc/index.js';
-import type { CommandExecutor } from './command-executor.js';
+} from '../../protocol/index.js';
+import { decodeValue, methodId } from '../../rpc/index.js';
+import type { CommandExecutor } from '../commands/command-executor.js';
+import { SessionKeepAlive } from '../commands/session-keep-alive.js';
 import {
   addOperationNames,
   createCallArguments,
@@ -36,10 +37,9 @@ import {
   leaveNode,
   type MachineCall,
   type ShardRouter,
-} from './group-call.js';
-import type { Route } from './nodes.js';
-import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
-import { SessionKeepAlive } from './session-keep-alive.js';
+} from '../connection/group-call.js';
+import type { Route } from '../connection/nodes.js';
+import { type CallOptions, DEFAULT_TIMEOUT_MS } from '../connection/options.js';
 import { ClientSubscription, type SubscriptionFeed } from './subscription.js';
 
 const EVENTS = methodId(GROUP_METHOD.events);

@@ -6,8 +6,8 @@ import {
   type Random,
   type Timer,
   withTimeout,
-} from '../base/index.js';
-import type { Channel, ChannelPool } from '../rpc/index.js';
+} from '../../base/index.js';
+import type { Channel, ChannelPool } from '../../rpc/index.js';
 
 /** How long an unreachable address that was learned from the cluster is not tried again. */
 const UNREACHABLE_MS = 30_000;

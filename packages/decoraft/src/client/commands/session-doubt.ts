@@ -1,5 +1,5 @@
-import { type Clock, createDeferred, DecoraftError, type Deferred, type Timer } from '../base/index.js';
-import type { SessionId } from '../protocol/index.js';
+import { type Clock, createDeferred, DecoraftError, type Deferred, type Timer } from '../../base/index.js';
+import type { SessionId } from '../../protocol/index.js';
 
 /** The rest of the session's timeout allows for clock drift, and for a holder to stop its work. */
 const CERTAIN_SHARE = 0.9;

@@ -8,7 +8,7 @@ import {
   mayBeInLog,
   type Random,
   retry,
-} from '../base/index.js';
+} from '../../base/index.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS, type Metadata } from './options.js';
 
 /**

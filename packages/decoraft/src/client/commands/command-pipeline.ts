@@ -6,7 +6,7 @@ import {
   mayBeInLog,
   SequenceMap,
   type WaitQueue,
-} from '../base/index.js';
+} from '../../base/index.js';
 import {
   type BatchResponse,
   encodeClientProposal,
@@ -14,14 +14,26 @@ import {
   NOT_LOGGED,
   type Reply,
   type RequestId,
-} from '../protocol/index.js';
-import { decodeValue, methodId } from '../rpc/index.js';
-import { callGroup, encodeCall, fitsBatch, type GroupCallContext, routeToLeader } from './group-call.js';
+} from '../../protocol/index.js';
+import { decodeValue, methodId } from '../../rpc/index.js';
+import {
+  callGroup,
+  encodeCall,
+  fitsBatch,
+  type GroupCallContext,
+  routeToLeader,
+} from '../connection/group-call.js';
+import type { Route } from '../connection/nodes.js';
+import { isSameMetadata } from '../connection/options.js';
+import {
+  ATTEMPT_TIMEOUT_MS,
+  getRetryDelayMs,
+  isOutOfOrder,
+  isOverloaded,
+  isTransient,
+} from '../connection/retry.js';
 import type { InFlightWindow } from './in-flight-window.js';
-import type { Route } from './nodes.js';
-import { isSameMetadata } from './options.js';
 import type { PendingCommand } from './pending-command.js';
-import { ATTEMPT_TIMEOUT_MS, getRetryDelayMs, isOutOfOrder, isOverloaded, isTransient } from './retry.js';
 import type { Session } from './session.js';
 
 const PROPOSE = methodId(GROUP_METHOD.propose);

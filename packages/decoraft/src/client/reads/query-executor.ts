@@ -6,7 +6,7 @@ import {
   isOutOfService,
   NO_BYTES,
   type Resolvers,
-} from '../base/index.js';
+} from '../../base/index.js';
 import {
   type BatchResponse,
   CONSISTENCIES,
@@ -15,9 +15,9 @@ import {
   isConsistency,
   MAX_BATCH_CALLS,
   type Reply,
-} from '../protocol/index.js';
-import { methodId } from '../rpc/index.js';
-import type { CallArguments } from './contracts.js';
+} from '../../protocol/index.js';
+import { methodId } from '../../rpc/index.js';
+import type { CallArguments } from '../connection/contracts.js';
 import {
   addOperationNames,
   awaitRoute,
@@ -35,10 +35,16 @@ import {
   leaveNode,
   type MachineCall,
   type ShardRouter,
-} from './group-call.js';
-import type { Route } from './nodes.js';
-import { type CallOptions, isSameMetadata } from './options.js';
-import { getRequestOptions, isOverloaded, type RetryAttempt, retryCall, type RetryOutcome } from './retry.js';
+} from '../connection/group-call.js';
+import type { Route } from '../connection/nodes.js';
+import { type CallOptions, isSameMetadata } from '../connection/options.js';
+import {
+  getRequestOptions,
+  isOverloaded,
+  type RetryAttempt,
+  retryCall,
+  type RetryOutcome,
+} from '../connection/retry.js';
 
 const QUERY = methodId(GROUP_METHOD.query);
 const NOTHING_SEEN = { cluster: 0, index: 0 };

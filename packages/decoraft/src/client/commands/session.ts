@@ -1,4 +1,4 @@
-import { DecoraftError, EventEmitter, getErrorMessageWithoutCode } from '../base/index.js';
+import { DecoraftError, EventEmitter, getErrorMessageWithoutCode } from '../../base/index.js';
 import {
   decodeToken,
   encodeClientProposal,
@@ -8,9 +8,9 @@ import {
   type Reply,
   type RequestId,
   type SessionId,
-} from '../protocol/index.js';
-import { getReplyValue } from './group-call.js';
-import { isTransient } from './retry.js';
+} from '../../protocol/index.js';
+import { getReplyValue } from '../connection/group-call.js';
+import { isTransient } from '../connection/retry.js';
 
 /**
  * The client's side of a session: numbers requests and tracks which replies have arrived, so that replicas

@@ -1,4 +1,4 @@
-import { DecoraftError, stableHash } from '../base/index.js';
+import { DecoraftError, stableHash } from '../../base/index.js';
 import {
   type ArgumentsEncoder,
   type CallAdapter,
@@ -16,8 +16,8 @@ import {
   type SchemaDifference,
   type ServiceMethod,
   toEntityTable,
-} from '../protocol/index.js';
-import { encodeValue } from '../rpc/index.js';
+} from '../../protocol/index.js';
+import { encodeValue } from '../../rpc/index.js';
 
 /** A call with the contract that its caller was generated from. */
 export interface ContractedCall {

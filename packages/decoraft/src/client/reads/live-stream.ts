@@ -7,7 +7,7 @@ import {
   onAbort,
   sleep,
   type Wait,
-} from '../base/index.js';
+} from '../../base/index.js';
 import {
   ACCEPTS_DELTAS,
   applyDelta,
@@ -22,9 +22,9 @@ import {
   type LiveUpdate,
   MAX_BATCH_CALLS,
   MAX_LIVE_ARGUMENT_BYTES,
-} from '../protocol/index.js';
-import { decodeValue, encodeValue, methodId } from '../rpc/index.js';
-import type { CallArguments } from './contracts.js';
+} from '../../protocol/index.js';
+import { decodeValue, encodeValue, methodId } from '../../rpc/index.js';
+import type { CallArguments } from '../connection/contracts.js';
 import {
   addOperationNames,
   createCallArguments,
@@ -35,11 +35,11 @@ import {
   isServiceMissing,
   type MachineCall,
   type ShardRouter,
-} from './group-call.js';
+} from '../connection/group-call.js';
+import type { Route } from '../connection/nodes.js';
+import type { CallOptions } from '../connection/options.js';
+import { ATTEMPT_TIMEOUT_MS, isTransient } from '../connection/retry.js';
 import { LiveStore } from './live-query.js';
-import type { Route } from './nodes.js';
-import type { CallOptions } from './options.js';
-import { ATTEMPT_TIMEOUT_MS, isTransient } from './retry.js';
 
 /** How many queries without a subscriber keep their last value. */
 const MAX_IDLE = 1_000;

@@ -1,6 +1,6 @@
-import type { DecoraftError } from '../base/index.js';
-import { onAbort } from '../base/index.js';
-import type { ChannelPool } from '../rpc/index.js';
+import type { DecoraftError } from '../../base/index.js';
+import { onAbort } from '../../base/index.js';
+import type { ChannelPool } from '../../rpc/index.js';
 import type { NodeRouter } from './nodes.js';
 import { StatusTracker } from './status-tracker.js';
 

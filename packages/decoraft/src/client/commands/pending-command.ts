@@ -7,9 +7,9 @@ import {
   mayBeInLog,
   type Resolvers,
   type WaitQueueEntry,
-} from '../base/index.js';
-import type { ClientProposal, Reply, RequestId } from '../protocol/index.js';
-import type { CallArguments } from './contracts.js';
+} from '../../base/index.js';
+import type { ClientProposal, Reply, RequestId } from '../../protocol/index.js';
+import type { CallArguments } from '../connection/contracts.js';
 import {
   addOperationNames,
   deliverReply,
@@ -17,9 +17,9 @@ import {
   describeTimeLimit,
   isRejection,
   type MachineCall,
-} from './group-call.js';
-import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
-import type { RetryOutcome } from './retry.js';
+} from '../connection/group-call.js';
+import { type CallOptions, DEFAULT_TIMEOUT_MS } from '../connection/options.js';
+import type { RetryOutcome } from '../connection/retry.js';
 
 export interface PendingCommandOptions {
   readonly call: MachineCall;

@@ -1,4 +1,4 @@
-import { type DecoraftError, Listeners } from '../base/index.js';
+import { type DecoraftError, Listeners } from '../../base/index.js';
 
 /**
  * The state of a live query. Immutable: every change creates a new object.

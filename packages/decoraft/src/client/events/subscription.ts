@@ -1,12 +1,12 @@
-import type { DecoraftError } from '../base/index.js';
-import { createDeferred, type Deferred, MAX_INT32, onAbort } from '../base/index.js';
+import type { DecoraftError } from '../../base/index.js';
+import { createDeferred, type Deferred, MAX_INT32, onAbort } from '../../base/index.js';
 import {
   BEFORE_ALL_EVENTS,
   compareEventPositions,
   type EventPosition,
   type SubscriptionId,
-} from '../protocol/index.js';
-import { StatusTracker } from './status-tracker.js';
+} from '../../protocol/index.js';
+import { StatusTracker } from '../connection/status-tracker.js';
 
 /**
  * The status of a subscription.

@@ -6,7 +6,7 @@ import {
   onAbort,
   type Resolvers,
   WaitQueue,
-} from '../base/index.js';
+} from '../../base/index.js';
 import {
   type ClientProposal,
   encodeClientProposal,
@@ -14,10 +14,9 @@ import {
   type Reply,
   type RequestId,
   type SessionId,
-} from '../protocol/index.js';
-import { methodId } from '../rpc/index.js';
-import { CommandPipeline } from './command-pipeline.js';
-import type { CallArguments } from './contracts.js';
+} from '../../protocol/index.js';
+import { methodId } from '../../rpc/index.js';
+import type { CallArguments } from '../connection/contracts.js';
 import {
   awaitRoute,
   callGroup,
@@ -27,11 +26,12 @@ import {
   type MachineCall,
   routeToLeader,
   type ShardRouter,
-} from './group-call.js';
+} from '../connection/group-call.js';
+import type { CallOptions } from '../connection/options.js';
+import { isAboveQuota, type RetryAttempt, retryCall } from '../connection/retry.js';
+import { CommandPipeline } from './command-pipeline.js';
 import { type InFlightLimits, InFlightWindow } from './in-flight-window.js';
-import type { CallOptions } from './options.js';
 import { createCommandError, PendingCommand, type PendingCommandOptions } from './pending-command.js';
-import { isAboveQuota, type RetryAttempt, retryCall } from './retry.js';
 import { type OnSessionExpired, type Session, type SessionExpired, SessionManager } from './session.js';
 
 const TEMPORARY: ReadonlySet<ErrorCode> = new Set(['Unavailable', 'Indeterminate', 'Overloaded']);

@@ -1,4 +1,4 @@
-import { is } from '../base/index.js';
+import { is } from '../../base/index.js';
 
 /** Limits for the commands of one client. */
 export interface InFlightLimits {

@@ -1,4 +1,4 @@
-import { AsyncQueue, Listeners, onAbort, type StopListening } from '../base/index.js';
+import { AsyncQueue, Listeners, onAbort, type StopListening } from '../../base/index.js';
 
 export interface StatusTrackerOptions<Status> {
   readonly first: Status;

@@ -1,4 +1,4 @@
-import { hasCode, sleep, systemClock } from '../base/index.js';
+import { hasCode, sleep, systemClock } from '../../base/index.js';
 
 /** Delay before resubscribing after the events ended. */
 const REOPEN_MS = 1_000;

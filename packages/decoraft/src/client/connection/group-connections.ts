@@ -1,5 +1,5 @@
-import { DecoraftError } from '../base/index.js';
-import { checkGroupName } from '../protocol/index.js';
+import { DecoraftError } from '../../base/index.js';
+import { checkGroupName } from '../../protocol/index.js';
 
 interface Connection {
   drain(options: { readonly timeoutMs: number }): Promise<void>;

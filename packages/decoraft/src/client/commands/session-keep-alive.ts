@@ -1,4 +1,4 @@
-import { DecoraftError, isOutOfService, type Timer, withTimeout } from '../base/index.js';
+import { DecoraftError, isOutOfService, type Timer, withTimeout } from '../../base/index.js';
 import {
   CONFIRM_SESSION,
   decodeSessionTimeout,
@@ -6,11 +6,11 @@ import {
   GROUP_METHOD,
   type SessionId,
   type SubscriptionPosition,
-} from '../protocol/index.js';
-import { methodId } from '../rpc/index.js';
-import { describeTimeLimit, type GroupCallContext } from './group-call.js';
-import type { Route } from './nodes.js';
-import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
+} from '../../protocol/index.js';
+import { methodId } from '../../rpc/index.js';
+import { describeTimeLimit, type GroupCallContext } from '../connection/group-call.js';
+import type { Route } from '../connection/nodes.js';
+import { type CallOptions, DEFAULT_TIMEOUT_MS } from '../connection/options.js';
 import { SessionDoubt } from './session-doubt.js';
 
 const KEEP_ALIVE = methodId(GROUP_METHOD.keepAlive);

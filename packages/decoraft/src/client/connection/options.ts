@@ -1,5 +1,5 @@
-import { DecoraftError, isWellFormed, MAX_INT32 } from '../base/index.js';
-import type { Consistency } from '../protocol/index.js';
+import { DecoraftError, isWellFormed, MAX_INT32 } from '../../base/index.js';
+import type { Consistency } from '../../protocol/index.js';
 
 /**
  * Metadata of a call: strings by key. Keys are 1 to 64 characters of `a-z`, `0-9`, `-`, `_` and `.`, and

@@ -10,7 +10,7 @@ import {
   NEXT_STEP,
   type Resolvers,
   withTimeout,
-} from '../base/index.js';
+} from '../../base/index.js';
 import {
   type ArgumentsEncoder,
   type BatchResponse,
@@ -23,8 +23,9 @@ import {
   type OperationId,
   type Outcome,
   type Reply,
-} from '../protocol/index.js';
-import { decodeValue } from '../rpc/index.js';
+} from '../../protocol/index.js';
+import { decodeValue } from '../../rpc/index.js';
+import type { LastSeenIndex } from '../commands/session.js';
 import { CallArguments, type ContractNegotiator, explainContractMismatch } from './contracts.js';
 import type { NodeRouter, Route } from './nodes.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
@@ -36,7 +37,6 @@ import {
   type RetryAttempt,
   type RetryPorts,
 } from './retry.js';
-import type { LastSeenIndex } from './session.js';
 
 /** A call of a machine's operation, as made by generated clients. */
 export interface MachineCall {
