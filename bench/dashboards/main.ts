@@ -10,7 +10,7 @@ import { DASHBOARD_SERVICE, DashboardsClient } from 'decoraft/internal/dashboard
 import { startNode } from 'decoraft/server';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CronJobsClient } from '../../packages/collections/src/generated/cron-jobs.client.js';
+import { CronJobsClient } from '../../packages/collections/src/cron/generated/cron-jobs.client.js';
 import { freePeers } from '../../test/support/node-process.js';
 
 const COUNT = Number(process.argv[2] ?? 10_000);

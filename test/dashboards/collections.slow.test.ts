@@ -2,7 +2,7 @@ import { CronJobs, Locks, Queues } from '@decoraft/collections';
 import { Lock, Queue } from '@decoraft/collections/client';
 import { runAction } from 'decoraft/internal/dashboard';
 import { describe, expect, it } from 'vitest';
-import { CronJobsClient } from '../../packages/collections/src/generated/cron-jobs.client.js';
+import { CronJobsClient } from '../../packages/collections/src/cron/generated/cron-jobs.client.js';
 import { runPromtool } from '../monitoring/promtool.js';
 import { failItem, runJob, SCHEDULE, startDashboards } from './support.js';
 import { useProductionMode } from '../support/production.js';

@@ -5,7 +5,7 @@ import { noopLogger } from 'decoraft/internal/base';
 import { createSecret, createToken, type NodeOptions, startNode } from 'decoraft/server';
 import { afterEach, expect, it, vi } from 'vitest';
 import { run } from '../../packages/cli/src/run.js';
-import { CronJobsClient } from '../../packages/collections/src/generated/cron-jobs.client.js';
+import { CronJobsClient } from '../../packages/collections/src/cron/generated/cron-jobs.client.js';
 import { closeAll, later } from '../support/later.js';
 import { freePeers } from '../support/node-process.js';
 import { Orders } from './generated/operations.js';

@@ -7,7 +7,7 @@ import {
   runAction,
 } from 'decoraft/internal/dashboard';
 import { onTestFinished } from 'vitest';
-import type { CronJobsClient } from '../../packages/collections/src/generated/cron-jobs.client.js';
+import type { CronJobsClient } from '../../packages/collections/src/cron/generated/cron-jobs.client.js';
 import { parseMetrics } from '../monitoring/promtool.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 

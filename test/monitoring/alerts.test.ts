@@ -12,7 +12,7 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, type TestContext, vi } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
-import { CronJobsClient } from '../../packages/collections/src/generated/cron-jobs.client.js';
+import { CronJobsClient } from '../../packages/collections/src/cron/generated/cron-jobs.client.js';
 import { createAuthority } from '../../packages/decoraft/src/rpc/security/certificates.js';
 import { deriveKeys } from '../../packages/decoraft/src/rpc/security/keys.js';
 import { Bucket } from '../backup/bucket.js';

@@ -23,21 +23,33 @@
  * Not included: collections across several groups (no command spans groups), and re-entrant locks (a client
  * has no threads that could own one).
  */
-import './generated/operations.js';
+import './barriers/generated/operations.js';
+import './channels/generated/operations.js';
+import './counter/generated/operations.js';
+import './cron/generated/operations.js';
+import './elections/generated/operations.js';
+import './locks/generated/operations.js';
+import './map/generated/operations.js';
+import './queue/generated/operations.js';
+import './rate-limits/generated/operations.js';
+import './results/generated/operations.js';
+import './semaphores/generated/operations.js';
+import './set/generated/operations.js';
+import './value/generated/operations.js';
 
-export { Barriers } from './barriers.machine.js';
-export { Channels } from './channels.machine.js';
-export { Counter } from './counter.machine.js';
-export { CronJobs } from './cron-jobs.machine.js';
-export type { Data } from './data.js';
-export { Elections } from './elections.machine.js';
-export { Locks } from './locks.machine.js';
-export type { KeyPage, MapChange, MapEntry, MapPage, RemovalReason, SetOptions } from './map-index.js';
-export type { PageOptions } from './checks.js';
-export { Queues } from './queues.machine.js';
-export { ReplicatedMap } from './replicated-map.machine.js';
-export { ReplicatedSet, type ValuePage, type ValuePageOptions } from './replicated-set.machine.js';
-export { RateLimits } from './rate-limits.machine.js';
-export { ResultStore } from './result-store.machine.js';
-export { Semaphores } from './semaphores.machine.js';
-export { Value, type VersionedValue } from './value.machine.js';
+export { Barriers } from './barriers/barriers.machine.js';
+export { Channels } from './channels/channels.machine.js';
+export { Counter } from './counter/counter.machine.js';
+export { CronJobs } from './cron/cron-jobs.machine.js';
+export type { Data } from './support/data.js';
+export { Elections } from './elections/elections.machine.js';
+export { Locks } from './locks/locks.machine.js';
+export type { KeyPage, MapChange, MapEntry, MapPage, RemovalReason, SetOptions } from './map/map-index.js';
+export type { PageOptions } from './support/checks.js';
+export { Queues } from './queue/queues.machine.js';
+export { ReplicatedMap } from './map/replicated-map.machine.js';
+export { ReplicatedSet, type ValuePage, type ValuePageOptions } from './set/replicated-set.machine.js';
+export { RateLimits } from './rate-limits/rate-limits.machine.js';
+export { ResultStore } from './results/result-store.machine.js';
+export { Semaphores } from './semaphores/semaphores.machine.js';
+export { Value, type VersionedValue } from './value/value.machine.js';

@@ -3,7 +3,7 @@ import { createTask, validate } from 'node-cron';
 import { afterEach, expect, it, vi } from 'vitest';
 import { createRandom, scaled } from '../../../test/support/seeds.js';
 import { Cron } from '../src/client.js';
-import { getNextDueMs } from '../src/cron-times.js';
+import { getNextDueMs } from '../src/cron/cron-times.js';
 import { runScenario } from './support/scenario.js';
 
 const HOUR_MS = 3_600_000;

@@ -3,9 +3,9 @@ import type { Cluster } from 'decoraft/client';
 import { simulate, testMachine } from 'decoraft/testing';
 import { expect, it } from 'vitest';
 import { seeds } from '../../../test/support/seeds.js';
-import { sleep } from '../src/calls.js';
+import { sleep } from '../src/support/calls.js';
 import { Cron, type CronOptions, type CronRecord, type CronRun } from '../src/client.js';
-import { getNextDueMs, planRun } from '../src/cron-times.js';
+import { getNextDueMs, planRun } from '../src/cron/cron-times.js';
 import { CronJobs } from '../src/index.js';
 import { MORTAL, runScenario, useProductionMode } from './support/scenario.js';
 

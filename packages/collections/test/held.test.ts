@@ -1,10 +1,10 @@
 import type { SessionId } from 'decoraft/internal/protocol';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { BarrierResponse, BarrierNotice } from '../src/barriers.machine.js';
-import type { LeaderChange } from '../src/elections.machine.js';
+import type { BarrierResponse, BarrierNotice } from '../src/barriers/barriers.machine.js';
+import type { LeaderChange } from '../src/elections/elections.machine.js';
 import { Barriers, Elections, Semaphores } from '../src/index.js';
-import type { PermitResponse, SemaphoreState } from '../src/semaphores.machine.js';
+import type { PermitResponse, SemaphoreState } from '../src/semaphores/semaphores.machine.js';
 import { MachineLog } from './support/machine-log.js';
 import { scaled } from '../../../test/support/seeds.js';
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { sleep } from '../src/calls.js';
+import { sleep } from '../src/support/calls.js';
 import { Lock } from '../src/client.js';
 import { MORTAL, runScenario } from './support/scenario.js';
 

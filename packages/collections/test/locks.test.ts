@@ -1,7 +1,7 @@
 import type { SessionId } from 'decoraft/internal/protocol';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { LockResponse } from '../src/locks.machine.js';
+import type { LockResponse } from '../src/locks/locks.machine.js';
 import { Locks } from '../src/index.js';
 import { MachineLog } from './support/machine-log.js';
 import { scaled } from '../../../test/support/seeds.js';

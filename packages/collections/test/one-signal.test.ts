@@ -1,8 +1,8 @@
 import type { Cluster, Unsubscribe } from 'decoraft/client';
 import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { consume } from '../src/queue-worker.js';
-import { requestAndWait, type WaiterNotice, WaiterSessions } from '../src/waiting.js';
+import { consume } from '../src/queue/queue-worker.js';
+import { requestAndWait, type WaiterNotice, WaiterSessions } from '../src/support/waiting.js';
 
 // Node warns about more than ten listeners.
 const MANY = 20;

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { sleep } from '../src/calls.js';
+import { sleep } from '../src/support/calls.js';
 import { type PendingState, Queue, UnrecoverableError } from '../src/client.js';
 import { runScenario, useProductionMode } from './support/scenario.js';
 

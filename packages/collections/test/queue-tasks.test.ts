@@ -1,6 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { type Data, Queues } from '../src/index.js';
-import type { Delivered, Enqueued, Pending, QueueSummary, ReceiveResponse } from '../src/queue-state.js';
+import type {
+  Delivered,
+  Enqueued,
+  Pending,
+  QueueSummary,
+  ReceiveResponse,
+} from '../src/queue/queue-state.js';
 import { MachineLog } from './support/machine-log.js';
 import { useProductionMode } from './support/scenario.js';
 

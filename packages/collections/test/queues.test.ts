@@ -2,7 +2,7 @@ import type { SessionId } from 'decoraft/internal/protocol';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Queues } from '../src/index.js';
-import type { Delivered, Enqueued, QueueCounts, ReceiveResponse } from '../src/queue-state.js';
+import type { Delivered, Enqueued, QueueCounts, ReceiveResponse } from '../src/queue/queue-state.js';
 import { MachineLog } from './support/machine-log.js';
 import { type Given, PlainQueue } from './support/plain-queue.js';
 import { scaled } from '../../../test/support/seeds.js';

@@ -1,7 +1,7 @@
 import { simulate, testMachine } from 'decoraft/testing';
 import { expect, it } from 'vitest';
 import { createRandom, scaled, seeds } from '../../../test/support/seeds.js';
-import { sleep } from '../src/calls.js';
+import { sleep } from '../src/support/calls.js';
 import { RateLimiter } from '../src/client.js';
 import { RateLimits } from '../src/index.js';
 import { runScenario, useProductionMode } from './support/scenario.js';

@@ -1,10 +1,10 @@
 import { simulate, testMachine } from 'decoraft/testing';
 import { expect, it } from 'vitest';
 import { seeds } from '../../../test/support/seeds.js';
-import { sleep } from '../src/calls.js';
+import { sleep } from '../src/support/calls.js';
 import { Cache, IdempotencyKeys } from '../src/client.js';
 import { ResultStore } from '../src/index.js';
-import { addScope } from '../src/store-scopes.js';
+import { addScope } from '../src/results/store-scopes.js';
 import { MachineLog } from './support/machine-log.js';
 import { MORTAL, runScenario } from './support/scenario.js';
 

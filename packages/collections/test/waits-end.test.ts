@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { sleep } from '../src/calls.js';
+import { sleep } from '../src/support/calls.js';
 import { Barrier, LeaderElection, Lock, ReplicatedMapClient, Semaphore } from '../src/client.js';
-import { ReplicatedMapClient as MapCalls } from '../src/generated/replicated-map.client.js';
+import { ReplicatedMapClient as MapCalls } from '../src/map/generated/replicated-map.client.js';
 import { ReplicatedMap } from '../src/index.js';
 import { MachineLog } from './support/machine-log.js';
 import { runScenario, useProductionMode } from './support/scenario.js';

@@ -1,9 +1,9 @@
 /** # A store for Keyv and cache-manager, in place of `@keyv/redis` */
 import type { Cluster, Consistency } from 'decoraft/client';
-import { callInSession, checkOptionNames } from '../calls.js';
-import { countBytes, MAX_PAGE_BYTES } from '../count-bytes.js';
-import type { Data } from '../data.js';
-import { ReplicatedMapClient } from '../replicated-map.js';
+import { ReplicatedMapClient } from '../map/replicated-map.js';
+import { callInSession, checkOptionNames } from '../support/calls.js';
+import { countBytes, MAX_PAGE_BYTES } from '../support/count-bytes.js';
+import type { Data } from '../support/data.js';
 
 const MAX_KEYS_PER_STEP = 1_000;
 

@@ -1,8 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Cluster } from 'decoraft/client';
 import type { ClusterMessage, ClusterResponse } from 'socket.io-adapter';
-import { callInSession, describeFailedCall, warn } from '../calls.js';
-import { ChannelsClient } from '../generated/channels.client.js';
+import { ChannelsClient } from '../channels/generated/channels.client.js';
+import { callInSession, describeFailedCall, warn } from '../support/calls.js';
 import { encodeEnvelope, type Envelope, ENVELOPE_FORMAT } from './envelope.js';
 
 const RETRY_MS = 1_000;

@@ -8,7 +8,7 @@ import {
   type ClusterResponse,
   MessageType,
 } from 'socket.io-adapter';
-import { checkOptionNames, checkPositive, MAX_TIMER_MS } from '../calls.js';
+import { checkOptionNames, checkPositive, MAX_TIMER_MS } from '../support/calls.js';
 import { decodeEnvelope, type Envelope } from './envelope.js';
 import { type Receiver, Relay } from './relay.js';
 

@@ -1,6 +1,6 @@
 /** The parts of Express and Fastify that the middleware uses, and its own responses. */
-import { describeError } from '../calls.js';
-import { isRetryableOrUnknown } from '../waiting.js';
+import { describeError } from '../support/calls.js';
+import { isRetryableOrUnknown } from '../support/waiting.js';
 
 type HeaderValue = string | number | string[] | undefined;
 

@@ -1,7 +1,7 @@
 /** # Rate limits, idempotency and sessions for Fastify */
 import { subscribe } from 'node:diagnostics_channel';
-import type { IdempotencyKeys } from '../idempotency-keys.js';
-import type { RateLimiter } from '../rate-limiter.js';
+import type { RateLimiter } from '../rate-limits/rate-limiter.js';
+import type { IdempotencyKeys } from '../results/idempotency-keys.js';
 import type { Exchange, HttpRequest, HttpResponse, RawResponse } from './exchange.js';
 import { createIdempotent, type IdempotentOptions } from './idempotent.js';
 import { createRateLimit, type RateLimitOptions } from './rate-limit.js';

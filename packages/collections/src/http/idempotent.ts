@@ -1,7 +1,7 @@
 /** Follows draft-ietf-httpapi-idempotency-key-header. */
 import { DecoraftError } from 'decoraft/client';
-import { checkPositive, MAX_TIMER_MS } from '../calls.js';
-import { IdempotencyConflict, type IdempotencyKeys } from '../idempotency-keys.js';
+import { IdempotencyConflict, type IdempotencyKeys } from '../results/idempotency-keys.js';
+import { checkPositive, MAX_TIMER_MS } from '../support/calls.js';
 import {
   createProblem,
   type Exchange,

@@ -1,7 +1,7 @@
 import { DecoraftError } from 'decoraft/client';
-import { checkOptionNames, checkPositive } from '../calls.js';
-import type { RateLimiter, RateLimitResult } from '../rate-limiter.js';
-import { isRetryableOrUnknown } from '../waiting.js';
+import type { RateLimiter, RateLimitResult } from '../rate-limits/rate-limiter.js';
+import { checkOptionNames, checkPositive } from '../support/calls.js';
+import { isRetryableOrUnknown } from '../support/waiting.js';
 import { createProblem, type Exchange, type HttpRequest, type RawResponse, toHttpError } from './exchange.js';
 import { hashJson } from './fingerprint.js';
 

@@ -1,6 +1,6 @@
 import type { Cluster } from 'decoraft/client';
-import { callInSession, checkPositive, describeFailedCall, warn } from '../calls.js';
-import { ReplicatedMapClient } from '../replicated-map.js';
+import { ReplicatedMapClient } from '../map/replicated-map.js';
+import { callInSession, checkPositive, describeFailedCall, warn } from '../support/calls.js';
 import { toHttpError } from './exchange.js';
 
 export interface SessionStoreOptions {

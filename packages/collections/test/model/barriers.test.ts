@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { BarrierResponse, BarrierNotice, BarrierState } from '../../src/barriers.machine.js';
+import type { BarrierResponse, BarrierNotice, BarrierState } from '../../src/barriers/barriers.machine.js';
 import { Barriers } from '../../src/index.js';
 import { Crowd, type Member } from '../support/crowd.js';
 import { MachineLog } from '../support/machine-log.js';

@@ -1,7 +1,7 @@
 import type { SubscriptionId } from 'decoraft/internal/protocol';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { CampaignResponse, Election, LeaderChange } from '../../src/elections.machine.js';
+import type { CampaignResponse, Election, LeaderChange } from '../../src/elections/elections.machine.js';
 import { Elections } from '../../src/index.js';
 import { Crowd, type Member } from '../support/crowd.js';
 import { MachineLog } from '../support/machine-log.js';

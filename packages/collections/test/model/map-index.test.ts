@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { SortedKeys } from '../../src/sorted-keys.js';
+import { SortedKeys } from '../../src/support/sorted-keys.js';
 
 const inOrder = (keys: Iterable<string>): string[] =>
   Array.from(keys).toSorted((left, right) => (left < right ? -1 : 1));

@@ -1,0 +1,151 @@
+import {
+  type CallOptions,
+  type Cluster,
+  DecoraftError,
+  type Subscription,
+  type Unsubscribe,
+} from 'decoraft/client';
+import { HeldResource, withoutSignal } from '../support/holding.js';
+import {
+  createNotFreeError,
+  getWaiterSessions,
+  requestAndWait,
+  type WaiterSessions,
+  type WaitOptions,
+} from '../support/waiting.js';
+import type { CampaignResponse, Election, Leader, LeaderChange } from './elections.machine.js';
+import { ElectionsClient } from './generated/elections.client.js';
+
+/** Leadership held by this client. */
+export interface Leadership {
+  readonly name: string;
+  /**
+   * Fencing token, greater than the term of every earlier leader. Send it with every operation as the leader,
+   * and let the receiver reject terms smaller than the greatest it has seen.
+   */
+  readonly term: number;
+  /**
+   * Aborts before another client can get the leadership, unless this process is paused: stop the work then.
+   * The reason is a `DecoraftError`: `Unavailable` if the session is in doubt (see `Cluster.confirmSession`),
+   * `SessionExpired` if it has ended, `Cancelled` if the client was closed. After a doubt, the client resigns
+   * within 10 s, in case the session has survived.
+   */
+  readonly signal: AbortSignal;
+  /**
+   * Publishes another value for this leader.
+   *
+   * @throws DecoraftError `SessionExpired` if this client no longer leads, and the errors of commands.
+   */
+  proclaim(value: string): Promise<void>;
+  /**
+   * Resigns, so that the next candidate leads. Can be called again; has no effect if the leadership was lost.
+   *
+   * @returns Whether this client still led; `false` if the leadership was lost before.
+   * @throws DecoraftError `Indeterminate`, `Unavailable` or `Overloaded` if the cluster did not take
+   *   the resignation in time. It is then retried in the background.
+   */
+  resign(): Promise<boolean>;
+  /** Resigns at the end of the block. */
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+export interface CampaignOptions extends WaitOptions {
+  /** The value that others see while this client leads, such as its address. Empty by default. */
+  readonly value?: string;
+}
+
+/**
+ * Elects one leader among all candidates of a cluster. When the leader resigns or its session ends, the next
+ * candidate in line leads. Nodes need `machines: { elections: new Elections() }`.
+ *
+ * @example
+ * ```ts
+ * const election = new LeaderElection(cluster, 'elections', 'scheduler');
+ * await using leadership = await election.campaign({ value: 'worker-7:8080' });
+ * await schedule({ term: leadership.term, signal: leadership.signal });
+ * ```
+ */
+export class LeaderElection {
+  readonly name: string;
+  readonly #elections: ElectionsClient;
+  /** Releases also after the signal of the options has aborted. */
+  readonly #cleanUp: ElectionsClient;
+  readonly #signal: AbortSignal | undefined;
+  readonly #sessions: WaiterSessions<Election>;
+
+  /**
+   * @param cluster From `connect`.
+   * @param machine The name under which `Elections` is registered on the nodes.
+   * @param name Name of the election, any string. Elections need not be created.
+   * @param options Defaults for every call made through this object.
+   */
+  constructor(cluster: Cluster, machine: string, name: string, options?: CallOptions) {
+    this.name = name;
+    this.#elections = new ElectionsClient(cluster, machine, options);
+    this.#cleanUp = new ElectionsClient(cluster, machine, withoutSignal(options));
+    this.#signal = options?.signal;
+    this.#sessions = getWaiterSessions(cluster, machine, ElectionsClient, 'onElected');
+  }
+
+  /**
+   * Becomes a candidate, and waits until it leads.
+   *
+   * @throws DecoraftError `DeadlineExceeded` after `waitMs`; `Overloaded` if 10,000 candidates wait and this
+   *   session has 100; `SessionExpired` if the client's session ended while waiting. After an error, this
+   *   client neither leads nor is a candidate.
+   */
+  async campaign({ value = '', ...options }: CampaignOptions = {}): Promise<Leadership> {
+    const elections = this.#elections;
+    const shouldWait = options.waitMs !== 0;
+    const { certainty, response, requestId, session } = await requestAndWait<Election, CampaignResponse>(
+      this.#sessions,
+      {
+        resource: `election ${this.name}`,
+        send: ({ id: waiter }, newId, call) =>
+          elections.with(call).campaign(this.name, { waiter, requestId: newId, value, shouldWait }),
+        withdraw: ({ id }, newId) => this.#cleanUp.resign(id, newId),
+        signal: this.#signal,
+        isExclusive: (answer) => 'term' in answer,
+      },
+      options,
+    );
+    if (!('term' in response) || !certainty) throw createNotFreeError(`election ${this.name}`);
+    const held = new HeldResource(this.#sessions.cluster, session, certainty, () =>
+      this.#cleanUp.resign(session.id, requestId),
+    );
+    return {
+      name: this.name,
+      term: response.term,
+      signal: held.signal,
+      proclaim: async (next) => {
+        if (await elections.proclaim(session.id, requestId, next)) return;
+        throw new DecoraftError(
+          'SessionExpired',
+          `election ${this.name}: no longer the leader of term ${response.term}`,
+        );
+      },
+      resign: () => held.release(),
+      [Symbol.asyncDispose]: async () => void (await held.release()),
+    };
+  }
+
+  /** Returns the current leader (a linearizable read); `undefined` if there is none. */
+  leader(): Promise<Leader | undefined> {
+    return this.#elections.leaderOf(this.name);
+  }
+
+  /** Returns the number of waiting candidates, without the leader (a linearizable read). */
+  candidates(): Promise<number> {
+    return this.#elections.candidatesOf(this.name);
+  }
+
+  /** Notifies of every change: a new leader, a new value of the same leader, or no leader. */
+  onLeaderChanged(): Subscription<LeaderChange>;
+  onLeaderChanged(listener: (change: LeaderChange) => void): Promise<Unsubscribe>;
+  onLeaderChanged(
+    listener?: (change: LeaderChange) => void,
+  ): Subscription<LeaderChange> | Promise<Unsubscribe> {
+    if (listener === undefined) return this.#elections.onLeaderChanged(this.name);
+    return this.#elections.onLeaderChanged(this.name, listener);
+  }
+}

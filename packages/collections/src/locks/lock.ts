@@ -1,0 +1,206 @@
+import { type CallOptions, type Cluster, DecoraftError, onAbort } from 'decoraft/client';
+import { checkOptionNames, checkPositive, MAX_TIMER_MS } from '../support/calls.js';
+import { HeldResource, toReleasable, withoutSignal } from '../support/holding.js';
+import {
+  createNotFreeError,
+  getWaiterSessions,
+  requestAndWait,
+  type WaiterSessions,
+  type WaitOptions,
+} from '../support/waiting.js';
+import { runJob } from '../support/worker.js';
+import { LocksClient } from './generated/locks.client.js';
+import type { LockResponse, LockGrant, LockHolder } from './locks.machine.js';
+
+/** A lock held by this client. */
+export interface HeldLock {
+  readonly name: string;
+  /**
+   * The fencing token, greater than that of every earlier lock of this machine. Send it with every operation
+   * under the lock, and let the protected resource reject tokens smaller than the greatest it has seen.
+   */
+  readonly token: number;
+  /**
+   * Aborts before another client can get the lock, unless this process is paused: stop the work then. The
+   * reason is a `DecoraftError`: `Unavailable` if the session is in doubt (see `Cluster.confirmSession`),
+   * `SessionExpired` if it has ended, `Cancelled` if the client was closed. After a doubt, the client
+   * releases the lock within 10 s, in case the session has survived. Releasing does not abort the signal.
+   */
+  readonly signal: AbortSignal;
+  /**
+   * Releases the lock to the next waiting client. Can be called again; has no effect if the lock was lost.
+   *
+   * @returns Whether the lock was still held; `false` if it was lost before.
+   * @throws DecoraftError `Indeterminate`, `Unavailable` or `Overloaded` if the cluster did not take
+   *   the release in time. It is then retried in the background.
+   */
+  release(): Promise<boolean>;
+  /** Releases the lock at the end of the block: `await using held = await lock.acquire()`. */
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+/** How long to wait for a lock, and how long to hold it. */
+export interface UsingOptions extends WaitOptions {
+  /**
+   * Limits the work, in milliseconds from 1 to 2,147,483,647. Then its signal aborts, the lock is released,
+   * and `using` rejects with `DeadlineExceeded`, even if the work continues. Without it, work that never ends
+   * keeps the lock for as long as the client's session lasts.
+   */
+  readonly maxHoldMs?: number;
+}
+
+/** Passed to the work of {@link Lock.using}. */
+export interface LockedWork extends Pick<HeldLock, 'signal' | 'token'> {
+  /** Aborts when `cluster.drain()` or SIGTERM waits for this work. The lock is still held: finish soon. */
+  readonly stopping: AbortSignal;
+}
+
+/**
+ * A distributed lock. One client holds it at a time; waiting clients get it in order of arrival. Nodes need
+ * `machines: { locks: new Locks() }`.
+ *
+ * The lock is not re-entrant: a client that acquires it twice waits for itself. It belongs to the client's
+ * session, not to this object. If the client sends no heartbeats for `sessionTimeoutMs`, the next client in
+ * line gets the lock, with a greater token.
+ *
+ * @example
+ * ```ts
+ * const lock = new Lock(cluster, 'locks', 'printer');
+ * await using held = await lock.acquire({ waitMs: 5_000 });
+ * await printer.print(page, { token: held.token, signal: held.signal });
+ * ```
+ */
+export class Lock {
+  /** The name, or all names joined by commas. */
+  readonly name: string;
+  readonly #names: readonly string[];
+  readonly #locks: LocksClient;
+  /** Releases also after the signal of the options has aborted. */
+  readonly #cleanUp: LocksClient;
+  readonly #signal: AbortSignal | undefined;
+  readonly #sessions: WaiterSessions<LockGrant>;
+
+  /**
+   * @param cluster From `connect`.
+   * @param machine The name under which `Locks` is registered on the nodes.
+   * @param name Name of the lock, any string. Locks need not be created or deleted. A list of 1 to 100 names,
+   *   in any order, locks all of them or none, with one token.
+   * @param options Defaults for every call made through this object. `timeoutMs` limits one call, not the
+   *   wait for the lock.
+   */
+  constructor(cluster: Cluster, machine: string, name: string | readonly string[], options?: CallOptions) {
+    this.#names = typeof name === 'string' ? [name] : [...name];
+    this.name = this.#names.join(', ');
+    this.#locks = new LocksClient(cluster, machine, options);
+    this.#cleanUp = new LocksClient(cluster, machine, withoutSignal(options));
+    this.#signal = options?.signal;
+    this.#sessions = getWaiterSessions(cluster, machine, LocksClient, 'onGranted');
+  }
+
+  /**
+   * Waits for the lock and acquires it.
+   *
+   * @throws DecoraftError `DeadlineExceeded` after `waitMs`; `Overloaded` if 10,000 requests wait and this
+   *   session has 100; `SessionExpired` if the client's session ended while waiting; `NotFound` if the nodes
+   *   have no such machine; with `waitMs: 0` also every error of a command. After an error, the lock is
+   *   neither held nor waited for.
+   */
+  async acquire(options: WaitOptions = {}): Promise<HeldLock> {
+    const held = await this.#acquire(options);
+    if (held) return held;
+    throw createNotFreeError(`lock ${this.name}`);
+  }
+
+  /**
+   * Acquires the lock if it is free. Does not wait.
+   *
+   * @returns `undefined` if the lock is taken, or an earlier request waits for it.
+   * @throws DecoraftError The errors of commands.
+   */
+  tryAcquire(options: Pick<WaitOptions, 'signal'> = {}): Promise<HeldLock | undefined> {
+    return this.#acquire({ ...options, waitMs: 0 });
+  }
+
+  /**
+   * Acquires the lock, runs `work`, and releases the lock. `cluster.drain()` and SIGTERM wait for running
+   * work. A release that fails is retried in the background, and does not fail work that has ended under the
+   * lock.
+   *
+   * @throws The errors of {@link acquire} and `work`. DecoraftError `SessionExpired` if the lock was lost
+   *   before its release, or may have been; `DeadlineExceeded` after `maxHoldMs`.
+   */
+  async using<Result>(
+    work: (held: LockedWork) => Result | Promise<Result>,
+    options: UsingOptions = {},
+  ): Promise<Result> {
+    const what = `lock ${this.name}`;
+    if (typeof work !== 'function')
+      throw new DecoraftError(
+        'InvalidArgument',
+        `${what}: pass the work first, then the options: using(work, { maxHoldMs })`,
+      );
+    const { maxHoldMs, ...waiting } = options;
+    checkOptionNames(what, options, ['waitMs', 'signal', 'maxHoldMs']);
+    if (maxHoldMs !== undefined) checkPositive({ maxHoldMs }, MAX_TIMER_MS);
+    const held = await this.acquire(waiting);
+    // Not while waiting: a job that finishes during a shutdown may need the lock.
+    return this.#sessions.cluster.workers.run(what, async (stopping) => {
+      let result: Result;
+      try {
+        result = await limitWork(held, maxHoldMs, async (signal) =>
+          work({ signal, token: held.token, stopping }),
+        );
+      } catch (thrown) {
+        await held.release().catch(() => undefined);
+        throw thrown;
+      }
+      if (await held.release().catch(() => !held.signal.aborted)) return result;
+      const message = `${what} was lost during the work; check its effects, or raise sessionTimeoutMs`;
+      throw new DecoraftError('SessionExpired', message, { cause: held.signal.reason });
+    });
+  }
+
+  /** Returns the holder of the first name that is held (a linearizable read); `undefined` if none is. */
+  holder(): Promise<LockHolder | undefined> {
+    return this.#locks.holderOf(this.#names);
+  }
+
+  /** Returns the number of waiting requests (a linearizable read). */
+  waiting(): Promise<number> {
+    return this.#locks.waitingFor(this.#names);
+  }
+
+  async #acquire(options: WaitOptions): Promise<HeldLock | undefined> {
+    const locks = this.#locks;
+    const shouldWait = options.waitMs !== 0;
+    const { certainty, response, requestId, session } = await requestAndWait<LockGrant, LockResponse>(
+      this.#sessions,
+      {
+        resource: `lock ${this.name}`,
+        send: ({ id }, newId, call) => locks.with(call).acquire(this.#names, id, newId, shouldWait),
+        withdraw: ({ id }, newId) => this.#cleanUp.release(id, newId),
+        signal: this.#signal,
+        isExclusive: (answer) => 'token' in answer,
+      },
+      options,
+    );
+    if (!('token' in response) || !certainty) return undefined;
+    const held = new HeldResource(this.#sessions.cluster, session, certainty, () =>
+      this.#cleanUp.release(session.id, requestId),
+    );
+    return { name: this.name, token: response.token, ...toReleasable(held) };
+  }
+}
+
+/** Runs `work` with a signal that also aborts after `maxHoldMs`. Does not wait for it any longer. */
+async function limitWork<Result>(
+  { name, signal }: HeldLock,
+  maxHoldMs: number | undefined,
+  work: (signal: AbortSignal) => Promise<Result>,
+): Promise<Result> {
+  if (maxHoldMs === undefined) return work(signal);
+  const limit = new AbortController();
+  const removeListener = onAbort(signal, () => limit.abort(signal.reason));
+  const message = `lock ${name}: the work has not ended within ${maxHoldMs} ms; check its effects, or raise maxHoldMs`;
+  return runJob(() => work(limit.signal), limit, { timeoutMs: maxHoldMs }, message).finally(removeListener);
+}

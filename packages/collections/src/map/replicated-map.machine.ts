@@ -1,0 +1,423 @@
+import {
+  cmd,
+  createDashboard,
+  DecoraftError,
+  dependOnKey,
+  derived,
+  event,
+  invalidateKey,
+  qry,
+  type SessionId,
+  StateMachine,
+  sub,
+  type TimerId,
+} from 'decoraft';
+import { getPageKeys, getPageLimit, isSameData, type PageOptions, takePage } from '../support/checks.js';
+import type { Data } from '../support/data.js';
+import { ExpiryIndex } from '../support/entry-ends.js';
+import { getFirst, REMOVAL_INTERVAL_MS, MAX_REMOVED_PER_COMMAND } from '../support/removal.js';
+import { SortedKeys } from '../support/sorted-keys.js';
+import {
+  assertEntryLimit,
+  assertWatchLimit,
+  checkKey,
+  checkTtl,
+  describeEntry,
+  type KeyPage,
+  type MapChange,
+  type MapEntry,
+  type MapPage,
+  MAX_ENTRIES,
+  type PrefixWatch,
+  type RemovalReason,
+  type SetOptions,
+  type StoredEntry,
+  type StoredExpiry,
+  WatchedPrefixes,
+} from './map-index.js';
+
+/**
+ * A map from strings to data, sorted by key. Entries can expire after a time to live, or with the session of
+ * the client that set them.
+ *
+ * Use it through `ReplicatedMapClient`. Keys have at most 1,024 characters (UTF-16 code units), and a map has
+ * at most 1,000,000 entries. A value may be as large as the arguments of a command (16 MiB less 64 KiB, see
+ * `limits.maxMessageBytes` of the node). Commands and queries no longer see an entry once it has expired or
+ * was cleared. If there are thousands of them, their removal and its notifications take some seconds.
+ *
+ * Commands fail with `CommandRejected` and leave the map unchanged. `data.code` is `InvalidArgument` for an
+ * invalid key, time to live or page limit, and `Overloaded` if a limit of the map is reached.
+ */
+export class ReplicatedMap extends StateMachine {
+  /**
+   * Version 2 takes its timer from the reserve, so that other machines cannot starve it, and keeps watches
+   * for sessions with few.
+   */
+  static override readonly version: number = 2;
+
+  /** Every command checks its conditions before its first change. */
+  static override readonly transactional: boolean = false;
+  static override readonly commandsThatAddData: readonly string[] = ['set', 'compareAndSet', 'setIfVersion'];
+
+  static readonly dashboard = createDashboard<ReplicatedMap>({
+    title: 'Maps',
+    housekeeping: { expire: true },
+  });
+
+  private stored = new Map<string, StoredEntry>();
+  /** Entries removed by `clear` whose notifications are still pending. */
+  private cleared = new Map<string, StoredEntry>();
+  /** Log time up to which expired entries are invisible. */
+  private nowMs = 0;
+  /** Log time before which no more entries are removed. */
+  private pausedUntilMs = 0;
+  /** The timer that calls `expire`; `undefined` while no entry has an expiry. */
+  private expiryTimer: { readonly dueMs: number; readonly timer: TimerId } | undefined;
+  /** Version of the latest change. */
+  private version = 0;
+  /** By watch ID. */
+  private readonly watches = new Map<number, PrefixWatch>();
+  private lastWatch = 0;
+
+  @derived private readonly sorted = new SortedKeys();
+  @derived private readonly prefixes = new WatchedPrefixes();
+  @derived private readonly expiries = new ExpiryIndex();
+  /** Keys of the ephemeral entries of each session. */
+  @derived private readonly owned = new Map<SessionId, SortedKeys>();
+
+  /** Notifies when the entry of this key is set or removed. */
+  @sub onChanged = event<(key: string) => MapChange>();
+
+  /**
+   * Notifies when an entry with this key prefix is set or removed. Only sent for prefixes with a `watch`.
+   * `ReplicatedMapClient.onPrefixChanged` subscribes and starts the watch.
+   */
+  @sub onPrefixChanged = event<(prefix: string) => MapChange>();
+
+  override restored(): void {
+    this.sorted.reset(this.stored.keys());
+    this.expiries.reset(
+      Array.from(this.stored).flatMap(([key, { expiry }]) => (expiry ? [[key, expiry.expiresAtMs]] : [])),
+    );
+    this.prefixes.reset(this.watches.values());
+    this.owned.clear();
+    for (const [key, { owner }] of this.stored) this.addToOwner(owner, key);
+  }
+
+  override shallowCollections(): Iterable<object> {
+    return [this.stored, this.cleared, this.watches];
+  }
+
+  override sessionEnded(session: SessionId, limit: number): 'more' | undefined {
+    for (const [id, watch] of this.watches) if (watch.session === session) this.endWatch(id, watch);
+    for (const key of getFirst(this.owned.get(session)?.from('') ?? [], limit)) {
+      this.finishRemoval(key);
+      this.remove(key, 'session-ended');
+    }
+    return this.owned.has(session) ? 'more' : undefined;
+  }
+
+  /** @returns The value; `undefined` if there is no entry. */
+  @qry get(key: string): Data | undefined {
+    this.dependOn(key);
+    return this.find(key)?.value;
+  }
+
+  /** @returns The value with its version and expiry; `undefined` if there is no entry. */
+  @qry getEntry(key: string): MapEntry | undefined {
+    this.dependOn(key);
+    const entry = this.find(key);
+    return entry && describeEntry(key, entry);
+  }
+
+  /** @returns Whether there is an entry. */
+  @qry has(key: string): boolean {
+    this.dependOn(key);
+    return this.find(key) !== undefined;
+  }
+
+  /** @returns The number of entries. */
+  @qry size(): number {
+    let count = this.stored.size;
+    for (const _ of this.expiries.through(this.nowMs)) count -= 1;
+    return count;
+  }
+
+  /**
+   * Returns a page of entries, sorted by key (UTF-16 code units). Across several pages, an entry that exists
+   * throughout is seen exactly once. An entry that is added or removed meanwhile may be missed.
+   */
+  @qry entriesPage(options: PageOptions = {}): MapPage {
+    const keys = getPageKeys({ from: (key) => this.keysFrom(key) }, options);
+    const shown = takePage(keys.slice(0, getPageLimit(options)), (key) => [
+      key,
+      this.stored.get(key)?.value ?? null,
+    ]);
+    const entries = shown.flatMap((key) => {
+      const entry = this.stored.get(key);
+      return entry ? [describeEntry(key, entry)] : [];
+    });
+    const next = shown.at(-1);
+    return keys.length > shown.length && next !== undefined ? { entries, next } : { entries };
+  }
+
+  /** Like `entriesPage`, but only the keys. */
+  @qry keysPage(options: PageOptions = {}): KeyPage {
+    const found = getPageKeys({ from: (key) => this.keysFrom(key) }, options);
+    const keys = takePage(found.slice(0, getPageLimit(options)), (key) => key);
+    const next = keys.at(-1);
+    return found.length > keys.length && next !== undefined ? { keys, next } : { keys };
+  }
+
+  /** @returns The previous value; `undefined` if there was no entry. */
+  @cmd set(key: string, value: Data, options: SetOptions = {}): Data | undefined {
+    const previous = this.find(key)?.value;
+    this.put(key, value, options);
+    return previous;
+  }
+
+  /**
+   * Sets an entry if its current value equals `expected`, compared by structure.
+   *
+   * @param expected `undefined` to require that there is no entry.
+   * @returns Whether it was set.
+   */
+  @cmd compareAndSet(
+    key: string,
+    expected: Data | undefined,
+    value: Data,
+    options: SetOptions = {},
+  ): boolean {
+    if (!isSameData(this.find(key)?.value, expected)) return false;
+    this.put(key, value, options);
+    return true;
+  }
+
+  /**
+   * Sets an entry if its version is still `version`.
+   *
+   * @param version From `getEntry` or an event; 0 to require that there is no entry.
+   * @returns The new version; `undefined` if the entry was not set.
+   */
+  @cmd setIfVersion(key: string, version: number, value: Data, options: SetOptions = {}): number | undefined {
+    if ((this.find(key)?.version ?? 0) !== version) return undefined;
+    return this.put(key, value, options);
+  }
+
+  /** @returns The deleted value; `undefined` if there was no entry. */
+  @cmd delete(key: string): Data | undefined {
+    this.finishRemoval(key);
+    const value = this.stored.get(key)?.value;
+    this.remove(key, 'deleted');
+    return value;
+  }
+
+  /** Removes an entry if its version is still `version`. @returns Whether it was removed. */
+  @cmd deleteIfVersion(key: string, version: number): boolean {
+    if (this.find(key)?.version !== version) return false;
+    return this.remove(key, 'deleted');
+  }
+
+  /**
+   * Restarts the time to live of an entry. This does not count as a change, and sends no notification.
+   *
+   * @param ttlMs New time to live in milliseconds, above 0. Also gives an expiry to an entry without one. By
+   *   default, the time to live of the last `set`.
+   * @returns Whether the entry exists and has an expiry.
+   */
+  @cmd touch(key: string, ttlMs?: number): boolean {
+    checkTtl(ttlMs);
+    const entry = this.find(key);
+    const duration = ttlMs ?? entry?.expiry?.ttlMs;
+    if (!entry || duration === undefined) return false;
+    const expiry = this.createExpiry(duration);
+    this.store(key, { ...entry, expiry });
+    return true;
+  }
+
+  /** Removes all entries, with a notification for each. @returns The number of removed entries. */
+  @cmd clear(): number {
+    const count = this.size();
+    // Throws if the group has too many timers, so it must run before any change. The timer removes what
+    // exceeds one batch.
+    if (this.stored.size >= MAX_REMOVED_PER_COMMAND)
+      this.ensureTimer(this.context.time + REMOVAL_INTERVAL_MS);
+    if (this.cleared.size === 0) this.cleared = this.stored;
+    else for (const [key, entry] of this.stored) this.cleared.set(key, entry);
+    this.stored = new Map();
+    invalidateKey();
+    this.sorted.reset([]);
+    this.expiries.reset([]);
+    this.owned.clear();
+    this.removeBatch();
+    return count;
+  }
+
+  /**
+   * Enables `onPrefixChanged` for a prefix, until `unwatch` or the end of the session. Every change then
+   * checks all watched prefixes or all prefixes of its key, whichever are fewer, and sends an event for each
+   * match.
+   *
+   * @param prefix At most 1,024 characters; empty for all entries.
+   * @returns The ID of the watch. Once 10,000 watches exist, only sessions with fewer than 100 get more.
+   */
+  @cmd watch(prefix: string): number {
+    const { session } = this.context;
+    if (session === undefined) throw new DecoraftError('InvalidArgument', 'watch requires a client session');
+    checkKey(prefix);
+    assertWatchLimit(this.watches, session, this.context.version);
+    this.lastWatch += 1;
+    this.watches.set(this.lastWatch, { prefix, session });
+    this.prefixes.added(prefix);
+    return this.lastWatch;
+  }
+
+  /** @param watch ID of a watch of the same session. @returns Whether the watch was active. */
+  @cmd unwatch(watch: number): boolean {
+    const held = this.watches.get(watch);
+    if (!held || held.session !== this.context.session) return false;
+    this.endWatch(watch, held);
+    return true;
+  }
+
+  /** Called by the map's own timer when an entry expires. */
+  @cmd expire(): void {
+    const { session, time } = this.context;
+    if (session !== undefined)
+      throw new DecoraftError('InvalidArgument', 'only the timer of the map may call expire');
+    this.expiryTimer = undefined;
+    this.nowMs = time;
+    this.removeBatch();
+    // Entries that the batch has left are invisible too.
+    if (getFirst(this.expiries.through(time), 1).length > 0) invalidateKey();
+    this.ensureTimer(this.expiries.after(time));
+  }
+
+  private put(key: string, value: Data, { ephemeral = false, ttlMs }: SetOptions): number {
+    checkKey(key);
+    checkTtl(ttlMs);
+    const { session } = this.context;
+    if (this.stored.size >= MAX_ENTRIES && !this.find(key)) assertEntryLimit(this.size());
+    if (ephemeral && session === undefined) {
+      throw new DecoraftError('InvalidArgument', 'an ephemeral entry requires a client session');
+    }
+    // Throws if the group has too many timers, so it must run before any change.
+    const expiry = ttlMs === undefined ? undefined : this.createExpiry(ttlMs);
+    const owner = ephemeral ? session : undefined;
+    this.finishRemoval(key);
+    const version = ++this.version;
+    this.store(key, { value, version, expiry, owner });
+    this.notify({ kind: 'set', key, value, version });
+    return version;
+  }
+
+  /** The queries of a subclass may read more. */
+  private dependOn(key: string): void {
+    if (this.constructor === ReplicatedMap) dependOnKey(key);
+  }
+
+  /** Returns the entry unless it has expired. */
+  private find(key: string): StoredEntry | undefined {
+    const entry = this.stored.get(key);
+    return entry?.expiry && entry.expiry.expiresAtMs <= this.nowMs ? undefined : entry;
+  }
+
+  private *keysFrom(first: string): Iterable<string> {
+    for (const key of this.sorted.from(first)) if (this.find(key)) yield key;
+  }
+
+  private store(key: string, entry: StoredEntry): void {
+    const before = this.stored.get(key);
+    this.stored.set(key, entry);
+    invalidateKey(key);
+    if (!before) this.sorted.add(key);
+    if (before?.expiry) this.expiries.delete(key, before.expiry.expiresAtMs);
+    if (entry.expiry) this.expiries.add(key, entry.expiry.expiresAtMs);
+    if (before?.owner === entry.owner) return;
+    this.removeFromOwner(before?.owner, key);
+    this.addToOwner(entry.owner, key);
+  }
+
+  /** @throws DecoraftError `Overloaded` if the group has too many timers. */
+  private createExpiry(ttlMs: number): StoredExpiry {
+    const expiresAtMs = Math.min(Math.ceil(this.context.time + ttlMs), Number.MAX_SAFE_INTEGER);
+    this.ensureTimer(expiresAtMs);
+    return { ttlMs, expiresAtMs };
+  }
+
+  /** Makes sure that `expire` runs at `dueMs` or earlier. */
+  private ensureTimer(dueMs: number): void {
+    if (dueMs === Infinity || (this.expiryTimer && this.expiryTimer.dueMs <= dueMs)) return;
+    // Cancels first: this frees a timer, so that `schedule` cannot fail for lack of one.
+    if (this.expiryTimer) this.cancel(this.expiryTimer.timer);
+    this.expiryTimer = undefined;
+    const { time, version } = this.context;
+    const delayMs = Math.max(0, dueMs - time);
+    const timer = version < 2 ? this.schedule(delayMs, 'expire') : this.scheduleReserved(delayMs, 'expire');
+    this.expiryTimer = { dueMs, timer };
+  }
+
+  /** Removes a batch of expired and cleared entries, with notifications. */
+  private removeBatch(): void {
+    const { time } = this.context;
+    if (time >= this.pausedUntilMs) {
+      let left = MAX_REMOVED_PER_COMMAND;
+      for (const keys of [this.cleared.keys(), this.expiries.through(this.nowMs)]) {
+        for (const key of getFirst(keys, left)) {
+          this.finishRemoval(key);
+          left -= 1;
+        }
+      }
+      if (left === 0) this.pausedUntilMs = time + REMOVAL_INTERVAL_MS;
+    }
+    const [expired] = this.expiries.through(this.nowMs);
+    if (this.cleared.size > 0 || expired !== undefined) this.ensureTimer(this.pausedUntilMs);
+  }
+
+  /** Notifies of a cleared or expired entry with this key. Must run before a new entry takes its place. */
+  private finishRemoval(key: string): void {
+    if (this.cleared.delete(key)) this.notifyRemoved(key, 'deleted');
+    if (!this.find(key)) this.remove(key, 'expired');
+  }
+
+  private remove(key: string, reason: RemovalReason): boolean {
+    const entry = this.stored.get(key);
+    if (!entry) return false;
+    if (entry.expiry) this.expiries.delete(key, entry.expiry.expiresAtMs);
+    this.stored.delete(key);
+    invalidateKey(key);
+    this.sorted.delete(key);
+    this.removeFromOwner(entry.owner, key);
+    this.notifyRemoved(key, reason);
+    return true;
+  }
+
+  private notifyRemoved(key: string, reason: RemovalReason): void {
+    this.version += 1;
+    this.notify({ kind: 'removed', key, version: this.version, reason });
+  }
+
+  private notify(change: MapChange): void {
+    this.onChanged(change.key).notify(change);
+    for (const prefix of this.prefixes.of(change.key)) this.onPrefixChanged(prefix).notify(change);
+  }
+
+  private endWatch(id: number, { prefix }: PrefixWatch): void {
+    this.watches.delete(id);
+    this.prefixes.removed(prefix);
+  }
+
+  private addToOwner(owner: SessionId | undefined, key: string): void {
+    if (owner === undefined) return;
+    const keys = this.owned.get(owner) ?? new SortedKeys();
+    keys.add(key);
+    this.owned.set(owner, keys);
+  }
+
+  private removeFromOwner(owner: SessionId | undefined, key: string): void {
+    if (owner === undefined) return;
+    const keys = this.owned.get(owner);
+    keys?.delete(key);
+    if (keys?.isEmpty) this.owned.delete(owner);
+  }
+}

@@ -1,0 +1,421 @@
+import { cmd, DecoraftError, derived, event, StateMachine, sub, type TimerId } from 'decoraft';
+import { checkDuration } from '../support/checks.js';
+import { copyWith } from '../support/copy-with.js';
+import { countBytes, MAX_PAGE_BYTES } from '../support/count-bytes.js';
+import type { Data } from '../support/data.js';
+import { ExpiryIndex } from '../support/entry-ends.js';
+import {
+  createWaiters,
+  getClaimKey,
+  getSessionEndedResult,
+  getWaitersOfSession,
+  removeWaiter,
+} from '../support/wait-line.js';
+import { type Activity, countActivity, type Throughput } from './activity.js';
+import { QueueIndex } from './queue-index.js';
+import {
+  addReady,
+  checkDeliverable,
+  describeFull,
+  getDelivery,
+  isDead,
+  MAX_BATCH,
+  peekDeliverable,
+  removeReady,
+  updateItem,
+} from './queue-items.js';
+import {
+  createQueueState,
+  type Delivered,
+  type EnqueueRequest,
+  type ItemStatus,
+  isUnused,
+  type QueueDeliveryNotice,
+  type QueueItem,
+  type QueueState,
+  type Receiver,
+  type Task,
+  type TaskId,
+  truncateReason,
+} from './queue-state.js';
+
+/** Digits of the largest safe integer. */
+const DIGITS = 16;
+
+/**
+ * The state of `Queues`, and the transitions of an item: delayed → ready → delivered → completed, failed or
+ * ready again. Transitions that take place later are tasks in the state, and one timer runs them all: a timer
+ * for each would let one queue take all timers of the group.
+ */
+export abstract class QueueTransitions extends StateMachine {
+  protected readonly waiters = createWaiters();
+  protected readonly queues = new Map<string, QueueState>();
+  /** Queue names by receipt, for each waiter. */
+  protected readonly receipts = new Map<number, Map<number, string>>();
+  protected lastItem = 0;
+  private lastReceipt = 0;
+  /** Empty in version 1. */
+  protected readonly tasks = new Map<TaskId, Task & { readonly dueMs: number }>();
+  private lastTask = 0;
+  /** The timer that calls `runDueTasks`; `undefined` while there is no task. */
+  private taskTimer: { readonly dueMs: number; readonly timer: TimerId } | undefined;
+  /** By queue name. Empty in version 1. */
+  protected readonly activity = new Map<string, Activity>();
+
+  @derived protected readonly index = new QueueIndex();
+  @derived private readonly dueTimes = new ExpiryIndex();
+
+  /** Notifies a waiter that one of its waiting requests got items. */
+  @sub onDelivered = event<(waiter: number) => QueueDeliveryNotice>();
+
+  /** Notifies when an item of this queue reports progress, completes, fails or is removed. */
+  @sub onChanged = event<(name: string) => ItemStatus>();
+
+  /** Notifies when this item completes, fails or is removed. */
+  @sub onEnded = event<(name: string, id: number) => ItemStatus>();
+
+  override restored(): void {
+    this.index.reset(this.queues);
+    this.dueTimes.reset(Array.from(this.tasks, ([id, { dueMs }]) => [toTaskKey(id), dueMs]));
+  }
+
+  override *shallowCollections(): Iterable<object> {
+    yield this.tasks;
+    for (const { deduplicationExpiries, inFlight, items, known, ready, results } of this.queues.values()) {
+      yield* [deduplicationExpiries.values, inFlight, items, known, ready.values, results];
+    }
+  }
+
+  override sessionEnded(session: number, limit: number): 'more' | undefined {
+    let left = limit;
+    for (const waiter of getWaitersOfSession(this.waiters, session)) {
+      left -= this.releaseAll(waiter, left);
+      if (left <= 0) break;
+    }
+    return getSessionEndedResult(this.waiters, session);
+  }
+
+  /** Called by the timer of the earliest task. Runs up to 1,000 tasks. */
+  @cmd runDueTasks(): void {
+    this.assertCalledByTimer();
+    const { time } = this.context;
+    try {
+      for (let count = 0; count < MAX_BATCH; count++) {
+        const [key] = this.dueTimes.through(time);
+        const task = key === undefined ? undefined : this.takeTask(-Number(key));
+        if (!task) break;
+        this.runTask(task);
+      }
+    } finally {
+      // Until here, `taskTimer` is overdue, so new tasks leave it alone.
+      this.setTaskTimer(this.dueTimes.after(-1));
+    }
+  }
+
+  /** The task that ends the delay of an item. */
+  @cmd endDelay(name: string, id: number): void {
+    this.assertCalledByTimer();
+    const queue = this.queues.get(name);
+    if (queue?.delayed.delete(id)) this.makeReady(name, queue, id);
+  }
+
+  /**
+   * The task of a repetition. Skips a turn while its last item is unfinished or the queue is full.
+   */
+  @cmd enqueueRepeated(name: string, key: string): void {
+    this.assertCalledByTimer();
+    const queue = this.findOrCreateQueue(name);
+    const repetition = queue.repetitions.get(key);
+    if (!repetition) return;
+    const { body, everyMs, lastItem, startMs } = repetition;
+    const delayMs = everyMs - ((this.context.time - startMs) % everyMs);
+    repetition.timer = this.addTask(delayMs, { kind: 'enqueueRepeated', queue: name, key });
+    if (queue.items.has(lastItem) || describeFull(this.queues, name)) return;
+    repetition.lastItem = this.add(name, queue, { body, delayMs: 0 });
+  }
+
+  /** The task that ends a window of the rate limit. */
+  @cmd endRateWindow(name: string): void {
+    this.assertCalledByTimer();
+    const queue = this.findOrCreateQueue(name);
+    queue.rateWindow = undefined;
+    this.dispatch(name, queue);
+  }
+
+  /** The task that ends a delivery that was not acknowledged in time. */
+  @cmd expire(name: string, receipt: number): void {
+    this.assertCalledByTimer();
+    const queue = this.queues.get(name);
+    if (!queue?.inFlight.has(receipt)) return;
+    this.redeliver(name, queue, this.endDelivery(queue, receipt), 'the visibility timeout ended');
+  }
+
+  /** Returns the queue, or a new one. `save` adds a new queue to the state. */
+  protected findOrCreateQueue(name: string): QueueState {
+    return this.queues.get(name) ?? createQueueState(name);
+  }
+
+  /** Call after every change. Deletes a queue that is as good as new. */
+  protected save(name: string, queue: QueueState): void {
+    if (isUnused(name, queue)) this.queues.delete(name);
+    else this.queues.set(name, queue);
+  }
+
+  protected add(name: string, queue: QueueState, { body, delayMs, options }: EnqueueRequest): number {
+    const id = this.lastItem + 1;
+    if (delayMs !== 0) queue.delayed.set(id, this.addTask(delayMs, { kind: 'endDelay', queue: name, id }));
+    this.lastItem = id;
+    this.countItem(name, 'enqueued');
+    this.addItem(name, queue, {
+      id,
+      body,
+      enqueuedAtMs: this.context.time,
+      attempts: 0,
+      ...(options && { options }),
+    });
+    this.save(name, queue);
+    if (delayMs === 0) this.makeReady(name, queue, id);
+    return id;
+  }
+
+  protected checkBody(body: Data): void {
+    if (this.context.version >= 2) checkDeliverable(body);
+  }
+
+  protected addItem(name: string, queue: QueueState, item: QueueItem): void {
+    queue.items.set(item.id, item);
+    this.index.add(name, item);
+  }
+
+  protected deleteItem(name: string, queue: QueueState, id: number): void {
+    const item = queue.items.get(id);
+    queue.items.delete(id);
+    if (item) this.index.delete(name, item);
+  }
+
+  protected countItem(name: string, what: keyof Throughput): void {
+    const { time, version } = this.context;
+    if (version >= 2) countActivity(this.activity, name, what, time);
+  }
+
+  protected endItem(name: string, queue: QueueState, status: ItemStatus): void {
+    this.deleteItem(name, queue, status.id);
+    this.onChanged(name).notify(status);
+    this.onEnded(name, status.id).notify(status);
+    this.dispatch(name, queue);
+    this.save(name, queue);
+  }
+
+  /**
+   * Cancels a waiter's requests, then returns its items. In the other order, it would receive its own items
+   * again.
+   *
+   * @param limit Maximum number of requests and items. The waiter stays registered while any are left.
+   * @returns Their number, plus 1 for the waiter.
+   */
+  protected releaseAll(waiter: number, limit = Infinity): number {
+    let count = 1;
+    const requests = this.waiters.byId.get(waiter)?.requests ?? new Map<number, string>();
+    for (const [requestId, name] of requests) {
+      if (count > limit) return count;
+      count += 1;
+      requests.delete(requestId);
+      const queue = this.findOrCreateQueue(name);
+      queue.receivers.delete(getClaimKey(waiter, requestId));
+      this.save(name, queue);
+    }
+    const receipts = this.receipts.get(waiter) ?? new Map<number, string>();
+    for (const [receipt, name] of receipts) {
+      if (count > limit) return count;
+      count += 1;
+      const queue = this.queues.get(name);
+      if (queue?.settings.onSessionEnd !== 'redeliver') receipts.delete(receipt);
+      else this.redeliver(name, queue, this.endDelivery(queue, receipt), "the receiver's session ended");
+    }
+    this.receipts.delete(waiter);
+    removeWaiter(this.waiters, waiter);
+    return count;
+  }
+
+  /**
+   * Delivers ready items, as many as were requested and fit in one reply.
+   *
+   * @param mustThrow Whether version 1 throws if the group has too many timers for the first item. Waiting
+   *   receivers have no pending call that could fail.
+   */
+  protected deliver(
+    name: string,
+    queue: QueueState,
+    receiver: Receiver,
+    mustThrow: boolean,
+  ): readonly Delivered[] {
+    const { max, requestId, visibilityMs, waiter } = receiver;
+    const delivered: Delivered[] = [];
+    let bytes = 0;
+    const { rateLimit, rateWindowMs } = queue.settings;
+    for (let item = peekDeliverable(queue); item && delivered.length < max; item = peekDeliverable(queue)) {
+      bytes += countBytes(item.body);
+      if (delivered.length > 0 && bytes > MAX_PAGE_BYTES) break;
+      const receipt = Math.max(this.lastReceipt + 1, this.context.index);
+      let timer: TaskId;
+      try {
+        if (rateLimit > 0)
+          queue.rateWindow ??= {
+            count: 0,
+            timer: this.addTask(rateWindowMs, { kind: 'endRateWindow', queue: name }),
+          };
+        timer = this.addTask(visibilityMs, { kind: 'expire', queue: name, receipt });
+      } catch (thrown) {
+        if (mustThrow && delivered.length === 0) throw thrown;
+        break;
+      }
+      this.lastReceipt = receipt;
+      removeReady(queue, this.index, item.id);
+      this.index.delivered.add(item.id);
+      if (queue.rateWindow) queue.rateWindow.count += 1;
+      const attempts = item.attempts + 1;
+      updateItem(queue, item.id, { attempts });
+      queue.inFlight.set(receipt, { item: item.id, waiter, requestId, timer });
+      const receipts = this.receipts.get(waiter) ?? new Map<number, string>();
+      this.receipts.set(waiter, receipts.set(receipt, name));
+      delivered.push(toDelivered(item, attempts, receipt));
+    }
+    return delivered;
+  }
+
+  protected endDelivery(queue: QueueState, receipt: number): QueueItem {
+    const { item: id, timer, waiter } = getDelivery(queue, receipt);
+    const item = queue.items.get(id);
+    if (!item) throw new DecoraftError('Internal', `the item of receipt ${receipt} is missing`);
+    this.cancelTask(timer);
+    queue.inFlight.delete(receipt);
+    this.index.delivered.delete(id);
+    const receipts = this.receipts.get(waiter);
+    receipts?.delete(receipt);
+    if (receipts?.size === 0) this.receipts.delete(waiter);
+    return item;
+  }
+
+  /** Makes an item available again after a failed delivery, or moves it to the dead-letter queue. */
+  protected redeliver(name: string, queue: QueueState, item: QueueItem, reason: string): void {
+    if (isDead(name, queue, item.id)) return this.moveToDeadLetters(name, queue, item, reason);
+    this.recordError(queue, item.id, reason);
+    this.makeReady(name, queue, item.id);
+  }
+
+  protected recordError(queue: QueueState, id: number, reason: string): void {
+    if (this.context.version >= 2) updateItem(queue, id, { error: truncateReason(reason) });
+  }
+
+  protected moveToDeadLetters(name: string, queue: QueueState, item: QueueItem, reason: string): void {
+    const { deadLetters } = queue.settings;
+    const { error: _replaced, ...kept } = item;
+    this.countItem(name, 'failed');
+    this.endItem(name, queue, { id: item.id, state: 'failed', reason: truncateReason(reason) });
+    const dead = this.findOrCreateQueue(deadLetters);
+    const failure = {
+      reason: truncateReason(reason),
+      attempts: item.attempts,
+      failedAtMs: this.context.time,
+    };
+    // Ignores `maxItems` of the dead-letter queue, so that no item is lost.
+    this.addItem(deadLetters, dead, copyWith(kept, { attempts: 0, from: name, failure }));
+    this.save(deadLetters, dead);
+    this.makeReady(deadLetters, dead, item.id);
+  }
+
+  protected makeReady(name: string, queue: QueueState, id: number): void {
+    const { time, version } = this.context;
+    if (version >= 2 && time !== queue.items.get(id)?.enqueuedAtMs)
+      updateItem(queue, id, { readyAtMs: time });
+    addReady(queue, this.index, id);
+    this.dispatch(name, queue);
+  }
+
+  /** Delivers ready items to waiting receivers, as far as the settings allow. */
+  protected dispatch(name: string, queue: QueueState): void {
+    for (const [key, receiver] of queue.receivers) {
+      const items = this.deliver(name, queue, receiver, false);
+      if (items.length === 0) return;
+      queue.receivers.delete(key);
+      this.waiters.byId.get(receiver.waiter)?.requests.delete(receiver.requestId);
+      this.onDelivered(receiver.waiter).notify({ kind: 'delivered', requestId: receiver.requestId, items });
+    }
+  }
+
+  /** Call it before any change: it throws for an invalid delay, and if no timer is free in version 1. */
+  protected addTask(delayMs: number, task: Task): TaskId {
+    const { time, version } = this.context;
+    if (version < 2) return this.scheduleTask(delayMs, task);
+    checkDuration('delayMs', delayMs);
+    const dueMs = Math.min(Math.ceil(time + delayMs), Number.MAX_SAFE_INTEGER);
+    if (dueMs < (this.taskTimer?.dueMs ?? Infinity)) this.setTaskTimer(dueMs);
+    const id = --this.lastTask;
+    this.tasks.set(id, copyWith(task, { dueMs }));
+    this.dueTimes.add(toTaskKey(id), dueMs);
+    return id;
+  }
+
+  protected cancelTask(id: TaskId): void {
+    if (id > 0) this.cancel(id as TimerId);
+    else if (this.takeTask(id) && this.tasks.size === 0) this.setTaskTimer(Infinity);
+  }
+
+  private takeTask(id: TaskId): Task | undefined {
+    const task = this.tasks.get(id);
+    this.tasks.delete(id);
+    if (task) this.dueTimes.delete(toTaskKey(id), task.dueMs);
+    return task;
+  }
+
+  /** @param dueMs `Infinity` for no timer. */
+  private setTaskTimer(dueMs: number): void {
+    if (this.taskTimer) this.cancel(this.taskTimer.timer);
+    this.taskTimer = undefined;
+    if (dueMs === Infinity) return;
+    const timer = this.scheduleReserved(Math.max(0, dueMs - this.context.time), 'runDueTasks');
+    this.taskTimer = { dueMs, timer };
+  }
+
+  private runTask(task: Task): void {
+    if (task.kind === 'endDelay') this.endDelay(task.queue, task.id);
+    else if (task.kind === 'expire') this.expire(task.queue, task.receipt);
+    else if (task.kind === 'enqueueRepeated') this.enqueueRepeated(task.queue, task.key);
+    else this.endRateWindow(task.queue);
+  }
+
+  /** Version 1 has one timer for each task. */
+  private scheduleTask(delayMs: number, task: Task): TimerId {
+    if (task.kind === 'endDelay') return this.schedule(delayMs, 'endDelay', task.queue, task.id);
+    if (task.kind === 'expire') return this.schedule(delayMs, 'expire', task.queue, task.receipt);
+    if (task.kind === 'endRateWindow') return this.schedule(delayMs, 'endRateWindow', task.queue);
+    return this.schedule(delayMs, 'enqueueRepeated', task.queue, task.key);
+  }
+
+  private assertCalledByTimer(): void {
+    if (this.context.session !== undefined) {
+      throw new DecoraftError('PermissionDenied', 'only timers may call this command');
+    }
+  }
+}
+
+/** Tasks that are due together run in the order of these keys: the earlier task first. */
+function toTaskKey(id: TaskId): string {
+  return String(-id).padStart(DIGITS, '0');
+}
+
+function toDelivered(
+  { body, enqueuedAtMs, from, id, options }: QueueItem,
+  attempts: number,
+  receipt: number,
+): Delivered {
+  return {
+    id,
+    body,
+    enqueuedAtMs,
+    attempts,
+    ...(from !== undefined && { from }),
+    receipt,
+    ...(options?.keepResult && { keepResult: true }),
+  };
+}
