@@ -5,20 +5,20 @@
  * them: `machines: { users: new ReplicatedMap() }`. Clients in `@decoraft/collections/client` call them:
  * `new ReplicatedMapClient<User>(cluster, 'users')`.
  *
- * - Each collection has a machine, `NAME.machine.ts`, and a generated client. `value.ts`, `replicated-map.ts`
- *   and `replicated-set.ts` add types to the generated client. Start with `value.machine.ts`.
- * - `replicated-map.machine.ts` uses `map-index.ts` (sorted keys, watched prefixes) and `entry-ends.ts`
- *   (expiry).
- * - Locks, semaphores, elections and barriers: `wait-line.ts` queues the waiting clients in the machine, and
- *   `waiting.ts` waits in the client, and `holding.ts` holds. Start with `locks.machine.ts`, then `lock.ts`.
- * - Queues: `queue-state.ts`, `queue-items.ts`, `queues.machine.ts`, then `queue.ts` and `queue-worker.ts`.
- * - Cron: `cron-jobs.machine.ts`, `cron.ts`; `cron-times.ts` computes due times.
- * - Rate limits: `rate-limits.machine.ts`, `rate-limiter.ts`.
- * - `cache.ts` and `idempotency-keys.ts` share `result-store.machine.ts` and `single-flight.ts`.
- * - `queues-dashboard.ts`, `cron-dashboard.ts` and `locks-dashboard.ts` describe those machines for
- *   operators.
+ * Each collection has a folder with its machine, `NAME.machine.ts`, its generated code, the client that wraps
+ * that code, and its dashboard, if any. Collections import `support/`, but never each other.
+ *
+ * - `value/`, `counter/`, `set/`, `map/`: data. Start with `value.machine.ts`.
+ * - `locks/`, `semaphores/`, `elections/`, `barriers/`: in `support/`, `wait-line.ts` queues the waiting
+ *   clients in the machine, `waiting.ts` waits in the client, and `holding.ts` holds. Start with
+ *   `locks.machine.ts`, then `lock.ts`.
+ * - `queue/`: `queue-state.ts`, `queue-transitions.ts`, `queues.machine.ts`, then `queue.ts` and
+ *   `queue-worker.ts`.
+ * - `cron/`: schedules; `cron-times.ts` computes due times.
+ * - `rate-limits/`: windows and token buckets.
+ * - `results/`: `cache.ts` and `idempotency-keys.ts` share one machine and `single-flight.ts`.
  * - `http/` has the adapters for Express and Fastify. They import neither framework.
- * - `adapters/` has the store for Keyv, and the adapter for Socket.IO, which uses `channels.machine.ts`.
+ * - `adapters/` has the store for Keyv, and the adapter for Socket.IO, which uses `channels/`.
  *
  * Not included: collections across several groups (no command spans groups), and re-entrant locks (a client
  * has no threads that could own one).

@@ -1,7 +1,6 @@
 import { cmd, DecoraftError, event, qry, StateMachine, sub } from 'decoraft';
-import { checkKey } from '../map/map-index.js';
-import { truncateReason } from '../queue/queue-state.js';
-import { checkInteger } from '../support/checks.js';
+import { checkInteger, checkKey } from '../support/checks.js';
+import { truncateReason } from '../support/data.js';
 import { listByName, type Listing, type ListOptions } from '../support/listing.js';
 import { cronDashboard } from './cron-dashboard.js';
 

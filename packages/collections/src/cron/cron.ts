@@ -1,5 +1,4 @@
 import { type Cluster, DecoraftError, onAbort, type Unsubscribe } from 'decoraft/client';
-import { truncateReason } from '../queue/queue-state.js';
 import {
   checkOptionNames,
   checkPositive,
@@ -8,6 +7,7 @@ import {
   rethrow,
   warn,
 } from '../support/calls.js';
+import { truncateReason } from '../support/data.js';
 import { checkTimeouts, type JobOptions, runJob, WorkerCalls } from '../support/worker.js';
 import type { CronAttempt, CronPlan, CronSchedule, CronStatus, CronStep } from './cron-jobs.machine.js';
 import { getNextDueMs, type MissedRunOptions, planRun, toSchedule } from './cron-times.js';

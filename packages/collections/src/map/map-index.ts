@@ -80,19 +80,8 @@ export function describeEntry(key: string, { expiry, owner, value, version }: St
   return { key, value, version, ...(expiry && { expiresAtMs: expiry.expiresAtMs }), isEphemeral };
 }
 
-/** Maximum length of a key, in UTF-16 code units. */
-const MAX_KEY_LENGTH = 1_024;
 /** Maximum number of entries in a map. */
 export const MAX_ENTRIES = 1_000_000;
-
-/** @throws DecoraftError `InvalidArgument` */
-export function checkKey(key: string): void {
-  if (key.length <= MAX_KEY_LENGTH) return;
-  throw new DecoraftError(
-    'InvalidArgument',
-    `key must have at most ${MAX_KEY_LENGTH} characters, got ${key.length}`,
-  );
-}
 
 /** @throws DecoraftError `InvalidArgument` */
 export function checkTtl(ttlMs: number | undefined): void {

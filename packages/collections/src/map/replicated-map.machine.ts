@@ -12,7 +12,14 @@ import {
   sub,
   type TimerId,
 } from 'decoraft';
-import { getPageKeys, getPageLimit, isSameData, type PageOptions, takePage } from '../support/checks.js';
+import {
+  checkKey,
+  getPageKeys,
+  getPageLimit,
+  isSameData,
+  type PageOptions,
+  takePage,
+} from '../support/checks.js';
 import type { Data } from '../support/data.js';
 import { ExpiryIndex } from '../support/entry-ends.js';
 import { getFirst, REMOVAL_INTERVAL_MS, MAX_REMOVED_PER_COMMAND } from '../support/removal.js';
@@ -20,7 +27,6 @@ import { SortedKeys } from '../support/sorted-keys.js';
 import {
   assertEntryLimit,
   assertWatchLimit,
-  checkKey,
   checkTtl,
   describeEntry,
   type KeyPage,

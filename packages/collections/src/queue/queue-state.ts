@@ -129,11 +129,6 @@ export interface Failure {
   readonly failedAtMs: number;
 }
 
-/** Shortens a {@link Failure.reason}, and replaces unpaired surrogates, which cannot be encoded. */
-export function truncateReason(reason: string): string {
-  return reason.slice(0, 1_000).replaceAll(/\p{Surrogate}/gu, '\uFFFD');
-}
-
 /** An item that has used all its attempts. */
 export interface Failed extends Failure {
   readonly id: number;

@@ -2,7 +2,7 @@ import { cmd, DecoraftError, derived, event, StateMachine, sub, type TimerId } f
 import { checkDuration } from '../support/checks.js';
 import { copyWith } from '../support/copy-with.js';
 import { countBytes, MAX_PAGE_BYTES } from '../support/count-bytes.js';
-import type { Data } from '../support/data.js';
+import { type Data, truncateReason } from '../support/data.js';
 import { ExpiryIndex } from '../support/entry-ends.js';
 import {
   createWaiters,
@@ -36,7 +36,6 @@ import {
   type Receiver,
   type Task,
   type TaskId,
-  truncateReason,
 } from './queue-state.js';
 
 /** Digits of the largest safe integer. */

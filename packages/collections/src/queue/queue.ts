@@ -1,6 +1,6 @@
 import { type CallOptions, type Cluster, DecoraftError, type Subscription } from 'decoraft/client';
 import { checkOptionNames, hasCode, rethrow, unwrapRejection } from '../support/calls.js';
-import { type Data, StaleReceipt } from '../support/data.js';
+import { type Data, StaleReceipt, truncateReason } from '../support/data.js';
 import {
   getWaiterSessions,
   requestAndWait,
@@ -23,7 +23,6 @@ import {
   type QueueDeliveryNotice,
   type QueueSettings,
   type ReceiveResponse,
-  truncateReason,
 } from './queue-state.js';
 import { consume } from './queue-worker.js';
 

@@ -1,6 +1,5 @@
 import { cmd, DecoraftError, derived, qry, StateMachine } from 'decoraft';
-import { checkKey, MAX_ENTRIES } from '../map/map-index.js';
-import { checkInteger } from '../support/checks.js';
+import { checkInteger, checkKey } from '../support/checks.js';
 import { ExpiryIndex } from '../support/entry-ends.js';
 import { getFirst } from '../support/removal.js';
 
@@ -9,6 +8,8 @@ const SLOTS = 32;
 const MAX_PERIOD_MS = 1e12;
 /** Every limiter may have this many keys, even if others have filled the machine. */
 const KEYS_PER_LIMITER = 250_000;
+/** Number of keys at which the machine is full. */
+const MAX_KEYS = 1_000_000;
 /** `RateLimiter` starts its keys with its name and window, as JSON. */
 const LIMITER = /^\["(?:[^"\\]|\\.)*",\d+\]/;
 
@@ -165,7 +166,7 @@ export class RateLimits extends StateMachine {
 
   private add(key: string): Usage {
     for (const expired of getFirst(this.expiries.through(this.context.time), 8)) this.reset(expired);
-    if (this.usages.size >= MAX_ENTRIES) this.checkRoom(getLimiter(key));
+    if (this.usages.size >= MAX_KEYS) this.checkRoom(getLimiter(key));
     const usage = { slots: [], debt: 0, updatedAtMs: 0, blockedUntilMs: 0, expiresAtMs: 0 };
     this.usages.set(key, usage);
     this.count(key, 1);
@@ -174,7 +175,7 @@ export class RateLimits extends StateMachine {
 
   private checkRoom(limiter: string): void {
     if (this.context.version < 2) {
-      throw new DecoraftError('Overloaded', `${MAX_ENTRIES} rate limit keys are active; use shorter windows`);
+      throw new DecoraftError('Overloaded', `${MAX_KEYS} rate limit keys are active; use shorter windows`);
     }
     const count = this.keyCounts.get(limiter) ?? 0;
     const hasExpiredKeys = this.expiries.after(0) <= this.context.time;

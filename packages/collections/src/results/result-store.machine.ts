@@ -1,6 +1,5 @@
 import { cmd, createDashboard, DecoraftError, derived, qry, StateMachine, type TimerId } from 'decoraft';
-import { checkKey } from '../map/map-index.js';
-import { checkInteger } from '../support/checks.js';
+import { checkInteger, checkKey } from '../support/checks.js';
 import { copyWith } from '../support/copy-with.js';
 import { countBytes } from '../support/count-bytes.js';
 import type { Data } from '../support/data.js';

@@ -14,6 +14,18 @@ export function checkDuration(name: string, value: number): void {
   throw new DecoraftError('InvalidArgument', `${name} must be a number of at least 0, got ${value}`);
 }
 
+/** Maximum length of a key, in UTF-16 code units. */
+const MAX_KEY_LENGTH = 1_024;
+
+/** @throws DecoraftError `InvalidArgument` */
+export function checkKey(key: string): void {
+  if (key.length <= MAX_KEY_LENGTH) return;
+  throw new DecoraftError(
+    'InvalidArgument',
+    `key must have at most ${MAX_KEY_LENGTH} characters, got ${key.length}`,
+  );
+}
+
 /**
  * Compares two values by structure, not identity. The order of object keys, Map entries and Set elements does
  * not matter; 0 equals -0, and NaN equals NaN.

@@ -58,3 +58,8 @@ export class BrokenBarrier extends DecoraftError {
 export class UnrecoverableError extends Error {
   override name = 'UnrecoverableError';
 }
+
+/** Shortens the reason of a failure, and replaces unpaired surrogates, which cannot be encoded. */
+export function truncateReason(reason: string): string {
+  return reason.slice(0, 1_000).replaceAll(/\p{Surrogate}/gu, '\uFFFD');
+}

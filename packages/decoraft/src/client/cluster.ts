@@ -18,6 +18,7 @@ import {
   type Workers,
 } from '../base/index.js';
 import {
+  checkGroupName,
   type Consistency,
   DEFAULT_GROUP,
   GROUP_METHOD,
@@ -28,7 +29,7 @@ import {
 } from '../protocol/index.js';
 import { type ChannelPool, decodeValue, methodId, serviceId } from '../rpc/index.js';
 import type { InFlightLimits } from './commands/in-flight-window.js';
-import { LastSeenIndex, type OnSessionExpired, type SessionExpired } from './commands/session.js';
+import type { OnSessionExpired, SessionExpired } from './commands/session.js';
 import { CallTracker, settleWith } from './connection/call-tracker.js';
 import {
   ConnectionMonitor,
@@ -37,13 +38,13 @@ import {
 } from './connection/connection-status.js';
 import { ContractNegotiator } from './connection/contracts.js';
 import type { MachineCall } from './connection/group-call.js';
-import { GroupConnections } from './connection/group-connections.js';
 import {
   applyInterceptors,
   type ClientHandler,
   type ClientRequest,
   type Interceptor,
 } from './connection/interceptors.js';
+import { LastSeenIndex } from './connection/last-seen-index.js';
 import { MemberRefresher, NodeRouter } from './connection/nodes.js';
 import { type CallOptions, checkCallOptions, isSignal } from './connection/options.js';
 import type { RetryPorts } from './connection/retry.js';
@@ -159,7 +160,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   /** @internal */
   readonly root: ShardClient;
   readonly #closePool: () => void;
-  readonly #groups: GroupConnections<Cluster>;
+  readonly #groups: GroupConnections;
   readonly #nodes: NodeRouter;
   readonly #keepsStandbys: boolean;
   readonly #lastSeen: LastSeenIndex;
@@ -581,5 +582,45 @@ export class ClusterNode implements ServiceTarget {
   /** Returns an untyped client of a service on this node. */
   service(name: ServiceName): RemoteService {
     return remoteService(this, name);
+  }
+}
+
+/** Connections to other groups, by name. They share the sockets of the first connection and nothing else. */
+class GroupConnections {
+  readonly #open: (group: string) => Cluster;
+  readonly #connections = new Map<string, Cluster>();
+  #isClosed = false;
+
+  /** @param open Creates the connection to a group, and calls {@link remove} when that closes. */
+  constructor(open: (group: string) => Cluster) {
+    this.#open = open;
+  }
+
+  /**
+   * Returns the open connection to the group, or opens one.
+   *
+   * @throws DecoraftError `InvalidArgument` for an invalid group name, `Cancelled` after {@link close}.
+   */
+  to(group: string): Cluster {
+    checkGroupName(group);
+    const existing = this.#connections.get(group);
+    if (existing) return existing;
+    if (this.#isClosed) throw new DecoraftError('Cancelled', 'the connection to the cluster is closed');
+    const connection = this.#open(group);
+    this.#connections.set(group, connection);
+    return connection;
+  }
+
+  remove(group: string): void {
+    this.#connections.delete(group);
+  }
+
+  async drain(timeoutMs: number): Promise<void> {
+    await Promise.all([...this.#connections.values()].map((connection) => connection.drain({ timeoutMs })));
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.all([...this.#connections.values()].map((connection) => connection.close()));
   }
 }

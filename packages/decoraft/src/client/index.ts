@@ -4,20 +4,21 @@
  * The runtime of generated clients. It runs in browsers as well as in Node: nothing here imports a Node
  * built-in.
  *
- * - `connect.ts`, `cluster.ts`, `options.ts`: the public API. Start with `cluster.ts`.
- * - `machine-client.ts`, `service-calls.ts`: base classes of generated clients; service calls are never
- *   retried.
- * - `nodes.ts`, `connection-status.ts`, `call-tracker.ts`: finds the leader, reconnects, drains and closes.
- * - `group-connections.ts`: connections to further groups.
- * - `command-executor.ts`, `command-pipeline.ts`, `session.ts`, `retry.ts`: ordered commands that are safe to
- *   retry. `pending-command.ts` is one of them, and `in-flight-window.ts` limits their number.
- * - `session-keep-alive.ts`, `session-doubt.ts`: heartbeats, and how long they prove that a session is alive.
- * - `query-executor.ts`, `group-call.ts`, `contracts.ts`, `interceptors.ts`: queries, and what all calls
- *   share.
- * - `events.ts`, `subscription.ts`, `status-tracker.ts`, `follow-state.ts`: many subscriptions over one event
- *   stream.
- * - `named-subscription.ts`, `consumer.ts`: subscriptions that outlive sessions, and their worker.
- * - `live-query.ts`, `live-stream.ts`: the cached result of a live query, and one stream for all of them.
+ * Start with `cluster.ts`, which `connect.ts` creates. It passes each call to a `shard-client.ts`, which
+ * assembles these folders for one Raft group. A folder imports only those above it in this list:
+ *
+ * - `connection/`: shared by all calls. `nodes.ts` finds the leader and reconnects, `retry.ts` repeats an
+ *   attempt, `group-call.ts` sends it, and `last-seen-index.ts` keeps reads from going back in time.
+ * - `commands/`: ordered commands that are safe to retry. `command-executor.ts`, then `command-pipeline.ts`
+ *   and `session.ts`. `session-doubt.ts` computes how long a heartbeat proves that the session is alive.
+ * - `reads/`: queries, and one stream for all live queries.
+ * - `events/`: `event-dispatcher.ts` serves many subscriptions from one event stream.
+ *
+ * The other files at the top are public classes:
+ *
+ * - `machine-client.ts`, `entity-clients.ts`, `service-calls.ts`: the bases of generated clients. Service
+ *   calls are never retried.
+ * - `named-subscription.ts`, with its worker `consumer.ts`: subscriptions that outlive sessions.
  */
 export type { PendingWait, Workers } from '../base/index.js';
 export type { NamedSubscriptionRecord, WhenFull } from '../protocol/index.js';

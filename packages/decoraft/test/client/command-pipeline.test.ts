@@ -4,8 +4,9 @@ import { DecoraftError, parseOptions, seededRandom, VirtualClock } from '../../s
 import { CommandExecutor } from '../../src/client/commands/command-executor.js';
 import { ContractNegotiator } from '../../src/client/connection/contracts.js';
 import { WINDOW } from '../../src/client/commands/in-flight-window.js';
+import { LastSeenIndex } from '../../src/client/connection/last-seen-index.js';
 import type { CallOptions } from '../../src/client/connection/options.js';
-import { LastSeenIndex, type OnSessionExpired } from '../../src/client/commands/session.js';
+import type { OnSessionExpired } from '../../src/client/commands/session.js';
 import { LossyGroup } from './support/lossy-group.js';
 
 interface End {

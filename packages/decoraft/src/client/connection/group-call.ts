@@ -25,8 +25,8 @@ import {
   type Reply,
 } from '../../protocol/index.js';
 import { decodeValue } from '../../rpc/index.js';
-import type { LastSeenIndex } from '../commands/session.js';
 import { CallArguments, type ContractNegotiator, explainContractMismatch } from './contracts.js';
+import type { LastSeenIndex } from './last-seen-index.js';
 import type { NodeRouter, Route } from './nodes.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from './options.js';
 import {
